@@ -2,9 +2,7 @@
 struct ChunkedBody: Sendable {
   private enum Place {
     case size
-    /// Blanks behind the size, which only an extension may follow.
-    case blanks
-    case `extension`
+    case extensions(ChunkExtensions)
     case lineFeedOfSize
     case content
     case returnOfContent
@@ -50,7 +48,8 @@ struct ChunkedBody: Sendable {
     case .size:
       guard let digit = byte.hexValue else {
         guard digits > 0 else { throw Self.malformed }
-        return try sizeEnds(byte)
+        try readExtensions(byte, at: .whole)
+        return false
       }
       digits += 1
       guard digits <= Self.digitsMax else { throw Self.malformed }
@@ -58,12 +57,7 @@ struct ChunkedBody: Sendable {
         throw HTTPError.bodyTooLarge(max)
       }
       left = left << 4 + digit
-    case .blanks:
-      guard byte != .carriageReturn else { throw Self.malformed }
-      return try sizeEnds(byte)
-    case .extension:
-      guard byte == .carriageReturn || byte.isText || byte == .tab else { throw Self.malformed }
-      if byte == .carriageReturn { place = .lineFeedOfSize } else { try wasted() }
+    case .extensions(let within): try readExtensions(byte, at: within)
     case .lineFeedOfSize:
       guard byte == .lineFeed else { throw Self.malformed }
       guard left > 0 else { return true }
@@ -79,19 +73,15 @@ struct ChunkedBody: Sendable {
     return false
   }
 
-  private mutating func sizeEnds(_ byte: UInt8) throws(HTTPError) -> Bool {
-    switch byte {
-    case .carriageReturn: place = .lineFeedOfSize
-    case UInt8(ascii: ";"): place = .extension
-    case .space, .tab:
-      place = .blanks
-      try wasted()
-    default: throw Self.malformed
+  private mutating func readExtensions(
+    _ byte: UInt8, at within: ChunkExtensions
+  ) throws(HTTPError) {
+    if byte == .carriageReturn, within.mayEnd {
+      place = .lineFeedOfSize
+      return
     }
-    return false
-  }
-
-  private mutating func wasted() throws(HTTPError) {
+    guard let next = within.reading(byte) else { throw Self.malformed }
+    place = .extensions(next)
     waste += 1
     guard waste <= Self.wasteMax else {
       throw HTTPError(.badRequest, "more than \(Self.wasteMax) bytes of chunk extensions")

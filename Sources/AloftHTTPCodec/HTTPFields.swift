@@ -147,8 +147,12 @@ public struct HTTPFields: Sendable {
   /// Trailers: lines up to an empty one, all of them there.
   init(trailers bytes: RawSpan, max: Int) throws(HTTPError) {
     var at = 0
-    while let line = try bytes.byte(at) == .carriageReturn ? nil : Self.readLine(bytes, at: at) {
+    while at < bytes.byteCount - 2, let line = try Self.readLine(bytes, at: at) {
       guard count < max else { throw HTTPError.tooManyFields(max) }
+      // RFC 9110, 6.5.1. Some proxies would add them to the header.
+      guard !bytes.holds("content-length", at: line.name),
+        !bytes.holds("transfer-encoding", at: line.name)
+      else { throw HTTPError(.badRequest, "a trailer can't say how long the body is") }
       note(line.name, line.value, base: 0)
       at = line.next
     }

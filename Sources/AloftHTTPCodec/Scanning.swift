@@ -90,25 +90,6 @@ extension RawSpan {
   }
 }
 
-extension [UInt8] {
-  /// Appends a part of `bytes`.
-  package mutating func append(_ bytes: RawSpan, _ range: Range<Int>) {
-    unsafe bytes.withUnsafeBytes { buffer in
-      unsafe append(contentsOf: UnsafeRawBufferPointer(rebasing: buffer[range]))
-    }
-  }
-
-  mutating func append(_ text: StaticString) {
-    unsafe append(
-      contentsOf: UnsafeBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
-  }
-
-  mutating func append(decimal value: Int) {
-    if value >= 10 { append(decimal: value / 10) }
-    append(UInt8(ascii: "0") + UInt8(value % 10))
-  }
-}
-
 extension UInt8 {
   static let tab: UInt8 = 0x09
   static let lineFeed: UInt8 = 0x0A

@@ -37,7 +37,7 @@ struct RequestStories {
     (
       "7.1 chunks, in any case, with extensions and trailers",
       "POST / HTTP/1.1|Host: a|Transfer-Encoding: Chunked||4;a=\"b\"|a|b|"
-        + "00A \t;c|0123456789|0|T: u||",
+        + "00A \t;c|0123456789|0; d = e ;f=\";\\\"\"|T: u||",
       "POST / Host=a Transfer-Encoding=Chunked; body=a|b0123456789; T=u; end; "
     ),
     (
@@ -129,6 +129,13 @@ struct RequestStories {
     ("7.1 a chunk longer than its size", chunked + "1|ab|0||", 400),
     ("7.1 a chunk that ends with LF", chunked + "1|a\n0||", 400),
     ("7.1.1 a bare LF in an extension", chunked + "1;a\nb|a|0||", 400),
+    ("7.1.1 a line that ends within a quoted value", chunked + "1;a=\"b|a|0||", 400),
+    ("7.1.1 the same behind an escaped quote", chunked + "1;a=\"b\\\"|a|0||", 400),
+    ("7.1.1 an extension without a name", chunked + "1;|a|0||", 400),
+    ("7.1.1 an extension of two words", chunked + "1;a b|a|0||", 400),
+    ("7.1.2 a trailer that begins with CR", chunked + "0|\rxGET /hidden HTTP/1.0||", 400),
+    ("7.1.2 a length as a trailer", chunked + "0|Content-Length: 3||abc", 400),
+    ("7.1.2 a coding as a trailer", chunked + "0|Transfer-Encoding: chunked||", 400),
     ("7.1.2 a trailer that is none", chunked + "0|X||", 400),
     ("9110, 10.1.1 another expectation", post + "Expect: tea||", 417),
   ]

@@ -1,0 +1,20 @@
+// Appending to bytes that are to be sent or kept.
+
+extension [UInt8] {
+  /// Appends a part of `bytes`.
+  package mutating func append(_ bytes: RawSpan, _ range: Range<Int>) {
+    unsafe bytes.withUnsafeBytes { buffer in
+      unsafe append(contentsOf: UnsafeRawBufferPointer(rebasing: buffer[range]))
+    }
+  }
+
+  mutating func append(_ text: StaticString) {
+    unsafe append(
+      contentsOf: UnsafeBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
+  }
+
+  mutating func append(decimal value: Int) {
+    if value >= 10 { append(decimal: value / 10) }
+    append(UInt8(ascii: "0") + UInt8(value % 10))
+  }
+}
