@@ -19,6 +19,8 @@ public struct JSONText: Sendable {
   let bytes: [UInt8]
   let range: Range<Int>
 
+  static let emptyObject = JSONText(bytes: Array("{}".utf8), range: 0..<2)
+
   /// What the value is.
   public var kind: Kind {
     switch bytes[range.lowerBound] {

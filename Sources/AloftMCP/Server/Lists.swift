@@ -139,7 +139,3 @@ extension JSON {
     return all.compactMap { if case .string(let value) = $0 { value } else { nil } }
   }
 }
-
-extension JSONText {
-  static let emptyObject = JSONText(bytes: Array("{}".utf8), range: 0..<2)
-}
