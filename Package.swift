@@ -311,7 +311,9 @@ let package = Package(
 
     // A node as a program of its own, and questions to it.
     .executableTarget(
-      name: "aloft-node",
+      name: "aloft-node", dependencies: ["AloftNodeProgram"], swiftSettings: strict),
+    .target(
+      name: "AloftNodeProgram",
       dependencies: [
         "Aloft", "AloftAtomics", "AloftCluster", "AloftMembership", "AloftNode", "AloftOperations",
         "AloftText",
@@ -323,7 +325,8 @@ let package = Package(
     .executableTarget(
       name: "aloft-mcp",
       dependencies: [
-        "Aloft", "AloftHTTP", "AloftMCP", "AloftText",
+        "Aloft", "AloftHTTP", "AloftMCP", "AloftNode", "AloftNodeMCP", "AloftNodeProgram",
+        "AloftText", "AloftTLS",
         .product(name: "ArgumentParser", package: "swift-argument-parser"),
         .product(name: "UnixSignals", package: "swift-service-lifecycle"),
       ],

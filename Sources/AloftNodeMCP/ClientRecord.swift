@@ -7,9 +7,17 @@ struct ClientRecord: Sendable {
 
   static func isClient(_ state: [UInt8]) -> Bool { state.starts(with: mark) }
 
-  private(set) var messages: [Request]
+  /// The handshake, the log level, and as many subscriptions as a tool server allows.
+  private static let messagesMax = 1_002
 
-  init(_ handshake: Request) { messages = [handshake] }
+  private(set) var messages: [Request]
+  /// The gateway that has the session's process.
+  var home: NodeIncarnation?
+
+  init(_ handshake: Request, home: NodeIncarnation?) {
+    messages = [handshake]
+    self.home = home
+  }
 
   /// Nil for what is no client's session.
   init?(_ state: [UInt8]) {
@@ -20,15 +28,27 @@ struct ClientRecord: Sendable {
       }
       return request
     }
+    if let node = record["node"]?.integer, let incarnation = record["incarnation"]?.integer {
+      home = NodeIncarnation(node: node, incarnation: incarnation)
+    }
   }
 
   var bytes: [UInt8] {
-    JSON.members(("aloft-mcp-client", 1), ("messages", .array(messages.map(\.json)))).bytes
+    JSON.members(
+      ("aloft-mcp-client", 1), ("node", home.map { .integer($0.node) }),
+      ("incarnation", home.map { .integer($0.incarnation) }),
+      ("messages", .array(messages.map(\.json)))
+    ).bytes
   }
 
-  /// Keeps a message in place of an earlier one of its method.
+  /// Keeps a message in place of an earlier one for the same setting. The end of a subscription is
+  /// kept while there is room, for processes that still have it.
   mutating func remember(_ message: Request) {
-    messages.removeAll { $0.method == message.method }
+    let setting = message.setting
+    messages.removeAll { $0.setting == setting }
     messages.append(message)
+    guard messages.count > Self.messagesMax else { return }
+    let ended = messages.firstIndex { $0.method == "resources/unsubscribe" }
+    messages.remove(at: ended ?? messages.count - 1)
   }
 }

@@ -89,11 +89,6 @@ extension ClusterTasks: TaskKeeper {
 
   // MARK: Parts
 
-  func owner(_ principal: String?) async throws -> Principal {
-    guard let principal else { return .anyone }
-    return try await node.sessions.principal(principal)
-  }
-
   func find(
     _ id: String, _ principal: String?
   ) async throws -> (session: Session, contents: Session.Contents, task: TaskView)? {
@@ -121,15 +116,6 @@ extension ClusterTasks: TaskKeeper {
         }
       } catch is TaskRun.IsOver {}
       return true
-    }
-  }
-
-  /// Says what the cluster can't do in the protocol's words.
-  func asking<Value>(
-    _ body: () async throws -> Value
-  ) async throws(ProtocolError) -> Value {
-    do { return try await body() } catch let error as ProtocolError { throw error } catch {
-      throw ProtocolError(code: -32603, message: "the cluster can't do this: \(error)")
     }
   }
 }

@@ -3,57 +3,9 @@ internal import AloftNode
 
 /// Sessions of clients with a handshake. Their calls that last are tasks, whose events become the
 /// messages that such a client knows.
-extension ClusterTasks: SessionKeeper {
-  func beginSession(
-    _ handshake: Request, idleTimeout: Duration, of principal: String?
-  ) async throws(ProtocolError) -> String {
-    try await asking {
-      let session = try await node.sessions.create(
-        state: ClientRecord(handshake).bytes, principal: owner(principal),
-        idleTimeout: idleTimeout, options: SessionOptions(durability: durability))
-      return try await session.text
-    }
-  }
-
-  /// As this node knows it: that needs neither the log nor another node, and counts as use.
-  private func client(
-    _ id: String, _ principal: String?
-  ) async throws -> (session: Session, record: ClientRecord)? {
-    let found = try await node.sessions.read(
-      id, principal: try await owner(principal), .atLeast(0))
-    guard let found, let record = ClientRecord(found.contents.state) else { return nil }
-    return (found.session, record)
-  }
-
-  func session(_ id: String, of principal: String?) async throws(ProtocolError) -> [Request]? {
-    try await asking { try await client(id, principal)?.record.messages }
-  }
-
-  func remember(
-    _ message: Request, in session: String, of principal: String?
-  ) async throws(ProtocolError) {
-    try await asking {
-      guard let kept = try await client(session, principal)?.session else { return }
-      try await kept.update { state in
-        guard var record = ClientRecord(state) else { return }
-        record.remember(message)
-        state = record.bytes
-      }
-    }
-  }
-
-  func endSession(_ id: String, of principal: String?) async throws(ProtocolError) {
-    try await asking { try await client(id, principal)?.session.close() }
-  }
-
-  func attach(to session: String, of principal: String?) async -> (@Sendable () -> Void)? {
-    guard let found = try? await client(session, principal)?.session,
-      let attachment = try? await found.attach()
-    else { return nil }
-    return { attachment.detach() }
-  }
-
-  // MARK: Calls
+extension ClusterTasks: CallKeeper, ClusterSessionKeeper {
+  /// Any node answers for any session by itself.
+  func newHome() -> NodeIncarnation? { nil }
 
   /// By this name any node finds the call of a request.
   private static func name(_ request: JSONText, in session: String) -> String {

@@ -50,13 +50,8 @@ final class ClusterTasks: Sendable {
     if record.outcome != nil { return try await announceEnd(session, before: contents.nextEvent) }
     if state.withLock({ $0.runs[session.id].map { !$0.isOver } }) ?? false { return }
     guard let status = await node.status() else { return }
-    let isRun = status.members.contains {
-      $0.node == record.runner.node && Int(clamping: $0.incarnation) == record.runner.incarnation
-        && ($0.state == .up || $0.state == .leaving)
-    }
-    let here = TaskRecord.Runner(
-      node: status.node, incarnation: Int(clamping: status.incarnation))
-    if isRun, record.runner != here {
+    let here = NodeIncarnation(status)
+    if record.runner.isAlive(in: status), record.runner != here {
       state.withLock { state in
         if state.served[session.id] != nil {
           state.elsewhere[session.id] = record.runner.incarnation
@@ -68,7 +63,7 @@ final class ClusterTasks: Sendable {
   }
 
   private func begin(
-    _ session: Session, _ name: String, at here: TaskRecord.Runner
+    _ session: Session, _ name: String, at here: NodeIncarnation
   ) async throws {
     let (record, version) = try await session.update { state in
       guard var record = TaskRecord(state) else { throw TaskRun.IsOver() }

@@ -3,12 +3,6 @@ internal import AloftMCP
 
 /// A task as its session's state keeps it: JSON, which later versions may add members to.
 struct TaskRecord: Sendable {
-  /// A node that runs calls: one life of it.
-  struct Runner: Sendable, Equatable {
-    var node = 0
-    var incarnation = 0
-  }
-
   /// How the states of tasks begin, as opposed to those of other sessions.
   private static let mark = Array(#"{"aloft-mcp-task":1,"#.utf8)
 
@@ -28,7 +22,7 @@ struct TaskRecord: Sendable {
   /// replaced.
   var runs = 0
   var run = ""
-  var runner = Runner()
+  var runner = NodeIncarnation()
   /// Milliseconds that earlier runs have taken.
   var spentMs = 0
   /// What the tool has saved, and how many questions it had asked by then.
@@ -60,7 +54,7 @@ struct TaskRecord: Sendable {
     (created, updated) = (text("created"), text("updated"))
     (lifetimeMs, pollMs) = (number("lifetimeMs"), number("pollMs"))
     (runs, run) = (number("runs"), text("run"))
-    runner = Runner(node: number("node"), incarnation: number("incarnation"))
+    runner = NodeIncarnation(node: number("node"), incarnation: number("incarnation"))
     spentMs = number("spentMs")
     saved = members["saved"]
     askedBefore = number("askedBefore")

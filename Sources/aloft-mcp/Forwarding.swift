@@ -79,16 +79,24 @@ final class Forwarding: Sendable {
       return Self.answer(id, translate(result))
     case .lost(let reason):
       gateway.figures.lost.add(1, ordering: .relaxed)
-      guard request.method == "tools/call" else {
-        return ProtocolError(code: -32603, message: reason).answer(to: id)
-      }
-      // The model sees a result, and can decide what to do.
-      let name = request.params?["name"]?.string ?? ""
-      let content: JSON = ["type": "text", "text": "'\(name)' failed: \(reason)"]
-      let result: JSON = ["content": [content], "isError": true]
-      guard let text = try? JSONScanner.check(result.bytes) else { return Self.answer(id, result) }
-      return Self.answer(id, translate(text))
+      return Self.failure(of: request, id, reason, translate)
     }
+  }
+
+  /// The answer to a request that the server hasn't answered.
+  static func failure(
+    of request: Request, _ id: JSONText, _ reason: String,
+    _ translate: (JSONText) -> JSON = { .text($0) }
+  ) -> ToolMessage {
+    guard request.method == "tools/call" else {
+      return ProtocolError(code: -32603, message: reason).answer(to: id)
+    }
+    // The model sees a result, and can decide what to do.
+    let name = request.params?["name"]?.string ?? ""
+    let content: JSON = ["type": "text", "text": "'\(name)' failed: \(reason)"]
+    let result: JSON = ["content": [content], "isError": true]
+    guard let text = try? JSONScanner.check(result.bytes) else { return answer(id, result) }
+    return answer(id, translate(text))
   }
 
   static func answer(_ id: JSONText, _ result: JSON) -> ToolMessage {

@@ -1,5 +1,3 @@
-import Aloft
-import AloftHTTP
 import AloftMCP
 import Synchronization
 
@@ -37,19 +35,14 @@ final class Gateway: Sendable {
   let limits: Limits
   let figures = Figures()
   let sessions = SessionTable()
-  private let http: ToolServer.HTTPOptions
-  private let path: String
+  let http: ToolServer.HTTPOptions
   private let isShared: Bool
   private let state = Mutex(State())
 
   /// - Parameter isShared: sessions have no process of their own.
-  init(
-    _ launcher: Launcher, _ http: ToolServer.HTTPOptions, path: String, limits: Limits,
-    isShared: Bool
-  ) {
+  init(_ launcher: Launcher, _ http: ToolServer.HTTPOptions, limits: Limits, isShared: Bool) {
     self.launcher = launcher
     self.http = http
-    self.path = path
     self.limits = limits
     self.isShared = isShared
   }
@@ -194,58 +187,23 @@ extension Gateway {
   }
 }
 
-// MARK: HTTP
+// MARK: Clients
 
 extension Gateway {
-  func respond(to request: HTTPRequest) async throws -> HTTPResponse {
-    switch request.path {
-    case path:
-      let endpoint = HTTPEndpoint(http, sessions) { [self] isSession, _, output in
-        let calls = Forwarding(self, output)
-        return isSession && !isShared ? SessionPeer(calls) : SharedPeer(calls)
-      }
-      return try await endpoint.respond(to: request)
-    case "/health":
-      guard let link = sharedLink, !link.isReady else { return .text("ok\n") }
-      return .text("no process of the server runs: \(link.lastFailure)\n", .serviceUnavailable)
-    case "/metrics":
-      return HTTPResponse(
-        .ok, ["content-type": "text/plain; version=0.0.4; charset=utf-8"], body: Array(metrics.utf8)
-      )
-    default: throw HTTPError(.notFound, "there are \(path), /health and /metrics")
+  func endpoint(
+    keeper: (any SessionKeeper)? = nil, relay: HTTPEndpoint.Relay? = nil
+  ) -> HTTPEndpoint {
+    HTTPEndpoint(http, sessions, keeper: keeper, relay: relay) { [self] isSession, _, output in
+      let calls = Forwarding(self, output)
+      return isSession && !isShared ? SessionPeer(calls) : SharedPeer(calls)
     }
   }
 
-  /// In the text format of Prometheus.
-  private var metrics: String {
-    let links = state.withLock { Array($0.links.values) }
-    let all: [(name: String, kind: String, help: String, value: Int)] = [
-      ("sessions", "gauge", "Sessions that are open.", sessions.count),
-      ("processes", "gauge", "Processes that serve clients.", links.count(where: \.isReady)),
-      ("spares", "gauge", "Processes that wait for a client.", launcher.spareCount),
-      ("calls", "gauge", "Requests that are under way.", links.reduce(0) { $0 + $1.callCount }),
-      ("calls_total", "counter", "Requests to the server.", figures.calls.load(ordering: .relaxed)),
-      (
-        "calls_lost_total", "counter", "Requests that the server has not answered.",
-        figures.lost.load(ordering: .relaxed)
-      ),
-      (
-        "calls_repeated_total", "counter", "Requests that a second process got, too.",
-        figures.repeated.load(ordering: .relaxed)
-      ),
-      (
-        "restarts_total", "counter", "Processes that ended by themselves.",
-        figures.restarts.load(ordering: .relaxed)
-      ),
-    ]
-    return all.map { figure in
-      let name = "aloft_mcp_\(figure.name)"
-      return """
-        # HELP \(name) \(figure.help)
-        # TYPE \(name) \(figure.kind)
-        \(name) \(figure.value)
-
-        """
-    }.joined()
+  /// Why it can't serve clients; nil while it can.
+  var problem: String? {
+    guard let link = sharedLink, !link.isReady else { return nil }
+    return "no process of the server runs: \(link.lastFailure)"
   }
+
+  var links: [ServerLink] { state.withLock { Array($0.links.values) } }
 }

@@ -1,9 +1,7 @@
 import Aloft
-import AloftHTTP
 import AloftMCP
+import AloftNodeProgram
 import ArgumentParser
-import Glibc
-import UnixSignals
 
 @main
 struct AloftMCPCommand: AsyncParsableCommand {
@@ -49,6 +47,16 @@ struct AloftMCPCommand: AsyncParsableCommand {
   @Option(help: "Most sessions of one client of the token file.") var clientSessions: Int?
   @Option(help: "A web page's origin that may call, such as https://example.com; repeatable.")
   var origin: [String] = []
+  @Option(help: "Serves HTTPS with this certificate and its chain, PEM. SIGHUP reads it again.")
+  var certificate: String?
+  @Option(help: "The certificate's key, PEM, unless it is in the same file.")
+  var privateKey: String?
+  @Option(
+    help: """
+      Keeps sessions in a cluster of gateways, as a node with the options of this file: those of \
+      `aloft-node run --config`.
+      """)
+  var node: String?
 
   func validate() throws {
     for (name, value, range) in [
@@ -61,12 +69,15 @@ struct AloftMCPCommand: AsyncParsableCommand {
     guard clientSessions ?? 1 > 0, clientSessions == nil || tokenFile != nil else {
       throw ValidationError("--client-sessions must be at least 1, and needs --token-file")
     }
+    guard privateKey == nil || certificate != nil else {
+      throw ValidationError("--private-key needs --certificate")
+    }
     guard !command.allSatisfy(\.isWhitespace) else {
       throw ValidationError("--command is empty: give the line that starts the server")
     }
-    guard path.hasPrefix("/"), path != "/health", path != "/metrics" else {
+    guard path.hasPrefix("/"), !Routes.reserved.contains(path) else {
       throw ValidationError(
-        "--path must begin with / and be neither /health nor /metrics: '\(path)'")
+        "--path must begin with / and be none of /health, /metrics and /status: '\(path)'")
     }
     guard SocketAddress(text: listen)?.port != nil else {
       throw ValidationError("--listen must be an address, IP:PORT, not '\(listen)'")
@@ -74,39 +85,22 @@ struct AloftMCPCommand: AsyncParsableCommand {
   }
 
   func run() async throws {
-    // A client that has gone is an error of the write to it.
-    signal(SIGPIPE, SIG_IGN)
-    let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint)
     guard let address = SocketAddress(text: listen) else { return }
+    Descriptors.prepare()
+    // A session has two for its process, and some connections.
+    _ = Descriptors.raise(to: 1_024 + 8 * sessions)
     let http = try http
-    // Two, because requests end before the processes that answer them.
-    let (web, servers) = (try Runtime(), try Runtime())
-    let supervisor = try await servers.supervise()
-    let launcher = Launcher(command, spares: share ? 0 : spares, below: supervisor)
-    let gateway = Gateway(launcher, http, path: path, limits: limits, isShared: share)
-    let outcome = await Task { try await serve(gateway, web, address, until: signals) }.result
-    await web.shutdown(within: drain.duration)
-    gateway.close()
-    await launcher.wait()
-    await servers.shutdown(within: Launcher.patience)
-    try outcome.get()
-  }
-
-  private func serve(
-    _ gateway: Gateway, _ web: Runtime, _ address: SocketAddress, until signals: UnixSignalsSequence
-  ) async throws {
-    try await withThrowingTaskGroup(of: Void.self) { group in
-      group.addTask { for await _ in signals { return } }
-      group.addTask {
-        try await gateway.start(processes: processes)
-        let server = HTTPServer { try await gateway.respond(to: $0) }
-        let listener = try await web.listen(on: address, handler: server)
-        say("serving on http://\(listener.address)\(path)")
-        try await Task.sleep(for: .seconds(Int32.max))
-      }
-      defer { group.cancelAll() }
-      try await group.next()
-    }
+    let tls = try certificate.map { try CertificateFiles($0, key: privateKey) }
+    let node = try node.map(EmbeddedNode.init)
+    // Not that of the requests, which end before the processes that answer them.
+    let servers = try Runtime()
+    let launcher = Launcher(
+      command, spares: share ? 0 : spares, below: try await servers.supervise())
+    let gateway = Gateway(launcher, http, limits: limits, isShared: share)
+    let service = Service(
+      gateway: gateway, web: try Runtime(), servers: servers, address: address, path: path,
+      tls: tls, node: node)
+    try await service.run(processes: processes, drain: drain.duration)
   }
 
   private var limits: Gateway.Limits {
@@ -128,32 +122,4 @@ struct AloftMCPCommand: AsyncParsableCommand {
       return options
     }
   }
-}
-
-/// A time as users write it: `500ms`, `30s`, `15m`, `1h`.
-struct Time: CustomStringConvertible {
-  let description: String
-  let duration: Duration
-
-  private static let units: [(name: String, milliseconds: Int)] = [
-    ("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000),
-  ]
-
-  init(_ text: String) throws {
-    guard let unit = Self.units.first(where: { text.hasSuffix($0.name) }),
-      let number = Int(text.dropLast(unit.name.count)), 1...1_000_000 ~= number
-    else {
-      throw ValidationError("a time is expected, such as 500ms, 30s, 15m or 1h, not '\(text)'")
-    }
-    self.init(number, unit)
-  }
-
-  private init(_ number: Int, _ unit: (name: String, milliseconds: Int)) {
-    description = "\(number)\(unit.name)"
-    duration = .milliseconds(number * unit.milliseconds)
-  }
-
-  static func seconds(_ number: Int) -> Time { Time(number, units[1]) }
-  static func minutes(_ number: Int) -> Time { Time(number, units[2]) }
-  static func hours(_ number: Int) -> Time { Time(number, units[3]) }
 }

@@ -35,19 +35,11 @@ final class SessionPeer: MessagePeer {
       guard request.id != nil else {
         return link.send(ServerLink.notification(request.method, params))
       }
-      keep(request, params, link)
+      if let setting = request.setting {
+        let isUndone = request.method == "resources/unsubscribe"
+        link.keep(isUndone ? nil : request.method, params, as: setting)
+      }
       calls.send(request, to: link)
-    }
-  }
-
-  /// What the next process has to be told, too.
-  private func keep(_ request: Request, _ params: JSON?, _ link: ServerLink) {
-    let uri = request.params?["uri"]?.string ?? ""
-    switch request.method {
-    case "logging/setLevel": link.keep(request.method, params, as: "level")
-    case "resources/subscribe": link.keep(request.method, params, as: "resource \(uri)")
-    case "resources/unsubscribe": link.keep(nil, nil, as: "resource \(uri)")
-    default: break
     }
   }
 

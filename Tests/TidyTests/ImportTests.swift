@@ -14,6 +14,15 @@ struct ImportTests {
   private static let http: Set = ["Aloft", "AloftHTTP", "AloftHTTPCodec"]
   private static let tools = system.union(["Aloft", "AloftHTTP", "AloftMCP"])
 
+  private static let gateway: Set<String> = tools.union([
+    "AloftNode", "AloftNodeMCP", "AloftNodeProgram", "AloftText", "AloftTLS", "ArgumentParser",
+    "UnixSignals",
+  ])
+  private static let nodeProgram: Set<String> = system.union([
+    "Aloft", "AloftAtomics", "AloftCluster", "AloftMembership", "AloftNode", "AloftOperations",
+    "AloftText", "ArgumentParser",
+  ])
+
   /// Tools on a cluster, for C.
   private static let clusterTools: Set<String> = [
     "Aloft", "AloftC", "AloftMCP", "AloftMCPC", "AloftNode", "AloftNodeC", "AloftNodeMCP", "CAloft",
@@ -61,7 +70,7 @@ struct ImportTests {
     // Dispatch for the threads that tools run on.
     case "AloftMCP": system.union(http).union(["AloftAtomics", "Dispatch"])
     case "AloftNodeMCP": system.union(["AloftAtomics", "AloftMCP", "AloftNode"])
-    case "aloft-mcp": tools.union(["AloftText", "ArgumentParser", "UnixSignals"])
+    case "aloft-mcp": gateway
     // Foundation's coders are allowed in these alone, which nothing else imports.
     case "AloftJSON": ["Aloft", "FoundationEssentials"]
     case "AloftNodeJSON": ["Aloft", "AloftJSON", "AloftNode", "AloftSessionClient"]
@@ -70,11 +79,8 @@ struct ImportTests {
         "Aloft", "AloftNode", "AloftOperations", "AloftRuntimeService", "Logging", "Metrics",
         "ServiceLifecycle",
       ]
-    case "aloft-node":
-      system.union([
-        "Aloft", "AloftAtomics", "AloftCluster", "AloftMembership", "AloftNode",
-        "AloftOperations", "AloftText", "ArgumentParser",
-      ])
+    case "aloft-node": ["AloftNodeProgram"]
+    case "AloftNodeProgram": nodeProgram
     case "AloftNode":
       belowWings.union(["AloftCluster"]).union(system).union(["Aloft", "AloftText"])
     case "AloftSessionClient":

@@ -114,14 +114,16 @@ class Films:
             await self.kill(name)
         shutil.rmtree(self.folder, ignore_errors=True)
 
+    def command(self, name, seeds):
+        ports = [self.http[name], self.nodes[name], *seeds]
+        return [os.path.abspath(f"{PROGRAMS}/example-films"), name, *map(str, ports)]
+
     async def start(self, name):
-        seeds = [str(port) for other, port in self.nodes.items() if other != name]
-        words = [name, str(self.http[name]), str(self.nodes[name])]
-        if name != "a" or os.path.exists(f"{self.folder}/data-a"):
-            words += seeds
+        is_founder = name == "a" and not os.path.exists(f"{self.folder}/data-a")
+        seeds = [] if is_founder else [port for other, port in self.nodes.items() if other != name]
         with open(f"{self.folder}/{name}.log", "ab") as log:
             self.processes[name] = await asyncio.create_subprocess_exec(
-                os.path.abspath(f"{PROGRAMS}/example-films"), *words,
+                *self.command(name, seeds),
                 cwd=self.folder, stdin=asyncio.subprocess.DEVNULL, stdout=log, stderr=log)
 
     async def kill(self, name):
@@ -149,6 +151,10 @@ class Films:
     async def is_not_rendered(self, title):
         return title not in await self.under_way()
 
+    async def is_ready(self, connection):
+        answer = await connection.task("render", title="a test", pace=0)
+        return "taskId" in answer.get("result", {})
+
     async def accepts(self, name):
         process = self.processes[name]
         if process.returncode is not None:
@@ -160,8 +166,7 @@ class Films:
         except OSError:
             return False
         try:
-            answer = await connection.task("render", title="a test", pace=0)
-            return "taskId" in answer.get("result", {})
+            return await self.is_ready(connection)
         except (OSError, asyncio.IncompleteReadError):
             return False
         finally:

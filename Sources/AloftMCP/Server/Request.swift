@@ -71,6 +71,16 @@ package final class Request: Sendable {
     meta?["progressToken"].flatMap { $0.kind == .null ? nil : $0 }
   }
 
+  /// What it sets for the rest of its session, if anything.
+  package var setting: String? {
+    switch method {
+    case "logging/setLevel": "level"
+    case "resources/subscribe", "resources/unsubscribe":
+      params?["uri"]?.string.map { "resource \($0)" }
+    default: nil
+    }
+  }
+
   /// The message that it came as, to be read by another process.
   package var json: JSON {
     .members(

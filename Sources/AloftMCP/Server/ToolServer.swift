@@ -64,7 +64,7 @@ public final class ToolServer: Sendable {
   /// Calls under way by their principal.
   let callCounts = Mutex<[String: Int]>([:])
   /// Keeps tasks and sessions on a cluster, if there is one.
-  let keeper = Mutex((any TaskKeeper & SessionKeeper)?.none)
+  let keeper = Mutex((any TaskKeeper & CallKeeper)?.none)
 
   /// - Parameters:
   ///   - name: what the server is called; clients show it, and tell servers apart by it.

@@ -20,6 +20,8 @@ final class HTTPSession: Sendable {
     var readerCount = 0
     var readersEver = 0
     var lastUse = ContinuousClock.now
+    /// The version of the kept session that the peer knows.
+    var version: UInt64 = 0
     var isClosed = false
   }
 
@@ -61,6 +63,17 @@ final class HTTPSession: Sendable {
     state.withLock { state in
       state.lastUse = .now
       return state.peer
+    }
+  }
+
+  /// Notes that the peer is about to get a version of the kept session. False if it has it.
+  /// - Parameter isWhole: it gets all settings, and not only the last change.
+  @discardableResult
+  func advance(to version: UInt64, isWhole: Bool) -> Bool {
+    state.withLock { state in
+      guard isWhole ? version > state.version : version == state.version + 1 else { return false }
+      state.version = version
+      return true
     }
   }
 
@@ -144,7 +157,8 @@ final class HTTPSession: Sendable {
 
   /// The client goes on behind the event with this id. Returns nil if the stream is gone.
   func resume(after event: String) -> Reader? {
-    guard event.hasPrefix(mark) else { return nil }
+    // A client that listened at another process listens here from now on.
+    guard event.hasPrefix(mark) else { return event.contains("-0-") ? listen() : nil }
     let parts = event.dropFirst(mark.count).split(separator: "-", omittingEmptySubsequences: false)
       .map { Int($0) }
     guard parts.count == 2, let stream = parts[0], let number = parts[1], number >= 0 else {

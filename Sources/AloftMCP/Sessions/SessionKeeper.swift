@@ -1,21 +1,37 @@
-/// Keeps sessions of clients with a handshake, and their calls that last, where other processes
-/// find them, too. A principal finds its own only.
+/// Keeps sessions of clients with a handshake where other processes find them, too. A principal
+/// finds its own only.
 package protocol SessionKeeper: Sendable {
   /// Keeps a session with its handshake, and returns its id.
   func beginSession(
     _ handshake: Request, idleTimeout: Duration, of principal: String?
   ) async throws(ProtocolError) -> String
-  /// What a process has to be told before it can serve a session, beginning with the handshake;
-  /// nil if there is no such session.
-  func session(_ id: String, of principal: String?) async throws(ProtocolError) -> [Request]?
-  /// Keeps one message more, in place of an earlier one of the same method.
+  /// Nil if there is no such session.
+  func session(_ id: String, of principal: String?) async throws(ProtocolError) -> KeptSession?
+  /// Keeps a request in place of an earlier one for the same ``Request/setting``.
+  /// - Returns: the session's new version; nil if it has ended.
   func remember(
     _ message: Request, in session: String, of principal: String?
-  ) async throws(ProtocolError)
+  ) async throws(ProtocolError) -> UInt64?
   func endSession(_ id: String, of principal: String?) async throws(ProtocolError)
   /// Keeps a session from ending for as long as a client is connected. Returns what ends that.
   func attach(to session: String, of principal: String?) async -> (@Sendable () -> Void)?
+}
 
+/// What a process has to be told before it can serve a session.
+package struct KeptSession: Sendable {
+  /// The handshake, and then the settings.
+  let messages: [Request]
+  /// Grows by one with each change.
+  let version: UInt64
+
+  package init(_ messages: [Request], version: UInt64) {
+    self.messages = messages
+    self.version = version
+  }
+}
+
+/// Keeps the sessions' calls that last, too.
+package protocol CallKeeper: SessionKeeper {
   /// Keeps a call and has it run, if its tool's calls may last. Returns the call's id; nil if they
   /// may not, or the arguments don't fit.
   func beginCall(

@@ -1,7 +1,7 @@
 /// Ids of sessions and tasks: who knows one may use what it stands for.
-enum UnguessableID {
+package enum UnguessableID {
   /// 128 bits of the system's generator, which is made for secrets, as 32 digits.
-  static func make() -> String {
+  package static func make() -> String {
     let digits = String(UInt128.random(in: 0 ... .max), radix: 16)
     return String(repeating: "0", count: 32 - digits.utf8.count) + digits
   }

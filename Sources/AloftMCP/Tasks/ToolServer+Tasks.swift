@@ -11,7 +11,7 @@ extension ToolServer {
   }
 
   /// Keeps tasks and sessions elsewhere than in the memory of this process.
-  package func keepTasksAndSessions(with keeper: any TaskKeeper & SessionKeeper) {
+  package func keepTasksAndSessions(with keeper: any TaskKeeper & CallKeeper) {
     self.keeper.withLock { $0 = keeper }
   }
 

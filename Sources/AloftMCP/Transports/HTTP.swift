@@ -58,8 +58,9 @@ extension ToolServer {
   ) async throws -> HTTPResponse {
     // Most servers have no tool that wants it.
     let checkFields = hasMirroredArguments.load(ordering: .relaxed) ? checkArguments : nil
+    let keeper = keeper.withLock { $0 }
     let endpoint = HTTPEndpoint(
-      options, sessions, keeper: keeper.withLock { $0 }, checkFields: checkFields
+      options, sessions, keeper: keeper, calls: keeper, checkFields: checkFields
     ) { isSession, principal, output in
       ToolClient(
         of: self, principal: principal, principalCallsMax: options.authorization?.callsMax,

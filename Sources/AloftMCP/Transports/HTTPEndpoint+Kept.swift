@@ -19,40 +19,58 @@ extension HTTPEndpoint {
     }
   }
 
-  /// What a client says after its handshake.
-  private static let initialized: [Request] = {
-    let text = #"{"jsonrpc":"2.0","method":"notifications/initialized"}"#
-    guard case .request(let request) = try? IncomingMessage(Array(text.utf8)) else { return [] }
-    return [request]
-  }()
+  /// Tells a peer what the client has told another process. The ids are new, so that the answers
+  /// belong to no request of the session, and are dropped.
+  private static func replay(_ requests: some Sequence<Request>, to peer: any MessagePeer) {
+    func send(_ method: String, _ params: JSONText?, id: String?) {
+      let message = JSON.members(
+        ("jsonrpc", "2.0"), ("id", id?.json), ("method", method.json),
+        ("params", params.map(JSON.text)))
+      if case .request(let request) = try? IncomingMessage(message.bytes) { peer.receive(request) }
+    }
+    for request in requests {
+      send(request.method, request.params, id: UnguessableID.make())
+      if request.method == "initialize" { send("notifications/initialized", nil, id: nil) }
+    }
+  }
 
   /// The session with this id. If another process has begun it, this one goes on with it.
   func session(_ id: String, _ principal: String?) async throws(ProtocolError) -> HTTPSession? {
     let known = sessions[id, principal]
     guard let keeper, let limits = options.sessions else { return known }
-    guard let messages = try await keeper.session(id, of: principal) else {
+    guard let kept = try await keeper.session(id, of: principal) else {
       // It was ended elsewhere.
       if known != nil { sessions.end(id) }
       return nil
     }
-    if let known { return known }
-    let session = HTTPSession(id: id, principal, limits, isShared: true)
-    // What the peer answers belongs to no request of this session, and is dropped.
-    let peer = makePeer(true, principal) { [weak session] in session?.send($0) }
-    for message in messages + Self.initialized { peer.receive(message) }
-    session.begin(peer)
-    guard let adopted = sessions.adopt(session, limits) else {
-      throw .init(code: -32603, message: "\(limits.countMax) sessions are open: try again later")
+    if let known {
+      if known.advance(to: kept.version, isWhole: true), let peer = known.peer {
+        Self.replay(kept.messages.dropFirst(), to: peer)
+      }
+      return known
     }
+    // Before there is a peer, which may start a process.
+    guard sessions.count < limits.countMax else { throw Self.tooMany(limits) }
+    let session = HTTPSession(id: id, principal, limits, isShared: true)
+    let peer = makePeer(true, principal) { [weak session] in session?.send($0) }
+    session.advance(to: kept.version, isWhole: true)
+    Self.replay(kept.messages, to: peer)
+    session.begin(peer)
+    let adopted = sessions.adopt(session, limits)
     if adopted !== session { peer.close() }
+    guard let adopted else { throw Self.tooMany(limits) }
     return adopted
+  }
+
+  static func tooMany(_ limits: ToolServer.SessionOptions) -> ProtocolError {
+    .init(code: -32603, message: "\(limits.countMax) sessions are open: try again later")
   }
 
   /// Has the keeper run a call that lasts. Returns nil for one that doesn't.
   func answerKept(
     _ call: Request, in session: HTTPSession, isPrimed: Bool
   ) async throws(ProtocolError) -> HTTPResponse? {
-    guard let keeper, call.method == "tools/call" else { return nil }
+    guard let keeper = calls, call.method == "tools/call" else { return nil }
     let client = session.peer as? ToolClient
     do throws(ProtocolError) { try client?.enter() } catch {
       return Self.json(error.answer(to: call.id), isModern: false)
@@ -71,7 +89,7 @@ extension HTTPEndpoint {
   func stream(
     _ event: KeptEvent, of principal: String?, isPrimed: Bool
   ) async throws(ProtocolError) -> HTTPResponse {
-    let found = try await keeper?.messages(of: event.call, after: event.number, of: principal)
+    let found = try await calls?.messages(of: event.call, after: event.number, of: principal)
     guard let messages = found else {
       return .text("the call '\(event.call)' is unknown, or its time is over\n", .badRequest)
     }

@@ -13,21 +13,30 @@ package final class HTTPEndpoint: Sendable {
   let sessions: SessionTable
   /// Has other processes know the sessions, too.
   let keeper: (any SessionKeeper)?
+  let calls: (any CallKeeper)?
+  private let relay: Relay?
   let makePeer: MakePeer
   /// Looks at what a request has in header fields beyond those that all have.
   private let checkFields: CheckFields?
 
   package typealias CheckFields = @Sendable (Request, HTTPFields) throws(ProtocolError) -> Void
 
+  /// Has another process answer an admitted request of a session. Returns nil, with the body
+  /// unread, if this one is to do it.
+  package typealias Relay =
+    @Sendable (HTTPRequest, _ session: String, _ principal: String?) async throws -> HTTPResponse?
+
   package init(
     _ options: ToolServer.HTTPOptions, _ sessions: SessionTable,
-    keeper: (any SessionKeeper)? = nil, checkFields: CheckFields? = nil,
-    makePeer: @escaping MakePeer
+    keeper: (any SessionKeeper)? = nil, calls: (any CallKeeper)? = nil, relay: Relay? = nil,
+    checkFields: CheckFields? = nil, makePeer: @escaping MakePeer
   ) {
     self.options = options
     self.checkFields = checkFields
     self.sessions = sessions
     self.keeper = keeper
+    self.calls = calls
+    self.relay = relay
     self.makePeer = makePeer
   }
 
@@ -92,6 +101,11 @@ package final class HTTPEndpoint: Sendable {
       }
     }
     do {
+      if let relay, let id = request.fields["mcp-session-id"],
+        let response = try await relay(request, id, principal)
+      {
+        return response
+      }
       return request.method == .post
         ? try await post(request, principal) : try await use(request, principal)
     } catch let error as ProtocolError {
@@ -110,7 +124,7 @@ package final class HTTPEndpoint: Sendable {
       return .text("the field Mcp-Session-Id is missing\n", .badRequest)
     }
     let last = request.fields["last-event-id"]
-    if keeper != nil, request.method == .get, let event = last.flatMap(KeptEvent.init) {
+    if calls != nil, request.method == .get, let event = last.flatMap(KeptEvent.init) {
       return try await stream(event, of: principal, isPrimed: false)
     }
     guard let session = try await session(id, principal) else { return Self.noSession }
@@ -184,7 +198,7 @@ package final class HTTPEndpoint: Sendable {
       guard let session = try await session(id, principal) else { return Self.noSession }
       if case .answer(let answer) = message {
         session.peer?.takeAnswer(answer)
-        try await keeper?.takeAnswer(answer, of: principal)
+        try await calls?.takeAnswer(answer, of: principal)
       }
       return HTTPResponse(.accepted)
     }
@@ -202,15 +216,17 @@ package final class HTTPEndpoint: Sendable {
       session.peer?.receive(call)
       if call.method == "notifications/cancelled", let id = call.params?["requestId"] {
         session.cancel(id.text)
-        try await keeper?.cancelCall(of: id, in: session.id, of: principal)
+        try await calls?.cancelCall(of: id, in: session.id, of: principal)
       }
       return HTTPResponse(.accepted)
     }
     if let response = try await answerKept(call, in: session, isPrimed: isPrimed) {
       return response
     }
-    if call.method == "logging/setLevel" {
-      try await keeper?.remember(call, in: session.id, of: principal)
+    if call.setting != nil,
+      let version = try await keeper?.remember(call, in: session.id, of: principal)
+    {
+      session.advance(to: version, isWhole: false)
     }
     return try await answer(call, in: session, isPrimed: isPrimed)
   }
@@ -232,7 +248,7 @@ package final class HTTPEndpoint: Sendable {
     new.begin(makePeer(true, principal) { [weak new] in new?.send($0) })
     guard let session = sessions.adopt(new, limits) else {
       try await keeper?.endSession(id, of: principal)
-      return .text("\(limits.countMax) sessions are open: try again later\n", .serviceUnavailable)
+      return .text("\(Self.tooMany(limits).message)\n", .serviceUnavailable)
     }
     var response = try await answer(handshake, in: session, isPrimed: isPrimed)
     if sessions[id, principal] != nil {
@@ -389,7 +405,7 @@ package final class HTTPEndpoint: Sendable {
     Array("\(id)event: message\ndata: ".utf8) + message + Array("\n\n".utf8)
   }
 
-  static func json(_ message: ToolMessage, isModern: Bool) -> HTTPResponse {
+  package static func json(_ message: ToolMessage, isModern: Bool) -> HTTPResponse {
     guard case .answer(let error) = message.kind else { return HTTPResponse(.accepted) }
     return HTTPResponse(
       status(error, isModern: isModern), jsonFields, body: message.bytes)

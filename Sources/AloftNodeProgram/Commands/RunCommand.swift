@@ -53,7 +53,13 @@ struct RunCommand: AsyncParsableCommand {
   @Option(help: "How long it tries to join before it ends: 30s, 5m.") var joinWithin: String?
   @Flag(help: "Allows plain text to other machines.") var plaintextOffLoopback = false
 
-  func run() async throws { try await NodeProcess(checked().resolved()).run() }
+  func run() async throws {
+    let (options, signals) = (try checked().resolved(), Signals())
+    try signals.trap()
+    let process = try NodeProcess(options, signals)
+    process.limitTimeToStop()
+    try await process.run()
+  }
 
   // MARK: Options
 

@@ -1,10 +1,10 @@
 import Glibc
 
 /// Prepares the inherited descriptors for a server.
-enum Descriptors {
+package enum Descriptors {
   /// If one of the first three is closed, the next socket would get its number, and the log would
   /// be written to a client. Also makes writing to a closed pipe an error instead of the end.
-  static func prepare() {
+  package static func prepare() {
     while true {
       let file = unsafe open("/dev/null", O_RDWR)
       guard (0...2).contains(file) else {
@@ -17,7 +17,7 @@ enum Descriptors {
 
   /// Raises the limit as far as the system allows, up to `wanted`: a shell begins with 1,024.
   /// - Returns: the new limit.
-  static func raise(to wanted: Int) -> Int {
+  package static func raise(to wanted: Int) -> Int {
     var limit = rlimit()
     guard unsafe getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 else {
       return 1_024

@@ -32,7 +32,7 @@ final class NodeProcess: Sendable {
   /// The log's files, listeners, and files that the system's libraries open.
   private static let descriptorsBeside = 128
 
-  init(_ options: RunOptions) throws {
+  init(_ options: RunOptions, _ signals: Signals) throws {
     self.options = options
     log = options.log
     Self.hasBegun.store(true, ordering: .relaxed)
@@ -42,13 +42,16 @@ final class NodeProcess: Sendable {
     let asked = min(ControlServer.connectionsMax, room / 4)
     connectionsMax = min(Self.connectionsMax, room - asked)
     manager = try ServiceManager()
-    signals = try Signals()
+    self.signals = signals
     runtime = try Runtime(.init(eventLoops: options.loops, connectionsMax: connectionsMax))
     control = try ControlServer(connectionsMax: asked)
   }
 
-  func run() async throws {
-    signals.onLate { [self] in leaveNow() }
+  /// Has the process end when the node takes too long to stop.
+  func limitTimeToStop() { signals.onLate { [self] in leaveNow() } }
+
+  /// - Parameter joined: called when the node has become a member.
+  func run(joined: @Sendable (Node) -> Void = { _ in }) async throws {
     do {
       let operations = control.operations(runtime, place, journal)
       let handler = ControlHandler(options.node.name, place, signals, options.secrets, operations)
@@ -61,7 +64,7 @@ final class NodeProcess: Sendable {
       }
       for warning in options.secrets.warnings { log.write(.warning, warning) }
       for done in DataDirectory.repair(options.node.data) { log.write(.notice, done) }
-      try await live()
+      try await live(joined)
     } catch {
       await finish(nil)
       // It was told to stop before it had begun.
@@ -71,7 +74,7 @@ final class NodeProcess: Sendable {
     if let reason = end.withLock({ $0 }) { throw reported(UserError(reason)) }
   }
 
-  private func live() async throws {
+  private func live(_ joined: @Sendable (Node) -> Void) async throws {
     manager.reportJoining(within: options.joinLimit)
     let joining = Task {
       try await runtime.join(options.node, within: options.joinLimit) { [self] in happened($0) }
@@ -88,6 +91,7 @@ final class NodeProcess: Sendable {
       throw error
     }
     place.set(node)
+    joined(node)
     if node.isFounder, options.node.founding != .asked {
       log.write(
         .notice,

@@ -17,12 +17,13 @@ final class Signals: Sendable {
   /// end.
   private static let patienceMicroseconds: UInt32 = 900_000
 
+  init() { (requests, continuation) = AsyncStream.makeStream() }
+
   /// Only once in a process. It uses handlers, because blocked signals can't be waited for: Swift's
   /// main thread waits in a call that lets them through.
-  init() throws {
+  func trap() throws {
     var pipes: [Int32] = [0, 0]
     guard unsafe pipe(&pipes) == 0 else { throw UserError("no pipe is left") }
-    (requests, continuation) = AsyncStream.makeStream()
     unsafe pipeEnd = pipes[1]
     for number in [SIGTERM, SIGINT, SIGHUP] {
       var action = sigaction()
@@ -44,7 +45,7 @@ final class Signals: Sendable {
       var byte: UInt8 = 0
       while true {
         let count = unsafe read(end, &byte, 1)
-        if count == 1 { if Int32(byte) == SIGHUP { continuation.yield(.reload) } else { stop() } }
+        if count == 1 { if Int32(byte) == SIGHUP { reload() } else { stop() } }
         if count == 0 || count < 0 && errno != EINTR { return }
       }
     }
@@ -53,6 +54,8 @@ final class Signals: Sendable {
   /// The node must end in time: if something delays its end, `body` is called, on a thread of its
   /// own, and doesn't return.
   func onLate(_ body: @escaping @Sendable () -> Void) { whenLate.withLock { $0 = body } }
+
+  func reload() { continuation.yield(.reload) }
 
   /// Any thread; idempotent.
   func stop() {

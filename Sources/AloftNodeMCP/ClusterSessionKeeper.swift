@@ -1,0 +1,100 @@
+package import AloftMCP
+package import AloftNode
+
+/// Keeps the sessions of clients with a handshake as sessions of a cluster.
+package protocol ClusterSessionKeeper: SessionKeeper {
+  var node: Node { get }
+  var durability: SessionDurability { get }
+  /// The node that alone answers for a session that begins now, if any.
+  func newHome() async -> NodeIncarnation?
+}
+
+extension ClusterSessionKeeper {
+  package func beginSession(
+    _ handshake: Request, idleTimeout: Duration, of principal: String?
+  ) async throws(ProtocolError) -> String {
+    try await asking {
+      let session = try await node.sessions.create(
+        state: ClientRecord(handshake, home: await newHome()).bytes, principal: owner(principal),
+        idleTimeout: idleTimeout, options: SessionOptions(durability: durability))
+      return try await session.text
+    }
+  }
+
+  /// As this node knows it: that needs neither the log nor another node, and counts as use.
+  func client(
+    _ id: String, _ principal: String?
+  ) async throws -> (session: Session, record: ClientRecord, version: UInt64)? {
+    let found = try await node.sessions.read(
+      id, principal: try await owner(principal), .atLeast(0))
+    guard let found, let record = ClientRecord(found.contents.state) else { return nil }
+    return (found.session, record, found.contents.version)
+  }
+
+  package func session(
+    _ id: String, of principal: String?
+  ) async throws(ProtocolError) -> KeptSession? {
+    try await asking {
+      try await client(id, principal).map { KeptSession($0.record.messages, version: $0.version) }
+    }
+  }
+
+  package func remember(
+    _ message: Request, in session: String, of principal: String?
+  ) async throws(ProtocolError) -> UInt64? {
+    try await change(session, principal) { $0.remember(message) }?.version
+  }
+
+  /// The node that has a session's process; nil if there is no such session.
+  package func home(
+    of session: String, _ principal: String?
+  ) async throws(ProtocolError) -> NodeIncarnation? {
+    try await asking { try await client(session, principal)?.record.home }
+  }
+
+  /// Gives a session another home, unless another node has done so meanwhile.
+  /// - Returns: the home that it has now.
+  package func move(
+    _ session: String, _ principal: String?, from old: NodeIncarnation, to new: NodeIncarnation
+  ) async throws(ProtocolError) -> NodeIncarnation? {
+    try await change(session, principal) { if $0.home == old { $0.home = new } }?.result?.home
+  }
+
+  private func change(
+    _ session: String, _ principal: String?, _ body: (inout ClientRecord) -> Void
+  ) async throws(ProtocolError) -> (result: ClientRecord?, version: UInt64)? {
+    try await asking {
+      try await client(session, principal)?.session.update { state in
+        guard var record = ClientRecord(state) else { return nil }
+        body(&record)
+        state = record.bytes
+        return record
+      }
+    }
+  }
+
+  package func endSession(_ id: String, of principal: String?) async throws(ProtocolError) {
+    try await asking { try await client(id, principal)?.session.close() }
+  }
+
+  package func attach(to session: String, of principal: String?) async -> (@Sendable () -> Void)? {
+    guard let found = try? await client(session, principal)?.session,
+      let attachment = try? await found.attach()
+    else { return nil }
+    return { attachment.detach() }
+  }
+
+  func owner(_ principal: String?) async throws -> Principal {
+    guard let principal else { return .anyone }
+    return try await node.sessions.principal(principal)
+  }
+
+  /// Says what the cluster can't do in the protocol's words.
+  func asking<Value>(
+    _ body: () async throws -> Value
+  ) async throws(ProtocolError) -> Value {
+    do { return try await body() } catch let error as ProtocolError { throw error } catch {
+      throw ProtocolError(code: -32603, message: "the cluster can't do this: \(error)")
+    }
+  }
+}

@@ -1,0 +1,22 @@
+package import AloftNode
+
+/// One life of a node, in which it runs calls or a session's process.
+package struct NodeIncarnation: Sendable, Equatable {
+  package var node = 0
+  var incarnation = 0
+
+  /// Whether the cluster counts it as running.
+  package func isAlive(in status: Node.Status) -> Bool {
+    status.members.contains {
+      $0.node == node && Int(clamping: $0.incarnation) == incarnation
+        && ($0.state == .up || $0.state == .leaving)
+    }
+  }
+}
+
+extension NodeIncarnation {
+  /// That of the node whose status this is.
+  package init(_ status: Node.Status) {
+    self.init(node: status.node, incarnation: Int(clamping: status.incarnation))
+  }
+}

@@ -1,0 +1,31 @@
+package import AloftNode
+import ArgumentParser
+
+/// What `aloft-node run --config FILE` runs, within another program, which keeps the signals to
+/// itself. The other commands of `aloft-node` work with it.
+package struct EmbeddedNode: Sendable {
+  private let signals = Signals()
+  private let process: NodeProcess
+
+  /// Reads and checks the options.
+  package init(config: String) throws {
+    let options = try RunCommand.parse(["--config=\(config)"]).checked().resolved()
+    process = try NodeProcess(options, signals)
+  }
+
+  /// Returns after ``stop()``, or when the node has left its cluster.
+  /// - Throws: why it can't join, or has ended by itself.
+  package func run(joined: @Sendable (Node) -> Void) async throws {
+    defer { Output.error.flush(milliseconds: 2_000) }
+    try await process.run(joined: joined)
+  }
+
+  /// Reads keys and certificates again.
+  package func reload() { signals.reload() }
+
+  /// The program's last step: the process ends if the node takes more than a second for it.
+  package func stop() {
+    process.limitTimeToStop()
+    signals.stop()
+  }
+}
