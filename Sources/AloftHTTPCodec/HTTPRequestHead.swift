@@ -120,9 +120,9 @@ extension HTTPRequestHead {
     {
       return .get
     }
-    var name: [UInt8] = []
-    name.append(bytes, range)
-    return HTTPMethod(String(decoding: name, as: UTF8.self))
+    return unsafe bytes.extracting(range).withUnsafeBytes {
+      HTTPMethod(unsafe String(decoding: $0, as: UTF8.self))
+    }
   }
 
   /// `HTTP/1.1` and the line's end: ten bytes.
@@ -238,11 +238,13 @@ extension HTTPRequestHead {
       }
       findings.length = try Self.length(bytes, value)
     case 17 where bytes.holds("transfer-encoding", at: name):
-      // An empty list is a coding that isn't chunked.
-      if value.isEmpty { findings.codings += 1 }
+      let before = findings.codings
       bytes.forEachElement(of: value) { element in
         findings.codings += 1
         findings.isChunked = bytes.holds("chunked", at: element)
+      }
+      guard findings.codings > before else {
+        throw HTTPError(.badRequest, "transfer-encoding names no coding: chunked is possible")
       }
     default: break
     }

@@ -113,6 +113,7 @@ struct RequestStories {
     ("6.3 a coding that looks like it", post + "Transfer-Encoding: xchunked||0||", 400),
     ("6.3 a coding with a control character", post + "Transfer-Encoding: \u{B}chunked||0||", 400),
     ("6.3 no coding at all", post + "Transfer-Encoding:||0||", 400),
+    ("6.3 a list of no codings", post + "Transfer-Encoding: ,|Content-Length: 1||a", 400),
     ("6.3 two lengths", post + "Content-Length: 3|Content-Length: 4||abcd", 400),
     ("6.3 the same length twice", post + "Content-Length: 3|Content-Length: 3||abc", 400),
     ("6.3 a list of lengths", post + "Content-Length: 3, 3||abc", 400),

@@ -38,11 +38,8 @@ enum Differential {
     judge(llhttp, of: "llhttp", length)
     judge(httpParser, of: "http_parser", length)
     guard let newer = llhttp.errorName, let older = httpParser.errorName,
-      !narrower.contains(newer), !narrower.contains(older)
+      !isAllowed(despite: newer, rest[..<length]), !isAllowed(despite: older, rest[..<length])
     else { return }
-    // Blanks before a chunk's extension have to be accepted (RFC 9112, 7.1.1; RFC 9110, 5.6.3).
-    let hasBlanks = zip(rest, rest.dropFirst()).contains { $0.isBlank && $1 == UInt8(ascii: ";") }
-    if older == "HPE_INVALID_CHUNK_SIZE", hasBlanks { return }
     fatalError("we accept what both refuse: \(newer), \(older)")
   }
 
@@ -54,8 +51,22 @@ enum Differential {
     guard result.agrees(with: transcript) else { fatalError("\(name) reads another request") }
   }
 
-  /// Errors for requests that RFC 9112 allows: both have a list of methods, and llhttp of versions.
-  private static let narrower: Set<String> = ["HPE_INVALID_METHOD", "HPE_INVALID_VERSION"]
+  /// Whether the error is one for requests that the RFCs allow.
+  private static func isAllowed(despite error: String, _ request: some Collection<UInt8>) -> Bool {
+    func hasBlank(before next: Unicode.Scalar) -> Bool {
+      zip(request, request.dropFirst()).contains { $0.isBlank && $1 == UInt8(ascii: next) }
+    }
+    return switch error {
+    // Both have a list of methods, and llhttp one of versions.
+    case "HPE_INVALID_METHOD", "HPE_INVALID_VERSION": true
+    // RFC 9112, 7.1.1 and 5.
+    case "HPE_INVALID_CHUNK_SIZE": hasBlank(before: ";")
+    case "HPE_INVALID_CONTENT_LENGTH": hasBlank(before: "\r")
+    // A list may have blanks and empty elements (RFC 9110, 5.6.1.2).
+    case "HPE_INVALID_TRANSFER_ENCODING": head.framing == .chunked
+    default: false
+    }
+  }
 
   private static func add(_ fields: HTTPFields) {
     for mark in fields.marks {
