@@ -259,7 +259,7 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
     exchange.closes = !head.keepsAlive || requestCount >= server.options.requestsMax ?? .max
     exchange.waitsForSign = head.hasExpectation && head.framing != .none
     if head.asksForUpgrade { exchange.upgrade = head }
-    server.handler.received(head, handle)
+    server.callHandler(head, handle)
     giveSign()
   }
 
@@ -478,7 +478,7 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
   ) {
     guard isCurrent(number) else { return }
     exchange.isEndless = isEndless
-    exchange.task = Task(executorPreference: eventLoop.executor) { await body() }
+    exchange.task = Task(executorPreference: eventLoop.executor, operation: body)
     if isEndless, mustEndSoon { exchange.task?.cancel() }
   }
 

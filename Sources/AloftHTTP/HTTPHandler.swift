@@ -57,8 +57,10 @@ public struct HTTPExchange: Sendable {
   @discardableResult
   public func respond(_ response: HTTPResponse) -> Bool {
     switch response.content {
-    case .bytes(let bytes):
-      return core.respond(number, response.status, response.fields, unsafe bytes.span.bytes)
+    case .bytes:
+      return response.withFields {
+        core.respond(number, response.status, $0, unsafe response.body.span.bytes)
+      }
     case .stream(let length, let isEndless, let body):
       guard begin(response.status, response.fields, length: length) else { return false }
       core.run(number, isEndless: isEndless) { await write(body) }

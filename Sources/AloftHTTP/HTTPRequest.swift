@@ -38,7 +38,6 @@ public final class HTTPBody: AsyncSequence, @unchecked Sendable {
   private let isLast = Atomic(false)
 
   private static let bufferedMax = 64 << 10
-  static let none = HTTPBody(nil)
 
   init(_ exchange: HTTPExchange?) {
     self.exchange = exchange
@@ -49,6 +48,7 @@ public final class HTTPBody: AsyncSequence, @unchecked Sendable {
   /// - Throws: An `HTTPError` with status 413 if it has more than `max` bytes;
   ///   `HTTPConnectionClosed`; `CancellationError`.
   public func collect(upTo max: Int = 1 << 20) async throws -> [UInt8] {
+    if let all = takeWhole(upTo: max) { return all }
     var all: [UInt8] = []
     for try await part in self {
       guard part.count <= max - all.count else {
@@ -57,6 +57,23 @@ public final class HTTPBody: AsyncSequence, @unchecked Sendable {
       if all.isEmpty { all = part } else { all += part }
     }
     return all
+  }
+
+  /// All of it, if it has arrived and needs no waiting, as most short ones.
+  package func takeWhole(upTo max: Int) -> [UInt8]? {
+    guard let exchange else { return [] }
+    guard exchange.eventLoop.isCurrent, hasEnded, buffer.count <= max, !Task.isCancelled else {
+      return nil
+    }
+    return takeBuffer(exchange)
+  }
+
+  private func takeBuffer(_ exchange: HTTPExchange) -> [UInt8] {
+    defer {
+      buffer = []
+      exchange.resumeBody()
+    }
+    return buffer
   }
 
   /// Goes on where the body was left.
@@ -74,13 +91,7 @@ public final class HTTPBody: AsyncSequence, @unchecked Sendable {
     guard let exchange else { return nil }
     // The request's task runs on the loop, and mostly behind the arrival of a short body.
     if exchange.eventLoop.isCurrent, !Task.isCancelled {
-      if !buffer.isEmpty {
-        defer {
-          buffer = []
-          exchange.resumeBody()
-        }
-        return buffer
-      }
+      if !buffer.isEmpty { return takeBuffer(exchange) }
       if hasEnded { return nil }
     }
     return try await exchange.eventLoop.reply {
@@ -144,7 +155,7 @@ final class TaskHandler: HTTPHandler {
   }
 
   func received(_ head: HTTPRequestHead, _ exchange: HTTPExchange) {
-    var body = HTTPBody.none
+    var body = exchange.core.share.noBody
     if head.framing != .none {
       body = HTTPBody(exchange)
       exchange.context = body

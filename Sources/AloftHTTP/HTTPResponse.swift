@@ -7,7 +7,7 @@ public import AloftHTTPCodec
 /// `date`, and whatever says how long the body is, are added to the fields.
 public struct HTTPResponse: Sendable {
   enum Content: Sendable {
-    case bytes([UInt8])
+    case bytes
     case stream(
       length: Int?, isEndless: Bool, @Sendable (HTTPBodyWriter) async throws -> Void)
     case pushed(any HTTPPushedBody)
@@ -17,37 +17,68 @@ public struct HTTPResponse: Sendable {
   /// What became of the request.
   public var status: HTTPStatus
   /// Header fields.
-  public var fields: HTTPFields
+  public var fields: HTTPFields {
+    get { withFields { $0 } }
+    _modify {
+      if usual != nil { (ownFields, usual) = (fields, nil) }
+      yield &ownFields
+    }
+  }
+  // An answer refers to nothing that all loops share, and can be sent without copying a reference:
+  // each copy would take the reference count's cache line from the other cores.
+  private var ownFields: HTTPFields
+  private var usual: UsualFields?
   let content: Content
+  /// That of `Content.bytes`.
+  private(set) var body: [UInt8] = []
+
+  package enum UsualFields: Sendable { case plainText, hypertext, json }
 
   private init(_ status: HTTPStatus, _ fields: HTTPFields, _ content: Content) {
     self.status = status
-    self.fields = fields
+    ownFields = fields
     self.content = content
+  }
+
+  package init(_ status: HTTPStatus, as usual: UsualFields, body: [UInt8]) {
+    self.init(status, HTTPFields(), body: body)
+    self.usual = usual
+  }
+
+  @inline(__always)
+  func withFields<Result>(_ use: (HTTPFields) -> Result) -> Result {
+    switch usual {
+    case .plainText: use(Self.plainText)
+    case .hypertext: use(Self.hypertext)
+    case .json: use(Self.json)
+    case nil: use(ownFields)
+    }
   }
 
   /// An answer whose body is there.
   public init(_ status: HTTPStatus = .ok, _ fields: HTTPFields = [:], body: [UInt8] = []) {
-    self.init(status, fields, .bytes(body))
+    self.init(status, fields, .bytes)
+    self.body = body
   }
 
   /// A text for people.
   public static func text(_ text: String, _ status: HTTPStatus = .ok) -> HTTPResponse {
-    HTTPResponse(status, plainText, body: Array(text.utf8))
+    HTTPResponse(status, as: .plainText, body: Array(text.utf8))
   }
 
   /// A page.
   public static func html(_ page: String, _ status: HTTPStatus = .ok) -> HTTPResponse {
-    HTTPResponse(status, hypertext, body: Array(page.utf8))
+    HTTPResponse(status, as: .hypertext, body: Array(page.utf8))
   }
 
   // Made once: every answer shares them.
   private static let plainText: HTTPFields = ["content-type": "text/plain; charset=utf-8"]
   private static let hypertext: HTTPFields = ["content-type": "text/html; charset=utf-8"]
+  private static let json: HTTPFields = ["content-type": "application/json"]
 
   /// What an error is answered with: its sentence, as a text.
   public init(_ error: HTTPError) {
-    self.init(error.status, Self.plainText, .bytes(Self.body(of: error)))
+    self.init(error.status, as: .plainText, body: Self.body(of: error))
     // Clients are to learn what they could speak instead (RFC 9110, 15.5.22).
     if error.status == .upgradeRequired {
       fields.add("upgrade", "websocket")

@@ -106,6 +106,12 @@ public final class HTTPServer: ConnectionHandler, Sendable {
 }
 
 extension HTTPServer {
+  /// Inlined, it would count a reference to the handler, which all loops share.
+  @inline(never)
+  func callHandler(_ head: HTTPRequestHead, _ exchange: HTTPExchange) {
+    handler.received(head, exchange)
+  }
+
   func complain(_ error: any Error, about what: String, _ share: LoopShare) {
     if let hook = options.onUncaughtError { return hook(error) }
     share.complain(error, about: what)

@@ -20,6 +20,10 @@ final class LoopShare: @unchecked Sendable {
   private var date: [UInt8] = []
   private var dateSecond = -1
   private var errorSecond = -1
+  /// That of requests without one.
+  private(set) lazy var noBody = HTTPBody(nil)
+  /// The next loop's share is allocated right behind this one, and must have other cache lines.
+  private let padding = InlineArray<128, UInt8>(repeating: 0)
 
   /// More than that is given back after use.
   private static let keptBytesMax = 256 << 10

@@ -32,8 +32,11 @@ public struct HTTPFields: Sendable {
   /// (RFC 9110, 5.2). Setting it replaces all of that name; nil removes them.
   public subscript(name: String) -> String? {
     get {
-      let all = values(of: name)
-      return all.count > 1 ? all.joined(separator: ", ") : all.first
+      var joined: String?
+      for mark in marks where has(mark, name) {
+        if joined == nil { joined = text(mark.value) } else { joined? += ", " + text(mark.value) }
+      }
+      return joined
     }
     set {
       remove(name)

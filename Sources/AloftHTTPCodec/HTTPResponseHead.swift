@@ -96,8 +96,8 @@ extension HTTPFields {
   /// - Parameter date: left out if the program has one of its own, as for an answer that it keeps.
   fileprivate func write(into out: inout [UInt8], _ date: [UInt8]) {
     if !hasDate { out.append(contentsOf: date) }
-    guard hasFraming else { return out.append(contentsOf: bytes[start...]) }
     let span = unsafe bytes.span.bytes
+    guard hasFraming else { return out.append(span, start..<span.byteCount) }
     for mark in marks where !Self.frames(span, Range(mark.name)) {
       out.append(contentsOf: bytes[Range(mark.name)])
       out.append(": ")

@@ -4,6 +4,9 @@ package struct ArgumentList: Sendable {
   /// Their names as they stand in most calls.
   private var names: [[UInt8]]
 
+  /// Unknown arguments that an error names. With all it would be many times as long as its call.
+  private static let unknownMax = 10
+
   init(_ all: [(name: String, argument: any DeclaredArgument)]) {
     self.all = all
     names = all.map { Array($0.name.utf8) }
@@ -79,12 +82,15 @@ package struct ArgumentList: Sendable {
       }
       given.removeAll { $0.name == name }
     }
-    for (name, _) in given {
+    for (name, _) in given.prefix(Self.unknownMax) {
       let names = all.map { "'\($0.name)'" }.joined(separator: ", ")
       faults.append(
         "'\(name)' is not known; "
           + (names.isEmpty ? "there are no arguments" : "there are \(names)")
       )
+    }
+    if given.count > Self.unknownMax {
+      faults.append("nor are \(given.count - Self.unknownMax) more")
     }
     guard faults.isEmpty else { throw ArgumentError(faults.joined(separator: "; ")) }
   }

@@ -23,29 +23,30 @@ extension RawSpan {
   }
 
   /// Where a string's text first needs a look, from `start` on: at a quote, a backslash, a control
-  /// character or a byte beyond ASCII. Looks at eight bytes at a time.
+  /// character or a byte beyond ASCII. Looks at eight bytes at a time, also behind `end`. Swift's
+  /// SIMD types are many times slower here.
+  @inline(__always)
   func endOfPlainText(from start: Int, before end: Int) -> Int {
     precondition(start >= 0 && end <= byteCount)
     return unsafe withUnsafeBytes { unsafe Self.endOfPlainText($0, from: start, before: end) }
   }
 
+  @inline(__always)
   private static func endOfPlainText(
     _ text: UnsafeRawBufferPointer, from start: Int, before end: Int
   ) -> Int {
+    let lastWord = Swift.min(end &- 1, text.count &- 8)
     guard let text = text.baseAddress else { return start }
     let ones: UInt64 = 0x0101_0101_0101_0101
     var at = start
-    while end &- at >= 8 {
+    while at <= lastWord {
       let word = unsafe UInt64(
         littleEndian: text.loadUnaligned(fromByteOffset: at, as: UInt64.self))
-      // Each line sets the top bit of the first byte that it looks for, and maybe of later ones.
-      let quote = word ^ ones &* 0x22
-      let backslash = word ^ ones &* 0x5C
-      let found =
-        (quote &- ones) & ~quote | (backslash &- ones) & ~backslash
-        | (word &- ones &* 0x20) & ~word | word
+      // Each term sets the top bit of the first byte that it looks for, and maybe of later ones.
+      // Without its second bit a quote is a space, next to the control characters.
+      let found = ((word ^ ones &* 0x02) &- ones &* 0x21) | ((word ^ ones &* 0x5C) &- ones) | word
       let tops = found & (ones &* 0x80)
-      if tops != 0 { return at &+ tops.trailingZeroBitCount / 8 }
+      if tops != 0 { return Swift.min(at &+ tops.trailingZeroBitCount / 8, end) }
       at &+= 8
     }
     while at < end {
@@ -53,7 +54,7 @@ extension RawSpan {
       guard 0x20..<0x80 ~= byte, byte != 0x22, byte != 0x5C else { break }
       at &+= 1
     }
-    return at
+    return Swift.min(at, end)
   }
 
   /// Where the next line end is, from `start` on.
@@ -79,6 +80,7 @@ extension RawSpan {
   }
 
   /// Where the string ends whose text begins at `start`: at its last quote.
+  @inline(__always)
   func endOfString(from start: Int, before end: Int) -> Int {
     var at = endOfPlainText(from: start, before: end)
     while at < end, byte(at) != 0x22 {

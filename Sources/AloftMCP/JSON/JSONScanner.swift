@@ -43,6 +43,7 @@ package struct JSONScanner {
 
   var next: UInt8? { position < end ? bytes[position] : nil }
 
+  @inline(__always)
   mutating func skipSpace() {
     while position < end {
       switch bytes[position] {
@@ -52,6 +53,7 @@ package struct JSONScanner {
     }
   }
 
+  @inline(__always)
   mutating func take(_ character: Unicode.Scalar) -> Bool {
     guard position < end, bytes[position] == UInt8(ascii: character) else { return false }
     position += 1
@@ -87,6 +89,7 @@ package struct JSONScanner {
 
   /// Takes a value that has no parts, or the beginning of one that has. Returns whether a part of
   /// it comes next.
+  @inline(__always)
   private mutating func open(_ kinds: inout UInt64, _ depth: inout Int) throws(JSONFault) -> Bool {
     guard let byte = next else { throw fault("a value is expected") }
     switch byte {
@@ -114,6 +117,7 @@ package struct JSONScanner {
   }
 
   /// A member's name, up to its value.
+  @inline(__always)
   private mutating func key() throws(JSONFault) {
     guard take("\"") else { throw fault("a name in quotes is expected") }
     try string()
@@ -123,8 +127,9 @@ package struct JSONScanner {
   }
 
   private mutating func word(_ word: StaticString) throws(JSONFault) {
-    for scalar in word.description.unicodeScalars where !take(scalar) {
-      throw fault("a value is expected")
+    for index in 0..<word.utf8CodeUnitCount {
+      guard unsafe next == word.utf8Start[index] else { throw fault("a value is expected") }
+      position += 1
     }
   }
 
@@ -147,6 +152,7 @@ package struct JSONScanner {
 
 extension JSONScanner {
   /// The rest of a string, with its last quote.
+  @inline(__always)
   private mutating func string() throws(JSONFault) {
     while true {
       position = unsafe bytes.span.bytes.endOfPlainText(from: position, before: end)

@@ -133,8 +133,8 @@ public struct JSONText: Sendable {
   }
 
   private func isName(_ range: Range<Int>, _ name: String) -> Bool {
-    isPlain(range) && range.count == name.utf8.count && bytes[range].elementsEqual(name.utf8)
-      || !isPlain(range) && unescape(range) == name
+    guard isPlain(range) else { return unescape(range) == name }
+    return range.count == name.utf8.count && bytes[range].elementsEqual(name.utf8)
   }
 
   /// Whether a string's text is ASCII without escapes.
@@ -149,15 +149,16 @@ public struct JSONText: Sendable {
     guard !isPlain(range), raw.contains(UInt8(ascii: "\\")) else {
       return String(decoding: raw, as: UTF8.self)
     }
-    var text = String.UnicodeScalarView()
+    var text: [UInt8] = []
+    text.reserveCapacity(range.count)
     var rest = raw
     while let slash = rest.firstIndex(of: UInt8(ascii: "\\")) {
-      text.append(contentsOf: String(decoding: rest[..<slash], as: UTF8.self).unicodeScalars)
+      text += rest[..<slash]
       rest = rest[(slash + 1)...]
-      text.append(Self.escaped(&rest))
+      UTF8.encode(Self.escaped(&rest)) { text.append($0) }
     }
-    text.append(contentsOf: String(decoding: rest, as: UTF8.self).unicodeScalars)
-    return String(text)
+    text += rest
+    return String(decoding: text, as: UTF8.self)
   }
 
   /// The character of an escape that has been checked.

@@ -5,7 +5,7 @@ final class RunningCall: Sendable {
   private let state = Mutex((task: Task<Void, Never>?.none, isCancelled: false))
 
   func begin(_ body: @escaping @Sendable () async -> Void) {
-    let task = Task(executorPreference: CallExecutor.shared) { await body() }
+    let task = Task(executorPreference: CallExecutor.shared, operation: body)
     let isCancelled = state.withLock { state in
       state.task = task
       return state.isCancelled

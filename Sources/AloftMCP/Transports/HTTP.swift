@@ -56,16 +56,21 @@ extension ToolServer {
   public func respond(
     to request: HTTPRequest, options: HTTPOptions = HTTPOptions()
   ) async throws -> HTTPResponse {
+    try await endpoint(options).begin(request).response
+  }
+
+  @inline(never)
+  private func endpoint(_ options: HTTPOptions) -> HTTPEndpoint {
     // Most servers have no tool that wants it.
     let checkFields = hasMirroredArguments.load(ordering: .relaxed) ? checkArguments : nil
     let keeper = keeper.withLock { $0 }
-    let endpoint = HTTPEndpoint(
+    let callsMax = options.authorization?.callsMax
+    return HTTPEndpoint(
       options, sessions, keeper: keeper, calls: keeper, checkFields: checkFields
     ) { isSession, principal, output in
       ToolClient(
-        of: self, principal: principal, principalCallsMax: options.authorization?.callsMax,
-        isResumable: isSession, output: output)
+        of: self, principal: principal, principalCallsMax: callsMax, isResumable: isSession,
+        output: output)
     }
-    return try await endpoint.respond(to: request)
   }
 }

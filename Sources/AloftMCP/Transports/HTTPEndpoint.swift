@@ -47,13 +47,38 @@ package final class HTTPEndpoint: Sendable {
   /// continue it after its connection was lost. Quicker answers are cheaper as JSON.
   private static let streamAfter = Duration.seconds(1)
 
+  /// How far a request gets without waiting.
+  enum Progress {
+    case answered(HTTPResponse)
+    case running(SingleRequest)
+    case waiting(() async throws -> HTTPResponse)
+
+    @inline(__always)
+    var response: HTTPResponse {
+      get async throws {
+        switch self {
+        case .answered(let response): response
+        case .running(let request): try await request.response()
+        case .waiting(let rest): try await rest()
+        }
+      }
+    }
+  }
+
   package func respond(to request: HTTPRequest) async throws -> HTTPResponse {
+    try await begin(request).response
+  }
+
+  /// Not `async`: each function that waits costs a call an allocation and two locks.
+  @inline(never)
+  func begin(_ request: HTTPRequest) -> Progress {
     let origin = request.fields["origin"]
-    if let refusal = refuse(request, origin) { return refusal }
-    if let origin { return try await respond(to: request, ofPageFrom: origin) }
-    // The usual case has a way of its own: each function that waits costs memory for each call.
-    let isPlain = options.authorization == nil && keeper == nil && request.method == .post
-    return try await isPlain ? post(request, nil) : admit(request)
+    if let refusal = refuse(request, origin) { return .answered(refusal) }
+    if let origin { return .waiting { try await self.respond(to: request, ofPageFrom: origin) } }
+    guard options.authorization == nil, keeper == nil, request.method == .post,
+      let body = request.body.takeWhole(upTo: options.messageBytesMax)
+    else { return .waiting { try await self.admit(request) } }
+    return post(request, body, nil)
   }
 
   private func refuse(_ request: HTTPRequest, _ origin: String?) -> HTTPResponse? {
@@ -106,8 +131,9 @@ package final class HTTPEndpoint: Sendable {
       {
         return response
       }
-      return request.method == .post
-        ? try await post(request, principal) : try await use(request, principal)
+      guard request.method == .post else { return try await use(request, principal) }
+      let body = try await request.body.collect(upTo: options.messageBytesMax)
+      return try await post(request, body, principal).response
     } catch let error as ProtocolError {
       // The sessions' keeper can't be reached.
       return .text("\(error.message)\n", .serviceUnavailable)
@@ -148,22 +174,21 @@ package final class HTTPEndpoint: Sendable {
   private static let noSession = HTTPResponse.text(
     "this session has ended: begin a new one with 'initialize'\n", .notFound)
 
-  private func post(_ request: HTTPRequest, _ principal: String?) async throws -> HTTPResponse {
-    let body = try await request.body.collect(upTo: options.messageBytesMax)
+  private func post(_ request: HTTPRequest, _ body: [UInt8], _ principal: String?) -> Progress {
     let headers = MirroredHeaders(request.fields)
     let message: IncomingMessage
     switch read(body, headers, request.fields) {
     case .failure(let error):
-      return Self.json(error.answer(to: error.id), isModern: headers.isModern)
+      return .answered(Self.json(error.answer(to: error.id), isModern: headers.isModern))
     case .success(let read): message = read
     }
     if case .request(let call) = message,
       options.sessions == nil || call.isModern
         || call.method != "initialize" && request.fields["mcp-session-id"] == nil
     {
-      return try await answer(call, of: request, principal, isModern: headers.isModern)
+      return answer(call, of: request, principal, isModern: headers.isModern)
     }
-    return try await use(message, of: request, principal, headers)
+    return .waiting { try await self.use(message, of: request, principal, headers) }
   }
 
   /// Checks a message together with the header fields that it came with.
@@ -209,7 +234,7 @@ package final class HTTPEndpoint: Sendable {
       return try await begin(call, limits, principal, isPrimed: isPrimed)
     }
     guard let id = request.fields["mcp-session-id"] else {
-      return try await answer(call, of: request, principal, isModern: false)
+      return try await answer(call, of: request, principal, isModern: false).response
     }
     guard let session = try await session(id, principal) else { return Self.noSession }
     guard call.id != nil else {
@@ -327,44 +352,22 @@ package final class HTTPEndpoint: Sendable {
   /// Answers a request that stands for itself. It is cancelled when its connection ends.
   private func answer(
     _ request: Request, of http: HTTPRequest, _ principal: String?, isModern: Bool
-  ) async throws -> HTTPResponse {
+  ) -> Progress {
     if request.method == "subscriptions/listen", let id = request.id {
-      return try await listen(request, id, principal, isModern: isModern)
+      return .waiting { try await self.listen(request, id, principal, isModern: isModern) }
     }
     let messages = Feed<ToolMessage?>()
     let peer = makePeer(false, principal) { messages.send($0) }
     peer.receive(request)
     guard request.id != nil else {
       peer.close()
-      return HTTPResponse(.accepted)
+      return .answered(HTTPResponse(.accepted))
     }
     // That a client has gone shows once something is sent to it.
     let alive = Pulse.every(
       options.keepAlive, orWhile: { [body = http.body] in body.isLastRequest }
     ) { messages.send(nil) }
-    guard let first = await messages.next() else {
-      alive.cancel()
-      peer.close()
-      throw CancellationError()
-    }
-    if let first, first.isAnswer {
-      alive.cancel()
-      peer.close()
-      return Self.json(first, isModern: isModern)
-    }
-    let write: @Sendable (HTTPBodyWriter) async throws -> Void = { body in
-      defer {
-        alive.cancel()
-        peer.close()
-      }
-      var next: ToolMessage?? = first
-      while let message = next {
-        try await body.write(message.map { Self.event($0.bytes) } ?? Array(":\n\n".utf8))
-        if message?.isAnswer == true { return }
-        next = await messages.next()
-      }
-    }
-    return .stream(fields: Self.streamFields, write: write)
+    return .running(SingleRequest(messages: messages, peer: peer, alive: alive, isModern: isModern))
   }
 
   /// Answers a request to hear of changes by a stream, which lasts until the client goes.
@@ -399,8 +402,6 @@ package final class HTTPEndpoint: Sendable {
     "content-type": "text/event-stream", "cache-control": "no-store", "x-accel-buffering": "no",
   ]
 
-  private static let jsonFields: HTTPFields = ["content-type": "application/json"]
-
   static func event(_ message: [UInt8], id: String = "") -> [UInt8] {
     Array("\(id)event: message\ndata: ".utf8) + message + Array("\n\n".utf8)
   }
@@ -408,7 +409,7 @@ package final class HTTPEndpoint: Sendable {
   package static func json(_ message: ToolMessage, isModern: Bool) -> HTTPResponse {
     guard case .answer(let error) = message.kind else { return HTTPResponse(.accepted) }
     return HTTPResponse(
-      status(error, isModern: isModern), jsonFields, body: message.bytes)
+      status(error, isModern: isModern), as: .json, body: message.bytes)
   }
 
   /// Pages of the machine that the browser runs on.

@@ -24,8 +24,8 @@ final class Pulse: Sendable {
     func cancel() { pulse.state.withLock { _ = $0.places.removeValue(forKey: number) } }
   }
 
-  /// By their interval, of which a program has one or two.
-  private static let all = Mutex<[Duration: Pulse]>([:])
+  /// One for each interval, of which a program has one or two.
+  private static let all = Mutex<[Pulse]>([])
 
   private let interval: Duration
   private let state = Mutex(State())
@@ -41,10 +41,11 @@ final class Pulse: Sendable {
     _ interval: Duration, orWhile isUrgent: @escaping @Sendable () -> Bool = { false },
     _ body: @escaping @Sendable () -> Void
   ) -> Beat {
+    let interval = interval.clampedToClock
     let pulse = all.withLock { all in
-      if let known = all[interval] { return known }
-      let new = Pulse(interval.clampedToClock)
-      all[interval] = new
+      if let known = all.first(where: { $0.interval == interval }) { return known }
+      let new = Pulse(interval)
+      all.append(new)
       return new
     }
     return pulse.add(isUrgent, body)
