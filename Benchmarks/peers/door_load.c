@@ -3,6 +3,7 @@
 //
 // It says `ready` and answers each line with `did`, then names of figures and their values:
 //   http PORT CONNECTIONS              opens connections for requests
+//   pipeline PORT CONNECTIONS DEPTH    the same, with so many requests in each write
 //   tools PORT CONNECTIONS             for calls of the tool in peer_dialogue.h
 //   listeners PORT CONNECTIONS         for changes of a tool server's list, by a request of each
 //   sessions PORT CONNECTIONS          the same, with a session and its stream
@@ -160,11 +161,11 @@ static void answered(client *c) {
   c->heard = now;
   c->waits = false;
   load.waiting -= 1;
-  load.answered += 1;
+  load.answered += load.dialogue.depth;
   if (now >= load.from && now < load.end) {
     uint64_t took = (now - c->asked) / 1000;
-    load.waits[took < WAITS_MAX ? took : WAITS_MAX - 1] += 1;
-    load.counted += 1;
+    load.waits[took < WAITS_MAX ? took : WAITS_MAX - 1] += load.dialogue.depth;
+    load.counted += load.dialogue.depth;
   }
   if (load.is_new_each) {
     SSL_shutdown(c->ssl);
@@ -195,7 +196,7 @@ static void serve(client *c) {
       return leave(c);
     }
     c->got += (size_t)got;
-    if (c->got < load.dialogue.reply_length) continue;
+    if (c->got < load.dialogue.reply_length * load.dialogue.depth) continue;
     answered(c);
     // A short read has emptied the socket; and a new connection has its own events.
     if (c->ssl == NULL || load.is_new_each) return;
@@ -321,16 +322,18 @@ static void open_all(const char *what, unsigned bytes) {
   load.is_new_each = strcmp(what, "handshakes") == 0;
   load.is_encrypted = load.is_new_each || strcmp(what, "tls") == 0;
   memset(&load.dialogue, 0, sizeof load.dialogue);
+  load.dialogue.depth = 1;
   load.has_session = strcmp(what, "sessions") == 0;
   load.is_listening = load.has_session || strcmp(what, "listeners") == 0;
   if (load.is_listening) return;
-  bool is_tool = strcmp(what, "tools") == 0;
+  bool is_tool = strcmp(what, "tools") == 0, is_pipeline = strcmp(what, "pipeline") == 0;
   load.unit = load.is_new_each ? "handshakes" : is_tool ? "calls" : "answers";
-  if (is_tool || strcmp(what, "http") == 0) {
+  if (is_tool || is_pipeline || strcmp(what, "http") == 0) {
     int fd = dial();
     is_tool ? dialogue_tool(&load.dialogue) : dialogue_http(&load.dialogue);
     dialogue_learn_reply(&load.dialogue, fd);
     close(fd);
+    if (is_pipeline) dialogue_pipeline(&load.dialogue, bytes);
   } else if (strcmp(what, "websocket") == 0) {
     dialogue_websocket(&load.dialogue, bytes);
   } else {

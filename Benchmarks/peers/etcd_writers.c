@@ -147,7 +147,7 @@ static int leads(unsigned port) {
 // One of the servers, which have ports in a row, gets to lead.
 static void find_server(unsigned first, int servers) {
   uint64_t limit = peer_now() + READY_S * 1000000000ull;
-  struct timespec pause = {0, 50000000};
+  struct timespec pause = {0, 5000000};
   for (; peer_now() < limit; nanosleep(&pause, NULL)) {
     for (int i = 0; i < servers; i++) {
       if (!leads(first + (unsigned)i)) continue;

@@ -13,6 +13,7 @@ enum { TEXT_MAX = 64 * 1024 };
 typedef struct dialogue {
   char opening[512];  // of a WebSocket: answered by a head that isn't compared
   size_t request_length, reply_length;
+  unsigned depth;         // replies that `request` asks for
   size_t date, date_end;  // where a reply may differ from the first one
   char request[TEXT_MAX], reply[TEXT_MAX];
 } dialogue;
@@ -149,15 +150,33 @@ static inline void dialogue_learn_reply(dialogue *d, int fd) {
   }
 }
 
-// Whether these are the reply's bytes from `at` on.
-static inline bool dialogue_is_right(const dialogue *d, size_t at, const char *bytes,
-                                     size_t count) {
-  if (count > d->reply_length - at) return false;
+static inline void dialogue_pipeline(dialogue *d, unsigned depth) {
+  if (d->request_length * depth > TEXT_MAX) peer_fail("the pipeline is too deep");
+  for (unsigned i = 1; i < depth; i++)
+    memcpy(d->request + i * d->request_length, d->request, d->request_length);
+  d->request_length *= depth;
+  d->depth = depth;
+}
+
+// Whether these are bytes of one reply from `at` on.
+static inline bool dialogue_is_part(const dialogue *d, size_t at, const char *bytes, size_t count) {
   if (at >= d->date_end || at + count <= d->date) return memcmp(d->reply + at, bytes, count) == 0;
   size_t before = at < d->date ? d->date - at : 0;
   size_t after = d->date_end - at;
   return memcmp(d->reply + at, bytes, before) == 0
     && (after >= count || memcmp(d->reply + at + after, bytes + after, count - after) == 0);
+}
+
+// Whether these are the replies' bytes from `at` on.
+static inline bool dialogue_is_right(const dialogue *d, size_t at, const char *bytes,
+                                     size_t count) {
+  if (count > d->reply_length * d->depth - at) return false;
+  for (at %= d->reply_length; count > 0; at = 0) {
+    size_t part = count < d->reply_length - at ? count : d->reply_length - at;
+    if (!dialogue_is_part(d, at, bytes, part)) return false;
+    bytes += part, count -= part;
+  }
+  return true;
 }
 
 #endif

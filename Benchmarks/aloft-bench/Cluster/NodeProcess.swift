@@ -35,6 +35,8 @@ enum NodeKind: String, CaseIterable {
       return [
         "-noshell", "-pa", peers(machine), "-start_epmd", "false", "-erl_epmd_port", "7370",
         "-kernel", "inet_dist_use_interface", "{127,0,9,\(index + 1)}",
+        // Its warnings about a killed node would be taken for answers.
+        "-kernel", "logger_level", "error",
         "-name", "n\(index)@127.0.9.\(index + 1)", "-setcookie", "bench", "-run", "erlang_node",
         "main", "0",
       ]

@@ -38,7 +38,7 @@ final class DoorServer {
 
   init(
     _ kind: Kind, _ service: RoleDoor.Service, _ files: Files, _ machine: Machine,
-    connectionsMax: Int = 1024
+    connectionsMax: Int = 1024, loops: Int = 1
   ) throws {
     self.kind = kind
     let built = Self.peers(machine)
@@ -49,7 +49,7 @@ final class DoorServer {
     case .aloft:
       program = machine.executable
       arguments = ["role-door", service.rawValue, "--max-connections", "\(connectionsMax)"]
-      arguments += ["--certificate", files.certificate, "--key", files.key]
+      arguments += ["--certificate", files.certificate, "--key", files.key, "--loops", "\(loops)"]
     case .floorOpenSSL:
       (program, arguments) = ("\(built)/tls-echo", [files.certificate, files.key])
     case .swiftNIO: (program, arguments) = (ServerKind.swiftNIO.path(on: machine), ["--websocket"])
@@ -125,9 +125,9 @@ final class DoorServer {
   }
 
   /// Opens the connections of the load, which then stay.
-  /// - Parameter what: as in `door_load.c`: `http`, `websocket`, `tls`, `handshakes`.
-  func open(_ what: String, connections: Int, bytes: Int) throws {
-    _ = try load.obey("\(what) \(port) \(connections) \(bytes)")
+  /// - Parameter what: as in `door_load.c`: `http`, `pipeline`, `websocket`, `tls`, `handshakes`.
+  func open(_ what: String, connections: Int, size: Int) throws {
+    _ = try load.obey("\(what) \(port) \(connections) \(size)")
   }
 
   /// As `FixedLoad.run`.

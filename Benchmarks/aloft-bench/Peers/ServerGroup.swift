@@ -6,7 +6,11 @@ final class ServerGroup {
   let kind: PeerKind
   private let writers: PeerProgram
   private let data: ScratchDirectory
-  private var servers: [Child] = []
+  private(set) var servers: [Child] = []
+  /// That of the first server; the others have the next ones.
+  let port: UInt16
+  /// Milliseconds from the start of the last server until they accept writes.
+  private(set) var formation = 0.0
 
   /// Those that are installed and start.
   static func start(_ kinds: [PeerKind], _ context: RunContext) -> [ServerGroup] {
@@ -23,7 +27,7 @@ final class ServerGroup {
   private init(_ writers: PeerProgram) throws {
     (kind, self.writers) = (writers.kind, writers)
     data = try ScratchDirectory()
-    let port = try LoopbackPort.free(inARow: 6)
+    port = try LoopbackPort.free(inARow: 6)
     for index in 0..<3 {
       let folder = "\(data.path)/\(index)"
       mkdir(folder, 0o700)
@@ -33,7 +37,9 @@ final class ServerGroup {
         : (PeerKind.redisServer, Self.redis(index, folder, port))
       servers.append(try Child(path: path, arguments: words, cpu: nil))
     }
+    let began = monotonicNow()
     _ = try writers.measure("server \(port) \(kind == .etcd ? 3 : 2)")
+    formation = Double(monotonicNow() - began) / 1e6
   }
 
   // They have nothing to save: their files go with the directory.
@@ -44,6 +50,8 @@ final class ServerGroup {
     let port = first + UInt16(index)
     var words = ["--port", "\(port)", "--bind", "127.0.0.1", "--dir", folder]
     words += ["--appendonly", "yes", "--appendfsync", "always", "--save", "", "--logfile", "log"]
+    // Else replicas begin after five seconds.
+    words += ["--repl-diskless-sync-delay", "0"]
     if index > 0 { words += ["--replicaof", "127.0.0.1 \(first)"] }
     return words
   }

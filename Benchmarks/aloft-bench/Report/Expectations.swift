@@ -120,6 +120,7 @@ private let microRows: [Expectation] =
   }
 
 private let endToEndRows: [Expectation] = [
+  .init(scenario: "11-endtoend", figure: "ratio_to_redis", bar: .atLeast(1)),
   .init(scenario: "11-endtoend", figure: "lost_acked", bar: .exactly(0)),
   .init(scenario: "11-endtoend", figure: "recovery_p99_ms", bar: .atMost(500)),
 ]

@@ -59,7 +59,7 @@ struct Headline {
       scenario: "5-memory", config: "spread", figure: "rss_bytes_per_connection",
       text: "memory for an open TCP connection"),
     Headline(
-      scenario: "11-endtoend", config: "", figure: "ops_per_s",
+      scenario: "11-endtoend", config: "kill=leader", figure: "ops_per_s",
       text: "requests that read or change a replicated session"),
     Headline(
       scenario: "12-tools", config: "clients=64", figure: "calls_per_s",

@@ -129,6 +129,7 @@ struct Report {
   private static let peerFigures: Set<String> = [
     "ops_per_s", "p50_us", "p99_us", "server_cpu_us_per_op", "stolen_pct", "msgs_per_s",
     "cycles_per_s", "lookups_per_s", "routed_per_s", "calls_per_s", "creates_per_s",
+    "answers_per_s", "formation_ms", "recovery_p99_ms",
   ]
 
   private static let widths = [-4, -34, 13, 8, 14]

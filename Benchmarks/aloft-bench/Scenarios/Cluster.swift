@@ -41,7 +41,26 @@ struct ClusterScenario: Scenario {
       figure("nodes=4 SIGSTOP hogs=4", "detect_p99_ms", silences.max() ?? 0, "ms"),
       figure("nodes=4 SIGSTOP hogs=4", "detect_p50_ms", Statistics.median(silences), "ms"),
       figure("nodes=4 SIGSTOP hogs=4", "false_convictions", Double(convictions), "1"),
-    ] + larger(context)
+    ] + besideEtcd(context) + larger(context)
+  }
+
+  /// From the start of the last of three processes, because etcd doesn't say when it has booted.
+  private func besideEtcd(_ context: RunContext) throws -> [Figure] {
+    guard FileManager.default.isExecutableFile(atPath: PeerKind.etcdServer) else { return [] }
+    let config = "nodes=3 with-boot"
+    context.progress.step("\(Self.id) \(config)")
+    let ours = Contender(name: "aloft") {
+      let cluster = try again(context) { try BenchCluster(context, nodes: 3) }
+      return [("formation_ms", cluster.boots[2] + cluster.formation, "ms")]
+    }
+    let theirs = Contender(name: "etcd") {
+      guard let group = ServerGroup.start([.etcd], context).first else {
+        throw BenchError("it forms no cluster")
+      }
+      return [("formation_ms", group.formation, "ms")]
+    }
+    return try Turns.figures(
+      self, context, config: config, rounds: context.size(3, quick: 1), [ours, theirs])
   }
 
   private func larger(_ context: RunContext) throws -> [Figure] {

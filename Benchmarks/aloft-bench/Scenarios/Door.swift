@@ -11,10 +11,12 @@ struct DoorScenario: Scenario {
     var peers: [DoorServer.Kind]
     var order: String
     var connections: Int
-    var bytes = 64
+    /// Of a message, or the depth of a pipeline.
+    var size = 64
 
     var config: String {
-      "\(name) conns=\(connections)" + (order == "http" ? "" : " bytes=\(bytes)")
+      let unit = order == "pipeline" ? "depth" : "bytes"
+      return "\(name) conns=\(connections)" + (order == "http" ? "" : " \(unit)=\(size)")
     }
   }
 
@@ -25,12 +27,15 @@ struct DoorScenario: Scenario {
       name: "http-tasks", service: .httpTasks, peers: [.nginx, .hummingbird], order: "http",
       connections: 64),
     Part(
+      name: "http-pipeline", service: .http, peers: [.nginx, .hummingbird], order: "pipeline",
+      connections: 64, size: 16),
+    Part(
       name: "websocket", service: .webSocket, peers: [.swiftNIO], order: "websocket",
       connections: 64),
     Part(name: "tls", service: .tls, peers: [.floorOpenSSL], order: "tls", connections: 64),
     Part(
       name: "tls", service: .tls, peers: [.floorOpenSSL], order: "tls", connections: 64,
-      bytes: 16_384),
+      size: 16_384),
     Part(
       name: "handshakes", service: .tls, peers: [.floorOpenSSL], order: "handshakes",
       connections: 16),
@@ -44,7 +49,10 @@ struct DoorScenario: Scenario {
       (name: part.config, measure: { try measure(part, files, context) })
     }
     let others = [idle, (name: crowd.config, measure: { try crowd.measure() })]
-    return try measureEach(parts + others, name: { $0.name }, { try $0.measure() })
+    let loops = [RoleDoor.Service.http, .httpTasks].map { service in
+      (name: "two-loops-\(service.rawValue)", measure: { try twoLoops(service, files, context) })
+    }
+    return try measureEach(parts + loops + others, name: { $0.name }, { try $0.measure() })
   }
 
   private func measure(
@@ -53,7 +61,7 @@ struct DoorScenario: Scenario {
     context.progress.step("\(Self.id) \(part.config)")
     let ours = try DoorServer(.aloft, part.service, files, context.machine)
     func open(_ server: DoorServer) throws {
-      try server.open(part.order, connections: part.connections, bytes: part.bytes)
+      try server.open(part.order, connections: part.connections, size: part.size)
     }
     let peers = part.peers.compactMap {
       DoorServer.peer($0, part.service, files, context, prepare: open)
@@ -61,12 +69,33 @@ struct DoorScenario: Scenario {
     let servers = [ours] + peers
     defer { servers.forEach { $0.stop() } }
     try open(ours)
+    return try inTurn(servers.map { ($0.kind.rawValue, $0) }, part.config, context)
+  }
+
+  /// Two loops beside one. The pipelines are deep, so that the load takes little of the cores, which
+  /// it shares with the loops where there are only two.
+  private func twoLoops(
+    _ service: RoleDoor.Service, _ files: DoorServer.Files, _ context: RunContext
+  ) throws -> [Figure] {
+    let config = "two-loops-\(service.rawValue) conns=32 depth=400"
+    context.progress.step("\(Self.id) \(config)")
+    var machine = context.machine
+    machine.pins = false
+    let servers = try [2, 1].map { try DoorServer(.aloft, service, files, machine, loops: $0) }
+    defer { servers.forEach { $0.stop() } }
+    for server in servers { try server.open("pipeline", connections: 32, size: 400) }
+    return try inTurn(Array(zip(["aloft", "one-loop"], servers)), config, context)
+  }
+
+  private func inTurn(
+    _ servers: [(String, DoorServer)], _ config: String, _ context: RunContext
+  ) throws -> [Figure] {
     let milliseconds = context.size(500, quick: 100)
     // Short turns, and many of them: a ratio is of what ran within a second.
     return try Turns.figures(
-      self, context, config: part.config, rounds: context.size(11, quick: 3),
-      servers.map { server in
-        Contender(name: server.kind.rawValue) { try server.measure(milliseconds: milliseconds) }
+      self, context, config: config, rounds: context.size(11, quick: 3),
+      servers.map { name, server in
+        Contender(name: name) { try server.measure(milliseconds: milliseconds) }
       })
   }
 
@@ -100,6 +129,7 @@ let doorRows: [Expectation] = [
   .init(scenario: DoorScenario.id, config: "http", figure: "ratio_to_nginx", bar: .atLeast(1)),
   .init(
     scenario: DoorScenario.id, config: "http", figure: "ratio_to_hummingbird", bar: .atLeast(5)),
+  .init(scenario: DoorScenario.id, figure: "ratio_to_one_loop", bar: .atLeast(1.8)),
   .init(scenario: DoorScenario.id, figure: "ratio_to_swiftnio", bar: .atLeast(1.3)),
   .init(scenario: DoorScenario.id, figure: "ratio_to_floor_openssl", bar: .atLeast(0.95)),
   .init(scenario: DoorScenario.id, figure: "bytes_ratio_to_floor_openssl", bar: .atMost(1.1)),

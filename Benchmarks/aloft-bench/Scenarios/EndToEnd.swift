@@ -32,12 +32,20 @@ struct EndToEndScenario: Scenario {
     // All on both cores: nodes and clients are many processes, and neither side is the dearer one.
     var shared = context
     shared.machine.pins = false
-    let rig = try EndToEndRig(plan, shape, shared)
-    defer { rig.stop() }
-    let lines = try rig.measure(seconds: seconds) { context.progress.detail($0) }
-    return lines.map {
-      figure(context, system: "aloft", config: config, $0.name, $0.value, $0.unit)
+    func measure(_ servers: any SessionServers, _ context: RunContext) throws -> [Line] {
+      defer { for process in servers.processes { process.stop(grace: .zero) } }
+      let rig = try EndToEndRig(plan, shape, servers, context)
+      defer { rig.fleet.stop() }
+      return try rig.measure(seconds: seconds) { context.progress.detail($0) }
     }
+    let ours = Contender(name: "aloft") { try measure(SessionNodes(plan, shared), shared) }
+    let redis = Contender(name: "redis") {
+      var undrawn = shared
+      undrawn.charts = nil
+      return try RedisSessions(plan, shared).map { try measure($0, undrawn) } ?? []
+    }
+    return try Turns.figures(
+      self, context, config: config, rounds: 1, shape == .leader ? [ours, redis] : [ours])
   }
 }
 
@@ -69,66 +77,36 @@ struct EndToEndPlan {
   }
 }
 
-/// A cluster whose nodes serve clients, and the processes of clients.
+/// Servers of sessions, and the processes of clients.
 final class EndToEndRig {
-  struct Line {
-    var name: String
-    var value: Double
-    var unit: String
-  }
-
   private let plan: EndToEndPlan
   let shape: EndToEndShape
   let context: RunContext
-  private let data: ScratchDirectory
-  private var nodes: [NodeProcess] = []
-  private var numbers: [Int] = []
+  private let servers: any SessionServers
   let fleet: ClientsFleet
   private var lines: [Line] = []
   private static let timeout = Duration.seconds(120).nanoseconds
 
-  init(_ plan: EndToEndPlan, _ shape: EndToEndShape, _ context: RunContext) throws {
+  init(
+    _ plan: EndToEndPlan, _ shape: EndToEndShape, _ servers: any SessionServers,
+    _ context: RunContext
+  ) throws {
     self.plan = plan
     self.shape = shape
     self.context = context
-    data = try ScratchDirectory()
-    var nodes: [NodeProcess] = []
-    let connections = context.machine.descriptorsMax - SpreadPlan.reserve / 2
-    for index in 0..<plan.nodes {
-      // Four nodes that may vote, as in the other scenarios; those beyond only hold connections.
-      let node = try NodeProcess(
-        .aloft, index: index, machine: context.machine, data: data.path,
-        seed: nodes.first?.address, cpu: context.machine.serverCore,
-        options: ["--connections", "\(connections)"] + (index < 4 ? [] : ["--standby"]))
-      nodes.append(node)
-      try node.waitUntilReady()
-    }
-    for node in nodes { _ = try node.order("settled \(plan.nodes)", "settled") }
-    var targets: [ClientsShape.Target] = []
-    for node in nodes {
-      let number = Int(try node.order("number", "number")[1]) ?? 0
-      let port = UInt16(try node.order("serve", "serving")[1]) ?? 0
-      targets.append(.init(port: port, node: UInt16(number)))
-      numbers.append(number)
-    }
-    self.nodes = nodes
+    self.servers = servers
     let shapes = (0..<plan.loads).map { index in
       let sources = SourceAddresses.plan(
         sockets: plan.clients, processes: plan.loads, index: index)
       let share = (plan.clients + plan.loads - 1 - index) / plan.loads
       return ClientsShape(
-        targets: targets, sourceFirst: sources.first, sourceCount: sources.count,
+        targets: servers.targets, sourceFirst: sources.first, sourceCount: sources.count,
         clients: UInt32(share), stateBytes: EndToEndScenario.stateBytes,
         burst: UInt32(shape.burst),
         window: UInt32(max(1, shape.inFlight / shape.burst / plan.loads)),
         updatesPercent: EndToEndScenario.updatesPercent, seed: UInt64(index + 1) &* 0x9E37_79B9)
     }
     fleet = try ClientsFleet(shapes, machine: context.machine)
-  }
-
-  func stop() {
-    fleet.stop()
-    for node in nodes { node.child.stop(grace: .zero) }
   }
 
   func measure(seconds: Int, step: (String) -> Void) throws -> [Line] {
@@ -142,17 +120,14 @@ final class EndToEndRig {
     step("requests")
     let duration = Duration.seconds(seconds).nanoseconds
     let ran = ClientsCommand.run(duration: duration)
-    let cpuBefore = try nodes.map { try ProcFS.scheduling(of: $0.child.pid).running }
+    let cpuBefore = try servers.processes.map { try ProcFS.scheduling(of: $0.pid).running }
     let running = monotonicNow()
     try fleet.begin(ran)
     usleep(UInt32(seconds * 500_000))
-    let leader = Int(try nodes[0].order("leader", "leader")[1]) ?? 0
-    guard let victim = numbers.firstIndex(where: { ($0 == leader) == (shape == .leader) }) else {
-      throw BenchError("nobody leads")
-    }
-    let cpuAfter = try nodes.map { try ProcFS.scheduling(of: $0.child.pid).running }
+    let victims = try servers.victims(shape)
+    let cpuAfter = try servers.processes.map { try ProcFS.scheduling(of: $0.pid).running }
     let killed = monotonicNow()
-    nodes[victim].child.signal(SIGKILL)
+    for victim in victims { victim.signal(SIGKILL) }
     step("requests, after the kill")
     let after = try fleet.finish(ran)
     step("reading every session")
@@ -205,7 +180,7 @@ final class EndToEndRig {
   }
 
   private func line(_ name: String, _ value: Double, _ unit: String) {
-    lines.append(Line(name: name, value: value, unit: unit))
+    lines.append((name, value, unit))
   }
 }
 
