@@ -61,6 +61,15 @@ extension ClusterNode: LinkClient {
     openGateway(to: peer)
     sessions.writable(peer.id)
     handle(.linkUp(peer.id, peer.incarnation))
+    offerLog(to: peer)
+  }
+
+  /// A peer names its cluster when it has a log, or is about to: that needn't wait for the next
+  /// heartbeat. A new member's number may be known before or after that.
+  private func offerLog(to peer: LinkPeer) {
+    if peerClusters[peer.name] == core.identity.cluster, peer.id.rawValue != 0 {
+      log?.reach(peer.id)
+    }
   }
 
   /// Sends the number of this node's cluster, and the names that are registered here.
@@ -127,11 +136,7 @@ extension ClusterNode: LinkClient {
     case NodeKind.cluster:
       guard message.count == 8 else { return }
       peerClusters[peer.name] = unsafe UInt64(littleEndian: message.loadUnaligned(as: UInt64.self))
-      // The peer sends it when it has a log, or is about to: that needn't wait for the next
-      // heartbeat.
-      if peerClusters[peer.name] == core.identity.cluster, peer.id.rawValue != 0 {
-        log?.reach(peer.id)
-      }
+      offerLog(to: peer)
     case NodeKind.log:
       // A node of a cluster that was founded again under the same name doesn't belong to this one.
       guard peerClusters[peer.name] == core.identity.cluster, peer.id.rawValue != 0 else { return }
