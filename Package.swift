@@ -103,13 +103,14 @@ let package = Package(
       exclude: [
         "Benchmarks", "CHANGELOG.md", "CSources/abi/aloft.map", "CSources/abi/aloft_mcp.map",
         "CSources/abi/aloft_node.map", "CSources/abi/aloft_node_mcp.map",
-        "CSources/abi/aloft_tls.map", "CSources/files", "CSources/libraft", "CSources/loop",
-        "CSources/openssl", "CSources/raft", "CSources/uv", "CSources/zlib", "LICENSE",
-        "README.md", "Sources", "Tests", "docs", "packaging", "script",
+        "CSources/abi/aloft_tls.map", "CSources/cache", "CSources/files", "CSources/libraft",
+        "CSources/loop", "CSources/openssl", "CSources/raft", "CSources/uv", "CSources/zlib",
+        "LICENSE", "README.md", "Sources", "Tests", "docs", "packaging", "script",
       ],
       sources: ["CSources/abi"], publicHeadersPath: "include", cSettings: strictC),
 
     // Floor 1: bricks.
+    .target(name: "CAloftCache", path: "CSources/cache", cSettings: strictC),
     .target(name: "AloftAtomics", swiftSettings: strict),
     .target(
       name: "CAloftLoop", dependencies: ["CUV"], path: "CSources/loop",
@@ -148,7 +149,8 @@ let package = Package(
 
     // Floor 3: the engine.
     .target(
-      name: "AloftEngine", dependencies: ["AloftAtomics"] + logic, swiftSettings: strict),
+      name: "AloftEngine", dependencies: ["AloftAtomics", "CAloftCache"] + logic,
+      swiftSettings: strict),
 
     // One encrypted connection, by OpenSSL: for programs' own, for links and for clients of nodes.
     .target(
@@ -612,6 +614,10 @@ let package = Package(
     .executableTarget(
       name: "instruction-probe", dependencies: ["Aloft", "AloftAtomics", "InstructionMarks"],
       path: "Tests/Support/InstructionProbe", swiftSettings: tested),
+    // A server for other people's clients, and a client of their servers: script/check clients.
+    .executableTarget(
+      name: "web-probe", dependencies: ["Aloft", "AloftDeflate", "AloftHTTP", "AloftTLS"],
+      path: "Tests/Support/WebProbe", swiftSettings: tested),
     // A runtime with more and more event loops: script/measure loops.
     .executableTarget(
       name: "loops-probe", dependencies: ["Aloft"], path: "Tests/Support/LoopsProbe",

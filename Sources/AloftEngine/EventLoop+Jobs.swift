@@ -210,15 +210,14 @@ extension EventLoop {
       }
     }
     // The mailboxes that they are for are many, too, and may be in no cache.
-    var touched: UInt = 0
     for index in 0..<count {
       let word = unsafe words[index]
       if word & Tag.mask == Tag.message {
         let block = MessageBlock(address: word & ~Tag.mask)
-        touched ^= unsafe hot.pointee.mail.table.touch(block.header.pointee.target)
+        unsafe hot.pointee.mail.table.prefetch(block.header.pointee.target)
+        unsafe Prefetch.line(at: block.header.pointee.bytes)
       }
     }
-    unsafe hot.pointee.touched = touched
     var items = count
     for index in 0..<count {
       let word = unsafe words[index]

@@ -56,8 +56,6 @@ struct HotState: ~Copyable {
   var nextTrim: UInt64 = 0
   /// The message pool that the thread used before it was the loop's.
   var poolBefore: UInt = 0
-  /// What was read ahead, of no meaning: it is kept so that the reading is not left out.
-  var touched: UInt = 0
   /// Among the last words from the inbox were packets of messages.
   var getsPackets = false
   /// Bytes that tasks have read and written since one last went through the loop's queue for it.

@@ -41,6 +41,17 @@ public struct MailboxQueue {
   @inlinable @inline(__always)
   public mutating func push(_ block: MessageBlock) {
     let rank = unsafe Int(block.header.pointee.priority & 3)
+    if _fastPath(rank == Self.usual) { push(block, Self.usual) } else { pushUnusual(block, rank) }
+  }
+
+  /// The rank of most messages has code of its own, in which no address depends on it.
+  @inlinable static var usual: Int { 1 }
+
+  @usableFromInline @inline(never)
+  mutating func pushUnusual(_ block: MessageBlock, _ rank: Int) { push(block, rank) }
+
+  @inlinable @inline(__always)
+  mutating func push(_ block: MessageBlock, _ rank: Int) {
     let address = unsafe UInt(bitPattern: block.header)
     let last = unsafe newest[unchecked: rank]
     if last == 0 {
@@ -59,6 +70,13 @@ public struct MailboxQueue {
   @inlinable @inline(__always)
   public mutating func pop() -> MessageBlock? {
     if waiting == 0 { return nil }
+    guard waiting == 1 &<< Self.usual else { return popUnusual() }
+    passes = 0
+    return take(Self.usual)
+  }
+
+  @usableFromInline @inline(never)
+  mutating func popUnusual() -> MessageBlock {
     if waiting & (waiting &- 1) != 0 { return popOfSeveral() }
     passes = 0
     return take(waiting.trailingZeroBitCount)

@@ -42,7 +42,7 @@ public struct MessageMemorySource: Sendable {
 @safe
 public struct MessagePool: @unchecked Sendable {
   // Sendable: an address alone; who may call what stands at each function.
-  let state: UnsafeMutablePointer<State>
+  @usableFromInline let state: UnsafeMutablePointer<State>
 
   /// Empty slabs that a trim leaves: enough that a quiet loop's next messages cost no page fault.
   public static var keptBytes: Int { 1 << 20 }
@@ -55,7 +55,7 @@ public struct MessagePool: @unchecked Sendable {
 
   /// The owner's alone, but for `returns`, a line before it.
   @safe
-  struct State {
+  @usableFromInline struct State {
     var source: MessageMemorySource
     /// The arena's payload; see ``allocateArena()``.
     var arenaBytes: Int
@@ -83,12 +83,12 @@ public struct MessagePool: @unchecked Sendable {
 
   /// One size of blocks: the slab that is being allocated from, and others that have room.
   @safe
-  struct SizeClass {
+  @usableFromInline struct SizeClass {
     var current: UnsafeMutablePointer<MessageSlab>?
     var partial: UnsafeMutablePointer<MessageSlab>?
     /// Blocks at hand, and where their addresses are; the newest is the last.
-    var spares: UInt32 = 0
-    var sparesAt: UnsafeMutablePointer<UInt>?
+    @usableFromInline var spares: UInt32 = 0
+    @usableFromInline var sparesAt: UnsafeMutablePointer<UInt>?
   }
 
   /// Blocks of one other owner, on their way back to it.
@@ -112,8 +112,8 @@ public struct MessagePool: @unchecked Sendable {
 
   // One piece of memory: two lines for the return stack, which others write to; the state; the
   // sizes; what is gathered.
-  private static var stateOffset: Int { 128 }
-  private static var classesOffset: Int { 384 }
+  @inlinable static var stateOffset: Int { 128 }
+  @inlinable static var classesOffset: Int { 384 }
   private static var outgoingOffset: Int {
     classesOffset + (sizes + 1) * MemoryLayout<SizeClass>.stride
   }
@@ -165,8 +165,8 @@ public struct MessagePool: @unchecked Sendable {
   @inline(__always)
   public var address: UInt { unsafe UInt(bitPattern: state) }
 
-  @inline(__always)
-  private var base: UnsafeMutableRawPointer {
+  @inlinable @inline(__always)
+  var base: UnsafeMutableRawPointer {
     unsafe UnsafeMutableRawPointer(state) - Self.stateOffset
   }
 
@@ -175,7 +175,7 @@ public struct MessagePool: @unchecked Sendable {
     unsafe ReturnStackCore(memory: HardwareMemory(base: base))
   }
 
-  @inline(__always)
+  @inlinable @inline(__always)
   func sizeClass(_ index: Int) -> UnsafeMutablePointer<SizeClass> {
     unsafe (base + Self.classesOffset).assumingMemoryBound(to: SizeClass.self) + index
   }
@@ -206,8 +206,26 @@ extension MessagePool {
 
   /// The owner: a block with one reference and room for `count` bytes, which are not initialised.
   /// Traps when the system has no memory, as malloc's users do.
-  @inline(__always)
+  @inlinable @inline(__always)
   public func allocate(count: Int) -> MessageBlock {
+    // With a constant size no address has to wait for a computation.
+    if 0...64 ~= count, unsafe sizeClass(0).pointee.spares != 0 { return takeSpare(0, count) }
+    return allocateAny(count: count)
+  }
+
+  /// The same with a copy of `bytes`.
+  @inlinable @inline(__always)
+  package func allocate(copying bytes: UnsafeRawBufferPointer) -> MessageBlock {
+    let count = bytes.count
+    let block = allocate(count: count)
+    if let start = bytes.baseAddress {
+      unsafe (block.address + MessageBlock.headerBytes).copyShort(from: start, count: count)
+    }
+    return block
+  }
+
+  @usableFromInline
+  func allocateAny(count: Int) -> MessageBlock {
     guard count >= 0 && count <= Self.pooledBytesMax else {
       return MessageBlock.allocateLarge(count: count)
     }
@@ -232,8 +250,8 @@ extension MessagePool {
   }
 
   /// Its header says whose it is, and where it was cut from.
-  @inline(__always)
-  private func takeSpare(_ size: Int, _ count: Int) -> MessageBlock {
+  @inlinable @inline(__always)
+  func takeSpare(_ size: Int, _ count: Int) -> MessageBlock {
     let left = unsafe sizeClass(size).pointee.spares &- 1
     unsafe sizeClass(size).pointee.spares = left
     let block = unsafe MessageBlock(

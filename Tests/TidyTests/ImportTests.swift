@@ -41,7 +41,7 @@ struct ImportTests {
     case "AloftRaft": ["AloftMembership"]
     // No C, no clock, no socket, no random source, and not each other.
     case let name where logic.contains(String(name)): ["AloftAtomics", "Synchronization"]
-    case "AloftEngine": belowEngine.union(system)
+    case "AloftEngine": belowEngine.union(system).union(["CAloftCache"])
     case "AloftTLSSession": ["AloftCertificates", "AloftEngine", "COpenSSL", "Glibc"]
     case "AloftUV": belowWings.union(system).union(["CAloftLoop", "Dispatch"])
     case "AloftSim": belowWings.union(system)

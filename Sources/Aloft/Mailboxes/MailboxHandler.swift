@@ -44,7 +44,7 @@ extension MailboxHandler {
 
 /// The messages that wait for one mailbox, to be taken within the call that it was handed to.
 public struct MailboxBatch: ~Copyable {
-  var batch: MessageBatch
+  @usableFromInline var batch: MessageBatch
 
   @inline(__always)
   init(_ batch: consuming MessageBatch) { self.batch = batch }
@@ -53,13 +53,14 @@ public struct MailboxBatch: ~Copyable {
   public var mailbox: Mailbox { Mailbox(batch.mailbox) }
 
   /// The word given when the mailbox was opened.
+  @inlinable
   public var context: UInt64 { batch.context }
 
   /// The number of remaining messages.
   public var count: Int { batch.count }
 
   /// Takes the next message; nil when none is left, or the mailbox was closed meanwhile. O(1).
-  @inline(__always)
+  @inlinable @inline(__always)
   public mutating func next() -> Message? { batch.next() }
 }
 

@@ -79,11 +79,7 @@ extension EventLoop {
 
   @inline(__always)
   func copied(_ bytes: UnsafeRawBufferPointer) -> MessageBlock {
-    let block = messages.allocate(count: bytes.count)
-    if let start = bytes.baseAddress {
-      unsafe block.header.pointee.bytes.copyMemory(from: start, byteCount: bytes.count)
-    }
-    return block
+    unsafe messages.allocate(copying: bytes)
   }
 
   private func takeOfArena(_ bytes: UnsafeRawBufferPointer) -> MessageBlock? {

@@ -72,7 +72,7 @@ extension EventLoop {
     while left > 0, round > 0 {
       if ahead == 0 {
         ahead = min(Self.aheadMax, round)
-        if ahead > 1 { lookAhead(ahead) }
+        if ahead > 1, unsafe hot.pointee.mail.table.isLarge { lookAhead(ahead) }
       }
       guard let word = unsafe hot.pointee.mail.ready.popFirst() else { break }
       ahead -= 1
@@ -89,19 +89,15 @@ extension EventLoop {
   /// About the number of loads that a core keeps in flight.
   private static let aheadMax = 16
 
-  /// Reads what the next mailboxes' turns will want first: their counters and the first bytes of
+  /// Asks for what the next mailboxes' turns will want first: their counters and the first bytes of
   /// their first messages. One after the other each would be waited for.
   private func lookAhead(_ count: Int) {
-    var touched: UInt = 0
     for place in 0..<min(count, unsafe hot.pointee.mail.ready.count) {
       let slot = UInt32(truncatingIfNeeded: unsafe hot.pointee.mail.ready[place])
-      touched ^= unsafe UInt(hot.pointee.mail.table.counts(slot).pointee.handled)
+      unsafe Prefetch.line(at: hot.pointee.mail.table.counts(slot))
       let state = unsafe hot.pointee.mail.table.state(slot)
-      if let first = unsafe state.pointee.queue.first, unsafe first.header.pointee.count > 0 {
-        touched ^= unsafe UInt(first.header.pointee.bytes.load(as: UInt8.self))
-      }
+      if let first = unsafe state.pointee.queue.first { Prefetch.message(at: first.word) }
     }
-    unsafe hot.pointee.touched = touched
   }
 
   /// Answers how many the handler has taken.

@@ -45,8 +45,6 @@ public struct MessageBatch: ~Copyable {
   public let mailbox: MailboxID
   @usableFromInline let state: UnsafeMutablePointer<MailboxState>
   @usableFromInline var left: Int
-  /// What was read ahead, of no meaning: it is kept so that the reading is not left out.
-  @usableFromInline var touched: UInt8 = 0
 
   @inlinable @inline(__always)
   init(_ mailbox: MailboxID, _ state: UnsafeMutablePointer<MailboxState>, limit: Int) {
@@ -71,17 +69,8 @@ public struct MessageBatch: ~Copyable {
     guard left > 0, unsafe state.pointee.isServed, let block = unsafe state.pointee.queue.pop()
     else { return nil }
     left &-= 1
-    touch()
+    // It is still linked to the next one.
+    unsafe Prefetch.message(at: block.header.pointee.link)
     return Message(adopting: block)
-  }
-
-  /// Reads a byte of the message after the one at hand: its line comes from another core's cache
-  /// while the handler is busy with this one.
-  @inlinable @inline(__always)
-  mutating func touch() {
-    guard let next = unsafe state.pointee.queue.first else { return }
-    if unsafe next.header.pointee.count > 0 {
-      touched ^= unsafe next.header.pointee.bytes.load(as: UInt8.self)
-    }
   }
 }

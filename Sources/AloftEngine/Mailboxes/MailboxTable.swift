@@ -64,11 +64,13 @@ struct MailboxTable: ~Copyable {
     return unsafe state
   }
 
-  /// Reads from the state that an ID seems to name, so that its line is there when it is wanted.
+  /// Whether the states are too many to stay in a core's cache.
+  var isLarge: Bool { untouched > 2_048 }
+
+  /// Asks for the state that an ID seems to name.
   @inline(__always)
-  func touch(_ id: MailboxID) -> UInt {
-    let slot = id.slot
-    return unsafe slot < untouched ? UInt(state(slot).pointee.generation) : 0
+  func prefetch(_ id: MailboxID) {
+    if id.slot < untouched { unsafe Prefetch.line(at: state(id.slot)) }
   }
 
   /// A slot and its generation; nil when all are in use or used up, or there is no memory.
@@ -206,12 +208,9 @@ struct MailboxGates: @unchecked Sendable {
     unsafe (word(slot) + 12).assumingMemoryBound(to: Atomic<UInt32>.self)
   }
 
-  /// Any thread, any ID: reads the gate, so that its line is there when it is wanted.
+  /// Any thread, any ID: asks for the gate.
   @inline(__always)
-  static func touch(_ id: MailboxID) -> UInt {
-    guard let place = place(id) else { return 0 }
-    return UInt(place.depth)
-  }
+  static func prefetch(_ id: MailboxID) { place(id)?.prefetch() }
 
   /// Any thread, any ID: nil when no mailbox ever had its slot.
   @inline(__always)
@@ -237,6 +236,9 @@ struct MailboxPlace {
 
   @inline(__always)
   var gate: MailboxGate { unsafe MailboxGate(at: base) }
+
+  @inline(__always)
+  func prefetch() { unsafe Prefetch.line(at: base) }
 
   func countRefusals(_ count: Int = 1) {
     let word = unsafe (base + 8).assumingMemoryBound(to: Atomic<UInt32>.self)

@@ -95,11 +95,7 @@ extension EventLoop {
   /// Any thread: the same, with a copy of `bytes`.
   @inline(__always)
   package static func newMessage(copying bytes: UnsafeRawBufferPointer) -> MessageBlock {
-    let block = newMessage(count: bytes.count)
-    if let start = bytes.baseAddress {
-      unsafe block.header.pointee.bytes.copyMemory(from: start, byteCount: bytes.count)
-    }
-    return block
+    unsafe MessageMemory.current.allocate(copying: bytes)
   }
 
   /// At the end of a turn: others' memory goes back to them, and what is not needed to the system.

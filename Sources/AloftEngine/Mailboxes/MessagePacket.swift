@@ -28,7 +28,17 @@ struct MessagePacket {
   init(_ pool: MessagePool) {
     block = pool.allocate(count: Self.bytesMax)
     unsafe block.header.pointee.count = 0
+    Prefetch.bytes(Self.aheadBytes, at: start, forWriting: true)
   }
+
+  /// Another core has read these lines last. They are taken back this far ahead of the writes,
+  /// which would wait for them one after the other.
+  private static var aheadBytes: Int { 512 }
+
+  private var start: UInt { block.word &+ UInt(MessageBlock.headerBytes) }
+
+  /// For the receiver.
+  func prefetch() { unsafe Prefetch.bytes(Int(block.header.pointee.count), at: start) }
 
   init(word: UInt) { block = MessageBlock(address: word & ~EventLoop.Tag.mask) }
 
@@ -43,11 +53,13 @@ struct MessagePacket {
     let used = unsafe Int(block.header.pointee.count)
     let end = used &+ Self.stride(bytes.count)
     if end > Self.bytesMax { return false }
-    let place = unsafe block.header.pointee.bytes + used
+    let place = unsafe block.address + (MessageBlock.headerBytes &+ used)
+    if used <= Self.bytesMax - Self.aheadBytes - 128 {
+      Prefetch.bytes(128, at: UInt(bitPattern: place) &+ UInt(Self.aheadBytes), forWriting: true)
+    }
     unsafe place.storeBytes(of: entry, as: Entry.self)
     if let start = bytes.baseAddress {
-      unsafe (place + MemoryLayout<Entry>.stride).copyMemory(
-        from: start, byteCount: bytes.count)
+      unsafe (place + MemoryLayout<Entry>.stride).copyShort(from: start, count: bytes.count)
     }
     unsafe block.header.pointee.count = UInt32(truncatingIfNeeded: end)
     unsafe block.header.pointee.tag &+= 1
@@ -73,17 +85,13 @@ struct MessagePacket {
 extension EventLoop {
   /// Gives each message of a packet a block of this loop's memory, and puts it in its mailbox.
   func deliver(_ packet: MessagePacket) {
-    // The mailboxes may be in no cache. Reading all of them first has their lines come at the same
-    // time; one after the other, each would be waited for.
-    var touched: UInt = 0
-    unsafe packet.forEach { entry, _ in
-      touched ^= unsafe hot.pointee.mail.table.touch(entry.target)
+    packet.prefetch()
+    if unsafe hot.pointee.mail.table.isLarge {
+      unsafe packet.forEach { entry, _ in unsafe hot.pointee.mail.table.prefetch(entry.target) }
     }
-    unsafe hot.pointee.touched = touched
     let tick = unsafe UInt32(truncatingIfNeeded: hot.pointee.tick)
     unsafe packet.forEach { entry, bytes in
-      let block = messages.allocate(count: Int(entry.count))
-      unsafe block.header.pointee.bytes.copyMemory(from: bytes, byteCount: Int(entry.count))
+      let block = unsafe copied(UnsafeRawBufferPointer(start: bytes, count: Int(entry.count)))
       unsafe block.header.pointee.target = entry.target
       unsafe block.header.pointee.tag = entry.tag
       unsafe block.header.pointee.priority = entry.priority

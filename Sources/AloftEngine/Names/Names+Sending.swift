@@ -163,7 +163,7 @@ extension Names {
       // 0 is nobody: a record without an address.
       unsafe targets[place] = target ?? Target(word: 0)
     }
-    unsafe EventLoop.touch(UnsafeBufferPointer(rebasing: targets[..<keys.count]))
+    unsafe EventLoop.prefetch(UnsafeBufferPointer(rebasing: targets[..<keys.count]))
   }
 
   /// A connection is written to on its own loop: at once here, from elsewhere when the loop comes
@@ -319,21 +319,21 @@ extension Names {
 }
 
 extension EventLoop {
-  /// Any thread: reads from the mailboxes that are about to be sent to. One after the other each
+  /// Any thread: asks for the mailboxes that are about to be sent to. One after the other each
   /// would be waited for.
-  static func touch(_ targets: UnsafeBufferPointer<Target>) {
+  static func prefetch(_ targets: UnsafeBufferPointer<Target>) {
     guard let loop = unsafe unretainedCurrent else { return }
     unsafe loop._withUnsafeGuaranteedRef { loop in
-      var touched: UInt = 0
       for place in 0..<targets.count {
         let target = unsafe targets[place]
         guard target.isMailbox else { continue }
         let id = MailboxID(rawValue: target.rawValue)
-        touched ^=
-          unsafe id.loop == loop.number
-          ? loop.hot.pointee.mail.table.touch(id) : MailboxGates.touch(id)
+        if id.loop == loop.number {
+          unsafe loop.hot.pointee.mail.table.prefetch(id)
+        } else {
+          MailboxGates.prefetch(id)
+        }
       }
-      unsafe loop.hot.pointee.touched = touched
     }
   }
 
