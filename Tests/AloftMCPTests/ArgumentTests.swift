@@ -72,6 +72,15 @@ struct Period: ToolArguments {
     #expect(error?.description == sentence)
   }
 
+  @Test("Of many unknown arguments ten are named")
+  func manyUnknown() throws {
+    let others = (1...500).map { #","x\#($0)":1"# }.joined()
+    let error = #expect(throws: ArgumentError.self) { try read(#"{"customer":"a"\#(others)}"#) }
+    let sentence = try #require(error?.description)
+    #expect(sentence.contains("'x10'") && !sentence.contains("'x11'"))
+    #expect(sentence.hasSuffix("nor are 490 more"))
+  }
+
   @Test("Names may be escaped, and come in any order")
   func names() throws {
     let found = try read(#"{"limit":5,"\u0063ustomer":"a\u00e9\n"}"#)

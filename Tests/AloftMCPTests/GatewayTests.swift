@@ -8,7 +8,7 @@ import ToolWeb
 @Suite(.timeLimit(.minutes(3)), .serialized) struct GatewayTests {
   /// Keeps a count for its client, and ends on request.
   private static let server = #"""
-    import json, os, sys
+    import json, os, signal, sys
 
     def send(**message):
         print(json.dumps({"jsonrpc": "2.0", **message}), flush=True)
@@ -43,6 +43,8 @@ import ToolWeb
             send(id=id, result=text(f"count {count}"))
         elif method == "tools/call" and params["name"] == "exit":
             os._exit(3)
+        elif method == "tools/call" and params["name"] == "kill":
+            os.kill(params["arguments"]["pid"], signal.SIGKILL)
         elif method == "tools/call" and params["name"] == "once":
             mark = params["arguments"]["mark"]
             if not os.path.exists(mark):
@@ -79,8 +81,8 @@ import ToolWeb
             send(id=id, error={"code": -32601, "message": "no " + method})
     """#
 
-  /// A gateway that runs until `body` returns.
-  private func serving(
+  /// A gateway that runs until `body` returns, unless that kills it.
+  func serving(
     _ arguments: [String] = [], command: String? = nil, _ body: (Web, Process) async throws -> Void
   ) async throws {
     let folder = FileManager.default.temporaryDirectory
@@ -102,6 +104,7 @@ import ToolWeb
     try await Runtime.with { clients in
       try await body(Web(runtime: clients, address: .init("127.0.0.1", port)), gateway)
     }
+    if !gateway.isRunning, gateway.terminationStatus == SIGKILL { return }
     gateway.terminate()
     while gateway.isRunning { try await Task.sleep(for: .milliseconds(10)) }
     #expect(gateway.terminationStatus == 0)
@@ -281,7 +284,7 @@ import ToolWeb
       #expect(health.hasSuffix("ok\n"))
       web.path = "/"
       let refusal = try await web.ask("GET")
-      #expect(refusal.contains("there are /mcp, /health and /metrics"))
+      #expect(refusal.contains("there are /mcp, /health, /metrics, /status"))
     }
   }
 

@@ -21,6 +21,38 @@ import Testing
     #expect(1...2 ~= text.split(separator: "\n").count { $0 == "changed" })
   }
 
+  @Test("Log messages don't pile up for a client that doesn't read", .timeLimit(.minutes(3)))
+  func reports() async throws {
+    let server = ToolServer("talker", version: "1")
+    let (ends, end) = AsyncStream.makeStream(of: Void.self)
+    server.addTool("talk", "Logs 64 MiB.") { (_: NoArguments, call) in
+      for _ in 1...64 { call.log(.info, String(repeating: "x", count: 1 << 20)) }
+      end.finish()
+      return "done"
+    }
+    let (input, output) = (Pipe(), Pipe())
+    let theirs = [input.fileHandleForReading, output.fileHandleForWriting].map(\.fileDescriptor)
+    // As some parent processes leave them.
+    for descriptor in theirs { #expect(fcntl(descriptor, F_SETFL, O_NONBLOCK) == 0) }
+    async let served: Void = server.serve(input: theirs[0], output: theirs[1])
+    let call = #"{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"talk"}}"#
+    input.fileHandleForWriting.write(Data("\(call)\n".utf8))
+    for await _ in ends {}
+    let count: Int = await withCheckedContinuation { continuation in
+      runThread {
+        var all = Data()
+        while !String(decoding: all.suffix(100), as: UTF8.self).contains("done") {
+          all += output.fileHandleForReading.availableData
+        }
+        continuation.resume(returning: all.count >> 20)
+      }
+    }
+    // What the writer has taken, and what waits.
+    #expect(16...34 ~= count)
+    try input.fileHandleForWriting.close()
+    await served
+  }
+
   @Test("CRLF, empty lines and a last line without an end are read, and calls under way answered")
   func lines() async throws {
     let server = ToolServer("echo", version: "1")

@@ -72,6 +72,31 @@ import ToolWeb
     }
   }
 
+  @Test("A subscription holds at any node, and a client that listened at one goes on at another")
+  func subscriptions() async throws {
+    try await serving(TaskStories.Gates()) { cluster in
+      let (a, b, uri) = (cluster["a"], cluster["b"], "file:///plan")
+      for server in [a.server, b.server] {
+        server.addResource(uri, name: "plan") { ResourceContents(uri: uri, text: "") }
+      }
+      let session = try await a.web.begin()
+      // The other node knows the session before the subscription.
+      _ = try await b.web.call(1, "ping", session: session).all()
+      let first = try await a.web.open("GET", Web.fields(session))
+      _ = try await a.web.call(2, "resources/subscribe", #""uri":"\#(uri)""#, session: session)
+        .all()
+      a.server.resourceChanged(uri)
+      try await first.read(until: "resources/updated")
+      let last = try #require(events(first.text).last)
+      // A later write that b has applied shows that it has the subscription.
+      _ = try await b.web.begin()
+      let second = try await b.web.open("GET", Web.fields(session) + ["last-event-id: \(last.id)"])
+      try await second.read(until: "text/event-stream")
+      b.server.resourceChanged(uri)
+      try await second.read(until: "resources/updated")
+    }
+  }
+
   @Test("A client that ends its session cancels its calls, wherever they run")
   func end() async throws {
     let gates = TaskStories.Gates()

@@ -81,7 +81,8 @@ public struct ToolCall: Sendable {
       "notifications/progress",
       .members(
         ("progressToken", .text(token)), ("progress", .number(value)),
-        ("total", total.map(JSON.number)), ("message", message?.json)), for: request.id)
+        ("total", total.map(JSON.number)), ("message", message?.json)), for: request.id, as: .report
+    )
   }
 
   /// Writes into the client's log, if the client wants messages of this level.
@@ -95,7 +96,7 @@ public struct ToolCall: Sendable {
     guard let least, level >= least, !Task.isCancelled else { return }
     client.notify(
       "notifications/message", ["level": level.rawValue.json, "data": message.json],
-      for: request.id)
+      for: request.id, as: .report)
   }
 
   /// Asks the client's user, by a form that is made of the type of the answer: strings, numbers,

@@ -6,6 +6,8 @@ package struct ToolMessage: Sendable {
   package enum Kind: Sendable, Equatable {
     /// A notification, or a question to the client's user.
     case event
+    /// Progress or a log message, which a client that is far behind can do without.
+    case report
     /// A notification that something has changed: while it waits, a second one says nothing more.
     case signal
     /// The answer to a request, with its code if it is an error.

@@ -5,7 +5,8 @@ internal import Synchronization
 final class Feed<Element: Sendable>: Sendable {
   @safe
   private struct State {
-    var values: [Element] = []
+    /// A slice, whose first value can be removed without moving the others.
+    var values: ArraySlice<Element> = []
     var waiter: UnsafeContinuation<Element?, Never>?
     var isOver = false
     var observer: (@Sendable () -> Void)?

@@ -2,7 +2,7 @@ internal import AloftAtomics
 internal import Glibc
 internal import Synchronization
 
-/// Reads lines of a descriptor that blocks.
+/// Reads lines of a descriptor, and blocks meanwhile.
 package struct LineReader {
   /// Longer lines are no messages: arguments with a large file in them stay below it.
   static let lengthMax = 64 << 20
@@ -41,11 +41,13 @@ package struct LineReader {
   /// What has arrived; nil at the end.
   private func read() -> [UInt8]? {
     while true {
+      var failure: Int32 = 0
       let part = unsafe [UInt8](unsafeUninitializedCapacity: 1 << 16) { buffer, count in
-        count = unsafe max(Glibc.read(descriptor, buffer.baseAddress, buffer.count), 0)
+        count = unsafe Glibc.read(descriptor, buffer.baseAddress, buffer.count)
+        if count < 0 { (count, failure) = (0, errno) }
       }
       if !part.isEmpty { return part }
-      guard errno == EINTR else { return nil }
+      guard mayRetry(descriptor, POLLIN, after: failure) else { return nil }
     }
   }
 }
@@ -138,10 +140,18 @@ package final class LineWriter: @unchecked Sendable {
       let count = unsafe bytes.withUnsafeBytes { all in
         unsafe Glibc.write(descriptor, all.baseAddress! + written, all.count - written)
       }
-      if count > 0 { written += count } else if errno != EINTR { return false }
+      guard count > 0 || mayRetry(descriptor, POLLOUT, after: errno) else { return false }
+      written += max(count, 0)
     }
     return true
   }
+}
+
+/// Waits until a descriptor is ready that the parent process has made non-blocking.
+private func mayRetry(_ descriptor: Int32, _ event: Int32, after failure: Int32) -> Bool {
+  guard failure == EAGAIN else { return failure == EINTR }
+  var wanted = pollfd(fd: descriptor, events: Int16(event), revents: 0)
+  return unsafe poll(&wanted, 1, -1) >= 0 || errno == EINTR
 }
 
 /// Runs `body` on a thread of its own, which ends with it.

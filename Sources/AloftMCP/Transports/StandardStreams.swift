@@ -31,7 +31,10 @@ extension ToolServer {
   /// Serves one client on two descriptors, which stay open.
   package func serve(input: Int32, output: Int32, grace: Duration = .seconds(1)) async {
     let lines = LineWriter(descriptor: output)
-    let client = ToolClient(of: self) { lines.write($0.bytes, isSignal: $0.kind == .signal) }
+    let client = ToolClient(of: self) { message in
+      if message.kind == .report, lines.isFull { return }
+      lines.write(message.bytes, isSignal: message.kind == .signal)
+    }
     // Reading blocks, and so must not hold one of the threads that tasks share.
     await withCheckedContinuation { continuation in
       runThread {

@@ -21,6 +21,7 @@ final class GatewayCluster: Sendable {
 
   /// How long a request waits for a home that is neither in reach nor declared dead.
   private static let patience = Duration.seconds(10)
+  private static let pause = Duration.milliseconds(20)
 
   private let gateway: Gateway
   private let node: Node
@@ -42,7 +43,7 @@ final class GatewayCluster: Sendable {
   /// For clients.
   var endpoint: HTTPEndpoint { gateway.endpoint(keeper: keeper, relay: relay) }
 
-  /// Why sessions can't begin or move; nil while they can.
+  /// Why sessions can't be served; nil while they can.
   var problem: String? {
     get async { await node.status()?.isAccepting == true ? nil : "no majority is in reach" }
   }
@@ -82,12 +83,20 @@ extension GatewayCluster {
     _ request: HTTPRequest, _ session: String, _ principal: String?
   ) async throws -> HTTPResponse? {
     guard [.get, .post, .delete].contains(request.method),
-      var home = try await keeper.home(of: session, principal), await keeper.newHome() != home
+      var home = try await keeper.home(of: session, principal)
     else { return nil }
+    // Without its lease it may have been declared dead, and have a process that is outdated.
+    if let status = await node.status(), status.isAccepting, NodeIncarnation(status) == home {
+      return nil
+    }
     let body = try await request.body.collect(upTo: gateway.http.messageBytesMax)
     var end = ContinuousClock.now + Self.patience
     var (hasDeclined, isRepeated) = (false, false)
     while ContinuousClock.now < end, let status = await node.status() {
+      guard status.isAccepting else {
+        try await Task.sleep(for: Self.pause)
+        continue
+      }
       let here = NodeIncarnation(status)
       if hasDeclined || !home.isAlive(in: status) {
         // For a session that has ended, this gateway's endpoint says so.
@@ -107,9 +116,9 @@ extension GatewayCluster {
         if !isRepeated { end = .now + Self.patience }
         isRepeated = true
       }
-      try await Task.sleep(for: .milliseconds(20))
+      try await Task.sleep(for: Self.pause)
     }
-    return .text("the gateway of this session is out of reach: try again\n", .serviceUnavailable)
+    return .text("the session's gateway, or a majority, is out of reach\n", .serviceUnavailable)
   }
 
   /// The answer to a message that the home may have got before it ended; nil to send it again.
