@@ -72,8 +72,8 @@ struct DoorScenario: Scenario {
     return try inTurn(servers.map { ($0.kind.rawValue, $0) }, part.config, context)
   }
 
-  /// Two loops beside one. The pipelines are deep, so that the load takes little of the cores, which
-  /// it shares with the loops where there are only two.
+  /// Two loops beside one. The pipelines are deep, so that the load takes little of the cores,
+  /// which it shares with the loops where there are only two.
   private func twoLoops(
     _ service: RoleDoor.Service, _ files: DoorServer.Files, _ context: RunContext
   ) throws -> [Figure] {

@@ -51,8 +51,10 @@ enum Clients {
       configuration: .init(tlsConfiguration: tls, timeout: .seconds(60), serverName: "localhost"))
     client.connect()
     try await check("Hummingbird") { path, body in
-      guard let body else { return try await client.get(path).body }
-      return try await client.post(path, body: body).body
+      // Its `get` and `post` name no host, which RFC 9112 has a server refuse.
+      let request = TestClient.Request(
+        path, method: body == nil ? .get : .post, authority: "localhost", body: body)
+      return try await client.execute(request).body
     }
     try await client.shutdown()
   }
