@@ -142,6 +142,7 @@ public final class Pool<Resource: Sendable>: Sendable {
     let task = holders == nil ? 0 : currentTask()
     if let holders, holders.areAll(task) { throw PoolError.nested(holders.count(of: task)) }
     let waiter = TaskWaiter(self, task)
+    defer { waiter.acquireAnswer() }
     let home = store.home
     return try await withTaskCancellationHandler {
       unsafe try await withUnsafeThrowingContinuation { continuation in

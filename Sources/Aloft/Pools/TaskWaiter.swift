@@ -1,5 +1,6 @@
 internal import AloftEngine
 internal import AloftPool
+import Synchronization
 
 /// A task that waits for a lease.
 @safe
@@ -9,6 +10,9 @@ final class TaskWaiter<Resource: Sendable>: PoolWaiter, @unchecked Sendable {
   private let pool: Unmanaged<Pool<Resource>>
   private let task: UInt
   private var continuation: UnsafeContinuation<(UInt64, Resource), any Error>?
+  /// Shows ThreadSanitizer the order that the continuation gives: it doesn't see one that is
+  /// resumed before its task has suspended, and would report the first use of the resource.
+  private let isAnswered = Atomic<Bool>(false)
 
   init(_ pool: Pool<Resource>, _ task: UInt) {
     unsafe self.pool = .passUnretained(pool)
@@ -28,7 +32,11 @@ final class TaskWaiter<Resource: Sendable>: PoolWaiter, @unchecked Sendable {
     wait(at: home, timeout: timeout)
   }
 
+  /// For the task, when it goes on.
+  func acquireAnswer() { _ = isAnswered.load(ordering: .acquiring) }
+
   private func take() -> UnsafeContinuation<(UInt64, Resource), any Error>? {
+    isAnswered.store(true, ordering: .releasing)
     defer { unsafe continuation = nil }
     return unsafe continuation
   }
