@@ -38,6 +38,14 @@ package func read<Value: BitwiseCopyable>(
   return value
 }
 
+/// The same for a parameter that must not be NULL.
+package func read<Value: BitwiseCopyable>(
+  required source: UnsafePointer<Value>?, _ name: StaticString, or value: Value
+) throws(AloftError) -> Value {
+  guard unsafe source != nil else { throw .null(name) }
+  return unsafe try read(source, or: value)
+}
+
 private let structBytesMax = 4_096
 
 /// Writes as much of ours as a caller's struct has room for, and zeroes what it has beyond.

@@ -12,8 +12,7 @@ public func aloft_tools_add_resource(
   _ tools: OpaquePointer!, _ resource: UnsafePointer<aloft_resource>!
 ) -> Int32 {
   unsafe ToolsHandle.with(tools) { handle in
-    guard unsafe resource != nil else { throw AloftError.null("resource") }
-    let given = unsafe try read(resource, or: aloft_resource())
+    let given = unsafe try read(required: resource, "resource", or: aloft_resource())
     let uri = unsafe try givenText(given.uri, "uri")
     let name = unsafe try givenText(given.name, "name")
     let about = unsafe try text(given.about, "about")
@@ -93,8 +92,7 @@ public func aloft_tools_add_prompt(
   _ tools: OpaquePointer!, _ prompt: UnsafePointer<aloft_prompt>!
 ) -> Int32 {
   unsafe ToolsHandle.with(tools) { handle in
-    guard unsafe prompt != nil else { throw AloftError.null("prompt") }
-    let given = unsafe try read(prompt, or: aloft_prompt())
+    let given = unsafe try read(required: prompt, "prompt", or: aloft_prompt())
     let name = unsafe try givenText(given.name, "name")
     let about = unsafe try givenText(given.about, "about")
     let functions = unsafe try readFunctions(

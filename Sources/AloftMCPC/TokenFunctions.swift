@@ -10,8 +10,7 @@ public func aloft_tools_authorize(
   _ tools: OpaquePointer!, _ authorization: UnsafePointer<aloft_authorization>!
 ) -> Int32 {
   unsafe ToolsHandle.with(tools) { handle in
-    guard unsafe authorization != nil else { throw AloftError.null("authorization") }
-    let given = unsafe try read(authorization, or: aloft_authorization())
+    let given = unsafe try read(required: authorization, "authorization", or: aloft_authorization())
     let resource = unsafe try givenText(given.resource, "resource")
     guard resource.contains("://") else {
       throw AloftError(

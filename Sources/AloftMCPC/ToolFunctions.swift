@@ -34,8 +34,7 @@ public func aloft_tools_add(
   _ tools: OpaquePointer!, _ tool: UnsafePointer<aloft_tool>!
 ) -> Int32 {
   unsafe ToolsHandle.with(tools) { handle in
-    guard unsafe tool != nil else { throw AloftError.null("tool") }
-    let given = unsafe try read(tool, or: aloft_tool())
+    let given = unsafe try read(required: tool, "tool", or: aloft_tool())
     let name = unsafe try givenText(given.name, "name")
     guard ToolServer.isToolName(name) else {
       throw AloftError(ALOFT_EINVAL, "\(ToolServer.toolNames), not '\(name.prefix(200))'")

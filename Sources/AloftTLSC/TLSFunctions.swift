@@ -12,8 +12,7 @@ public func aloft_tls_server(
 ) -> Int32 {
   completing {
     guard let tls = unsafe tls else { throw AloftError.null("tls") }
-    guard unsafe options != nil else { throw AloftError.null("options") }
-    let given = unsafe try read(options, or: aloft_tls_server_options())
+    let given = unsafe try read(required: options, "options", or: aloft_tls_server_options())
     let certificates = unsafe try readCertificates(given.certificates, given.certificates_count)
     let server = unsafe try TLSServer(certificates, TLSServer.Options(given))
     unsafe tls.pointee = SecurityHandle(.tls(server), server: server).handOut()

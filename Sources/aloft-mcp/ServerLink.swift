@@ -166,8 +166,7 @@ final class ServerLink: Sendable {
   }
 
   private static func request(_ number: Int, _ method: String, _ params: JSON?) -> JSON {
-    .members(
-      ("jsonrpc", "2.0"), ("id", .integer(number)), ("method", method.json), ("params", params))
+    Request.json(id: .integer(number), method, params)
   }
 }
 

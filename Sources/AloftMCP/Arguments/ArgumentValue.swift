@@ -23,14 +23,19 @@ public struct ArgumentError: Error, Sendable, CustomStringConvertible {
   }
 }
 
+extension JSONText {
+  /// What was read from this argument, or the error that says what it should have been.
+  fileprivate func expecting<Value>(_ what: String, _ read: Value?) throws(ArgumentError) -> Value {
+    guard let read else { throw ArgumentError(expected: what, got: self) }
+    return read
+  }
+}
+
 extension String: ArgumentValue {
   public static var schema: JSON { ["type": "string"] }
 
   public init(argument: JSONText) throws(ArgumentError) {
-    guard let value = argument.string else {
-      throw ArgumentError(expected: "a string", got: argument)
-    }
-    self = value
+    self = try argument.expecting("a string", argument.string)
   }
 }
 
@@ -38,10 +43,7 @@ extension Bool: ArgumentValue {
   public static var schema: JSON { ["type": "boolean"] }
 
   public init(argument: JSONText) throws(ArgumentError) {
-    guard let value = argument.boolean else {
-      throw ArgumentError(expected: "true or false", got: argument)
-    }
-    self = value
+    self = try argument.expecting("true or false", argument.boolean)
   }
 }
 
@@ -49,10 +51,7 @@ extension Int: ArgumentValue {
   public static var schema: JSON { ["type": "integer"] }
 
   public init(argument: JSONText) throws(ArgumentError) {
-    guard let value = argument.integer else {
-      throw ArgumentError(expected: "a whole number", got: argument)
-    }
-    self = value
+    self = try argument.expecting("a whole number", argument.integer)
   }
 }
 
@@ -60,10 +59,7 @@ extension Double: ArgumentValue {
   public static var schema: JSON { ["type": "number"] }
 
   public init(argument: JSONText) throws(ArgumentError) {
-    guard let value = argument.number else {
-      throw ArgumentError(expected: "a number", got: argument)
-    }
-    self = value
+    self = try argument.expecting("a number", argument.number)
   }
 }
 

@@ -82,10 +82,11 @@ package final class Request: Sendable {
   }
 
   /// The message that it came as, to be read by another process.
-  package var json: JSON {
-    .members(
-      ("jsonrpc", "2.0"), ("id", id.map(JSON.text)), ("method", method.json),
-      ("params", params.map(JSON.text)))
+  package var json: JSON { Self.json(id: id.map(JSON.text), method, params.map(JSON.text)) }
+
+  /// The message of a request; without an id, that of a notification.
+  package static func json(id: JSON?, _ method: String, _ params: JSON?) -> JSON {
+    .members(("jsonrpc", "2.0"), ("id", id), ("method", method.json), ("params", params))
   }
 
   /// A member of the parameters that must be there, as a string.

@@ -23,9 +23,7 @@ extension HTTPEndpoint {
   /// belong to no request of the session, and are dropped.
   private static func replay(_ requests: some Sequence<Request>, to peer: any MessagePeer) {
     func send(_ method: String, _ params: JSONText?, id: String?) {
-      let message = JSON.members(
-        ("jsonrpc", "2.0"), ("id", id?.json), ("method", method.json),
-        ("params", params.map(JSON.text)))
+      let message = Request.json(id: id?.json, method, params.map(JSON.text))
       if case .request(let request) = try? IncomingMessage(message.bytes) { peer.receive(request) }
     }
     for request in requests {
