@@ -266,6 +266,7 @@ struct aloft__raft {
   uint64_t stored_by[NODES];   // as far as each has said in this term
   uint64_t commit_told[NODES]; // of that: what each has heard of as committed
   uint64_t commit_seen;
+  uint64_t news_index; // `next_index` when the timer `news` was started
   uint64_t snapshot_index; // of the newest snapshot on this disk
   uint64_t reply_limit; // the last index that the message at hand vouches for
   bool answers_former;  // libraft answers for entries of a former term's leader

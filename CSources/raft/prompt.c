@@ -57,7 +57,9 @@ uint64_t aloft__raft_commit_for(const aloft__raft *r, uint8_t node) {
 static void on_news(uv_timer_t *timer);
 
 static void tell_soon(aloft__raft *r) {
-  if (!uv_is_active((uv_handle_t *)&r->news)) { uv_timer_start(&r->news, on_news, 1, 0); }
+  if (uv_is_active((uv_handle_t *)&r->news)) { return; }
+  r->news_index = r->next_index;
+  uv_timer_start(&r->news, on_news, 1, 0);
 }
 
 // A follower has answered that it lacks the entry before a message: libraft goes back, but would
@@ -142,6 +144,11 @@ static bool some_lack_news(const aloft__raft *r) {
 static void on_news(uv_timer_t *timer) {
   aloft__raft *r = timer->data;
   if (r->dead || r->leading_term == 0 || !some_lack_news(r)) { return; }
+  // Entries follow each other, and the next one brings the news.
+  if (r->next_index != r->news_index) {
+    tell_soon(r);
+    return;
+  }
   beat(r);
   aloft__raft_after(r);
 }

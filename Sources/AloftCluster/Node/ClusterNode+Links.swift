@@ -213,11 +213,30 @@ extension ClusterNode: ReplicatedLogClient {
   }
 
   package func send(to id: NodeID, message: UnsafeRawBufferPointer) {
+    if case .send(let earlier) = unsafe pacer.offer(message, to: id, now: Self.now()) {
+      send(earlier)
+      return unsafe sendAtOnce(to: id, message: message)
+    }
+    guard pacerTimer == nil else { return }
+    pacerTimer = loop.startTimer(afterMilliseconds: StandbyPacer.delayMs) { [self] in
+      pacerTimer = nil
+      send(pacer.release())
+    }
+  }
+
+  private func send(_ released: [StandbyPacer.Released]) {
+    for (id, message) in released {
+      unsafe message.withUnsafeBytes { unsafe sendAtOnce(to: id, message: $0) }
+    }
+  }
+
+  private func sendAtOnce(to id: NodeID, message: UnsafeRawBufferPointer) {
     let result = unsafe links.send(to: id, stream: NodeStream.log, kind: NodeKind.log, message)
     if result != .accepted { unsafe counts.pointee.logMessagesDropped += 1 }
   }
 
   package func membersChanged(_ members: [LogMember]) {
+    send(pacer.setMembers(members))
     sessions.votersChanged(members)
     handle(.logMembers(members))
   }

@@ -28,6 +28,8 @@ package final class ClusterNode: @unchecked Sendable {
   let store: NodeStore
   package internal(set) var links: LinkTable!
   var log: (any NodeLog)?
+  var pacer = StandbyPacer()
+  var pacerTimer: TimerID?
   let names: RemoteNames
   /// Nil if all seeds are addresses.
   private var seedNames: SeedNames?
@@ -319,6 +321,7 @@ package final class ClusterNode: @unchecked Sendable {
     guard !isStopped else { return }
     isStopped = true
     if let tickTimer { loop.cancelTimer(tickTimer) }
+    if let pacerTimer { loop.cancelTimer(pacerTimer) }
     for probe in probes.values { probe.end() }
     // Their callbacks retain this node.
     probes = [:]
