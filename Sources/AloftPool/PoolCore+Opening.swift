@@ -24,6 +24,7 @@ extension PoolCore {
   }
 
   /// Whether one more would be opened, if an upstream allows an attempt.
+  @inline(__always)
   var isSomethingMissing: Bool {
     let open = openCount + openingCount + closingCount
     let forWaiters = queue.count > openingCount && open < limits.sizeMax + limits.overflowMax

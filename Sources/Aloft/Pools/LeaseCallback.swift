@@ -1,4 +1,4 @@
-internal import AloftEngine
+public import AloftEngine
 public import AloftPool
 
 extension Pool {
@@ -19,6 +19,7 @@ extension Pool {
   /// - Parameter waitMax: how long to wait at most; nil for the default in the pool's options.
   /// - Parameter body: gets the lease, or an error: `timedOut`, `queueFull`, `upstreamDown`,
   ///   `closed`, or `invalidOption` for a `waitMax` out of range.
+  @inlinable
   public func lease(
     waitMax: Duration? = nil,
     then body: @escaping @Sendable (consuming Result<Lease<Resource>, PoolError>) -> Void
@@ -27,38 +28,18 @@ extension Pool {
     let lease = store.tryTake(position)
     if lease != 0 { return body(.success(Lease(store, lease, isLoops: position >= 0))) }
     do throws(PoolError) {
-      let timeout = try timeout(waitMax)
-      store.home.wait(CallbackWaiter(store, opener, body), timeout: timeout)
+      // The store lives as long as there is anything to be granted.
+      let store = unsafe Unmanaged.passUnretained(store)
+      try makeWaiter(waitMax, isTask: false).wait { answer in
+        switch answer {
+        case .granted(let lease):
+          unsafe store._withUnsafeGuaranteedRef { body(.success(Lease($0, lease, isLoops: true))) }
+        case .refused(let error): body(.failure(error))
+        case .cancelled: preconditionFailure("only tasks are cancelled")
+        }
+      }
     } catch {
       body(.failure(error))
     }
-  }
-}
-
-/// A callback that waits for a lease.
-@safe
-private final class CallbackWaiter<Resource: Sendable>: PoolWaiter, @unchecked Sendable {
-  // @unchecked: immutable. Store and opener live as long as there is anything to be granted.
-  private let store: Unmanaged<PoolStore<Resource>>
-  private let opener: Unmanaged<PoolOpener<Resource>>
-  private let body: @Sendable (consuming Result<Lease<Resource>, PoolError>) -> Void
-
-  init(
-    _ store: PoolStore<Resource>, _ opener: PoolOpener<Resource>,
-    _ body: @escaping @Sendable (consuming Result<Lease<Resource>, PoolError>) -> Void
-  ) {
-    unsafe self.store = .passUnretained(store)
-    unsafe self.opener = .passUnretained(opener)
-    self.body = body
-    super.init()
-  }
-
-  override func granted(_ lease: UInt64) {
-    unsafe store._withUnsafeGuaranteedRef { body(.success(Lease($0, lease, isLoops: true))) }
-  }
-
-  override func refused(_ refusal: PoolRefusal) {
-    let cause = unsafe opener._withUnsafeGuaranteedRef { $0.lastError.value }
-    body(.failure(PoolError(refusal, cause: cause)))
   }
 }

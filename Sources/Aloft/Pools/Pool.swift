@@ -82,6 +82,7 @@ public final class Pool<Resource: Sendable>: Sendable {
   ///   the calling task itself holds all resources by calls of this method (detected in pools of up
   ///   to 8 resources; in larger ones the task waits until `timedOut`); `CancellationError` when
   ///   the task is cancelled while it waits; errors of `body`.
+  @inlinable
   public nonisolated(nonsending) func withLease<Value>(
     waitMax: Duration? = nil,
     _ body: nonisolated(nonsending) (Resource) async throws -> Value
@@ -89,22 +90,30 @@ public final class Pool<Resource: Sendable>: Sendable {
     let taken = store.tryTake(store.position())
     let (lease, resource) =
       taken != 0 ? (taken, store.resource(of: taken)) : try await wait(waitMax)
-    holders?.note(lease, by: currentTask())
+    noteHolder(of: lease)
     do {
       let value = try await body(resource)
-      holders?.forget(lease)
-      // A lease that was taken back in the meantime is over all the same.
-      _ = store.giveBack(lease)
+      end(held: lease, isSound: true)
       return value
     } catch {
-      holders?.forget(lease)
-      _ = store.giveBack(lease, .doubtful)
+      end(held: lease, isSound: false)
       throw error
     }
   }
 
+  @usableFromInline
+  func noteHolder(of lease: UInt64) { holders?.note(lease, by: currentTask()) }
+
+  /// A lease that was taken back in the meantime is over all the same.
+  @usableFromInline
+  func end(held lease: UInt64, isSound: Bool) {
+    holders?.forget(lease)
+    _ = isSound ? store.giveBack(lease) : store.giveBack(lease, .doubtful)
+  }
+
   /// Takes a lease, waiting for one if needed. It ends with its scope, or by `end`. Use this where
   /// `withLease` doesn't fit. Throws as `withLease` does.
+  @inlinable
   public nonisolated(nonsending) func lease(waitMax: Duration? = nil) async throws
     -> Lease<Resource>
   {
@@ -134,33 +143,40 @@ public final class Pool<Resource: Sendable>: Sendable {
     return LocalPool(store, position)
   }
 
-  @inline(__always)
-  private nonisolated(nonsending) func wait(
-    _ limit: Duration?
-  ) async throws -> (UInt64, Resource) {
-    let timeout = try timeout(limit)
-    let task = holders == nil ? 0 : currentTask()
-    if let holders, holders.areAll(task) { throw PoolError.nested(holders.count(of: task)) }
-    let waiter = TaskWaiter(self, task)
+  /// Part of its caller: in a task that prefers an executor, each call of an asynchronous function
+  /// and each return takes the task's lock.
+  @inlinable @inline(__always)
+  nonisolated(nonsending) func wait(_ limit: Duration?) async throws -> (UInt64, Resource) {
+    let waiter = try makeWaiter(limit, isTask: true)
+    let store = unsafe Unmanaged.passUnretained(store)
     defer { waiter.acquireAnswer() }
-    let home = store.home
     return try await withTaskCancellationHandler {
       unsafe try await withUnsafeThrowingContinuation { continuation in
-        unsafe waiter.wait(home, timeout, continuation)
+        waiter.wait { answer in
+          switch answer {
+          case .granted(let lease):
+            // At once: until the task runs, the lease may have been taken back.
+            let resource = unsafe store._withUnsafeGuaranteedRef { $0.resource(of: lease) }
+            unsafe continuation.resume(returning: (lease, resource))
+          case .refused(let error): unsafe continuation.resume(throwing: error)
+          case .cancelled: unsafe continuation.resume(throwing: CancellationError())
+          }
+        }
       }
     } onCancel: {
-      waiter.cancel(at: home)
+      waiter.cancel()
     }
   }
 
-  /// The error of a refusal for `task`, or for 0.
-  func error(_ refusal: PoolRefusal, _ task: UInt) -> PoolError {
-    PoolError(refusal, cause: opener.lastError.value, own: holders?.count(of: task) ?? 0)
-  }
-
-  /// How long to wait, in nanoseconds; 0 for no limit.
-  func timeout(_ limit: Duration?) throws(PoolError) -> UInt64 {
-    limit == nil ? waitMax : try PoolOptions.nanoseconds(limit, "waitMax")
+  /// - Throws: `invalidOption` for the limit; `nestedLease` for a task that would wait for itself.
+  @usableFromInline
+  func makeWaiter(_ limit: Duration?, isTask: Bool) throws(PoolError) -> LeaseWaiter {
+    let timeout = limit == nil ? waitMax : try PoolOptions.nanoseconds(limit, "waitMax")
+    let holder = isTask ? holders.map { (holders: $0, task: currentTask()) } : nil
+    if let (holders, task) = holder, holders.areAll(task) {
+      throw PoolError.nested(holders.count(of: task))
+    }
+    return LeaseWaiter(store.home, lastError: opener.lastError, timeout: timeout, holder: holder)
   }
 
   // MARK: Control

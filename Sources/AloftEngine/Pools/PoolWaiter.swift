@@ -9,13 +9,13 @@ import Synchronization
 open class PoolWaiter: @unchecked Sendable {
   // @unchecked: the messages are the pool's while they are under way, `index` and `generation` are
   // its home's, `phase` is atomic; subclasses prove their own.
-  private var memory: UnsafeMutablePointer<PoolMessage>?
+  @exclusivity(unchecked) private var memory: UnsafeMutablePointer<PoolMessage>?
   /// Nanoseconds of the runtime's clock; 0 for none.
-  var deadline: UInt64 = 0
-  var since: UInt64 = 0
+  @safe @exclusivity(unchecked) final var deadline: UInt64 = 0
+  @safe @exclusivity(unchecked) final var since: UInt64 = 0
   /// What the pool's home calls it.
-  var index: UInt32 = 0
-  var generation: UInt32 = 0
+  @safe @exclusivity(unchecked) final var index: UInt32 = 0
+  @safe @exclusivity(unchecked) final var generation: UInt32 = 0
   private let phase = Atomic<UInt8>(Phase.new)
   private enum Phase { static let new: UInt8 = 0, waiting: UInt8 = 1, cancelled: UInt8 = 2 }
 
@@ -25,7 +25,7 @@ open class PoolWaiter: @unchecked Sendable {
 
   /// One to wait by and one to cancel by, allocated when a message is needed: at home there is
   /// none. For the thread that waits or cancels, one after the other.
-  var messages: UnsafeMutablePointer<PoolMessage> {
+  final var messages: UnsafeMutablePointer<PoolMessage> {
     if let memory = unsafe memory { return unsafe memory }
     let made = UnsafeMutablePointer<PoolMessage>.allocate(capacity: 2)
     unsafe made.initialize(repeating: PoolMessage(), count: 2)

@@ -1,0 +1,87 @@
+internal import AloftAtomics
+public import AloftEngine
+public import AloftPool
+import Synchronization
+
+/// A task or a callback that waits for a lease. It doesn't know the resource's type, because
+/// generic code would look types up at each wait.
+@safe
+@usableFromInline
+final class LeaseWaiter: PoolWaiter, @unchecked Sendable {
+  // @unchecked: `body` is set before the waiter is known to any thread that answers, and taken by
+  // the one that does. The home, whose handler has `lastError`, lives as long as anybody waits.
+
+  /// What came of waiting.
+  @frozen @usableFromInline
+  enum Answer {
+    case granted(UInt64)
+    case refused(PoolError)
+    case cancelled
+  }
+
+  private let home: Unmanaged<PoolCoordinator>
+  private let lastError: Unmanaged<Locked<(any Error)?>>
+  /// In nanoseconds; 0 for no limit.
+  private let timeout: UInt64
+  /// The waiting task and the pool's record of who holds its leases, if the pool has one.
+  private let holder: (holders: LeaseHolders, task: UInt)?
+  @safe @exclusivity(unchecked) private var body: ((Answer) -> Void)?
+  /// Shows ThreadSanitizer the order that a continuation gives: it doesn't see one that is resumed
+  /// before its task has suspended, and would report the first use of the resource.
+  private let isAnswered = Atomic<Bool>(false)
+
+  init(
+    _ home: PoolCoordinator, lastError: Locked<(any Error)?>, timeout: UInt64,
+    holder: (holders: LeaseHolders, task: UInt)?
+  ) {
+    unsafe self.home = .passUnretained(home)
+    unsafe self.lastError = .passUnretained(lastError)
+    self.timeout = timeout
+    self.holder = holder
+    super.init()
+  }
+
+  /// Released unanswered: its home's loop has ended.
+  deinit { body?(.refused(PoolError(.closed))) }
+
+  /// Once. `body` is called once, on the pool's home unless the waiter was cancelled before.
+  @usableFromInline
+  func wait(_ body: @escaping (Answer) -> Void) {
+    if isCancelled { return body(.cancelled) }
+    self.body = body
+    unsafe home._withUnsafeGuaranteedRef { wait(at: $0, timeout: timeout) }
+  }
+
+  /// Any thread, once, while the pool lives.
+  @usableFromInline
+  func cancel() { unsafe home._withUnsafeGuaranteedRef { cancel(at: $0) } }
+
+  /// For a task, when it goes on.
+  @usableFromInline
+  func acquireAnswer() { _ = isAnswered.load(ordering: .acquiring) }
+
+  private func answer(_ answer: Answer) {
+    let body = body.take()
+    isAnswered.store(true, ordering: .releasing)
+    body?(answer)
+  }
+
+  @usableFromInline
+  override func granted(_ lease: UInt64) { answer(.granted(lease)) }
+
+  @usableFromInline
+  override func refused(_ refusal: PoolRefusal) {
+    if refusal == .cancelled { return answer(.cancelled) }
+    let cause = unsafe lastError._withUnsafeGuaranteedRef { $0.value }
+    let own = holder.map { $0.holders.count(of: $0.task) } ?? 0
+    answer(.refused(PoolError(refusal, cause: cause, own: own)))
+  }
+}
+
+/// The running task, only to be compared; 0 outside of tasks. Counts a reference.
+func currentTask() -> UInt {
+  unsafe withUnsafeCurrentTask { task in
+    guard let task = unsafe task else { return 0 }
+    return unsafe unsafeBitCast(task, to: UInt.self)
+  }
+}
