@@ -33,10 +33,11 @@ let linksLibraft = Context.environment["ALOFT_LIBRAFT"] != "0"
 let libraft: [Target.Dependency] = linksLibraft ? ["CRaft"] : []
 let libraftC = strictC + (linksLibraft ? [] : [.define("ALOFT_WITHOUT_LIBRAFT")])
 
-let logic: [Target.Dependency] = [
-  "AloftQueue", "AloftRegistry", "AloftPool", "AloftSupervision", "AloftMembership",
-  "AloftSession",
+// Programs without a cluster neither build nor link the logic of clusters.
+let loopLogic: [Target.Dependency] = [
+  "AloftQueue", "AloftRegistry", "AloftPool", "AloftSupervision",
 ]
+let logic: [Target.Dependency] = loopLogic + ["AloftMembership", "AloftSession"]
 
 let package = Package(
   name: "aloft",
@@ -103,15 +104,15 @@ let package = Package(
       exclude: [
         "Benchmarks", "CHANGELOG.md", "CSources/abi/aloft.map", "CSources/abi/aloft_mcp.map",
         "CSources/abi/aloft_node.map", "CSources/abi/aloft_node_mcp.map",
-        "CSources/abi/aloft_tls.map", "CSources/cache", "CSources/files", "CSources/libraft",
+        "CSources/abi/aloft_tls.map", "CSources/files", "CSources/intrinsics", "CSources/libraft",
         "CSources/loop", "CSources/openssl", "CSources/raft", "CSources/uv", "CSources/zlib",
         "LICENSE", "README.md", "Sources", "Tests", "docs", "packaging", "script",
       ],
       sources: ["CSources/abi"], publicHeadersPath: "include", cSettings: strictC),
 
     // Floor 1: bricks.
-    .target(name: "CAloftCache", path: "CSources/cache", cSettings: strictC),
-    .target(name: "AloftAtomics", swiftSettings: strict),
+    .target(name: "CAloftIntrinsics", path: "CSources/intrinsics", cSettings: strictC),
+    .target(name: "AloftAtomics", dependencies: ["CAloftIntrinsics"], swiftSettings: strict),
     .target(
       name: "CAloftLoop", dependencies: ["CUV"], path: "CSources/loop",
       publicHeadersPath: "include", cSettings: strictC),
@@ -148,9 +149,7 @@ let package = Package(
     .target(name: "AloftHTTPCodec", swiftSettings: strict),
 
     // Floor 3: the engine.
-    .target(
-      name: "AloftEngine", dependencies: ["AloftAtomics", "CAloftCache"] + logic,
-      swiftSettings: strict),
+    .target(name: "AloftEngine", dependencies: ["AloftAtomics"] + loopLogic, swiftSettings: strict),
 
     // One encrypted connection, by OpenSSL: for programs' own, for links and for clients of nodes.
     .target(
@@ -159,7 +158,7 @@ let package = Package(
 
     // Floor 4: wings, which never import each other.
     .target(
-      name: "AloftUV", dependencies: ["AloftAtomics", "AloftEngine", "CAloftLoop"] + logic,
+      name: "AloftUV", dependencies: ["AloftAtomics", "AloftEngine", "CAloftLoop"] + loopLogic,
       swiftSettings: strict),
     .target(
       name: "AloftSim", dependencies: ["AloftAtomics", "AloftEngine", "AloftRaft"] + logic,
@@ -184,7 +183,7 @@ let package = Package(
 
     // Floor 5: the rim.
     .target(
-      name: "Aloft", dependencies: ["AloftAtomics", "AloftEngine", "AloftUV"] + logic,
+      name: "Aloft", dependencies: ["AloftAtomics", "AloftEngine", "AloftUV"] + loopLogic,
       // For the `bytes` of a span, which end with it.
       swiftSettings: strict + [.enableExperimentalFeature("Lifetimes")]),
     .target(
@@ -205,7 +204,7 @@ let package = Package(
       dependencies: [
         "Aloft", "AloftAtomics", "AloftEngine", "AloftHTTP", "AloftHTTPCodec", "AloftUV", "CAloft",
         "CUV",
-      ] + logic,
+      ] + loopLogic,
       swiftSettings: strict),
 
     .target(

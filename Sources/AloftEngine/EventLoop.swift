@@ -78,7 +78,6 @@ package final class EventLoop: @unchecked Sendable {
       throw AloftError(
         .loopLimit, "this process has \(ConnectionID.loopsMax) event loops, the maximum")
     }
-    Self.keyMade
     Fork.isWatched
     self.number = number
     unsafe entry = LoopTable.entries + number
@@ -142,21 +141,6 @@ package final class EventLoop: @unchecked Sendable {
 
   // MARK: The thread
 
-  // Atomic and not lazy, which would cost each message a call. No key has the number of this.
-  private static let currentKey = Atomic<pthread_key_t>(.max)
-
-  /// Made with the first loop.
-  private static let keyMade: Void = {
-    var key = pthread_key_t()
-    precondition(unsafe pthread_key_create(&key, nil) == 0, "no thread-specific key left")
-    currentKey.store(key, ordering: .releasing)
-  }()
-
-  /// Where the loop whose thread this is lies in memory; 0 elsewhere. Counts no reference.
-  static var currentAddress: UInt {
-    unsafe UInt(bitPattern: pthread_getspecific(currentKey.load(ordering: .relaxed)))
-  }
-
   /// The loop whose thread this is.
   package static var current: EventLoop? {
     unsafe unretainedCurrent?.takeUnretainedValue()
@@ -165,7 +149,7 @@ package final class EventLoop: @unchecked Sendable {
   /// The same, unretained: for what happens with each message.
   @inline(__always)
   static var unretainedCurrent: Unmanaged<EventLoop>? {
-    guard let pointer = unsafe pthread_getspecific(currentKey.load(ordering: .relaxed)) else {
+    guard let pointer = unsafe UnsafeRawPointer(bitPattern: ThreadLocal.eventLoop) else {
       return nil
     }
     return unsafe Unmanaged<EventLoop>.fromOpaque(pointer)
@@ -180,20 +164,17 @@ package final class EventLoop: @unchecked Sendable {
   package func enterThread() {
     unsafe entry.pointee.loop = unsafe .passUnretained(self)
     unsafe entry.pointee.thread.store(UInt(pthread_self()), ordering: .releasing)
-    unsafe pthread_setspecific(
-      Self.currentKey.load(ordering: .relaxed), Unmanaged.passUnretained(self).toOpaque())
+    ThreadLocal.eventLoop = unsafe UInt(bitPattern: Unmanaged.passUnretained(self).toOpaque())
     unsafe hot.pointee.poolBefore = MessageMemory.enter(messages.address)
   }
 
   /// The thread is no loop's any more: it is a forked child's.
-  static func forgetCurrent() {
-    pthread_setspecific(currentKey.load(ordering: .relaxed), nil)
-  }
+  static func forgetCurrent() { ThreadLocal.eventLoop = 0 }
 
   /// The reverse, after the driver has run.
   package func leaveThread() {
     leaveEpoch()
-    pthread_setspecific(Self.currentKey.load(ordering: .relaxed), nil)
+    Self.forgetCurrent()
     messages.flush()
     _ = unsafe MessageMemory.enter(hot.pointee.poolBefore)
     unsafe entry.pointee.thread.store(0, ordering: .releasing)

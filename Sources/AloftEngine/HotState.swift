@@ -142,17 +142,19 @@ struct WordQueue: ~Copyable {
 
   deinit { unsafe words.deallocate() }
 
+  @inline(__always)
   mutating func append(_ word: UInt) {
     if count == capacity { grow() }
-    unsafe words[(head + count) & (capacity - 1)] = word
-    count += 1
+    unsafe words[(head &+ count) & (capacity &- 1)] = word
+    count &+= 1
   }
 
+  @inline(__always)
   mutating func popFirst() -> UInt? {
     guard count > 0 else { return nil }
     let word = unsafe words[head]
-    head = (head + 1) & (capacity - 1)
-    count -= 1
+    head = (head &+ 1) & (capacity &- 1)
+    count &-= 1
     return word
   }
 
@@ -160,6 +162,7 @@ struct WordQueue: ~Copyable {
   @inline(__always)
   subscript(_ place: Int) -> UInt { unsafe words[(head &+ place) & (capacity &- 1)] }
 
+  @inline(never)
   private mutating func grow() {
     let larger = UnsafeMutablePointer<UInt>.allocate(capacity: capacity * 2)
     for index in 0..<count { unsafe larger[index] = words[(head + index) & (capacity - 1)] }

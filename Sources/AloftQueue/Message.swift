@@ -1,3 +1,4 @@
+import AloftAtomics
 public import Synchronization
 
 /// Bytes that are sent from one mailbox or connection to another: a reference to a
@@ -109,7 +110,7 @@ extension MessageBlock {
   /// A block with one reference and room for `count` bytes, which are not initialised: of the
   /// calling thread's ``MessagePool``, or from malloc on a thread without one.
   public static func allocate(count: Int) -> MessageBlock {
-    let pool = MessagePool.currentAddress
+    let pool = ThreadLocal.messagePool
     return pool != 0
       ? MessagePool(address: pool).allocate(count: count) : allocateLarge(count: count)
   }
@@ -152,14 +153,23 @@ extension MessageBlock {
   }
 
   /// Takes the memory back to where it came from, and the reference to what holds the bytes.
+  @inline(never)
   public static func free(_ block: MessageBlock) {
+    let owner = unsafe block.header.pointee.pool
+    guard owner != 0, owner == ThreadLocal.messagePool, unsafe block.header.pointee.region == 0
+    else { return freeAny(block) }
+    MessagePool(address: owner).free(block)
+  }
+
+  @inline(never)
+  private static func freeAny(_ block: MessageBlock) {
     if unsafe block.header.pointee.region != 0 {
       release(
         unsafe MessageBlock(
           UnsafeMutablePointer(bitPattern: block.header.pointee.region).unsafelyUnwrapped))
     }
     let owner = unsafe block.header.pointee.pool
-    let current = MessagePool.currentAddress
+    let current = ThreadLocal.messagePool
     if owner == 0 {
       unsafe block.address.deallocate()
     } else if owner == current {
@@ -192,22 +202,6 @@ extension MessageBlock {
 }
 
 extension MessagePool {
-  private static let threadPool = Atomic<UInt>(0)
-
-  /// Once, before the first pool: how to find the pool of the calling thread, its address or 0. The
-  /// engine knows threads, this module doesn't.
-  public static func findPools(by function: @convention(c) () -> UInt) {
-    threadPool.store(unsafe unsafeBitCast(function, to: UInt.self), ordering: .releasing)
-  }
-
-  /// The address of the calling thread's pool; 0 when it has none.
-  @inline(__always)
-  static var currentAddress: UInt {
-    let word = threadPool.load(ordering: .acquiring)
-    guard word != 0 else { return 0 }
-    return unsafe unsafeBitCast(word, to: (@convention(c) () -> UInt).self)()
-  }
-
   /// The owner: a message of the bytes, which lie in `region`. Takes over one reference to that.
   @inline(__always)
   public func allocate(

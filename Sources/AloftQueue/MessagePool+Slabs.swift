@@ -196,9 +196,14 @@ extension MessagePool {
     while node != 0 {
       let block = unsafe MessageBlock(UnsafeMutablePointer(bitPattern: node).unsafelyUnwrapped)
       node = unsafe block.header.pointee.link
-      for place in 0..<(unsafe Int(block.header.pointee.count)) {
-        free(MessageBlock(address: unsafe block.carriedAddresses[place]))
+      let carried = unsafe 0..<Int(block.header.pointee.count)
+      // Their lines are in another core's cache, and will be written to next: a read would fetch
+      // them to be shared, and the write once more.
+      if node != 0 { Prefetch.message(at: node, forWriting: true) }
+      for place in carried {
+        unsafe Prefetch.message(at: block.carriedAddresses[place], forWriting: true)
       }
+      for place in carried { free(MessageBlock(address: unsafe block.carriedAddresses[place])) }
       free(block)
     }
   }

@@ -312,6 +312,7 @@ extension MessagePool {
   }
 
   /// Into its slab.
+  @inline(never)
   private func putBack(_ block: MessageBlock) {
     let slab = unsafe MessageSlab.of(block)
     block.scribble()

@@ -50,7 +50,7 @@ struct PacketStories {
         let (id, message) = (ids[number % 3], Self.message(number, &random))
         sent[id, default: []].append(message)
         if number % 3 == 0 {
-          let result = message.bytes.withUnsafeBytes { EventLoop.send(copying: $0, to: id) }
+          let result = message.bytes.withUnsafeBytes { id.send(copying: $0) }
           #expect(result == .accepted)
         } else {
           let block = Self.block(message)

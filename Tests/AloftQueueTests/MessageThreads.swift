@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftQueue
 import Glibc
 import Synchronization
@@ -22,18 +23,8 @@ enum CountedMemory {
 
 /// What the engine does: tells a message's release whose pool the calling thread uses.
 enum ThreadPool {
-  nonisolated(unsafe) private static var key = pthread_key_t.max
-
-  private static let prepared: Void = {
-    precondition(pthread_key_create(&key, nil) == 0)
-    MessagePool.findPools { UInt(bitPattern: pthread_getspecific(ThreadPool.key)) }
-  }()
-
   /// The calling thread is the pool's owner from here on; of none with nil.
-  static func use(_ pool: MessagePool?) {
-    prepared
-    pthread_setspecific(key, UnsafeRawPointer(bitPattern: pool?.address ?? 0))
-  }
+  static func use(_ pool: MessagePool?) { ThreadLocal.messagePool = pool?.address ?? 0 }
 
   /// Runs `body` as the owner of a pool, which ends afterwards.
   static func with<Value>(

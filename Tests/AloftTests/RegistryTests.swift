@@ -46,6 +46,49 @@ struct RegistryTests {
     }
   }
 
+  /// Names of up to 32 bytes are compared word by word, in the caller's own code.
+  @Test("Hashed names of each length find their own mailbox, and bytes sent to them arrive there")
+  func lengths() async throws {
+    try await Runtime.with(.init(eventLoops: 2)) { runtime in
+      let (registry, inbox) = (runtime.registry, Inbox())
+      // Of each length: zeroes, which also fill a name's last word up, and a one at each place.
+      let texts: [[UInt8]] = (1...41).flatMap { length in
+        (0...length).map { one in (0..<length).map { $0 == one ? 1 : 0 } }
+      }
+      let names = try texts.map { try Registry.Name($0.span.bytes) }
+      #expect(Set(names).count == texts.count)
+      var mailboxes: [Mailbox] = []
+      for name in names {
+        #expect(registry.lookUp(name) == nil)
+        mailboxes.append(try await runtime.mailbox(handler: inbox))
+        try registry.register(name, mailboxes.last!)
+      }
+      for (place, name) in names.enumerated() {
+        #expect(registry.lookUp(name) == .mailbox(mailboxes[place]))
+        #expect(registry.lookUp(name.description) == .mailbox(mailboxes[place]))
+      }
+      try await runtime.eventLoops[0].run {
+        for (place, name) in names.enumerated() {
+          #expect(Self.send("\(place)", to: name, registry) == .accepted)
+        }
+      }
+      try await inbox.wait(for: names.count)
+      #expect(Set(inbox.texts) == Set(names.indices.map { "\($0)" }))
+      for (name, mailbox) in zip(names, mailboxes) {
+        #expect(await mailbox.statistics()?.handled == 1)
+        try registry.unregister(name, mailbox)
+        #expect(Self.send("late", to: name, registry) == .unknown)
+      }
+    }
+  }
+
+  private static func send(
+    _ text: String, to name: Registry.Name, _ registry: Registry
+  ) -> RouteResult {
+    let bytes = Array(text.utf8)
+    return registry.send(bytes.span.bytes, to: name)
+  }
+
   private static func life(
     _ registry: Registry, _ key: some RegistryKey & Sendable, _ first: Mailbox, _ second: Mailbox
   ) async throws {

@@ -32,7 +32,7 @@ struct ImportTests {
   static func allowed(_ module: Substring) -> Set<String>? {
     switch module {
     // Glibc for threads and the locks that they wait at.
-    case "AloftAtomics": system
+    case "AloftAtomics": system.union(["CAloftIntrinsics"])
     case "AloftText": ["Glibc"]
     case "AloftCertificates": ["AloftText", "COpenSSL"]
     // Sessions are owned by what the membership says owns their slots.
@@ -41,7 +41,7 @@ struct ImportTests {
     case "AloftRaft": ["AloftMembership"]
     // No C, no clock, no socket, no random source, and not each other.
     case let name where logic.contains(String(name)): ["AloftAtomics", "Synchronization"]
-    case "AloftEngine": belowEngine.union(system).union(["CAloftCache"])
+    case "AloftEngine": belowEngine.union(system)
     case "AloftTLSSession": ["AloftCertificates", "AloftEngine", "COpenSSL", "Glibc"]
     case "AloftUV": belowWings.union(system).union(["CAloftLoop", "Dispatch"])
     case "AloftSim": belowWings.union(system)

@@ -16,7 +16,7 @@ public import AloftQueue
 /// mailbox's own loop no atomic operation is needed; other threads need a few. **Blocking**: no
 /// call blocks.
 public struct Mailbox: Hashable, Sendable {
-  let id: MailboxID
+  @usableFromInline let id: MailboxID
 
   @inline(__always)
   init(_ id: MailboxID) { self.id = id }
@@ -25,6 +25,7 @@ public struct Mailbox: Hashable, Sendable {
   public var rawValue: UInt64 { id.rawValue }
 
   /// Accepts any 64 bits. With bits that identify no mailbox, sends return `closed`.
+  @inlinable
   public init(rawValue: UInt64) { id = MailboxID(rawValue: rawValue) }
 
   /// Whether it accepts messages at this moment.
@@ -52,11 +53,9 @@ public struct Mailbox: Hashable, Sendable {
 
   /// Sends a copy of `bytes`.
   @discardableResult
-  @inline(__always)
+  @inlinable @inline(__always)
   public func send(_ bytes: RawSpan, priority: MessagePriority = .normal) -> SendResult {
-    unsafe bytes.withUnsafeBytes {
-      unsafe AloftEngine.EventLoop.send(copying: $0, to: id, priority: priority.rawValue)
-    }
+    unsafe bytes.withUnsafeBytes { unsafe id.send(copying: $0, priority: priority.rawValue) }
   }
 
   /// Sends an array of bytes: `send([1, 2])` sends two bytes.

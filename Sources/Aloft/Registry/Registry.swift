@@ -1,5 +1,5 @@
-internal import AloftAtomics
-internal import AloftEngine
+public import AloftAtomics
+public import AloftEngine
 internal import AloftRegistry
 internal import AloftUV
 
@@ -28,8 +28,13 @@ internal import AloftUV
 /// `docs/architecture/REGISTRY.md` shows that no name outlives its owner.
 public struct Registry: Sendable {
   let names: Names
+  /// That of `names`, for look-ups that are part of programs' own code.
+  @usableFromInline let looker: NameLooker
 
-  init(_ names: Names) { self.names = names }
+  init(_ names: Names) {
+    self.names = names
+    looker = names.looker
+  }
 
   /// What a name stands for.
   public enum Target: Hashable, Sendable {
@@ -59,10 +64,14 @@ public struct Registry: Sendable {
   }
 
   /// Looks up a name that was hashed before: for names that are used repeatedly.
-  @inline(__always)
+  @inlinable @inline(__always)
   public func lookUp(_ name: Name) -> Target? {
-    name.withKey { find($0) }
+    guard let id = name.mailboxAtOnce(in: looker) else { return find(name.rebuilt) }
+    return .mailbox(Mailbox(rawValue: id))
   }
+
+  @usableFromInline @inline(never)
+  func find(_ name: Name) -> Target? { name.withKey { find($0) } }
 
   /// Looks up a number of 64 bits.
   public func lookUp(_ id: UInt64) -> Target? { names.find(id).flatMap { Target($0) } }
@@ -105,12 +114,12 @@ public struct Registry: Sendable {
   @inline(__always)
   private func find(_ bytes: UnsafeRawBufferPointer) -> Target? {
     guard Name.lengths ~= bytes.count else { return nil }
-    return unsafe find(names.looker.key(bytes))
+    return unsafe find(looker.key(bytes))
   }
 
   @inline(__always)
   private func find(_ key: NameKey) -> Target? {
-    guard let word = names.looker.find(key) else { return nil }
+    guard let word = looker.find(key) else { return nil }
     let target = AloftRegistry.Target(word: word)
     if target.isMailbox { return .mailbox(Mailbox(rawValue: target.rawValue)) }
     return findRare(key, target)

@@ -82,22 +82,26 @@ extension Registry {
   public func send(
     _ bytes: RawSpan, to name: String, priority: MessagePriority = .normal
   ) -> SendResult {
-    send(Self.copy(bytes), to: name, priority: priority)
+    send(bytes, to: lookUp(name), priority)
   }
 
   /// Sends a copy of `bytes` to a name that was hashed before.
   @discardableResult
-  @inline(__always)
+  @inlinable @inline(__always)
   public func send(
     _ bytes: RawSpan, to name: Name, priority: MessagePriority = .normal
   ) -> SendResult {
-    send(Self.copy(bytes), to: name, priority: priority)
+    guard let id = name.mailboxAtOnce(in: looker) else {
+      return send(bytes, to: find(name.rebuilt), priority)
+    }
+    return RouteResult(Mailbox(rawValue: id).send(bytes, priority: priority))
   }
 
-  @inline(__always)
-  private static func copy(_ bytes: RawSpan) -> Message {
-    unsafe bytes.withUnsafeBytes {
-      unsafe Message(adopting: AloftEngine.EventLoop.newMessage(copying: $0))
+  @usableFromInline
+  func send(_ bytes: RawSpan, to target: Target?, _ priority: MessagePriority) -> SendResult {
+    guard let target else { return .unknown }
+    return unsafe bytes.withUnsafeBytes {
+      unsafe names.send(copying: $0, to: target.word, priority: priority.rawValue)
     }
   }
 

@@ -77,15 +77,12 @@ public struct IDTableOf<Key: HashKey>: HashTable, ~Copyable, Sendable {
       var start = 0
       while start < keys.count {
         let count = min(batch, keys.count &- start)
-        var touched: UInt = 0
         for place in 0..<count {
           let hash = unsafe core.hash(keys[start &+ place])
           let home = core.lines.home(hash)
           unsafe ways[place] = (hash, home)
-          touched |= core.lines.lines[home].loadRelaxed(HashLine.header)
+          Prefetch.line(of: core.lines.lines[home])
         }
-        // Every born line has this bit; it's asked for so that the loads are made.
-        assert(touched & HashLine.born != 0)
         for place in 0..<count {
           let key = unsafe keys[start &+ place]
           let (hash, home) = unsafe ways[place]

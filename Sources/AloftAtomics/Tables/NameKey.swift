@@ -18,6 +18,9 @@ public struct NameKey {
   }
 }
 
+/// A name of 1...32 bytes, filled up with zeroes.
+public typealias ShortName = (UInt64, UInt64, UInt64, UInt64)
+
 extension NameKey: CustomStringConvertible {
   /// The name as bytes of their own.
   public var bytes: [UInt8] {

@@ -24,6 +24,27 @@ public struct NameLooker: @unchecked Sendable {
   /// Any thread; writes nothing.
   @inlinable @inline(__always)
   public func find(_ name: NameKey) -> UInt64? {
-    unsafe core.pointee.find(name, core.pointee.lines.home(name.hash))
+    let home = unsafe core.pointee.lines.home(name.hash)
+    if let value = unsafe core.pointee.findHere(name.words, name.hash, home) {
+      return UInt64(value)
+    }
+    return findSlowly(name.words, name.hash, home)
+  }
+
+  /// Out of line, so that callers don't copy the core for it.
+  @usableFromInline @inline(never)
+  func findSlowly(_ name: NameWords, _ hash: UInt, _ home: Int) -> UInt64? {
+    unsafe core.pointee.findSlowly(name, hash, home)
+  }
+
+  /// Any thread; writes nothing. The value of a short name, if it is found at the first look. Nil
+  /// says nothing: `find` has the answer.
+  @inlinable @inline(__always)
+  public func findAtOnce(_ words: ShortName, length: Int, hash: UInt) -> UInt64? {
+    let home = unsafe core.pointee.lines.home(hash)
+    let value = unsafe core.pointee.findHere(NameLayout.mark(hash, length), home) {
+      NameRecord.isSame($0, words, length: length)
+    }
+    return value.map { UInt64($0) }
   }
 }

@@ -49,18 +49,16 @@ extension NameTable {
     _ keys: UnsafeBufferPointer<NameKey>, _ body: (_ place: Int, _ value: UInt64?) -> Void
   ) {
     unsafe withUnsafeTemporaryAllocation(of: Int.self, capacity: Self.batch) { homes in
-      var touched: UInt = 0
       for place in 0..<keys.count {
         let home = unsafe core.lines.home(keys[place].hash)
         unsafe homes[place] = home
-        touched |= core.lines.lines[home].loadRelaxed(HashLine.header)
+        Prefetch.line(of: core.lines.lines[home])
       }
       for place in 0..<keys.count {
         let key = unsafe keys[place]
-        touched |= unsafe core.touch(
-          NameLayout.mark(key.hash, key.words.length), homes[place])
+        let mark = NameLayout.mark(key.hash, key.words.length)
+        if let record = unsafe core.likelyRecord(mark, homes[place]) { Prefetch.line(of: record) }
       }
-      assert(touched & HashLine.born != 0)
       for place in 0..<keys.count {
         body(place, unsafe core.find(keys[place], homes[place]))
       }

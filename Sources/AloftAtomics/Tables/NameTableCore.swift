@@ -82,6 +82,18 @@ enum NameRecord {
     }
     return record.loadAcquire(Self.name &+ full) == UInt(name.last)
   }
+
+  /// The same for a short name.
+  @inlinable @inline(__always)
+  static func isSame<Memory: AtomicMemory>(
+    _ record: Memory, _ words: ShortName, length: Int
+  ) -> Bool {
+    @inline(__always) func has(_ index: Int, _ word: UInt64) -> Bool {
+      record.loadAcquire(name &+ index) == UInt(UInt64(littleEndian: word))
+    }
+    return has(0, words.0) && (length <= 8 || has(1, words.1))
+      && (length <= 16 || has(2, words.2)) && (length <= 24 || has(3, words.3))
+  }
 }
 
 /// How ``NameTable`` finds a name in the lines of ``HashLinesCore``, which has the operations that
@@ -120,14 +132,19 @@ public struct NameTableCore<Memory: AtomicMemory> {
   /// come to. Else nil says nothing.
   @inlinable @inline(__always)
   func findHere(_ name: NameWords, _ hash: UInt, _ home: Int) -> UInt? {
+    findHere(NameLayout.mark(hash, name.length), home) { NameRecord.isSame($0, name) }
+  }
+
+  @inlinable @inline(__always)
+  func findHere(_ mark: UInt, _ home: Int, isSame: (_ record: Memory) -> Bool) -> UInt? {
     let line = lines.lines[home]
     let header = line.loadAcquire(HashLine.header)
-    var matches = Self.matches(NameLayout.mark(hash, name.length), line, header)
+    var matches = Self.matches(mark, line, header)
     while matches != 0 {
       let slot = matches.trailingZeroBitCount &- Int(bitPattern: HashLine.slotShift)
       // Words of a first line are entries, old ones at worst: they lead to memory.
       let record = lines.pool[NameLayout.piece(line.loadAcquire(NameLayout.word(slot)))]
-      if NameRecord.isSame(record, name) {
+      if isSame(record) {
         let value = record.loadAcquire(NameRecord.value)
         return Lines.isUnchanged(line, since: header) ? value : nil
       }
@@ -140,26 +157,24 @@ public struct NameTableCore<Memory: AtomicMemory> {
   static func matches(_ mark: UInt, _ line: Memory, _ bits: UInt) -> UInt {
     var matches: UInt = 0
     for slot in 0..<NameLayout.slots {
-      let isEqual = NameLayout.mark(line.loadAcquire(NameLayout.word(slot))) == mark
+      let entry = line.loadAcquire(NameLayout.word(slot))
+      let isEqual = UInt32(truncatingIfNeeded: entry) == UInt32(truncatingIfNeeded: mark)
       matches |= isEqual ? HashLine.bit(slot) : 0
     }
     return matches & bits
   }
 
-  /// Loads the piece of the entry with this mark, if there is one in the first line: a look-up
-  /// that follows finds it in the cache. What it answers means nothing.
+  /// The piece of the first entry with this mark in the first line, to be prefetched.
   @inlinable @inline(__always)
-  func touch(_ mark: UInt, _ index: Int) -> UInt {
-    let line = lines.lines[index]
-    let header = line.loadAcquire(HashLine.header)
-    let matches = Self.matches(mark, line, header)
-    if matches == 0 { return header }
+  func likelyRecord(_ mark: UInt, _ home: Int) -> Memory? {
+    let line = lines.lines[home]
+    let matches = Self.matches(mark, line, line.loadAcquire(HashLine.header))
+    if matches == 0 { return nil }
     let slot = matches.trailingZeroBitCount &- Int(bitPattern: HashLine.slotShift)
-    return lines.pool[NameLayout.piece(line.loadAcquire(NameLayout.word(slot)))].loadRelaxed(0)
-      | header
+    return lines.pool[NameLayout.piece(line.loadAcquire(NameLayout.word(slot)))]
   }
 
-  /// The same in all lines, from any one on.
+  /// Looks in all lines, from any one on.
   @inlinable @inline(never)
   func tryFindAnywhere(_ name: NameWords, _ hash: UInt, _ start: Int) -> UInt?? {
     let (first, header) = lines.line(for: hash, from: start)

@@ -39,9 +39,7 @@ public func aloft_mailbox_send_bytes(
 ) -> Int32 {
   returning {
     let (bytes, rank) = (unsafe try readBytes(data, length), try readPriority(priority))
-    return unsafe EventLoop.send(
-      copying: bytes, to: MailboxID(rawValue: mailbox.id), priority: rank
-    ).code
+    return unsafe MailboxID(rawValue: mailbox.id).send(copying: bytes, priority: rank).code
   }
 }
 

@@ -132,7 +132,6 @@ public func aloft_registry_send_bytes(
     guard let target = runtime.names.find(unsafe try runtime.names.read(key)) else {
       return ALOFT_ENONAME
     }
-    let message = Message(adopting: unsafe EventLoop.newMessage(copying: bytes))
-    return runtime.names.send(message, toAny: target, priority: rank).code
+    return unsafe runtime.names.send(copying: bytes, to: target, priority: rank).code
   }
 }

@@ -36,6 +36,24 @@ struct CreditCache: ~Copyable {
     unsafe listed.deallocate()
   }
 
+  /// Takes a credit: one that is kept, or from the gate, and a few more to keep.
+  @inline(__always)
+  mutating func reserve(_ id: MailboxID, at gate: @autoclosure () -> MailboxGate) -> SendResult {
+    take(id) ? .accepted : reserveMore(id, gate())
+  }
+
+  @inline(never)
+  private mutating func reserveMore(_ id: MailboxID, _ gate: MailboxGate) -> SendResult {
+    let share = listedCount < Self.listedMax ? gate.load().share : 1
+    switch gate.reserve(generation: id.generation, wanted: share) {
+    case .closed: return .closed
+    case .full: return .full
+    case .credits(let count):
+      if count > 1 { keep(id, count - 1) }
+      return .accepted
+    }
+  }
+
   /// Uses a credit that is kept for the mailbox.
   @inline(__always)
   func take(_ id: MailboxID) -> Bool {
@@ -49,10 +67,8 @@ struct CreditCache: ~Copyable {
     return true
   }
 
-  var hasRoom: Bool { listedCount < Self.listedMax }
-
   /// Keeps credits. Only while there is room.
-  mutating func keep(_ id: MailboxID, _ credits: UInt32) {
+  private mutating func keep(_ id: MailboxID, _ credits: UInt32) {
     let entry = unsafe find(id)
     if unsafe entry.pointee.generation != id.generation {
       unsafe entry.pointee = Entry(generation: id.generation, credits: 0)

@@ -67,19 +67,14 @@ extension EventLoop {
       if unsafe hot.pointee.arena.contains(start) {
         if let block = unsafe takeOfArena(bytes) { return block }
         statistics.takenAtLimit.add(1)
-        return unsafe copied(bytes)
+        return unsafe messages.allocate(copying: bytes)
       }
       if let frame = unsafe hot.pointee.frameTold, unsafe isWithin(bytes, frame) {
         return unsafe takeOfFrame(bytes, frame)
       }
     }
     statistics.takenCopied.add(1)
-    return unsafe copied(bytes)
-  }
-
-  @inline(__always)
-  func copied(_ bytes: UnsafeRawBufferPointer) -> MessageBlock {
-    unsafe messages.allocate(copying: bytes)
+    return unsafe messages.allocate(copying: bytes)
   }
 
   private func takeOfArena(_ bytes: UnsafeRawBufferPointer) -> MessageBlock? {

@@ -1,6 +1,30 @@
 import AloftAtomics
-package import AloftQueue
+public import AloftQueue
 import Synchronization
+
+extension MailboxID {
+  /// Any thread, never blocks: sends a copy of `bytes`. One for another node needs no block of its
+  /// own, nor does a small one that follows others to a sibling.
+  @usableFromInline
+  package func send(copying bytes: UnsafeRawBufferPointer, priority: UInt8 = 1) -> SendResult {
+    guard node == 0, let current = unsafe UnsafeRawPointer(bitPattern: ThreadLocal.eventLoop) else {
+      return unsafe sendElsewhere(bytes, priority: priority)
+    }
+    return unsafe Unmanaged<EventLoop>.fromOpaque(current)._withUnsafeGuaranteedRef {
+      unsafe loop == $0.number
+        ? $0.sendHere(bytes, to: self, priority: priority)
+        : $0.sendAway(bytes, to: self, priority: priority)
+    }
+  }
+
+  /// To another node, or in a block of its own.
+  @inline(never)
+  fileprivate func sendElsewhere(_ bytes: UnsafeRawBufferPointer, priority: UInt8) -> SendResult {
+    if node != 0 { return unsafe RemoteGateways.send(copying: bytes, to: self, priority: priority) }
+    let message = Message(adopting: unsafe EventLoop.newMessage(copying: bytes))
+    return EventLoop.send(message, to: self, priority: priority)
+  }
+}
 
 /// Messages out: to mailboxes of this loop, of its siblings, and from foreign threads.
 extension EventLoop {
@@ -27,31 +51,39 @@ extension EventLoop {
     return result
   }
 
-  /// The same with a copy of `bytes`. One for another node needs no block of its own, nor does a
-  /// small one that follows others to a sibling.
-  @inline(__always)
-  package static func send(
-    copying bytes: UnsafeRawBufferPointer, to id: MailboxID, priority: UInt8 = 1
+  /// To a mailbox of this loop.
+  @inline(never)
+  fileprivate func sendHere(
+    _ bytes: UnsafeRawBufferPointer, to id: MailboxID, priority: UInt8
   ) -> SendResult {
-    if id.node != 0 {
-      return unsafe RemoteGateways.send(copying: bytes, to: id, priority: priority)
+    let result = admitHere(id) {
+      let block = unsafe messages.allocate(copying: bytes)
+      unsafe block.header.pointee.target = id
+      unsafe block.header.pointee.priority = priority
+      return block
     }
-    guard let loop = unsafe unretainedCurrent else {
-      return send(Message(adopting: unsafe newMessage(copying: bytes)), to: id, priority: priority)
+    if result == .full { MailboxGates.place(id)?.countRefusals() }
+    return result
+  }
+
+  /// To a mailbox of another loop: by value, unless the bytes are many, or the first for a sibling,
+  /// or the loop is none.
+  @inline(never)
+  fileprivate func sendAway(
+    _ bytes: UnsafeRawBufferPointer, to id: MailboxID, priority: UInt8
+  ) -> SendResult {
+    guard bytes.count <= MessagePacket.messageBytesMax,
+      let box = unsafe hot.pointee.mail.outboxes.find(id.loop), unsafe box.pointee.count > 0
+    else { return unsafe id.sendElsewhere(bytes, priority: priority) }
+    let result = unsafe admit(id, box)
+    if result == .accepted {
+      let entry = MessagePacket.Entry(
+        target: id, tag: 0, count: UInt32(truncatingIfNeeded: bytes.count), priority: priority)
+      unsafe pack(bytes, entry, box)
+    } else if result == .full {
+      MailboxGates.place(id)?.countRefusals()
     }
-    return unsafe loop._withUnsafeGuaranteedRef { loop in
-      if bytes.count <= MessagePacket.messageBytesMax,
-        let result = unsafe loop.pack(bytes, to: id, priority: priority)
-      {
-        return result
-      }
-      let block = unsafe loop.copied(bytes)
-      let result = loop.send(block, to: id, priority: priority, for: id)
-      if result == .accepted { return result }
-      if result == .full { MailboxGates.place(id)?.countRefusals() }
-      MessageBlock.release(block)
-      return result
-    }
+    return result
   }
 
   /// The same without counting a refusal.
@@ -77,22 +109,33 @@ extension EventLoop {
     guard id.loop == number else {
       return sendAway(shared, to: id, priority: priority, for: target)
     }
-    guard let state = unsafe findMailbox(id), unsafe !state.pointee.flags.contains(.draining)
-    else {
-      return id.node == 0 ? .closed : RemoteGateways.send(shared, to: id, priority: priority)
-    }
+    guard id.node == 0 else { return RemoteGateways.send(shared, to: id, priority: priority) }
+    return admitHere(id) { Self.address(shared, to: target, priority) }
+  }
+
+  /// If a mailbox of this loop takes a message now, puts in the one that `addressed` returns.
+  @inline(__always)
+  private func admitHere(_ id: MailboxID, _ addressed: () -> MessageBlock) -> SendResult {
+    let hot = unsafe hot
+    guard let state = unsafe hot.pointee.mail.table.find(id),
+      unsafe state.pointee.flags.isDisjoint(with: [.dead, .draining])
+    else { return .closed }
     if unsafe state.pointee.flags.contains(.bounded) {
-      let result = unsafe reserve(id, hot.pointee.mail.gates.gate(id.slot))
+      let gates = unsafe hot.pointee.mail.gates
+      let result = unsafe hot.pointee.mail.creditCache.reserve(id, at: gates.gate(id.slot))
       if result != .accepted { return result }
     }
-    let block = Self.address(shared, to: target, priority)
-    if unsafe !hot.pointee.inTurn {
-      readClockBetweenTurns()
-      workCame()
-    }
+    if _slowPath(unsafe !hot.pointee.inTurn) { sentBetweenTurns() }
+    let block = addressed()
     unsafe block.header.pointee.arrived = UInt32(truncatingIfNeeded: hot.pointee.tick)
     unsafe enqueue(block, id.slot, state)
     return .accepted
+  }
+
+  @inline(never)
+  private func sentBetweenTurns() {
+    readClockBetweenTurns()
+    workCame()
   }
 
   /// Takes over the reference and writes the address. A block is linked through its own header, so
@@ -113,25 +156,6 @@ extension EventLoop {
   static func own(_ block: MessageBlock) -> MessageBlock {
     if unsafe block.references.pointee.load(ordering: .acquiring) == 1 { return block }
     return MessageBlock.envelope(of: block)
-  }
-
-  /// Takes a credit: one that is kept, or from the gate, and a few more to keep.
-  @inline(__always)
-  func reserve(_ id: MailboxID, _ gate: MailboxGate) -> SendResult {
-    if unsafe hot.pointee.mail.creditCache.take(id) { return .accepted }
-    return reserveMore(id, gate)
-  }
-
-  @inline(never)
-  private func reserveMore(_ id: MailboxID, _ gate: MailboxGate) -> SendResult {
-    let share = unsafe hot.pointee.mail.creditCache.hasRoom ? gate.load().share : 1
-    switch gate.reserve(generation: id.generation, wanted: share) {
-    case .closed: return .closed
-    case .full: return .full
-    case .credits(let count):
-      if count > 1 { unsafe hot.pointee.mail.creditCache.keep(id, count - 1) }
-      return .accepted
-    }
   }
 
   @inline(__always)
@@ -168,26 +192,8 @@ extension EventLoop {
     let word = place.gate.load()
     guard word.isOpen(id.generation) else { return .closed }
     guard unsafe !box.pointee.isFull else { return .busy }
-    return word.isBounded ? reserve(id, place.gate) : .accepted
-  }
-
-  /// Sends a copy of a few bytes by value. Nil when they need a block: they are the first for this
-  /// sibling, or the mailbox isn't a sibling's.
-  @inline(__always)
-  private func pack(
-    _ bytes: UnsafeRawBufferPointer, to id: MailboxID, priority: UInt8
-  ) -> SendResult? {
-    guard let box = unsafe hot.pointee.mail.outboxes.find(id.loop), unsafe box.pointee.count > 0
-    else { return nil }
-    let result = unsafe admit(id, box)
-    if result == .accepted {
-      let entry = MessagePacket.Entry(
-        target: id, tag: 0, count: UInt32(truncatingIfNeeded: bytes.count), priority: priority)
-      unsafe pack(bytes, entry, box)
-    } else if result == .full {
-      MailboxGates.place(id)?.countRefusals()
-    }
-    return result
+    guard word.isBounded else { return .accepted }
+    return unsafe hot.pointee.mail.creditCache.reserve(id, at: place.gate)
   }
 
   @inline(__always)

@@ -101,30 +101,32 @@ extension EventLoop {
   }
 
   /// Answers how many the handler has taken.
+  @inline(__always)
   private func serve(
     _ slot: UInt32, _ state: UnsafeMutablePointer<MailboxState>, _ left: Int
   ) -> Int {
     let options = unsafe state.pointee.options
     let limit = unsafe min(left, Int(hot.pointee.mail.options[options].turnMax))
     var batch = unsafe MessageBatch(mailboxID(slot, state), state, limit: limit)
-    var failure: (any Error)?
-    if let handler = unsafe state.pointee.handler {
-      do {
-        try unsafe handler._withUnsafeGuaranteedRef { try $0.received(&batch) }
-      } catch {
-        failure = error
-      }
+    // The slot is the mailbox's until the end of the turn, whatever the handler does.
+    do {
+      defer { countHandled(limit &- batch.left, slot) }
+      try unsafe state.pointee.handler?._withUnsafeGuaranteedRef { try $0.received(&batch) }
+    } catch {
+      unsafe failed(slot, state, error)
     }
-    // The slot is the mailbox's until the end of the turn, whatever the handler did.
-    let taken = limit - batch.left
-    unsafe hot.pointee.mail.table.counts(slot).pointee.handled &+= UInt64(taken)
-    mailStatistics.handled.add(UInt64(taken))
-    if let failure { unsafe failed(slot, state, failure) }
+    let taken = limit &- batch.left
     unsafe madeRoom(slot, state, taken)
     if unsafe state.pointee.isServed {
       if taken > 0 { unsafe makeReady(slot, state) } else { unsafe makeReadyLater(slot, state) }
     }
     return taken
+  }
+
+  @inline(__always)
+  private func countHandled(_ count: Int, _ slot: UInt32) {
+    unsafe hot.pointee.mail.table.counts(slot).pointee.handled &+= UInt64(truncatingIfNeeded: count)
+    mailStatistics.handled.add(UInt64(truncatingIfNeeded: count))
   }
 
   /// A handler that has taken nothing of what waits is asked again with the next message, or in a
@@ -143,11 +145,20 @@ extension EventLoop {
   }
 
   /// After this number of messages has been taken: admits waiting senders, and resumes reads.
+  @inline(__always)
   private func madeRoom(
     _ slot: UInt32, _ state: UnsafeMutablePointer<MailboxState>, _ taken: Int
   ) {
+    if unsafe !state.pointee.flags.isDisjoint(with: [.bounded, .aboveHigh, .draining, .measured]) {
+      unsafe madeRoomMore(slot, state, taken)
+    }
+  }
+
+  @inline(never)
+  private func madeRoomMore(
+    _ slot: UInt32, _ state: UnsafeMutablePointer<MailboxState>, _ taken: Int
+  ) {
     let flags = unsafe state.pointee.flags
-    if flags.isDisjoint(with: [.bounded, .aboveHigh, .draining, .measured]) { return }
     if flags.contains(.measured) { unsafe publishDepth(slot, state) }
     if flags.contains(.bounded), taken > 0 { unsafe giveBack(slot, state, UInt32(taken)) }
     if flags.contains(.aboveHigh) {
@@ -196,8 +207,7 @@ extension EventLoop {
     guard let state = unsafe findMailbox(id), let block = unsafe state.pointee.queue.pop() else {
       return nil
     }
-    unsafe hot.pointee.mail.table.counts(id.slot).pointee.handled &+= 1
-    mailStatistics.handled.add(1)
+    countHandled(1, id.slot)
     unsafe madeRoom(id.slot, state, 1)
     return block
   }

@@ -89,6 +89,7 @@ package final class ForeignSender {
     return unsafe pack(bytes, entry, box)
   }
 
+  @inline(__always)
   private func pack(
     _ bytes: UnsafeRawBufferPointer, _ entry: MessagePacket.Entry,
     _ box: UnsafeMutablePointer<Outbox>
@@ -103,6 +104,7 @@ package final class ForeignSender {
   }
 
   /// Whether the mailbox takes a message now. One that is bounded has then given a credit.
+  @inline(__always)
   private func admit(_ id: MailboxID, _ box: UnsafeMutablePointer<Outbox>) -> SendResult {
     guard id.generation & 1 != 0, let place = MailboxGates.place(id) else { return .closed }
     let word = place.gate.load()
@@ -111,25 +113,13 @@ package final class ForeignSender {
       guard unsafe push(box) else { return .busy }
     }
     guard word.isBounded else { return .accepted }
-    let result = reserve(id, place.gate)
+    let result = unsafe desk.pointee.creditCache.reserve(id, at: place.gate)
     if result == .full { place.countRefusals() }
     return result
   }
 
   private func gathered(_ box: UnsafeMutablePointer<Outbox>) {
     if unsafe box.pointee.gathered >= Self.gatherMax { unsafe push(box) }
-  }
-
-  private func reserve(_ id: MailboxID, _ gate: MailboxGate) -> SendResult {
-    if unsafe desk.pointee.creditCache.take(id) { return .accepted }
-    let share = unsafe desk.pointee.creditCache.hasRoom ? gate.load().share : 1
-    switch gate.reserve(generation: id.generation, wanted: share) {
-    case .closed: return .closed
-    case .full: return .full
-    case .credits(let count):
-      if count > 1 { unsafe desk.pointee.creditCache.keep(id, count - 1) }
-      return .accepted
-    }
   }
 
   /// Hands over what is gathered, and gives back what it kept of bounded mailboxes' room. False

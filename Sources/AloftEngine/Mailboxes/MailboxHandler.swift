@@ -1,3 +1,4 @@
+public import AloftAtomics
 public import AloftQueue
 
 /// Why a mailbox has ended.

@@ -1,6 +1,6 @@
+import AloftAtomics
 package import AloftQueue
 import Glibc
-import Synchronization
 
 /// Whose memory a thread's messages are of: each loop has a pool, and each other thread that makes
 /// messages gets one, which ends with the thread.
@@ -13,35 +13,16 @@ enum MessageMemory {
   /// A foreign thread's pool has nobody who trims it.
   private static let foreignEmptyBytesMax = 4 << 20
 
-  // The pool to use at present, and the one that a foreign thread's end has to end. Atomic not for
-  // their order but because access to a variable would be checked for exclusivity at each message.
-  // No key has the number that they begin with.
-  private static let currentKey = Atomic<pthread_key_t>(.max)
-  private static let ownKey = Atomic<pthread_key_t>(.max)
-
-  static let prepared: Void = {
-    var current = pthread_key_t()
-    var own = pthread_key_t()
-    let made = unsafe pthread_key_create(&current, nil)
-    let madeOwn = unsafe pthread_key_create(&own) { pool in
-      MessageMemory.use(0)
+  /// Ends a foreign thread's pool with the thread.
+  private static let ownKey: pthread_key_t = {
+    var key = pthread_key_t()
+    let status = unsafe pthread_key_create(&key) { pool in
+      ThreadLocal.messagePool = 0
       if let pool = unsafe pool { MessagePool(address: UInt(bitPattern: pool)).end() }
     }
-    precondition(made == 0 && madeOwn == 0, "no thread-specific key left")
-    currentKey.store(current, ordering: .releasing)
-    ownKey.store(own, ordering: .releasing)
-    MessagePool.findPools { MessageMemory.currentAddress }
+    precondition(status == 0, "no thread-specific key left")
+    return key
   }()
-
-  @inline(__always)
-  private static var currentAddress: UInt {
-    unsafe UInt(bitPattern: pthread_getspecific(currentKey.load(ordering: .relaxed)))
-  }
-
-  private static func use(_ pool: UInt) {
-    unsafe pthread_setspecific(
-      currentKey.load(ordering: .relaxed), UnsafeRawPointer(bitPattern: pool))
-  }
 
   /// The system's pages, so that what is freed is the system's at once.
   private static let source = unsafe MessageMemorySource(
@@ -54,32 +35,28 @@ enum MessageMemory {
     free: { pages, bytes in unsafe munmap(pages, bytes) })
 
   static func makeLoopPool(arenaBytes: Int) -> MessagePool {
-    prepared
-    return MessagePool(
-      source: source, arenaBytes: arenaBytes, arenasMax: arenasMax, keepsSpares: true)
+    MessagePool(source: source, arenaBytes: arenaBytes, arenasMax: arenasMax, keepsSpares: true)
   }
 
   /// The calling thread's pool.
   @inline(__always)
   static var current: MessagePool {
-    let found = currentAddress
+    let found = ThreadLocal.messagePool
     return found != 0 ? MessagePool(address: found) : makeForeignPool()
   }
 
   @inline(never)
   private static func makeForeignPool() -> MessagePool {
-    prepared
     let pool = MessagePool(source: source, emptyBytesMax: foreignEmptyBytesMax)
-    unsafe pthread_setspecific(
-      ownKey.load(ordering: .relaxed), UnsafeRawPointer(bitPattern: pool.address))
-    use(pool.address)
+    unsafe pthread_setspecific(ownKey, UnsafeRawPointer(bitPattern: pool.address))
+    ThreadLocal.messagePool = pool.address
     return pool
   }
 
   /// Has the calling thread use this pool, whose owner it is from here on; answers the one before.
   static func enter(_ pool: UInt) -> UInt {
-    let before = currentAddress
-    use(pool)
+    let before = ThreadLocal.messagePool
+    ThreadLocal.messagePool = pool
     return before
   }
 }

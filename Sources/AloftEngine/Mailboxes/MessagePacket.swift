@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftQueue
 
 /// Small messages for mailboxes of one loop, by value and in order, in one message block.
@@ -91,7 +92,8 @@ extension EventLoop {
     }
     let tick = unsafe UInt32(truncatingIfNeeded: hot.pointee.tick)
     unsafe packet.forEach { entry, bytes in
-      let block = unsafe copied(UnsafeRawBufferPointer(start: bytes, count: Int(entry.count)))
+      let block = unsafe messages.allocate(
+        copying: UnsafeRawBufferPointer(start: bytes, count: Int(entry.count)))
       unsafe block.header.pointee.target = entry.target
       unsafe block.header.pointee.tag = entry.tag
       unsafe block.header.pointee.priority = entry.priority

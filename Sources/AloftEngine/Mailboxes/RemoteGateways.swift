@@ -159,7 +159,8 @@ extension EventLoop {
     guard let state = unsafe findMailbox(id), unsafe !state.pointee.flags.contains(.draining)
     else { return unsafe deliverElsewhere(bytes, tag, id, priority) }
     if unsafe state.pointee.flags.contains(.bounded) {
-      let result = unsafe reserve(id, hot.pointee.mail.gates.gate(id.slot))
+      let gate = unsafe hot.pointee.mail.gates.gate(id.slot)
+      let result = unsafe hot.pointee.mail.creditCache.reserve(id, at: gate)
       if result != .accepted { return refused(id, result) }
     }
     let block = messages.allocate(count: bytes.count)

@@ -1,4 +1,5 @@
 public import AloftAtomics
+public import AloftRegistry
 
 /// A name with its hash, for repeated use: it saves hashing at each look-up, and the conversion of
 /// a string. It is good for the names of all runtimes of the process.
@@ -8,7 +9,7 @@ public struct HashedName: Hashable, Sendable, CustomStringConvertible {
 
   /// Most names are short: the bytes are here, and an array of names is one piece of memory. First,
   /// so that a name's address is its bytes'.
-  @usableFromInline let short: InlineArray<4, UInt64>
+  @usableFromInline let short: ShortName
   @usableFromInline let hash: UInt
   @usableFromInline let length: Int
   @usableFromInline let long: [UInt8]?
@@ -25,7 +26,7 @@ public struct HashedName: Hashable, Sendable, CustomStringConvertible {
     guard Self.lengths ~= count else { throw Names.lengthError(count) }
     length = count
     long = count > Self.shortMax ? unsafe name.withUnsafeBytes { unsafe Array($0) } : nil
-    var words = InlineArray<4, UInt64>(repeating: 0)
+    var words: ShortName = (0, 0, 0, 0)
     (short, hash) = unsafe name.withUnsafeBytes { bytes in
       if count <= Self.shortMax {
         unsafe withUnsafeMutableBytes(of: &words) { unsafe $0.copyMemory(from: bytes) }
@@ -34,10 +35,20 @@ public struct HashedName: Hashable, Sendable, CustomStringConvertible {
     }
   }
 
+  @usableFromInline @inline(never)
+  init(short: ShortName, hash: UInt, length: Int, long: [UInt8]?) {
+    (self.short, self.hash, self.length, self.long) = (short, hash, length, long)
+  }
+
+  /// The same name, for a slow path. Passing on the original would have the compiler copy it by a
+  /// call, before the fast path, which needs only some of its words.
+  @inlinable @inline(__always)
+  package var rebuilt: HashedName {
+    HashedName(short: short, hash: hash, length: length, long: long)
+  }
+
   public static func == (a: HashedName, b: HashedName) -> Bool {
-    guard a.hash == b.hash, a.length == b.length, a.long == b.long else { return false }
-    for index in 0..<4 where a.short[index] != b.short[index] { return false }
-    return true
+    a.hash == b.hash && a.length == b.length && a.long == b.long && a.short == b.short
   }
 
   public func hash(into hasher: inout Hasher) { hasher.combine(hash) }
@@ -69,7 +80,18 @@ public struct HashedName: Hashable, Sendable, CustomStringConvertible {
       }
     }
     return unsafe try withUnsafeBytes(of: short) { bytes throws(Failure) in
-      unsafe try body(NameKey(UnsafeRawBufferPointer(rebasing: bytes.prefix(length)), hash: hash))
+      let name = unsafe UnsafeRawBufferPointer(start: bytes.baseAddress, count: length)
+      return unsafe try body(NameKey(name, hash: hash))
     }
+  }
+
+  /// The raw ID of the mailbox that has this name, if the name is short and is found at the first
+  /// look: the usual case, small enough to be part of its caller. Nil says nothing.
+  @inlinable @inline(__always)
+  package func mailboxAtOnce(in looker: NameLooker) -> UInt64? {
+    guard length <= Self.shortMax, let word = looker.findAtOnce(short, length: length, hash: hash),
+      Target(word: word).isMailbox
+    else { return nil }
+    return word
   }
 }

@@ -109,6 +109,19 @@ extension Names {
     }
   }
 
+  /// The same with a copy of `bytes`, which need no block of their own on their way to a mailbox.
+  @inline(__always)
+  package func send(
+    copying bytes: UnsafeRawBufferPointer, to target: Target, priority: UInt8
+  ) -> RouteResult {
+    guard target.isMailbox else {
+      let message = Message(adopting: unsafe EventLoop.newMessage(copying: bytes))
+      return send(message, toAny: target, priority: priority)
+    }
+    let id = MailboxID(rawValue: target.rawValue)
+    return RouteResult(unsafe id.send(copying: bytes, priority: priority))
+  }
+
   /// The same with a reference that stays the caller's unless the message is accepted.
   @inline(__always)
   package func send(

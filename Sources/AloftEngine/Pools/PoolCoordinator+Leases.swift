@@ -6,7 +6,7 @@ package import AloftQueue
 extension PoolCoordinator {
   /// Any thread. The position of the calling thread's loop among the pool's; -1 elsewhere.
   package var position: Int {
-    let current = EventLoop.currentAddress
+    let current = ThreadLocal.eventLoop
     if current == 0 { return -1 }
     for index in 0..<loops.count where unsafe addresses[index] == current { return index }
     return -1

@@ -1,3 +1,5 @@
+internal import AloftAtomics
+
 /// Finds numbers by hash. It has many shards with a small table each, so that growing never takes
 /// long. An entry has 8 bytes, 32 bits of the hash and the number; the caller compares the keys of
 /// entries with the same hash.
@@ -46,12 +48,12 @@ struct ShardIndex: ~Copyable {
     }
   }
 
-  /// Reads the place where a look-up begins, to get it into the cache.
+  /// Asks for the place where a look-up begins.
   @inline(__always)
-  func glance(_ shard: Int, _ hash: UInt32) -> UInt64 {
+  func prefetch(_ shard: Int, _ hash: UInt32) {
     let head = unsafe heads[shard]
-    guard let entries = unsafe head.entries else { return 0 }
-    return unsafe entries[Int(hash & (head.capacity &- 1))]
+    guard let entries = unsafe head.entries else { return }
+    unsafe Prefetch.line(at: entries + Int(hash & (head.capacity &- 1)))
   }
 
   @inline(__always)

@@ -1,3 +1,5 @@
+internal import AloftAtomics
+
 /// An element of a ``Slab``: plain bits, one word of which contains the next free element while it
 /// is free.
 protocol SlabElement: BitwiseCopyable {
@@ -39,6 +41,10 @@ struct Slab<Element: SlabElement>: ~Copyable {
     @inline(__always) unsafeAddress { unsafe UnsafePointer(address(number)) }
     @inline(__always) nonmutating unsafeMutableAddress { unsafe address(number) }
   }
+
+  /// Asks for the first cache line of an element that is in use.
+  @inline(__always)
+  func prefetch(_ number: UInt32) { unsafe Prefetch.line(at: address(number)) }
 
   /// The number of a new element; nil when the maximum is reached.
   @inline(__always)

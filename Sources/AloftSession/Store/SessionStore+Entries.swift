@@ -1,3 +1,4 @@
+internal import AloftAtomics
 internal import AloftMembership
 
 extension SessionStore {
@@ -83,20 +84,18 @@ extension SessionStore {
   private func isWhole(_ start: ByteReader, _ header: SessionEntryHeader) -> Bool {
     guard header.operations < 1 << Self.versionShift else { return false }
     var reader = start
-    var seen: UInt8 = 0
     for _ in 0..<header.operations {
       guard let view = try? OperationView(&reader) else { return false }
-      seen ^= firstByte(number(of: view.head.id))
+      prefetchBlock(number(of: view.head.id))
     }
-    glance = seen
     return reader.remaining == 0
   }
 
-  /// Reads a byte of its name and state; nothing if it has none.
+  /// Asks for a session's name and state, if it has any.
   @inline(__always)
-  private func firstByte(_ number: UInt32) -> UInt8 {
-    guard number != 0, let block = unsafe records[number].block else { return 0 }
-    return unsafe block.load(as: UInt8.self)
+  private func prefetchBlock(_ number: UInt32) {
+    guard number != 0, let block = unsafe records[number].block else { return }
+    unsafe Prefetch.line(at: block)
   }
 
   /// The cluster's state after the entry with this index.

@@ -48,8 +48,6 @@ package final class SessionStore {
   @safe @exclusivity(unchecked) package internal(set) var tombstones = 0
   /// The number of malformed entries.
   @safe @exclusivity(unchecked) package internal(set) var malformed: UInt64 = 0
-  /// Written by prefetches, so that their reads aren't optimised away.
-  @safe @exclusivity(unchecked) var glance: UInt8 = 0
   /// Sessions with events that a client of this node may be waiting for.
   @safe @exclusivity(unchecked) package var watched = WatchedSessions()
   /// The last version that was assigned to a session in this node's memory.
@@ -116,15 +114,15 @@ package final class SessionStore {
   /// Prefetches the memory of many sessions before each is read. Otherwise each look-up waits for
   /// two cache misses, one after the other.
   package func lookAhead(_ ids: ArraySlice<SessionID>) {
-    var seen: UInt64 = 0
     for id in ids where !id.isLocal {
-      seen ^= slots.glance(Int(id.place), UInt32(truncatingIfNeeded: id.low &>> 32))
+      slots.prefetch(Int(id.place), UInt32(truncatingIfNeeded: id.low &>> 32))
     }
-    for id in ids {
-      let number = number(of: id)
-      if number != 0 { seen ^= records[number].version }
+    for id in ids where !id.isLocal {
+      _ = slots.find(Int(id.place), UInt32(truncatingIfNeeded: id.low &>> 32)) { number in
+        records.prefetch(number)
+        return true
+      }
     }
-    glance = UInt8(truncatingIfNeeded: seen)
   }
 
   package func find(_ id: SessionID) -> SessionRef? {
