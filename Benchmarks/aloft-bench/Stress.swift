@@ -14,7 +14,7 @@ struct Stress: ParsableCommand {
 
   @Option(help: "Scenarios by number or name, such as 5,10 or micro-inbox.")
   var only: String?
-  @Flag(help: "Every scenario at least ten times smaller: a minute or two. None begins after five.")
+  @Flag(help: "Every scenario at least ten times smaller: about a minute. None begins after five.")
   var quick = false
   @Option(help: "How often to run each scenario: the report gives median and spread.")
   var runs = 1
@@ -43,6 +43,7 @@ struct Stress: ParsableCommand {
     let writer = try json.map { try FigureWriter(path: $0) }
     let run = StressRun(
       quick: quick, server: server, machine: machine, draws: html != nil, writer: writer)
+    run.areChosen = only != nil
     for number in 1...runs {
       for scenario in listed {
         // On a machine so slow the rest tells no more, and somebody waits.

@@ -3,6 +3,8 @@ import Foundation
 /// Runs one scenario after the other, and keeps what came of them.
 final class StressRun {
   private let quick: Bool
+  /// The scenarios were asked for by name.
+  var areChosen = false
   private let server: ServerKind
   private let machine: Machine
   private let draws: Bool
@@ -39,7 +41,8 @@ final class StressRun {
   func measure(_ scenario: any Scenario.Type, run: Int, isShared: Bool) throws {
     let charts = draws && !isShared ? Charts() : nil
     let context = RunContext(
-      quick: quick, run: run, server: server, machine: machine, progress: progress, charts: charts)
+      quick: quick, isChosen: areChosen, run: run, server: server, machine: machine,
+      progress: progress, charts: charts)
     let before = ProcessorTime.now()
     let hogs = isShared ? try Hogs(machine) : nil
     var measured: [Figure] = []

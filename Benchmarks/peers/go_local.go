@@ -4,7 +4,8 @@
 // Says `ready` and answers each line with `did`, then names of figures and their values:
 //
 //	queue RECEIVERS PRODUCERS MESSAGES    a channel and a goroutine for each receiver
-//	pool POOLS SIZE CALLERS CYCLES        a channel that holds a pool's free resources
+//	pool POOLS SIZE CALLERS CYCLES STREAK a channel that holds a pool's free resources; a caller
+//	                                      that never waits takes STREAK from one pool in a row
 //	names COUNT                           a channel and a goroutine for each name
 //	lookups COUNT                         by two goroutines, so many each
 //	routed MESSAGES                       looked up by name and sent, by two goroutines
@@ -130,7 +131,7 @@ func queue(receivers, producers, messages int) string {
 type resource struct{ uses uint64 }
 
 // Callers that are more than the resources wait, and give up their turn with one in hand.
-func pool(pools, size, callers, cycles int) string {
+func pool(pools, size, callers, cycles, streak int) string {
 	free := make([]chan *resource, pools)
 	for index := range free {
 		free[index] = make(chan *resource, size)
@@ -143,11 +144,15 @@ func pool(pools, size, callers, cycles int) string {
 	isWaiting := callers > 64
 	taken := inParallel(callers, func(caller int) {
 		if !isWaiting {
-			at := caller % pools
+			at, left := caller%pools, streak
 			for cycle := 0; cycle < each; cycle++ {
 				one := <-free[at]
 				one.uses++
 				free[at] <- one
+				if left--; left > 0 {
+					continue
+				}
+				left = streak
 				if at++; at == pools {
 					at = 0
 				}
@@ -276,7 +281,7 @@ func main() {
 	lines := bufio.NewScanner(os.Stdin)
 	for lines.Scan() {
 		words := strings.Fields(lines.Text())
-		numbers := make([]int, 4)
+		numbers := make([]int, 5)
 		for index, word := range words[1:] {
 			numbers[index], _ = strconv.Atoi(word)
 		}
@@ -285,7 +290,7 @@ func main() {
 		case "queue":
 			answer = queue(numbers[0], numbers[1], numbers[2])
 		case "pool":
-			answer = pool(numbers[0], numbers[1], numbers[2], numbers[3])
+			answer = pool(numbers[0], numbers[1], numbers[2], numbers[3], numbers[4])
 		case "names":
 			answer = register(numbers[0])
 		case "lookups":

@@ -1,11 +1,11 @@
 // The plainest pool for threads: free resources in an array, a mutex, and a condition to wait for.
 //
-// Says `ready` and answers each line `pool POOLS SIZE CALLERS CYCLES` with `did`, then names of
-// figures and their values. Callers take turns on two threads, as Aloft's do; a thread comes by all
-// pools, 1,000 cycles each.
+// Says `ready` and answers each line `pool POOLS SIZE CALLERS CYCLES STREAK` with `did`, then names
+// of figures and their values. Callers take turns on two threads, as Aloft's do; a thread comes by
+// all pools, STREAK cycles each.
 #include "peer.h"
 
-enum { SIZE_MAX_ = 64, SLICE = 1000, THREADS_MAX = 2 };
+enum { SIZE_MAX_ = 64, THREADS_MAX = 2 };
 
 typedef struct resource {
   uint64_t uses;
@@ -36,14 +36,14 @@ static void pool_return(pool *pool, resource *leased) {
 typedef struct caller {
   pool *pools;
   unsigned count, first;
-  uint64_t cycles;
+  uint64_t cycles, streak;
 } caller;
 
 static void *take_turns(void *context) {
   caller *self = context;
   unsigned at = self->first;
   for (uint64_t left = self->cycles; left > 0;) {
-    uint64_t slice = left < SLICE ? left : SLICE;
+    uint64_t slice = left < self->streak ? left : self->streak;
     pool *pool = &self->pools[at];
     for (uint64_t cycle = 0; cycle < slice; cycle++) {
       resource *leased = pool_lease(pool);
@@ -51,12 +51,13 @@ static void *take_turns(void *context) {
       pool_return(pool, leased);
     }
     left -= slice;
-    at = (at + 1) % self->count;
+    if (++at == self->count) at = 0;
   }
   return NULL;
 }
 
-static void measure(unsigned count, unsigned size, unsigned callers, uint64_t cycles) {
+static void measure(unsigned count, unsigned size, unsigned callers, uint64_t cycles,
+                    unsigned streak) {
   pool *pools = aligned_alloc(128, count * sizeof *pools);
   resource *resources = calloc((size_t)count * size, sizeof *resources);
   if (!pools || !resources) peer_fail("no memory");
@@ -71,7 +72,7 @@ static void measure(unsigned count, unsigned size, unsigned callers, uint64_t cy
   pthread_t handles[THREADS_MAX];
   uint64_t begin = peer_now();
   for (unsigned i = 0; i < threads; i++) {
-    team[i] = (caller){pools, count, i * count / threads, cycles / threads};
+    team[i] = (caller){pools, count, i * count / threads, cycles / threads, streak};
     if (pthread_create(&handles[i], NULL, take_turns, &team[i])) peer_fail("no thread");
   }
   for (unsigned i = 0; i < threads; i++) pthread_join(handles[i], NULL);
@@ -88,12 +89,12 @@ int main(void) {
   puts("ready");
   fflush(stdout);
   while (fgets(line, sizeof line, stdin)) {
-    unsigned pools, size, callers;
+    unsigned pools, size, callers, streak;
     unsigned long long cycles;
-    if (sscanf(line, "pool %u %u %u %llu", &pools, &size, &callers, &cycles) != 4 || !pools
-        || !callers || size < 1 || size > SIZE_MAX_)
-      peer_fail("wants pool POOLS SIZE CALLERS CYCLES");
-    measure(pools, size, callers, cycles);
+    if (sscanf(line, "pool %u %u %u %llu %u", &pools, &size, &callers, &cycles, &streak) != 5
+        || !pools || !callers || !streak || size < 1 || size > SIZE_MAX_)
+      peer_fail("wants pool POOLS SIZE CALLERS CYCLES STREAK");
+    measure(pools, size, callers, cycles, streak);
     fflush(stdout);
   }
   return 0;

@@ -9,7 +9,7 @@ import Glibc
 /// but the end of the program.
 func inboxFigures(quick: Bool, run: Int) -> [Figure] {
   let rounds = quick ? 3 : 15
-  let scale: UInt64 = quick ? 10 : 1
+  let scale: UInt64 = quick ? 30 : 3
   var figures: [Figure] = []
   for route in InboxRoute.all {
     let items = route.items / scale

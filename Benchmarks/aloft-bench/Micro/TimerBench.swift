@@ -23,7 +23,7 @@ func timerFigures(quick: Bool, run: Int) -> [Figure] {
   var figures: [Figure] = []
   for count in quick ? [100_000] : [100_000, 1_000_000] {
     var bench = TimerBench(count: count, span: quick ? 200 : 1000)
-    for _ in 0..<(quick || count > 100_000 ? 3 : 5) { bench.round() }
+    for _ in 0..<(quick || count > 100_000 ? 1 : 3) { bench.round() }
     figures += bench.figures(run: run)
   }
   return figures

@@ -13,13 +13,12 @@ final class ErlangCluster {
       let node = try NodeProcess(
         .otp, index: index, machine: machine, data: "", seed: nil, cpu: nil)
       try node.waitUntilReady()
-      if index == 1 || index == 2 { _ = try node.order("link \(nodes[0].address)", "ok") }
       nodes.append(node)
     }
-    for node in nodes.dropLast() { _ = try node.time(of: "up", within: .seconds(20)) { $0 == 3 } }
+    // Three join at once, as ours do. Erlang connects them with each other by itself.
+    for node in nodes.dropFirst() { try node.child.writeLine("link \(nodes[0].address)") }
     let began = monotonicNow()
-    // Erlang connects the others by itself.
-    _ = try nodes[3].order("link \(nodes[0].address)", "ok")
+    for node in nodes.dropFirst() { _ = try node.order(nil, "ok") }
     var complete = began
     for node in nodes {
       complete = max(complete, try node.time(of: "up", within: .seconds(20)) { $0 == 4 })

@@ -55,12 +55,16 @@ final class QueueReceiver: MailboxHandler, @unchecked Sendable {
   private let fromThreads: Bool
   /// Producers that may rest until messages are handled.
   var resting: [any QueueResting] = []
-  private(set) var handled = 0
+  @exclusivity(unchecked) private(set) var handled = 0
+  /// A job will publish `handled`.
+  @exclusivity(unchecked) private var isDue = false
+  private let loop: EventLoop
   private(set) var outOfOrder = 0
   private(set) var duplicated = 0
   private(set) var latencies: [UInt64] = []
 
-  init(_ shape: QueueShape, fromThreads: Bool) {
+  init(_ shape: QueueShape, on loop: EventLoop, fromThreads: Bool) {
+    self.loop = loop
     producers = shape.producers
     self.fromThreads = fromThreads
     handledFrom = (0..<shape.producers).map { _ in queueCounter() }
@@ -109,6 +113,14 @@ final class QueueReceiver: MailboxHandler, @unchecked Sendable {
       }
     }
     handled &+= count
+    // Once for a round of mailboxes: looking at a hundred producers costs more than a batch.
+    if isDue { return }
+    isDue = true
+    try loop.execute { self.publish() }
+  }
+
+  private func publish() {
+    isDue = false
     published.pointee.store(handled, ordering: .releasing)
     atomicMemoryFence(ordering: .sequentiallyConsistent)
     for producer in resting { producer.goOnIfRoom() }
@@ -208,7 +220,7 @@ final class QueueRig: Sendable {
     options.inboxCapacity = shape.window
     runtime = try Runtime(options)
     let loops = runtime.eventLoops
-    receivers = loops.map { _ in QueueReceiver(shape, fromThreads: fromThreads) }
+    receivers = loops.map { QueueReceiver(shape, on: $0, fromThreads: fromThreads) }
     loopOf = (0..<shape.receivers).map { $0 % shape.loops }
     var opened: [Mailbox] = []
     for receiver in 0..<shape.receivers {

@@ -107,8 +107,8 @@ struct RoutedPayload {
 final class RoutedReceiver: MailboxHandler, @unchecked Sendable {
   // @unchecked: its loop's alone, but for `handled`.
   let handled: UnsafeMutablePointer<Atomic<Int>>
-  var misrouted = 0
-  var sum: UInt64 = 0
+  @exclusivity(unchecked) var misrouted = 0
+  @exclusivity(unchecked) var sum: UInt64 = 0
   var latencies: [UInt64] = []
 
   init(mailboxes: Int) {

@@ -46,7 +46,9 @@ struct ClusterScenario: Scenario {
 
   /// From the start of the last of three processes, because etcd doesn't say when it has booted.
   private func besideEtcd(_ context: RunContext) throws -> [Figure] {
-    guard FileManager.default.isExecutableFile(atPath: PeerKind.etcdServer) else { return [] }
+    guard !context.quick || context.isChosen,
+      FileManager.default.isExecutableFile(atPath: PeerKind.etcdServer)
+    else { return [] }
     let config = "nodes=3 with-boot"
     context.progress.step("\(Self.id) \(config)")
     let ours = Contender(name: "aloft") {

@@ -90,10 +90,10 @@ struct DoorScenario: Scenario {
   private func inTurn(
     _ servers: [(String, DoorServer)], _ config: String, _ context: RunContext
   ) throws -> [Figure] {
-    let milliseconds = context.size(500, quick: 100)
+    let milliseconds = context.size(200, quick: 100)
     // Short turns, and many of them: a ratio is of what ran within a second.
     return try Turns.figures(
-      self, context, config: config, rounds: context.size(11, quick: 3),
+      self, context, config: config, rounds: context.size(9, quick: 1),
       servers.map { name, server in
         Contender(name: name) { try server.measure(milliseconds: milliseconds) }
       })

@@ -48,10 +48,10 @@ struct EchoScenario: Scenario {
       }
     }
     try each { try $0.open(shape) }
-    for slice in 1...context.size(5, quick: 2) {
+    for slice in 1...context.size(5, quick: 1) {
       try each { lane in
         context.progress.detail("slice \(slice) \(lane.kind.rawValue)")
-        try lane.slice(shape, timing: context.size(.full, quick: .quick))
+        try lane.slice(shape, timing: context.size(.full(shape), quick: .quick))
       }
     }
     let results = lanes.map { $0.result() }
@@ -114,6 +114,11 @@ struct EchoTiming {
   var warmup: Duration
   var duration: Duration
 
-  static let full = EchoTiming(warmup: .milliseconds(200), duration: .milliseconds(800))
+  /// With 10,000 connections, a request may be under way for a tenth of a second.
+  static func full(_ shape: EchoShape) -> EchoTiming {
+    let times = shape.connections < 10_000 ? 1 : 2
+    return EchoTiming(warmup: .milliseconds(60) * times, duration: .milliseconds(240) * times)
+  }
+
   static let quick = EchoTiming(warmup: .milliseconds(30), duration: .milliseconds(100))
 }

@@ -21,7 +21,7 @@ struct EndToEndScenario: Scenario {
 
   private func measure(_ shape: EndToEndShape, _ context: RunContext) throws -> [Figure] {
     let clients = context.size(100_000, quick: 10_000)
-    let seconds = context.size(shape.seconds, quick: 3)
+    let seconds = context.size(shape.seconds, quick: 2)
     let plan = try EndToEndPlan(clients: clients, descriptorsMax: context.machine.descriptorsMax)
     let config =
       "connections=\(clients) tcp nodes=\(plan.nodes) voters=3 clients=\(plan.loads) "

@@ -61,7 +61,7 @@ struct InternodeScenario: Scenario {
   private func transfer(_ node: NodeProcess, _ context: RunContext) throws -> [Figure] {
     let config = "call outstanding=1 bytes=64 transfer=10MB processes=2"
     context.progress.step("\(Self.id) \(config)")
-    let count = context.size(10_000, quick: 1_000)
+    let count = context.size(5_000, quick: 500)
     func numbers(_ order: String) throws -> [Double] {
       try node.order(order, "did").dropFirst().compactMap { Double($0) }
     }
@@ -113,8 +113,8 @@ private final class NodeGroup {
   deinit { for node in nodes { node.child.stop() } }
 
   func flood(bytes: Int, _ context: RunContext) throws -> [Line] {
-    // A few seconds of the slowest.
-    let whole = kind == .otp ? 200_000 : bytes == 64 ? 2_000_000 : 500_000
+    // Less than a second of each.
+    let whole = kind == .otp ? 30_000 : bytes == 64 ? 1_000_000 : 200_000
     let count = context.size(whole, quick: whole / 20)
     for node in nodes.dropFirst() { _ = try node.order("expect \(count)", "ok") }
     let sent = try nodes[0].order("flood \(count) \(bytes)", "sent")
@@ -136,7 +136,7 @@ private final class NodeGroup {
 
   func calls(outstanding: Int, _ context: RunContext) throws -> [Line] {
     let whole =
-      outstanding == 1 ? 10_000 : kind == .otp ? 50_000 : outstanding == 64 ? 300_000 : 1_000_000
+      outstanding == 1 ? 4_000 : kind == .otp ? 10_000 : outstanding == 64 ? 150_000 : 500_000
     let count = context.size(whole, quick: whole / 10)
     let words = try nodes[0].order("calls \(count) 64 \(outstanding)", "did")
     let numbers = words.dropFirst().compactMap { Double($0) }

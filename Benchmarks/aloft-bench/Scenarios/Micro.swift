@@ -27,9 +27,9 @@ struct MicroScenario: Scenario {
 
   func run(_ context: RunContext) throws -> [Figure] {
     context.progress.step(Self.id)
-    let shapes = Self.tables(quick: context.quick) + Self.queues + Self.pools + [Self.slots]
+    let shapes = Self.tables(context) + Self.queues + Self.pools + [Self.slots]
     return try measureEach(shapes, name: \.config) { shape in
-      try shape.figures(context, rounds: context.size(9, quick: 2))
+      try shape.figures(context, rounds: context.size(5, quick: 1))
     }
   }
 
@@ -39,13 +39,15 @@ struct MicroScenario: Scenario {
     order: "mixed", config: "two-threads writes=10%", figure: "operation_ns")
 
   /// 64-bit keys and strings, in tables from what a first-level cache holds to what none holds.
-  private static func tables(quick: Bool) -> [MicroShape] {
-    let counts = quick ? [1_000, 100_000] : [1_000, 100_000, 1_000_000, 10_000_000]
+  private static func tables(_ context: RunContext) -> [MicroShape] {
+    // Filling the peers' tables with ten million keys takes minutes.
+    let large = context.isChosen ? [1_000_000, 10_000_000] : [1_000_000]
+    let counts = [1_000, 100_000] + context.size(large, quick: [])
     return ["ids", "names"].flatMap { kind in
       counts.map { count in
         MicroShape(
           config: "\(kind)=\(count)", words: [kind, String(count)], measurements: [lookup, mixed],
-          peers: .table, fillings: quick || count > 1_000_000 ? 1 : 3)
+          peers: .table, fillings: context.quick || count > 100_000 ? 1 : 3)
       }
     }
   }

@@ -16,6 +16,12 @@ struct PoolScenario: Scenario {
 
   private static let pools = 128
   private static let size = 16
+  /// Cycles of a caller that never waits, before the next one has its turn.
+  private static let slice = 1_000
+
+  private static func waitingCycles(_ context: RunContext) -> Int {
+    context.size(500_000, quick: 50_000)
+  }
 
   func run(_ context: RunContext) throws -> [Figure] {
     var parts = [1, 2, 64, 1_000, 5_000].flatMap { callers in
@@ -47,10 +53,10 @@ struct PoolScenario: Scenario {
     guard let callers = part.callers else { return [] }
     let cycles =
       callers > 64
-      ? context.size(1_000_000, quick: 100_000) : context.size(10_000_000, quick: 1_000_000)
+      ? Self.waitingCycles(context) : context.size(4_000_000, quick: 400_000)
     return peers.filter { $0.kind != .mutex || callers <= 64 }.map { peer in
       Contender(name: peer.kind.rawValue) {
-        try peer.measure("pool \(Self.pools) \(Self.size) \(callers) \(cycles)")
+        try peer.measure("pool \(Self.pools) \(Self.size) \(callers) \(cycles) \(part.streak)")
       }
     }
   }
@@ -67,6 +73,9 @@ struct PoolScenario: Scenario {
       case .tcp: nil
       }
     }
+
+    /// Leases from one pool before a caller that never waits turns to the next one.
+    var streak: Int { if case .foreignThreads = self { PoolScenario.slice } else { 1 } }
 
     var config: String {
       switch self {
@@ -90,7 +99,7 @@ struct PoolScenario: Scenario {
     let runtime = try Runtime(.init(eventLoops: 2, connectionsMax: 64))
     let pools = try PoolBench.pools(runtime, count: Self.pools, size: Self.size, kept: 8)
     let loops = Array(runtime.eventLoops.prefix(callers))
-    let each = context.size(60_000_000, quick: 4_000_000)
+    let each = context.size(15_000_000, quick: 1_500_000)
     let begin = PoolBench.now()
     try PoolBench.waiting {
       try await withThrowingTaskGroup { group in
@@ -116,7 +125,7 @@ struct PoolScenario: Scenario {
     var left = cycles
     while left > 0 {
       for caller in 0..<callers where left > 0 {
-        let slice = min(1_000, left)
+        let slice = min(Self.slice, left)
         _ = PoolBench.ownLoop(local, from: caller, cycles: slice)
         left -= slice
       }
@@ -129,13 +138,13 @@ struct PoolScenario: Scenario {
     let runtime = try Runtime(.init(eventLoops: 2, connectionsMax: 64))
     let pools = try PoolBench.pools(runtime, count: Self.pools, size: Self.size, kept: 0)
     let threads = min(2, callers)
-    let each = context.size(20_000_000, quick: 1_500_000)
+    let each = context.size(8_000_000, quick: 800_000)
     let team = PoolTeam(threads) { index in
       let mine = max(1, callers / threads)
       var left = each
       var caller = 0
       while left > 0 {
-        let slice = min(1_000, left)
+        let slice = min(Self.slice, left)
         // The slice of a caller is for one pool; threads come by the same pools.
         PoolBench.anyThread(pools[(index + caller) % pools.count], cycles: slice)
         left -= slice
@@ -167,7 +176,7 @@ struct PoolScenario: Scenario {
     let runtime = try Runtime(.init(eventLoops: 2, connectionsMax: 64))
     let pools = try PoolBench.pools(runtime, count: Self.pools, size: Self.size)
     let loops = runtime.eventLoops
-    let turns = context.size(1_000_000, quick: 100_000) / callers + 1
+    let turns = Self.waitingCycles(context) / callers + 1
     let results = PoolCallers(callers)
     let begin = PoolBench.now()
     try PoolBench.waiting {

@@ -40,7 +40,7 @@ enum PoolOverTCP {
     var clients: [EchoClient] = []
     for pool in pools { clients.append(try await pool.withLease { $0 }) }
     let all = clients
-    let cycles = context.size(1_500, quick: 150)
+    let cycles = context.size(400, quick: 40)
     var ratios: [Double] = []
     var rates: [Double] = []
     var latencies = Latencies()

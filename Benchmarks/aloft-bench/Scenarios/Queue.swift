@@ -41,8 +41,8 @@ struct QueueScenario: Scenario {
           })
       }
       let others = peers.map { peer in
-        // Some seconds of each.
-        let messages = shape.messages / (peer.kind == .otp ? 5 : 2)
+        // Some tenths of a second of each.
+        let messages = shape.messages / (peer.kind == .otp ? 20 : 4)
         return Contender(name: peer.kind.rawValue) { [shape] in
           try peer.measure("queue \(shape.receivers) \(shape.producers) \(messages)")
         }

@@ -15,7 +15,7 @@ struct ReadsScenario: Scenario {
 
   func run(_ context: RunContext) throws -> [Figure] {
     let shapes = [
-      (config: "bytes=64 one-at-a-time", batch: 1, count: context.size(50_000, quick: 5_000)),
+      (config: "bytes=64 one-at-a-time", batch: 1, count: context.size(10_000, quick: 1_000)),
       (config: "bytes=64 stream", batch: 1_024, count: context.size(2_048_000, quick: 204_800)),
     ]
     return try measureEach(shapes, name: \.config) { shape in

@@ -42,7 +42,7 @@ private struct RegistryPart {
   init(_ context: RunContext, names: Int, _ peers: [PeerProgram]) {
     self.context = context
     self.names = names
-    self.peers = names <= Self.peersNamesMax ? peers : []
+    self.peers = names <= context.size(Self.peersNamesMax, quick: 1_000) ? peers : []
   }
 
   private func config(_ more: String) -> String {
@@ -126,14 +126,14 @@ private struct RegistryPart {
   private enum Form: String, CaseIterable { case hashed, string, batch }
 
   private func lookups(_ rig: RegistryRig) throws -> [Figure] {
-    let count = context.size(10_000_000, quick: 1_000_000)
+    let count = context.size(3_000_000, quick: 300_000)
     // Each loop has strings of its own: they count references.
     let strings = (0..<2).map { _ in (0..<names).map { RegistryRig.name($0) } }
     return try Form.allCases.flatMap { form in
       // The plain form is the one that others have too.
       let isPlain = form == .hashed
       return try inTurn(
-        isPlain ? "" : "by=\(form)", beside: isPlain ? peers : [], "lookups \(count / 5)"
+        isPlain ? "" : "by=\(form)", beside: isPlain ? peers : [], "lookups \(count / 3)"
       ) {
         let outcomes = try onEach(rig.loops) { position in
           let start = registryClock()
@@ -186,7 +186,7 @@ private struct RegistryPart {
   // MARK: Messages
 
   private func routed(_ rig: RegistryRig, isBatched: Bool) throws -> [Figure] {
-    let messages = context.size(10_000_000, quick: 1_000_000)
+    let messages = context.size(5_000_000, quick: 500_000)
     let others = isBatched ? [] : peers.filter { $0.kind != .liburcu }
     return try inTurn(
       "bytes=\(RoutedPayload.bytes) senders=2" + (isBatched ? " by=batch" : ""), beside: others,
@@ -240,7 +240,7 @@ private struct RegistryPart {
   }
 
   private func acknowledged(_ rig: RegistryRig) throws -> [Figure] {
-    let requests = context.size(4_000_000, quick: 400_000)
+    let requests = context.size(2_000_000, quick: 200_000)
     for receiver in rig.receivers { receiver.reset() }
     let sender = RequestSender(rig, requests: requests, outstanding: 1_000)
     let start = registryClock()

@@ -68,6 +68,8 @@ let allScenarios: [any Scenario.Type] = [
 struct RunContext {
   /// Every size and time at least ten times smaller.
   var quick: Bool
+  /// The scenario was asked for by name, so it may take longer than its share of a whole run.
+  var isChosen = false
   /// Counted from 1.
   var run: Int
   /// What stands in Aloft's place: another server only while the bench itself is developed.
@@ -79,7 +81,7 @@ struct RunContext {
 
   /// How often systems take turns: often enough for a median where there is somebody to compare
   /// with.
-  func rounds(of contenders: Int) -> Int { contenders > 1 ? size(5, quick: 2) : 1 }
+  func rounds(of contenders: Int) -> Int { contenders > 1 ? size(5, quick: 1) : 1 }
 
   /// The larger or the smaller size.
   func size<T>(_ full: T, quick small: T) -> T { quick ? small : full }

@@ -15,13 +15,16 @@ struct SessionsScenario: Scenario {
     let stops = context.size([10_000, 100_000, 1_000_000], quick: [50_000])
     let parts =
       shapes.map { Part.writers($0.writers, count: $0.count) } + stops.map(Part.stops) + [.kills]
+    var peers = ServerGroup.start([.redis, .etcd], context)
     return try measureEach(parts, name: \.name) { part in
       switch part {
-      case .stops(let sessions): return try self.stops(sessions, context)
+      case .stops(let sessions):
+        peers = []
+        return try self.stops(sessions, context)
       case .kills: return try kills(context)
       case .writers(let writers, let count):
         return try throughput(
-          writers: writers, count: context.size(count, quick: count / 20), context)
+          writers: writers, count: context.size(count, quick: count / 20), beside: peers, context)
       }
     }
   }
@@ -64,13 +67,12 @@ struct SessionsScenario: Scenario {
   }
 
   private func throughput(
-    writers: Int, count: Int, _ context: RunContext
+    writers: Int, count: Int, beside others: [ServerGroup], _ context: RunContext
   ) throws -> [Figure] {
     let config = "nodes=4 writers=\(writers) bytes=\(Self.bytes) processes=4 replicated closed-loop"
     context.progress.step("\(Self.id) \(config)")
     let cluster = try SessionCluster(context)
-    let others = ServerGroup.start([.redis, .etcd], context)
-    let rounds = others.isEmpty ? 1 : 3
+    let rounds = others.isEmpty ? 1 : context.size(3, quick: 1)
     var written: [SessionCluster.Written] = []
     var contenders = [
       Contender(name: "aloft") {
@@ -98,7 +100,7 @@ struct SessionsScenario: Scenario {
       failures: written.reduce(0) { $0 + $1.failures },
       operationsPerEntry: Statistics.median(written.map(\.operationsPerEntry)))
     let updates = try cluster.write("updates", count: count, writers: writers)
-    let reads = try cluster.read(count: context.size(20_000_000, quick: 800_000))
+    let reads = try cluster.read(count: context.size(8_000_000, quick: 400_000))
     func figure(_ name: String, _ value: Double, _ unit: String) -> Figure {
       self.figure(context, system: "aloft", config: config, name, value, unit)
     }

@@ -13,7 +13,7 @@ struct SlowDripScenario: Scenario {
     let shape = DripShape(
       drips: drips, dripRate: Double(drips) / 10, clients: 100, rate: 10_000,
       slices: context.size(5, quick: 2),
-      duration: context.size(.seconds(2), quick: .milliseconds(300)))
+      duration: context.size(.seconds(1), quick: .milliseconds(150)))
     context.progress.step("\(Self.id) \(shape.config)")
     let rig = try DripRig(shape, context)
     defer { rig.stop() }

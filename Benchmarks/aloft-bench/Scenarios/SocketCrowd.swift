@@ -48,7 +48,7 @@ struct SocketCrowd {
     counts.add(try all(loads, loads.map { _ in "each" }))
     let after = try ProcFS.memory(of: server.pid).resident
     var rounds: [[Int]] = []
-    for number in 1...context.size(11, quick: 3) {
+    for number in 1...context.size(3, quick: 2) {
       rounds.append(try broadcast(number, to: loads, by: server, &counts))
       // Whoever had got it twice would now take that for the answer.
       counts.add(try all(loads, loads.map { _ in "each" }))

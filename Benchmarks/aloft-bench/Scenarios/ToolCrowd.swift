@@ -53,7 +53,7 @@ struct ToolCrowd {
     let after = try ProcFS.memory(of: server.pid).resident
     var (lost, mismatched) = (0.0, 0.0)
     var rounds: [[Int]] = []
-    for number in 1...context.size(5, quick: 2) {
+    for number in 1...context.size(3, quick: 2) {
       let (times, lines) = try change(number, loads, server)
       rounds.append(times)
       lost += lines.filter { $0.name == "lost" }.reduce(0) { $0 + $1.value }

@@ -8,7 +8,7 @@ struct ToolsScenario: Scenario {
 
   func run(_ context: RunContext) throws -> [Figure] {
     context.progress.step("\(Self.id) calls")
-    let milliseconds = context.size(2_000, quick: 200)
+    let milliseconds = context.size(1_000, quick: 100)
     let ours = try ToolRig(.aloft, context)
     defer { ours.stop() }
     var contenders = [Contender(name: "aloft") { try ours.call(for: milliseconds) }]
