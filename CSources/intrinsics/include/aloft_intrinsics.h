@@ -14,7 +14,12 @@ typedef struct aloft__thread_state {
 // program the linker makes it an offset from the thread's register anyway.
 extern _Thread_local aloft__thread_state aloft__thread;
 
-static inline aloft__thread_state *aloft__this_thread(void) { return &aloft__thread; }
+// Numbers, not a pointer to the struct: a forked child uses them, where Swift must not instantiate
+// a generic type, because that takes a lock.
+static inline uintptr_t aloft__event_loop(void) { return aloft__thread.event_loop; }
+static inline void aloft__set_event_loop(uintptr_t loop) { aloft__thread.event_loop = loop; }
+static inline uintptr_t aloft__message_pool(void) { return aloft__thread.message_pool; }
+static inline void aloft__set_message_pool(uintptr_t pool) { aloft__thread.message_pool = pool; }
 
 // Unlike a load, a prefetch doesn't hold up the instructions behind it, and its address needn't be
 // valid.

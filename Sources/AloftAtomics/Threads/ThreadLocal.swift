@@ -7,14 +7,14 @@ package enum ThreadLocal {
   /// The event loop that runs on this thread.
   @inlinable @inline(__always)
   package static var eventLoop: UInt {
-    get { unsafe aloft__this_thread().unsafelyUnwrapped.pointee.event_loop }
-    set { unsafe aloft__this_thread().unsafelyUnwrapped.pointee.event_loop = newValue }
+    get { aloft__event_loop() }
+    set { aloft__set_event_loop(newValue) }
   }
 
   /// The pool of messages that this thread owns.
   @inlinable @inline(__always)
   package static var messagePool: UInt {
-    get { unsafe aloft__this_thread().unsafelyUnwrapped.pointee.message_pool }
-    set { unsafe aloft__this_thread().unsafelyUnwrapped.pointee.message_pool = newValue }
+    get { aloft__message_pool() }
+    set { aloft__set_message_pool(newValue) }
   }
 }
