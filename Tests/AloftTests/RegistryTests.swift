@@ -50,7 +50,7 @@ struct RegistryTests {
   @Test("Hashed names of each length find their own mailbox, and bytes sent to them arrive there")
   func lengths() async throws {
     try await Runtime.with(.init(eventLoops: 2)) { runtime in
-      let (registry, inbox) = (runtime.registry, Inbox())
+      let (registry, inboxes) = (runtime.registry, [Inbox(), Inbox()])
       // Of each length: zeroes, which also fill a name's last word up, and a one at each place.
       let texts: [[UInt8]] = (1...41).flatMap { length in
         (0...length).map { one in (0..<length).map { $0 == one ? 1 : 0 } }
@@ -58,10 +58,11 @@ struct RegistryTests {
       let names = try texts.map { try Registry.Name($0.span.bytes) }
       #expect(Set(names).count == texts.count)
       var mailboxes: [Mailbox] = []
-      for name in names {
+      for (place, name) in names.enumerated() {
         #expect(registry.lookUp(name) == nil)
-        mailboxes.append(try await runtime.mailbox(handler: inbox))
-        try registry.register(name, mailboxes.last!)
+        let loop = runtime.eventLoops[place % 2]
+        mailboxes.append(try await runtime.mailbox(on: loop, handler: inboxes[place % 2]))
+        try registry.register(name, mailboxes[place])
       }
       for (place, name) in names.enumerated() {
         #expect(registry.lookUp(name) == .mailbox(mailboxes[place]))
@@ -72,8 +73,11 @@ struct RegistryTests {
           #expect(Self.send("\(place)", to: name, registry) == .accepted)
         }
       }
-      try await inbox.wait(for: names.count)
-      #expect(Set(inbox.texts) == Set(names.indices.map { "\($0)" }))
+      for (first, inbox) in inboxes.enumerated() {
+        let sent: [String] = stride(from: first, to: names.count, by: 2).map { "\($0)" }
+        try await inbox.wait(for: sent.count)
+        #expect(Set(inbox.texts) == Set(sent))
+      }
       for (name, mailbox) in zip(names, mailboxes) {
         #expect(await mailbox.statistics()?.handled == 1)
         try registry.unregister(name, mailbox)
