@@ -37,7 +37,7 @@ struct ChaosScenario: Scenario {
       if case .workers(let all, let killed) = shape {
         contenders += peers.map { peer in
           Contender(name: peer.kind.rawValue) {
-            try peer.measure("restarts \(all) \(killed) \(context.size(5, quick: 1))")
+            try peer.measure("restarts \(all) \(killed) \(context.size(3, quick: 1))")
           }
         }
       }
@@ -50,12 +50,12 @@ struct ChaosScenario: Scenario {
     switch shape {
     case .workers(let all, let killed):
       try waitFor {
-        try await WorkerChaos(all: all, killed: killed, rounds: context.size(5, quick: 1)).run()
+        try await WorkerChaos(all: all, killed: killed, rounds: context.size(3, quick: 1)).run()
       }
     case .processes(let all, let killed):
       try waitFor {
         try await ProcessChaos(
-          all: all, killed: killed, rounds: context.size(5, quick: 1),
+          all: all, killed: killed, rounds: context.size(3, quick: 1),
           program: context.machine.sibling("process-worker")
         ).run()
       }

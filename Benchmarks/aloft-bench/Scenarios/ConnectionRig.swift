@@ -128,7 +128,7 @@ final class ConnectionRig {
   private func churn() throws {
     context.progress.detail("churn")
     let resident = try memory().resident
-    let seconds = context.size(context.isChosen ? 30.0 : 10.0, quick: 0.5)
+    let seconds = context.size(context.isChosen ? 30.0 : 6.0, quick: 0.5)
     let first = try churn(.seconds(seconds / 10))
     let warm = try memory().anonymous
     let reply = try first + churn(.seconds(seconds * 9 / 10))

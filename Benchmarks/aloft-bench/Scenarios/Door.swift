@@ -93,7 +93,7 @@ struct DoorScenario: Scenario {
     let milliseconds = context.size(200, quick: 100)
     // Short turns, and many of them: a ratio is of what ran within a second.
     return try Turns.figures(
-      self, context, config: config, rounds: context.size(9, quick: 1),
+      self, context, config: config, rounds: context.size(context.isChosen ? 21 : 7, quick: 1),
       servers.map { name, server in
         Contender(name: name) { try server.measure(milliseconds: milliseconds) }
       })

@@ -48,7 +48,7 @@ struct EchoScenario: Scenario {
       }
     }
     try each { try $0.open(shape) }
-    for slice in 1...context.size(5, quick: 1) {
+    for slice in 1...context.size(context.isChosen ? 15 : 5, quick: 1) {
       try each { lane in
         context.progress.detail("slice \(slice) \(lane.kind.rawValue)")
         try lane.slice(shape, timing: context.size(.full(shape), quick: .quick))

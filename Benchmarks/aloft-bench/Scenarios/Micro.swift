@@ -40,14 +40,15 @@ struct MicroScenario: Scenario {
 
   /// 64-bit keys and strings, in tables from what a first-level cache holds to what none holds.
   private static func tables(_ context: RunContext) -> [MicroShape] {
+    let counts = [1_000, 100_000] + context.size([1_000_000, 10_000_000], quick: [])
     // Filling the peers' tables with ten million keys takes minutes.
-    let large = context.isChosen ? [1_000_000, 10_000_000] : [1_000_000]
-    let counts = [1_000, 100_000] + context.size(large, quick: [])
+    let peersCountMax = context.isChosen ? Int.max : 1_000_000
     return ["ids", "names"].flatMap { kind in
       counts.map { count in
         MicroShape(
           config: "\(kind)=\(count)", words: [kind, String(count)], measurements: [lookup, mixed],
-          peers: .table, fillings: context.quick || count > 100_000 ? 1 : 3)
+          peers: count <= peersCountMax ? .table : nil,
+          fillings: context.quick || count > 100_000 ? 1 : 3)
       }
     }
   }

@@ -20,7 +20,7 @@ struct PoolScenario: Scenario {
   private static let slice = 1_000
 
   private static func waitingCycles(_ context: RunContext) -> Int {
-    context.size(500_000, quick: 50_000)
+    context.size(context.isChosen ? 1_000_000 : 250_000, quick: 50_000)
   }
 
   func run(_ context: RunContext) throws -> [Figure] {

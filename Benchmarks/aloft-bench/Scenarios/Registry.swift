@@ -126,7 +126,7 @@ private struct RegistryPart {
   private enum Form: String, CaseIterable { case hashed, string, batch }
 
   private func lookups(_ rig: RegistryRig) throws -> [Figure] {
-    let count = context.size(3_000_000, quick: 300_000)
+    let count = context.size(names > 1_000 ? 1_500_000 : 3_000_000, quick: 150_000)
     // Each loop has strings of its own: they count references.
     let strings = (0..<2).map { _ in (0..<names).map { RegistryRig.name($0) } }
     return try Form.allCases.flatMap { form in
@@ -190,7 +190,7 @@ private struct RegistryPart {
     let others = isBatched ? [] : peers.filter { $0.kind != .liburcu }
     return try inTurn(
       "bytes=\(RoutedPayload.bytes) senders=2" + (isBatched ? " by=batch" : ""), beside: others,
-      "routed \(messages / 10)"
+      "routed \(messages / 20)"
     ) {
       try Self.route(messages, rig, isBatched: isBatched)
     }

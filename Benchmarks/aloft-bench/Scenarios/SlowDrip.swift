@@ -12,7 +12,7 @@ struct SlowDripScenario: Scenario {
     let drips = context.size(10_000, quick: 1_000)
     let shape = DripShape(
       drips: drips, dripRate: Double(drips) / 10, clients: 100, rate: 10_000,
-      slices: context.size(5, quick: 2),
+      slices: context.size(3, quick: 2),
       duration: context.size(.seconds(1), quick: .milliseconds(150)))
     context.progress.step("\(Self.id) \(shape.config)")
     let rig = try DripRig(shape, context)
