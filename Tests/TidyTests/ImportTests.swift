@@ -131,7 +131,8 @@ struct ImportTests {
   static func impure(_ file: TextFile) -> [Offence] {
     guard logic.contains(where: { file.path.hasPrefix("Sources/\($0)/") }) else { return [] }
     return file.lines.indices.compactMap { index in
-      let line = file.lines[index]
+      // A message is freed on any thread, and its `deinit` can't be handed that thread's pool.
+      let line = file.lines[index].replacing("ThreadLocal.messagePool", with: "")
       guard !line.trimmed.hasPrefix("//"), let word = impure.first(where: { line.contains($0) })
       else { return nil }
       return file.offence(line: index, "logic uses \(word)")
