@@ -42,19 +42,17 @@ enum PoolBench {
   static func ownLoop(_ pools: [LocalPool<Resource>], from first: Int = 0, cycles: Int) -> Int {
     var sum = 0
     var index = first % pools.count
-    pools.withUnsafeBufferPointer { pools in
-      for _ in 0..<cycles {
-        guard let lease = pools[index].tryLease() else { preconditionFailure("nothing is idle") }
-        sum &+= lease.rawSlot
-        index += 1
-        if index == pools.count { index = 0 }
-      }
+    let pools = pools.span
+    for _ in 0..<cycles {
+      guard let lease = pools[index].tryLease() else { preconditionFailure("nothing is idle") }
+      sum &+= lease.rawSlot
+      index += 1
+      if index == pools.count { index = 0 }
     }
     return sum
   }
 
-  /// On a loop: the same with one pool, which needs no array: taking a pool out of one counts a
-  /// reference, and that costs more than the lease.
+  /// On a loop: the same with one pool, which stays in the cache.
   @inline(never)
   static func ownLoop(_ pool: LocalPool<Resource>, cycles: Int) {
     for _ in 0..<cycles {

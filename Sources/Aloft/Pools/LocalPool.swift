@@ -9,12 +9,12 @@ public struct LocalPool<Resource: Sendable> {
   /// counted the store's would wait for each other's cache line.
   private let keeper: Keeper
   @usableFromInline let store: Unmanaged<PoolStore<Resource>>
-  @usableFromInline let position: Int
+  @usableFromInline let slice: LeaseSliceCore<HardwareMemory>
 
   init(_ store: PoolStore<Resource>, _ position: Int) {
     keeper = Keeper(store)
     unsafe self.store = .passUnretained(store)
-    self.position = position
+    slice = store.core.slice(of: position)
   }
 
   private final class Keeper {
@@ -26,10 +26,19 @@ public struct LocalPool<Resource: Sendable> {
   /// idle or others wait for one.
   @inlinable @inline(__always)
   public func tryLease() -> LocalLease<Resource>? {
-    let (store, position) = unsafe (store, position)
-    var lease = unsafe store._withUnsafeGuaranteedRef { $0.core.takeKept(by: position) }
-    if lease == 0 { lease = unsafe store._withUnsafeGuaranteedRef { $0.takeShared() } }
-    return lease == 0 ? nil : unsafe LocalLease(store, position, lease)
+    let (store, slice) = unsafe (store, slice)
+    let lease = unsafe Self.take(slice, store)
+    return lease == 0 ? nil : unsafe LocalLease(store, slice, lease)
+  }
+
+  /// The compiler assumes that an atomic operation may release anything, and would count a
+  /// reference to `keeper` around it, which takes as long as the lease.
+  @inlinable @_effects(releasenone)
+  static func take(
+    _ slice: LeaseSliceCore<HardwareMemory>, _ store: Unmanaged<PoolStore<Resource>>
+  ) -> UInt64 {
+    let lease = slice.take()
+    return _fastPath(lease != 0) ? lease : unsafe store._withUnsafeGuaranteedRef { $0.takeShared() }
   }
 }
 
@@ -40,21 +49,24 @@ extension LocalPool: Sendable {}
 @safe
 public struct LocalLease<Resource: Sendable>: ~Copyable {
   @usableFromInline let store: Unmanaged<PoolStore<Resource>>
-  @usableFromInline let position: Int
+  @usableFromInline let slice: LeaseSliceCore<HardwareMemory>
   @usableFromInline let lease: UInt64
 
   @inlinable @inline(__always)
-  init(_ store: Unmanaged<PoolStore<Resource>>, _ position: Int, _ lease: UInt64) {
+  init(
+    _ store: Unmanaged<PoolStore<Resource>>, _ slice: LeaseSliceCore<HardwareMemory>,
+    _ lease: UInt64
+  ) {
     unsafe self.store = unsafe store
-    self.position = position
+    self.slice = slice
     self.lease = lease
   }
 
   @inlinable @inline(__always)
   deinit {
-    unsafe store._withUnsafeGuaranteedRef { [position, lease] in
-      if !$0.core.keepOwn(LeaseHandle(rawValue: lease), on: position) {
-        $0.giveBackElsewhere(lease, from: position)
+    if _slowPath(!slice.keep(LeaseHandle(rawValue: lease))) {
+      unsafe store._withUnsafeGuaranteedRef { [loop = slice.loop, lease] in
+        $0.giveBackElsewhere(lease, from: loop)
       }
     }
   }

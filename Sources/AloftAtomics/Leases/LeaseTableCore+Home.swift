@@ -22,6 +22,7 @@ extension LeaseTableCore {
 
   /// Home. Lends a resource that is at home: the handle, without its pool's number, goes to the
   /// borrower by a message.
+  @inlinable
   public func lend(_ slot: Int) -> LeaseHandle {
     let word = LeaseWord(rawValue: memory.loadRelaxed(state(slot))).next(holder: LeaseWord.lent)
     memory.storeRelaxed(state(slot), word.rawValue)

@@ -1,29 +1,22 @@
 // What a loop does with the resources that it keeps for itself. All of it is for that loop's
 // thread: the words are plain, or atomic only because home reads them.
 extension LeaseTableCore {
+  /// What a loop keeps.
+  @inlinable @inline(__always)
+  public func slice(of loop: Int) -> LeaseSliceCore<Memory> { LeaseSliceCore(self, loop: loop) }
+
   /// Loop. A lease of what the loop keeps, the last one returned first; 0 when it keeps nothing or
   /// somebody waits.
   @inlinable @inline(__always)
-  public func takeKept(by loop: Int) -> UInt64 {
-    if memory.loadSequential(Self.waiting) != 0 { return 0 }
-    let slice = slice(loop)
-    let count = memory.loadOwn(slice)
-    if count == 0 { return 0 }
-    let slot = Int(bitPattern: memory.read(slice &+ Int(bitPattern: count)))
-    memory.storeRelaxed(slice, count &- 1)
-    let word = LeaseWord(rawValue: memory.loadRelaxed(state(slot)))
-      .next(holder: LeaseWord.lent(by: loop))
-    memory.storeRelaxed(state(slot), word.rawValue)
-    return LeaseHandle(pool: 0, slot: slot, generation: word.generation).rawValue
-  }
+  public func takeKept(by loop: Int) -> UInt64 { slice(of: loop).take() }
 
   /// Loop. Returns a lease on a loop: kept by the loop while it has room, else shared. It may be
   /// the loop's own, or one that any thread might return.
   @inlinable @inline(__always)
   public func giveBack(_ handle: LeaseHandle, on loop: Int) -> LeaseReturn {
-    if keepOwn(handle, on: loop) { return .idle }
     let slot = handle.slot
     if slot >= slots { return .stale }
+    if slice(of: loop).keep(handle) { return .idle }
     let own = LeaseWord(generation: handle.generation, holder: LeaseWord.lent(by: loop))
     // What another thread has returned is found out by its claim.
     if memory.loadRelaxed(state(slot)) != own.rawValue { return adopt(handle, by: loop) }
@@ -31,27 +24,6 @@ extension LeaseTableCore {
       return .stale
     }
     return keep(own, slot, by: loop)
-  }
-
-  /// Loop. The usual case of `giveBack`, small enough to be part of its caller: a lease of the
-  /// loop's own, which nobody wants and for which it has room. Else false, and nothing is done.
-  @inlinable @inline(__always)
-  public func keepOwn(_ handle: LeaseHandle, on loop: Int) -> Bool {
-    let slot = handle.slot
-    if slot >= slots { return false }
-    let own = LeaseWord(generation: handle.generation, holder: LeaseWord.lent(by: loop))
-    let slice = slice(loop)
-    let count = memory.loadOwn(slice)
-    if memory.loadRelaxed(state(slot)) != own.rawValue || count == UInt(bitPattern: share)
-      || memory.loadRelaxed(claim(slot)) == UInt(truncatingIfNeeded: handle.generation)
-      || isWanted(slot)
-    {
-      return false
-    }
-    memory.storeRelaxed(state(slot), own.held(by: LeaseWord.kept(by: loop)).rawValue)
-    memory.write(slice &+ Int(bitPattern: count) &+ 1, UInt(bitPattern: slot))
-    memory.storeRelaxed(slice, count &+ 1)
-    return true
   }
 
   @inlinable @inline(__always)

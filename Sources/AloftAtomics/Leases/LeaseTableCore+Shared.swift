@@ -10,6 +10,19 @@ extension LeaseTableCore {
     return lease == UInt64.max ? 0 : lease
   }
 
+  /// Any thread. The same for one slot, without a look at the masks: small enough to be part of its
+  /// caller. The slot's bit stays set, as after any lease.
+  @inlinable @inline(__always)
+  public func takeShared(_ slot: Int) -> UInt64 {
+    if memory.loadSequential(Self.waiting) != 0 { return 0 }
+    let word = LeaseWord(rawValue: memory.loadRelaxed(state(slot)))
+    let taken = word.next(holder: LeaseWord.lent)
+    guard word.holder == LeaseWord.sharedIdle,
+      memory.compareExchangeSequential(state(slot), word.rawValue, taken.rawValue) == word.rawValue
+    else { return 0 }
+    return LeaseHandle(pool: 0, slot: slot, generation: taken.generation).rawValue
+  }
+
   /// `UInt64.max` for none: what home takes may be slot 0, never lent, whose handle is 0. Linear in
   /// the masks, and in the stale bits, each of which is met by one taker.
   @inlinable

@@ -108,15 +108,20 @@ public struct LeaseTableCore<Memory: AtomicMemory> {
 
   /// Whether what is returned has to go home.
   @inlinable @inline(__always)
-  func isWanted(_ slot: Int) -> Bool {
-    memory.loadSequential(Self.waiting) != 0
-      || memory.loadSequential(recall(slot)) & bit(slot) != 0
+  func isWanted(_ slot: Int) -> Bool { Self.isWanted(slot, memory) }
+
+  @inlinable @inline(__always)
+  static func isWanted(_ slot: Int, _ memory: Memory) -> Bool {
+    memory.loadSequential(waiting) != 0
+      || memory.loadSequential(recalls &+ slot &>> 6) &>> UInt(bitPattern: slot) & 1 != 0
   }
 
   /// Any thread, before it asks home for a lease: shuts the gate. Home takes it back.
+  @inlinable
   public func beginWaiting() { _ = change(Self.waiting) { $0 &+ 1 } }
 
   /// Home, for each that waited. True when the gate is open again.
+  @inlinable
   public func endWaiting() -> Bool { change(Self.waiting) { $0 &- 1 } == 1 }
 
   /// Home: shuts the gate though nobody waits, and opens it.

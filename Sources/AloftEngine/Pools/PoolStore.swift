@@ -50,7 +50,11 @@ public final class PoolStore<Resource>: @unchecked Sendable {
   // MARK: Taking a lease
 
   /// The calling thread's place among the pool's loops; -1 elsewhere.
-  public func position() -> Int { home.position }
+  @inlinable @inline(__always)
+  public func position() -> Int { ThreadLocal.eventLoop == 0 ? -1 : loopPosition() }
+
+  @usableFromInline
+  func loopPosition() -> Int { home.position }
 
   /// The slot at which the calling thread begins to look, so that threads rarely compete for one:
   /// their stacks are 8 MiB apart, one after the other.
@@ -65,11 +69,12 @@ public final class PoolStore<Resource>: @unchecked Sendable {
   public func takeShared() -> UInt64 { core.takeShared(from: start()) }
 
   /// A lease without waiting; 0 when there is none. `position` is the calling thread's.
-  @inlinable
+  @inlinable @inline(__always)
   public func tryTake(_ position: Int) -> UInt64 {
     var lease: UInt64 = 0
     if position >= 0 { lease = core.takeKept(by: position) }
-    if lease == 0 { lease = core.takeShared(from: start()) }
+    if lease == 0 { lease = core.takeShared(start()) }
+    if lease == 0 { lease = takeShared() }
     return lease == 0 ? 0 : lease | tag
   }
 
@@ -106,7 +111,7 @@ public final class PoolStore<Resource>: @unchecked Sendable {
   }
 
   /// The end of a lease that began on no loop: the resource is shared wherever it ends.
-  @inlinable
+  @inlinable @inline(__always)
   public func giveBackShared(_ lease: UInt64) -> Bool {
     let result = core.giveBack(LeaseHandle(rawValue: lease))
     return result == .idle || complete(result, lease)

@@ -129,7 +129,7 @@ final class LeaseCase {
       switch fault {
       case .cutsInLine: table.take(from: 0, leaving: LeaseWord.lent)
       case .noLookAfterClearing: takeAndClearBlindly()
-      default: table.takeShared(from: 0)
+      default: takeShared()
       }
     if lease != 0 && lease != UInt64.max { return lease }
     table.beginWaiting()
@@ -139,6 +139,12 @@ final class LeaseCase {
       if word & Self.flush != 0 { table.flush(0) { send(cameHome($0)) } }
       if word & ~Self.flush != 0 { return UInt64(word & ~Self.flush) }
     }
+  }
+
+  /// As a pool does.
+  private func takeShared() -> UInt64 {
+    let lease = table.takeShared(0)
+    return lease != 0 ? lease : table.takeShared(from: 0)
   }
 
   private func takeAndClearBlindly() -> UInt64 {
