@@ -90,6 +90,17 @@ package struct PoolCore: ~Copyable {
     actions.append(.seek)
   }
 
+  /// The usual case of `leaseRequested` in a busy pool, for a caller who knows that nothing is
+  /// idle: no more can be opened, and so there is nothing to do but to wait. Else false, and
+  /// nothing is done.
+  package mutating func joinQueue(_ waiter: WaiterID, since: UInt64, deadline: UInt64) -> Bool {
+    guard phase == .open, recalledCount == 0, queue.count < limits.waitersMax,
+      openCount >= limits.slots
+    else { return false }
+    queue.append(waiter, since: since, deadline: deadline)
+    return true
+  }
+
   /// The answer to `seek`: all shared idle resources have come back. `loopsAsked`: loops that may
   /// keep more have been asked, and another `sought` follows their answers.
   package mutating func sought(
@@ -155,6 +166,22 @@ package struct PoolCore: ~Copyable {
       settle(slot, checks: slots[slot].errand == .check || limits.checksReturns, now, &actions)
     }
     openWhatIsMissing(now, &actions)
+  }
+
+  /// The usual case of `cameBack` in a busy pool, whose only action would be to lend a sound
+  /// resource to the returned waiter. Else nil, and nothing is done.
+  package mutating func handOver(_ slot: Int, now: UInt64) -> WaiterID? {
+    guard phase == .open, !limits.checksReturns, openCount <= limits.sizeMax, !isSomethingMissing,
+      slots[slot].isPlainlyOut, now < slots[slot].expiresAt
+    else { return nil }
+    return serveFirst(now)
+  }
+
+  private mutating func serveFirst(_ now: UInt64) -> WaiterID? {
+    guard let waiter = queue.first else { return nil }
+    statistics.waits.record(now &- queue.remove(waiter))
+    statistics.waited += 1
+    return waiter
   }
 
   /// A sound resource is at home.
@@ -224,9 +251,7 @@ package struct PoolCore: ~Copyable {
   private mutating func place(_ slot: Int, _ now: UInt64, _ actions: inout [PoolAction]) {
     slots[slot].isReclaiming = false
     setRecall(slot, limits.checksReturns || openCount > limits.sizeMax, &actions)
-    guard let waiter = queue.first else { return actions.append(.shareIdle(slot: slot)) }
-    statistics.waits.record(now &- queue.remove(waiter))
-    statistics.waited += 1
+    guard let waiter = serveFirst(now) else { return actions.append(.shareIdle(slot: slot)) }
     actions.append(.lend(slot: slot, to: waiter))
   }
 

@@ -27,6 +27,9 @@ struct PoolSlot {
   var seenSince: UInt64 = 0
   var checkedAt: UInt64 = 0
 
+  /// It is out, and home wants nothing of it.
+  var isPlainlyOut: Bool { state == .out && errand == .none && !isRecalled && !isReclaiming }
+
   mutating func open() { move(from: .vacant, to: .opening) }
   mutating func opened() { move(from: .opening, to: .out) }
   mutating func openFailed() { move(from: .opening, to: .vacant) }

@@ -17,8 +17,11 @@ import struct TestSupport.SeededRandom
     return limits
   }
 
-  /// One random life; the answer is what it broke.
-  static func live(seed: UInt64, fault: PoolWorld.Fault = .none) -> [String] {
+  /// One random life; the answer is what it broke. `look` is called after each step.
+  static func live(
+    seed: UInt64, fault: PoolWorld.Fault = .none, takesShortCuts: Bool = true,
+    look: (borrowing PoolWorld) -> Void = { _ in }
+  ) -> [String] {
     var random = SeededRandom(seed: seed)
     let limits = limits {
       $0.sizeMax = .random(in: 1...5, using: &random)
@@ -35,7 +38,9 @@ import struct TestSupport.SeededRandom
       $0.breaker.pause = 20 * millisecond
     }
     var world = PoolWorld(limits, slots: 8, fault: fault)
+    world.takesShortCuts = takesShortCuts
     for caller in 0..<120 {
+      defer { look(world) }
       // What is wrong already would only trap.
       if !world.complaints.isEmpty { return world.complaints }
       let slot = Int.random(in: 0..<8, using: &random)
@@ -84,6 +89,53 @@ import struct TestSupport.SeededRandom
       #expect(complaints.isEmpty, "seed \(seed): \(complaints)")
       if !complaints.isEmpty { return }
     }
+  }
+
+  @Test("The short cuts of a busy pool lead where the long ways do")
+  func shortCuts() {
+    struct Moment: Equatable {
+      var places: [PoolWorld.Place]
+      var granted: [Int: Int]
+      var refused: [Int: PoolRefusal]
+      var statistics: String
+    }
+    var handOvers = 0
+    for seed in 1...UInt64(300) {
+      let lives = [false, true].map { takesShortCuts in
+        var moments: [Moment] = []
+        _ = Self.live(seed: seed, takesShortCuts: takesShortCuts) {
+          moments.append(
+            Moment(
+              places: $0.places, granted: $0.granted, refused: $0.refused,
+              statistics: "\($0.state.statistics)"))
+          handOvers = max(handOvers, $0.handOvers)
+        }
+        return moments
+      }
+      #expect(lives[0] == lives[1], "seed \(seed)")
+    }
+    #expect(handOvers > 5)
+  }
+
+  @Test("Each waiter is refused at its own deadline, whoever was served or came in between")
+  func mixedDeadlines() {
+    var world = PoolWorld(Self.limits { $0.sizeMax = 1 })
+    world.ask(0)
+    world.settle()
+    for (caller, wait) in [(1, 5), (2, 40), (3, 0), (4, 10)] {
+      world.ask(caller, timeout: UInt64(wait) * Self.millisecond)
+    }
+    // The first is served before anybody has a timer, the second after that.
+    world.giveBack(0)
+    world.pass(6 * Self.millisecond)
+    world.ask(5, timeout: Self.millisecond)
+    world.ask(6, timeout: 50 * Self.millisecond)
+    world.giveBack(0)
+    world.pass(100 * Self.millisecond)
+    let waits: [Int: UInt64] = [4: 10, 5: 1, 6: 50]
+    #expect(world.refused == waits.mapValues { .timedOut(waited: $0 * Self.millisecond) })
+    #expect(world.granted == [2: 0] && world.waiting.map(\.caller) == [3])
+    #expect(world.complaints.isEmpty, "\(world.complaints)")
   }
 
   @Test(

@@ -37,6 +37,9 @@ struct PoolWorld: ~Copyable {
   var isDrained = false
   let fault: Fault
   var faultsLeft = 1
+  /// Tries `joinQueue` and `handOver` first, as the engine does.
+  var takesShortCuts = true
+  private(set) var handOvers = 0
   private var wantsSeek = false
 
   init(_ limits: PoolLimits, slots: Int? = nil, fault: Fault = .none) {
@@ -63,7 +66,10 @@ struct PoolWorld: ~Copyable {
     let id = state.queue.reserve()
     let deadline = timeout == 0 ? 0 : now + timeout
     waiting.append((id, caller, deadline))
-    state.leaseRequested(id, since: now, deadline: deadline, now: now, into: &actions)
+    let joins = takesShortCuts && !places.contains(.idle)
+    if !(joins && state.joinQueue(id, since: now, deadline: deadline)) {
+      state.leaseRequested(id, since: now, deadline: deadline, now: now, into: &actions)
+    }
     perform()
   }
 
@@ -73,6 +79,11 @@ struct PoolWorld: ~Copyable {
     changes[slot] += 1
     if waiting.isEmpty, !recalled[slot], state.isOpen, why == .sound {
       places[slot] = .idle
+    } else if takesShortCuts, why == .sound, let id = state.handOver(slot, now: now) {
+      places[slot] = .home
+      handOvers += 1
+      lend(slot, id)
+      perform()
     } else {
       bringHome(slot, why)
       perform()

@@ -282,9 +282,9 @@ final class PoolCaller: @unchecked Sendable {
   private let pool: PoolBench.ResourcePool
   private let loop: EventLoop
   private let results: PoolCallers.Waits
-  private var lease: Lease<PoolBench.Resource>?
-  private var asked = 0.0
-  private var left = 0
+  @exclusivity(unchecked) private var lease: Lease<PoolBench.Resource>?
+  @exclusivity(unchecked) private var asked = 0.0
+  @exclusivity(unchecked) private var left = 0
   private var done: UnsafeContinuation<Void, Never>?
 
   init(_ pool: PoolBench.ResourcePool, on loop: EventLoop, _ results: PoolCallers.Waits) {
@@ -331,9 +331,9 @@ final class PoolCaller: @unchecked Sendable {
 final class PoolCallers: Sendable {
   final class Waits: @unchecked Sendable {
     // Sendable: one task writes, and it has been waited for.
-    var value: [UInt32] = []
+    @exclusivity(unchecked) var value: [UInt32] = []
     /// When each wait began, if it is of interest.
-    var asked: [Double] = []
+    @exclusivity(unchecked) var asked: [Double] = []
   }
 
   let waits: [Waits]

@@ -19,13 +19,16 @@ final class LeaseWaiter: PoolWaiter, @unchecked Sendable {
     case cancelled
   }
 
+  /// In a struct, because an optional closure is wrapped in a second one, on the heap.
+  private struct Body { let call: (Answer) -> Void }
+
   private let home: Unmanaged<PoolCoordinator>
   private let lastError: Unmanaged<Locked<(any Error)?>>
   /// In nanoseconds; 0 for no limit.
   private let timeout: UInt64
   /// The waiting task and the pool's record of who holds its leases, if the pool has one.
   private let holder: (holders: LeaseHolders, task: UInt)?
-  @safe @exclusivity(unchecked) private var body: ((Answer) -> Void)?
+  @safe @exclusivity(unchecked) private var body: Body?
   /// Shows ThreadSanitizer the order that a continuation gives: it doesn't see one that is resumed
   /// before its task has suspended, and would report the first use of the resource.
   private let isAnswered = Atomic<Bool>(false)
@@ -42,13 +45,13 @@ final class LeaseWaiter: PoolWaiter, @unchecked Sendable {
   }
 
   /// Released unanswered: its home's loop has ended.
-  deinit { body?(.refused(PoolError(.closed))) }
+  deinit { body?.call(.refused(PoolError(.closed))) }
 
   /// Once. `body` is called once, on the pool's home unless the waiter was cancelled before.
   @usableFromInline
   func wait(_ body: @escaping (Answer) -> Void) {
     if isCancelled { return body(.cancelled) }
-    self.body = body
+    self.body = Body(call: body)
     unsafe home._withUnsafeGuaranteedRef { wait(at: $0, timeout: timeout) }
   }
 
@@ -63,7 +66,7 @@ final class LeaseWaiter: PoolWaiter, @unchecked Sendable {
   private func answer(_ answer: Answer) {
     let body = body.take()
     isAnswered.store(true, ordering: .releasing)
-    body?(answer)
+    body?.call(answer)
   }
 
   @usableFromInline

@@ -21,8 +21,7 @@ extension PoolCoordinator {
     table.core.beginWaiting()
     if isHere, !state.isServing { return admitHere(waiter, now) }
     unsafe waiter.messages.pointee.kind = .waiter
-    unsafe waiter.messages.pointee.word = unsafe UInt(
-      bitPattern: Unmanaged.passRetained(waiter).toOpaque())
+    unsafe waiter.messages.pointee.word = waiter.passRetained()
     unsafe post(waiter.messages)
   }
 
@@ -30,8 +29,7 @@ extension PoolCoordinator {
   package func cancel(_ waiter: PoolWaiter) {
     let node = unsafe waiter.messages + 1
     unsafe node.pointee.kind = .cancel
-    unsafe node.pointee.word = unsafe UInt(
-      bitPattern: Unmanaged.passRetained(waiter).toOpaque())
+    unsafe node.pointee.word = waiter.passRetained()
     unsafe post(node)
   }
 

@@ -4,23 +4,22 @@ import AloftPool
 /// Carries out the actions of the pool's logic, on the home's thread.
 extension PoolCoordinator {
   func admit(_ waiter: PoolWaiter, _ now: UInt64) {
-    let id = core.queue.reserve()
+    let id = core.queue.reserve(context: waiter.passRetained())
     waiter.index = id.index
     waiter.generation = id.generation
-    while unsafe state.waiters.count <= Int(id.index) { unsafe state.waiters.append(nil) }
-    unsafe state.waiters[Int(id.index)] = unsafe .passRetained(waiter)
+    if state.isSharedIdleEmpty, state.hasAskedLoops,
+      core.joinQueue(id, since: min(waiter.since, now), deadline: waiter.deadline)
+    {
+      return
+    }
     core.leaseRequested(
       id, since: waiter.since, deadline: waiter.deadline, now: now, into: &state.actions)
   }
 
   private func answer(_ id: WaiterID) -> PoolWaiter {
-    guard let waiter = unsafe state.waiters[Int(id.index)] else {
-      preconditionFailure("a waiter is answered twice")
-    }
-    unsafe state.waiters[Int(id.index)] = nil
-    core.queue.release(id)
+    let address = core.queue.release(id)
     endWaiting()
-    return unsafe waiter.takeRetainedValue()
+    return PoolWaiter.takeRetained(at: address)
   }
 
   /// Once for each time that the gate was closed.
@@ -31,15 +30,19 @@ extension PoolCoordinator {
   }
 
   /// Carries out the actions, and those that result from them.
+  @inline(__always)
   func perform(_ now: UInt64) {
-    while !state.actions.isEmpty || state.wantsSeek {
-      state.beginPerforming()
-      for index in 0..<state.performing.count { perform(state.performing[index], now) }
-      state.performing.removeAll(keepingCapacity: true)
-      if state.wantsSeek, state.actions.isEmpty {
-        state.wantsSeek = false
-        seek(now)
-      }
+    while !state.actions.isEmpty || state.wantsSeek { performGathered(now) }
+  }
+
+  @inline(never)
+  private func performGathered(_ now: UInt64) {
+    state.beginPerforming()
+    for index in 0..<state.performing.count { perform(state.performing[index], now) }
+    state.performing.removeAll(keepingCapacity: true)
+    if state.wantsSeek, state.actions.isEmpty {
+      state.wantsSeek = false
+      seek(now)
     }
   }
 
@@ -48,10 +51,7 @@ extension PoolCoordinator {
     case .open(let slot, let upstream): handler.open(slot, upstream: upstream)
     case .close(let slot): handler.close(slot)
     case .check(let slot): handler.check(slot)
-    case .lend(let slot, let id):
-      let lease = table.core.lend(slot)
-      let named = LeaseHandle(pool: number, slot: slot, generation: lease.generation)
-      hand(named, to: answer(id))
+    case .lend(let slot, let id): lend(slot, to: id)
     case .refuse(let id, let refusal): answer(id).refused(refusal)
     case .shareIdle(let slot):
       state.isSharedIdleEmpty = false
@@ -75,7 +75,9 @@ extension PoolCoordinator {
 
   /// A task of this loop that gets a resource runs before the loop's other tasks, because the
   /// resource is idle until it runs.
-  private func hand(_ lease: LeaseHandle, to waiter: PoolWaiter) {
+  func lend(_ slot: Int, to id: WaiterID) {
+    let lease = LeaseHandle(pool: number, slot: slot, generation: table.core.lend(slot).generation)
+    let waiter = answer(id)
     guard isHere else { return waiter.granted(lease.rawValue) }
     loop.beginHandOver()
     waiter.granted(lease.rawValue)

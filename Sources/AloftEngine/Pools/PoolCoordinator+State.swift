@@ -4,12 +4,10 @@ extension PoolCoordinator {
   /// What a pool's coordinator changes on its home's thread, which alone uses it. It has memory of
   /// its own because accesses to a variable of an object are checked for exclusivity, and these
   /// checks would double the time of a hand-over.
-  @safe
   struct State: ~Copyable {
     var actions: [PoolAction] = []
     /// The actions that are being carried out.
     var performing: [PoolAction] = []
-    var waiters: [Unmanaged<PoolWaiter>?] = unsafe [nil]
     var wantsSeek = false
     /// No shared idle resource was found since the gate last closed, and home has shared none
     /// since; any other thread that does so wakes the home.

@@ -229,6 +229,7 @@ package final class PoolCoordinator: @unchecked Sendable {
   private func handle(_ slot: Int, _ kind: PoolMessage.Kind, _ now: UInt64) {
     switch kind {
     case .returned(let ending):
+      if ending == .sound, let id = core.handOver(slot, now: now) { return lend(slot, to: id) }
       let isUnsure = ending == .broken || ending == .doubtful
       if isUnsure, handler.hasCheck { state.heldBack += 1 }
       let known = ending == .doubtful && !handler.hasCheck ? .broken : ending
@@ -243,8 +244,7 @@ package final class PoolCoordinator: @unchecked Sendable {
   }
 
   private func waiter(of node: UnsafeMutablePointer<PoolMessage>) -> PoolWaiter {
-    let pointer = unsafe UnsafeRawPointer(bitPattern: node.pointee.word)!
-    return unsafe Unmanaged<PoolWaiter>.fromOpaque(pointer).takeRetainedValue()
+    PoolWaiter.takeRetained(at: unsafe node.pointee.word)
   }
 
   // MARK: The end

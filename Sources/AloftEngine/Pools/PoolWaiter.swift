@@ -33,6 +33,16 @@ open class PoolWaiter: @unchecked Sendable {
     return unsafe made
   }
 
+  /// A reference to it, as a word for `takeRetained`.
+  final func passRetained() -> UInt {
+    unsafe UInt(bitPattern: Unmanaged.passRetained(self).toOpaque())
+  }
+
+  static func takeRetained(at address: UInt) -> PoolWaiter {
+    unsafe Unmanaged<PoolWaiter>.fromOpaque(UnsafeRawPointer(bitPattern: address)!)
+      .takeRetainedValue()
+  }
+
   open func granted(_ lease: UInt64) {}
   open func refused(_ refusal: PoolRefusal) {}
 
