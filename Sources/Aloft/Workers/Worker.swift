@@ -60,10 +60,11 @@ extension Worker: MessageReceiver {
 }
 
 /// Between the engine's class and the user's protocol.
-final class WorkerAdapter<Handler: WorkerHandler>: WorkerBehavior {
-  private let handler: Handler
+final class WorkerAdapter: WorkerBehavior {
+  /// Not generic: each restart would look the type up.
+  private let handler: any WorkerHandler
 
-  init(_ handler: Handler) { self.handler = handler }
+  init(_ handler: any WorkerHandler) { self.handler = handler }
 
   func started(_ worker: MailboxWorker) throws {
     try handler.started(Worker(core: worker))

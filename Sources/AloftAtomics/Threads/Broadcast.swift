@@ -44,7 +44,12 @@ package final class Broadcast<Event: Sendable>: @unchecked Sendable {
   /// - Parameter isLast: the streams end with it.
   package func send(_ event: Event, isLast: Bool = false) {
     // A stream that begins later must find that it has ended.
-    guard count.load(ordering: .relaxed) > 0 || isLast else { return }
+    if count.load(ordering: .relaxed) > 0 || isLast { yield(event, isLast: isLast) }
+  }
+
+  /// Apart, because the streams' types are looked up when it begins.
+  @inline(never)
+  private func yield(_ event: Event, isLast: Bool) {
     let streams = lock.withLock {
       if isLast { state.hasEnded = true }
       return state.streams

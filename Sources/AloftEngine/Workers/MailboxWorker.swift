@@ -26,14 +26,14 @@ package final class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked S
     set { sharedMailbox.id = newValue }
   }
   private let sharedMailbox = SharedMailboxID()
-  package private(set) var counts = WorkerStatistics()
-  private var behavior: (any WorkerBehavior)?
+  @safe @exclusivity(unchecked) package private(set) var counts = WorkerStatistics()
+  @safe @exclusivity(unchecked) private var behavior: (any WorkerBehavior)?
   /// Closing, because it was told to stop; `closed` follows.
   private var isStopping = false
   /// The message that it failed at last, and how often.
   private var inHand: MessageBlock?
   private var deliveries: UInt8 = 0
-  private var progress: ProgressWatch?
+  @safe @exclusivity(unchecked) private var progress: ProgressWatch?
 
   /// - Parameter mailbox: one that is open already on `loop`, without a handler of its own.
   package init(
@@ -120,8 +120,11 @@ package final class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked S
     // It may have ended itself in `started`.
     guard behavior != nil, let mailbox else { return }
     counts.starts += 1
-    progress = ProgressWatch(on: loop, limit: options.progressLimit) { [weak self] silent in
-      self?.fail(WorkerFailure(.noProgress(milliseconds: silent)), how: .failure)
+    // Only if needed: after its first weak reference, an object's references are counted slowly.
+    if options.progressLimit > 0 {
+      progress = ProgressWatch(on: loop, limit: options.progressLimit) { [weak self] silent in
+        self?.fail(WorkerFailure(.noProgress(milliseconds: silent)), how: .failure)
+      }
     }
     if let inHand {
       self.inHand = nil

@@ -11,19 +11,19 @@ package final class Supervisor: SupervisedChild, @unchecked Sendable {
   /// Spare processes of its workers, and of those of the supervisors below it.
   package let stocks: ProcessStocks
   private let seed: UInt64
-  private var core: SupervisorCore
+  @safe @exclusivity(unchecked) private var core: SupervisorCore
   /// By the index of their IDs.
-  private var children: [(any SupervisedChild)?] = []
+  @safe @exclusivity(unchecked) private var children: [(any SupervisedChild)?] = []
   private var names: [String: ChildID] = [:]
   /// Those that come back when the supervisor itself is restarted.
   private var lasting: [(child: any SupervisedChild, kind: ChildKind)] = []
-  private var isPerforming = false
+  @safe @exclusivity(unchecked) private var isPerforming = false
   private var timer: TimerID?
-  private var timerDue: UInt64 = .max
+  @safe @exclusivity(unchecked) private var timerDue: UInt64 = .max
   /// Of children that have failed, until it has been told: who they are and why.
-  private var failures: [ChildID: (name: String?, error: (any Error)?)] = [:]
+  @safe @exclusivity(unchecked) private var failures = ChildFailures()
   private var turnEnd: TurnEnd?
-  private var isGathering = false
+  @safe @exclusivity(unchecked) private var isGathering = false
   package var observer: ((SupervisorEvent) -> Void)?
   /// Called once when all children have come up, or with the end when that came first.
   private var onUp: ((SupervisorEnding?) -> Void)?
@@ -168,7 +168,7 @@ package final class Supervisor: SupervisedChild, @unchecked Sendable {
     // A loop that ends takes all its workers with it; nobody is to be restarted.
     guard loop.isRunning else { return }
     let gathers = core.isSteady && options.strategy != .oneForOne
-    if core.knows(id) { failures[id] = (children[Int(id.index)]?.name, error) }
+    if core.knows(id) { failures[id] = .init(name: children[Int(id.index)]?.name, error: error) }
     guard core.ended(id, how, now: now) else { return }
     if gathers || isGathering { gather() } else { perform() }
   }
@@ -247,7 +247,7 @@ package final class Supervisor: SupervisedChild, @unchecked Sendable {
       ending.child = failures[id]?.name
       ending.error = failures[id]?.error
     }
-    failures = [:]
+    failures = ChildFailures()
     return ending
   }
 
