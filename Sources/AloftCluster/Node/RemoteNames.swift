@@ -32,6 +32,8 @@ final class RemoteNames: @unchecked Sendable {
   private var departing: [(id: NodeID, book: NameBook, place: Int)] = []
   /// What has to be sent to peers, by the link's number.
   private var outgoing: [UInt: Outgoing] = [:]
+  /// What has come from other nodes, and had no time in its turn.
+  private var backlogs: [NodeID: NameBacklog] = [:]
 
   typealias Name = [UInt8]
 
@@ -61,6 +63,11 @@ final class RemoteNames: @unchecked Sendable {
   private static let messagesPerTurn = 4
   /// Names that are added or removed in a row: some milliseconds of work.
   private static let namesPerTurn = 1_000
+
+  /// Nanoseconds from a turn's beginning after which received changes wait for the next one ...
+  private static let stretch: UInt64 = 2_000_000
+  /// ... which is asked after this number, so that a few changes never wait.
+  private static let changesPerLook = 128
 
   /// - Throws: when another node of the runtime uses the names, and hasn't been stopped.
   init(_ names: Names, _ loop: EventLoop) throws(NodeError) {
@@ -223,24 +230,55 @@ final class RemoteNames: @unchecked Sendable {
   // MARK: From the others
 
   func received(_ peer: LinkPeer, _ message: UnsafeRawBufferPointer) {
-    guard peer.id.rawValue != 0 else { return }
-    var at = 0
+    let id = peer.id
+    guard id.rawValue != 0 else { return }
+    if backlogs[id] == nil {
+      let done = unsafe apply(message, of: id)
+      guard done < message.count else { return }
+      backlogs[id, default: NameBacklog()].append(unsafe Array(message[done...]))
+      return later { $0.catchUp(with: id) }
+    }
+    backlogs[id]?.append(unsafe Array(message))
+    while backlogs[id]?.isOverfull == true { applyFirst(of: id) }
+  }
+
+  private func catchUp(with id: NodeID) {
+    repeat { applyFirst(of: id) } while backlogs[id] != nil && hasTime
+    if backlogs[id] != nil { later { $0.catchUp(with: id) } }
+  }
+
+  private func applyFirst(of id: NodeID) {
+    guard let first = backlogs[id]?.first else { return }
+    let done = unsafe first.withUnsafeBytes { unsafe apply($0, of: id) }
+    backlogs[id]?.remove(bytes: done)
+    if backlogs[id]?.first == nil { backlogs[id] = nil }
+  }
+
+  private var hasTime: Bool { node.loop.driver.now() &- node.loop.turnTime < Self.stretch }
+
+  /// Applies a message's changes as long as there is time; returns the number of their bytes. What
+  /// follows a change that can't be read is skipped.
+  private func apply(_ message: UnsafeRawBufferPointer, of id: NodeID) -> Int {
+    var (at, changes) = (0, 0)
     while at + 10 <= message.count {
+      changes += 1
+      if changes % Self.changesPerLook == 0, !hasTime { return at }
       let length = unsafe Int(message[at + 9])
       guard let change = unsafe Change(rawValue: message[at]), at + 10 + length <= message.count
-      else { return }
+      else { break }
       let mailbox = unsafe UInt64(
         littleEndian: message.loadUnaligned(fromByteOffset: at + 1, as: UInt64.self))
       let name = unsafe Array(message[(at + 10)..<(at + 10 + length)])
       at += 10 + length
       guard MailboxID(rawValue: mailbox).node == 0 else { continue }
       switch change {
-      case .came where length > 0: came(name, mailbox, of: peer.id)
-      case .gone where length > 0: gone(name, mailbox, of: peer.id)
-      case .ended: ended(mailbox, of: peer.id)
+      case .came where length > 0: came(name, mailbox, of: id)
+      case .gone where length > 0: gone(name, mailbox, of: id)
+      case .ended: ended(mailbox, of: id)
       default: break
       }
     }
+    return message.count
   }
 
   private func target(_ mailbox: UInt64, of id: NodeID) -> Target {
@@ -295,6 +333,7 @@ final class RemoteNames: @unchecked Sendable {
   }
 
   func removeAll(of id: NodeID) {
+    backlogs[id] = nil
     guard let book = others.removeValue(forKey: id) else { return }
     departing.append((id, book, 0))
     if departing.count == 1 { depart() }
@@ -322,6 +361,7 @@ final class RemoteNames: @unchecked Sendable {
     for id in Array(others.keys) { removeAll(of: id) }
     while departOne() {}
     outgoing = [:]
+    backlogs = [:]
   }
 
   // MARK: Changes of the registry
