@@ -7,10 +7,10 @@ extension MailboxID {
   /// own, nor does a small one that follows others to a sibling.
   @usableFromInline
   package func send(copying bytes: UnsafeRawBufferPointer, priority: UInt8 = 1) -> SendResult {
-    guard node == 0, let current = unsafe UnsafeRawPointer(bitPattern: ThreadLocal.eventLoop) else {
+    guard node == 0, let current = unsafe EventLoop.unretainedCurrent else {
       return unsafe sendElsewhere(bytes, priority: priority)
     }
-    return unsafe Unmanaged<EventLoop>.fromOpaque(current)._withUnsafeGuaranteedRef {
+    return unsafe current._withUnsafeGuaranteedRef {
       unsafe loop == $0.number
         ? $0.sendHere(bytes, to: self, priority: priority)
         : $0.sendAway(bytes, to: self, priority: priority)

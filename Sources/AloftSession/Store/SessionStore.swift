@@ -104,7 +104,7 @@ package final class SessionStore {
   /// Returns 0 when there is none.
   @inline(__always)
   func number(of id: SessionID) -> UInt32 {
-    let hash = UInt32(truncatingIfNeeded: id.low &>> 32)
+    let hash = id.slotHash
     if id.isLocal {
       return locals.find(localShard(id), hash) { records[$0].isNamed(id) }
     }
@@ -115,10 +115,10 @@ package final class SessionStore {
   /// two cache misses, one after the other.
   package func lookAhead(_ ids: ArraySlice<SessionID>) {
     for id in ids where !id.isLocal {
-      slots.prefetch(Int(id.place), UInt32(truncatingIfNeeded: id.low &>> 32))
+      slots.prefetch(Int(id.place), id.slotHash)
     }
     for id in ids where !id.isLocal {
-      _ = slots.find(Int(id.place), UInt32(truncatingIfNeeded: id.low &>> 32)) { number in
+      _ = slots.find(Int(id.place), id.slotHash) { number in
         records.prefetch(number)
         return true
       }
@@ -144,7 +144,7 @@ package final class SessionStore {
 
   @inline(__always)
   func link(_ number: UInt32, _ id: SessionID) {
-    let hash = UInt32(truncatingIfNeeded: id.low &>> 32)
+    let hash = id.slotHash
     if id.isLocal {
       locals.insert(localShard(id), hash, number, &slabs)
     } else {
@@ -162,7 +162,7 @@ package final class SessionStore {
   /// Removes it from the index. Operations in flight still refer to its record.
   func unlink(_ number: UInt32) {
     let id = records[number].id
-    let hash = UInt32(truncatingIfNeeded: id.low &>> 32)
+    let hash = id.slotHash
     if id.isLocal {
       locals.remove(localShard(id), hash, number, &slabs)
     } else {
@@ -267,4 +267,10 @@ package final class SessionStore {
     unsafe UnsafeRawBufferPointer(
       start: records[number].block, count: Int(records[number].nameLength))
   }
+}
+
+extension SessionID {
+  /// Its hash within its slot's table.
+  @inline(__always)
+  fileprivate var slotHash: UInt32 { UInt32(truncatingIfNeeded: low &>> 32) }
 }
