@@ -3,7 +3,7 @@
 final class ErlangCluster {
   private let machine: Machine
   private var nodes: [NodeProcess] = []
-  /// Milliseconds from when the last node was told of the first one.
+  /// Milliseconds from when the others are told of the first node.
   let formation: Double
 
   init(_ context: RunContext) throws {
@@ -16,8 +16,8 @@ final class ErlangCluster {
       nodes.append(node)
     }
     // Three join at once, as ours do. Erlang connects them with each other by itself.
-    for node in nodes.dropFirst() { try node.child.writeLine("link \(nodes[0].address)") }
     let began = monotonicNow()
+    for node in nodes.dropFirst() { try node.child.writeLine("link \(nodes[0].address)") }
     for node in nodes.dropFirst() { _ = try node.order(nil, "ok") }
     var complete = began
     for node in nodes {
