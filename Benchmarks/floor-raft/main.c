@@ -163,7 +163,10 @@ static void *run(void *argument) {
   }
   if (raft_bootstrap(&n->raft, &c) != 0) { fail("the directory is not empty"); }
   raft_configuration_close(&c);
+  // The first member's first time-out is short, so that nobody waits a second for an election.
+  if (n->id == 1) { raft_set_election_timeout(&n->raft, 100); }
   if (raft_start(&n->raft) != 0) { fail(raft_errmsg(&n->raft)); }
+  raft_set_election_timeout(&n->raft, 1000);
   uv_timer_init(&n->loop, &n->timer);
   n->timer.data = n;
   uv_timer_start(&n->timer, on_timer, 10, 10);

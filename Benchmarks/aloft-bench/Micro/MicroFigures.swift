@@ -61,7 +61,7 @@ final class MicroRace {
         name: "aloft", path: machine.executable, words: ["role-micro"] + shape.words,
         patience: .seconds(120))
     ]
-    for peer in MicroPeer.all where peer.kind == shape.peers {
+    for peer in MicroPeer.all where peer.kind == shape.peers && context.hasTimeForSlowPeers {
       guard peer.isInstalled(on: machine) else {
         context.progress.noteOnce("micro: without \(peer.program): see `script/peers`")
         continue

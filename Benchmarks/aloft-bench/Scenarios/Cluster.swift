@@ -46,7 +46,7 @@ struct ClusterScenario: Scenario {
 
   /// From the start of the last of three processes, because etcd doesn't say when it has booted.
   private func besideEtcd(_ context: RunContext) throws -> [Figure] {
-    guard !context.quick || context.isChosen,
+    guard context.hasTimeForSlowPeers,
       FileManager.default.isExecutableFile(atPath: PeerKind.etcdServer)
     else { return [] }
     let config = "nodes=3 with-boot"

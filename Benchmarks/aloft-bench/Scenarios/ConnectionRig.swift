@@ -156,7 +156,7 @@ final class ConnectionRig {
   }
 
   /// Closes all. The rule for what is still held: read every 100 ms until three readings in a row
-  /// lie within 1 % of the growth, 10 s at most; the last one counts.
+  /// lie within 1 % of the growth, 10 s at most (1 s in a quick run); the last one counts.
   private func drain() throws {
     context.progress.detail("draining")
     _ = try fleet.run(.closeAll)
@@ -164,7 +164,7 @@ final class ConnectionRig {
     line("connections_after_drain", left, "connections")
     let growth = Double(peak - before.resident)
     var readings: [Int] = []
-    let end = ContinuousClock.now + .seconds(10)
+    let end = ContinuousClock.now + .seconds(context.size(10, quick: 1))
     while ContinuousClock.now < end {
       readings.append(try memory().resident)
       let last = readings.suffix(3)

@@ -44,8 +44,9 @@ struct EndToEndScenario: Scenario {
       undrawn.charts = nil
       return try RedisSessions(plan, shared).map { try measure($0, undrawn) } ?? []
     }
+    let isCompared = shape == .leader && context.hasTimeForSlowPeers
     return try Turns.figures(
-      self, context, config: config, rounds: 1, shape == .leader ? [ours, redis] : [ours])
+      self, context, config: config, rounds: 1, isCompared ? [ours, redis] : [ours])
   }
 }
 

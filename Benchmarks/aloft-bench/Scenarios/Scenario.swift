@@ -79,6 +79,9 @@ struct RunContext {
   /// For what is to be drawn; nil when nobody will look.
   var charts: Charts?
 
+  /// A whole quick run has no time for peers that take seconds to start or to give up.
+  var hasTimeForSlowPeers: Bool { !quick || isChosen }
+
   /// How often systems take turns: often enough for a median where there is somebody to compare
   /// with.
   func rounds(of contenders: Int) -> Int { contenders > 1 ? size(5, quick: 1) : 1 }

@@ -15,7 +15,8 @@ struct SessionsScenario: Scenario {
     let stops = context.size([10_000, 100_000, 1_000_000], quick: [50_000])
     let parts =
       shapes.map { Part.writers($0.writers, count: $0.count) } + stops.map(Part.stops) + [.kills]
-    var peers = ServerGroup.start([.redis, .etcd], context)
+    var peers = ServerGroup.start(
+      context.hasTimeForSlowPeers ? [.redis, .etcd] : [.redis], context)
     return try measureEach(parts, name: \.name) { part in
       switch part {
       case .stops(let sessions):
@@ -140,7 +141,8 @@ final class SessionCluster {
     for node in nodes { _ = try node.order("settled \(count)", "settled") }
   }
 
-  deinit { for node in nodes { node.child.stop() } }
+  // They have nothing to save: their files go with the directory.
+  deinit { for node in nodes { node.child.stop(grace: .zero) } }
 
   /// What all writers together did.
   struct Written {
