@@ -2,6 +2,9 @@ public import AloftAtomics
 public import AloftEngine
 
 /// A pool's interface for one event loop: a value to keep and use on that loop only.
+///
+/// Keep it in a constant, or several in an array that you read through its `span`: an array's own
+/// subscript counts a reference, which takes as long as the lease.
 @safe
 public struct LocalPool<Resource: Sendable> {
   /// Keeps the store; what is hot goes through `store`, so that no lease counts a reference. An
