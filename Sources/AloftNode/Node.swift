@@ -216,7 +216,7 @@ public final class Node: Sendable {
 
   /// The cluster as this node knows it.
   public func status() async -> Status? {
-    await onLoop { Status($0.core.status, $0.snapshotFigures) }
+    await onLoop { Status($0.status, $0.snapshotFigures) }
   }
 
   /// Moves a node's slots to the others, while it stays a member; or gives it its share again.

@@ -11,7 +11,7 @@ public func aloft_node_status_get(
   _ node: OpaquePointer!, _ status: UnsafeMutablePointer<aloft_node_status>!
 ) -> Int32 {
   unsafe ClusterHandle.with(node) { handle in
-    let known = try handle.ask { aloft_node_status($0.core.status, $0.snapshotFigures) }
+    let known = try handle.ask { aloft_node_status($0.status, $0.snapshotFigures) }
     unsafe try write(known, to: status, "status")
   }
 }

@@ -110,7 +110,8 @@ extension GatewayTests {
       #expect(try await others[1].tool("count", session).contains("count 1"))
       #expect(try await others[1].tool("count", session).contains("count 2"))
       kill(process.processIdentifier, SIGCONT)
-      #expect(try await home.tool("count", session).contains("count 3"))
+      let answer = try await home.tool("count", session)
+      #expect(answer.contains("count 3"), "\(answer)")
     }
   }
 

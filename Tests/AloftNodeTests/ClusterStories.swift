@@ -271,6 +271,20 @@ struct ClusterStories {
     }
   }
 
+  @Test("A node that stood still for longer than its lease doesn't say that it accepts")
+  func stoodStill() async throws {
+    try await withCluster(["a", "b", "c"]) { nodes, _ in
+      let node = nodes[2].node
+      try await eventually("c accepts") { await node.status()?.isAccepting == true }
+      // It is asked in the turn in which it stood still, before its timers have run.
+      let asked = Task(executorPreference: node.eventLoop.executor) {
+        usleep(1_600_000)
+        return await node.status()
+      }
+      #expect(await asked.value?.isAccepting != true)
+    }
+  }
+
   @Test("One that leaves gives its slots away first, and is forgotten")
   func leave() async throws {
     try await withCluster(["a", "b", "c"]) { nodes, _ in
