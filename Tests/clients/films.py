@@ -1,8 +1,10 @@
 """The example of films as four processes, for the checks of clients, and a balancer before them."""
 
 import asyncio
+import errno
 import json
 import os
+import random
 import shutil
 import socket
 import sys
@@ -36,11 +38,17 @@ async def until(what, holds, limit=60):
 
 
 def free_ports(count):
-    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [each.getsockname()[1] for each in sockets]
-    for each in sockets:
-        each.close()
-    return ports
+    """Ports that were free a moment ago, below those that the kernel gives to clients."""
+    ports = set()
+    while len(ports) < count:
+        port = random.randrange(20_000, 32_000)
+        try:
+            socket.create_server(("127.0.0.1", port)).close()
+            ports.add(port)
+        except OSError as error:
+            if error.errno != errno.EADDRINUSE:
+                raise
+    return list(ports)
 
 
 class Balancer:
@@ -105,6 +113,7 @@ class Films:
             for name in NAMES:
                 await until(f"{name} accepts tasks", lambda: self.accepts(name))
         except BaseException:
+            self.show_logs()
             await self.__aexit__()
             raise
         return self
@@ -113,6 +122,11 @@ class Films:
         for name in list(self.processes):
             await self.kill(name)
         shutil.rmtree(self.folder, ignore_errors=True)
+
+    def show_logs(self):
+        for name in self.processes:
+            with open(f"{self.folder}/{name}.log", errors="replace") as log:
+                sys.stderr.writelines(f"{name}: {line}" for line in log.readlines()[-10:])
 
     def command(self, name, seeds):
         ports = [self.http[name], self.nodes[name], *seeds]
@@ -156,11 +170,10 @@ class Films:
         return "taskId" in answer.get("result", {})
 
     async def accepts(self, name):
-        process = self.processes[name]
-        if process.returncode is not None:
-            with open(f"{self.folder}/{name}.log") as log:
-                sys.stderr.write(log.read())
-            check(False, f"{name} has ended with status {process.returncode}")
+        for each, process in self.processes.items():
+            if process.returncode is not None:
+                with open(f"{self.folder}/{each}.log", errors="replace") as log:
+                    check(False, f"{each} has ended with status {process.returncode}: {log.read()}")
         try:
             connection = await Connection.open(self.http[name])
         except OSError:

@@ -15,8 +15,10 @@ SERVER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "notes_server.
 
 class Gateways(Films):
     def command(self, name, seeds):
-        with open(f"{self.folder}/key", "w") as key:
-            key.write("the key of the gateways in this check")
+        # Once: a gateway that starts would find it empty while it is written again.
+        if not os.path.exists(f"{self.folder}/key"):
+            with open(f"{self.folder}/key", "w") as key:
+                key.write("the key of the gateways in this check")
         addresses = ",".join(f"127.0.0.1:{port}" for port in seeds)
         with open(f"{self.folder}/{name}.conf", "w") as options:
             options.write(f"name = {name}\ndata = data-{name}\nkey-file = key\n")
