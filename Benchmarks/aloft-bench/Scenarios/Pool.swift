@@ -177,7 +177,7 @@ struct PoolScenario: Scenario {
     let pools = try PoolBench.pools(runtime, count: Self.pools, size: Self.size)
     let loops = runtime.eventLoops
     let turns = Self.waitingCycles(context) / callers + 1
-    let results = PoolCallers(callers)
+    let results = WaitLog(callers: callers, turns: turns)
     let begin = PoolBench.now()
     try PoolBench.waiting {
       try await withThrowingTaskGroup { group in
@@ -186,12 +186,11 @@ struct PoolScenario: Scenario {
           // Each has a pool of its own choice and stays with it: callers that went from pool to
           // pool would bunch up like buses, and their waits tell of that.
           let pool = pools[caller % pools.count]
-          let waits = results.waits[caller]
           group.addTask(executorPreference: kind == .tasks ? nil : loop.executor) {
             if kind == .callbacks {
-              await PoolCaller(pool, on: loop, waits).run(turns)
+              await PoolCaller(pool, on: loop, results[caller]).run()
             } else {
-              try await Self.lease(pool, turns, waits)
+              try await PoolCaller.runAsTask(pool, results[caller])
             }
           }
         }
@@ -201,9 +200,7 @@ struct PoolScenario: Scenario {
     let seconds = (PoolBench.now() - begin) / 1e9
     var lines = try account(pools, cycles: callers * turns, seconds: seconds)
     var latencies = Latencies()
-    for waits in results.waits {
-      for wait in waits.value { latencies.add(nanoseconds: UInt64(wait)) }
-    }
+    for wait in results.all { latencies.add(nanoseconds: wait.length) }
     lines += latencies.figures.map { ($0.name, $0.microseconds, "us") }
     if callers > Self.pools * Self.size {
       let queue = idealFIFO(results, pools: pools.count)
@@ -220,34 +217,13 @@ struct PoolScenario: Scenario {
     return lines
   }
 
-  /// A caller that is a task.
-  private static func lease(
-    _ pool: PoolBench.ResourcePool, _ turns: Int, _ results: PoolCallers.Waits
-  ) async throws {
-    var waits: [UInt32] = []
-    var asks: [Double] = []
-    waits.reserveCapacity(turns)
-    asks.reserveCapacity(turns)
-    for _ in 0..<turns {
-      let asked = PoolBench.now()
-      asks.append(asked)
-      try await pool.withLease { _ in
-        waits.append(UInt32(min(PoolBench.now() - asked, 4e9)))
-        await Task.yield()
-      }
-    }
-    results.value = waits
-    results.asked = asks
-  }
-
   /// What they would have waited if each lease had gone to the one who had asked first: the moments
   /// at which leases began are dealt out anew, pool by pool, in the order of the questions.
-  private func idealFIFO(_ results: PoolCallers, pools: Int) -> Latencies {
+  private func idealFIFO(_ results: WaitLog, pools: Int) -> Latencies {
     var latencies = Latencies()
     for pool in 0..<pools {
-      let callers = stride(from: pool, to: results.waits.count, by: pools).map { results.waits[$0] }
-      let asked = callers.flatMap(\.asked).sorted()
-      let began = callers.flatMap { zip($0.asked, $0.value).map { $0 + Double($1) } }.sorted()
+      let waits = stride(from: pool, to: results.callers, by: pools).flatMap { results[$0] }
+      let (asked, began) = (waits.map(\.asked).sorted(), waits.map(\.ended).sorted())
       for (ask, begin) in zip(asked, began) {
         latencies.add(nanoseconds: UInt64(max(0, begin - ask)))
       }
@@ -274,68 +250,4 @@ struct PoolScenario: Scenario {
       ("lost", lost + abs(Double(leases) - Double(cycles)), "1"),
     ]
   }
-}
-
-/// A caller that is called back, on its loop, which is its pool's home.
-final class PoolCaller: @unchecked Sendable {
-  // Sendable: it does one thing after the other.
-  private let pool: PoolBench.ResourcePool
-  private let loop: EventLoop
-  private let results: PoolCallers.Waits
-  @exclusivity(unchecked) private var lease: Lease<PoolBench.Resource>?
-  @exclusivity(unchecked) private var asked = 0.0
-  @exclusivity(unchecked) private var left = 0
-  private var done: UnsafeContinuation<Void, Never>?
-
-  init(_ pool: PoolBench.ResourcePool, on loop: EventLoop, _ results: PoolCallers.Waits) {
-    self.pool = pool
-    self.loop = loop
-    self.results = results
-  }
-
-  func run(_ turns: Int) async {
-    left = turns
-    results.value.reserveCapacity(turns)
-    results.asked.reserveCapacity(turns)
-    await withUnsafeContinuation { continuation in
-      done = continuation
-      ask()
-    }
-  }
-
-  private func ask() {
-    asked = PoolBench.now()
-    results.asked.append(asked)
-    pool.lease { self.leased($0) }
-  }
-
-  private func leased(_ answer: consuming Result<Lease<PoolBench.Resource>, PoolError>) {
-    results.value.append(UInt32(min(PoolBench.now() - asked, 4e9)))
-    do {
-      lease = try answer.get()
-      // What else waits for its turn on the loop has it first.
-      try loop.execute { self.giveBack() }
-    } catch {
-      preconditionFailure("\(error)")
-    }
-  }
-
-  private func giveBack() {
-    lease = nil
-    left -= 1
-    if left > 0 { ask() } else { done?.resume() }
-  }
-}
-
-/// What each caller of a run waited, written by it alone and read when all are done.
-final class PoolCallers: Sendable {
-  final class Waits: @unchecked Sendable {
-    // Sendable: one task writes, and it has been waited for.
-    @exclusivity(unchecked) var value: [UInt32] = []
-    /// When each wait began, if it is of interest.
-    @exclusivity(unchecked) var asked: [Double] = []
-  }
-
-  let waits: [Waits]
-  init(_ count: Int) { waits = (0..<count).map { _ in Waits() } }
 }

@@ -54,7 +54,7 @@ enum PoolOverTCP {
         }
         if pooled {
           seconds.pooled = run.seconds
-          for wait in run.latencies { latencies.add(nanoseconds: UInt64(wait)) }
+          for wait in run.latencies { latencies.add(nanoseconds: wait) }
         } else {
           seconds.plain = run.seconds
         }
@@ -73,24 +73,22 @@ enum PoolOverTCP {
 
   private static func slice(
     _ runtime: Runtime, cycles: Int, _ ask: @escaping @Sendable (Int) async throws -> Void
-  ) async throws -> (seconds: Double, latencies: [UInt32]) {
+  ) async throws -> (seconds: Double, latencies: [UInt64]) {
     let begin = PoolBench.now()
-    let results = PoolCallers(pools)
+    let results = WaitLog(callers: pools, turns: cycles)
     try await withThrowingTaskGroup { group in
       for caller in 0..<pools {
         group.addTask(executorPreference: runtime.eventLoops[0].executor) {
-          var waits: [UInt32] = []
-          for _ in 0..<cycles {
+          for turn in 0..<cycles {
             let asked = PoolBench.now()
             try await ask(caller)
-            waits.append(UInt32(min(PoolBench.now() - asked, 4e9)))
+            results[caller][turn] = WaitLog.Wait(asked: asked, ended: PoolBench.now())
           }
-          results.waits[caller].value = waits
         }
       }
       try await group.waitForAll()
     }
-    return ((PoolBench.now() - begin) / 1e9, results.waits.flatMap(\.value))
+    return ((PoolBench.now() - begin) / 1e9, results.all.map(\.length))
   }
 }
 
