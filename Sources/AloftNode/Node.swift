@@ -111,7 +111,7 @@ public final class Node: Sendable {
         // Changes from the time before events were reported.
         owners.table.set(node.core.state.slots)
         if let end = node.endReason { joining.end(end.text) }
-        if node.core.status.isMember { joining.end(nil) }
+        if node.core.isMember { joining.end(nil) }
       }
     } catch {
       await closeListeners()

@@ -77,11 +77,11 @@ final class ClusterHandle: OpaqueObject, @unchecked Sendable {
     }
     // What happened before anybody could be told.
     if let reason = node.endReason { return handle(.stopped(reason)) }
-    if node.core.status.isMember { return handle(.joined(node.core.identity)) }
+    if node.core.isMember { return handle(.joined(node.core.identity)) }
     _ = loop.startTimer(
       afterMilliseconds: options.joinLimit
     ) { [self] in
-      guard let node = self.node, !node.core.status.isMember else { return }
+      guard let node = self.node, !node.core.isMember else { return }
       end = AloftError(ALOFT_ETIMEDOUT, "it could not join in time: \(node.joiningTrouble)")
       stop()
     }

@@ -41,7 +41,7 @@ public func aloft_node_for_each_member(
 ) -> Int32 {
   unsafe ClusterHandle.ask(node) { handle in
     guard let visit = unsafe visit else { throw AloftError.null("visit") }
-    let status = try handle.ask(\.core.status)
+    let status = try handle.ask(\.status)
     for member in status.members.sorted(by: { $0.id < $1.id }) {
       let goesOn = unsafe withStruct(member, in: status) { unsafe visit($0, context) != 0 }
       if !goesOn { break }

@@ -3,8 +3,8 @@ package import AloftAtomics
 /// A waiter: a plain value that goes stale when it is served or refused.
 package typealias WaiterID = SlotHandle
 
-/// The waiters, in order of arrival, each with its deadline: all operations take constant time.
-/// Places are reused, with the next generation.
+/// The waiters, in order of arrival, each with its deadline: all operations take amortised
+/// constant time. Places are reused, with the next generation.
 ///
 /// Most waiters are served long before their deadline, so they get their timers only when some
 /// deadline may have passed: each of them once at most.

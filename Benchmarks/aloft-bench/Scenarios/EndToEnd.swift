@@ -149,6 +149,9 @@ final class EndToEndRig {
     _ opened: ClientsReply, _ ran: ClientsReply, _ checked: ClientsReply, killed: UInt64,
     seconds: Int
   ) throws {
+    guard ran.settledAt >= killed else {
+      throw BenchError("no client of the killed node got its session back")
+    }
     let done = Double(ran.reads + ran.updates - opened.reads - opened.updates)
     line("ops_per_s", done / Double(seconds), "1/s")
     line("updates_per_s", Double(ran.updates) / Double(seconds), "1/s")

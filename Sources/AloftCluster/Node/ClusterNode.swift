@@ -258,13 +258,8 @@ package final class ClusterNode: @unchecked Sendable {
   /// continues while the machine is suspended: leases that ended meanwhile are over.
   package static func monotonicNow() -> UInt64 { now() }
 
-  /// The cluster as this node knows it now. A process that was stopped may be asked before its core
-  /// has seen that the lease is over.
-  package var status: ClusterStatus {
-    var status = core.status
-    status.isAccepting = core.accepts(now: Self.now())
-    return status
-  }
+  /// The cluster as this node knows it now.
+  package var status: ClusterStatus { core.status(now: Self.now()) }
 
   static func now() -> UInt64 {
     var time = timespec()

@@ -119,9 +119,11 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
   private func cameUp() {
     guard !isUp, process != nil, let id else { return }
     isUp = true
-    // A silent one is killed, and its end is its failure.
-    progress = ProgressWatch(on: loop, limit: options.progressLimit) { [weak self] _ in
-      self?.process?.signal(SIGKILL)
+    if options.progressLimit > 0 {
+      // A silent one is killed, and its end is its failure.
+      progress = ProgressWatch(on: loop, limit: options.progressLimit) { [weak self] _ in
+        self?.process?.signal(SIGKILL)
+      }
     }
     passOn()
     supervisor?.childStarted(id)

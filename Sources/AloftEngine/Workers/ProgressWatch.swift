@@ -8,9 +8,8 @@ final class ProgressWatch {
   private var lastProgress: UInt64
   private var timer: TimerID?
 
-  /// Begins to watch. Nil for a limit of 0, which means none.
-  init?(on loop: EventLoop, limit: UInt32, _ overdue: @escaping (UInt64) -> Void) {
-    guard limit > 0 else { return nil }
+  /// Begins to watch. `limit` is above 0.
+  init(on loop: EventLoop, limit: UInt32, _ overdue: @escaping (UInt64) -> Void) {
     self.loop = loop
     self.limit = UInt64(limit)
     self.overdue = overdue

@@ -16,11 +16,14 @@ package struct ClusterStatus: Hashable, Sendable {
 }
 
 extension ClusterCore {
-  package var status: ClusterStatus {
+  package var isMember: Bool { phase == .member }
+
+  /// A process that was stopped may be asked before the core has seen that its lease is over.
+  package func status(now: UInt64) -> ClusterStatus {
     var roles: [NodeID: LogRole] = [:]
     for member in logMembers { roles[member.id] = member.role }
     return ClusterStatus(
-      identity: identity, isMember: phase == .member, isAccepting: isAccepting, leader: leader,
+      identity: identity, isMember: isMember, isAccepting: accepts(now: now), leader: leader,
       term: term, epoch: state.epoch, members: state.members, roles: roles,
       suspects: state.members.map(\.id).filter { detector.isSuspected($0) },
       slotCounts: state.slots.counts)

@@ -106,7 +106,7 @@ extension ClusterSim {
   func voterUnrest(_ leader: ClusterCore) -> String? {
     let able = leader.state.members.filter { $0.status == .up && $0.description.role != .standby }
     let most = max(1, min(leader.options.votersMax, able.count))
-    let voters = leader.status.roles.filter { $0.value == .voter }.keys
+    let voters = leader.logMembers.filter { $0.role == .voter }.map(\.id)
     let useful = voters.count { id in able.contains { $0.id == id } }
     let margin = useful - (voters.count / 2 + 1)
     return margin >= (most - 1) / 2 ? nil : "\(useful) of \(voters.count) voters live"
