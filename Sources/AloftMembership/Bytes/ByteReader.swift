@@ -1,6 +1,7 @@
 /// Bytes that don't have the expected form: too few, too many, or a value that is never written.
+@usableFromInline
 package struct MalformedBytes: Error, Hashable {
-  package init() {}
+  @inlinable package init() {}
 }
 
 /// Reads what a ``ByteWriter`` wrote, and detects bytes that it didn't write: each read is checked
@@ -8,10 +9,11 @@ package struct MalformedBytes: Error, Hashable {
 ///
 /// Valid as long as the memory that it reads: see ``read(_:_:)``.
 @safe
+@usableFromInline
 package struct ByteReader {
   @usableFromInline let start: UnsafeRawPointer?
   @usableFromInline var offset = 0
-  package let count: Int
+  @usableFromInline package let count: Int
 
   @inlinable
   package init(_ bytes: UnsafeRawBufferPointer) {
@@ -35,11 +37,11 @@ package struct ByteReader {
     return try result.get()
   }
 
-  package var position: Int {
+  @usableFromInline package var position: Int {
     @inlinable @inline(__always) get { offset }
   }
 
-  package var remaining: Int {
+  @usableFromInline package var remaining: Int {
     @inlinable @inline(__always) get { count &- offset }
   }
 
@@ -80,6 +82,7 @@ package struct ByteReader {
     unsafe Array(try raw(count))
   }
 
+  @inlinable
   package mutating func skip(_ count: Int) throws(MalformedBytes) { _ = unsafe try raw(count) }
 
   /// The remaining bytes, without a copy.
@@ -89,6 +92,7 @@ package struct ByteReader {
   }
 
   /// Throws unless all bytes have been read.
+  @inlinable
   package func end() throws(MalformedBytes) {
     if remaining != 0 { throw MalformedBytes() }
   }

@@ -3,6 +3,7 @@
 /// ``take()`` keeps the memory, so that one writer can write several entries with one copy each.
 /// ``array(capacity:_:)`` makes a single array, without a copy.
 @safe
+@usableFromInline
 package struct ByteWriter: ~Copyable {
   @usableFromInline var memory: UnsafeMutableRawPointer
   @usableFromInline var capacity: Int
@@ -41,7 +42,7 @@ package struct ByteWriter: ~Copyable {
     return larger ?? array
   }
 
-  package var count: Int {
+  @usableFromInline package var count: Int {
     @inlinable @inline(__always) get { length }
   }
 
@@ -108,6 +109,7 @@ package struct ByteWriter: ~Copyable {
   }
 
   /// What was written; the writer is empty afterwards.
+  @usableFromInline
   package mutating func take() -> [UInt8] {
     defer { length = 0 }
     return unsafe withBytes { unsafe Array($0) }
