@@ -66,8 +66,7 @@ public struct Registry: Sendable {
   /// Looks up a name that was hashed before: for names that are used repeatedly.
   @inlinable @inline(__always)
   public func lookUp(_ name: Name) -> Target? {
-    guard let id = name.mailboxAtOnce(in: looker) else { return find(name.rebuilt) }
-    return .mailbox(Mailbox(rawValue: id))
+    name.lookUpAtOnce(in: looker, mailbox: { .mailbox(Mailbox(rawValue: $0)) }, other: { find($0) })
   }
 
   @usableFromInline @inline(never)

@@ -91,10 +91,9 @@ extension Registry {
   public func send(
     _ bytes: RawSpan, to name: Name, priority: MessagePriority = .normal
   ) -> SendResult {
-    guard let id = name.mailboxAtOnce(in: looker) else {
-      return send(bytes, to: find(name.rebuilt), priority)
-    }
-    return RouteResult(Mailbox(rawValue: id).send(bytes, priority: priority))
+    name.lookUpAtOnce(
+      in: looker, mailbox: { RouteResult(Mailbox(rawValue: $0).send(bytes, priority: priority)) },
+      other: { send(bytes, to: find($0), priority) })
   }
 
   @usableFromInline

@@ -40,13 +40,6 @@ public struct HashedName: Hashable, Sendable, CustomStringConvertible {
     (self.short, self.hash, self.length, self.long) = (short, hash, length, long)
   }
 
-  /// The same name, for a slow path. Passing on the original would have the compiler copy it by a
-  /// call, before the fast path, which needs only some of its words.
-  @inlinable @inline(__always)
-  package var rebuilt: HashedName {
-    HashedName(short: short, hash: hash, length: length, long: long)
-  }
-
   public static func == (a: HashedName, b: HashedName) -> Bool {
     a.hash == b.hash && a.length == b.length && a.long == b.long && a.short == b.short
   }
@@ -85,13 +78,21 @@ public struct HashedName: Hashable, Sendable, CustomStringConvertible {
     }
   }
 
-  /// The raw ID of the mailbox that has this name, if the name is short and is found at the first
-  /// look: the usual case, small enough to be part of its caller. Nil says nothing.
+  /// Calls `mailbox` with the raw ID of the mailbox that has this name, if the name is short and is
+  /// found at the first look: the usual case, small enough to be part of its caller. Else calls
+  /// `other`, for a whole look-up.
+  ///
+  /// `other` gets a name that is made anew. With the original the compiler would copy it by a call
+  /// and count a reference for `long`, also in the usual case.
   @inlinable @inline(__always)
-  package func mailboxAtOnce(in looker: NameLooker) -> UInt64? {
-    guard length <= Self.shortMax, let word = looker.findAtOnce(short, length: length, hash: hash),
+  package func lookUpAtOnce<Value>(
+    in looker: NameLooker, mailbox: (UInt64) -> Value, other: (HashedName) -> Value
+  ) -> Value {
+    let (short, hash, length) = (short, hash, length)
+    if let long { return other(HashedName(short: short, hash: hash, length: length, long: long)) }
+    guard let word = looker.findAtOnce(short, length: length, hash: hash),
       Target(word: word).isMailbox
-    else { return nil }
-    return word
+    else { return other(HashedName(short: short, hash: hash, length: length, long: nil)) }
+    return mailbox(word)
   }
 }
