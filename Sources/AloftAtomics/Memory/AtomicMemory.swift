@@ -12,8 +12,9 @@
 /// `word` counts 8-byte words from the start of the block.
 ///
 /// This and everything above it is `public`, not `package`, though no product shows it: Swift 6.3
-/// keeps no bodies of `package` functions for other modules, `@inlinable` or not, so each push
-/// from another module would be a call, and generic code would stay generic.
+/// keeps the body of a `package` function for other modules only if it is `@inlinable` and its
+/// type is `@usableFromInline`. Where that is forgotten, each push from another module is a call,
+/// and generic code stays generic.
 public protocol AtomicMemory {
   /// The block that begins `words` further on.
   func advanced(by words: Int) -> Self
