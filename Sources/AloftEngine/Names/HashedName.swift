@@ -82,7 +82,7 @@ public struct HashedName: Hashable, Sendable, CustomStringConvertible {
   /// found at the first look: the usual case, small enough to be part of its caller. Else calls
   /// `other`, for a whole look-up.
   ///
-  /// `other` gets a name that is made anew. With the original the compiler would copy it by a call
+  /// `other` gets a rebuilt name. With the original the compiler would copy it by a call
   /// and count a reference for `long`, also in the usual case.
   @inlinable @inline(__always)
   package func lookUpAtOnce<Value>(
