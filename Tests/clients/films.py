@@ -113,12 +113,13 @@ class Films:
             for name in NAMES:
                 await until(f"{name} accepts tasks", lambda: self.accepts(name))
         except BaseException:
-            self.show_logs()
-            await self.__aexit__()
+            await self.__aexit__(*sys.exc_info())
             raise
         return self
 
-    async def __aexit__(self, *_):
+    async def __aexit__(self, failure, *_):
+        if failure is not None:
+            self.show_logs()
         for name in list(self.processes):
             await self.kill(name)
         shutil.rmtree(self.folder, ignore_errors=True)
@@ -171,9 +172,7 @@ class Films:
 
     async def accepts(self, name):
         for each, process in self.processes.items():
-            if process.returncode is not None:
-                with open(f"{self.folder}/{each}.log", errors="replace") as log:
-                    check(False, f"{each} has ended with status {process.returncode}: {log.read()}")
+            check(process.returncode is None, f"{each} has ended with status {process.returncode}")
         try:
             connection = await Connection.open(self.http[name])
         except OSError:
