@@ -3,7 +3,7 @@ import Aloft
 /// What each caller of a run waited, written by it alone and read when all are done.
 ///
 /// It is one block of memory, so that a note costs one cache line, as it does in the peers: with an
-/// array for each of 5,000 callers the notes take longer than the pool.
+/// array for each of 5,000 callers the notes take a quarter of the time.
 final class WaitLog: @unchecked Sendable {
   // Sendable: each caller writes its own part, and has been waited for when that is read.
 

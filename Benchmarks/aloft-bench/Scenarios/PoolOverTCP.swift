@@ -74,8 +74,8 @@ enum PoolOverTCP {
   private static func slice(
     _ runtime: Runtime, cycles: Int, _ ask: @escaping @Sendable (Int) async throws -> Void
   ) async throws -> (seconds: Double, latencies: [UInt64]) {
-    let begin = PoolBench.now()
     let results = WaitLog(callers: pools, turns: cycles)
+    let begin = PoolBench.now()
     try await withThrowingTaskGroup { group in
       for caller in 0..<pools {
         group.addTask(executorPreference: runtime.eventLoops[0].executor) {
