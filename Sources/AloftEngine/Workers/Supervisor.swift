@@ -24,7 +24,7 @@ package final class Supervisor: SupervisedChild, @unchecked Sendable {
   @safe @exclusivity(unchecked) private var failures = ChildFailures()
   private var turnEnd: TurnEnd?
   @safe @exclusivity(unchecked) private var isGathering = false
-  package var observer: ((SupervisorEvent) -> Void)?
+  @safe @exclusivity(unchecked) package var observer: ((SupervisorEvent) -> Void)?
   /// Called once when all children have come up, or with the end when that came first.
   private var onUp: ((SupervisorEnding?) -> Void)?
   private var onEnded: [() -> Void] = []

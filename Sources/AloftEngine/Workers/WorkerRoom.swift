@@ -39,8 +39,9 @@ package final class WorkerRoom {
 ///
 /// A watch is told once. When nobody can tell it any more, because the loop has ended, its own
 /// deinitialisation does.
+@safe
 package final class EndWatches {
-  private var mailboxes: [UInt64: Watchers] = [:]
+  @safe @exclusivity(unchecked) private var mailboxes: [UInt64: Watchers] = [:]
   private var connections: [UInt64: Watchers] = [:]
   private var ofLoop = Watchers()
   private var isHooked = false
