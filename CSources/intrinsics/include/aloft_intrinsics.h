@@ -1,4 +1,5 @@
-// What the hot path needs and Swift lacks: prefetches, and thread-local variables.
+// What the hot path needs and Swift lacks: prefetches, thread-local variables, vector loads of
+// shared memory.
 #ifndef ALOFT_INTRINSICS_H
 #define ALOFT_INTRINSICS_H
 
@@ -34,5 +35,20 @@ static inline void aloft__prefetch_for_writing(uintptr_t address) {
   __builtin_prefetch((const void *)address, 1);
 #endif
 }
+
+#ifdef __x86_64__
+// Bit n is set if the low half of word n is `value`, for six words. Other threads may write them:
+// the processor reads each half whole, as a relaxed load does, which the sanitizer doesn't know.
+__attribute__((no_sanitize("thread")))
+static inline uintptr_t aloft__match_low_halves(const void *words, uint32_t value) {
+  typedef uint32_t halves __attribute__((vector_size(16), aligned(8), may_alias));
+  typedef float lanes __attribute__((vector_size(16)));
+  const volatile halves *pairs = (const volatile halves *)words;
+  halves a = pairs[0], b = pairs[1], c = pairs[2];
+  int first = __builtin_ia32_movmskps((lanes)(__builtin_shufflevector(a, b, 0, 2, 4, 6) == value));
+  int last = __builtin_ia32_movmskps((lanes)(__builtin_shufflevector(c, c, 0, 2, 0, 2) == value));
+  return (uintptr_t)(first | last << 4) & 0x3f;
+}
+#endif
 
 #endif

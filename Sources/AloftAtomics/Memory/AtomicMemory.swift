@@ -43,6 +43,8 @@ public protocol AtomicMemory {
   func loadRelaxed(_ word: Int) -> UInt
   func loadAcquire(_ word: Int) -> UInt
   func loadSequential(_ word: Int) -> UInt
+  /// Relaxed loads of six words, from `word` on: bit n is set if the low half of the nth is `value`.
+  func matchLowHalves(_ word: Int, _ value: UInt32) -> UInt
 
   func storeRelaxed(_ word: Int, _ value: UInt)
   func storeRelease(_ word: Int, _ value: UInt)
@@ -58,6 +60,18 @@ public protocol AtomicMemory {
 
   /// Orders what the thread did before with all that it does afterwards, among all such fences.
   func fenceSequential()
+}
+
+extension AtomicMemory {
+  /// Loads and compares the words one by one.
+  @inlinable @inline(__always)
+  public func matchLowHalves(_ word: Int, _ value: UInt32) -> UInt {
+    var matches: UInt = 0
+    for place in 0..<6 {
+      matches |= UInt32(truncatingIfNeeded: loadRelaxed(word &+ place)) == value ? 1 &<< place : 0
+    }
+    return matches
+  }
 }
 
 /// How the memory of every brick is laid out.

@@ -1,3 +1,4 @@
+public import CAloftIntrinsics
 public import Synchronization
 
 /// The real memory: each operation is one load, store or locked instruction.
@@ -96,6 +97,13 @@ public struct HardwareMemory: AtomicMemory, @unchecked Sendable {
   public func loadSequential(_ word: Int) -> UInt {
     unsafe atomic(word).pointee.load(ordering: .sequentiallyConsistent)
   }
+
+  #if arch(x86_64)
+    @inlinable @inline(__always)
+    public func matchLowHalves(_ word: Int, _ value: UInt32) -> UInt {
+      unsafe aloft__match_low_halves(plain(word), value)
+    }
+  #endif
 
   @inlinable @inline(__always)
   public func storeRelaxed(_ word: Int, _ value: UInt) {

@@ -141,7 +141,7 @@ public struct NameTableCore<Memory: AtomicMemory> {
     let header = line.loadAcquire(HashLine.header)
     var matches = Self.matches(mark, line, header)
     while matches != 0 {
-      let slot = matches.trailingZeroBitCount &- Int(bitPattern: HashLine.slotShift)
+      let slot = matches.trailingZeroBitCount
       // Words of a first line are entries, old ones at worst: they lead to memory.
       let record = lines.pool[NameLayout.piece(line.loadAcquire(NameLayout.word(slot)))]
       if isSame(record) {
@@ -153,15 +153,12 @@ public struct NameTableCore<Memory: AtomicMemory> {
     return nil
   }
 
+  /// Bit n is set if slot n is in use and has this mark. The loads are relaxed: load a slot again,
+  /// with acquire, before its piece is used.
   @inlinable @inline(__always)
-  static func matches(_ mark: UInt, _ line: Memory, _ bits: UInt) -> UInt {
-    var matches: UInt = 0
-    for slot in 0..<NameLayout.slots {
-      let entry = line.loadAcquire(NameLayout.word(slot))
-      let isEqual = UInt32(truncatingIfNeeded: entry) == UInt32(truncatingIfNeeded: mark)
-      matches |= isEqual ? HashLine.bit(slot) : 0
-    }
-    return matches & bits
+  static func matches(_ mark: UInt, _ line: Memory, _ header: UInt) -> UInt {
+    line.matchLowHalves(HashLine.slots, UInt32(truncatingIfNeeded: mark))
+      & (header &>> HashLine.slotShift)
   }
 
   /// The piece of the first entry with this mark in the first line, to be prefetched.
@@ -170,7 +167,7 @@ public struct NameTableCore<Memory: AtomicMemory> {
     let line = lines.lines[home]
     let matches = Self.matches(mark, line, line.loadAcquire(HashLine.header))
     if matches == 0 { return nil }
-    let slot = matches.trailingZeroBitCount &- Int(bitPattern: HashLine.slotShift)
+    let slot = matches.trailingZeroBitCount
     return lines.pool[NameLayout.piece(line.loadAcquire(NameLayout.word(slot)))]
   }
 
