@@ -67,6 +67,17 @@ static int accept_failed(listener *l, int error) {
   return 0;
 }
 
+// How many connections to accept in this round. An accept that finds none is dear, because the
+// kernel makes the socket first. So a TCP listener is asked how many wait, which Linux reports in
+// `tcpi_unacked` (see tcp_get_info). Other listeners accept until none is left.
+static uint32_t round_length(const listener *l) {
+  struct tcp_info info;
+  socklen_t length = sizeof info;
+  int status = getsockopt(l->descriptor, IPPROTO_TCP, TCP_INFO, &info, &length);
+  uint32_t waiting = status == 0 ? info.tcpi_unacked : 0;
+  return waiting > 0 && waiting < ACCEPTS_PER_TURN ? waiting : ACCEPTS_PER_TURN;
+}
+
 static void on_arrival(uv_poll_t *handle, int status, int events) {
   listener *l = (listener *)handle;
   aloft__loop *loop = l->loop;
@@ -75,7 +86,7 @@ static void on_arrival(uv_poll_t *handle, int status, int events) {
     pause_listener(l, status);
     return;
   }
-  for (int i = 0; i < ACCEPTS_PER_TURN; i++) {
+  for (uint32_t left = round_length(l); left > 0; left--) {
     if (l->descriptor < 0 || l->paused) return; // closed by a flush on the way
     int fd = accept4(l->descriptor, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
     if (fd < 0) {
