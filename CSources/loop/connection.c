@@ -258,6 +258,12 @@ void aloft__on_ready(uv_poll_t *handle, int status, int events) {
 }
 
 int aloft__open(aloft__loop *loop, int descriptor, uint8_t state, uint32_t *slot) {
+  if (descriptor >= DESCRIPTOR_TABLE_NEARLY_FULL && !loop->table_grown) {
+    loop->table_grown = 1;
+    const aloft__options *options = &loop->options;
+    uint32_t most = options->connections_open ? options->open_max : options->connections_max;
+    aloft__descriptor_table_grow(descriptor, (uint64_t)descriptor + most);
+  }
   int status;
   connection *c = aloft__slot_take(loop, &status);
   if (c == NULL) return status;

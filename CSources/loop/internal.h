@@ -19,6 +19,11 @@
 #define ACCEPTS_PER_TURN 64
 // A write gathers at most this many pieces with one system call.
 #define GATHER_MAX 64
+// The kernel's table of descriptors begins with 64 entries, and doubles when it is full. In a
+// process with threads each doubling waits for an RCU grace period, some 15 ms, and the loop with
+// it. So it is grown once, when it is nearly full, for all connections there may be, up to 2 MiB.
+#define DESCRIPTOR_TABLE_NEARLY_FULL 48
+#define DESCRIPTOR_TABLE_AHEAD_MAX (1u << 18)
 
 // SLOT_LINGERING: closed for the owner, who knows nothing of it any more; see linger.c.
 enum { SLOT_FREE = 0, SLOT_CONNECTING, SLOT_OPEN, SLOT_CLOSING, SLOT_LINGERING };
@@ -99,6 +104,7 @@ struct aloft__loop {
   uint8_t idling, closing, host;
   uint8_t armed; // the turn callback comes behind the poll that is about to begin
   uint8_t arena_lent; // the arena is the caller's
+  uint8_t table_grown; // see DESCRIPTOR_TABLE_NEARLY_FULL
   uint32_t handles_open;
   void (*closed)(void *context);
   void *closed_context;
@@ -123,6 +129,8 @@ int64_t aloft__linger_expire(aloft__loop *loop);
 // In a child of this process, on its way to another program: it gets the descriptor limit that this
 // one was given, for what relies on small numbers, such as select(). Makes system calls alone.
 void aloft__descriptor_limit_restore(void);
+// Makes room for `entries` in this thread's table of descriptors. `descriptor` is any open one.
+void aloft__descriptor_table_grow(int descriptor, uint64_t entries);
 
 // socket_file.c
 // Whether it is a Unix-domain socket's path.

@@ -2,6 +2,7 @@
 #include <arpa/inet.h>
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <net/if.h>
 #include <pthread.h>
 #include <sched.h>
@@ -168,6 +169,16 @@ int aloft__descriptor_limit(uint64_t wanted, uint64_t *limit, uint64_t *in_use) 
   closedir(held);
   *in_use -= 3; // ".", ".." and the directory itself
   return 0;
+}
+
+void aloft__descriptor_table_grow(int descriptor, uint64_t entries) {
+  struct rlimit files;
+  if (getrlimit(RLIMIT_NOFILE, &files) != 0) return;
+  if (entries > files.rlim_cur) entries = files.rlim_cur;
+  if (entries > DESCRIPTOR_TABLE_AHEAD_MAX) entries = DESCRIPTOR_TABLE_AHEAD_MAX;
+  // The table stays as large as it has been. If this fails, it grows step by step.
+  int last = fcntl(descriptor, F_DUPFD_CLOEXEC, (int)entries - 1);
+  if (last >= 0) close(last);
 }
 
 int aloft__pin_thread(int cpu) {

@@ -27,6 +27,22 @@ extension Robustness {
       #expect(end.words["descriptorsLeft"] == 0 && end.words["threadsLeft"] == 0)
     }
 
+    /// Each growth of the kernel's table of descriptors holds the loop for some 15 ms.
+    @Test func descriptorTableGrowsOnce() throws {
+      let helper = try Helper("max=8192", "loops=1")
+      func entries() throws -> Int {
+        let status = try String(contentsOfFile: "/proc/\(helper.pid)/status", encoding: .utf8)
+        let line = try #require(status.split(separator: "\n").first { $0.hasPrefix("FDSize:") })
+        return try #require(Int(line.filter(\.isNumber)))
+      }
+      var peers = [try Peer(port: helper.port)]
+      #expect(peers[0].echoes([1]))
+      #expect(try entries() < 8_192, "few connections need no large table")
+      for _ in 0..<64 { peers.append(try Peer(port: helper.port)) }
+      #expect(peers.allSatisfy { $0.echoes([1]) })
+      #expect(try entries() >= 8_192)
+    }
+
     /// Waits every 500 for the helper to come along, so that no backlog overflows.
     private func abort(_ count: Int, _ helper: Helper, from base: Int) async throws {
       for index in 1...count {
