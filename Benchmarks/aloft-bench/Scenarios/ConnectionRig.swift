@@ -2,12 +2,6 @@ import Foundation
 
 /// The servers and load processes of one layout, and the steps they are taken through.
 final class ConnectionRig {
-  struct Line {
-    var name: String
-    var value: Double
-    var unit: String
-  }
-
   private let context: RunContext
   private let plan: SpreadPlan
   private let servers: [Server]
@@ -198,7 +192,7 @@ final class ConnectionRig {
   }
 
   private func line(_ name: String, _ value: Double, _ unit: String) {
-    lines.append(Line(name: name, value: value, unit: unit))
+    lines.append((name, value, unit))
   }
 
   private func line(_ name: String, _ value: Int, _ unit: String) {

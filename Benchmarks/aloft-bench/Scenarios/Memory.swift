@@ -47,48 +47,49 @@ struct MemoryScenario: Scenario {
         figure(
           context, system: "memcached", config: config, "rss_bytes_per_connection", bytes, "B"))
     }
-    figures += try opening(config, plan, context, beside: lines)
+    figures += try opening(config, plan, context, first: lines)
     // The load's core alone can't open as many as one server's core can accept: most of what a
     // connection costs to open is the kernel's, and the client's side of it. So once more with
     // both ends on all cores.
     var shared = context
     shared.machine.pins = false
-    let all = config + " cores=shared"
-    let opened = try measured(
-      try ConnectionRig(layout, plan: plan, context: shared, server: context.server)
-    ) { try $0.measureOpening() }
-    figures += opened.map {
-      figure(context, system: context.server.rawValue, config: all, $0.name, $0.value, $0.unit)
-    }
-    return figures + (try opening(all, plan, shared, beside: opened))
+    return figures + (try opening(config + " cores=shared", plan, shared, first: nil))
   }
 
-  /// The plain epoll server under the same load, and the ratio to it.
+  /// Ours and the plain epoll server in turn, under the same load. `first`: our first turn, if it
+  /// was taken and reported before.
   private func opening(
-    _ config: String, _ plan: SpreadPlan, _ context: RunContext,
-    beside ours: [ConnectionRig.Line]
+    _ config: String, _ plan: SpreadPlan, _ context: RunContext, first: [Line]?
   ) throws -> [Figure] {
-    let floor = try measured(
-      try ConnectionRig(.spread, plan: plan, context: context, server: .floorEpoll)
-    ) { try $0.measureOpening() }
-    var figures = floor.map {
-      figure(
-        context, system: ServerKind.floorEpoll.rawValue, config: config, $0.name, $0.value,
-        $0.unit)
+    let (ours, floor) = (context.server, ServerKind.floorEpoll)
+    var turns = Turns()
+    for round in 0..<context.size(3, quick: 1) {
+      for server in round % 2 == 0 ? [ours, floor] : [floor, ours] {
+        let taken = round == 0 && server == ours ? first : nil
+        let lines =
+          try taken
+          ?? measured(ConnectionRig(.spread, plan: plan, context: context, server: server)) {
+            try $0.measureOpening()
+          }
+        turns.add(lines, of: server.rawValue)
+      }
     }
-    let rate = { (all: [ConnectionRig.Line]) in all.first { $0.name == "accepts_per_s" }?.value }
-    if let mine = rate(ours), let theirs = rate(floor) {
-      figures.append(
-        figure(
-          context, system: context.server.rawValue, config: config,
-          "accepts_ratio_to_floor_epoll", mine / theirs, "x"))
+    var lines = [floor: turns.lines(of: floor.rawValue)]
+    lines[ours] =
+      (first == nil ? turns.lines(of: ours.rawValue) : [])
+      + turns.ratios(of: ours.rawValue, to: [floor.rawValue]).map {
+        ("accepts_" + $0.name, $0.value, $0.unit)
+      }
+    return [floor, ours].flatMap { server in
+      lines[server, default: []].map {
+        figure(context, system: server.rawValue, config: config, $0.name, $0.value, $0.unit)
+      }
     }
-    return figures
   }
 
   private func measured(
-    _ rig: ConnectionRig, _ steps: (ConnectionRig) throws -> [ConnectionRig.Line]
-  ) throws -> [ConnectionRig.Line] {
+    _ rig: ConnectionRig, _ steps: (ConnectionRig) throws -> [Line]
+  ) throws -> [Line] {
     defer { rig.stop() }
     return try steps(rig)
   }
