@@ -6,7 +6,7 @@ extension ClusterCore {
     if state.cluster == 0 {
       return propose(.found(cluster: identity.cluster, description.plain, birth: birth))
     }
-    guard phase == .member else {
+    guard isMember else {
       return propose(.admit(written(description), birth: birth, former: formerLife))
     }
     raiseForms()

@@ -19,7 +19,7 @@ extension ClusterCore {
     // Until a majority has followed the leader, no node may accept requests: the others wait for
     // the news. A leader whose own incarnation is over won't accept requests anyway, so that can
     // wait.
-    if isBacked, !isAccepting, phase == .member { lease.beatAt = now }
+    if isBacked, !isAccepting, isMember { lease.beatAt = now }
     // No node is declared dead before that.
     if isBacked, !wasBacked { duties.isDue = true }
   }
@@ -56,7 +56,7 @@ extension ClusterCore {
   }
 
   mutating func updateAccepting() {
-    let accepts = phase == .member && now < lease.until
+    let accepts = isMember && now < lease.until
     if accepts { acceptedAt = now }
     guard accepts != isAccepting else { return }
     isAccepting = accepts

@@ -64,7 +64,7 @@ extension ClusterCore {
   private mutating func updateOwnLife() {
     let mine = state.members.last { $0.birth == birth && $0.name == description.name }
     if let mine, mine.isAlive {
-      guard phase != .member || identity.incarnation != mine.incarnation else { return }
+      guard !isMember || identity.incarnation != mine.incarnation else { return }
       identity = NodeIdentity(cluster: state.cluster, id: mine.id, incarnation: mine.incarnation)
       enter(.member)
       act(.keep(identity))
@@ -72,7 +72,7 @@ extension ClusterCore {
       return
     }
     if let mine, mine.status == .left { return stop(.left) }
-    if phase == .member || mine != nil {
+    if isMember || mine != nil {
       endOwnLife()
     }
   }

@@ -45,7 +45,7 @@ extension ClusterCore {
     guard !isRestored, case .introduction(_, _, isMember: true) = envelope.message,
       envelope.sender.cluster != 0, envelope.sender.cluster != identity.cluster
     else { return false }
-    return start.isFounding && state.members.count <= 1 || phase == .member && isAlone
+    return start.isFounding && state.members.count <= 1 || isMember && isAlone
   }
 
   private var isAlone: Bool { state.members.count == 1 }

@@ -1,7 +1,7 @@
 extension ClusterCore {
   mutating func requested(_ request: ClusterRequest, _ token: UInt64) {
     if request == .leave { return leaveRequested(token) }
-    guard phase == .member, requests.pending.count < options.requestsMax else {
+    guard isMember, requests.pending.count < options.requestsMax else {
       return act(.answered(token: token, .busy))
     }
     guard let command = command(for: request) else {

@@ -43,7 +43,7 @@ extension ClusterCore {
   /// Asks for the others' agreement, or reports that it is there.
   /// - Parameter pause: the time after which it asks again.
   mutating func continueLeaving(after pause: UInt64? = nil) {
-    guard leaving.isWanted, phase == .member, let own = state[identity.incarnation] else { return }
+    guard leaving.isWanted, isMember, let own = state[identity.incarnation] else { return }
     guard own.status == .up else {
       for token in leaving.takeTokens() { act(.answered(token: token, .done)) }
       return
