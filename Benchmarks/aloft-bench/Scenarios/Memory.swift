@@ -63,7 +63,7 @@ struct MemoryScenario: Scenario {
   ) throws -> [Figure] {
     let (ours, floor) = (context.server, ServerKind.floorEpoll)
     var turns = Turns()
-    for round in 0..<context.size(3, quick: 1) {
+    for round in 0..<context.size(context.isChosen ? 5 : 2, quick: 1) {
       for server in round % 2 == 0 ? [ours, floor] : [floor, ours] {
         let taken = round == 0 && server == ours ? first : nil
         let lines =

@@ -29,7 +29,7 @@ struct MicroScenario: Scenario {
     context.progress.step(Self.id)
     let shapes = Self.tables(context) + Self.queues + Self.pools + [Self.slots]
     return try measureEach(shapes, name: \.config) { shape in
-      try shape.figures(context, rounds: context.size(5, quick: 1))
+      try shape.figures(context, rounds: context.size(context.isChosen ? 5 : 3, quick: 1))
     }
   }
 
