@@ -15,13 +15,19 @@ struct Turns {
   private var units: [String: String] = [:]
   private var order: [String] = []
 
+  /// In a run of everything, rounds beyond the third begin only within this time, so that a slow
+  /// machine doesn't take much longer.
+  private static let moreRoundsWithin: Duration = .seconds(4)
+
   /// The first contender is ours. A peer that fails is left out with a note; ours may not.
   static func figures<S: Scenario>(
     _ scenario: S, _ context: RunContext, config: String, rounds: Int, _ contenders: [Contender]
   ) throws -> [Figure] {
     var turns = Turns()
     var racing = contenders
+    let end = ContinuousClock.now + moreRoundsWithin
     for round in 0..<rounds {
+      if round >= 3, !context.isChosen, ContinuousClock.now > end { break }
       // Who goes first changes, or the second would always find the warmer machine.
       for place in racing.indices {
         let contender = racing[(place + round) % racing.count]
