@@ -43,7 +43,7 @@ public protocol AtomicMemory {
   func loadRelaxed(_ word: Int) -> UInt
   func loadAcquire(_ word: Int) -> UInt
   func loadSequential(_ word: Int) -> UInt
-  /// Relaxed loads of six words, from `word` on: bit n is set if the low half of the nth is `value`.
+  /// Relaxed loads of six words from `word` on. Bit n is set if the nth has `value` as low half.
   func matchLowHalves(_ word: Int, _ value: UInt32) -> UInt
 
   func storeRelaxed(_ word: Int, _ value: UInt)
