@@ -243,10 +243,7 @@ extension MessagePool {
   func take(from slab: UnsafeMutablePointer<MessageSlab>, count: Int) -> MessageBlock {
     let block = unsafe MessageBlock(
       UnsafeMutablePointer(bitPattern: slab.pointee.free).unsafelyUnwrapped)
-    let next = unsafe block.header.pointee.link
-    unsafe slab.pointee.free = next
-    // It may be in the cache of the core that has read its last message.
-    Prefetch.message(at: next, forWriting: true)
+    unsafe slab.pointee.free = block.header.pointee.link
     unsafe slab.pointee.used &+= 1
     unsafe prepare(block, slab, index: block.header.pointee.index, count: count)
     return block
