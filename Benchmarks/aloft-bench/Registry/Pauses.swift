@@ -28,13 +28,13 @@ struct Pauses {
     (ownBefore, switchesBefore) = (own, switches)
   }
 
-  func lines(prefix: String) -> [RegistryGrowth.Line] {
+  func lines(prefix: String) -> [Line] {
     [
-      .init(name: prefix + "max_pause_us", value: Double(longest) / 1e3, unit: "us"),
-      .init(name: prefix + "pauses_above_1ms", value: Double(above), unit: "pauses"),
-      .init(name: prefix + "pauses_switched", value: Double(switched), unit: "pauses"),
-      .init(name: prefix + "max_running_pause_us", value: Double(ownLongest) / 1e3, unit: "us"),
-      .init(name: prefix + "running_pauses_above_1ms", value: Double(ownAbove), unit: "pauses"),
+      Line(name: prefix + "max_pause_us", value: Double(longest) / 1e3, unit: "us"),
+      Line(name: prefix + "pauses_above_1ms", value: Double(above), unit: "pauses"),
+      Line(name: prefix + "pauses_switched", value: Double(switched), unit: "pauses"),
+      Line(name: prefix + "max_running_pause_us", value: Double(ownLongest) / 1e3, unit: "us"),
+      Line(name: prefix + "running_pauses_above_1ms", value: Double(ownAbove), unit: "pauses"),
     ]
   }
 

@@ -6,12 +6,6 @@ import Synchronization
 /// look-up beside it on the other core. Then, as a control, a loop that does nothing but touch
 /// fresh pages: a pause that it has, too, is the machine's.
 enum RegistryGrowth {
-  struct Line: Sendable {
-    var name: String
-    var value: Double
-    var unit: String
-  }
-
   static func run(names: Int) throws -> [Line] {
     // Many names each, so that memory is the names' and not the mailboxes'.
     let rig = try RegistryRig(names: 1_000)
