@@ -74,17 +74,15 @@ struct MemoryScenario: Scenario {
         turns.add(lines, of: server.rawValue)
       }
     }
-    var lines = [floor: turns.lines(of: floor.rawValue)]
-    lines[ours] =
-      (first == nil ? turns.lines(of: ours.rawValue) : [])
-      + turns.ratios(of: ours.rawValue, to: [floor.rawValue]).map {
-        ("accepts_" + $0.name, $0.value, $0.unit)
-      }
-    return [floor, ours].flatMap { server in
-      lines[server, default: []].map {
-        figure(context, system: server.rawValue, config: config, $0.name, $0.value, $0.unit)
+    func figures(_ server: ServerKind, _ lines: [Line], prefix: String = "") -> [Figure] {
+      lines.map {
+        figure(
+          context, system: server.rawValue, config: config, prefix + $0.name, $0.value, $0.unit)
       }
     }
+    return figures(floor, turns.lines(of: floor.rawValue))
+      + figures(ours, first == nil ? turns.lines(of: ours.rawValue) : [])
+      + figures(ours, turns.ratios(of: ours.rawValue, to: [floor.rawValue]), prefix: "accepts_")
   }
 
   private func measured(
