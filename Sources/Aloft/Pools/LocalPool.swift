@@ -30,8 +30,8 @@ public struct LocalPool<Resource: Sendable> {
   @inlinable @inline(__always)
   public func tryLease() -> LocalLease<Resource>? {
     let (store, slice) = unsafe (store, slice)
-    let lease = unsafe Self.take(slice, store)
-    return lease == 0 ? nil : unsafe LocalLease(store, slice, lease)
+    guard let lease = unsafe Self.take(slice, store) else { return nil }
+    return unsafe LocalLease(store, slice, lease)
   }
 
   /// The compiler assumes that an atomic operation may release anything, and would count a
@@ -39,9 +39,11 @@ public struct LocalPool<Resource: Sendable> {
   @inlinable @_effects(releasenone)
   static func take(
     _ slice: LeaseSliceCore<HardwareMemory>, _ store: Unmanaged<PoolStore<Resource>>
-  ) -> UInt64 {
-    let lease = slice.take()
-    return _fastPath(lease != 0) ? lease : unsafe store._withUnsafeGuaranteedRef { $0.takeShared() }
+  ) -> LeaseSliceCore<HardwareMemory>.Own? {
+    let kept = slice.take()
+    if _fastPath(kept != nil) { return kept }
+    let lease = unsafe store._withUnsafeGuaranteedRef { $0.takeShared() }
+    return lease == 0 ? nil : slice.own(LeaseHandle(rawValue: lease))
   }
 }
 
@@ -53,12 +55,12 @@ extension LocalPool: Sendable {}
 public struct LocalLease<Resource: Sendable>: ~Copyable {
   @usableFromInline let store: Unmanaged<PoolStore<Resource>>
   @usableFromInline let slice: LeaseSliceCore<HardwareMemory>
-  @usableFromInline let lease: UInt64
+  @usableFromInline let lease: LeaseSliceCore<HardwareMemory>.Own
 
   @inlinable @inline(__always)
   init(
     _ store: Unmanaged<PoolStore<Resource>>, _ slice: LeaseSliceCore<HardwareMemory>,
-    _ lease: UInt64
+    _ lease: LeaseSliceCore<HardwareMemory>.Own
   ) {
     unsafe self.store = unsafe store
     self.slice = slice
@@ -67,9 +69,9 @@ public struct LocalLease<Resource: Sendable>: ~Copyable {
 
   @inlinable @inline(__always)
   deinit {
-    if _slowPath(!slice.keep(LeaseHandle(rawValue: lease))) {
+    if _slowPath(!slice.keep(lease)) {
       unsafe store._withUnsafeGuaranteedRef { [loop = slice.loop, lease] in
-        $0.giveBackElsewhere(lease, from: loop)
+        $0.giveBackElsewhere(lease.handle.rawValue, from: loop)
       }
     }
   }
@@ -78,12 +80,12 @@ public struct LocalLease<Resource: Sendable>: ~Copyable {
   /// pool has taken the lease back, there is no resource here, or that of another lease.
   @inlinable @inline(__always)
   public var resource: Resource {
-    unsafe store._withUnsafeGuaranteedRef { [lease] in $0.resource(of: lease) }
+    unsafe store._withUnsafeGuaranteedRef { [lease] in $0.resource(of: lease.handle.rawValue) }
   }
 
   /// The lease's ID: pool 12 bits, slot 12, generation 40.
   public var rawValue: UInt64 {
-    unsafe store._withUnsafeGuaranteedRef { [lease] in lease | $0.tag }
+    unsafe store._withUnsafeGuaranteedRef { [lease] in lease.handle.rawValue | $0.tag }
   }
 }
 

@@ -7,7 +7,7 @@ public struct LeaseSliceCore<Memory: AtomicMemory> {
 
   /// The table's first words: who waits, and what is recalled.
   @usableFromInline let gate: Memory
-  /// A line for each slot: its word, and the claim of its return.
+  /// A line for each slot: its word, the claim of its return, and its laps.
   @usableFromInline let states: Memory
   /// How many the loop keeps, then their slots.
   @usableFromInline let kept: Memory
@@ -27,36 +27,58 @@ public struct LeaseSliceCore<Memory: AtomicMemory> {
   @inlinable @inline(__always)
   public var loop: Int { Int(number) }
 
-  /// A lease, without its pool's number; 0 when the loop keeps nothing or somebody waits.
+  /// A lease in the form in which the loop returns it fastest.
+  @frozen
+  public struct Own {
+    @usableFromInline let slot: Int
+    /// The slot's word while the loop has lent it.
+    @usableFromInline let word: LeaseWord
+
+    @inlinable @inline(__always)
+    init(slot: Int, word: LeaseWord) { (self.slot, self.word) = (slot, word) }
+
+    /// Without its pool's number.
+    @inlinable @inline(__always)
+    public var handle: LeaseHandle { LeaseHandle(pool: 0, slot: slot, generation: word.generation) }
+  }
+
+  /// Any lease as `keep` wants it, which finds out whether it is the loop's own.
   @inlinable @inline(__always)
-  public func take() -> UInt64 {
-    if gate.loadSequential(Table.waiting) != 0 { return 0 }
+  public func own(_ handle: LeaseHandle) -> Own {
+    let word = LeaseWord(generation: handle.generation, holder: LeaseWord.lent(by: loop))
+    return Own(slot: handle.slot, word: word)
+  }
+
+  /// A lease; nil when the loop keeps nothing or somebody waits.
+  @inlinable @inline(__always)
+  public func take() -> Own? {
+    if gate.loadSequential(Table.waiting) != 0 { return nil }
     let count = kept.loadOwn(0)
-    if count == 0 { return 0 }
+    if count == 0 { return nil }
     let slot = Int(bitPattern: kept.read(Int(bitPattern: count)))
     kept.storeRelaxed(0, count &- 1)
-    let state = slot &* MemoryLine.words
-    let word = LeaseWord(rawValue: states.loadRelaxed(state)).next(holder: LeaseWord.lent(by: loop))
-    states.storeRelaxed(state, word.rawValue)
-    return LeaseHandle(pool: 0, slot: slot, generation: word.generation).rawValue
+    let state = states.advanced(by: slot &* MemoryLine.words)
+    let before = LeaseWord(rawValue: state.loadRelaxed(0))
+    let word = before.nextOwn
+    state.storeRelaxed(0, word.rawValue)
+    if _slowPath(before.endsLap) { Table.beginLap(state) }
+    return Own(slot: slot, word: word)
   }
 
   /// The usual return, of a slot that the table has: a lease of the loop's own, which nobody wants
   /// and for which it has room. Else false, and nothing is done.
   @inlinable @inline(__always)
-  public func keep(_ handle: LeaseHandle) -> Bool {
-    let slot = handle.slot
-    let state = slot &* MemoryLine.words
-    let own = LeaseWord(generation: handle.generation, holder: LeaseWord.lent(by: loop))
+  public func keep(_ lease: Own) -> Bool {
+    let state = states.advanced(by: lease.slot &* MemoryLine.words)
     let count = kept.loadOwn(0)
-    if states.loadRelaxed(state) != own.rawValue || count == UInt(share)
-      || states.loadRelaxed(state &+ 1) == UInt(truncatingIfNeeded: handle.generation)
-      || Table.isWanted(slot, gate)
+    if state.loadRelaxed(0) != lease.word.rawValue || count == UInt(share)
+      || state.loadRelaxed(1) == UInt(truncatingIfNeeded: lease.word.generation)
+      || Table.isWanted(lease.slot, gate)
     {
       return false
     }
-    states.storeRelaxed(state, own.held(by: LeaseWord.kept(by: loop)).rawValue)
-    kept.write(Int(bitPattern: count) &+ 1, UInt(bitPattern: slot))
+    state.storeRelaxed(0, lease.word.keptAgain.rawValue)
+    kept.write(Int(bitPattern: count) &+ 1, UInt(bitPattern: lease.slot))
     kept.storeRelaxed(0, count &+ 1)
     return true
   }

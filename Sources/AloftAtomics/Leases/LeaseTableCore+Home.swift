@@ -24,8 +24,10 @@ extension LeaseTableCore {
   /// borrower by a message.
   @inlinable
   public func lend(_ slot: Int) -> LeaseHandle {
-    let word = LeaseWord(rawValue: memory.loadRelaxed(state(slot))).next(holder: LeaseWord.lent)
+    let before = LeaseWord(rawValue: memory.loadRelaxed(state(slot)))
+    let word = before.next(holder: LeaseWord.lent)
     memory.storeRelaxed(state(slot), word.rawValue)
+    if _slowPath(before.endsLap) { Self.beginLap(memory.advanced(by: state(slot))) }
     return LeaseHandle(pool: 0, slot: slot, generation: word.generation)
   }
 
@@ -38,6 +40,11 @@ extension LeaseTableCore {
   /// Any thread. The slot's word a moment ago.
   public func observe(_ slot: Int) -> LeaseObservation {
     LeaseObservation(word: LeaseWord(rawValue: memory.loadRelaxed(state(slot))))
+  }
+
+  /// Any thread. How often the slot had been lent a moment ago: each lease has the next generation.
+  public func leases(of slot: Int) -> UInt64 {
+    UInt64(memory.loadRelaxed(laps(slot))) &* LeaseHandle.generationMask &+ observe(slot).generation
   }
 
   /// Home. Ends a lease that its borrower doesn't return; the handle is stale from then on.

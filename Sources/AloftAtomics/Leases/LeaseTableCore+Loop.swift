@@ -8,7 +8,7 @@ extension LeaseTableCore {
   /// Loop. A lease of what the loop keeps, the last one returned first; 0 when it keeps nothing or
   /// somebody waits.
   @inlinable @inline(__always)
-  public func takeKept(by loop: Int) -> UInt64 { slice(of: loop).take() }
+  public func takeKept(by loop: Int) -> UInt64 { slice(of: loop).take()?.handle.rawValue ?? 0 }
 
   /// Loop. Returns a lease on a loop: kept by the loop while it has room, else shared. It may be
   /// the loop's own, or one that any thread might return.
@@ -16,8 +16,10 @@ extension LeaseTableCore {
   public func giveBack(_ handle: LeaseHandle, on loop: Int) -> LeaseReturn {
     let slot = handle.slot
     if slot >= slots { return .stale }
-    if slice(of: loop).keep(handle) { return .idle }
-    let own = LeaseWord(generation: handle.generation, holder: LeaseWord.lent(by: loop))
+    let slice = slice(of: loop)
+    let lease = slice.own(handle)
+    if slice.keep(lease) { return .idle }
+    let own = lease.word
     // What another thread has returned is found out by its claim.
     if memory.loadRelaxed(state(slot)) != own.rawValue { return adopt(handle, by: loop) }
     if memory.loadRelaxed(claim(slot)) == UInt(truncatingIfNeeded: handle.generation) {

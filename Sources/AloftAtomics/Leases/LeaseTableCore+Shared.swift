@@ -16,11 +16,20 @@ extension LeaseTableCore {
   public func takeShared(_ slot: Int) -> UInt64 {
     if memory.loadSequential(Self.waiting) != 0 { return 0 }
     let word = LeaseWord(rawValue: memory.loadRelaxed(state(slot)))
-    let taken = word.next(holder: LeaseWord.lent)
-    guard word.holder == LeaseWord.sharedIdle,
-      memory.compareExchangeSequential(state(slot), word.rawValue, taken.rawValue) == word.rawValue
-    else { return 0 }
+    guard let taken = exchange(slot, word, leaving: LeaseWord.lent) else { return 0 }
     return LeaseHandle(pool: 0, slot: slot, generation: taken.generation).rawValue
+  }
+
+  /// The slot's new word, if it was `word` and that says "shared idle".
+  @inlinable @inline(__always)
+  func exchange(_ slot: Int, _ word: LeaseWord, leaving holder: UInt) -> LeaseWord? {
+    guard word.holder == LeaseWord.sharedIdle else { return nil }
+    let isLease = holder == LeaseWord.lent
+    let taken = isLease ? word.next(holder: holder) : word.held(by: holder)
+    let found = memory.compareExchangeSequential(state(slot), word.rawValue, taken.rawValue)
+    guard found == word.rawValue else { return nil }
+    if _slowPath(isLease && word.endsLap) { Self.beginLap(memory.advanced(by: state(slot))) }
+    return taken
   }
 
   /// `UInt64.max` for none: what home takes may be slot 0, never lent, whose handle is 0. Linear in
@@ -50,13 +59,7 @@ extension LeaseTableCore {
   @inlinable @inline(__always)
   func takeSlot(_ slot: Int, leaving holder: UInt) -> LeaseWord {
     let word = LeaseWord(rawValue: memory.loadRelaxed(state(slot)))
-    if word.holder == LeaseWord.sharedIdle {
-      let taken = holder == LeaseWord.lent ? word.next(holder: holder) : word.held(by: holder)
-      let found = memory.compareExchangeSequential(
-        state(slot), word.rawValue, taken.rawValue)
-      if found == word.rawValue { return taken }
-    }
-    return clearHint(slot, leaving: holder)
+    return exchange(slot, word, leaving: holder) ?? clearHint(slot, leaving: holder)
   }
 
   /// Clears a bit that was stale, and takes the slot if it was shared meanwhile: whoever shared
@@ -68,10 +71,7 @@ extension LeaseTableCore {
     while true {
       let word = LeaseWord(rawValue: memory.loadSequential(state(slot)))
       if word.holder != LeaseWord.sharedIdle { return LeaseWord(rawValue: UInt.max) }
-      let taken = holder == LeaseWord.lent ? word.next(holder: holder) : word.held(by: holder)
-      let found = memory.compareExchangeSequential(
-        state(slot), word.rawValue, taken.rawValue)
-      if found == word.rawValue { return taken }
+      if let taken = exchange(slot, word, leaving: holder) { return taken }
     }
   }
 

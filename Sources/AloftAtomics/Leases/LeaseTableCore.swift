@@ -86,6 +86,9 @@ public struct LeaseTableCore<Memory: AtomicMemory> {
   /// The generation whose lease, lent by a loop, another thread has asked that loop to return.
   @inlinable @inline(__always)
   func claim(_ slot: Int) -> Int { words &+ slot &* MemoryLine.words &+ 1 }
+  /// How often the slot's generations have begun again.
+  @inlinable @inline(__always)
+  func laps(_ slot: Int) -> Int { words &+ slot &* MemoryLine.words &+ 2 }
   @inlinable @inline(__always)
   func mask(_ slot: Int) -> Int { masks &+ slot &>> 6 &* MemoryLine.words }
   @inlinable @inline(__always)
@@ -98,6 +101,14 @@ public struct LeaseTableCore<Memory: AtomicMemory> {
   @inlinable @inline(__always)
   func flushWanted(_ loop: Int) -> Int {
     slice(loop) &+ sliceWords &- MemoryLine.words
+  }
+
+  /// For who has just begun the first lease of a lap, with the slot's words: counts the lap, and
+  /// forgets the last claim, which would else be taken for one of this lap.
+  @inlinable @inline(__always)
+  static func beginLap(_ slot: Memory) {
+    slot.storeRelaxed(1, 0)
+    slot.storeRelaxed(2, slot.loadRelaxed(2) &+ 1)
   }
 
   // MARK: The gate

@@ -10,8 +10,7 @@ extension PoolCoordinator {
     statistics.opening = core.openingCount
     for slot in 0..<core.slotsMax {
       let seen = table.core.observe(slot)
-      // Every lease of a slot has the next generation.
-      statistics.leases += seen.generation
+      statistics.leases += table.core.leases(of: slot)
       if seen.isLent { statistics.inUse += 1 }
       if seen.isIdle { statistics.idle += 1 }
     }
