@@ -22,6 +22,10 @@ static inline void aloft__set_event_loop(uintptr_t loop) { aloft__thread.event_l
 static inline uintptr_t aloft__message_pool(void) { return aloft__thread.message_pool; }
 static inline void aloft__set_message_pool(uintptr_t pool) { aloft__thread.message_pool = pool; }
 
+static inline uintptr_t aloft__thread_pointer(void) {
+  return (uintptr_t)__builtin_thread_pointer();
+}
+
 // Unlike a load, a prefetch doesn't hold up the instructions behind it, and its address needn't be
 // valid.
 static inline void aloft__prefetch(uintptr_t address) { __builtin_prefetch((const void *)address); }

@@ -126,7 +126,7 @@ public final class Pool<Resource: Sendable>: Sendable {
 
   /// Takes a lease of an idle resource; nil if none is idle or others wait for one. Never waits,
   /// and opens nothing.
-  @inlinable
+  @inlinable @inline(__always)
   public func tryLease() -> Lease<Resource>? {
     let position = store.position()
     let lease = store.tryTake(position)

@@ -11,6 +11,10 @@ package enum ThreadLocal {
     set { aloft__set_event_loop(newValue) }
   }
 
+  /// libc's record of the thread, which lies at the top of its stack.
+  @inlinable @inline(__always)
+  package static var address: UInt { aloft__thread_pointer() }
+
   /// The pool of messages that this thread owns.
   @inlinable @inline(__always)
   package static var messagePool: UInt {

@@ -59,11 +59,7 @@ public final class PoolStore<Resource>: @unchecked Sendable {
   /// The slot at which the calling thread begins to look, so that threads rarely compete for one:
   /// their stacks are 8 MiB apart, one after the other.
   @inlinable @inline(__always)
-  public func start() -> Int {
-    var here: UInt8 = 0
-    let address = unsafe withUnsafeMutablePointer(to: &here) { UInt(bitPattern: $0) }
-    return Int(bitPattern: address &>> 23) & startMask
-  }
+  public func start() -> Int { Int(bitPattern: ThreadLocal.address &>> 23) & startMask }
 
   /// A shared idle resource's lease, without the pool's number; 0 when there is none.
   public func takeShared() -> UInt64 { core.takeShared(from: start()) }
