@@ -91,15 +91,13 @@ package final class EventLoop: @unchecked Sendable {
       foreignCapacity: options.inboxCapacity)
     let generation = unsafe options.firstGeneration ?? entry.pointee.generation
     generationBefore = generation
-    unsafe entry.pointee.lives &+= 1
-    let lives = unsafe entry.pointee.lives
-    timerGenerationFirst = HotState.firstTimerGeneration(lives: lives)
+    timerGenerationFirst = unsafe entry.pointee.timerGeneration
     unsafe hot = .allocate(capacity: 1)
     unsafe hot.initialize(
       to: HotState(
         driver: driver,
         timersMax: options.timersMax + options.connectionsMax + Self.ownTimersMax,
-        generation: generation, lives: lives, number: number,
+        generation: generation, timerGeneration: timerGenerationFirst, number: number,
         mailboxesMax: options.mailboxesMax))
     unsafe hot.pointee.batchNumber = options.firstBatch
     beginArena()
@@ -114,6 +112,7 @@ package final class EventLoop: @unchecked Sendable {
   deinit {
     closeClientListener()
     unsafe entry.pointee.generation = unsafe hot.pointee.lastGeneration
+    unsafe entry.pointee.timerGeneration = unsafe hot.pointee.timers.unusedGeneration
     endArena()
     unsafe hot.deinitialize(count: 1)
     unsafe hot.deallocate()
@@ -195,9 +194,10 @@ package final class EventLoop: @unchecked Sendable {
   /// Any thread: whether a connection with this generation can be one of this loop's, and not of an
   /// earlier one with the same number.
   func mayHave(connection generation: UInt32) -> Bool {
-    let age = UInt64((generation &- generationBefore) & 0xFFF_FFFF)
+    // From 1 to a whole lap.
+    let age = UInt64((generation &- generationBefore &- 1) & 0xFFF_FFFF) + 1
     // A few generations go to connections that came to nothing.
-    return age != 0 && age <= statistics.began.load(ordering: .relaxed) + 65_536
+    return age <= statistics.began.load(ordering: .relaxed) + 65_536
   }
 
   /// The same of a timer.

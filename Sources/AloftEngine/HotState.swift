@@ -64,7 +64,7 @@ struct HotState: ~Copyable {
   var pools: [PoolEntry] = []
 
   init(
-    driver: any Driver, timersMax: Int, generation: UInt32, lives: UInt32, number: Int,
+    driver: any Driver, timersMax: Int, generation: UInt32, timerGeneration: UInt32, number: Int,
     mailboxesMax: Int
   ) {
     mail = Mailroom(driver: driver, number: number, slotsMax: mailboxesMax)
@@ -73,15 +73,12 @@ struct HotState: ~Copyable {
     table = ConnectionTable(driver: driver)
     wheel = TimerWheel(timersMax: timersMax, now: tick)
     lastGeneration = generation
-    // Far from those of earlier loops with this number, whose timers may still be named.
-    timers = UserTimers(firstGeneration: Self.firstTimerGeneration(lives: lives))
+    timers = UserTimers(firstGeneration: timerGeneration)
   }
 
   /// Something has been written or asked for that the driver doesn't know of.
   @inline(__always)
   var hasOutput: Bool { batch.count > 0 || secure.gathered > 0 }
-
-  static func firstTimerGeneration(lives: UInt32) -> UInt32 { lives << 20 | 1 }
 }
 
 @inlinable package var nanosecondsPerTick: UInt64 { 1_000_000 }

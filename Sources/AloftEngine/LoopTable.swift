@@ -16,8 +16,8 @@ package struct LoopTable: ~Copyable {
     var loop: Unmanaged<EventLoop>?
     /// Generations go on from one loop to the next that has this number.
     var generation: UInt32 = 0
-    /// Loops that have had this number.
-    var lives: UInt32 = 0
+    /// So do those of timers, which may still be named: the next loop begins with this one.
+    var timerGeneration: UInt32 = 1
     /// The directory of its mailboxes' gates, made with the first loop of this number.
     let gates = Atomic<UInt>(0)
     /// The loop while it takes messages from threads that hold no reference to it, else 0.

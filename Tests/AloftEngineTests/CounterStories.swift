@@ -1,6 +1,8 @@
-import AloftEngine
+import AloftQueue
 import AloftSim
 import Testing
+
+@testable import AloftEngine
 
 /// Counters that come round: loops that begin shortly before, and go on well behind.
 struct CounterStories {
@@ -50,6 +52,38 @@ struct CounterStories {
     #expect(server.ids.allSatisfy { $0.generation != 0 })
     #expect(server.ids.last!.generation < 10)
     scene.end()
+  }
+
+  @Test("After a lap of connections the generation that a loop began with is its own again")
+  func wholeLap() throws {
+    let scene = try scene { $0.firstGeneration = 5 }
+    #expect(!scene.loop.mayHave(connection: 5) && scene.loop.mayHave(connection: 6))
+    scene.loop.statistics.began.add(1 << 28 - 1, ordering: .relaxed)
+    #expect(scene.loop.mayHave(connection: 5))
+    scene.end()
+  }
+
+  @Test("Refusals of a mailbox are counted beyond 32 bits, and the next one begins at 0")
+  func refusals() throws {
+    let scene = try Scene(loops: 2)
+    let handler = MailScript(in: scene.world)
+    let id = scene.mailbox(handler, MailboxLimits(capacity: 1))
+    for round in 1...9 {
+      scene.on(scene.loops[round % 2], run: 5) { id.countRefusals(1 << 30) }
+      #expect(scene.statistics(id)?.refused == UInt64(round) << 30)
+    }
+    scene.on(scene.loop, run: 5) { scene.loop.closeMailbox(id) }
+    let next = scene.mailbox(handler, MailboxLimits(capacity: 1))
+    #expect(next.slot == id.slot && scene.statistics(next)?.refused == 0)
+    scene.end()
+  }
+
+  @Test("The timers of a loop's successor begin behind the most used one of that loop")
+  func timerGenerations() throws {
+    var timers = UserTimers(firstGeneration: .max - 2)
+    _ = timers.insert(period: 0) {}
+    for _ in 0..<10 { timers.remove(try #require(timers.insert(period: 0) {})) }
+    #expect(timers.unusedGeneration == 8)
   }
 
   @Test("When the low 32 bits of the time come round, time-outs and timers keep to theirs")

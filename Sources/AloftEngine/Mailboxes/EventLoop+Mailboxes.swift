@@ -220,11 +220,10 @@ extension EventLoop {
     let depth = unsafe state.pointee.queue.depth
     let now = UInt32(truncatingIfNeeded: driver.now() / nanosecondsPerTick)
     let age = unsafe state.pointee.queue.oldestArrival.map { now &- $0 } ?? 0
-    return unsafe MailboxStatistics(
+    return MailboxStatistics(
       received: counts.handled + counts.dropped + UInt64(depth), handled: counts.handled,
-      dropped: counts.dropped,
-      refused: UInt64(hot.pointee.mail.gates.refusals(id.slot).pointee.load(ordering: .relaxed)),
-      depth: depth, oldestAge: .milliseconds(age))
+      dropped: counts.dropped, refused: refusals(id.slot), depth: depth,
+      oldestAge: .milliseconds(age))
   }
 
   package var mailboxCount: Int { unsafe hot.pointee.mail.table.count }

@@ -47,7 +47,7 @@ extension EventLoop {
     _ block: MessageBlock, to id: MailboxID, priority: UInt8 = 1
   ) -> SendResult {
     let result = trySend(block, to: id, priority: priority)
-    if result == .full, id.node == 0 { MailboxGates.place(id)?.countRefusals() }
+    if result == .full, id.node == 0 { id.countRefusals() }
     return result
   }
 
@@ -62,7 +62,7 @@ extension EventLoop {
       unsafe block.header.pointee.priority = priority
       return block
     }
-    if result == .full { MailboxGates.place(id)?.countRefusals() }
+    if result == .full { id.countRefusals() }
     return result
   }
 
@@ -81,7 +81,7 @@ extension EventLoop {
         target: id, tag: 0, count: UInt32(truncatingIfNeeded: bytes.count), priority: priority)
       unsafe pack(bytes, entry, box)
     } else if result == .full {
-      MailboxGates.place(id)?.countRefusals()
+      id.countRefusals()
     }
     return result
   }

@@ -114,7 +114,7 @@ package final class ForeignSender {
     }
     guard word.isBounded else { return .accepted }
     let result = unsafe desk.pointee.creditCache.reserve(id, at: place.gate)
-    if result == .full { place.countRefusals() }
+    if result == .full { id.countRefusals() }
     return result
   }
 

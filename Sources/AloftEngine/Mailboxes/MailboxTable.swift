@@ -196,7 +196,7 @@ struct MailboxGates: @unchecked Sendable {
   @inline(__always)
   func gate(_ slot: UInt32) -> MailboxGate { unsafe MailboxGate(at: word(slot)) }
 
-  /// How often senders were told `full`.
+  /// How often senders were told `full`, but for what the mailbox's loop has taken over.
   @inline(__always)
   func refusals(_ slot: UInt32) -> UnsafeMutablePointer<Atomic<UInt32>> {
     unsafe (word(slot) + 8).assumingMemoryBound(to: Atomic<UInt32>.self)
@@ -240,9 +240,8 @@ struct MailboxPlace {
   @inline(__always)
   func prefetch() { unsafe Prefetch.line(at: base) }
 
-  func countRefusals(_ count: Int = 1) {
-    let word = unsafe (base + 8).assumingMemoryBound(to: Atomic<UInt32>.self)
-    _ = unsafe word.pointee.wrappingAdd(UInt32(truncatingIfNeeded: count), ordering: .relaxed)
+  var refusals: UnsafeMutablePointer<Atomic<UInt32>> {
+    unsafe (base + 8).assumingMemoryBound(to: Atomic<UInt32>.self)
   }
 
   /// As it was last published, if it is.

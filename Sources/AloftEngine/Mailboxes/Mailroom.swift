@@ -185,7 +185,7 @@ struct OutboxTable: ~Copyable {
   func find(_ number: Int) -> UnsafeMutablePointer<Outbox>? { unsafe boxes[number] }
 }
 
-/// What only mailboxes with feeders, waiting senders or a drain under way have.
+/// What only mailboxes with feeders, waiting senders or billions of refusals have.
 final class MailboxExtras {
   /// Connections whose reads pause while the mailbox is above its high-water mark, each with the
   /// watch for its end.
@@ -194,6 +194,8 @@ final class MailboxExtras {
   var firstWaiter = 0
   /// No later than the first of the waiters' deadlines.
   var nextDeadline = UInt64.max
+  /// Those that were taken over from the count beside the gate.
+  var refusals: UInt64 = 0
 
   deinit { for watch in feeders.values { watch.cancel() } }
 }

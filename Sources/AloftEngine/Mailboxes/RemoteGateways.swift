@@ -191,7 +191,7 @@ extension EventLoop {
 
   @inline(never)
   private func refused(_ id: MailboxID, _ result: SendResult) -> SendResult {
-    if result == .full { MailboxGates.place(id)?.countRefusals() }
+    if result == .full { id.countRefusals() }
     return result
   }
 

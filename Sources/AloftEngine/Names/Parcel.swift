@@ -74,7 +74,7 @@ extension EventLoop {
     switch place.gate.reserve(generation: id.generation, wanted: 1) {
     case .closed: return .closed
     case .full:
-      place.countRefusals()
+      id.countRefusals()
       return .full
     case .credits: return .accepted
     }

@@ -44,6 +44,11 @@ struct UserTimers: ~Copyable {
     entries = [Entry(generation: firstGeneration)]
   }
 
+  /// The first generation after all that any entry has had.
+  var unusedGeneration: UInt32 {
+    firstGeneration &+ entries.reduce(0) { max($0, $1.generation &- firstGeneration) } &+ 1
+  }
+
   mutating func insert(period: UInt32, action: @escaping () -> Void) -> UInt32? {
     var index = free
     if index != 0 {
