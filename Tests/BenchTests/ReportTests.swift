@@ -172,6 +172,15 @@ private func echo(_ kind: ServerKind, ops: [Double], cpu: Double) -> EchoResult 
   #expect(ours.map(\.value) == [300, 5, 3], "faults add up")
 }
 
+@Test func oneBadRoundOfConnectionsShows() {
+  var turns = Turns()
+  for failed in [0.0, 7, 0] {
+    turns.add(
+      [("connections_held", 100 - failed, "1"), ("connects_failed", failed, "1")], of: "aloft")
+  }
+  #expect(turns.lines(of: "aloft").map(\.value) == [93, 7])
+}
+
 @Test func atAFixedRateThereIsNoRatio() {
   let ours = echo(.aloft, ops: [100], cpu: 4)
   let shape = EchoShape(connections: 64, pipeline: 1, rate: 100)

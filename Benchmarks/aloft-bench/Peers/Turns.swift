@@ -66,15 +66,21 @@ struct Turns {
     }
   }
 
-  /// Medians over the rounds; of what must be 0 the sum.
+  /// Medians over the rounds, but for what would hide a bad one: sums of failures, and the fewest
+  /// connections that were held.
   func lines(of system: String) -> [Line] {
     order.compactMap { name in
       guard let rounds = values[system]?[name] else { return nil }
-      let isCount = accountingFigures.contains(name) || name == "refused"
-      let value = isCount ? rounds.reduce(0, +) : Statistics.median(rounds)
+      let isFailure = accountingFigures.contains(name) || Self.failures.contains(name)
+      let value =
+        isFailure
+        ? rounds.reduce(0, +)
+        : name == "connections_held" ? rounds.min()! : Statistics.median(rounds)
       return (name, value, units[name]!)
     }
   }
+
+  private static let failures: Set<String> = ["refused", "connects_failed", "timeouts"]
 
   /// The ratio's name for a time of which less is better; nil of other figures.
   static func ratioName(_ figure: String, to peer: String) -> String? {

@@ -35,61 +35,54 @@ struct MemoryScenario: Scenario {
   ) throws -> [Figure] {
     let config = layout.config(plan)
     context.progress.step("\(Self.id) \(config)")
-    let rig = try ConnectionRig(layout, plan: plan, context: context, server: context.server)
-    let lines = try measured(rig) { try $0.measure() }
-    var figures = lines.map {
-      figure(
-        context, system: context.server.rawValue, config: config, $0.name, $0.value, $0.unit)
+    guard layout == .spread, context.server == .aloft else {
+      let ours = contender(context.server, layout, plan, context, measuresAll: true)
+      return try Turns.figures(self, context, config: config, rounds: 1, [ours])
     }
-    guard layout == .spread, context.server == .aloft else { return figures }
+    var figures = try besideEpoll(config, plan, context, measuresAll: true)
     if let bytes = Memcached.bytesPerConnection(context) {
       figures.append(
         figure(
           context, system: "memcached", config: config, "rss_bytes_per_connection", bytes, "B"))
     }
-    figures += try opening(config, plan, context, first: lines)
     // The load's core alone can't open as many as one server's core can accept: most of what a
     // connection costs to open is the kernel's, and the client's side of it. So once more with
     // both ends on all cores.
     var shared = context
     shared.machine.pins = false
-    return figures + (try opening(config + " cores=shared", plan, shared, first: nil))
+    return figures + (try besideEpoll(config + " cores=shared", plan, shared, measuresAll: false))
   }
 
-  /// Ours and the plain epoll server in turn, under the same load. `first`: our first turn, if it
-  /// was taken and reported before.
-  private func opening(
-    _ config: String, _ plan: SpreadPlan, _ context: RunContext, first: [Line]?
+  /// Ours and the plain epoll server in turn, under the same load.
+  private func besideEpoll(
+    _ config: String, _ plan: SpreadPlan, _ context: RunContext, measuresAll: Bool
   ) throws -> [Figure] {
-    let (ours, floor) = (context.server, ServerKind.floorEpoll)
-    var turns = Turns()
-    for round in 0..<context.size(context.isChosen ? 5 : 2, quick: 1) {
-      for server in round % 2 == 0 ? [ours, floor] : [floor, ours] {
-        let taken = round == 0 && server == ours ? first : nil
-        let lines =
-          try taken
-          ?? measured(ConnectionRig(.spread, plan: plan, context: context, server: server)) {
-            try $0.measureOpening()
-          }
-        turns.add(lines, of: server.rawValue)
-      }
+    let contenders = [
+      contender(.aloft, .spread, plan, context, measuresAll: measuresAll),
+      contender(.floorEpoll, .spread, plan, context, measuresAll: false),
+    ]
+    let rounds = context.size(context.isChosen ? 5 : 2, quick: 1)
+    var figures = try Turns.figures(self, context, config: config, rounds: rounds, contenders)
+    for index in figures.indices where figures[index].figure.hasPrefix("ratio_to_") {
+      figures[index].figure = "accepts_" + figures[index].figure
     }
-    func figures(_ server: ServerKind, _ lines: [Line], prefix: String = "") -> [Figure] {
-      lines.map {
-        figure(
-          context, system: server.rawValue, config: config, prefix + $0.name, $0.value, $0.unit)
-      }
-    }
-    return figures(floor, turns.lines(of: floor.rawValue))
-      + figures(ours, first == nil ? turns.lines(of: ours.rawValue) : [])
-      + figures(ours, turns.ratios(of: ours.rawValue, to: [floor.rawValue]), prefix: "accepts_")
+    return figures
   }
 
-  private func measured(
-    _ rig: ConnectionRig, _ steps: (ConnectionRig) throws -> [Line]
-  ) throws -> [Line] {
-    defer { rig.stop() }
-    return try steps(rig)
+  /// Opens all connections in each turn. `measuresAll`: the first turn takes the other steps, too.
+  private func contender(
+    _ server: ServerKind, _ layout: ConnectionLayout, _ plan: SpreadPlan, _ context: RunContext,
+    measuresAll: Bool
+  ) -> Contender {
+    var measuresAll = measuresAll
+    return Contender(name: server.rawValue) {
+      let rig = try ConnectionRig(layout, plan: plan, context: context, server: server)
+      defer {
+        rig.stop()
+        measuresAll = false
+      }
+      return try measuresAll ? rig.measure() : rig.measureOpening()
+    }
   }
 }
 
