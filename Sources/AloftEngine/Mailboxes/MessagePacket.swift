@@ -34,7 +34,7 @@ struct MessagePacket {
 
   /// Another core has read these lines last. They are taken back this far ahead of the writes,
   /// which would wait for them one after the other.
-  private static var aheadBytes: Int { 512 }
+  private static var aheadBytes: Int { 1_536 }
 
   private var start: UInt { block.word &+ UInt(MessageBlock.headerBytes) }
 
