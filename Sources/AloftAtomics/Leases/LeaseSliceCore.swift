@@ -72,7 +72,7 @@ public struct LeaseSliceCore<Memory: AtomicMemory> {
     let state = states.advanced(by: lease.slot &* MemoryLine.words)
     let count = kept.loadOwn(0)
     if state.loadRelaxed(0) != lease.word.rawValue || count == UInt(share)
-      || state.loadRelaxed(1) == UInt(truncatingIfNeeded: lease.word.generation)
+      || state.loadRelaxed(Table.claimOffset) == UInt(truncatingIfNeeded: lease.word.generation)
       || Table.isWanted(lease.slot, gate)
     {
       return false

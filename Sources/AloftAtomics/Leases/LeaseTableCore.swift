@@ -40,6 +40,9 @@ public struct LeaseTableCore<Memory: AtomicMemory> {
   // slots of those that home wants back.
   @usableFromInline static var waiting: Int { 0 }
   @usableFromInline static var recalls: Int { 1 }
+  // In a slot's line, behind its word.
+  @inlinable static var claimOffset: Int { 1 }
+  @inlinable static var lapsOffset: Int { 2 }
 
   @usableFromInline let memory: Memory
   @usableFromInline let slots: Int
@@ -85,10 +88,10 @@ public struct LeaseTableCore<Memory: AtomicMemory> {
   func state(_ slot: Int) -> Int { words &+ slot &* MemoryLine.words }
   /// The generation whose lease, lent by a loop, another thread has asked that loop to return.
   @inlinable @inline(__always)
-  func claim(_ slot: Int) -> Int { words &+ slot &* MemoryLine.words &+ 1 }
+  func claim(_ slot: Int) -> Int { state(slot) &+ Self.claimOffset }
   /// How often the slot's generations have begun again.
   @inlinable @inline(__always)
-  func laps(_ slot: Int) -> Int { words &+ slot &* MemoryLine.words &+ 2 }
+  func laps(_ slot: Int) -> Int { state(slot) &+ Self.lapsOffset }
   @inlinable @inline(__always)
   func mask(_ slot: Int) -> Int { masks &+ slot &>> 6 &* MemoryLine.words }
   @inlinable @inline(__always)
@@ -107,8 +110,8 @@ public struct LeaseTableCore<Memory: AtomicMemory> {
   /// forgets the last claim, which would else be taken for one of this lap.
   @inlinable @inline(__always)
   static func beginLap(_ slot: Memory) {
-    slot.storeRelaxed(1, 0)
-    slot.storeRelaxed(2, slot.loadRelaxed(2) &+ 1)
+    slot.storeRelaxed(claimOffset, 0)
+    slot.storeRelaxed(lapsOffset, slot.loadRelaxed(lapsOffset) &+ 1)
   }
 
   // MARK: The gate

@@ -199,7 +199,7 @@ struct MailboxGates: @unchecked Sendable {
   /// How often senders were told `full`, but for what the mailbox's loop has taken over.
   @inline(__always)
   func refusals(_ slot: UInt32) -> UnsafeMutablePointer<Atomic<UInt32>> {
-    unsafe (word(slot) + 8).assumingMemoryBound(to: Atomic<UInt32>.self)
+    unsafe MailboxPlace(at: word(slot)).refusals
   }
 
   /// How many messages wait, where that is published.
