@@ -66,18 +66,18 @@ struct Turns {
     }
   }
 
-  /// Medians over the rounds, but for what would hide a bad one: sums of failures, and the fewest
-  /// connections that were held.
+  /// One line for each figure, of all its rounds.
   func lines(of system: String) -> [Line] {
     order.compactMap { name in
       guard let rounds = values[system]?[name] else { return nil }
-      let isFailure = accountingFigures.contains(name) || Self.failures.contains(name)
-      let value =
-        isFailure
-        ? rounds.reduce(0, +)
-        : name == "connections_held" ? rounds.min()! : Statistics.median(rounds)
-      return (name, value, units[name]!)
+      return (name, Self.summary(of: name, rounds), units[name]!)
     }
+  }
+
+  /// The median, unless that would hide a bad round.
+  private static func summary(of name: String, _ rounds: [Double]) -> Double {
+    if accountingFigures.contains(name) || failures.contains(name) { return rounds.reduce(0, +) }
+    return name == "connections_held" ? rounds.min()! : Statistics.median(rounds)
   }
 
   private static let failures: Set<String> = ["refused", "connects_failed", "timeouts"]
