@@ -73,6 +73,9 @@ package enum RemoteGateways {
   }
 
   private static let places = Places()
+  /// The mailboxes of all ways to each node, the latest last. There are several where a process has
+  /// several nodes of a cluster, as tests do.
+  private static let open: Mutex<[UInt8: [MailboxID]]> = Mutex([:])
 
   /// On the way's loop, where its mailbox is. Messages for `node` go there from now on: all of this
   /// loop's, and those of threads where no way to it begins.
@@ -81,15 +84,21 @@ package enum RemoteGateways {
   ) {
     loop.preconditionOnLoop()
     unsafe loop.hot.pointee.ways.set(way, mailbox, for: node)
-    unsafe places.words[Int(node)].store(mailbox.rawValue, ordering: .releasing)
+    changeWays(to: node) { $0.append(mailbox) }
   }
 
   /// On the way's loop. Takes the way to `node` away, unless it is another one by now.
   package static func remove(_ mailbox: MailboxID, for node: UInt8, on loop: EventLoop) {
     loop.preconditionOnLoop()
     unsafe loop.hot.pointee.ways.remove(mailbox, for: node)
-    _ = unsafe places.words[Int(node)].compareExchange(
-      expected: mailbox.rawValue, desired: 0, ordering: .acquiringAndReleasing)
+    changeWays(to: node) { $0.removeAll { $0 == mailbox || !EventLoop.isOpen($0) } }
+  }
+
+  private static func changeWays(to node: UInt8, _ change: (inout [MailboxID]) -> Void) {
+    open.withLock { ways in
+      change(&ways[node, default: []])
+      unsafe places.words[Int(node)].store(ways[node]?.last?.rawValue ?? 0, ordering: .releasing)
+    }
   }
 
   /// Any thread: the mailbox that leads to a node, if this isn't the loop where the way begins.
