@@ -149,9 +149,13 @@ extension ClusterNode {
     links.close(peer)
   }
 
-  /// That incarnation has no link any more: nothing waits for it.
+  /// That incarnation is over, or no longer of interest: nothing waits for it.
   private func lost(_ id: NodeID, _ incarnation: Incarnation) {
-    names.removeAll(of: id)
+    if let peer = links.peer(id) {
+      // The log is behind the link, which leads to a later one.
+      if peer.incarnation > incarnation { return }
+      updateNames(of: peer)
+    }
     links.failCalls(to: id, incarnation)
     if let gateway = gateways.removeValue(forKey: id) { close(gateway) }
   }

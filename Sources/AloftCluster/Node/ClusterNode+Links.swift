@@ -52,13 +52,24 @@ extension ClusterNode: LinkClient {
   }
 
   package func identified(_ peer: LinkPeer) {
-    if peer.id.rawValue != 0, gateways[peer.id]?.peer !== peer { met(peer) }
+    guard peer.id.rawValue != 0 else { return }
+    if gateways[peer.id]?.peer === peer { updateNames(of: peer) } else { met(peer) }
+  }
+
+  /// Hides a peer's names while its link is of an incarnation that is over, as far as the log says.
+  func updateNames(of peer: LinkPeer) {
+    let isOver: Bool? = core.state[peer.id].map { member in
+      member.isAlive
+        ? peer.incarnation < member.incarnation : peer.incarnation <= member.incarnation
+    }
+    names.setHidden(isOver == true, peer.id)
   }
 
   /// A link to a node with a number is up.
   private func met(_ peer: LinkPeer) {
     if core.identity.id.rawValue != 0 { greet(peer) }
     openGateway(to: peer)
+    updateNames(of: peer)
     sessions.writable(peer.id)
     handle(.linkUp(peer.id, peer.incarnation))
     offerLog(to: peer)
@@ -92,8 +103,9 @@ extension ClusterNode: LinkClient {
     if let gateway = gateways[peer.id], gateway.peer === peer {
       gateways[peer.id] = nil
       close(gateway)
-      names.removeAll(of: peer.id)
     }
+    // Unless another peer has the number by now.
+    if gateways[peer.id] == nil { names.removeAll(of: peer.id) }
     switch reason {
     case .local, .stopped: break
     default: handle(.linkDown(peer.id, peer.incarnation))

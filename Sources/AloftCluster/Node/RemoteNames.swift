@@ -12,6 +12,9 @@ import AloftRegistry
 /// on its node; when two nodes have the same one, each keeps its own, and the others keep the one
 /// that they received first until that is removed.
 ///
+/// What a link has told is kept as long as the link, for it isn't told again. A link can outlive
+/// its node's incarnation: the names are hidden until the node says that it has a new one.
+///
 /// There may be hundreds of thousands of names, and the home loop has to handle other nodes'
 /// messages meanwhile: work on all names of a node is done in parts, with other work in between.
 ///
@@ -28,8 +31,10 @@ final class RemoteNames: @unchecked Sendable {
   private var own = NameBook()
   /// The others' names, including those that several nodes have.
   private var others: [NodeID: NameBook] = [:]
-  /// The names of nodes that are gone, which are being removed, from a place on.
-  private var departing: [(id: NodeID, book: NameBook, place: Int)] = []
+  /// Nodes whose names are known, but not in the registry.
+  private var hidden: Set<NodeID> = []
+  /// Names that are being removed from the registry, or entered again, from a place on.
+  private var reviews: [(id: NodeID, book: NameBook, place: Int)] = []
   /// What has to be sent to peers, by the link's number.
   private var outgoing: [UInt: Outgoing] = [:]
   /// What has come from other nodes, and had no time in its turn.
@@ -162,9 +167,9 @@ final class RemoteNames: @unchecked Sendable {
 
   // MARK: To the others
 
-  /// A link is up: all names are sent.
+  /// Sends all names, after the changes that still wait for this link.
   func greet(_ peer: LinkPeer) {
-    outgoing[peer.context] = Outgoing(peer: peer)
+    outgoing[peer.context, default: Outgoing(peer: peer)].place = 0
     goOn(peer)
   }
 
@@ -291,7 +296,7 @@ final class RemoteNames: @unchecked Sendable {
       gone(name, former, of: id)
     }
     others[id, default: NameBook()].insert(name, mailbox)
-    enter(name, mailbox, of: id)
+    if !hidden.contains(id) { enter(name, mailbox, of: id) }
   }
 
   private func enter(_ name: Name, _ mailbox: UInt64, of id: NodeID) {
@@ -327,39 +332,56 @@ final class RemoteNames: @unchecked Sendable {
 
   /// A name was removed: if another node has it, too, it belongs to that one from now on.
   private func takeOver(_ name: Name) {
-    for (id, held) in others {
+    for (id, held) in others where !hidden.contains(id) {
       if let mailbox = held[name] { return enter(name, mailbox, of: id) }
     }
   }
 
+  /// Takes a node's names out of the registry, or enters them again.
+  func setHidden(_ isHidden: Bool, _ id: NodeID) {
+    guard hidden.contains(id) != isHidden else { return }
+    hidden.formSymmetricDifference([id])
+    review(others[id], of: id)
+  }
+
+  /// The link to a node has ended.
   func removeAll(of id: NodeID) {
     backlogs[id] = nil
-    guard let book = others.removeValue(forKey: id) else { return }
-    departing.append((id, book, 0))
-    if departing.count == 1 { depart() }
+    hidden.remove(id)
+    review(others.removeValue(forKey: id), of: id)
   }
 
-  /// Removes some names of nodes that are gone.
-  private func depart() {
-    for _ in 0..<Self.namesPerTurn where !departOne() { return }
-    later { $0.depart() }
+  private func review(_ book: NameBook?, of id: NodeID) {
+    guard let book else { return }
+    reviews.append((id, book, 0))
+    if reviews.count == 1 { reviewSome() }
   }
 
-  private func departOne() -> Bool {
-    guard let (id, book, place) = departing.first else { return false }
+  private func reviewSome() {
+    for _ in 0..<Self.namesPerTurn where !reviewOne() { return }
+    later { $0.reviewSome() }
+  }
+
+  /// Brings the registry up to date for one name; returns whether there are more.
+  private func reviewOne() -> Bool {
+    guard let (id, book, place) = reviews.first else { return false }
     guard let (name, mailbox, end) = book.next(from: place) else {
-      departing.removeFirst()
-      return !departing.isEmpty
+      reviews.removeFirst()
+      return !reviews.isEmpty
     }
-    departing[0].place = end
-    // A node that has returned may have sent the same mailbox again.
-    if others[id]?[name] != mailbox { leave(name, mailbox, of: id) }
+    reviews[0].place = end
+    // The present state counts: the node may have returned, and sent the same mailbox again.
+    if !hidden.contains(id), others[id]?[name] == mailbox {
+      enter(name, mailbox, of: id)
+    } else {
+      leave(name, mailbox, of: id)
+    }
     return true
   }
 
   func removeAll() {
     for id in Array(others.keys) { removeAll(of: id) }
-    while departOne() {}
+    while reviewOne() {}
     outgoing = [:]
     backlogs = [:]
   }
