@@ -202,14 +202,14 @@ final class NodeWork: Sendable {
       linked.withLock { $0.first }.map { Transfers($0, bytes: bytes) }
     }
     let began = monotonicNow()
-    let times = try await withCheckedThrowingContinuation { continuation in
+    let made: Caller.Made = try await withCheckedThrowingContinuation { continuation in
       let caller = Caller(node, target, count: count, bytes: bytes, large) {
         continuation.resume(with: $0)
       }
       caller.begin(outstanding: outstanding)
     }
-    let taken = monotonicNow() - began
-    let sorted = times.sorted()
+    let taken = made.ended - began
+    let sorted = made.times.sorted()
     let transfers = large.map { " \($0.count)" } ?? ""
     return "did \(taken) \(sorted[count / 2]) \(sorted[min(count - 1, count * 99 / 100)])"
       + transfers
@@ -326,6 +326,10 @@ private final class Flood: @unchecked Sendable {
 /// tells when it was made.
 private final class Caller: @unchecked Sendable {
   // @unchecked: used on the node's loop alone.
+
+  /// How long each call took, and when the last answer came.
+  typealias Made = (times: [UInt64], ended: UInt64)
+
   private let node: Node
   private let target: Int
   private let count: Int
@@ -336,11 +340,11 @@ private final class Caller: @unchecked Sendable {
   private var begun = 0
   private var ended = 0
   private var answer: ((RawSpan, NodeCallError?) -> Void)?
-  private let done: (Result<[UInt64], any Error>) -> Void
+  private let done: (Result<Made, any Error>) -> Void
 
   init(
     _ node: Node, _ target: Int, count: Int, bytes: Int, _ transfers: Transfers?,
-    done: @escaping (Result<[UInt64], any Error>) -> Void
+    done: @escaping (Result<Made, any Error>) -> Void
   ) {
     self.node = node
     self.target = target
@@ -381,10 +385,11 @@ private final class Caller: @unchecked Sendable {
     times[number] = monotonicNow() - times[number]
     ended += 1
     if ended < count { return next() }
-    finish(.success(Array(UnsafeBufferPointer(start: times, count: count))))
+    let now: UInt64 = monotonicNow()
+    finish(.success((Array(UnsafeBufferPointer(start: times, count: count)), now)))
   }
 
-  private func finish(_ result: Result<[UInt64], any Error>) {
+  private func finish(_ result: Result<Made, any Error>) {
     // The first end is the end.
     guard answer != nil else { return }
     answer = nil
