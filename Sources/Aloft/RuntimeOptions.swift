@@ -21,9 +21,12 @@ extension Runtime {
     public var timersMax = 1 << 20
     /// Jobs that may wait for a loop from all foreign threads together.
     public var inboxCapacity = 4_096
-    /// For how long at most a loop polls before it sleeps; nil sleeps at once. A message that comes
+    /// For how long at most a loop polls before it sleeps; zero never polls. A message that comes
     /// while it polls is answered some 40-80 us sooner; the price is a processor that is busy all
     /// that time. The loop polls no longer than has paid lately.
+    ///
+    /// With nil a loop polls only after a call to another node, or an answer to one: for 50 us at
+    /// most, and only while that node is that quick.
     public var busyPoll: Duration?
     /// Gives each loop's thread a descriptor table of its own, so that the descriptor limit counts
     /// per loop. The price: the tables are copies, so what the process had open when the runtime
@@ -61,7 +64,7 @@ extension Runtime {
       options.processors = processors
       options.loop.timersMax = timersMax
       options.loop.inboxCapacity = inboxCapacity
-      options.busyPoll = busyPoll ?? .zero
+      options.busyPoll = busyPoll
       return options
     }
   }

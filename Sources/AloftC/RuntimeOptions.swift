@@ -18,7 +18,8 @@ func readRuntimeOptions(
   options.loop.timersMax = timersMax.or(options.loop.timersMax)
   options.loop.inboxCapacity = unsafe given.inbox_capacity.or(options.loop.inboxCapacity)
   options.loop.laneCapacity = unsafe given.sibling_inbox_capacity.or(options.loop.laneCapacity)
-  options.busyPoll = unsafe .microseconds(given.busy_poll_us_max)
+  let busyPoll: UInt32 = unsafe given.busy_poll_us_max
+  if busyPoll > 0 { options.busyPoll = .microseconds(busyPoll) }
   let flags = unsafe given.flags
   guard flags & ~UInt32(ALOFT_PRIVATE_DESCRIPTORS) == 0 else {
     throw AloftError(

@@ -15,6 +15,8 @@ package struct EventLoopOptions: Sendable {
   package var inboxCapacity = 4_096
   /// For how long at most to poll before sleeping, in nanoseconds; 0 sleeps at once.
   package var busyPollMax: UInt64 = 0
+  /// The same for times at which an answer is expected.
+  package var answerPollMax: UInt64 = 0
   /// Where two counters that come round begin, the second nil for where the last loop of the same
   /// number ended: what happens at their ends can't be waited for.
   package var firstBatch: UInt32 = 1
@@ -100,6 +102,7 @@ package final class EventLoop: @unchecked Sendable {
         generation: generation, timerGeneration: timerGenerationFirst, number: number,
         mailboxesMax: options.mailboxesMax))
     unsafe hot.pointee.batchNumber = options.firstBatch
+    unsafe hot.pointee.answerPolling = AnswerPolling(window: options.answerPollMax)
     beginArena()
     let address = unsafe UInt(bitPattern: Unmanaged.passUnretained(self).toOpaque())
     unsafe entry.pointee.receiver.store(address, ordering: .releasing)
@@ -268,7 +271,7 @@ package final class EventLoop: @unchecked Sendable {
     readClock()
     unsafe hot.pointee.inTurn = true
     defer { unsafe hot.pointee.inTurn = false }
-    if count > 0 { unsafe hot.pointee.lastWork = unsafe hot.pointee.now }
+    if count > 0 { eventsCame() }
     for index in 0..<count { unsafe dispatch(events + index) }
     // Answers leave before anything else is seen to: somebody waits for them.
     notifyTurnEnds()
@@ -328,6 +331,7 @@ package final class EventLoop: @unchecked Sendable {
     if isHeldUp { sleep = 1 }
     sleep = boundedByTrim(sleep)
     if options.busyPollMax > 0, keepsPolling() { return 0 }
+    if pollsForAnswer() { return 0 }
     guard inbox.prepareToSleep() else { return 0 }
     if !overflow.isEmpty || isHeldUp && !askForRoom() {
       inbox.awake()

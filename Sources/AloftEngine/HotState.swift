@@ -45,6 +45,7 @@ struct HotState: ~Copyable {
   var lastWork: UInt64 = 0
   var spin: UInt64 = 0
   var slept = false
+  var answerPolling = AnswerPolling(window: 0)
   var arena = ReceiveArena()
   /// The memory of the frame that a handler is being called with, if it arrived in parts.
   var frameTold: MessageBlock?

@@ -16,8 +16,8 @@ package struct LoopGroupOptions: Sendable {
   package var privateDescriptors = false
   /// Pins loop i to the i-th of these processors.
   package var processors: [Int] = []
-  /// How long at most a loop polls before it sleeps.
-  package var busyPoll = Duration.zero
+  /// How long at most a loop polls before it sleeps. With nil it polls for answers only.
+  package var busyPoll: Duration?
   package var loop = EventLoopOptions()
 
   package init() {}
@@ -98,9 +98,11 @@ package final class LoopGroup: @unchecked Sendable {
     try AloftError.check(options.loop.inboxCapacity, 1...(1 << 24), "inboxCapacity")
     try AloftError.check(
       options.loop.laneCapacity, 1...(1 << 24), "siblingInboxCapacity")
-    try AloftError.check(options.busyPoll, .zero ... .seconds(1), "busyPoll")
-    if options.busyPoll > .zero {
-      options.loop.busyPollMax = UInt64(options.busyPoll / .nanoseconds(1))
+    if let busyPoll = options.busyPoll {
+      try AloftError.check(busyPoll, .zero ... .seconds(1), "busyPoll")
+      if busyPoll > .zero { options.loop.busyPollMax = UInt64(busyPoll / .nanoseconds(1)) }
+    } else {
+      options.loop.answerPollMax = AnswerPolling.defaultWindow
     }
     if options.privateDescriptors {
       try checkPrivateDescriptors()

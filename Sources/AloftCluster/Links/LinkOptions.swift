@@ -31,10 +31,11 @@ package struct LinkOptions: Sendable {
   package var fragmentBytesMax = 256 << 10
   /// Bytes of an acknowledged stream that are kept until the peer has them.
   package var unacknowledgedMax = 4 << 20
-  /// The maximum number of bytes of answers that may wait for credit on this stream: a handler
+  /// The stream of the program's own calls, after which the loop polls for the peer's answer.
+  package var answersStream: UInt16?
+  /// The maximum number of bytes of answers that may wait for credit on that stream: a handler
   /// can't keep its answer, and the caller would wait in vain. As much as a peer accepts of large
   /// messages.
-  package var answersStream: UInt16?
   package var answersWaitingMax = 256 << 20
   /// Bytes of messages for mailboxes that wait on a stream for credit.
   package var postsWaitingMax = 4 << 20

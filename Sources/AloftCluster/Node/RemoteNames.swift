@@ -12,7 +12,7 @@ import AloftRegistry
 /// on its node; when two nodes have the same one, each keeps its own, and the others keep the one
 /// that they received first until that is removed.
 ///
-/// What a link has told is kept as long as the link, for it isn't told again. A link can outlive
+/// What a link has told is kept as long as the link, because it is told once. A link can outlive
 /// its node's incarnation: the names are hidden until the node says that it has a new one.
 ///
 /// There may be hundreds of thousands of names, and the home loop has to handle other nodes'

@@ -39,6 +39,7 @@ extension LinkTable {
     _ state: UnsafeMutablePointer<PeerState>, stream: UInt16, kind: UInt8,
     _ bytes: UnsafeRawBufferPointer, timeout: UInt32, _ owner: consuming CallOwner
   ) -> CallStart {
+    unsafe keepBusy(state, stream)
     guard unsafe state.pointee.isUp else { return .noLink }
     // The turn's clock may be a tick old, so one more is added.
     let due = loop.turnTime / 1_000_000 + UInt64(timeout) + 1
@@ -61,6 +62,19 @@ extension LinkTable {
       return .tooLarge
     }
   }
+
+  /// Before one of the program's calls or answers: neither side is to sleep while the other works.
+  /// The peer gets what has been gathered as soon as that is worth a system call, and this loop
+  /// polls for what comes back.
+  @inline(__always)
+  private func keepBusy(_ state: UnsafeMutablePointer<PeerState>, _ stream: UInt16) {
+    guard stream == options.answersStream else { return }
+    loop.expectAnswer()
+    if unsafe state.pointee.staged >= Self.callBatchBytes { _ = unsafe hasRoom(state, 0) }
+  }
+
+  /// Some 350 small calls. Half as many cost a fifth of the rate where both nodes share a core.
+  private static var callBatchBytes: Int { 32 << 10 }
 
   private func forget(_ call: CallID) {
     if let slot = unsafe calls.pointee.find(call) { unsafe calls.pointee.remove(slot) }
@@ -113,6 +127,7 @@ extension LinkTable {
     guard let state = unsafe byNumber.pointee.find(call.peer), unsafe state.pointee.isUp,
       unsafe state.pointee.link == call.link
     else { return .noLink }
+    unsafe keepBusy(state, call.stream)
     return unsafe put(state, type, call.stream, kind, (call.number, 0), bytes)
   }
 
