@@ -23,6 +23,18 @@ struct DurabilityStories {
     }
   }
 
+  @Test("Replicated sessions that are asked for as soon as the third node is in wait for its vote")
+  func third() async throws {
+    try await withCluster(["a", "b"], timing: .relaxed) { nodes, data in
+      let third = try await TestNode(
+        "c", seeds: [await nodes[0].node.address], data: data["c"], timing: nodes[0].timing)
+      for number in 0..<UInt8(8) {
+        await #expect(throws: Never.self) { try await third.node.sessions.create(state: [number]) }
+      }
+      await third.end()
+    }
+  }
+
   @Test("What is asked of a node that has just been let in waits until it can be done")
   func atOnce() async throws {
     let data = try DataDirectories()

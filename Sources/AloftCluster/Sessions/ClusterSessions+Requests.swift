@@ -158,8 +158,15 @@ extension ClusterSessions {
     case .moved, .notReady, .notAccepting: park(pending, outcome)
     // Number 1 means that the key may be forgotten, so a repetition can't find out.
     case .uncertain where pending.isRepeatable && outcome.number == 0: park(pending, outcome)
+    case .weaker where expectsVoters: park(pending, outcome)
     default: finish(pending, outcome, view)
     }
+  }
+
+  /// Whether there are members for three votes. They get them, and owners hear of that, a moment
+  /// after they have joined.
+  private var expectsVoters: Bool {
+    min(node.core.options.votersMax, node.core.state.members.count(where: \.mayVote)) >= 3
   }
 
   private func finish(_ pending: PendingRequest, _ outcome: SessionOutcome, _ view: SessionView?) {

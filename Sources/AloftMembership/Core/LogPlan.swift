@@ -25,18 +25,14 @@ struct LogPlan {
 
   private func role(_ id: NodeID) -> LogRole? { log.first { $0.id == id }?.role }
 
-  private func mayVote(_ member: Member) -> Bool {
-    member.status == .up && member.description.role != .standby
-  }
-
   private var voters: [LogMember] { log.filter { $0.role == .voter } }
 
-  private var upVoters: [Member] { members.filter { mayVote($0) && role($0.id) == .voter } }
+  private var upVoters: [Member] { members.filter { $0.mayVote && role($0.id) == .voter } }
 
   /// Members that are down count as long as they have a vote, because they may return.
   private var target: Int {
     let eligible = members.count { member in
-      mayVote(member) || member.status == .down && role(member.id) == .voter
+      member.mayVote || member.status == .down && role(member.id) == .voter
     }
     let most = max(1, min(votersMax, eligible))
     return most % 2 == 1 ? most : most - 1
@@ -52,7 +48,7 @@ struct LogPlan {
       return (member.description.role == .witness ? 0 : 1, neighbours, member.id)
     }
     let able = members.filter {
-      mayVote($0) && role($0.id) == .standby && ready.contains($0.id) && heard.contains($0.id)
+      $0.mayVote && role($0.id) == .standby && ready.contains($0.id) && heard.contains($0.id)
     }
     return able.sorted { rank($0) < rank($1) }
   }
@@ -97,7 +93,7 @@ struct LogPlan {
       case .up, .leaving: 2
       }
     }
-    let worn = members.filter { role($0.id) == .voter && !mayVote($0) }
+    let worn = members.filter { role($0.id) == .voter && !$0.mayVote }
     return worn.sorted { (rank($0), $0.id) < (rank($1), $1.id) }.map(\.id)
   }
 

@@ -119,6 +119,9 @@ package struct Member: Hashable, Sendable {
   /// This incarnation isn't over, as far as the cluster knows.
   package var isAlive: Bool { status == .up || status == .leaving }
 
+  /// Whether it may have a vote.
+  package var mayVote: Bool { status == .up && description.role != .standby }
+
   /// Whether it may own slots.
   package var takesSlots: Bool {
     status == .up && !isDraining && description.role != .witness && description.weight > 0
