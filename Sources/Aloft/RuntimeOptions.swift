@@ -25,8 +25,8 @@ extension Runtime {
     /// while it polls is answered some 40-80 us sooner; the price is a processor that is busy all
     /// that time. The loop polls no longer than has paid lately.
     ///
-    /// With nil a loop polls only after a call to another node, or an answer to one: for 50 us at
-    /// most, and only while that node is that quick.
+    /// With nil a loop polls only after a call to another node, or an answer to one: for 50 us,
+    /// while that node is that quick. Finding out takes less than 1 % of a core.
     public var busyPoll: Duration?
     /// Gives each loop's thread a descriptor table of its own, so that the descriptor limit counts
     /// per loop. The price: the tables are copies, so what the process had open when the runtime
