@@ -194,7 +194,7 @@ static char order[16];
 static int on_message(aloft_mailbox box, aloft_message *m, void *context) {
   CHECK(aloft_mailbox_is_open(box) >= 0 && context == order && aloft_message_length(m) == 1);
   if (received < 15) order[received] = *(char *)aloft_message_data(m);
-  received++;
+  __atomic_fetch_add(&received, 1, __ATOMIC_SEQ_CST); // two loops count
   return 0;
 }
 static void on_drained(aloft_mailbox box, void *context) {
