@@ -65,6 +65,12 @@ public final class Node: Sendable {
   /// Any thread: the number of the next actor on this node, for any actor system.
   package func nextActor() -> UInt64 { lastActor.add(1, ordering: .relaxed).newValue }
 
+  /// Any thread: the number of the other node that a mailbox is on; nil for one of this process, or
+  /// when this process has left that node's cluster.
+  package static func number(having mailbox: Mailbox) -> Int? {
+    MailboxPrefixes.number(of: UInt8(mailbox.rawValue >> 56))
+  }
+
   /// The node, which only its loop may use: other threads pass it on.
   struct Box: @unchecked Sendable {
     // @unchecked: see above.

@@ -227,6 +227,21 @@ struct ActorStories {
     }
   }
 
+  @Test("A process in two clusters finds a name's actor in each")
+  func twoClusters() async throws {
+    try await withStages { one in
+      try await withStages { other in
+        for stages in [one, other] {
+          let counter = Counter(stages[1].system)
+          try await stages[1].system.checkIn(counter, as: "cart")
+          let found = try await stages[0].system.lookUp(Counter.self, "cart", within: .seconds(20))
+          #expect(try await found?.add(1) == 1)
+          #expect(try await counter.current == 1)
+        }
+      }
+    }
+  }
+
   @Test("An actor that is checked in is kept; one that isn't goes with its last reference")
   func keeping() async throws {
     try await withStages { stages in

@@ -52,7 +52,7 @@ struct BackupStories {
       var principal = Principal.anyone
       if let owner = session.principal { principal = try await sessions.principal(owner) }
       let found = try #require(try await sessions.get(session.text, principal: principal))
-      #expect(try await sessions.named(session.name, principal: principal) == found)
+      #expect(try await sessions.get(named: session.name, principal: principal) == found)
       let contents = try await found.read()
       #expect(contents.state == session.contents.state && contents.phase == session.contents.phase)
       #expect(contents.version == session.contents.version)

@@ -17,17 +17,17 @@ final class NodeGateway: RemoteWay, @unchecked Sendable {
   private let links: LinkTable
   private let counts: UnsafeMutablePointer<NodeStatistics>
   let peer: LinkPeer
-  let id: NodeID
+  let prefix: UInt8
   var mailbox = MailboxID(rawValue: 0)
   /// Taken from the mailbox, and not accepted by the link yet.
   private var held: Message?
 
-  init(_ node: ClusterNode, _ peer: LinkPeer) {
+  init(_ node: ClusterNode, _ peer: LinkPeer, prefix: UInt8) {
     unsafe self.node = node
     links = node.links
     unsafe counts = node.counts
     self.peer = peer
-    id = peer.id
+    self.prefix = prefix
     super.init()
   }
 
@@ -90,17 +90,18 @@ final class NodeGateway: RemoteWay, @unchecked Sendable {
 extension ClusterNode {
   func openGateway(to peer: LinkPeer) {
     if let former = gateways.removeValue(forKey: peer.id) { close(former) }
-    let gateway = NodeGateway(self, peer)
+    guard let prefix = prefixes.claim(for: peer.id, life: peer.life) else { return }
+    let gateway = NodeGateway(self, peer, prefix: prefix)
     var mailboxOptions = MailboxLimits(capacity: options.queueMax)
     mailboxOptions.turnMax = 1_024
     guard let mailbox = try? loop.openMailbox(mailboxOptions, handler: gateway) else { return }
     gateway.mailbox = mailbox
     gateways[peer.id] = gateway
-    RemoteGateways.set(gateway, mailbox, for: peer.id.rawValue, on: loop)
+    RemoteGateways.set(gateway, mailbox, for: prefix, on: loop)
   }
 
   func close(_ gateway: NodeGateway) {
-    RemoteGateways.remove(gateway.mailbox, for: gateway.id.rawValue, on: loop)
+    RemoteGateways.remove(gateway.mailbox, for: gateway.prefix, on: loop)
     loop.closeMailbox(gateway.mailbox)
   }
 

@@ -39,6 +39,7 @@ package final class ClusterNode: @unchecked Sendable {
   package private(set) var clientAddress: SocketAddress?
   /// By number of a node, the mailbox for messages to it.
   var gateways: [NodeID: NodeGateway] = [:]
+  var prefixes = MailboxPrefixes()
   var deferredPosts: [ObjectIdentifier: DeferredPosts] = [:]
   var strangers: [UInt64: LinkPeer] = [:]
   var strangersMet: UInt64 = 0
@@ -334,6 +335,7 @@ package final class ClusterNode: @unchecked Sendable {
     sessions.stop()
     for gateway in gateways.values { close(gateway) }
     gateways = [:]
+    prefixes.releaseAll()
     links.stop()
     let asked = requests
     requests = [:]

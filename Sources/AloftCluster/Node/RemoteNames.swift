@@ -286,8 +286,8 @@ final class RemoteNames: @unchecked Sendable {
     return message.count
   }
 
-  private func target(_ mailbox: UInt64, of id: NodeID) -> Target {
-    .mailbox(MailboxID(MailboxID(rawValue: mailbox), node: id.rawValue).rawValue)
+  private func target(_ mailbox: UInt64, of id: NodeID) -> Target? {
+    node.prefixes[id].map { .mailbox(MailboxID(MailboxID(rawValue: mailbox), node: $0).rawValue) }
   }
 
   private func came(_ name: Name, _ mailbox: UInt64, of id: NodeID) {
@@ -300,7 +300,7 @@ final class RemoteNames: @unchecked Sendable {
   }
 
   private func enter(_ name: Name, _ mailbox: UInt64, of id: NodeID) {
-    let target = target(mailbox, of: id)
+    guard let target = target(mailbox, of: id) else { return }
     // Another node has the name: this one is entered when that one is removed.
     unsafe name.withUnsafeBytes { bytes in
       unsafe try? names.registerRemote(names.hashed(bytes), target)
@@ -314,7 +314,7 @@ final class RemoteNames: @unchecked Sendable {
   }
 
   private func leave(_ name: Name, _ mailbox: UInt64, of id: NodeID) {
-    let target = target(mailbox, of: id)
+    guard let target = target(mailbox, of: id) else { return }
     unsafe name.withUnsafeBytes { bytes in
       unsafe names.unregisterRemote(names.hashed(bytes), target)
     }

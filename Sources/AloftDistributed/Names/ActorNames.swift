@@ -89,8 +89,7 @@ extension AloftActorSystem {
     guard case .mailbox(let mailbox) = node.runtime.registry.lookUp(Self.key(name)) else {
       return nil
     }
-    let node = Int(mailbox.rawValue >> 56)
-    return node == 0 ? number : node
+    return Node.number(having: mailbox) ?? number
   }
 
   /// Nil when the name was removed meanwhile.
