@@ -228,9 +228,9 @@ package final class ClusterNode: @unchecked Sendable {
     keeper = self
     names.node = self
     sessions.node = self
-    guard core.start.isFounding else { return go() }
     // If this node's disk was lost, the others have it as a member and dial it, every 10
-    // heartbeats: their messages are read first.
+    // heartbeats: their messages are read first. They can't know a port that the kernel chooses.
+    guard core.start.isFounding, options.listen.port != 0 else { return go() }
     let patience = max(300, 12 * UInt64(options.timing.heartbeatMilliseconds))
     tickTimer = loop.startTimer(afterMilliseconds: patience) {
       if !self.isStopped { self.go() }
