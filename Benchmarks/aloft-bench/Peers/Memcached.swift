@@ -19,13 +19,15 @@ enum Memcached {
   }
 
   private static func measure(_ context: RunContext) throws -> Double {
-    let connections = min(10_000, context.machine.descriptorsMax - SpreadPlan.reserve)
+    let connections = min(
+      context.size(10_000, quick: 2_000), context.machine.descriptorsMax - SpreadPlan.reserve)
     let port = try LoopbackPort.free()
     let user = getuid() == 0 ? ["-u", "root"] : []
     let server = try Child(
       path: path,
       arguments: ["-l", "127.0.0.1", "-p", "\(port)", "-U", "0", "-t", "1"]
-        + ["-c", "\(connections + 64)"] + user,
+        // With a full backlog, a connection waits for a second.
+        + ["-c", "\(connections + 64)", "-b", "\(connections)"] + user,
       cpu: context.machine.serverCore)
     defer { server.stop(grace: .zero) }
     func load(_ count: Int) throws -> LoadProcess {

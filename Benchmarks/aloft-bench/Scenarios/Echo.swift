@@ -120,5 +120,5 @@ struct EchoTiming {
     return EchoTiming(warmup: .milliseconds(60) * times, duration: .milliseconds(240) * times)
   }
 
-  static let quick = EchoTiming(warmup: .milliseconds(30), duration: .milliseconds(100))
+  static let quick = EchoTiming(warmup: .milliseconds(20), duration: .milliseconds(60))
 }

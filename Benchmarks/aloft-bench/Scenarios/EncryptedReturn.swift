@@ -10,7 +10,7 @@ struct EncryptedReturn {
 
   init(_ context: RunContext) {
     self.context = context
-    clients = context.size(2_000, quick: 200)
+    clients = context.size(2_000, quick: 50)
   }
 
   var config: String {
@@ -24,7 +24,7 @@ struct EncryptedReturn {
     defer { peer?.stop() }
     var rates: [Double] = []
     func measurePeer() throws {
-      if let peer { rates.append(try peer.rate(milliseconds: context.size(2_000, quick: 300))) }
+      if let peer { rates.append(try peer.rate(milliseconds: context.size(2_000, quick: 150))) }
     }
     let rig = try ReturnRig(clients, nodes: Self.nodes, files, context)
     defer { rig.stop() }

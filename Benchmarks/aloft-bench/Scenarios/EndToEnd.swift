@@ -20,8 +20,8 @@ struct EndToEndScenario: Scenario {
   }
 
   private func measure(_ shape: EndToEndShape, _ context: RunContext) throws -> [Figure] {
-    let clients = context.size(100_000, quick: 10_000)
-    let seconds = context.size(shape.seconds, quick: 2)
+    let clients = context.size(100_000, quick: context.isChosen ? 10_000 : 4_000)
+    let seconds = context.size(shape.seconds, quick: context.isChosen ? 2 : 1)
     let plan = try EndToEndPlan(clients: clients, descriptorsMax: context.machine.descriptorsMax)
     let config =
       "connections=\(clients) tcp nodes=\(plan.nodes) voters=3 clients=\(plan.loads) "

@@ -10,7 +10,7 @@ struct SocketCrowd {
   init(_ context: RunContext) {
     self.context = context
     plan = SpreadPlan(
-      sockets: context.size(100_000, quick: 10_000),
+      sockets: context.size(100_000, quick: 2_000),
       descriptorsMax: context.machine.descriptorsMax)
   }
 
