@@ -343,6 +343,7 @@ extension MessagePool {
       if unsafe entry.pointee.count > 0 { unsafe giveBack(entry) }
       unsafe entry.pointee.owner = owner
     }
+    unsafe Prefetch.evictFromOtherCores(1, at: block.address + MessageBlock.headerBytes)
     block.scribble()
     let carried = unsafe entry.pointee.carried
     if unsafe entry.pointee.count == 0 || carried == Self.carriedMax {

@@ -23,6 +23,17 @@ package enum Prefetch {
     }
   }
 
+  /// Overwrites a byte in each line of memory that this core has read, and that goes back to the
+  /// core which wrote it. That takes the lines out of the other core's cache, all at once. If both
+  /// kept them, its next stores would wait for them one by one: on an AMD EPYC, even after a
+  /// prefetch for writing.
+  @inlinable @inline(__always)
+  package static func evictFromOtherCores(_ count: Int, at start: UnsafeMutableRawPointer) {
+    for offset in stride(from: 0, to: count, by: lineBytes) {
+      unsafe start.storeBytes(of: 0, toByteOffset: offset, as: UInt8.self)
+    }
+  }
+
   /// A message's header and its first bytes.
   @inlinable @inline(__always)
   package static func message(at address: UInt, forWriting: Bool = false) {

@@ -38,8 +38,17 @@ struct MessagePacket {
 
   private var start: UInt { block.word &+ UInt(MessageBlock.headerBytes) }
 
-  /// For the receiver.
-  func prefetch() { unsafe Prefetch.bytes(Int(block.header.pointee.count), at: start) }
+  /// For the receiver, whose `release` writes to the lines.
+  func prefetch() {
+    unsafe Prefetch.bytes(Int(block.header.pointee.count), at: start, forWriting: true)
+  }
+
+  /// For the receiver, when it has copied the messages.
+  func release() {
+    let header = unsafe block.header
+    unsafe Prefetch.evictFromOtherCores(Int(header.pointee.count), at: header.pointee.bytes)
+    MessageBlock.release(block)
+  }
 
   init(word: UInt) { block = MessageBlock(address: word & ~EventLoop.Tag.mask) }
 
@@ -100,6 +109,6 @@ extension EventLoop {
       unsafe block.header.pointee.arrived = tick
       deliver(block)
     }
-    MessageBlock.release(packet.block)
+    packet.release()
   }
 }
