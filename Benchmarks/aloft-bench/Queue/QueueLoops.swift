@@ -45,8 +45,7 @@ final class QueueTeam: QueueResting, @unchecked Sendable {
     self.rig = rig
     self.producers = producers
     self.sent = sent
-    counts = .allocate(capacity: rig.shape.loops)
-    counts.initialize(repeating: 0, count: rig.shape.loops)
+    counts = queueCounts(rig.shape.loops)
   }
 
   deinit {

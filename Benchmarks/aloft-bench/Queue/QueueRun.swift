@@ -33,6 +33,13 @@ func queueCounter() -> UnsafeMutablePointer<Atomic<Int>> {
   return counter
 }
 
+/// Zeroed counts of one producer, on lines that no other one writes to.
+func queueCounts(_ count: Int) -> UnsafeMutablePointer<Int> {
+  let bytes: Int = count * MemoryLayout<Int>.stride + 128
+  return UnsafeMutableRawPointer.allocate(byteCount: bytes, alignment: 128)
+    .initializeMemory(as: Int.self, repeating: 0, count: count)
+}
+
 /// What is sent, 64 bytes: from whom to whom, the how-manieth from the one to the other, and when,
 /// if it is timed.
 typealias QueuePayload = (UInt64, UInt64, UInt64, UInt64, UInt64, UInt64, UInt64, UInt64)

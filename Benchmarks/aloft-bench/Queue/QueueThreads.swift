@@ -42,8 +42,7 @@ final class QueueThread: QueueResting, @unchecked Sendable {
     self.rig = rig
     self.batch = batch
     self.sender = sender
-    counts = .allocate(capacity: rig.shape.loops)
-    counts.initialize(repeating: 0, count: rig.shape.loops)
+    counts = queueCounts(rig.shape.loops)
   }
 
   deinit {
