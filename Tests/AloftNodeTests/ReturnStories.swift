@@ -8,14 +8,6 @@ import Testing
 /// the log: either may be first.
 @Suite(.serialized)
 struct ReturnStories {
-  private final class Counter: MailboxHandler {
-    let count: Atomic<Int> = Atomic(0)
-
-    func received(_ mailbox: Mailbox, _ message: consuming Message) {
-      count.add(1, ordering: .relaxed)
-    }
-  }
-
   private static func hasDeclaredDown(_ node: TestNode, _ number: Int) -> Bool {
     node.events.all.contains { if case .down(let peer) = $0 { peer.node == number } else { false } }
   }

@@ -148,3 +148,12 @@ func withCluster(
     if !isToldAgain.load(ordering: .relaxed) { return }
   }
 }
+
+/// Counts the messages of its mailboxes.
+final class Counter: MailboxHandler {
+  let count: Atomic<Int> = Atomic(0)
+
+  func received(_ mailbox: Mailbox, _ message: consuming Message) {
+    count.add(1, ordering: .relaxed)
+  }
+}

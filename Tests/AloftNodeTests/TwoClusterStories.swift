@@ -7,14 +7,6 @@ import Testing
 /// their nodes from 1.
 @Suite(.serialized)
 struct TwoClusterStories {
-  private final class Counter: MailboxHandler {
-    let count: Atomic<Int> = Atomic(0)
-
-    func received(_ mailbox: Mailbox, _ message: consuming Message) {
-      count.add(1, ordering: .relaxed)
-    }
-  }
-
   /// Registers a mailbox at the second node, and returns it as the first one finds it.
   private func orders(of nodes: [TestNode], _ counter: Counter) async throws -> Mailbox {
     let (near, far) = (nodes[0].runtime.registry, nodes[1].runtime)
