@@ -5,7 +5,7 @@ import Synchronization
 func runQueueOnLoops(_ shape: QueueShape) async throws -> QueueOutcome {
   let rig = try await QueueRig(shape, fromThreads: false)
   let per = shape.messages / shape.producers
-  let sent = (0..<shape.loops).map { _ in (0..<shape.loops).map { _ in queueCounter() } }
+  let sent = (0..<shape.loops).map { _ in (0..<shape.loops).map { _ in unsharedCounter() } }
   var teams: [QueueTeam] = []
   for (index, loop) in rig.runtime.eventLoops.enumerated() {
     let mine = stride(from: index, to: shape.producers, by: shape.loops)
@@ -35,7 +35,7 @@ final class QueueTeam: QueueResting, @unchecked Sendable {
   private let counts: UnsafeMutablePointer<Int>
   private var turn = 0
   /// Not 0 while it rests.
-  private let rests = queueCounter()
+  private let rests = unsharedCounter()
 
   init(
     _ loop: EventLoop, _ rig: QueueRig, _ producers: [QueueProducer],
@@ -45,7 +45,7 @@ final class QueueTeam: QueueResting, @unchecked Sendable {
     self.rig = rig
     self.producers = producers
     self.sent = sent
-    counts = queueCounts(rig.shape.loops)
+    counts = unsharedCounts(rig.shape.loops)
   }
 
   deinit {

@@ -25,21 +25,6 @@ func queueClock() -> UInt64 {
   return UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
 }
 
-/// A counter on a line of its own.
-func queueCounter() -> UnsafeMutablePointer<Atomic<Int>> {
-  let raw = UnsafeMutableRawPointer.allocate(byteCount: 256, alignment: 128)
-  let counter = raw.bindMemory(to: Atomic<Int>.self, capacity: 1)
-  counter.initialize(to: Atomic(0))
-  return counter
-}
-
-/// Zeroed counts of one producer, on lines that no other one writes to.
-func queueCounts(_ count: Int) -> UnsafeMutablePointer<Int> {
-  let bytes: Int = count * MemoryLayout<Int>.stride + 128
-  return UnsafeMutableRawPointer.allocate(byteCount: bytes, alignment: 128)
-    .initializeMemory(as: Int.self, repeating: 0, count: count)
-}
-
 /// What is sent, 64 bytes: from whom to whom, the how-manieth from the one to the other, and when,
 /// if it is timed.
 typealias QueuePayload = (UInt64, UInt64, UInt64, UInt64, UInt64, UInt64, UInt64, UInt64)
@@ -58,7 +43,7 @@ final class QueueReceiver: MailboxHandler, @unchecked Sendable {
   private let expected: UnsafeMutablePointer<UInt64>
   /// Handled of each producer, and by the loop in all.
   let handledFrom: [UnsafeMutablePointer<Atomic<Int>>]
-  let published = queueCounter()
+  let published = unsharedCounter()
   private let fromThreads: Bool
   /// Producers that may rest until messages are handled.
   var resting: [any QueueResting] = []
@@ -74,7 +59,7 @@ final class QueueReceiver: MailboxHandler, @unchecked Sendable {
     self.loop = loop
     producers = shape.producers
     self.fromThreads = fromThreads
-    handledFrom = (0..<shape.producers).map { _ in queueCounter() }
+    handledFrom = (0..<shape.producers).map { _ in unsharedCounter() }
     expected = .allocate(capacity: shape.receivers * producers)
     expected.initialize(repeating: 0, count: shape.receivers * producers)
     latencies.reserveCapacity(shape.messages / shape.timedOneIn + 1_024)

@@ -33,7 +33,7 @@ final class QueueThread: QueueResting, @unchecked Sendable {
   private let counts: UnsafeMutablePointer<Int>
   private let producerNumber: Int
   /// How many of its messages must have been handled before it goes on, while it rests.
-  private let rests = queueCounter()
+  private let rests = unsharedCounter()
   private let mayGoOn = DispatchSemaphore(value: 0)
 
   init(_ producer: QueueProducer, _ rig: QueueRig, batch: Int, sender: MailboxSender?) {
@@ -42,7 +42,7 @@ final class QueueThread: QueueResting, @unchecked Sendable {
     self.rig = rig
     self.batch = batch
     self.sender = sender
-    counts = queueCounts(rig.shape.loops)
+    counts = unsharedCounts(rig.shape.loops)
   }
 
   deinit {

@@ -112,10 +112,7 @@ final class RoutedReceiver: MailboxHandler, @unchecked Sendable {
   var latencies: [UInt64] = []
 
   init(mailboxes: Int) {
-    // A line of its own.
-    let raw = UnsafeMutableRawPointer.allocate(byteCount: 256, alignment: 128)
-    handled = raw.bindMemory(to: Atomic<Int>.self, capacity: 1)
-    handled.initialize(to: Atomic(0))
+    handled = unsharedCounter()
     latencies.reserveCapacity(1 << 16)
   }
 

@@ -31,9 +31,7 @@ final class RoutedSender: @unchecked Sendable {
     loop = rig.loops[position]
     left = messages
     steps = Steps(seed: UInt64(position) + 1)
-    let raw = UnsafeMutableRawPointer.allocate(byteCount: 256, alignment: 128)
-    sent = raw.bindMemory(to: Atomic<Int>.self, capacity: 1)
-    sent.initialize(to: Atomic(0))
+    sent = unsharedCounter()
   }
 
   deinit { UnsafeMutableRawPointer(sent).deallocate() }
