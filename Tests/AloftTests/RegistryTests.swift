@@ -46,6 +46,26 @@ struct RegistryTests {
     }
   }
 
+  @Test("Many look-ups at once, in a small table and in a large one", arguments: [0, 17, 30_001])
+  func many(count: Int) async throws {
+    try await Runtime.with(.init(eventLoops: 1)) { runtime in
+      let registry = runtime.registry
+      let mailbox = try await runtime.mailbox(handler: Inbox())
+      let names: [Registry.Name] = try (0..<count).map {
+        try Registry.Name(String(repeating: "n", count: $0 % 50) + "\($0)")
+      }
+      for place in names.indices where place % 3 != 0 {
+        try registry.register(names[place], mailbox)
+      }
+      var found: [Registry.Target?] = []
+      registry.lookUp(each: names.span) { place, target in
+        #expect(place == found.count)
+        found.append(target)
+      }
+      #expect(found == names.indices.map { $0 % 3 == 0 ? nil : .mailbox(mailbox) })
+    }
+  }
+
   /// Names of up to 32 bytes are compared word by word, in the caller's own code.
   @Test("Hashed names of each length find their own mailbox, and bytes sent to them arrive there")
   func lengths() async throws {

@@ -82,31 +82,14 @@ public struct Registry: Sendable {
 
   /// Looks up many names, sixteen at a time, so that waits for memory overlap. The results are
   /// those of separate calls of `lookUp`. `body` is called for each, in order.
+  @inlinable
   public func lookUp(
     each names: Span<Name>, _ body: (_ place: Int, _ target: Target?) -> Void
   ) {
-    unsafe forSixteenEach(names) { start, keys in
-      unsafe self.names.find(keys) { place, target in
-        body(start + place, target.flatMap { Target($0) })
-      }
-    }
-  }
-
-  /// Calls `body` with the keys of up to 16 names, and the index of the first one, for all names.
-  func forSixteenEach(
-    _ names: Span<Name>, _ body: (_ start: Int, UnsafeBufferPointer<NameKey>) -> Void
-  ) {
-    unsafe names.withUnsafeBufferPointer { names in
-      unsafe withUnsafeTemporaryAllocation(of: NameKey.self, capacity: 16) { keys in
-        for start in stride(from: 0, to: names.count, by: 16) {
-          let count = min(16, names.count - start)
-          for place in 0..<count {
-            unsafe keys.initializeElement(
-              at: place, to: Name.key(at: names.baseAddress! + start + place))
-          }
-          unsafe body(start, UnsafeBufferPointer(rebasing: UnsafeBufferPointer(keys)[..<count]))
-        }
-      }
+    for start in stride(from: 0, to: names.count, by: 16) {
+      let places: Range<Int> = start..<min(start + 16, names.count)
+      Name.prefetch(names.extracting(places), in: looker)
+      for place in places { body(place, lookUp(names[place])) }
     }
   }
 

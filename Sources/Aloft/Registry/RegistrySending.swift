@@ -137,4 +137,22 @@ extension Registry {
     }
     return counts
   }
+
+  /// Calls `body` with the keys of up to 16 names, and the index of the first one, for all names.
+  private func forSixteenEach(
+    _ names: Span<Name>, _ body: (_ start: Int, UnsafeBufferPointer<NameKey>) -> Void
+  ) {
+    unsafe names.withUnsafeBufferPointer { names in
+      unsafe withUnsafeTemporaryAllocation(of: NameKey.self, capacity: 16) { keys in
+        for start in stride(from: 0, to: names.count, by: 16) {
+          let count = min(16, names.count - start)
+          for place in 0..<count {
+            unsafe keys.initializeElement(
+              at: place, to: Name.key(at: names.baseAddress! + start + place))
+          }
+          unsafe body(start, UnsafeBufferPointer(rebasing: UnsafeBufferPointer(keys)[..<count]))
+        }
+      }
+    }
+  }
 }

@@ -52,16 +52,6 @@ extension Names {
     }
   }
 
-  /// Looks up to 16 names up together.
-  package func find(
-    _ keys: UnsafeBufferPointer<NameKey>, _ body: (_ place: Int, _ target: Target?) -> Void
-  ) {
-    unsafe directory.look(keys) { place, target in
-      guard let target, target.kind == .record else { return body(place, target) }
-      body(place, unsafe findWatched(.name(keys[place])))
-    }
-  }
-
   @inline(never)
   package func findWatched(_ key: DirectoryKey) -> Target? { section { $0.find(key) } }
 
