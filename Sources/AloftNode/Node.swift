@@ -256,7 +256,8 @@ public final class Node: Sendable {
     case joined
     /// Another node has joined, or rejoined.
     case up(Peer)
-    /// Another node has been silent for too long. It may only be slow.
+    /// Another node has been silent for too long. It may only be slow. Beyond nine nodes, some
+    /// allow it more time, and may learn of its death first.
     case suspected(Peer)
     /// A suspected node has answered again.
     case cleared(Peer)

@@ -51,6 +51,21 @@ struct FaultStories {
     #expect(raw.isClosed())
   }
 
+  @Test("A node that wants few heartbeats keeps a silent link for that much longer")
+  func silentForLonger() throws {
+    let node = try Node("node", id: 1) {
+      $0.heartbeatInterval = 10
+      $0.silentHeartbeatsMax = 10
+    }
+    defer { node.stop() }
+    try node.on { $0.table.wantHeartbeats(everyMilliseconds: 600) }
+    let start: ContinuousClock.Instant = .now
+    let raw = try makeRaw(node)
+    #expect(eventually { node.told.now.down == [.silent] })
+    #expect(start.duration(to: .now) >= .milliseconds(600))
+    #expect(raw.isClosed())
+  }
+
   @Test("What waits as the last leaves room, and that is told of, whatever the peer says then")
   func roomBehindTheLast() throws {
     let (node, raw) = try rig()

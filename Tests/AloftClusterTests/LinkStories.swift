@@ -132,6 +132,37 @@ struct LinkStories {
     #expect(a.told.now.down.isEmpty && b.told.now.down.isEmpty)
   }
 
+  @Test("A peer skips the heartbeats that aren't wanted, and sends them again when they are")
+  func fewerHeartbeats() throws {
+    let (a, b) = try makePair { $0.heartbeatInterval = 2 }
+    defer {
+      a.stop()
+      b.stop()
+    }
+    func hears(_ node: Node, more: UInt64) throws -> Bool {
+      let goal: UInt64 = try node.statistics().heartbeatsReceived + more
+      return eventually { (try? node.statistics().heartbeatsReceived) ?? 0 >= goal }
+    }
+    func want(every gap: UInt16) throws {
+      let sent: UInt64 = try a.on { node in
+        node.table.wantHeartbeats(everyMilliseconds: gap)
+        return node.table.statistics.heartbeatsSent
+      }
+      #expect(eventually { (try? b.statistics().heartbeatsReceived) ?? 0 > sent })
+    }
+    #expect(try hears(a, more: 3))
+    try want(every: 60_000)
+    let sent: UInt64 = try b.statistics().heartbeatsSent
+    #expect(try hears(b, more: 50))
+    #expect(try b.statistics().heartbeatsSent == sent)
+    // The other direction, too: the news that all are wanted again must not be skipped.
+    try b.on { $0.table.wantHeartbeats(everyMilliseconds: 60_000) }
+    #expect(eventually { (try? a.statistics().heartbeatsReceived) ?? 0 > sent })
+    try want(every: 0)
+    #expect(try hears(a, more: 50))
+    #expect(a.told.now.down.isEmpty && b.told.now.down.isEmpty)
+  }
+
   @Test("A node that restarts is another life: what was kept for the old one is undelivered")
   func restart() throws {
     let a = try Node("a", id: 1)

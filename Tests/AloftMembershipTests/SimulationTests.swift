@@ -24,6 +24,17 @@ struct SimulationTests {
     }
   }
 
+  @Test("The same holds with more nodes than monitors", arguments: [12, 16])
+  func large(nodes: Int) {
+    var options = ClusterSimOptions()
+    options.nodes = nodes
+    options.events = 40_000
+    options.sessions = 20
+    let result = ClusterSim(seed: UInt64(nodes), options: options).run()
+    #expect(result.violation == nil, "\(result.violation ?? "")")
+    #expect(result.convictions > 0 && result.writes > 0)
+  }
+
   @Test("The same seed gives the same history")
   func deterministic() {
     var options = Self.options(4)

@@ -26,6 +26,8 @@ extension ClusterNode {
     case .connect(let id, _, let address): connect(id, address)
     case .disconnect(let id, let incarnation): disconnect(id, incarnation)
     case .probe(let id, let incarnation, let address): probe(id, incarnation, address)
+    case .wantHeartbeats(let interval):
+      links.wantHeartbeats(everyMilliseconds: UInt16(clamping: interval / 1_000_000))
     case .joined(let identity): joined(identity)
     case .memberUp(let id, let incarnation):
       if news.up(id, incarnation) { onEvent?(.up(id, incarnation)) }

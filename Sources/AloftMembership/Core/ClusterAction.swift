@@ -43,6 +43,8 @@ package enum ClusterAction: Equatable, Sendable {
   case disconnect(NodeID, Incarnation)
   /// Find out at once, by a new connection, whether a process listens there.
   case probe(NodeID, Incarnation, address: String)
+  /// Tell all peers that a heartbeat in so many nanoseconds is enough; 0 asks for every one.
+  case wantHeartbeats(every: UInt64)
 
   // Events for the layer above.
   case joined(NodeIdentity)

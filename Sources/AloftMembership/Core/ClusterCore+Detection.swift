@@ -21,10 +21,33 @@ extension ClusterCore {
 
   private mutating func askOthers(about id: NodeID) {
     guard let suspect = state[id] else { return }
-    let others = state.living.filter { other in
+    var others: [Member] = state.living.filter { other in
       other.id != id && other.id != identity.id && !detector.isSuspected(other.id)
     }
+    // Only the leader's verdict ends an incarnation, so it alone asks all.
+    if !isLeader { others = monitors(among: others) }
     detector.asked(others.count, about: id)
     for other in others { send(.opinionRequest(about: suspect.incarnation), to: other.id) }
+  }
+
+  /// The first of these members: voters, because any of them may have to lead, then those
+  /// with the lowest numbers.
+  private func monitors(among members: [Member]) -> [Member] {
+    guard members.count > DetectorOptions.monitorsMax else { return members }
+    let voters: [NodeID] = voters
+    let ranked: [Member] =
+      members.filter { voters.contains($0.id) } + members.filter { !voters.contains($0.id) }
+    return Array(ranked.prefix(DetectorOptions.monitorsMax))
+  }
+
+  /// Called when members, links, voters or the leader have changed.
+  mutating func updateMonitoring() {
+    // A node that waits for its log knows the size of the cluster by its links only.
+    let isMonitor: Bool =
+      isLeader || voters.contains(identity.id) || links.count < DetectorOptions.monitorsMax
+      || monitors(among: state.living).contains { $0.id == identity.id }
+    guard isMonitor != detector.isMonitor else { return }
+    detector.setMonitor(isMonitor, now: now)
+    act(.wantHeartbeats(every: isMonitor ? 0 : options.detector.slowInterval))
   }
 }

@@ -84,7 +84,10 @@ extension ClusterCore {
     let isOrphaned = (0..<256).contains { number in
       counts[number] > 0 && state[NodeID(rawValue: UInt8(number))]?.isAlive != true
     }
-    guard isOrphaned || now >= duties.changedAt + options.rebalanceDelay else { return }
+    // Each change makes all nodes write to all, so nodes that join together get theirs together.
+    let isJoining: Bool = state.members.count(where: \.takesSlots) > members.count
+    let delay: UInt64 = isJoining ? options.rebalanceDelayMax : options.rebalanceDelay
+    guard isOrphaned || now >= duties.changedAt + delay else { return }
     let nodes = Placement.nodes(members)
     guard !isBalanced(counts, nodes) else { return }
     let plan = Placement.plan(from: state.slots, nodes: nodes, loads: slotLoads)

@@ -73,6 +73,7 @@ extension ClusterCore {
       act(.connect(contact.id, contact.incarnation, address: contact.address))
     }
     if !links.isEmpty { act(.keepContacts(links.values.sorted { $0.id < $1.id })) }
+    updateMonitoring()
   }
 
   mutating func notAdmitted(_ refusal: CommandRefusal, _ birth: UInt64) {

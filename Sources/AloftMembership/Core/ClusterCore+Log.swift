@@ -55,6 +55,7 @@ extension ClusterCore {
     announce(old)
     if state.slotsEpoch != slotsEpoch { act(.slotsChanged(state.slotsEpoch)) }
     updateLinks()
+    updateMonitoring()
     duties.isDue = true
     duties.changedAt = now
     if isLeader { lease.beatAt = now }
@@ -100,9 +101,13 @@ extension ClusterCore {
         if member.id != identity.id { watch(member) }
       }
       guard !member.isAlive, was == .up || was == .leaving else { continue }
+      let isLeft = member.status == .left
+      // The log is nearly always quicker than the detector of a node that isn't a monitor.
+      if !isLeft, !detector.isMonitor, member.id != identity.id, !detector.isConvicted(member.id) {
+        act(.memberDead(member.id, member.incarnation))
+      }
       forget(member.id, member.incarnation)
       lease.forget(member.id)
-      let isLeft = member.status == .left
       act(
         isLeft
           ? .memberLeft(member.id, member.incarnation)
@@ -166,6 +171,7 @@ extension ClusterCore {
       beatIfDue()
       duties.isDue = true
     }
+    updateMonitoring()
     resendRequests()
     if phase == .returning || phase == .joining { joining.askedAt = nil }
   }

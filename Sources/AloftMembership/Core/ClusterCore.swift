@@ -143,6 +143,7 @@ package struct ClusterCore {
       if voters != before { votersChangedAt = now }
       duties.isDue = true
       updateLinks()
+      updateMonitoring()
     case .logEnded(let reason): stop(.logEnded(reason))
     case .requested(let request, let token): requested(request, token)
     }

@@ -20,6 +20,8 @@ package struct ClusterOptions: Hashable, Sendable {
   /// Slots are redistributed when no node has joined or left for this time, unless some have no
   /// living owner.
   package var rebalanceDelay: UInt64
+  /// The same while a member can't take its slots yet.
+  package var rebalanceDelayMax: UInt64 { 40 * rebalanceDelay }
   /// Maximum number of voters; odd. More make each entry more expensive, and survive more failures.
   package var votersMax: Int
   /// Maximum number of this node's requests that are under way.

@@ -11,6 +11,11 @@ package struct DetectorOptions: Hashable, Sendable {
   package var hearsayMax: UInt64
   /// How long the first message of a peer that was just admitted may take.
   package var arrivalMax: UInt64
+  /// The interval of heartbeats that is enough for a node that isn't a monitor.
+  package var slowInterval: UInt64 { 16 * interval }
+  /// The number of members that get every heartbeat of all others. If all did, the heartbeats would
+  /// grow with the square of the members.
+  package static let monitorsMax: Int = 9
 
   private static let ms: UInt64 = 1_000_000
 

@@ -49,6 +49,8 @@ package struct FailureDetector: Sendable {
   private let options: DetectorOptions
   private var peers: [Peer] = []
   private var verdicts: [DetectorVerdict] = []
+  /// Whether it expects every heartbeat, and not only one in each `slowInterval`.
+  package private(set) var isMonitor: Bool = true
 
   package init(_ options: DetectorOptions) { self.options = options }
 
@@ -96,6 +98,13 @@ package struct FailureDetector: Sendable {
   }
 
   // MARK: Events
+
+  /// For a new monitor, silence counts from now: the peers have yet to hear that it is one.
+  package mutating func setMonitor(_ isMonitor: Bool, now: UInt64) {
+    self.isMonitor = isMonitor
+    guard isMonitor else { return }
+    for position in peers.indices { peers[position].heardAt = max(peers[position].heardAt, now) }
+  }
 
   package mutating func linkUp(_ id: NodeID, _ incarnation: Incarnation, now: UInt64) {
     change(id, incarnation) { peer, _ in
@@ -176,10 +185,11 @@ package struct FailureDetector: Sendable {
   }
 
   package mutating func tick(now: UInt64) {
+    let silenceMax: UInt64 = options.suspectAfter + (isMonitor ? 0 : options.slowInterval)
     for position in peers.indices {
       switch peers[position].phase {
       case .fine:
-        guard now >= peers[position].heardAt + options.suspectAfter else { continue }
+        guard now >= peers[position].heardAt + silenceMax else { continue }
         peers[position].phase = .suspected(since: now)
         verdicts.append(.suspect(peers[position].id))
         ask(position, now: now)

@@ -26,7 +26,9 @@ extension ClusterSim {
       node.origins[from] = at
       node.raft?.received(message, from: from, now: now)
       drain(node)
-    case .heartbeat(let id, let incarnation): handle(node, .heard(id, incarnation))
+    case .heartbeat(let id, let incarnation, let from, let gapMax):
+      node.heartbeatGapsMax[from] = gapMax
+      handle(node, .heard(id, incarnation))
     case .data(let number, let slot, let sender, let epoch, let to, let incarnation):
       guard core.identity.id == to, core.identity.incarnation == incarnation else { return }
       take(node, core, number, slot, sender, epoch)
@@ -43,6 +45,7 @@ extension ClusterSim {
       passes(peer.number, node.number), peer.pausedUntil <= now
     else { return later(.dial(node.number, life: life, id), 20_000_000...60_000_000) }
     node.linked[id] = (identity.incarnation, peer.number, peer.life)
+    node.heartbeatGapsMax[peer.number] = nil
     handle(node, .linkUp(id, identity.incarnation))
   }
 

@@ -60,6 +60,7 @@ extension ClusterSim {
     case .probe(let id, let incarnation, let address):
       let probe = SimEvent.probed(number, life: node.life, id, incarnation, Int(address) ?? 0)
       later(probe, options.delay)
+    case .wantHeartbeats(let interval): (node.heartbeatGapMax, node.heartbeatsAt) = (interval, [:])
     case .joined(let identity):
       trace("n\(number) is \(identity.id.rawValue)/\(identity.incarnation.rawValue)")
       // A node that dies shortly after joining leaves unfinished work behind.

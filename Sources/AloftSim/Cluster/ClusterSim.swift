@@ -151,6 +151,7 @@ package final class ClusterSim {
     node.isUp = true
     node.life += 1
     node.taken = []
+    (node.heartbeatGapMax, node.heartbeatGapsMax, node.heartbeatsAt) = (0, [:], [:])
     let seeds = seeds(of: node)
     let start: ClusterStart
     if let identity = node.disk.identity {
@@ -204,7 +205,16 @@ package final class ClusterSim {
     guard now >= node.heartbeatAt, let identity = node.core?.identity else { return }
     node.heartbeatAt = now + 25_000_000
     for link in node.linked.values.sorted(by: { $0.node < $1.node }) {
-      send(.heartbeat(identity.id, identity.incarnation), node.number, link.node)
+      // Ticks are 10 ms apart, so the next heartbeat is in 30.
+      if let last = node.heartbeatsAt[link.node],
+        now + 30_000_000 <= last + node.heartbeatGapsMax[link.node, default: 0]
+      {
+        continue
+      }
+      node.heartbeatsAt[link.node] = now
+      let heartbeat: SimPacket = .heartbeat(
+        identity.id, identity.incarnation, from: node.number, gapMax: node.heartbeatGapMax)
+      send(heartbeat, node.number, link.node)
     }
   }
 }

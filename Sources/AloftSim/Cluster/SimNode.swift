@@ -33,6 +33,11 @@ final class SimNode {
   /// The work in progress on the disk, by lane.
   var work: [DiskLane: [DiskStep]] = [:]
   var heartbeatAt: UInt64 = 0
+  /// The time that may pass between heartbeats to this node.
+  var heartbeatGapMax: UInt64 = 0
+  /// The same as the other processes have told it, and when each got its last one.
+  var heartbeatGapsMax: [Int: UInt64] = [:]
+  var heartbeatsAt: [Int: UInt64] = [:]
   /// The nodes to which links are kept, and the processes to which they are up.
   var wanted: [NodeID: Contact] = [:]
   var linked: [NodeID: (incarnation: Incarnation, node: Int, life: Int)] = [:]
@@ -55,7 +60,7 @@ final class SimNode {
 enum SimPacket {
   case cluster(ClusterEnvelope, from: Int, id: NodeID)
   case log([UInt8], from: NodeID, at: Int, to: NodeID, cluster: UInt64)
-  case heartbeat(NodeID, Incarnation)
+  case heartbeat(NodeID, Incarnation, from: Int, gapMax: UInt64)
   case data(UInt64, slot: Slot, NodeIdentity, Epoch, to: NodeID, Incarnation)
   case dataTaken(UInt64)
   case session(SimSessionPacket)

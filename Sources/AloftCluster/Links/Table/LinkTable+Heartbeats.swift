@@ -10,14 +10,32 @@ extension LinkTable {
     ) { self.sendHeartbeats() }
   }
 
+  /// Tells the peers, with the next heartbeat, that one of theirs in this time is enough; 0 asks for
+  /// all. Peers of earlier versions send all in any case.
+  package func wantHeartbeats(everyMilliseconds gap: UInt16) {
+    heartbeatGapMax = gap
+    for case let peer? in peers {
+      peer.silentHeartbeats = 0
+      peer.heartbeats?.heartbeatGap = nil
+    }
+  }
+
   private func sendHeartbeats() {
     endSilentLinks()
     for case let peer? in peers where peer.isUp {
       guard let connection = peer.heartbeats, connection.phase == .up else { continue }
+      if let gap = connection.heartbeatGap.map({ $0 + options.heartbeatInterval }),
+        gap + options.heartbeatInterval <= connection.heartbeatGapMax
+      {
+        connection.heartbeatGap = gap
+        continue
+      }
       // The previous heartbeats haven't been sent yet: more would only pile up.
       guard loop.queuedBytes(connection.id) == 0 else { continue }
       unsafe counts.pointee.heartbeatsSent += 1
-      let header = RecordHeader(.heartbeat, word: unsafe counts.pointee.heartbeatsSent)
+      connection.heartbeatGap = 0
+      let header = RecordHeader(
+        .heartbeat, stream: heartbeatGapMax, word: unsafe counts.pointee.heartbeatsSent)
       unsafe withUnsafeTemporaryAllocation(byteCount: RecordHeader.bytes, alignment: 8) { memory in
         unsafe header.store(to: memory.baseAddress!)
         let bytes = UnsafeRawBufferPointer(memory)
@@ -34,9 +52,10 @@ extension LinkTable {
   /// the peers.
   private func endSilentLinks() {
     guard options.silentHeartbeatsMax > 0 else { return }
+    let skipped: UInt32 = UInt32(heartbeatGapMax) / options.heartbeatInterval
     for case let peer? in peers where peer.isUp {
       peer.silentHeartbeats += 1
-      guard peer.silentHeartbeats > options.silentHeartbeatsMax,
+      guard peer.silentHeartbeats > options.silentHeartbeatsMax + skipped,
         let carrier = unsafe peer.state.pointee.carrier?.takeUnretainedValue()
       else { continue }
       end(carrier, .silent)

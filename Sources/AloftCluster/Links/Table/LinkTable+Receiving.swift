@@ -57,6 +57,7 @@ extension LinkTable {
           return
         }
         unsafe counts.pointee.heartbeatsReceived += 1
+        connection.heartbeatGapMax = header.stream
         heard(peer)
       }
     }

@@ -51,6 +51,8 @@ package final class LinkTable: TurnEndHandler, @unchecked Sendable {
   /// Addresses and reasons that were reported to the client.
   var told: Set<Refusal> = []
   var heartbeatTimer: TimerID?
+  /// The milliseconds that may pass between a peer's heartbeats; 0 if all of them are wanted.
+  var heartbeatGapMax: UInt16 = 0
   var callTimer: TimerID?
   var listeners: [UInt16] = []
   var isStopped = false
