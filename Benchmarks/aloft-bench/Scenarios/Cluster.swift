@@ -66,14 +66,16 @@ struct ClusterScenario: Scenario {
   }
 
   private func larger(_ context: RunContext) throws -> [Figure] {
-    try context.size([12, 40], quick: []).flatMap { count in
+    try context.size([12, 24, 40], quick: []).flatMap { count in
       let config = "nodes=\(count)"
       context.progress.step("\(Self.id) \(config)")
       return try again(context) {
         let cluster = try BenchCluster(context, nodes: count)
+        let idle: Double = try cluster.idleCost()
         let detections = try (0..<3).map { _ in try cluster.killAndReplace(by: SIGKILL) }
         return [
           ("formation_ms", cluster.formation), ("detect_p50_ms", Statistics.median(detections)),
+          ("idle_cpu_ms", idle),
         ].map { figure(context, system: "aloft", config: config, $0.0, $0.1, "ms") }
       }
     }
@@ -219,6 +221,27 @@ private final class BenchCluster {
     for node in nodes { _ = try node.time(of: "up", within: .seconds(20)) { $0 == count } }
     // On a busy machine it may have been taken for dead before that.
     return known > began ? Double(known - began) / 1e6 : 0
+  }
+
+  /// Milliseconds of processor time that a node takes in a second without work, on average.
+  func idleCost() throws -> Double {
+    func running() throws -> Double {
+      try nodes.reduce(0) { try $0 + ProcFS.scheduling(of: $1.child.pid).running }
+    }
+    try waitUntilAllHaveSlots()
+    let (began, before): (UInt64, Double) = (monotonicNow(), try running())
+    Thread.sleep(forTimeInterval: 1)
+    let elapsed = Double(monotonicNow() - began)
+    return try (running() - before) / elapsed * 1e3 / Double(nodes.count)
+  }
+
+  /// The news of slots lists each owner, and a digest.
+  private func waitUntilAllHaveSlots() throws {
+    let node: NodeProcess = nodes[0]
+    while !node.texts(of: "slots").contains(where: { $0.1.split(separator: ",").count > count }) {
+      let known: Int = node.numbers(of: "slots").max() ?? 0
+      _ = try node.time(of: "slots", within: .seconds(20)) { $0 > known }
+    }
   }
 
   /// Deaths that are told of while all live.
