@@ -36,8 +36,15 @@ final class RegistryRig: Sendable {
 
   /// 24 bytes, no two alike.
   static func name(_ index: Int) -> String {
-    let digits = String(index)
-    return "session-" + String(repeating: "0", count: 16 - digits.count) + digits
+    String(unsafeUninitializedCapacity: 24) { bytes in
+      _ = bytes.initialize(fromContentsOf: "session-".utf8)
+      var rest: Int = index
+      for place in (8..<24).reversed() {
+        bytes[place] = UInt8(ascii: "0") + UInt8(rest % 10)
+        rest /= 10
+      }
+      return 24
+    }
   }
 
   func stop() {
