@@ -116,22 +116,20 @@ struct LargeClusterStories {
     #expect(actions.contains(.wantHeartbeats(every: 400 * Self.ms)) == (count == 10))
   }
 
-  @Test(
-    "A monitor suspects a silent node sooner than the others; each asks nine",
-    arguments: [(5, 120), (25, 520)], [30, 60])
-  func suspicion(node: (number: Int, milliseconds: UInt64), count: Int) {
-    var rig = Rig(node.number, of: count)
+  @Test("A node that isn't a monitor suspects late, and asks the monitors", arguments: [30, 60])
+  func lateSuspicion(count: Int) {
+    var rig = Rig(25, of: count)
     rig.run(milliseconds: 2_000, silent: "n30") { !$0.askedNodes.isEmpty }
-    #expect(rig.now == node.milliseconds * Self.ms)
-    #expect(rig.askedNodes.count == 9 && Set(rig.askedNodes).isSuperset(of: [1, 2, 3, 4, 20]))
+    #expect(rig.now == 520 * Self.ms)
+    #expect(rig.askedNodes.sorted() == Array(1...8) + [20])
   }
 
-  @Test("The leader asks all, for its verdict ends an incarnation")
-  func leader() {
-    var rig = Rig(1, of: 30)
-    rig.lead()
+  @Test("A monitor suspects early, and asks all")
+  func earlySuspicion() {
+    var rig = Rig(5, of: 30)
     rig.run(milliseconds: 2_000, silent: "n30") { !$0.askedNodes.isEmpty }
-    #expect(rig.askedNodes == Array(2...29))
+    #expect(rig.now == 120 * Self.ms)
+    #expect(rig.askedNodes == (1...29).filter { $0 != 5 })
   }
 
   @Test("A node that gets a vote wants every heartbeat, and gives its peers time to hear of that")

@@ -43,7 +43,7 @@ package enum ClusterAction: Equatable, Sendable {
   case disconnect(NodeID, Incarnation)
   /// Find out at once, by a new connection, whether a process listens there.
   case probe(NodeID, Incarnation, address: String)
-  /// Tell all peers that a heartbeat in so many nanoseconds is enough; 0 asks for every one.
+  /// Tell all peers that one heartbeat in this interval is enough; 0 asks for every one.
   case wantHeartbeats(every: UInt64)
 
   // Events for the layer above.

@@ -24,14 +24,15 @@ extension ClusterCore {
     var others: [Member] = state.living.filter { other in
       other.id != id && other.id != identity.id && !detector.isSuspected(other.id)
     }
-    // Only the leader's verdict ends an incarnation, so it alone asks all.
-    if !isLeader { others = monitors(among: others) }
+    // Monitors suspect a node early, and need every witness. If all nodes asked all, the questions
+    // about one suspect would grow with the square of the members.
+    if !detector.isMonitor { others = monitors(among: others) }
     detector.asked(others.count, about: id)
     for other in others { send(.opinionRequest(about: suspect.incarnation), to: other.id) }
   }
 
-  /// The first of these members: voters, because any of them may have to lead, then those
-  /// with the lowest numbers.
+  /// Up to nine of these members: the voters, because any of them may have to lead, then those with
+  /// the lowest numbers.
   private func monitors(among members: [Member]) -> [Member] {
     guard members.count > DetectorOptions.monitorsMax else { return members }
     let voters: [NodeID] = voters

@@ -22,9 +22,9 @@ final class LinkConnection {
   var end: LinkEnd?
   /// A hello has arrived and was answered with a proof: the peer's answer decides.
   var hasProved = false
-  /// Milliseconds since the last heartbeat was sent; nil if the next one must not be skipped.
-  var heartbeatGap: UInt32?
-  /// The longest gap that the peer accepts; 0 if it wants every heartbeat.
+  /// When the last heartbeat was sent; nil if the next one must not be skipped.
+  var heartbeatSentAt: UInt64?
+  /// The milliseconds between heartbeats that the peer accepts; 0 if it wants every one.
   var heartbeatGapMax: UInt16 = 0
   /// Parses records once the link is up. Behind a pointer, because handlers may end the connection
   /// while a record is being reported.

@@ -10,30 +10,28 @@ extension LinkTable {
     ) { self.sendHeartbeats() }
   }
 
-  /// Tells the peers, with the next heartbeat, that one of theirs in this time is enough; 0 asks for
-  /// all. Peers of earlier versions send all in any case.
+  /// Tells the peers, with the next heartbeat, that one of theirs in this time is enough; 0 asks
+  /// for all. Peers of earlier versions send all in any case.
   package func wantHeartbeats(everyMilliseconds gap: UInt16) {
     heartbeatGapMax = gap
     for case let peer? in peers {
       peer.silentHeartbeats = 0
-      peer.heartbeats?.heartbeatGap = nil
+      peer.heartbeats?.heartbeatSentAt = nil
     }
   }
 
   private func sendHeartbeats() {
     endSilentLinks()
+    // By the clock, not by counting: the timer of a busy loop is late each time.
+    let nextAt: UInt64 = loop.turnTime + UInt64(options.heartbeatInterval) * 1_000_000
     for case let peer? in peers where peer.isUp {
       guard let connection = peer.heartbeats, connection.phase == .up else { continue }
-      if let gap = connection.heartbeatGap.map({ $0 + options.heartbeatInterval }),
-        gap + options.heartbeatInterval <= connection.heartbeatGapMax
-      {
-        connection.heartbeatGap = gap
-        continue
-      }
+      let gapMax: UInt64 = UInt64(connection.heartbeatGapMax) * 1_000_000
+      if let sentAt = connection.heartbeatSentAt, nextAt <= sentAt + gapMax { continue }
       // The previous heartbeats haven't been sent yet: more would only pile up.
       guard loop.queuedBytes(connection.id) == 0 else { continue }
       unsafe counts.pointee.heartbeatsSent += 1
-      connection.heartbeatGap = 0
+      connection.heartbeatSentAt = loop.turnTime
       let header = RecordHeader(
         .heartbeat, stream: heartbeatGapMax, word: unsafe counts.pointee.heartbeatsSent)
       unsafe withUnsafeTemporaryAllocation(byteCount: RecordHeader.bytes, alignment: 8) { memory in
