@@ -14,9 +14,13 @@ extension SupervisorCore {
 
   /// A child has ended, by itself or as requested, or has failed to start. Returns false if it
   /// wasn't running.
+  /// - Parameter isUnasked: no request to stop had reached it, though one may be on its way.
   @discardableResult
-  package mutating func ended(_ id: ChildID, _ how: ChildEnd, now: UInt64) -> Bool {
+  package mutating func ended(
+    _ id: ChildID, _ how: ChildEnd, isUnasked: Bool = false, now: UInt64
+  ) -> Bool {
     guard let index = find(id) else { return false }
+    if isUnasked { drainIfStopWasMissed(index, how) }
     let record = records[index]
     switch record.state {
     case .free, .idle, .waiting: return false
@@ -42,6 +46,15 @@ extension SupervisorCore {
     }
     continueWalk(now)
     return true
+  }
+
+  /// A child that ended before the request to stop arrived has not handled its waiting messages.
+  /// They are handled if its policy would have started it again for them.
+  private mutating func drainIfStopWasMissed(_ index: Int, _ how: ChildEnd) {
+    guard records[index].state == .stopping, !records[index].flags.contains(.kept) else { return }
+    let policy: RestartPolicy = kind(index).policy
+    guard policy == .permanent || policy == .transient && how != .normal else { return }
+    records[index].flags.insert(.drained)
   }
 
   /// It has stopped, as requested.

@@ -10,6 +10,21 @@ import Testing
     func received(_ worker: Worker, _ message: consuming Message) throws {}
   }
 
+  /// Holds its loop until the journal says "go", and then fails or finishes.
+  final class Holder: WorkerHandler {
+    let journal: Journal<String>
+    init(_ journal: Journal<String>) { self.journal = journal }
+
+    func received(_ worker: Worker, _ message: consuming Message) throws {
+      let word: String = message.word
+      guard word.hasPrefix("hold") else { return journal.add(word) }
+      journal.add("held")
+      for _ in 0..<30_000 where !journal.all.contains("go") { usleep(1_000) }
+      if word == "hold crash" { throw Told(word: word) }
+      worker.finish()
+    }
+  }
+
   /// The sentence has the child's name, its own error, and the limit; the error of another child
   /// that failed before is not taken for this one's.
   @Test func whoAndWhy() async throws {
@@ -122,6 +137,34 @@ import Testing
         #expect(journal.all.filter { $0.hasPrefix("a 1") || $0.hasPrefix("a 2") }.count == 2)
         #expect(try await worker.statistics().dropped == 3)
       }
+    }
+  }
+
+  /// The worker ends on its loop while the order to stop is on its way there.
+  @Test(arguments: ["crash", "finish"], ["stop", "remove", "shut down"])
+  func drainsAfterCrossedStop(end: String, order: String) async throws {
+    try await Runtime.with(.init(eventLoops: 2)) { runtime in
+      let journal = Journal<String>()
+      let supervisor = try await runtime.supervise(on: runtime.eventLoops[0]) {
+        try .worker("a", on: runtime.eventLoops[1]) { Holder(journal) }
+      }
+      let worker = try #require(try await supervisor.worker("a"))
+      worker.tell("hold \(end)")
+      try await until("it is held") { journal.all.contains("held") }
+      for word in ["1", "2"] { worker.tell(word) }
+      switch order {
+      case "stop": try await supervisor.stop("a")
+      case "remove": try await supervisor.remove("a")
+      default:
+        Task { await supervisor.shutDown() }
+        try await until("the order") {
+          // A supervisor that ends takes no more children.
+          (try? await supervisor.addWorker { Actor("idle", Journal<String>()) }) == nil
+        }
+      }
+      journal.add("go")
+      await supervisor.shutDown()
+      #expect(journal.all == ["held", "go", "1", "2"])
     }
   }
 

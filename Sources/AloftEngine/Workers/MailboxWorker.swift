@@ -88,14 +88,14 @@ package final class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked S
     })
   }
 
-  private func answerEnded(_ how: ChildEnd, _ error: (any Error)?) {
+  private func answerEnded(_ how: ChildEnd, _ error: (any Error)?, isUnasked: Bool = false) {
     guard let supervisorLoop else { return }
     if supervisorLoop.isCurrent {
-      if let id { supervisor?.childEnded(id, how, error) }
+      if let id { supervisor?.childEnded(id, how, error, isUnasked: isUnasked) }
       return
     }
     supervisorLoop.executeUnrefused({ [self] in
-      if let id { supervisor?.childEnded(id, how, error) }
+      if let id { supervisor?.childEnded(id, how, error, isUnasked: isUnasked) }
     })
   }
 
@@ -302,18 +302,19 @@ package final class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked S
     // It is on its way out already: what still waits is the next handler's.
     if isStopping { return }
     if let mailbox { loop.suspendMailbox(mailbox) }
-    answerEnded(how, error)
+    answerEnded(how, error, isUnasked: true)
   }
 
   /// On the worker's loop: its work is done. A permanent one is started again.
   package func finish() {
     guard let last = behavior else { return }
+    let isUnasked: Bool = !isStopping
     behavior = nil
     isStopping = false
     endWatch()
     if let mailbox { loop.suspendMailbox(mailbox) }
     last.stopping(self)
-    answerEnded(.normal, nil)
+    answerEnded(.normal, nil, isUnasked: isUnasked)
   }
 
   package func linkEnded(_ other: MailboxID) {

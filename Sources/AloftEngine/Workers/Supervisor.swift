@@ -164,12 +164,15 @@ package final class Supervisor: SupervisedChild, @unchecked Sendable {
     perform()
   }
 
-  package func childEnded(_ id: ChildID, _ how: ChildEnd, _ error: (any Error)? = nil) {
+  /// - Parameter isUnasked: no order to stop had reached the child.
+  package func childEnded(
+    _ id: ChildID, _ how: ChildEnd, _ error: (any Error)? = nil, isUnasked: Bool = false
+  ) {
     // A loop that ends takes all its workers with it; nobody is to be restarted.
     guard loop.isRunning else { return }
     let gathers = core.isSteady && options.strategy != .oneForOne
     if core.knows(id) { failures[id] = .init(name: children[Int(id.index)]?.name, error: error) }
-    guard core.ended(id, how, now: now) else { return }
+    guard core.ended(id, how, isUnasked: isUnasked, now: now) else { return }
     if gathers || isGathering { gather() } else { perform() }
   }
 
