@@ -8,12 +8,6 @@ struct CoreStories {
   private static let two = NodeID(rawValue: 2)
   private static let ms: UInt64 = 1_000_000
 
-  private static func drain(_ core: inout ClusterCore) -> [ClusterAction] {
-    var actions: [ClusterAction] = []
-    while let action = core.nextAction() { actions.append(action) }
-    return actions
-  }
-
   /// The founder of a cluster, alone and accepting.
   private static func founder() -> ClusterCore {
     var core = ClusterCore(
@@ -21,11 +15,11 @@ struct CoreStories {
     core.handle(.started, now: 0)
     core.handle(.logMembers([LogMember(id: one, role: .voter)]), now: 1)
     core.handle(.leaderChanged(leader: one, term: Term(rawValue: 1), isSelf: true), now: 2)
-    for case .propose(let entry, let token) in drain(&core) {
+    for case .propose(let entry, let token) in core.takeActions() {
       core.handle(.applied(index: 2, entry: entry), now: 3)
       core.handle(.proposed(token: token, .committed(index: 2)), now: 3)
     }
-    _ = drain(&core)
+    _ = core.takeActions()
     return core
   }
 
@@ -59,7 +53,7 @@ struct CoreStories {
     core.handle(
       .logMembers([one, two].map { LogMember(id: $0, role: .voter) }), now: 4)
     core.handle(.leaderChanged(leader: two, term: Term(rawValue: 2), isSelf: false), now: 5)
-    _ = drain(&core)
+    _ = core.takeActions()
     return core
   }
 
@@ -70,11 +64,11 @@ struct CoreStories {
     core.handle(
       Self.envelope(core, .over(Incarnation(rawValue: 77)), from: Self.two, life: 3), now: Self.ms)
     core.handle(.tick, now: 2 * Self.ms)
-    #expect(!Self.asks(Self.drain(&core)))
+    #expect(!Self.asks(core.takeActions()))
     core.handle(Self.envelope(core, .over(life), from: Self.two, life: 3), now: 3 * Self.ms)
     core.handle(.tick, now: 4 * Self.ms)
     #expect(!core.isAccepting)
-    #expect(Self.asks(Self.drain(&core)))
+    #expect(Self.asks(core.takeActions()))
   }
 
   @Test("A node that comes back shows signs of its new life before its log has told it of that")
@@ -88,11 +82,11 @@ struct CoreStories {
         seeds: []))
     core.handle(.started, now: 0)
     core.handle(.tick, now: Self.ms)
-    #expect(Self.asks(Self.drain(&core)))
+    #expect(Self.asks(core.takeActions()))
     let next = NodeIdentity(cluster: 7, id: Self.two, incarnation: Incarnation(rawValue: 9))
     let answer = ClusterMessage.admitted(next, [], birth: core.birth)
     core.handle(Self.envelope(core, answer, from: Self.one, life: 1), now: 2 * Self.ms)
-    let actions = Self.drain(&core)
+    let actions = core.takeActions()
     #expect(actions.contains(.keep(next)))
     #expect(!actions.contains { if case .startLog = $0 { true } else { false } })
     #expect(core.identity == next)
@@ -105,11 +99,11 @@ struct CoreStories {
     let life = core.identity.incarnation
     if hasAsked { core.handle(.requested(.leave, token: 5), now: Self.ms) }
     core.handle(Self.envelope(core, .over(life), from: Self.two, life: 3), now: 3 * Self.ms)
-    _ = Self.drain(&core)
+    _ = core.takeActions()
     let answer = ClusterMessage.notAdmitted(.unknownFormer, birth: core.birth)
     core.handle(Self.envelope(core, answer, from: Self.two, life: 3), now: 4 * Self.ms)
     let end: ClusterEnd = hasAsked ? .left : .notAdmitted(.unknownFormer)
-    #expect(Self.drain(&core).contains(.stopped(end)))
+    #expect(core.takeActions().contains(.stopped(end)))
   }
 
   private static func forwarded(_ actions: [ClusterAction]) -> [ClusterProposal] {
@@ -130,28 +124,28 @@ struct CoreStories {
     core.handle(
       Self.envelope(core, .over(former.incarnation), from: Self.two, life: 3), now: 2 * Self.ms)
     if !hasAskedBefore { core.handle(.requested(.leave, token: 5), now: 3 * Self.ms) }
-    #expect(!Self.drain(&core).contains { if case .answered = $0 { true } else { false } })
+    #expect(!core.takeActions().contains { if case .answered = $0 { true } else { false } })
     let admission = ClusterProposal(
       proposer: other, sequence: 50,
       command: .admit(
         MemberDescription(name: "n1", address: "1"), birth: core.birth, former: former))
     core.handle(.applied(index: 4, entry: admission.bytes), now: 4 * Self.ms)
     #expect(core.identity.incarnation != former.incarnation)
-    let sent = Self.forwarded(Self.drain(&core))
+    let sent = Self.forwarded(core.takeActions())
     let leave = try #require(sent.last)
     #expect(leave.command == .leave(core.identity.incarnation))
     // The leader may not have got it.
     core.handle(.tick, now: 4 * Self.ms + core.options.proposalRetry)
-    #expect(Self.forwarded(Self.drain(&core)) == [leave])
+    #expect(Self.forwarded(core.takeActions()) == [leave])
     core.handle(.applied(index: 5, entry: leave.bytes), now: 5 * Self.ms + core.options.lease)
-    #expect(Self.drain(&core).contains(.answered(token: 5, .done)))
+    #expect(core.takeActions().contains(.answered(token: 5, .done)))
   }
 
   @Test("What a snapshot has answered is done if it's as was asked for", arguments: [true, false])
   func answeredBySnapshot(isStillSo: Bool) throws {
     var core = Self.follower()
     core.handle(.requested(.setDraining(name: "n1", true), token: 5), now: Self.ms)
-    let sent = Self.forwarded(Self.drain(&core))
+    let sent = Self.forwarded(core.takeActions())
     let proposal = try #require(sent.first)
     var state = core.state
     _ = state.apply(index: 4, entry: proposal.bytes)
@@ -163,7 +157,7 @@ struct CoreStories {
     }
     core.handle(.restored(index: 5, snapshot: state.snapshot), now: 2 * Self.ms)
     core.handle(.applied(index: 6, entry: proposal.bytes), now: 3 * Self.ms)
-    #expect(Self.drain(&core).contains(.answered(token: 5, isStillSo ? .done : .unknown)))
+    #expect(core.takeActions().contains(.answered(token: 5, isStillSo ? .done : .unknown)))
   }
 
   @Test("A member that hears of no leader for long asks, too")
@@ -173,7 +167,7 @@ struct CoreStories {
     var asked: UInt64?
     for time in stride(from: 10 * Self.ms, to: 3 * patience, by: Int(10 * Self.ms)) {
       core.handle(.tick, now: time)
-      if asked == nil, Self.asks(Self.drain(&core)) { asked = time }
+      if asked == nil, Self.asks(core.takeActions()) { asked = time }
     }
     #expect((asked ?? 0) > patience && (asked ?? .max) < 2 * patience)
   }
@@ -184,7 +178,7 @@ struct CoreStories {
     let answer = ClusterMessage.beatAnswer(
       term: Term(rawValue: 2), round: 1, stamp: 1, turned: 0)
     core.handle(Self.envelope(core, answer, from: Self.two, life: life), now: Self.ms)
-    let told = Self.drain(&core).contains { action in
+    let told = core.takeActions().contains { action in
       guard case .send(_, let envelope) = action else { return false }
       return envelope.message == .over(Incarnation(rawValue: life))
     }
@@ -225,7 +219,7 @@ struct CoreStories {
       proposer: core.identity.incarnation, sequence: 98,
       command: .declareDead(core.identity.incarnation))
     core.handle(.applied(index: 3, entry: convict.bytes), now: 10)
-    _ = Self.drain(&core)
+    _ = core.takeActions()
     let before = core.lease.round
     // All within a microsecond: each may lead to a round only if it is time for one.
     for time in 11..<1_000 { core.handle(.tick, now: UInt64(time)) }

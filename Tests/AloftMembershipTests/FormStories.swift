@@ -8,12 +8,6 @@ struct FormStories {
   private static let two = NodeID(rawValue: 2)
   private static let ms: UInt64 = 1_000_000
 
-  private static func drain(_ core: inout ClusterCore) -> [ClusterAction] {
-    var actions: [ClusterAction] = []
-    while let action = core.nextAction() { actions.append(action) }
-    return actions
-  }
-
   /// A leader with its log: what it proposes is applied at once.
   private struct Leader {
     var core = ClusterCore(
@@ -117,7 +111,7 @@ struct FormStories {
     entry[18] = 99
     leader.core.handle(.applied(index: 20, entry: entry), now: Self.ms)
     let reason = LogEntryOwner.unreadable(index: 20)
-    #expect(Self.drain(&leader.core).contains(.stopped(.logEnded(reason))))
+    #expect(leader.core.takeActions().contains(.stopped(.logEnded(reason))))
   }
 
   @Test(
@@ -174,12 +168,12 @@ struct FormStories {
         return description
       }
     }
-    #expect(asked(Self.drain(&core)).map(\.forms) == [Forms.first])
+    #expect(asked(core.takeActions()).map(\.forms) == [Forms.first])
     let answer = ClusterEnvelope(
       sender: .none, epoch: Epoch(rawValue: 0),
       message: .notAdmitted(.malformed, birth: core.birth))
     core.handle(.received(from: .stranger(link: 1), answer), now: 1)
-    #expect(asked(Self.drain(&core)).map(\.forms) == [Forms.newest])
+    #expect(asked(core.takeActions()).map(\.forms) == [Forms.newest])
   }
 
   @Test("Snapshots of either form come out as they went in")

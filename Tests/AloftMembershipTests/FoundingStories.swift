@@ -9,12 +9,6 @@ struct FoundingStories {
   private static let other = NodeIdentity(
     cluster: 77, id: NodeID(rawValue: 2), incarnation: Incarnation(rawValue: 5))
 
-  private static func drain(_ core: inout ClusterCore) -> [ClusterAction] {
-    var actions: [ClusterAction] = []
-    while let action = core.nextAction() { actions.append(action) }
-    return actions
-  }
-
   private static func introduction(isMember: Bool) -> ClusterEvent {
     .received(
       from: .node(other.id),
@@ -29,23 +23,23 @@ struct FoundingStories {
   func again(seeds: [String]) throws {
     var first = ClusterCore(description: Self.me, seed: 1, start: .found)
     first.handle(.started, now: 1)
-    let kept = Self.drain(&first).compactMap { action in
+    let kept = first.takeActions().compactMap { action in
       if case .keep(let identity) = action { identity } else { nil }
     }
     let identity = try #require(kept.first)
     let start = ClusterStart.resume(identity, contacts: [], seeds: seeds)
     var second = ClusterCore(description: Self.me, seed: 2, start: start)
     second.handle(.started, now: 2)
-    #expect(Self.drain(&second).contains(.startLog(identity, isFounder: true)))
+    #expect(second.takeActions().contains(.startLog(identity, isFounder: true)))
   }
 
   @Test("Whom a member of a cluster dials before it has founded one founds none")
   func dialled() {
     var core = ClusterCore(description: Self.me, seed: 1, start: .found)
     core.handle(.linkUp(Self.other.id, Incarnation(rawValue: 0)), now: 1)
-    #expect(Self.drain(&core).isEmpty)
+    #expect(core.takeActions().isEmpty)
     core.handle(.linkUp(Self.other.id, Self.other.incarnation), now: 2)
-    #expect(Self.drain(&core) == [.stopped(.displaced)])
+    #expect(core.takeActions() == [.stopped(.displaced)])
   }
 
   @Test(
@@ -54,9 +48,9 @@ struct FoundingStories {
   func told(isMember: Bool) {
     var core = ClusterCore(description: Self.me, seed: 1, start: .found)
     core.handle(.started, now: 1)
-    _ = Self.drain(&core)
+    _ = core.takeActions()
     core.handle(Self.introduction(isMember: isMember), now: 2)
-    #expect(Self.drain(&core).contains(.stopped(.displaced)) == isMember)
+    #expect(core.takeActions().contains(.stopped(.displaced)) == isMember)
   }
 
   @Test("One with another cluster's state waits for that one's end, and isn't displaced later")
@@ -71,11 +65,11 @@ struct FoundingStories {
     }
     var early = make()
     early.handle(.linkUp(Self.other.id, Self.other.incarnation), now: 1)
-    #expect(Self.drain(&early) == [.stopped(.formerClusterLives)])
+    #expect(early.takeActions() == [.stopped(.formerClusterLives)])
     var core = make()
     core.handle(.started, now: 1)
     core.handle(Self.introduction(isMember: true), now: 2)
-    #expect(Self.drain(&core) == [.startLog(identity, isFounder: true)])
+    #expect(core.takeActions() == [.startLog(identity, isFounder: true)])
   }
 
   @Test("One that wants to be let in is no founder, whatever a cluster remembers of its name")
@@ -83,7 +77,7 @@ struct FoundingStories {
     var core = ClusterCore(description: Self.me, seed: 1, start: .join(seeds: ["127.0.0.1:7001"]))
     core.handle(.started, now: 1)
     core.handle(Self.introduction(isMember: true), now: 2)
-    #expect(!Self.drain(&core).contains(.stopped(.displaced)))
+    #expect(!core.takeActions().contains(.stopped(.displaced)))
   }
 
   @Test("Who has just been let in writes down where the others are")
@@ -98,6 +92,6 @@ struct FoundingStories {
       sender: Self.other, epoch: Epoch(rawValue: 9),
       message: .admitted(identity, [contact], birth: core.birth))
     core.handle(.received(from: .stranger(link: 1), answer), now: 2)
-    #expect(Self.drain(&core).contains(.keepContacts([contact])))
+    #expect(core.takeActions().contains(.keepContacts([contact])))
   }
 }

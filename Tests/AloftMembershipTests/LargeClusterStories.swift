@@ -29,7 +29,7 @@ struct LargeClusterStories {
 
     mutating func handle(_ event: ClusterEvent) {
       core.handle(event, now: now)
-      while let action = core.nextAction() { actions.append(action) }
+      actions += core.takeActions()
     }
 
     mutating func vote(_ voters: [Int]) {
@@ -111,8 +111,7 @@ struct LargeClusterStories {
       Contact(id: $0.id, incarnation: $0.incarnation, address: $0.description.address)
     }
     core.admitted(log.identity("new"), contacts, core.birth)
-    var actions: [ClusterAction] = []
-    while let action = core.nextAction() { actions.append(action) }
+    let actions: [ClusterAction] = core.takeActions()
     #expect(actions.contains(.wantHeartbeats(every: 400 * Self.ms)) == (count == 10))
   }
 

@@ -55,7 +55,6 @@ extension ClusterCore {
     announce(old)
     if state.slotsEpoch != slotsEpoch { act(.slotsChanged(state.slotsEpoch)) }
     updateLinks()
-    updateMonitoring()
     duties.isDue = true
     duties.changedAt = now
     if isLeader { lease.beatAt = now }
@@ -154,6 +153,7 @@ extension ClusterCore {
       act(.keepContacts(wanted.values.sorted { $0.id < $1.id }))
     }
     links = wanted
+    updateMonitoring()
   }
 
   mutating func changed(_ leader: NodeID?, _ term: Term, _ isSelf: Bool) {

@@ -143,7 +143,6 @@ package struct ClusterCore {
       if voters != before { votersChangedAt = now }
       duties.isDue = true
       updateLinks()
-      updateMonitoring()
     case .logEnded(let reason): stop(.logEnded(reason))
     case .requested(let request, let token): requested(request, token)
     }
