@@ -119,7 +119,8 @@ extension Registry {
 
   /// Sends a message to each of many names, in their order. The results are those of separate calls
   /// of `send`, but the names are looked up sixteen at a time, so that waits for memory overlap.
-  /// This is several times as fast for more names than the processor's caches hold.
+  /// This pays for more names than the processor's caches hold. With a few thousand, `send` of
+  /// bytes is faster, because it needs no `Message`.
   ///
   /// - Parameter message: makes the message for the name at an index.
   @discardableResult

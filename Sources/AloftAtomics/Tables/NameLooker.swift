@@ -48,23 +48,9 @@ public struct NameLooker: @unchecked Sendable {
     return value.map { UInt64($0) }
   }
 
-  /// Any thread. Whether the table is too large for a core's own caches, so that prefetching pays.
-  @inlinable
-  public var isLarge: Bool { unsafe core.pointee.lines.lineCount > 2_048 }
-
-  /// Any thread. Asks for the line of a name that is about to be looked up.
+  /// Any thread. Asks for the memory that look-ups of `count` names are about to read.
   @inlinable @inline(__always)
-  public func prefetchLine(hash: UInt) {
-    unsafe Prefetch.line(of: core.pointee.lines.lines[core.pointee.lines.home(hash)])
-  }
-
-  /// Any thread. Asks for the name's piece, some time after `prefetchLine`.
-  @inlinable @inline(__always)
-  public func prefetchRecord(hash: UInt, length: Int) {
-    let home = unsafe core.pointee.lines.home(hash)
-    guard let record = unsafe core.pointee.likelyRecord(NameLayout.mark(hash, length), home) else {
-      return
-    }
-    Prefetch.line(of: record)
+  package func prefetch(count: Int, _ name: (_ place: Int) -> (hash: UInt, length: Int)) {
+    unsafe core.pointee.prefetch(count: count, name)
   }
 }

@@ -8,6 +8,19 @@ extension NameTableCore where Memory == HardwareMemory {
     return findSlowly(key.words, key.hash, home)
   }
 
+  /// Any thread. Asks for the lines of `count` names, and then for their records, so that the waits
+  /// for memory overlap. A small table is in the core's own caches anyway.
+  @inlinable @inline(__always)
+  func prefetch(count: Int, _ name: (_ place: Int) -> (hash: UInt, length: Int)) {
+    guard lines.lineCount > 2_048 else { return }
+    for place in 0..<count { Prefetch.line(of: lines.lines[lines.home(name(place).hash)]) }
+    for place in 0..<count {
+      let (hash, length) = name(place)
+      let mark: UInt = NameLayout.mark(hash, length)
+      if let record = likelyRecord(mark, lines.home(hash)) { Prefetch.line(of: record) }
+    }
+  }
+
   /// Here and not inlined, because other modules would run it unspecialised.
   @usableFromInline @inline(never)
   func findSlowly(_ name: NameWords, _ hash: UInt, _ home: Int) -> UInt64? {
@@ -48,20 +61,7 @@ extension NameTable {
   public func find(
     _ keys: UnsafeBufferPointer<NameKey>, _ body: (_ place: Int, _ value: UInt64?) -> Void
   ) {
-    unsafe withUnsafeTemporaryAllocation(of: Int.self, capacity: Self.batch) { homes in
-      for place in 0..<keys.count {
-        let home = unsafe core.lines.home(keys[place].hash)
-        unsafe homes[place] = home
-        Prefetch.line(of: core.lines.lines[home])
-      }
-      for place in 0..<keys.count {
-        let key = unsafe keys[place]
-        let mark = NameLayout.mark(key.hash, key.words.length)
-        if let record = unsafe core.likelyRecord(mark, homes[place]) { Prefetch.line(of: record) }
-      }
-      for place in 0..<keys.count {
-        body(place, unsafe core.find(keys[place], homes[place]))
-      }
-    }
+    core.prefetch(count: keys.count) { unsafe (keys[$0].hash, keys[$0].words.length) }
+    for place in 0..<keys.count { body(place, unsafe find(keys[place])) }
   }
 }

@@ -61,9 +61,8 @@ public struct NameTable: HashTable, ~Copyable, Sendable {
   }
 
   /// Looks up many names at once: `body` is called for each in order, with its place and its value.
-  /// The lines of sixteen names are asked for before the first one is looked at. That's worth a
-  /// sixth of the time in a table larger than the caches, and costs as much in a small one, since
-  /// the processor overlaps single calls by itself. Each look-up is linearizable by itself.
+  /// In a table that is larger than a core's caches, the lines of sixteen names are asked for
+  /// before the first one is looked at. Each look-up is linearizable by itself.
   @inlinable
   public func find(
     _ names: UnsafeBufferPointer<UnsafeRawBufferPointer>,

@@ -81,11 +81,7 @@ public struct HashedName: Hashable, Sendable, CustomStringConvertible {
   /// Asks for the memory that look-ups of these names are about to read.
   @usableFromInline
   package static func prefetch(_ names: Span<HashedName>, in looker: NameLooker) {
-    guard looker.isLarge else { return }
-    for place in names.indices { looker.prefetchLine(hash: names[place].hash) }
-    for place in names.indices {
-      looker.prefetchRecord(hash: names[place].hash, length: names[place].length)
-    }
+    looker.prefetch(count: names.count) { (names[$0].hash, names[$0].length) }
   }
 
   /// Calls `mailbox` with the raw ID of the mailbox that has this name, if the name is short and is
