@@ -112,6 +112,12 @@ func aJSONLineReadsBackAsItself(value: Double) throws {
   #expect(pages.last?.lines.map { $0.dropFirst() } == [["1.000 M/s", "", ""]])
 }
 
+@Test(arguments: [false, true]) func aSharedScenarioIsNoNoise(isShared: Bool) {
+  let stolen: Figure = figure("stolen_pct", 90, config: isShared ? "conns=64 shared" : "conns=64")
+  let report = Report(figures: [stolen], system: "aloft", runs: 1)
+  #expect(report.verdict(report.rows).contains("A NOISY RUN") == !isShared)
+}
+
 @Test func aCommandReadsBackAsItself() throws {
   let shape = LoadShape(port: 9, sourceFirst: 0x7f01_0001, sourceCount: 3, connections: 5)
   let commands: [LoadCommand] = [

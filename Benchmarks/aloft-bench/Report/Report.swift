@@ -179,9 +179,11 @@ struct Report {
         "\(row.figure.system.title) had \(row.figure.figure) = "
         + "\(Self.number(row.median, row.figure.unit)) in \(row.figure.config)\n"
     }
-    let stolen = rows.filter { $0.figure.figure == "stolen_pct" }.map(\.median).max() ?? 0
+    // On a shared machine the other programs are part of the scenario.
+    let idleRows: [Row] = rows.filter { !$0.figure.hasWords(Figure.shared) }
+    let stolen = idleRows.filter { $0.figure.figure == "stolen_pct" }.map(\.median).max() ?? 0
     if stolen > Self.stolenMax {
-      text += "A NOISY RUN: other processes took up to \(Self.percent(stolen)) of the cores.\n"
+      text += "A NOISY RUN: other processes took up to \(Self.percent(stolen)) of a core.\n"
     }
     text += faults.isEmpty ? "Everything is accounted for: no fault was counted.\n" : ""
     return text
