@@ -1,6 +1,7 @@
 // Whoever waits for a promise gets one value: the first, or, when nobody is left who could give
 // one, the one that says so.
 import AloftAtomics
+import Dispatch
 import Synchronization
 import Testing
 
@@ -70,5 +71,21 @@ import Testing
     #expect(later == 2)
     let never = await Promise.value(ended: -1) { promise in Task { _ = promise } }
     #expect(never == -1)
+  }
+
+  @Test("A value that comes before its task has suspended is no race for ThreadSanitizer")
+  func early() async {
+    final class Flag: Sendable { let isSet: Atomic<Bool> = Atomic(false) }
+    let completed = Flag()
+    let outcome: Outcome<Int>? = await Promise.value(ended: nil) { promise in
+      DispatchQueue(label: "completes").async {
+        promise.complete(Outcome(7))
+        completed.isSet.store(true, ordering: .relaxed)
+      }
+      // Relaxed, so that only the promise orders the two threads.
+      let deadline: ContinuousClock.Instant = .now + .seconds(20)
+      while !completed.isSet.load(ordering: .relaxed), .now < deadline {}
+    }
+    #expect(outcome?.value == 7)
   }
 }

@@ -1,8 +1,9 @@
 // What the hot path needs and Swift lacks: prefetches, thread-local variables, vector loads of
-// shared memory.
+// shared memory, hints for ThreadSanitizer.
 #ifndef ALOFT_INTRINSICS_H
 #define ALOFT_INTRINSICS_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 // Addresses of what the calling thread works with; 0 for none.
@@ -25,6 +26,11 @@ static inline void aloft__set_message_pool(uintptr_t pool) { aloft__thread.messa
 static inline uintptr_t aloft__thread_pointer(void) {
   return (uintptr_t)__builtin_thread_pointer();
 }
+
+// Weak, because Swift compiles this header without the sanitizer's flags.
+void __tsan_acquire(void *address) __attribute__((weak));
+static inline bool aloft__has_thread_sanitizer(void) { return __tsan_acquire != 0; }
+static inline void aloft__sanitizer_acquire(uintptr_t address) { __tsan_acquire((void *)address); }
 
 // Unlike a load, a prefetch doesn't hold up the instructions behind it, and its address needn't be
 // valid.

@@ -1,7 +1,6 @@
 internal import AloftAtomics
 public import AloftEngine
 public import AloftPool
-import Synchronization
 
 /// A task or a callback that waits for a lease. It doesn't know the resource's type, because
 /// generic code would look types up at each wait.
@@ -29,9 +28,6 @@ final class LeaseWaiter: PoolWaiter, @unchecked Sendable {
   /// The waiting task and the pool's record of who holds its leases, if the pool has one.
   private let holder: (holders: LeaseHolders, task: UInt)?
   @safe @exclusivity(unchecked) private var body: Body?
-  /// Shows ThreadSanitizer the order that a continuation gives: it doesn't see one that is resumed
-  /// before its task has suspended, and would report the first use of the resource.
-  private let isAnswered = Atomic<Bool>(false)
 
   init(
     _ home: PoolCoordinator, lastError: Locked<(any Error)?>, timeout: UInt64,
@@ -59,15 +55,7 @@ final class LeaseWaiter: PoolWaiter, @unchecked Sendable {
   @usableFromInline
   func cancel() { unsafe home._withUnsafeGuaranteedRef { cancel(at: $0) } }
 
-  /// For a task, when it goes on.
-  @usableFromInline
-  func acquireAnswer() { _ = isAnswered.load(ordering: .acquiring) }
-
-  private func answer(_ answer: Answer) {
-    let body = body.take()
-    isAnswered.store(true, ordering: .releasing)
-    body?.call(answer)
-  }
+  private func answer(_ answer: Answer) { body.take()?.call(answer) }
 
   @usableFromInline
   override func granted(_ lease: UInt64) { answer(.granted(lease)) }
@@ -78,13 +66,5 @@ final class LeaseWaiter: PoolWaiter, @unchecked Sendable {
     let cause = unsafe lastError._withUnsafeGuaranteedRef { $0.value }
     let own = holder.map { $0.holders.count(of: $0.task) } ?? 0
     answer(.refused(PoolError(refusal, cause: cause, own: own)))
-  }
-}
-
-/// The running task, only to be compared; 0 outside of tasks. Counts a reference.
-func currentTask() -> UInt {
-  unsafe withUnsafeCurrentTask { task in
-    guard let task = unsafe task else { return 0 }
-    return unsafe unsafeBitCast(task, to: UInt.self)
   }
 }

@@ -1,4 +1,4 @@
-internal import AloftAtomics
+public import AloftAtomics
 public import AloftEngine
 public import AloftPool
 internal import AloftUV
@@ -102,7 +102,7 @@ public final class Pool<Resource: Sendable>: Sendable {
   }
 
   @usableFromInline
-  func noteHolder(of lease: UInt64) { holders?.note(lease, by: currentTask()) }
+  func noteHolder(of lease: UInt64) { holders?.note(lease, by: CurrentTask.address) }
 
   /// A lease that was taken back in the meantime is over all the same.
   @usableFromInline
@@ -149,7 +149,7 @@ public final class Pool<Resource: Sendable>: Sendable {
   nonisolated(nonsending) func wait(_ limit: Duration?) async throws -> (UInt64, Resource) {
     let waiter = try makeWaiter(limit, isTask: true)
     let store = unsafe Unmanaged.passUnretained(store)
-    defer { waiter.acquireAnswer() }
+    defer { CurrentTask.acquireResumption() }
     return try await withTaskCancellationHandler {
       unsafe try await withUnsafeThrowingContinuation { continuation in
         waiter.wait { answer in
@@ -172,7 +172,7 @@ public final class Pool<Resource: Sendable>: Sendable {
   @usableFromInline
   func makeWaiter(_ limit: Duration?, isTask: Bool) throws(PoolError) -> LeaseWaiter {
     let timeout = limit == nil ? waitMax : try PoolOptions.nanoseconds(limit, "waitMax")
-    let holder = isTask ? holders.map { (holders: $0, task: currentTask()) } : nil
+    let holder = isTask ? holders.map { (holders: $0, task: CurrentTask.address) } : nil
     if let (holders, task) = holder, holders.areAll(task) {
       throw PoolError.nested(holders.count(of: task))
     }

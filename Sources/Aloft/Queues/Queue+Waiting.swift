@@ -97,6 +97,7 @@ extension Queue {
     } onCancel: {
       core.leave(waiter, .cancelled)
     }
+    CurrentTask.acquireResumption()
     alarm?.cancel()
     return outcome
   }

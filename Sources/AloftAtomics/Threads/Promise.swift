@@ -83,7 +83,8 @@ extension Promise where Value: Sendable {
     isolation: isolated (any Actor)? = #isolation, ended: @autoclosure @escaping () -> Value,
     _ body: (Promise<Value>) -> Void
   ) async -> Value {
-    unsafe await withUnsafeContinuation { continuation in
+    defer { CurrentTask.acquireResumption() }
+    return unsafe await withUnsafeContinuation { continuation in
       body(unsafe Promise(ended: ended, continuation))
     }
   }

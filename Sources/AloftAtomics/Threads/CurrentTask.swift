@@ -1,0 +1,22 @@
+public import CAloftIntrinsics
+
+/// The task that runs on the calling thread.
+@usableFromInline
+package enum CurrentTask {
+  /// Only to be compared; 0 outside of tasks. Counts a reference.
+  @usableFromInline
+  package static var address: UInt {
+    unsafe withUnsafeCurrentTask { task in
+      guard let task = unsafe task else { return 0 }
+      return unsafe unsafeBitCast(task, to: UInt.self)
+    }
+  }
+
+  /// Call it behind the wait for a continuation. Swift's runtime shows ThreadSanitizer a release of
+  /// the task at each resumption, but the acquire only if the task had suspended by then. Without
+  /// this one, the first use of a value that came quickly is reported as a race.
+  @inlinable @inline(__always)
+  package static func acquireResumption() {
+    if aloft__has_thread_sanitizer() { aloft__sanitizer_acquire(address) }
+  }
+}
