@@ -85,6 +85,8 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
   @safe @exclusivity(unchecked) var randomWords: [UInt64] = []
   static let randomWordsKept = 32
   private var loadsAt: UInt64 = 0
+  /// The last applied entry when the loads of the slots were counted.
+  private var loadsIndex: UInt64 = 0
   @safe @exclusivity(unchecked) private var isDue = false
   @safe @exclusivity(unchecked) private var isTelling = false
   var epoch = Epoch(rawValue: 0)
@@ -205,8 +207,9 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
       proposeSecret()
       countTime()
       // Slots are distributed by their load; a value from a while ago is accurate enough.
-      if now >= loadsAt {
+      if now >= loadsAt, loadsIndex != store.appliedIndex {
         loadsAt = now + 100_000_000
+        loadsIndex = store.appliedIndex
         node.core.slotLoads = store.slotLoads
       }
     }

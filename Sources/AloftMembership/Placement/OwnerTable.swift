@@ -32,8 +32,6 @@ public struct OwnerTable: ~Copyable, @unchecked Sendable {
 
   /// Replaces the owners. Must not be called by two threads at a time.
   package func set(_ table: SlotTable) {
-    for (slot, owner) in table.owners.enumerated() {
-      unsafe owners[slot].store(owner, ordering: .relaxed)
-    }
+    Slot.forEachNumber { unsafe owners[$0].store(table.owners[$0], ordering: .relaxed) }
   }
 }

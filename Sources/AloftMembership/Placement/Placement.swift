@@ -45,7 +45,7 @@ private struct PlacementPlan {
   private var slots: [[Int]]
   private let slotShares: [Int]
   private let loadShares: [Int]
-  private var pool: [Int] = []
+  private var pool: [Int]
 
   init(_ table: SlotTable, _ nodes: [Placement.Node], _ loads: [UInt32]) {
     self.table = table
@@ -54,10 +54,12 @@ private struct PlacementPlan {
     var positions = Array(repeating: -1, count: 256)
     for (position, node) in nodes.enumerated() { positions[Int(node.id.rawValue)] = position }
     var slots = Array(repeating: [Int](), count: nodes.count)
-    for (slot, owner) in table.owners.enumerated() {
-      let position = positions[Int(owner)]
+    var pool: [Int] = []
+    Slot.forEachNumber { slot in
+      let position = positions[Int(table.owners[slot])]
       if position < 0 { pool.append(slot) } else { slots[position].append(slot) }
     }
+    self.pool = pool
     let weights = nodes.map(\.weight)
     slotShares = Quotas.shares(of: Slot.count, weights: weights, held: slots.map(\.count))
     let held = slots.map { Self.sum($0, loads) }

@@ -41,7 +41,8 @@ package struct SlotTable: Hashable, Sendable {
   private func runs(_ isWanted: (Int) -> Bool) -> [SlotRun] {
     var runs: [SlotRun] = []
     var end = -1
-    for slot in 0..<Slot.count where isWanted(slot) {
+    Slot.forEachNumber { slot in
+      guard isWanted(slot) else { return }
       if slot == end, runs[runs.count - 1].owner.rawValue == owners[slot] {
         runs[runs.count - 1].count += 1
       } else {
@@ -69,5 +70,19 @@ package struct SlotTable: Hashable, Sendable {
       next += Int(run.count)
     }
     guard next == Slot.count else { throw MalformedBytes() }
+  }
+}
+
+extension Slot {
+  /// Calls `body` with each slot's number, in order. Without an iterator: in a debug build that
+  /// looks types up at each step, and a loop that is held for so long gets its node taken for dead.
+  @inlinable @inline(__always)
+  package static func forEachNumber(_ body: (Int) -> Void) {
+    let end: Int = count
+    var number: Int = 0
+    while number < end {
+      body(number)
+      number += 1
+    }
   }
 }

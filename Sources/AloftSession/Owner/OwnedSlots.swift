@@ -45,9 +45,9 @@ struct OwnedSlots {
   var isWaiting: Bool { !waiting.isEmpty }
 
   var owned: [Slot] {
-    standings.indices.lazy.filter { standings[$0] != .foreign }.map {
-      Slot(rawValue: UInt16($0))
-    }
+    var slots: [Slot] = []
+    Slot.forEachNumber { if standings[$0] != .foreign { slots.append(Slot(rawValue: UInt16($0))) } }
+    return slots
   }
 
   mutating func lose(_ slot: Slot) {

@@ -29,7 +29,9 @@ extension SessionOwner {
     let isAllNew = isOtherLife || isFenceNew
     isFenceNew = false
     if !changed.isEmpty || isAllNew {
-      for (node, incarnation) in store.fence.holders { slots.note(node, incarnation) }
+      for member in state.living where state.slots.owns(member.id) {
+        slots.note(member.id, member.incarnation)
+      }
     }
     if isAllNew {
       // This node hasn't seen the former owners. Slots of nodes that are gone, for good or not, may
@@ -45,7 +47,7 @@ extension SessionOwner {
       if isMine == (slots[slot] != .foreign) { return }
       if isMine { gained.append(slot) } else { slots.lose(slot) }
     }
-    if isAllNew { (0..<Slot.count).forEach(look) } else { changed.forEach(look) }
+    if isAllNew { Slot.forEachNumber(look) } else { changed.forEach(look) }
     slots.gain(gained, epoch)
     placer.change(to: state)
     settleSlots()

@@ -32,8 +32,9 @@ struct SlotPlacer {
       nodes.append(
         Node(number: Int(member.id.rawValue), weight: Int(member.description.weight)))
     }
-    for (slot, owner) in state.slots.owners.enumerated() where places[Int(owner)] >= 0 {
-      nodes[places[Int(owner)]].slots.append(UInt16(slot))
+    Slot.forEachNumber { slot in
+      let place: Int = places[Int(state.slots.owners[slot])]
+      if place >= 0 { nodes[place].slots.append(UInt16(slot)) }
     }
     nodes.removeAll { $0.slots.isEmpty }
     left = 0

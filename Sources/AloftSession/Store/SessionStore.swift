@@ -132,7 +132,12 @@ package final class SessionStore {
 
   /// Sessions by slot, including tombstones.
   package var slotLoads: [UInt32] {
-    (0..<Slot.count).map { UInt32(truncatingIfNeeded: slots.count($0)) }
+    var loads: [UInt32] = Array(repeating: 0, count: Slot.count)
+    Slot.forEachNumber { slot in
+      let count: Int = slots.count(slot)
+      if count > 0 { loads[slot] = UInt32(truncatingIfNeeded: count) }
+    }
+    return loads
   }
 
   package func count(slot: Slot) -> Int { slots.count(Int(slot.rawValue)) }

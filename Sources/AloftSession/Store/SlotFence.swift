@@ -53,9 +53,12 @@ struct SlotFence {
     var changed = differences(from: state.slots.owners)
     if current != lives {
       let isOther = (0..<256).map { current[$0] != lives[$0] }
-      for (slot, owner) in state.slots.owners.enumerated()
-      where isOther[Int(owner)] && owners[slot] == owner {
-        changed.append(slot)
+      // A node that joins has no slots yet.
+      if (0..<256).contains(where: { isOther[$0] && state.slots.counts[$0] > 0 }) {
+        Slot.forEachNumber { slot in
+          let owner: UInt8 = owners[slot]
+          if isOther[Int(owner)], state.slots.owners[slot] == owner { changed.append(slot) }
+        }
       }
       for node in 0..<256 where isOther[node] { (sequences[node], shown[node]) = (0, 0) }
       lives = current
@@ -81,15 +84,6 @@ struct SlotFence {
       }
     }
     return slots
-  }
-
-  /// The incarnations that own slots.
-  var holders: [(NodeID, Incarnation)] {
-    var nodes = Array(repeating: false, count: 256)
-    for owner in owners { nodes[Int(owner)] = true }
-    return (1..<256).filter { nodes[$0] && lives[$0] != 0 }.map {
-      (NodeID(rawValue: UInt8($0)), Incarnation(rawValue: lives[$0]))
-    }
   }
 
   // MARK: In a snapshot
