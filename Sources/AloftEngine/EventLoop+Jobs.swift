@@ -139,6 +139,7 @@ extension EventLoop {
     var jobs = Self.jobsPerTurn
     var messages = Self.messagesPerTurn
     var rounds = 0
+    unsafe hot.pointee.endsTurnEarly = false
     repeat {
       var round = unsafe min(hot.pointee.jobs.count, jobs)
       jobs -= round
@@ -156,7 +157,7 @@ extension EventLoop {
       rounds += 1
       // Jobs that go on for long let the loop look at its sockets in between.
       if rounds & 7 == 0, unsafe driver.now() &- hot.pointee.now > Self.turnMax { break }
-    } while jobs > 0 && messages > 0
+    } while unsafe jobs > 0 && messages > 0 && !hot.pointee.endsTurnEarly
     if jobs < Self.jobsPerTurn || messages < Self.messagesPerTurn {
       unsafe hot.pointee.lastWork = unsafe hot.pointee.now
     }

@@ -16,6 +16,10 @@ extension EventLoop {
     unsafe hot.pointee.turnEnds.append(handler)
   }
 
+  /// Has the loop look at its sockets after the current round of jobs. For output that waits for
+  /// the peer's answer: further rounds could only add to it.
+  package func endTurnEarly() { unsafe hot.pointee.endsTurnEarly = true }
+
   /// A handler that asks again meanwhile is told in the next round.
   @inline(__always)
   func notifyTurnEnds() {

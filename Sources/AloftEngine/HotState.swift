@@ -37,6 +37,8 @@ struct HotState: ~Copyable {
   var onEmpty: (() -> Void)?
   /// False while a host's own callbacks run on the thread, who may call us between turns.
   var inTurn = false
+  /// No further round of jobs begins in this turn.
+  var endsTurnEarly = false
   var stopped = false
   var draining = false
   /// Whose turn it is to be handed a connection.

@@ -129,6 +129,31 @@ struct PostStories {
     #expect(b.told.now.posts.count == sent + 1_000)
   }
 
+  @Test("A producer that tries again at once lets its loop look for credit in between")
+  func retrying() throws {
+    let (a, b) = try makePair { $0.postsWaitingMax = 256 << 10 }
+    defer {
+      a.stop()
+      b.stop()
+    }
+    try b.on { $0.table.holdCredit(of: $0.table.peer(named: "a")!, stream: 3) }
+    let turns = Guarded<[UInt64]>([])
+    @Sendable func postUntilRefused() {
+      guard let peer = a.table.peer(named: "b") else { return }
+      drawn(1_000).withUnsafeBytes { bytes in
+        let post = Post(mailbox: 1, tag: 0, priority: 1, bytes, holder: nil)
+        for _ in 0..<10_000 {
+          guard a.table.post(to: peer, stream: 3, post) == .accepted else { break }
+        }
+      }
+      turns.with { $0.append(a.loop.statistics.turns.load(ordering: .relaxed)) }
+      if turns.now.count < 20 { a.loop.executeUnrefused(postUntilRefused) }
+    }
+    a.loop.executeUnrefused(postUntilRefused)
+    #expect(eventually { turns.now.count == 20 })
+    #expect(Set(turns.now).count == 20)
+  }
+
   @Test("What a link takes with it is counted: dropped here, or lost at the peer's next link")
   func lost() throws {
     let (a, b) = try makePair()

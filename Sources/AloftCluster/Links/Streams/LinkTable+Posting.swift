@@ -157,6 +157,8 @@ extension LinkTable {
     guard unsafe Int(stream.pointee.queuedBytes) + size <= options.postsWaitingMax else {
       return unsafe refuse(state, number, stream)
     }
+    // The credit may be in the socket already.
+    loop.endTurnEarly()
     let fresh = Waiting(MessageBlock.allocate(count: most))
     unsafe fresh.block.header.pointee.count = 0
     unsafe fresh.name(.posts, kind: 0, sequence: stream.pointee.sequence)
@@ -186,6 +188,7 @@ extension LinkTable {
     _ stream: UnsafeMutablePointer<OutStream>
   ) -> LinkSendResult {
     unsafe counts.pointee.wouldBlocks += 1
+    loop.endTurnEarly()
     if unsafe !stream.pointee.isAwaited {
       unsafe stream.pointee.isAwaited = true
       unsafe state.pointee.awaited.append(number)

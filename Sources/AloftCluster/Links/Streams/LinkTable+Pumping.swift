@@ -331,7 +331,9 @@ extension LinkTable {
     let lead = offset == 0 ? waiting.leadBytes : 0
     let count = count - lead
     let offset = offset == 0 ? 0 : offset - waiting.leadBytes
-    let isGathered = count <= Self.gatheredMax
+    // Full blocks of posts aren't copied again, unless their headers would be TLS records of their
+    // own.
+    let isGathered: Bool = unsafe count <= (isPlain(state) ? Self.postsMax / 2 : Self.gatheredMax)
     let recordBytes = RecordHeader.bytes + (fragment == nil ? 0 : FragmentHeader.bytes)
     let headerBytes = recordBytes + lead
     let size = headerBytes + (isGathered ? count : 0)
