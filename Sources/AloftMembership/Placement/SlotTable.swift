@@ -75,7 +75,7 @@ package struct SlotTable: Hashable, Sendable {
 
 extension Slot {
   /// Calls `body` with each slot's number, in order. Without an iterator: in a debug build that
-  /// looks types up at each step, and a loop that is held for so long gets its node taken for dead.
+  /// looks types up at each step, which can delay a node until it is taken for dead.
   @inlinable @inline(__always)
   package static func forEachNumber(_ body: (Int) -> Void) {
     let end: Int = count
