@@ -9,7 +9,15 @@ import CAloft
 package func read<Value: BitwiseCopyable>(
   _ source: UnsafePointer<Value>?, or value: Value
 ) throws(AloftError) -> Value {
-  guard let source = unsafe UnsafeRawPointer(source) else { return value }
+  let source = unsafe UnsafeRawPointer(source)
+  let count = try unsafe source == nil ? 0 : knownBytes(of: source!, as: Value.self)
+  return unsafe overlaid(value, with: UnsafeRawBufferPointer(start: source, count: count))
+}
+
+/// How much of a caller's struct is known here.
+private func knownBytes<Value>(
+  of source: UnsafeRawPointer, as _: Value.Type
+) throws(AloftError) -> Int {
   let known = MemoryLayout<Value>.size
   let size = unsafe source.loadUnaligned(as: Int.self)
   // A struct's size is a multiple of its alignment; what is neither that nor of a sane size was
@@ -31,10 +39,19 @@ package func read<Value: BitwiseCopyable>(
       )
     }
   }
+  return min(size, known)
+}
+
+/// A value with other bytes at its beginning.
+///
+/// Never inlined: Swift 6.3 compiles a copy at the end of a throwing function as a jump to `memcpy`
+/// that loses the error register (swiftlang/swift#90477). `script/check codegen` finds such jumps.
+@inline(never)
+private func overlaid<Value: BitwiseCopyable>(
+  _ value: Value, with bytes: UnsafeRawBufferPointer
+) -> Value {
   var value = value
-  unsafe withUnsafeMutableBytes(of: &value) { target in
-    unsafe target.baseAddress!.copyMemory(from: source, byteCount: min(size, known))
-  }
+  unsafe withUnsafeMutableBytes(of: &value) { unsafe $0.copyMemory(from: bytes) }
   return value
 }
 
