@@ -100,6 +100,7 @@ struct aloft__loop {
   uint32_t slots_used;
   int wake_descriptor;
   int spare; // a descriptor kept so that EMFILE can still be answered
+  int spare_created; // its number in the table of the thread that created the loop
   uint32_t lingering, linger_first, linger_last; // how many; slots, NO_NEXT for none
   uint8_t idling, closing, host;
   uint8_t armed; // the turn callback comes behind the poll that is about to begin
@@ -158,8 +159,12 @@ static inline connection *slot_at(aloft__loop *loop, uint32_t slot) {
 // loop.c
 void aloft__flush(aloft__loop *loop, int final);
 void aloft__handle_closed(aloft__loop *loop);
-// libuv keeps it in the handle until uv_close.
-static inline int descriptor_of(const connection *c) { return c->poll.io_watcher.fd; }
+// libuv keeps it in the handle until uv_close; afterwards this is -1.
+static inline int descriptor_of(const connection *c) {
+  uv_os_fd_t descriptor = -1;
+  (void)uv_fileno((const uv_handle_t *)&c->poll, &descriptor);
+  return descriptor;
+}
 static inline aloft__event *event_add(aloft__loop *loop, uint8_t kind, uint32_t slot) {
   if (loop->event_count == loop->options.events_max) aloft__flush(loop, 0);
   aloft__event *event = &loop->events[loop->event_count++];

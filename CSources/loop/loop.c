@@ -115,7 +115,7 @@ int aloft__loop_create(const aloft__options *options, uv_loop_t *host,
   loop->uv = host != NULL ? host : &loop->own;
   loop->linger_first = loop->linger_last = NO_NEXT;
   loop->wake_descriptor = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-  loop->spare = open("/dev/null", O_RDONLY | O_CLOEXEC);
+  loop->spare = loop->spare_created = open("/dev/null", O_RDONLY | O_CLOEXEC);
   int status = loop->spare < 0 || loop->wake_descriptor < 0 ? -errno : loop_memory(loop);
   if (status == 0 && host == NULL) status = uv_loop_init(&loop->own);
   if (status != 0) {
@@ -153,15 +153,6 @@ void aloft__loop_stop(aloft__loop *loop) { uv_stop(loop->uv); }
 // and a sender that was taken off its core for the loop's sake is long in coming back.
 void aloft__loop_wake(aloft__loop *loop) { eventfd_write(loop->wake_descriptor, 1); }
 
-void aloft__loop_descriptors(const aloft__loop *loop, int descriptors[ALOFT__OWN_DESCRIPTORS]) {
-  descriptors[0] = uv_backend_fd(loop->uv);
-  descriptors[1] = loop->uv->async_io_watcher.fd;
-  descriptors[2] = loop->wake_descriptor;
-  descriptors[3] = loop->spare;
-  descriptors[4] = loop->uv->signal_pipefd[0];
-  descriptors[5] = loop->uv->signal_pipefd[1];
-}
-
 void aloft__loop_arena(const aloft__loop *loop, const uint8_t **base, uint32_t *bytes) {
   *base = loop->arena;
   *bytes = loop->options.arena_bytes;
@@ -185,10 +176,9 @@ void aloft__handle_closed(aloft__loop *loop) {
 
 static void on_own_closed(uv_handle_t *handle) { aloft__handle_closed(handle->data); }
 
-void aloft__loop_close(aloft__loop *loop, void (*closed)(void *context), void *context) {
+// Closes all handles. A loop of ours runs until they are gone.
+static void close_handles(aloft__loop *loop) {
   loop->closing = 1;
-  loop->closed = closed;
-  loop->closed_context = context;
   for (uint16_t i = 0; i < LISTENERS_MAX; i++) {
     if (loop->listeners[i] != NULL) aloft__listener_close(loop, i);
   }
@@ -209,8 +199,19 @@ void aloft__loop_close(aloft__loop *loop, void (*closed)(void *context), void *c
   uv_close((uv_handle_t *)&loop->idle, on_own_closed);
   uv_close((uv_handle_t *)&loop->timer, on_own_closed);
   uv_close((uv_handle_t *)&loop->wake, on_own_closed);
+  while (!loop->host && loop->handles_open > 0) uv_run(&loop->own, UV_RUN_ONCE);
+}
+
+void aloft__loop_leave(aloft__loop *loop) {
+  close_handles(loop);
+  loop->spare = loop->spare_created;
+}
+
+void aloft__loop_close(aloft__loop *loop, void (*closed)(void *context), void *context) {
+  loop->closed = closed;
+  loop->closed_context = context;
+  if (!loop->closing) close_handles(loop);
   if (loop->host) return;
-  while (loop->handles_open > 0) uv_run(&loop->own, UV_RUN_ONCE);
   int status = uv_loop_close(&loop->own);
   assert(status == 0);
   (void)status;

@@ -35,8 +35,6 @@ package final class LoopGroup: @unchecked Sendable {
   /// Connections of all loops, which the shim counts for as long as their threads live.
   private let connectionsOpen: UnsafeMutablePointer<UInt32>
   private var threads: [uv_thread_t] = []
-  /// By loop, if each thread has a descriptor table of its own: what it can't close here.
-  private let descriptorsLeft: [[Int32]]
   private let running = Atomic<Int>(0)
   private let joined = Atomic<Bool>(false)
   private let next = Atomic<Int>(0)
@@ -54,7 +52,6 @@ package final class LoopGroup: @unchecked Sendable {
     self.options = options
     var loops: [EventLoop] = []
     var drivers: [UVDriver] = []
-    var descriptorsLeft: [[Int32]] = []
     let connectionsOpen = UnsafeMutablePointer<UInt32>.allocate(capacity: 1)
     unsafe connectionsOpen.initialize(to: 0)
     unsafe self.connectionsOpen = unsafe connectionsOpen
@@ -64,7 +61,6 @@ package final class LoopGroup: @unchecked Sendable {
         let driver = unsafe try UVDriver(
           connectionsMax: perLoop, open: connectionsOpen, openMax: options.connectionsMax)
         drivers.append(driver)
-        if options.privateDescriptors { descriptorsLeft.append(contentsOf: [driver.descriptors]) }
         var loopOptions = options.loop
         loopOptions.connectionsMax = perLoop
         let loop = try EventLoop(
@@ -81,7 +77,6 @@ package final class LoopGroup: @unchecked Sendable {
     names = Names(loops: loops)
     self.loops = loops
     self.drivers = drivers
-    self.descriptorsLeft = descriptorsLeft
     try start()
   }
 
@@ -215,7 +210,7 @@ package final class LoopGroup: @unchecked Sendable {
     loop.enterThread()
     drivers[position].run()
     loop.end()
-    drivers[position].close()
+    if options.privateDescriptors { drivers[position].leave() } else { drivers[position].close() }
     loop.leaveThread()
     if running.subtract(1, ordering: .acquiringAndReleasing).newValue == 0 { didEnd() }
   }
@@ -240,10 +235,7 @@ package final class LoopGroup: @unchecked Sendable {
     guard !joined.exchange(true, ordering: .acquiringAndReleasing) else { return }
     for index in threads.indices {
       _ = unsafe aloft__thread_join(&threads[index])
-      guard descriptorsLeft.indices.contains(index) else { continue }
-      for descriptor in descriptorsLeft[index] where descriptor >= 0 {
-        _ = Glibc.close(descriptor)
-      }
+      if options.privateDescriptors { drivers[index].close() }
     }
     for loop in loops { loop.forgetSiblings() }
   }

@@ -82,12 +82,11 @@ package final class UVDriver: Driver, @unchecked Sendable {
     unsafe aloft__loop_close(loop, nil, nil)
   }
 
-  /// Those that the loop holds from its creation on.
-  var descriptors: [Int32] {
-    unsafe withUnsafeTemporaryAllocation(of: Int32.self, capacity: Int(ALOFT__OWN_DESCRIPTORS)) {
-      unsafe aloft__loop_descriptors(loop, $0.baseAddress!)
-      return unsafe Array($0)
-    }
+  /// Ends the loop on a thread with a descriptor table of its own. `close` follows in the
+  /// creator's table.
+  func leave() {
+    endWaking()
+    unsafe aloft__loop_leave(loop)
   }
 
   package func whenClosed(_ action: @escaping () -> Void) { onClosed = action }

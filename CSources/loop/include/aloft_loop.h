@@ -188,10 +188,10 @@ int aloft__unshare_descriptors(void);
 // Whether a thread may have one: containers forbid it at times. 0, or what the system says. Blocks
 // for as long as a thread takes to come and go.
 int aloft__may_unshare_descriptors(void);
-// A loop has descriptors from its creation on, and closes them at its end. One whose thread has a
-// table of its own closes them there alone: these are the same in the table of who created it.
-#define ALOFT__OWN_DESCRIPTORS 6
-void aloft__loop_descriptors(const aloft__loop *loop, int descriptors[ALOFT__OWN_DESCRIPTORS]);
+// Ends a loop on a thread with a table of its own, which goes away with that thread. The creator's
+// table still has the descriptors that the loop began with, and only libuv knows them all: so
+// aloft__loop_close follows there, when the thread has been joined.
+void aloft__loop_leave(aloft__loop *loop);
 // Nanoseconds of CLOCK_MONOTONIC.
 uint64_t aloft__now(void);
 int aloft__parse_address(const char *host, uint16_t port, struct sockaddr_storage *out,
