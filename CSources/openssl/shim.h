@@ -86,3 +86,17 @@ static inline int aloft__ssl_use(SSL *ssl, X509 *certificate, EVP_PKEY *key, X50
 static inline int aloft__ssl_add_chain(SSL_CTX *context, X509 *certificate) {
   return (int)SSL_CTX_add1_chain_cert(context, certificate);
 }
+
+// Seconds until the first certificate of the peer's verified chain expires, and at most `most`.
+static inline int64_t aloft__ssl_chain_seconds_left(const SSL *ssl, int64_t most) {
+  STACK_OF(X509) *chain = SSL_get0_verified_chain(ssl);
+  for (int i = 0; i < sk_X509_num(chain); i++) {
+    int days, seconds;
+    if (!ASN1_TIME_diff(&days, &seconds, NULL, X509_get0_notAfter(sk_X509_value(chain, i)))) {
+      return 0;
+    }
+    int64_t left = (int64_t)days * 86400 + seconds;
+    if (left < most) most = left;
+  }
+  return most;
+}

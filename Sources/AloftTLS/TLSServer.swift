@@ -107,6 +107,7 @@ final class TLSServerContext: TLSContext, @unchecked Sendable {
   private let certificates = Mutex<[TLSCertificate]>([])
   fileprivate let protocols: [[UInt8]]
   fileprivate let tickets: TicketKeys
+  fileprivate let clock: @Sendable () -> Int
 
   init(_ options: TLSServer.Options) throws(AloftError) {
     // RFC 8446, 4.6.1, has the maximum.
@@ -118,15 +119,16 @@ final class TLSServerContext: TLSContext, @unchecked Sendable {
     }
     let lifetime = Int(options.ticketLifetime.components.seconds)
     tickets = TicketKeys(period: lifetime, secret: options.ticketSecret, clock: options.clock)
+    clock = options.clock
     _ = try Self.wireForm(options.protocols)
     protocols = options.protocols.map { Array($0.utf8) }
     try super.init(
       versionMin: options.versionMin, isClient: false, recordsPerKey: options.recordsPerKey)
     let this = unsafe Unmanaged.passUnretained(self).toOpaque()
+    let demands = try Resumption.context(for: options)
     use { context in
-      // A ticket is good here alone, also if clients are to show certificates.
-      let name = Array("aloft".utf8)
-      _ = unsafe SSL_CTX_set_session_id_context(context, name, UInt32(name.count))
+      _ = unsafe SSL_CTX_set_session_id_context(context, demands, UInt32(demands.count))
+      _ = unsafe SSL_CTX_set_session_ticket_cb(context, setDeadline, checkDeadline, this)
       _ = unsafe SSL_CTX_set_timeout(context, lifetime)
       _ = unsafe SSL_CTX_set_tlsext_ticket_key_evp_cb(context, useTicketKey)
       unsafe SSL_CTX_set_cert_cb(context, chooseCertificate, this)
@@ -178,6 +180,21 @@ private func chooseCertificate(_ ssl: OpaquePointer?, _ server: UnsafeMutableRaw
   guard let ssl = unsafe ssl, let server = unsafe server else { return 0 }
   let context = unsafe Unmanaged<TLSServerContext>.fromOpaque(server).takeUnretainedValue()
   return unsafe context.show(on: ssl) ? 1 : 0
+}
+
+private func setDeadline(_ ssl: OpaquePointer?, _ server: UnsafeMutableRawPointer?) -> Int32 {
+  guard let ssl = unsafe ssl, let server = unsafe server else { return 0 }
+  let context = unsafe Unmanaged<TLSServerContext>.fromOpaque(server).takeUnretainedValue()
+  return unsafe Resumption.setDeadline(of: ssl, now: context.clock()) ? 1 : 0
+}
+
+private func checkDeadline(
+  _: OpaquePointer?, _ session: OpaquePointer?, _: UnsafePointer<UInt8>?, _: Int,
+  _ status: SSL_TICKET_STATUS, _ server: UnsafeMutableRawPointer?
+) -> SSL_TICKET_RETURN {
+  guard let server = unsafe server else { return SSL_TICKET_RETURN_ABORT }
+  let context = unsafe Unmanaged<TLSServerContext>.fromOpaque(server).takeUnretainedValue()
+  return unsafe Resumption.verdict(on: session, status: status, now: context.clock())
 }
 
 private func useTicketKey(

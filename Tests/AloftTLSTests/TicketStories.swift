@@ -12,6 +12,7 @@ import Testing
       import socket, ssl, sys
       context = ssl.create_default_context(cafile=sys.argv[1])
       context.maximum_version = ssl.TLSVersion[sys.argv[2]]
+      if len(sys.argv) > 3: context.load_cert_chain(sys.argv[3], sys.argv[4])
       session = None
       for port in sys.stdin:
         raw = socket.create_connection(("127.0.0.1", int(port)))
@@ -24,9 +25,10 @@ import Testing
       """
     private let client: Dialogue
 
-    init(_ version: String) throws {
+    init(_ version: String, as name: String? = nil) throws {
       let ca = Certificates.authority.path("ca.pem")
-      client = try Dialogue(["python3", "-c", Self.script, ca, version])
+      let files = (name.map { ["\($0).pem", "\($0).key"] } ?? []).map(Certificates.authority.path)
+      client = try Dialogue(["python3", "-c", Self.script, ca, version] + files)
     }
 
     func isResumed(_ address: SocketAddress) throws -> Bool {
@@ -84,6 +86,61 @@ import Testing
       let client = try Returning("TLSv1_3")
       let resumed = try [0, 1, 0, 1, 2, 2, 0, 3].map { try client.isResumed(addresses[$0]) }
       #expect(resumed == [false, true, true, true, false, true, false, false])
+    }
+  }
+
+  @Test("A session is resumed only where the same is demanded of clients", arguments: [2, 3])
+  func demands(version: Int) async throws {
+    let trusted = try Certificates.trusted
+    let wider = try TLSAuthorities(
+      pem: ["ca.pem", "other.pem"].flatMap {
+        try Data(contentsOf: URL(fileURLWithPath: Certificates.authority.path($0)))
+      })
+    let demands: [(TLSAuthorities?, isOptional: Bool)] = [
+      (nil, false), (trusted, true), (trusted, false), (trusted, false), (wider, false),
+    ]
+    try await Runtime.with(.init(eventLoops: 1)) { runtime in
+      let client = try Returning("TLSv1_\(version)", as: "alice")
+      var resumed: [Bool] = []
+      for (authorities, isOptional) in demands {
+        let options = try Certificates.server {
+          $0.ticketSecret = Array(0..<32)
+          $0.clientAuthorities = authorities
+          $0.allowsAnonymousClients = isOptional
+        }
+        let listener = try await runtime.listen(
+          on: .init("127.0.0.1", 0), options: options, serve: echo)
+        resumed.append(try client.isResumed(listener.address))
+      }
+      #expect(resumed == [false, false, false, true, false])
+    }
+  }
+
+  @Test(
+    "Renewed tickets end with the client's certificate, or else after seven days",
+    arguments: [2, 3], [nil, "alice"])
+  func deadline(version: Int, name: String?) async throws {
+    let time = Guarded(1_700_000_000)
+    let options = try Certificates.server {
+      $0.ticketLifetime = .seconds(86_400)
+      $0.clock = { time.now }
+      $0.clientAuthorities = try Certificates.trusted
+      $0.allowsAnonymousClients = true
+    }
+    try await Runtime.with(.init(eventLoops: 1)) { runtime in
+      let address = try await runtime.listen(
+        on: .init("127.0.0.1", 0), options: options, serve: echo
+      ).address
+      let client = try Returning("TLSv1_\(version)", as: name)
+      #expect(try !client.isResumed(address))
+      // The tests' certificates are valid for two days.
+      for _ in 1..<(name == nil ? 7 : 2) {
+        time.with { $0 += 86_400 }
+        #expect(try client.isResumed(address))
+      }
+      time.with { $0 += 86_400 }
+      #expect(try !client.isResumed(address))
+      #expect(try client.isResumed(address))
     }
   }
 
