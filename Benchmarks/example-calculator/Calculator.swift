@@ -4,8 +4,8 @@ import AloftMCP
 
 /// What the tool below is called with. Clients see it as a JSON schema.
 struct Numbers: ToolArguments {
-  @Argument("One number") var a: Double
-  @Argument("Another one") var b: Double
+  @ToolArgument("One number") var a: Double
+  @ToolArgument("Another one") var b: Double
 }
 
 @main

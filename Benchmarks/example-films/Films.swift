@@ -7,8 +7,8 @@ import Synchronization
 
 /// What the tools below are called with.
 struct Film: ToolArguments {
-  @Argument("The film's title") var title: String
-  @Argument("Milliseconds for each step, up to 60,000") var pace = 1_000
+  @ToolArgument("The film's title") var title: String
+  @ToolArgument("Milliseconds for each step, up to 60,000") var pace = 1_000
 
   func step() async throws { try await Task.sleep(for: .milliseconds(min(pace, 60_000))) }
 }

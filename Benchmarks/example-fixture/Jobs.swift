@@ -3,24 +3,24 @@ import AloftMCP
 // Tools whose calls may become tasks.
 
 struct Greeting: ToolArguments {
-  @Argument("Whom to greet") var name: String
+  @ToolArgument("Whom to greet") var name: String
 }
 
 struct Computation: ToolArguments {
-  @Argument("How long it takes") var seconds = 1.0
-  @Argument("What it is called") var label = "computation"
+  @ToolArgument("How long it takes") var seconds = 1.0
+  @ToolArgument("What it is called") var label = "computation"
 }
 
 struct File: ToolArguments {
-  @Argument("The file to delete") var filename: String
+  @ToolArgument("The file to delete") var filename: String
 }
 
 struct Confirmation: ToolArguments {
-  @Argument("Whether to go on") var confirm: Bool
+  @ToolArgument("Whether to go on") var confirm: Bool
 }
 
 struct Name: ToolArguments {
-  @Argument("A name") var name: String
+  @ToolArgument("A name") var name: String
 }
 
 func addTasks(to server: ToolServer) {

@@ -3,12 +3,12 @@ import AloftMCP
 // Resources and prompts.
 
 struct Arguments: ToolArguments {
-  @Argument("First test argument") var arg1: String
-  @Argument("Second test argument") var arg2: String
+  @ToolArgument("First test argument") var arg1: String
+  @ToolArgument("Second test argument") var arg2: String
 }
 
 struct Address: ToolArguments {
-  @Argument("URI of the resource to embed") var resourceUri: String
+  @ToolArgument("URI of the resource to embed") var resourceUri: String
 }
 
 func addResources(to server: ToolServer) {

@@ -3,11 +3,11 @@ import AloftMCP
 // Tools that ask their client once: its user, its model.
 
 struct Message: ToolArguments {
-  @Argument("The message to show the user") var message: String
+  @ToolArgument("The message to show the user") var message: String
 }
 
 struct ModelPrompt: ToolArguments {
-  @Argument("The prompt to send to the model") var prompt: String
+  @ToolArgument("The prompt to send to the model") var prompt: String
 }
 
 /// A question to the user by a form with these fields.

@@ -78,6 +78,9 @@ public struct EventLoop: Sendable, Hashable {
   public func hash(into hasher: inout Hasher) { hasher.combine(ObjectIdentifier(core)) }
 }
 
+/// ``Timer`` under a name that Foundation doesn't have, too.
+public typealias LoopTimer = Timer
+
 /// A timer of an event loop: a value of eight bytes, which doesn't keep the timer alive. All calls
 /// must be made on that loop's thread.
 public struct Timer: Hashable, Sendable {

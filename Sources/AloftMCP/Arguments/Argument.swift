@@ -2,9 +2,9 @@
 ///
 /// ```swift
 /// struct Search: ToolArguments {
-///   @Argument("The customer's name") var customer: String
-///   @Argument("How many orders at most") var limit = 20
-///   @Argument("Only orders since this day, as 2026-12-31") var since: String?
+///   @ToolArgument("The customer's name") var customer: String
+///   @ToolArgument("How many orders at most") var limit = 20
+///   @ToolArgument("Only orders since this day, as 2026-12-31") var since: String?
 /// }
 /// ```
 @propertyWrapper
@@ -63,6 +63,9 @@ public struct Argument<Value: ArgumentValue>: Decodable, Sendable {
     }
   }
 }
+
+/// ``Argument`` under a name that ArgumentParser doesn't have, too.
+public typealias ToolArgument = Argument
 
 /// What is said of an argument, of whatever type.
 protocol DeclaredArgument: AnyObject, Sendable {

@@ -4,7 +4,7 @@ internal import Synchronization
 ///
 /// ```swift
 /// struct Sum: ToolArguments {
-///   @Argument("The numbers to add") var numbers: [Double]
+///   @ToolArgument("The numbers to add") var numbers: [Double]
 /// }
 ///
 /// let server = ToolServer("calculator", version: "1.0")
