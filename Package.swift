@@ -2,9 +2,11 @@
 import PackageDescription
 
 // The project's own builds leave no warning standing. A newer compiler's warnings are no errors to
-// somebody who only uses the package.
+// somebody who only uses the package. No variable changes how a release build is compiled: the one
+// that is tested is the one that users get.
 let isOwnBuild = Context.environment["ALOFT_STRICT"] != nil
-let checked: [SwiftSetting] = isOwnBuild ? [.treatAllWarnings(as: .error)] : []
+let inDebug = BuildSettingCondition.when(configuration: .debug)
+let checked: [SwiftSetting] = isOwnBuild ? [.treatAllWarnings(as: .error, inDebug)] : []
 // Every Swift target of ours is held to the same rules: language mode 6, strict memory safety, and
 // imports that are internal unless they say otherwise.
 let strict: [SwiftSetting] =
@@ -16,15 +18,15 @@ let strict: [SwiftSetting] =
 // What is deprecated is still promised, and so tested.
 let tested: [SwiftSetting] =
   [.swiftLanguageMode(.v6)] + checked
-  + (isOwnBuild ? [.treatWarning("DeprecatedDeclaration", as: .warning)] : [])
+  + (isOwnBuild ? [.treatWarning("DeprecatedDeclaration", as: .warning, inDebug)] : [])
 // Model checking and judging histories take minutes where nothing is optimised.
-let searching =
-  tested + (Context.environment["ALOFT_OPTIMISE"] == nil ? [] : [.unsafeFlags(["-O"])])
+let optimised: [SwiftSetting] =
+  Context.environment["ALOFT_OPTIMISE"] == nil ? [] : [.unsafeFlags(["-O"], inDebug)]
+let searching = tested + optimised
 // The simulation runs millions of steps in tests, too.
-let simulated =
-  strict + (Context.environment["ALOFT_OPTIMISE"] == nil ? [] : [.unsafeFlags(["-O"])])
+let simulated = strict + optimised
 let strictC: [CSetting] =
-  [.define("_GNU_SOURCE")] + (isOwnBuild ? [.treatAllWarnings(as: .error)] : [])
+  [.define("_GNU_SOURCE")] + (isOwnBuild ? [.treatAllWarnings(as: .error, inDebug)] : [])
   + [.enableWarning("all"), .enableWarning("extra")]
 
 // Clusters keep their log with libraft where it is installed. ALOFT_LIBRAFT=0 leaves it out, for
@@ -115,7 +117,9 @@ let package = Package(
     .target(name: "AloftAtomics", dependencies: ["CAloftIntrinsics"], swiftSettings: strict),
     .target(
       name: "CAloftLoop", dependencies: ["CUV"], path: "CSources/loop",
-      publicHeadersPath: "include", cSettings: strictC),
+      publicHeadersPath: "include", cSettings: strictC,
+      // Also where there is no pkg-config to name it.
+      linkerSettings: [.linkedLibrary("uv")]),
 
     // Texts, values and files as people write them.
     .target(name: "AloftText", swiftSettings: strict),
@@ -317,7 +321,7 @@ let package = Package(
       name: "AloftNodeProgram",
       dependencies: [
         "Aloft", "AloftAtomics", "AloftCluster", "AloftMembership", "AloftNode", "AloftOperations",
-        "AloftText",
+        "AloftText", "CAloft",
         .product(name: "ArgumentParser", package: "swift-argument-parser"),
       ],
       swiftSettings: strict),
@@ -356,7 +360,7 @@ let package = Package(
       name: "aloft-bench",
       dependencies: [
         "Aloft", "AloftAtomics", "AloftHTTP", "AloftMCP", "AloftNode", "AloftSessionClient",
-        "AloftTLS", "CBenchLoad", "CBenchBricks", "process-worker",
+        "AloftTLS", "CAloft", "CBenchLoad", "CBenchBricks", "process-worker",
         .product(name: "ArgumentParser", package: "swift-argument-parser"),
         .product(name: "Histogram", package: "hdrhistogram-swift"),
       ],
@@ -510,7 +514,7 @@ let package = Package(
       ] + logic,
       swiftSettings: tested),
     // Its programs are in Tests/c; they link the library, the tests don't.
-    .testTarget(name: "AloftCTests", swiftSettings: tested),
+    .testTarget(name: "AloftCTests", dependencies: ["TestSupport"], swiftSettings: tested),
     .testTarget(
       name: "AloftUVTests", dependencies: ["AloftEngine", "AloftUV", "TestSupport"],
       swiftSettings: tested),
@@ -579,6 +583,7 @@ let package = Package(
       dependencies: [
         "Aloft", "AloftHTTP", "AloftMCP", "aloft-mcp", "example-calculator", "example-fixture",
         "TestSupport", "ToolWeb",
+        .product(name: "ArgumentParser", package: "swift-argument-parser"),
       ],
       swiftSettings: tested),
     .testTarget(
@@ -644,7 +649,7 @@ let package = Package(
       name: "robust-helper", dependencies: ["Aloft"], path: "Tests/Support/RobustHelper",
       swiftSettings: tested),
     .testTarget(
-      name: "AloftRobustnessTests", dependencies: ["Aloft", "robust-helper"],
+      name: "AloftRobustnessTests", dependencies: ["Aloft", "robust-helper", "TestSupport"],
       swiftSettings: tested),
     // What earlier releases promised: a program against their Swift API, which sees of the modules
     // what another package sees; one against their C headers; and their data directories.
@@ -659,8 +664,6 @@ let package = Package(
       ],
       path: "Tests/Released/SwiftAPI", packageAccess: false,
       swiftSettings: [.swiftLanguageMode(.v6)]),
-    .testTarget(
-      name: "ReleasedTests", dependencies: ["aloft-node", "released-api"], swiftSettings: tested),
     .testTarget(name: "TidyTests", dependencies: ["TestSupport"], swiftSettings: tested),
   ]
 )

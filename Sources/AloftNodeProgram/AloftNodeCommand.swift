@@ -14,7 +14,7 @@ struct AloftNodeCommand: AsyncParsableCommand {
       (`ALOFT_NODE_NAME=a`). The command line takes precedence over the environment, and that over \
       the file.
       """,
-    version: "aloft-node \(version)",
+    version: "aloft-node \(aloftVersion)",
     subcommands: [
       RunCommand.self, CheckConfigCommand.self, StatusCommand.self, MembersCommand.self,
       SlotsCommand.self, MetricsCommand.self, TopCommand.self,
@@ -22,9 +22,6 @@ struct AloftNodeCommand: AsyncParsableCommand {
       LeaveCommand.self, TokenCommand.self, BackupCommand.self, RestoreCommand.self,
       RecoverCommand.self, ConvertLogCommand.self,
     ])
-
-  /// The version in `include/aloft/base.h`.
-  static let version = "0.1.0"
 
   static func main() async {
     Descriptors.prepare()

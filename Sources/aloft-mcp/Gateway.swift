@@ -1,4 +1,5 @@
 import AloftMCP
+import AloftNodeProgram
 import Synchronization
 
 /// Clients over HTTP on one side, processes of the server program on the other.
@@ -72,7 +73,7 @@ final class Gateway: Sendable {
 
   private static let handshake: JSON = [
     "protocolVersion": .string(Revision.legacy[0]), "capabilities": [:],
-    "clientInfo": ["name": "aloft-mcp", "version": .string(AloftMCPCommand.version)],
+    "clientInfo": ["name": "aloft-mcp", "version": .string(aloftVersion)],
   ]
 
   /// Ends all sessions and processes.

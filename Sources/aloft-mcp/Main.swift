@@ -1,6 +1,7 @@
 import Aloft
 import AloftMCP
 import AloftNodeProgram
+import AloftText
 import ArgumentParser
 
 @main
@@ -13,10 +14,7 @@ struct AloftMCPCommand: AsyncParsableCommand {
       is started again when it ends, without its client noticing. Clients without a session share \
       other processes. SIGTERM and SIGINT end the gateway when the calls under way are answered.
       """,
-    version: "aloft-mcp \(version)")
-
-  /// That of `include/aloft/base.h`.
-  static let version = "0.1.0"
+    version: "aloft-mcp \(aloftVersion)")
 
   @Option(help: "The server's command, as a line for the shell: \"python server.py\".")
   var command: String
@@ -28,16 +26,11 @@ struct AloftMCPCommand: AsyncParsableCommand {
   @Option(help: "Processes that are shared, 1 to 100.") var processes = 1
   @Option(help: "Processes that run already and wait for a session, 0 to 100.") var spares = 1
   @Option(help: "Most sessions at a time.") var sessions = 100
-  @Option(help: "A session ends when it has not been used for this time.", transform: Time.init)
-  var idle = Time.hours(1)
-  @Option(
-    help: "A call fails when the server has said nothing about it for this time.",
-    transform: Time.init)
-  var silence = Time.minutes(15)
-  @Option(help: "How long a process may take to start.", transform: Time.init)
-  var start = Time.seconds(60)
-  @Option(help: "How long calls may still take when the gateway is ended.", transform: Time.init)
-  var drain = Time.seconds(10)
+  @Option(help: "A session ends when it has not been used for this time.") var idle = "1h"
+  @Option(help: "A call fails when the server has said nothing about it for this time.")
+  var silence = "15m"
+  @Option(help: "How long a process may take to start.") var start = "60s"
+  @Option(help: "How long calls may still take when the gateway is ended.") var drain = "10s"
   @Option(
     help: """
       Admits only clients with a bearer token of this file: a line for each client, with its \
@@ -65,6 +58,9 @@ struct AloftMCPCommand: AsyncParsableCommand {
     ] where !range.contains(value) {
       throw ValidationError(
         "--\(name) must be between \(range.lowerBound) and \(range.upperBound), not \(value)")
+    }
+    for (name, text) in [("idle", idle), ("silence", silence), ("start", start), ("drain", drain)] {
+      _ = try duration(text, name)
     }
     guard clientSessions ?? 1 > 0, clientSessions == nil || tokenFile != nil else {
       throw ValidationError("--client-sessions must be at least 1, and needs --token-file")
@@ -96,15 +92,28 @@ struct AloftMCPCommand: AsyncParsableCommand {
     let servers = try Runtime()
     let launcher = Launcher(
       command, spares: share ? 0 : spares, below: try await servers.supervise())
-    let gateway = Gateway(launcher, http, limits: limits, isShared: share)
+    let gateway = Gateway(launcher, http, limits: try limits, isShared: share)
     let service = Service(
       gateway: gateway, web: try Runtime(), servers: servers, address: address, path: path,
       tls: tls, node: node)
-    try await service.run(processes: processes, drain: drain.duration)
+    try await service.run(processes: processes, drain: duration(drain, "drain"))
   }
 
   private var limits: Gateway.Limits {
-    Gateway.Limits(start: start.duration, silence: silence.duration)
+    get throws {
+      try Gateway.Limits(start: duration(start, "start"), silence: duration(silence, "silence"))
+    }
+  }
+
+  /// A time as `aloft-node` takes it: in seconds, unless it has a unit.
+  private func duration(_ text: String, _ name: String) throws -> Duration {
+    let possible: ClosedRange<Duration> = .milliseconds(1) ... .seconds(1_000_000 * 3_600)
+    guard let duration = Written.duration(text, unit: .seconds(1)), possible.contains(duration)
+    else {
+      throw ValidationError(
+        "--\(name) must be a time from 1ms to 1000000h, such as 500ms, 30s or 15m, not '\(text)'")
+    }
+    return duration
   }
 
   private var http: ToolServer.HTTPOptions {
@@ -117,7 +126,7 @@ struct AloftMCPCommand: AsyncParsableCommand {
       }
       var limits = ToolServer.SessionOptions()
       limits.countMax = sessions
-      limits.idleTimeout = idle.duration
+      limits.idleTimeout = try duration(idle, "idle")
       options.sessions = limits
       return options
     }

@@ -20,7 +20,7 @@ struct ImportTests {
   ])
   private static let nodeProgram: Set<String> = system.union([
     "Aloft", "AloftAtomics", "AloftCluster", "AloftMembership", "AloftNode", "AloftOperations",
-    "AloftText", "ArgumentParser",
+    "AloftText", "ArgumentParser", "CAloft",
   ])
 
   /// Tools on a cluster, for C.

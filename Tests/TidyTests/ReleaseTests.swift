@@ -14,7 +14,7 @@ struct ReleaseTests {
     let folder = FileManager.default.temporaryDirectory
       .appendingPathComponent("aloft-release-\(UUID().uuidString)")
     defer { try? FileManager.default.removeItem(at: folder) }
-    for path in ["script/release", "include/aloft/base.h"] {
+    for path in ["script/release", "script/parts/version", "include/aloft/base.h"] {
       let copy = folder.appendingPathComponent(path)
       try FileManager.default.createDirectory(
         at: copy.deletingLastPathComponent(), withIntermediateDirectories: true)
@@ -37,7 +37,12 @@ struct ReleaseTests {
     _ = try Self.git("add", ".", at: folder)
     _ = try Self.git("commit", "-q", "-m", "a", at: folder)
     #expect(!release(), "there is no section for the version")
-    try "## [\(version)]\n".write(to: log, atomically: true, encoding: .utf8)
+    try "## [Unreleased]\n\n- Later.\n\n## [\(version)]\n"
+      .write(to: log, atomically: true, encoding: .utf8)
+    _ = try Self.git("commit", "-q", "-a", "-m", "later", at: folder)
+    #expect(!release(), "there are changes since that version")
+    try "## [Unreleased]\n\n## [\(version)]\n\n- A change.\n"
+      .write(to: log, atomically: true, encoding: .utf8)
     #expect(!release(), "there is a change that is not committed")
     _ = try Self.git("commit", "-q", "-a", "-m", "b", at: folder)
     #expect(release())
@@ -48,7 +53,7 @@ struct ReleaseTests {
   @Test("README has the lines by which a package depends on this one")
   func readme() throws {
     let text = try Checkout.current.text("README.md").text
-    #expect(text.contains(".package(url: \"") && text.contains("from: \""))
+    #expect(text.contains(".package(url: \"") && text.contains("branch: \"main\""))
     #expect(text.contains(".product(name: \"Aloft\", package: \"aloft\")"))
   }
 }

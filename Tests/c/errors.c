@@ -13,7 +13,9 @@ static aloft_callbacks none;
 static void test_words(void) {
   CHECK(aloft_last_error_message()[0] == '\0');
   CHECK(aloft_version() == ALOFT_VERSION);
-  CHECK(strcmp(aloft_version_string(), "0.1.0") == 0);
+  char version[32];
+  sprintf(version, "%d.%d.%d", ALOFT_VERSION_MAJOR, ALOFT_VERSION_MINOR, ALOFT_VERSION_PATCH);
+  CHECK(strcmp(aloft_version_string(), version) == 0);
   CHECK(strcmp(aloft_err_name(ALOFT_ECLOSED), "ECLOSED") == 0);
   CHECK(strcmp(aloft_err_name(0), "OK") == 0);
   CHECK(strcmp(aloft_err_name(-EXDEV), "EXDEV") == 0); // the system's, not in our list
