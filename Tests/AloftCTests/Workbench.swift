@@ -1,5 +1,6 @@
 import Foundation
 import Testing
+import var TestSupport.productsUnderTest
 
 /// Where the C programs are made: the compilers, the library of this build, a place for what they
 /// make.
@@ -23,9 +24,7 @@ enum Workbench {
   static let root = URL(fileURLWithPath: #filePath)
     .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
 
-  /// SwiftPM puts the products beside the test runner.
-  static let products = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath()
-    .deletingLastPathComponent()
+  static let products = productsUnderTest
 
   static let library = products.appendingPathComponent("libAloftC.so")
   /// The one with encryption, which has all of the other in itself.

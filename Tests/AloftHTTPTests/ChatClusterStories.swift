@@ -1,6 +1,7 @@
 // The chat on three nodes, as processes that are killed, with real browsers.
 import Foundation
 import Testing
+import var TestSupport.productsUnderTest
 import func TestSupport.freePorts
 
 /// Three nodes of the chat, and a browser that looks at them.
@@ -14,8 +15,7 @@ private final class ChatRoom {
     folder = FileManager.default.temporaryDirectory
       .appendingPathComponent("aloft-chat-\(UUID().uuidString)")
     try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
-    let program = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath()
-      .deletingLastPathComponent().appendingPathComponent("example-chat-cluster")
+    let program = productsUnderTest.appendingPathComponent("example-chat-cluster")
     let ports = try freePorts(2)
     port = ports[0]
     browser = try Browser(

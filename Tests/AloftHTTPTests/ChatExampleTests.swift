@@ -1,11 +1,11 @@
 import Aloft
 import Foundation
 import Testing
+import var TestSupport.productsUnderTest
 
 /// The examples of a chat, each as a process of its own with two who talk.
 @Suite(.timeLimit(.minutes(2))) struct ChatExampleTests {
-  private static let products = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath()
-    .deletingLastPathComponent()
+  private static let products = productsUnderTest
 
   @Test("Who is in the chat hears everybody, and what is written stays as it is")
   func chat() async throws {

@@ -4,11 +4,11 @@ import Aloft
 @testable import AloftMCP
 import Foundation
 import Testing
+import var TestSupport.productsUnderTest
 import ToolWeb
 
 @Suite(.timeLimit(.minutes(5))) struct FixtureTests {
-  private static let program = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath()
-    .deletingLastPathComponent().appendingPathComponent("example-fixture")
+  private static let program = productsUnderTest.appendingPathComponent("example-fixture")
 
   private static let able =
     #"{"elicitation":{},"sampling":{},"roots":{},"#

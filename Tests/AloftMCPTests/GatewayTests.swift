@@ -3,6 +3,7 @@
 import Aloft
 import Foundation
 import Testing
+import var TestSupport.productsUnderTest
 import ToolWeb
 
 @Suite(.timeLimit(.minutes(3)), .serialized) struct GatewayTests {
@@ -92,8 +93,7 @@ import ToolWeb
     let script = folder.appendingPathComponent("server.py")
     try Self.server.write(to: script, atomically: true, encoding: .utf8)
     let (gateway, errors) = (Process(), Pipe())
-    gateway.executableURL = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath()
-      .deletingLastPathComponent().appendingPathComponent("aloft-mcp")
+    gateway.executableURL = productsUnderTest.appendingPathComponent("aloft-mcp")
     gateway.arguments =
       ["--command", command ?? "python3 server.py", "--listen", "127.0.0.1:0"] + arguments
     gateway.currentDirectoryURL = folder
@@ -286,6 +286,20 @@ import ToolWeb
       let refusal = try await web.ask("GET")
       #expect(refusal.contains("there are /mcp, /health, /metrics, /status"))
     }
+  }
+
+  @Test("Times are written as for aloft-node", arguments: ["5min", "300", "1 day", "1500ms"])
+  func times(text: String) async throws {
+    try await serving(["--idle", text, "--drain", text]) { _, _ in }
+  }
+
+  @Test(
+    "Other times are refused, with the option's name", arguments: ["0s", "5us", "1.5h", "soon"])
+  func wrongTimes(text: String) async throws {
+    let missing = await #expect(throws: Web.Missing.self) {
+      try await serving(["--silence", text]) { _, _ in }
+    }
+    #expect(missing?.text.contains("--silence must be a time from 1ms") == true)
   }
 
   @Test("A command that can't be run ends the gateway with a sentence")

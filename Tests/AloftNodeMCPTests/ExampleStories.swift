@@ -2,6 +2,7 @@
 import Aloft
 import Foundation
 import Testing
+import var TestSupport.productsUnderTest
 import func TestSupport.freePorts
 import ToolWeb
 
@@ -11,8 +12,7 @@ import ToolWeb
     let folder = FileManager.default.temporaryDirectory
       .appendingPathComponent("aloft-films-\(UUID().uuidString)")
     try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
-    let program = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath()
-      .deletingLastPathComponent().appendingPathComponent("example-films")
+    let program = productsUnderTest.appendingPathComponent("example-films")
     let all = try freePorts(6)
     let (http, ports) = (Array(all[..<3]), Array(all[3...]))
     var processes: [String: Process] = [:]

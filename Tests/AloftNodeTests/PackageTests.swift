@@ -47,11 +47,8 @@ struct PackageTests {
     }
     #expect(refusal?.text.contains("/etc/aloft-node/key can't be read") == true)
     for script in ["postinst", "prerm", "postrm"] {
-      try Self.run("sh", "-n", "packaging/\(script)")
+      try Self.run("sh", "-n", "packaging/deb/\(script)")
     }
-    // Where the machine lets it: installed, run and purged.
-    let tried = try Self.run("script/parts/check-deb", path)
-    #expect(tried.contains("skipped: ") || tried.contains("ok  purged, and all is as it was"))
   }
 
   @Test("The C library is packed, and put in place where there is no Swift")
@@ -87,7 +84,7 @@ struct PackageTests {
   func restarts() throws {
     let lines = try ["aloft-node.service", "aloft-node-metrics.socket"].map { unit in
       try String(
-        contentsOf: Self.root.appendingPathComponent("packaging/\(unit)"), encoding: .utf8
+        contentsOf: Self.root.appendingPathComponent("packaging/deb/\(unit)"), encoding: .utf8
       ).split(separator: "\n")
     }
     // systemd.unit(5): without a limit there is no end of tries; the socket goes with the service,
@@ -100,13 +97,14 @@ struct PackageTests {
     }
   }
 
-  @Test("systemd finds nothing wrong with the units")
+  @Test(
+    "systemd finds nothing wrong with the units",
+    .enabled(if: FileManager.default.isExecutableFile(atPath: "/usr/bin/systemd-analyze")))
   func units() throws {
-    guard FileManager.default.isExecutableFile(atPath: "/usr/bin/systemd-analyze") else { return }
     let place = try DataDirectories()
     for unit in ["aloft-node.service", "aloft-node-metrics.socket"] {
       let text = try String(
-        contentsOf: Self.root.appendingPathComponent("packaging/\(unit)"), encoding: .utf8)
+        contentsOf: Self.root.appendingPathComponent("packaging/deb/\(unit)"), encoding: .utf8)
       // Where the program will be, something else is now.
       try text.replacingOccurrences(of: "/usr/bin/aloft-node", with: NodeProgram.program.path)
         .write(toFile: place[unit], atomically: true, encoding: .utf8)

@@ -3,6 +3,7 @@ import AloftNode
 import AloftSessionClient
 import Foundation
 import Testing
+import var TestSupport.productsUnderTest
 
 /// `aloft-node` as an operator uses it: processes that are asked at their control sockets, and
 /// killed for real.
@@ -203,7 +204,7 @@ final class NodeProgram: @unchecked Sendable {
   let clientListener: String?
 
   static var program: URL {
-    Bundle.main.executableURL!.deletingLastPathComponent().appendingPathComponent("aloft-node")
+    productsUnderTest.appendingPathComponent("aloft-node")
   }
 
   private static func make(_ name: String, _ files: NodeFiles, seeds: [String]) -> (Process, Pipe) {

@@ -3,11 +3,12 @@ import AloftMembership
 import Foundation
 import Glibc
 import Testing
+import var TestSupport.productsUnderTest
 
 /// A process that writes a log is killed, and what it had acknowledged is there.
 @Suite(.serialized) struct RaftKillTests {
   private static var program: URL {
-    Bundle.main.executableURL!.deletingLastPathComponent().appendingPathComponent("log-writer")
+    productsUnderTest.appendingPathComponent("log-writer")
   }
 
   /// Runs the writer until it has had so many entries acknowledged, or a few more, and kills it.

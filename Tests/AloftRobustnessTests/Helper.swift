@@ -1,4 +1,5 @@
 import Foundation
+import TestSupport
 
 /// A `robust-helper` process, and what it says.
 final class Helper {
@@ -12,7 +13,7 @@ final class Helper {
 
   init(_ arguments: String...) throws {
     signal(SIGPIPE, SIG_IGN)  // Foundation's pipes know no other way.
-    process.executableURL = Self.directory.appendingPathComponent("robust-helper")
+    process.executableURL = productsUnderTest.appendingPathComponent("robust-helper")
     process.arguments = arguments
     process.standardInput = input
     process.standardOutput = output
@@ -25,15 +26,6 @@ final class Helper {
   }
 
   deinit { if process.isRunning { kill(process.processIdentifier, SIGKILL) } }
-
-  /// Where SwiftPM puts executables: beside the test bundle that this code is in.
-  private static let directory: URL = {
-    let maps = (try? String(contentsOfFile: "/proc/self/maps", encoding: .utf8)) ?? ""
-    guard let line = maps.split(separator: "\n").first(where: { $0.hasSuffix(".xctest") }),
-      let path = line.firstIndex(of: "/")
-    else { preconditionFailure("the test bundle is not among the mapped files") }
-    return URL(fileURLWithPath: String(line[path...])).deletingLastPathComponent()
-  }()
 
   var pid: Int32 { process.processIdentifier }
   var isRunning: Bool { process.isRunning }

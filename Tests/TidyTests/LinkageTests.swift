@@ -1,5 +1,6 @@
 import Foundation
 import Testing
+import var TestSupport.productsUnderTest
 
 /// What a program that uses Aloft is made to load: the Swift runtime, libuv and the C library, and
 /// no Foundation. Read from the files that this build has made, all the way down.
@@ -24,9 +25,7 @@ struct LinkageTests {
     libraries.filter { $0.contains("Foundation") || $0.contains("libicu") || $0.contains("XCTest") }
   }
 
-  /// Where the executables of this build lie: beside the test runner.
-  static let products = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath()
-    .deletingLastPathComponent()
+  static let products = productsUnderTest
 
   @Test(
     "Nothing of Foundation is loaded with Aloft",

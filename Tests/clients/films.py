@@ -10,7 +10,7 @@ import socket
 import sys
 import tempfile
 
-PROGRAMS = os.environ.get("PROGRAMS", ".build/debug")
+PROGRAMS = os.environ.get("PROGRAMS", ".build/release")
 NAMES = ["a", "b", "c", "d"]
 
 
