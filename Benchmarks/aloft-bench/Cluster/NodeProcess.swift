@@ -10,16 +10,14 @@ enum NodeKind: String, CaseIterable {
     case .zeromq: FileManager.default.isExecutableFile(atPath: path(on: machine))
     case .otp:
       FileManager.default.isExecutableFile(atPath: path(on: machine))
-        && FileManager.default.fileExists(atPath: peers(machine) + "/erlang_node.beam")
+        && FileManager.default.fileExists(atPath: machine.peers + "/erlang_node.beam")
     }
   }
-
-  private func peers(_ machine: Machine) -> String { (machine.checkout ?? ".") + "/.build/peers" }
 
   func path(on machine: Machine) -> String {
     switch self {
     case .aloft: machine.executable
-    case .zeromq: peers(machine) + "/zmq-node"
+    case .zeromq: machine.peers + "/zmq-node"
     case .otp: "/usr/bin/erl"
     }
   }
@@ -33,7 +31,7 @@ enum NodeKind: String, CaseIterable {
     case .zeromq: return []
     case .otp:
       return [
-        "-noshell", "-pa", peers(machine), "-start_epmd", "false", "-erl_epmd_port", "7370",
+        "-noshell", "-pa", machine.peers, "-start_epmd", "false", "-erl_epmd_port", "7370",
         "-kernel", "inet_dist_use_interface", "{127,0,9,\(index + 1)}",
         // Its warnings about a killed node would be taken for answers.
         "-kernel", "logger_level", "error",

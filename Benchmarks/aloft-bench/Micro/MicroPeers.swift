@@ -20,7 +20,7 @@ struct MicroPeer {
   ]
 
   func path(on machine: Machine) -> String {
-    "\(machine.checkout ?? ".")/.build/peers/\(program)"
+    "\(machine.peers)/\(program)"
   }
 
   func isInstalled(on machine: Machine) -> Bool {

@@ -17,12 +17,16 @@ final class DoorServer {
     var key: String { directory.path + "/key.pem" }
 
     /// - Throws: `BenchError` if the program openssl fails.
-    init() throws {
+    init(_ machine: Machine) throws {
       directory = try ScratchDirectory()
+      // An installed bench brings its own.
+      let own = machine.sibling("openssl")
+      let program = FileManager.default.isExecutableFile(atPath: own) ? own : "openssl"
       let openssl = Process()
       openssl.executableURL = URL(fileURLWithPath: "/usr/bin/env")
       openssl.arguments =
-        ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"]
+        [program, "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"]
+        + ["-config", "/dev/null", "-addext", "basicConstraints=critical,CA:TRUE"]
         + ["-nodes", "-days", "2", "-subj", "/CN=localhost", "-keyout", key, "-out", certificate]
       openssl.standardError = FileHandle.nullDevice
       try openssl.run()
@@ -41,7 +45,7 @@ final class DoorServer {
     connectionsMax: Int = 1024, loops: Int = 1
   ) throws {
     self.kind = kind
-    let built = Self.peers(machine)
+    let built = machine.peers
     let program: String
     var arguments: [String]
     var chosen: UInt16?
@@ -79,7 +83,7 @@ final class DoorServer {
       case .nginx: nginx
       case .swiftNIO: ServerKind.swiftNIO.path(on: context.machine)
       case .hummingbird: hummingbird(context.machine)
-      case .floorOpenSSL, .aloft: peers(context.machine) + "/tls-echo"
+      case .floorOpenSSL, .aloft: context.machine.peers + "/tls-echo"
       }
     guard FileManager.default.isExecutableFile(atPath: program) else {
       context.progress.noteOnce("without \(kind.rawValue): `script/stress --with-peers` adds it")
@@ -101,10 +105,6 @@ final class DoorServer {
   private static func hummingbird(_ machine: Machine) -> String {
     URL(fileURLWithPath: ServerKind.swiftNIO.path(on: machine)).deletingLastPathComponent()
       .appendingPathComponent("hummingbird-hello").path
-  }
-
-  private static func peers(_ machine: Machine) -> String {
-    (machine.checkout ?? ".") + "/.build/peers"
   }
 
   /// One process that ends with the bench, and writes no file.

@@ -5,7 +5,7 @@ struct FixedLoad {
 
   /// - Throws: `BenchError` if `script/peers` hasn't compiled it.
   init(_ machine: Machine) throws {
-    let path = (machine.checkout ?? ".") + "/.build/peers/door-load"
+    let path = machine.peers + "/door-load"
     program = try Child(path: path, arguments: [], cpu: machine.loadCore)
     guard try program.readLine(within: .seconds(10)) == "ready" else {
       throw BenchError("\(program.name) isn't ready")

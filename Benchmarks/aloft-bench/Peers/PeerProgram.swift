@@ -17,7 +17,7 @@ enum PeerKind: String, CaseIterable {
   /// What to start, and what else has to be there.
   fileprivate func command(_ machine: Machine) -> (path: String, arguments: [String], needs: String)
   {
-    let built = (machine.checkout ?? ".") + "/.build/peers"
+    let built = machine.peers
     func program(_ name: String) -> (String, [String], String) {
       ("\(built)/\(name)", [], "\(built)/\(name)")
     }

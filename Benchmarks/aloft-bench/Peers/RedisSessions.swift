@@ -10,7 +10,7 @@ final class RedisSessions: SessionServers {
 
   /// Nil where it isn't installed.
   init?(_ plan: EndToEndPlan, _ context: RunContext) throws {
-    let program = (context.machine.checkout ?? ".") + "/.build/peers/redis-sessions"
+    let program = context.machine.peers + "/redis-sessions"
     guard FileManager.default.isExecutableFile(atPath: program),
       let store = ServerGroup.start([.redis], context).first
     else {

@@ -42,6 +42,13 @@ struct Machine {
     return nil
   }
 
+  /// The folder of what `script/peers` has compiled. An installed bench has it beside itself.
+  var peers: String {
+    let installed = sibling("peers")
+    if FileManager.default.fileExists(atPath: installed) { return installed }
+    return (checkout ?? ".") + "/.build/peers"
+  }
+
   var summary: String {
     (cores.count > 1 ? "servers run on core \(cores[0]), their load on core \(cores.last!); " : "")
       + "a process may have \(descriptorsMax) descriptors"

@@ -42,7 +42,7 @@ struct DoorScenario: Scenario {
   ]
 
   func run(_ context: RunContext) throws -> [Figure] {
-    let files = try DoorServer.Files()
+    let files = try DoorServer.Files(context.machine)
     let idle = (name: "idle-tls", measure: { try memory(files, context) })
     let crowd = SocketCrowd(context)
     let parts = Self.parts.map { part in

@@ -19,7 +19,7 @@ struct EncryptedReturn {
 
   func measure() throws -> [Figure] {
     context.progress.step("\(EndToEndScenario.id) \(config), opening")
-    let files = try DoorServer.Files()
+    let files = try DoorServer.Files(context.machine)
     let peer = TLSHandshakes(files, context)
     defer { peer?.stop() }
     var rates: [Double] = []
@@ -64,7 +64,7 @@ private struct TLSHandshakes {
 
   /// Nil, with a word about it, where it isn't installed.
   init?(_ files: DoorServer.Files, _ context: RunContext) {
-    let path = (context.machine.checkout ?? ".") + "/.build/peers/tls-handshakes"
+    let path = context.machine.peers + "/tls-handshakes"
     guard FileManager.default.isExecutableFile(atPath: path),
       let program = try? Child(path: path, arguments: [files.certificate, files.key], cpu: nil),
       (try? program.readLine(within: .seconds(10))) == "ready"

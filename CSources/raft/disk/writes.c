@@ -6,14 +6,15 @@
 // one and waits for it (on ext4 each is first tried in vain). Here the pool's thread simply writes.
 //
 // libraft calls the kernel through libc's `syscall`. Only its own pointer to that function is
-// redirected here. If there is no such pointer, because libraft was linked into the program,
-// nothing changes.
+// redirected here. Installed programs and libraries have libraft inside, where there is no such
+// pointer: script/parts/raft-object makes its references lead here.
 #include <elf.h>
 #include <errno.h>
 #include <limits.h>
 #include <link.h>
 #include <linux/aio_abi.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -60,7 +61,11 @@ static long submit(struct context *context, long count, struct iocb **requests) 
   return 1;
 }
 
-static long call(long number, ...) {
+// What a libraft inside a shared library takes for `stderr`: its archive isn't compiled to reach a
+// variable of another library.
+__attribute__((visibility("hidden"))) FILE *aloft__raft_stderr;
+
+__attribute__((visibility("hidden"))) long aloft__raft_syscall(long number, ...) {
   unsigned long a[6];
   va_list arguments;
   va_start(arguments, number);
@@ -119,7 +124,7 @@ static void lead(const struct dl_phdr_info *object, uintptr_t at) {
     is_protected = from >= (start & ~(page - 1)) && from + page <= start + part->p_memsz;
   }
   if (is_protected && mprotect((void *)from, page, PROT_READ | PROT_WRITE) != 0) { return; }
-  long (*function)(long, ...) = call;
+  long (*function)(long, ...) = aloft__raft_syscall;
   memcpy((void *)at, &function, sizeof function);
   if (is_protected) { mprotect((void *)from, page, PROT_READ); }
 }
@@ -152,7 +157,10 @@ static int see(struct dl_phdr_info *object, size_t size, void *context) {
   return 0;
 }
 
-static void take_over(void) { dl_iterate_phdr(see, NULL); }
+static void take_over(void) {
+  aloft__raft_stderr = stderr;
+  dl_iterate_phdr(see, NULL);
+}
 
 void aloft__raft_take_over_writes(void) {
   static pthread_once_t once = PTHREAD_ONCE_INIT;
