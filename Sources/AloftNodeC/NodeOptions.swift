@@ -67,8 +67,9 @@ package struct NodeOptionsGiven {
       [
         ALOFT_TIMING_STANDARD: .standard, ALOFT_TIMING_FAST: .fast, ALOFT_TIMING_RELAXED: .relaxed,
       ])
-    cluster.logEngine = unsafe try given.log_engine.choice(
-      "log_engine", [ALOFT_LOG_LIBRAFT: .standard, ALOFT_LOG_ALOFT: .aloft])
+    let isOwnEngine = unsafe try given.log_engine.choice(
+      "log_engine", [ALOFT_LOG_LIBRAFT: false, ALOFT_LOG_ALOFT: true])
+    if isOwnEngine { cluster.logEngine = .aloft }
     if unsafe given.weight != 0 { cluster.weight = unsafe try readWeight(given.weight) }
     if unsafe given.queue_max != 0 { cluster.queueMax = unsafe given.queue_max }
     let reserve = unsafe given.disk_reserve_bytes

@@ -49,7 +49,7 @@ struct RunOptions: Sendable {
     rows.append(("weight", String(node.weight)))
     rows.append(("role", "\(node.role)"))
     rows.append(("timing", node.timing.rawValue))
-    rows.append(("log-engine", node.logEngine.rawValue))
+    rows.append(("log-engine", node.logEngineInUse.rawValue))
     rows.append(("loops", String(loops)))
     rows.append(("keys", String(node.keys.count)))
     rows.append(("encrypted", node.tls == nil ? "no" : "yes"))

@@ -140,6 +140,10 @@ struct ProcessStories {
     #expect(other != 0 && complaint.contains(advice), "\(complaint)")
     a = try NodeProgram("a", files, seeds: [], ["--log-engine", right])
     _ = try a.ask("status")
+    // Where none is named, the directory decides.
+    a.kill(SIGKILL)
+    a = try NodeProgram("a", files, seeds: [])
+    _ = try a.ask("status")
   }
 
   @Test("A node that was stopped has its log converted, and goes on as who it was")

@@ -1,9 +1,20 @@
 package import AloftEngine
 package import AloftMembership
+import Glibc
 
 package typealias LogEngine = NodeOptions.LogEngine
 
 extension NodeOptions.LogEngine {
+  /// The engine that has written the log in a directory; nil if there is none, or this build lacks
+  /// it.
+  init?(ofLogIn directory: String) {
+    let file = unsafe Glibc.open("\(directory)/\(MemberFile.name)", O_RDONLY | O_CLOEXEC)
+    guard file >= 0 else { return nil }
+    defer { _ = close(file) }
+    guard let engine = MemberFile(file).engine, Self.available.contains(engine) else { return nil }
+    self = engine
+  }
+
   /// Opens a log in a directory of its own: a ``RaftLog`` (docs/RAFT.md), or a ``MemberLog``
   /// (docs/ENGINE.md), whose engine the simulator runs, too.
   package func open(

@@ -85,7 +85,7 @@ extension ClusterNode {
     logOptions.entryBytesMax = sessions.logEntryBytesMax
     if let entries = options.snapshotEntries { logOptions.snapshotEntries = entries }
     do throws(RaftLogError) {
-      log = try options.logEngine.open(logOptions, on: loop, client: self)
+      log = try options.logEngineInUse.open(logOptions, on: loop, client: self)
     } catch {
       handle(.logEnded(reason: error.message))
     }

@@ -46,10 +46,18 @@ public struct NodeOptions: Sendable {
   /// How soon a silent node counts as dead. It should be the same for all nodes, and may be changed
   /// node by node.
   public var timing = Timing.standard
-  /// The engine that keeps the log, by default ``LogEngine/standard``. It must be the same for all
-  /// nodes of a cluster. A data directory can be used only with the engine that created it, unless
-  /// `aloft-node convert-log` has converted it.
-  public var logEngine = LogEngine.standard
+  /// The engine that keeps the log. It must be the same for all nodes of a cluster. Unless it is
+  /// set, a node uses the engine of its data directory, and ``LogEngine/standard`` for a new one.
+  /// With another engine than the directory's it doesn't start: see `aloft-node convert-log`.
+  public var logEngine: LogEngine {
+    get { chosenLogEngine ?? .standard }
+    set { chosenLogEngine = newValue }
+  }
+  private var chosenLogEngine: LogEngine?
+  /// The engine that a node with these options runs.
+  package var logEngineInUse: LogEngine {
+    chosenLogEngine ?? LogEngine(ofLogIn: NodeStore.logDirectory(in: data)) ?? .standard
+  }
   /// Certificates for encrypted links. Without them links are in plain text, and possible on
   /// loopback only, unless `plaintextOffLoopback` is set.
   public var tls: TLS?

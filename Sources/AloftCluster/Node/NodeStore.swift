@@ -5,7 +5,8 @@ import Glibc
 /// log in a folder beside them. Only one process uses it at a time.
 final class NodeStore {
   let directory: String
-  var logDirectory: String { directory + "/log" }
+  var logDirectory: String { Self.logDirectory(in: directory) }
+  static func logDirectory(in directory: String) -> String { directory + "/log" }
   /// The newest form of the directory's contents; see `Forms`.
   private var forms = Forms.first
   private var identity: NodeIdentity?

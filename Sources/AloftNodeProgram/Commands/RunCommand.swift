@@ -34,7 +34,11 @@ struct RunCommand: AsyncParsableCommand {
     help: "Its share of the slots, relative to the others'. Default: 100.") var weight: String?
   @Option(help: "voter, standby or witness.") var role: String?
   @Option(help: "fast, standard or relaxed.") var timing: String?
-  @Option(help: "libraft or aloft: the engine that keeps the log, the same on all nodes.")
+  @Option(
+    help: """
+      libraft or aloft: the engine that keeps the log, the same on all nodes. Default: that of the \
+      data directory.
+      """)
   var logEngine: String?
   @Option(help: "The control socket's path, for the other commands. By default one is chosen.")
   var control: String?
@@ -172,10 +176,11 @@ struct RunCommand: AsyncParsableCommand {
     options.timing = try choice(
       timing ?? settings["timing"] ?? "standard", "timing", NodeOptions.Timing.allCases
     ) { $0.rawValue }
-    options.logEngine = try choice(
-      logEngine ?? settings["log-engine"] ?? options.logEngine.rawValue, "log-engine",
-      NodeOptions.LogEngine.allCases
-    ) { $0.rawValue }
+    if let name = logEngine ?? settings["log-engine"] {
+      options.logEngine = try choice(name, "log-engine", NodeOptions.LogEngine.allCases) {
+        $0.rawValue
+      }
+    }
     options.plaintextOffLoopback =
       try plaintextOffLoopback || flag(settings, "plaintext-off-loopback")
     options.tls = try secrets.tls()
