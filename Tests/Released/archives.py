@@ -1,0 +1,32 @@
+"""Archives of data directories, each with a list.json that says what is in them."""
+
+import json
+import os
+import subprocess
+from pathlib import Path
+
+KEY = "a-key-for-this-test-data-alone-0123456789\n"
+
+
+def write_secret(path, text):
+    path.touch(0o600)
+    path.write_text(text)
+
+
+def pack(top, listed, archive):
+    Path(top, "list.json").write_text(json.dumps(listed, indent=1) + "\n")
+    # Reserved and preallocated space is zeroes, which the archive has as holes.
+    for path in Path(top).rglob("*"):
+        if path.is_file() and path.stat().st_size > 1 << 16:
+            subprocess.run(["fallocate", "--dig-holes", path], check=True)
+    tar = ["tar", "--sparse", "--numeric-owner", "--sort=name", "-cJf", archive, "-C", top]
+    subprocess.run([*tar, *sorted(os.listdir(top))], check=True)
+    print(f"{archive}: {os.path.getsize(archive)} bytes")
+
+
+def unpack(archive, top, *members):
+    subprocess.run(["tar", "--no-same-owner", "-xJf", archive, "-C", top, *members], check=True)
+    # A node refuses a copy of its directory, and says that this is how to move a stopped node's.
+    for path in Path(top).rglob("aloft-member"):
+        lines = path.read_text().splitlines(keepends=True)
+        path.write_text("".join(line for line in lines if not line.startswith("born ")))

@@ -1,0 +1,158 @@
+"""What nodes of a release stored, with each log engine, and their backups.
+
+stored.py make BUILT OUT.tar.xz    makes them with the aloft-node and the libAloftNodeC.so in BUILT;
+                                   list.json says what is in them
+stored.py check BUILT IN.tar.xz    opens, converts, restores and recovers copies, and compares
+Nodes listen on 127.83.0.1, ports 27101 to 27204; their addresses are part of the data.
+"""
+
+import json
+import os
+import random
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+import archives
+import data
+
+data.CLUSTERS = {"three": {"a": 27101, "b": 27102, "c": 27103}, "one": {"s": 27104}}
+# As people start them: libraft is the default, and needs no flag.
+ENGINES = {"libraft": [], "aloft": ["--log-engine", "aloft"]}
+# What is done, to which folder of the archive, and the engine that then opens it.
+WAYS = [
+    *[("open", f"{engine}-{size}", engine) for engine in ENGINES for size in data.CLUSTERS],
+    ("convert", "libraft-one", "aloft"),
+    ("restore", "libraft-three", "aloft"),
+    ("restore", "aloft-three", "libraft"),
+    *[("recover", f"{engine}-three", engine) for engine in ENGINES],
+]
+
+
+def fill(nodes, ask, draw, cluster, principal):
+    """Sessions of one principal, as they are listed."""
+    command = [nodes.program, "token", "--principal", principal]
+    token = subprocess.check_output([*command, "--key-file", f"{nodes.directory}/key"], text=True)
+    ask("as", token.strip())
+    while ask("create", f"probe-{principal}", int(cluster == "one"), 0, "-", 0)[0] != "0":
+        time.sleep(0.05)
+    sessions = data.fill(ask, draw, cluster, principal, 16)
+    # A snapshot is made after 16,384 entries: ann's sessions are in it, bob's in the log behind it.
+    if (cluster, principal) == ("one", "ann"):
+        for _ in range(16_500):
+            ask("put", sessions[0]["id"], "00")
+        sessions[0]["is"] = (b"\0", *sessions[0]["is"][1:])
+        time.sleep(2)
+    for session in sessions:
+        session["expected"] = data.contents(ask, session["id"])
+        if not data.agrees(session, session["expected"]):
+            sys.exit(f"wrong from the start: {session}")
+        del session["is"]
+    return {"principal": principal, "token": token.strip(), "sessions": sessions}
+
+
+def make_cluster(built, program, here, cluster, flags, draw):
+    here.mkdir()
+    archives.write_secret(here / "key", archives.KEY)
+    nodes = data.Nodes(built, here, cluster, *flags)
+    names = list(nodes.ports)
+    for node in names:
+        nodes.start(node, names[:1] if node != names[0] else ())
+        nodes.wait(node)
+    ask = data.Sessions(program, nodes.doors())
+    principals = [fill(nodes, ask, draw, cluster, principal) for principal in ("ann", "bob")]
+    ask.close()
+    if cluster == "three":
+        data.command(nodes.program, "backup", here / "backup", "--control", here / "a.sock")
+    for node in reversed(names):
+        nodes.stop(node, signal.SIGKILL if node == "b" else signal.SIGTERM)
+    for path in [*here.glob("*.log"), *here.glob("*.sock*")]:
+        path.unlink()
+    return principals
+
+
+def make(built, out):
+    draw, listed = random.Random(441), {}
+    with tempfile.TemporaryDirectory() as tools, tempfile.TemporaryDirectory() as top:
+        program = data.reader(built, tools)
+        for engine, flags in ENGINES.items():
+            for cluster in data.CLUSTERS:
+                here = Path(top, f"{engine}-{cluster}")
+                listed[here.name] = make_cluster(built, program, here, cluster, flags, draw)
+        archives.pack(top, listed, out)
+
+
+def difference(ask, session, is_new_cluster):
+    """A sentence about what differs, if anything does."""
+    expected, found = session["expected"], data.contents(ask, session["id"])
+    if expected["status"] != 0:
+        return f"the closed session {session['id']} is there" if found["status"] == 0 else None
+    # In a restored cluster versions continue above the former ones.
+    if is_new_cluster and found.get("version", 0) > expected["version"]:
+        found["version"] = expected["version"]
+    for key, value in expected.items():
+        if found.get(key) != value:
+            what = f"{session['kind']} {session['id']}"
+            return f"{what}: {key} is {str(found.get(key))[:60]}, was {str(value)[:60]}"
+    if session["kind"] == "named" and ask("find", session["name"])[1] != session["id"]:
+        return f"the name {session['name']} is lost"
+    return None
+
+
+def compare(nodes, program, principals, is_new_cluster):
+    for node in nodes.ports:
+        nodes.start(node)
+    for node in nodes.ports:
+        nodes.wait(node)
+    ask, wrong = data.Sessions(program, nodes.doors()), []
+    for principal in principals:
+        ask("as", principal["token"])
+        wrong += filter(None, (difference(ask, s, is_new_cluster) for s in principal["sessions"]))
+        if is_new_cluster:
+            continue  # one node doesn't take writes for three
+        first = principal["sessions"][0]
+        status, _, version, _ = ask("append", first["id"], "2a")
+        if status != "0" or int(version) <= first["expected"]["version"]:
+            wrong.append(f"a write afterwards was answered {status}")
+    ask.close()
+    for node in list(nodes.processes):
+        nodes.stop(node, signal.SIGKILL)
+    return wrong
+
+
+def check_way(built, program, here, way, flags, principals):
+    is_new = way in ("restore", "recover")
+    nodes = data.Nodes(built, here, "one" if is_new else here.name.split("-")[1], *flags)
+    words = {
+        "convert": ["convert-log", "--data", here / "s"],
+        "restore": ["restore", here / "backup", "--data-dir", here / "s", *flags],
+        "recover": ["recover", "--data-dir", here / "b", "--into", here / "s", *flags],
+    }
+    if way != "open":
+        data.command(nodes.program, *words[way])
+    return compare(nodes, program, principals, is_new)
+
+
+def check(built, archive):
+    seen, wrong = 0, []
+    with tempfile.TemporaryDirectory() as tools:
+        program = data.reader(built, tools)
+        for way, name, engine in WAYS:
+            with tempfile.TemporaryDirectory() as top:
+                archives.unpack(archive, top, name, "list.json")
+                principals = json.loads(Path(top, "list.json").read_text())[name]
+                found = check_way(built, program, Path(top, name), way, ENGINES[engine], principals)
+                wrong += [f"{way} {name}: {sentence}" for sentence in found]
+                seen += sum(len(principal["sessions"]) for principal in principals)
+    if wrong:
+        sys.exit("\n".join(wrong[:20]))
+    print(f"{seen} sessions are read as they were, in {len(WAYS)} ways")
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 4 or sys.argv[1] not in ("make", "check"):
+        sys.exit(__doc__)
+    {"make": make, "check": check}[sys.argv[1]](*map(os.path.abspath, sys.argv[2:]))
