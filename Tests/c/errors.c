@@ -288,13 +288,15 @@ static void keep(void *block, size_t size, void *context) {
   (void)block, (void)size, (void)context;
 }
 
-// This library has its Swift runtime from outside. One that has it inside is tried by hosted.c.
+// The library of a build has its Swift runtime from outside. An installed one is tried by hosted.c.
 static void test_allocator(void) {
   aloft_allocator allocator = {.struct_size = sizeof allocator, .allocate = take_none};
   EXPECT(ALOFT_EINVAL, aloft_set_allocator(NULL));
   EXPECT(ALOFT_EINVAL, aloft_set_allocator(&allocator));
   allocator.release = keep;
+#ifndef INSTALLED
   EXPECT(ALOFT_ENOTSUP, aloft_set_allocator(&allocator));
+#endif
 }
 
 int main(void) {
