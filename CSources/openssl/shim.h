@@ -87,16 +87,40 @@ static inline int aloft__ssl_add_chain(SSL_CTX *context, X509 *certificate) {
   return (int)SSL_CTX_add1_chain_cert(context, certificate);
 }
 
-// Seconds until the first certificate of the peer's verified chain expires, and at most `most`.
+/* Seconds until a certificate expires: negative afterwards, 0 if it doesn't say. */
+static inline int64_t aloft__x509_seconds_left(const X509 *certificate) {
+  int days, seconds;
+  if (!ASN1_TIME_diff(&days, &seconds, NULL, X509_get0_notAfter(certificate))) return 0;
+  return (int64_t)days * 86400 + seconds;
+}
+
+/* The same for the first of the peer's verified chain that does, and at most `most`. */
 static inline int64_t aloft__ssl_chain_seconds_left(const SSL *ssl, int64_t most) {
   STACK_OF(X509) *chain = SSL_get0_verified_chain(ssl);
   for (int i = 0; i < sk_X509_num(chain); i++) {
-    int days, seconds;
-    if (!ASN1_TIME_diff(&days, &seconds, NULL, X509_get0_notAfter(sk_X509_value(chain, i)))) {
-      return 0;
-    }
-    int64_t left = (int64_t)days * 86400 + seconds;
+    int64_t left = aloft__x509_seconds_left(sk_X509_value(chain, i));
     if (left < most) most = left;
   }
   return most;
+}
+
+/* Of the ciphers for TLS 1.2 that the system allows, keeps those with forward secrecy (RFC 9325,
+   4.1). If it allows no such one, they stay as they are. */
+static inline int aloft__ssl_forward_secrecy(SSL_CTX *context) {
+  STACK_OF(SSL_CIPHER) *all = SSL_CTX_get_ciphers(context);
+  BIO *names = BIO_new(BIO_s_mem());
+  int is_good = names != NULL, count = 0;
+  for (int i = 0; is_good && i < sk_SSL_CIPHER_num(all); i++) {
+    const SSL_CIPHER *cipher = sk_SSL_CIPHER_value(all, i);
+    int exchange = SSL_CIPHER_get_kx_nid(cipher);
+    if (exchange != NID_kx_ecdhe && exchange != NID_kx_dhe) continue;
+    is_good = BIO_printf(names, "%s%s", count++ > 0 ? ":" : "", SSL_CIPHER_get_name(cipher)) > 0;
+  }
+  char *list;
+  if (is_good && count > 0) {
+    is_good = BIO_write(names, "", 1) == 1 && BIO_get_mem_data(names, &list) > 0 &&
+              SSL_CTX_set_cipher_list(context, list) == 1;
+  }
+  BIO_free(names);
+  return is_good;
 }

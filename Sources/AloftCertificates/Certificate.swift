@@ -45,7 +45,7 @@ package final class Certificate: OpenSSLObject, @unchecked Sendable {
     var found: [Certificate] = []
     for block in blocks where block.label.hasSuffix("CERTIFICATE") {
       let certificate = unsafe withBIO(block.text) {
-        unsafe PEM_read_bio_X509($0, nil, noPassphrase, nil)
+        unsafe PEM_read_bio_X509_AUX($0, nil, noPassphrase, nil)
       }
       guard let certificate = unsafe certificate else {
         throw CertificateError(

@@ -82,8 +82,13 @@ package struct PEMBlock: Hashable {
   /// Dashes are lost in copying, and some programs convert them to long ones. Outside of blocks any
   /// other text is allowed.
   private static func isNearlyMarked(_ text: String) -> Bool {
-    (text.contains("BEGIN ") || text.contains("END "))
-      && text.contains { $0 == "-" || $0 == "\u{2013}" || $0 == "\u{2014}" }
+    let dashes: Set<Character> = ["-", "\u{2013}", "\u{2014}"]
+    let bare = text.drop { dashes.contains($0) || $0 == " " }
+    let hasDashAtAnEnd = [text.first, text.last].contains { $0.map(dashes.contains) == true }
+    return ["BEGIN ", "END "].contains { word in
+      bare.hasPrefix(word) && hasDashAtAnEnd
+        || ["--", "\u{2013}", "\u{2014}"].contains { text.contains($0 + word) }
+    }
   }
 
   private static func marked(_ text: String, _ word: String) -> String? {

@@ -47,39 +47,51 @@ public struct TLSCertificate: Sendable {
         remedy: ": give its passphrase, or decrypt it")
     }
     defer { ERR_clear_error() }
-    let own = found.firstIndex { certificate in
+    let matching = found.filter { certificate in
       certificate.use { x in key.use { unsafe X509_check_private_key(x, $0) } } == 1
     }
-    guard let own else {
+    guard let own = Self.best(of: matching) else {
       throw AloftError(
         .invalidOption,
         "the private key in \(keyName) doesn't match \(found.count == 1 ? "the" : "any") "
           + "certificate in \(name)")
     }
-    certificate = found[own]
-    chain = Self.chain(from: found[own], in: found)
+    certificate = own
+    chain = Self.chain(from: own, in: found)
     self.key = key
   }
 
   /// In the order in which TLS wants them, without the last, which the peer has to have.
   private static func chain(from own: Certificate, in found: [Certificate]) -> [Certificate] {
-    var (chain, last) = ([Certificate](), own)
-    while !isIssued(last, by: last),
-      let next = found.first(where: { isIssued(last, by: $0) }), chain.count < found.count
-    {
+    var (chain, last, rest) = ([Certificate](), own, found)
+    while !isIssued(last, by: last) {
+      rest.removeAll { $0 === last }
+      guard let next = best(of: rest.filter { isIssued(last, by: $0) }) else { break }
       if !isIssued(next, by: next) { chain.append(next) }
       last = next
     }
     return chain
   }
 
+  /// Of certificates for one key, whatever their order: one that is valid now; then a cross-signed
+  /// one, which leads on to another root; then the one that lasts longest.
+  private static func best(of certificates: [Certificate]) -> Certificate? {
+    func rank(_ certificate: Certificate) -> (Int, Int, Int64) {
+      let left = certificate.use { unsafe aloft__x509_seconds_left($0) }
+      let hasBegun = certificate.use { unsafe X509_cmp_current_time(X509_get0_notBefore($0)) } < 0
+      return (hasBegun && left > 0 ? 1 : 0, isIssued(certificate, by: certificate) ? 0 : 1, left)
+    }
+    return certificates.max { rank($0) < rank($1) }
+  }
+
   private static func isIssued(_ certificate: Certificate, by issuer: Certificate) -> Bool {
     issuer.use { above in certificate.use { unsafe X509_check_issued(above, $0) } } == X509_V_OK
   }
 
-  /// Whether it is for a host, also by a wildcard.
-  func isFor(_ host: UnsafePointer<CChar>) -> Bool {
-    certificate.use { unsafe X509_check_host($0, host, 0, 0, nil) } == 1
+  /// Whether it is for a host: by that very name, or also by a wildcard.
+  func isFor(_ host: UnsafePointer<CChar>, exactly: Bool) -> Bool {
+    let flags = UInt32(exactly ? X509_CHECK_FLAG_NO_WILDCARDS : 0)
+    return certificate.use { unsafe X509_check_host($0, host, 0, flags, nil) } == 1
   }
 
   /// Has a connection show it; false if OpenSSL refuses it.

@@ -125,6 +125,7 @@ final class TLSServerContext: TLSContext, @unchecked Sendable {
     try super.init(
       versionMin: options.versionMin, isClient: false, recordsPerKey: options.recordsPerKey)
     let this = unsafe Unmanaged.passUnretained(self).toOpaque()
+    guard use({ unsafe aloft__ssl_forward_secrecy($0) }) == 1 else { throw .noMemory }
     let demands = try Resumption.context(for: options)
     use { context in
       _ = unsafe SSL_CTX_set_session_id_context(context, demands, UInt32(demands.count))
@@ -168,8 +169,9 @@ final class TLSServerContext: TLSContext, @unchecked Sendable {
     let all = certificates.withLock { $0 }
     var fitting = all.prefix(1)
     if all.count > 1, let name = unsafe SSL_get_servername(ssl, TLSEXT_NAMETYPE_host_name) {
-      let named = all.filter { unsafe $0.isFor(name) }
-      if !named.isEmpty { fitting = named[...] }
+      let named = all.filter { unsafe $0.isFor(name, exactly: false) }
+      let exact = named.filter { unsafe $0.isFor(name, exactly: true) }
+      if !named.isEmpty { fitting = (exact.isEmpty ? named : exact)[...] }
     }
     unsafe SSL_certs_clear(ssl)
     return fitting.allSatisfy { unsafe $0.show(on: ssl) }
