@@ -45,7 +45,8 @@ typedef struct connection {
     chunk *queue;  // NULL when `queued` is 0
     int64_t error; // INPUT_BROKEN: what the socket has failed with
     struct {       // SLOT_LINGERING: slots, NO_NEXT at the ends, and how often it was prolonged
-      uint64_t next : 21, previous : 21, rounds : 22;
+      uint64_t next : 21, previous : 21, rounds : 21;
+      uint64_t heard : 1; // bytes have come in this round
     } linger;
   };
   uint32_t queued;        // bytes in the chunks; SLOT_LINGERING: until when, in uv time's low bits

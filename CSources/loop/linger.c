@@ -4,14 +4,15 @@
 // peer has not been sent yet, and with some systems what it has not read. So the sending side is
 // ended first, what comes is read and dropped, and the descriptor is closed when the peer has
 // ended, too. A peer that doesn't is given a while, and longer as long as it lacks some of what it
-// was sent. The owner of the slot has no part in this: for it the connection is closed.
+// was sent, or still sends: many clients read only when they have sent all. The owner of the slot
+// has no part in this: for it the connection is closed.
 #include <errno.h>
 #include <sys/ioctl.h>
 #include <linux/sockios.h>
 #include "internal.h"
 
 // How long a peer that has everything may take to end, and how often it is given that again while
-// it lacks something.
+// it lacks something or sends.
 #define LINGER_MS 2000
 #define LINGER_ROUNDS 15
 // Each holds a descriptor; of more the oldest is closed at once.
@@ -23,6 +24,7 @@ static void append(aloft__loop *loop, connection *c, uint64_t rounds) {
   c->linger.next = NO_NEXT;
   c->linger.previous = loop->linger_last;
   c->linger.rounds = rounds;
+  c->linger.heard = 0;
   c->queued = (uint32_t)uv_now(loop->uv) + LINGER_MS;
   if (loop->linger_last != NO_NEXT) {
     slot_at(loop, loop->linger_last)->linger.next = c->slot;
@@ -62,6 +64,7 @@ int aloft__linger_read(aloft__loop *loop, connection *c) {
     ssize_t got = recv(descriptor_of(c), into, loop->options.read_bytes, 0);
     if (got == 0) return 1;
     if (got < 0) return errno != EAGAIN && errno != EINTR;
+    if (c->state == SLOT_LINGERING) c->linger.heard = 1;
     if ((size_t)got < loop->options.read_bytes) return 0;
   }
   return 0;
@@ -87,7 +90,8 @@ int64_t aloft__linger_expire(aloft__loop *loop) {
     if (left > 0) return left;
     int unsent = 0;
     uint64_t rounds = c->linger.rounds + 1;
-    if (rounds < LINGER_ROUNDS && ioctl(descriptor_of(c), SIOCOUTQ, &unsent) == 0 && unsent > 0) {
+    if (rounds < LINGER_ROUNDS &&
+        (c->linger.heard || (ioctl(descriptor_of(c), SIOCOUTQ, &unsent) == 0 && unsent > 0))) {
       take_out(loop, c);
       append(loop, c, rounds);
     } else {

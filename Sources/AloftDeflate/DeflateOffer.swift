@@ -3,7 +3,9 @@ struct DeflateOffer: Hashable {
   /// The client can't read what refers to an earlier message.
   private(set) var serverForgets = false
   /// Bits of the longest distance that the client can look back: 9 to 15.
-  private(set) var windowBits = 15
+  var windowBits: Int { askedWindowBits ?? 15 }
+  /// Whatever the client has asked for is repeated in the answer, also 15.
+  private var askedWindowBits: Int?
 
   /// Nil for another extension, and for an offer that can't be met.
   init?(_ text: Substring) {
@@ -22,7 +24,7 @@ struct DeflateOffer: Hashable {
       case "server_max_window_bits":
         // zlib can't write for a window of 8 bits.
         guard let value, let bits = Self.bits(value), bits > 8 else { return nil }
-        windowBits = bits
+        askedWindowBits = bits
       case "client_max_window_bits": if let value, Self.bits(value) == nil { return nil }
       default: return nil
       }
@@ -41,7 +43,7 @@ struct DeflateOffer: Hashable {
     var text = "permessage-deflate"
     if serverForgets || !keepsContext { text += "; server_no_context_takeover" }
     if !keepsContext { text += "; client_no_context_takeover" }
-    if windowBits != 15 { text += "; server_max_window_bits=\(windowBits)" }
+    if askedWindowBits != nil { text += "; server_max_window_bits=\(windowBits)" }
     return text
   }
 }

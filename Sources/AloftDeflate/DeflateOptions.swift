@@ -24,7 +24,6 @@ extension WebSocketCompression {
     guard 1...9 ~= options.level else {
       fatalError("DeflateOptions.level must be between 1 and 9, not \(options.level)")
     }
-    let shared = SharedStreams()
     return WebSocketCompression { offer in
       guard let offer = DeflateOffer(offer) else { return nil }
       var settings = DeflateStreams.Settings()
@@ -35,7 +34,7 @@ extension WebSocketCompression {
       settings.keepsReceived = options.keepsContext
       return Agreement(answer: offer.answer(keepsContext: options.keepsContext)) {
         [settings] loop in
-        options.keepsContext ? DeflateStreams(settings) : shared.streams(settings, loop)
+        options.keepsContext ? DeflateStreams(settings) : SharedStreams.all.streams(settings, loop)
       }
     }
   }
@@ -48,13 +47,20 @@ private final class SharedStreams: Sendable {
     let loop: Int
   }
 
-  private let all = Mutex<[Key: DeflateStreams]>([:])
+  /// They go with their last socket.
+  private struct Entry {
+    weak var streams: DeflateStreams?
+  }
+
+  /// For the process, because programs may make their options anew for each request.
+  static let all = SharedStreams()
+  private let entries = Mutex<[Key: Entry]>([:])
 
   func streams(_ settings: DeflateStreams.Settings, _ loop: Int) -> DeflateStreams? {
-    all.withLock { all in
+    entries.withLock { entries in
       let key = Key(settings: settings, loop: loop)
-      let streams = all[key] ?? DeflateStreams(settings)
-      all[key] = streams
+      let streams = entries[key]?.streams ?? DeflateStreams(settings)
+      entries[key] = Entry(streams: streams)
       return streams
     }
   }

@@ -101,10 +101,15 @@ public final class AsyncWebSocket: Sendable {
 
       /// The next message; nil at the end.
       public mutating func next() async -> WebSocketMessage? {
-        try? await loop.reply { [inbox] in
-          inbox.answer($0)
-        } cancelled: { [inbox] _ in
-          inbox.forgetReader()
+        do {
+          return try await loop.reply { [inbox] in
+            inbox.answer($0)
+          } cancelled: { [inbox] _ in
+            inbox.forgetReader()
+          }
+        } catch {
+          // The socket's end cancels its task, which still gets what arrived before.
+          return try? await loop.run { [inbox] in inbox.hasCancelled ? inbox.take() : nil }
         }
       }
     }
@@ -126,6 +131,16 @@ final class WebSocketInbox: WebSocketHandler, @unchecked Sendable {
   /// Pings whose answer is waited for, by their numbers.
   private var pings: [(number: UInt8, reply: Reply<Void>)] = []
   private var lastPing: UInt8 = 0
+  /// The task that serves the socket, until it returns.
+  var task: Task<Void, Never>?
+  private let grace: Duration
+  private var graceTimer: Timer?
+  private var isRead = false
+  private(set) var hasCancelled = false
+
+  /// - Parameter grace: how long a task that reads messages may go on after the socket's end, or
+  ///   after it has last read one since.
+  init(grace: Duration) { self.grace = grace }
 
   /// Beyond it the peer is held up. A message counts as some bytes more than it has.
   private static let bytesMax = 64 << 10
@@ -150,20 +165,29 @@ final class WebSocketInbox: WebSocketHandler, @unchecked Sendable {
     byteCount += bytes.byteCount + Self.messageBytes
     guard byteCount > Self.bytesMax, !isPaused else { return }
     isPaused = true
-    socket?.pauseReading()
+    socket?.core.pause()
+  }
+
+  /// The next message that waits.
+  func take() -> WebSocketMessage? {
+    guard first < messages.count else { return nil }
+    let message = messages[first]
+    first += 1
+    graceTimer?.rearm(after: grace)
+    if first == messages.count {
+      (messages, first, byteCount) = ([], 0, 0)
+      if isPaused {
+        isPaused = false
+        socket?.core.resume()
+      }
+    }
+    return message
   }
 
   func answer(_ reply: Reply<WebSocketMessage?>) {
-    if first < messages.count {
-      reply.complete(.success(messages[first]))
-      first += 1
-      if first == messages.count {
-        (messages, first, byteCount) = ([], 0, 0)
-        if isPaused {
-          isPaused = false
-          socket?.resumeReading()
-        }
-      }
+    isRead = true
+    if let message = take() {
+      reply.complete(.success(message))
     } else if code != nil {
       reply.complete(.success(nil))
     } else {
@@ -214,6 +238,21 @@ final class WebSocketInbox: WebSocketHandler, @unchecked Sendable {
       reply.complete(.failure(HTTPConnectionClosed()))
     }
     (writers, pings) = ([], [])
+    // One that reads learns of the end by itself, and may have its last messages to see to.
+    if task != nil, isRead || !messages.isEmpty {
+      graceTimer = try? socket.eventLoop.schedule(after: grace) { self.cancelTask() }
+    }
+    if graceTimer == nil { cancelTask() }
+  }
+
+  private func cancelTask() {
+    hasCancelled = task != nil
+    task?.cancel()
+  }
+
+  func taskEnded() {
+    graceTimer?.cancel()
+    (task, graceTimer) = (nil, nil)
   }
 }
 
@@ -223,11 +262,12 @@ extension HTTPExchange {
     _ options: WebSocketOptions, _ fields: HTTPFields,
     _ serve: @escaping @Sendable (AsyncWebSocket) async throws -> Void
   ) -> Bool {
-    let inbox = WebSocketInbox()
+    let inbox = WebSocketInbox(grace: options.closeTimeout)
     guard let upgraded = core.upgrade(number, options, fields, inbox) else { return false }
     let socket = AsyncWebSocket(WebSocket(core: upgraded), inbox)
     let (server, share) = (core.server, core.share)
-    Task(executorPreference: eventLoop.executor) {
+    let loop = eventLoop
+    inbox.task = Task(executorPreference: loop.executor) {
       do {
         try await serve(socket)
         await socket.close()
@@ -238,6 +278,7 @@ extension HTTPExchange {
         if !hasGone { server.complain(error, about: "what serves a WebSocket", share) }
         await socket.close(1011, reason: "the server has failed")
       }
+      try? await loop.run { inbox.taskEnded() }
     }
     return true
   }

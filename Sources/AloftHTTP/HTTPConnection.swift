@@ -38,7 +38,7 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
   }
 
   /// What the connection waits for, and how long at most.
-  private enum Wait { case nothing, request, head, body }
+  private enum Wait { case nothing, request, head, body, answer }
 
   // Nobody is called while one of these is changed: so they aren't checked for exclusivity, as in
   // `LoopShare`.
@@ -48,8 +48,9 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
   /// Input behind a request that isn't answered, from `unread` on.
   private var backlog: [UInt8] = []
   private var unread = 0
-  /// Output that found no room; nothing is read while there is any.
-  private var held: [UInt8] = []
+  /// Output that found no room; nothing is read while there is any. It may be the rest of a large
+  /// body, whose memory all its downloads share.
+  private var held: ArraySlice<UInt8> = []
   private var isReading = false
   private var isPaused = false
   private var hasInputEnded = false
@@ -93,13 +94,14 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
 
   func readClosed(_ connection: Connection) {
     hasInputEnded = true
+    if isAnswerOwed, server.options.cancelsOnHalfClose { return connection.reset() }
     windUp()
+    if isAnswerOwed { expect(.answer) }
   }
 
   func writable(_ connection: Connection) {
     if !held.isEmpty {
-      guard connection.write(held) != .wouldBlock else { return }
-      held = []
+      guard sendHeld() else { return }
       if isClosing { return connection.close() }
     }
     if exchange.isOpen, exchange.isBlocked {
@@ -123,9 +125,11 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
     windUp()
   }
 
+  private var isAnswerOwed: Bool { exchange.isOpen && !exchange.isAnswerOver }
+
   /// This connection's last answer is under way, if any is.
   private func windUp() {
-    if exchange.isOpen, !exchange.isAnswerOver {
+    if isAnswerOwed {
       if exchange.isEndless { exchange.task?.cancel() }
       server.handler.draining(handle)
     }
@@ -323,9 +327,22 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
 
   /// Bodies up to this size go into one write with their head.
   private static let copiedBytesMax = 16 << 10
+  /// What is held goes to the connection's queue in parts of this size.
+  private static let partBytes = 256 << 10
+
+  /// Answers with a body that can be kept, and so isn't copied as a whole for a slow client.
+  func respond(
+    _ number: UInt32, _ status: HTTPStatus, _ fields: HTTPFields, keeping body: [UInt8]
+  ) -> Bool {
+    guard body.count > Self.partBytes else {
+      return unsafe respond(number, status, fields, body.span.bytes)
+    }
+    return unsafe respond(number, status, fields, body.span.bytes, kept: body)
+  }
 
   func respond(
-    _ number: UInt32, _ status: HTTPStatus, _ fields: HTTPFields, _ body: RawSpan
+    _ number: UInt32, _ status: HTTPStatus, _ fields: HTTPFields, _ body: RawSpan,
+    kept: [UInt8]? = nil
   ) -> Bool {
     guard isCurrent(number), !exchange.isAnswerBegun, isFinal(status) else { return false }
     exchange.isAnswerBegun = true
@@ -335,13 +352,20 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
     {
       exchange.closes = true
     }
-    writeHead(status, fields, status.hasNoBody ? .none : .length(body.byteCount))
+    // The answer to HEAD may name the length of a body that it hasn't made (RFC 9110, 8.6).
+    let length = exchange.isHead && body.byteCount == 0 ? fields.contentLength : body.byteCount
+    writeHead(status, fields, status.hasNoBody ? .none : .length(length))
     let hasBody = !exchange.isHead && !status.hasNoBody && body.byteCount > 0
     if hasBody, body.byteCount <= Self.copiedBytesMax {
       share.out.append(body, 0..<body.byteCount)
     }
     sendOut()
-    if hasBody, body.byteCount > Self.copiedBytesMax { send(body) }
+    if hasBody, let kept, held.isEmpty {
+      held = kept[...]
+      _ = sendHeld()
+    } else if hasBody, body.byteCount > Self.copiedBytesMax {
+      send(body)
+    }
     answerEnded()
     return true
   }
@@ -392,6 +416,7 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
       }
     }
     if result == .wouldBlock { exchange.isBlocked = true }
+    if wait == .answer { expect(.answer) }
     return result
   }
 
@@ -432,11 +457,28 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
 
   private func send(_ bytes: RawSpan) {
     guard !held.isEmpty || connection.write(bytes) == .wouldBlock else { return }
-    held.append(bytes, 0..<bytes.byteCount)
+    unsafe bytes.withUnsafeBytes { unsafe held.append(contentsOf: $0) }
+  }
+
+  /// False if some is left, for which `writable` follows.
+  private func sendHeld() -> Bool {
+    while !held.isEmpty {
+      let part = held.prefix(Self.partBytes)
+      guard unsafe connection.write(part.span.bytes) != .wouldBlock else { return false }
+      held = held.dropFirst(part.count)
+    }
+    held = []
+    return true
+  }
+
+  /// The rest of the request's body goes to nobody, so a task that reads it must not wait.
+  private func dropBody() {
+    if !exchange.isRequestOver { (exchange.context as? HTTPBody)?.fail() }
   }
 
   private func answerEnded() {
     exchange.isAnswerOver = true
+    dropBody()
     if exchange.closes {
       close()
       return exchangeEnded()
@@ -462,7 +504,10 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
     goOn()
   }
 
-  func context(_ number: UInt32) -> AnyObject? { isCurrent(number) ? exchange.context : nil }
+  /// Also while the connection closes: the handler needs it in `closed`.
+  func context(_ number: UInt32) -> AnyObject? {
+    exchange.isOpen && exchange.number == number ? exchange.context : nil
+  }
 
   func setContext(_ number: UInt32, _ context: AnyObject?) {
     if isCurrent(number) { exchange.context = context }
@@ -490,6 +535,7 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
   func push(_ number: UInt32, _ body: any HTTPPushedBody) {
     guard isCurrent(number) else { return }
     exchange.task = nil
+    dropBody()
     exchange.context = body
     let handle = handle
     body.writable(handle)
@@ -567,13 +613,14 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
   }
 
   private func expect(_ next: Wait) {
-    wait = next
-    guard next != .nothing, !isClosing else { return }
+    // A client that has gone looks like one that has only finished sending, and waits.
+    wait = next == .nothing && hasInputEnded ? .answer : next
+    guard wait != .nothing, !isClosing else { return }
     let limit =
-      switch next {
+      switch wait {
       case .head: server.headMilliseconds
       case .body: server.bodyMilliseconds
-      case .request, .nothing: server.idleMilliseconds
+      case .request, .answer, .nothing: server.idleMilliseconds
       }
     wait(atMost: limit)
   }
@@ -609,6 +656,7 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
     isHeldUp = connection.isHeldUp
     if isHeldUp || wasHeldUp { return expect(wait) }
     if wait == .request { return close() }
+    if wait == .answer { return connection.reset() }
     refuse(HTTPError(.requestTimeout, "the request took too long to arrive"))
   }
 }
@@ -631,5 +679,12 @@ extension HTTPConnection {
       let error = HTTPError(.internalServerError, "the server has failed; it isn't your request")
       HTTPExchange(core: self, number: number).respond(HTTPResponse(error))
     }
+  }
+}
+
+extension HTTPFields {
+  /// What the program has set as `content-length`; 0 without one that is a length.
+  fileprivate var contentLength: Int {
+    Swift.max(0, self["content-length"].flatMap { Int($0) } ?? 0)
   }
 }

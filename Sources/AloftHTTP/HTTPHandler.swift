@@ -59,7 +59,7 @@ public struct HTTPExchange: Sendable {
     switch response.content {
     case .bytes:
       return response.withFields {
-        core.respond(number, response.status, $0, unsafe response.body.span.bytes)
+        core.respond(number, response.status, $0, keeping: response.body)
       }
     case .stream(let length, let isEndless, let body):
       guard begin(response.status, response.fields, length: length) else { return false }
@@ -74,7 +74,8 @@ public struct HTTPExchange: Sendable {
     }
   }
 
-  /// Answers with a head and a body; without a copy of the body if it's large.
+  /// Answers with a head and a body. What the client doesn't take at once is copied; the body of an
+  /// `HTTPResponse` isn't.
   @discardableResult
   public func respond(_ status: HTTPStatus, _ fields: HTTPFields = [:], body: RawSpan) -> Bool {
     core.respond(number, status, fields, body)

@@ -150,7 +150,9 @@ public struct HTTPResponse: Sendable {
   ///   for await message in socket.messages { try await socket.send(message) }
   /// }
   /// ```
-  /// The socket is closed when `serve` returns, with code 1000, or 1011 when it throws.
+  /// The socket is closed when `serve` returns, with code 1000, or 1011 when it throws. When the
+  /// socket ends first, the task is cancelled: at once, or after `closeTimeout` if it reads
+  /// messages.
   public static func webSocket(
     _ options: WebSocketOptions = .init(), fields: HTTPFields = [:],
     serve: @escaping @Sendable (AsyncWebSocket) async throws -> Void

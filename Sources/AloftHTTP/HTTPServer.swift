@@ -34,8 +34,12 @@ public final class HTTPServer: ConnectionHandler, Sendable {
     public var headTimeout: Duration = .seconds(10)
     /// For so long at most nothing may come of a body that is waited for: 408 beyond it.
     public var bodyTimeout: Duration = .seconds(30)
-    /// For so long a connection may be quiet between two requests. It ends without a word.
+    /// For so long a connection may be quiet between two requests. It ends without a word. It is
+    /// also how long a client that has finished sending, or gone, waits for more of its response.
     public var idleTimeout: Duration = .seconds(60)
+    /// Whether a request is cancelled at once when its client finishes sending. That is how a
+    /// client that has gone looks; a few, such as `nc -N`, still expect their response.
+    public var cancelsOnHalfClose: Bool = false
     /// Told of each error that a request's task throws and that is no `HTTPError`, and of those of
     /// a stream or a WebSocket. Called on an event loop; must not block. Without it they go to
     /// standard error, a line a second at most.

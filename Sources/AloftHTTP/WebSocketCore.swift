@@ -22,6 +22,10 @@ final class WebSocketCore: ConnectionHandler, @unchecked Sendable {
   /// Nothing has come since the last look.
   private var isQuiet = false
   private var timer: Timer?
+  private var isPaused = false
+  /// Frames that arrived before a pause took effect: they may expand a thousandfold.
+  private var unread: [UInt8] = []
+  private var hasInputEnded = false
 
   init(
     _ http: HTTPConnection, _ options: WebSocketOptions, _ handler: any WebSocketHandler,
@@ -50,6 +54,38 @@ final class WebSocketCore: ConnectionHandler, @unchecked Sendable {
 
   func received(_ connection: Connection, _ bytes: RawSpan) {
     isQuiet = false
+    guard unread.isEmpty else { return unread.append(bytes, 0..<bytes.byteCount) }
+    read(bytes)
+  }
+
+  func readClosed(_ connection: Connection) {
+    hasInputEnded = true
+    if unread.isEmpty { connection.close() }
+  }
+
+  /// Stops behind the present message, also if more have been received with it.
+  func pause() {
+    isPaused = true
+    connection.pauseReading()
+  }
+
+  func resume() {
+    isPaused = false
+    guard !unread.isEmpty else { return connection.resumeReading() }
+    // Not from within the handler's own call.
+    eventLoop.executeUnrefused { self.readKept() }
+  }
+
+  private func readKept() {
+    guard !isPaused, !unread.isEmpty else { return }
+    let bytes = unread
+    unread = []
+    unsafe read(bytes.span.bytes)
+    guard unread.isEmpty else { return }
+    if hasInputEnded { connection.close() } else if !isPaused { connection.resumeReading() }
+  }
+
+  private func read(_ bytes: RawSpan) {
     guard peerCode == nil else { return }
     // Between two messages the memory for one is the loop's.
     if !parser.isWithinMessage { swap(&parser.payload, &share.payload) }
@@ -61,7 +97,10 @@ final class WebSocketCore: ConnectionHandler, @unchecked Sendable {
     }
     var at = 0
     do throws(WebSocketFault) {
-      while peerCode == nil, try tell(parser.next(bytes, &at)) {}
+      while peerCode == nil {
+        if isPaused, at < bytes.byteCount { return unread.append(bytes, at..<bytes.byteCount) }
+        guard try tell(parser.next(bytes, &at)) else { return }
+      }
     } catch {
       peerCode = 1006
       close(error.code, error.reason)
@@ -100,6 +139,7 @@ final class WebSocketCore: ConnectionHandler, @unchecked Sendable {
     isClosing = true
     timer?.cancel()
     timer = nil
+    unread = []
     handler.closed(socket, code: peerCode ?? 1006)
   }
 
@@ -148,6 +188,8 @@ final class WebSocketCore: ConnectionHandler, @unchecked Sendable {
   func close(_ code: UInt16, _ reason: String) {
     guard !isClosing else { return }
     isClosing = true
+    // Messages go to nobody from here on, and the peer's close comes behind them.
+    if isPaused { resume() }
     unsentClose = WebSocketFrame.closing(code, reason)
     sendClose()
   }

@@ -48,6 +48,11 @@ import Testing
         "permessage-deflate; server_no_context_takeover; client_no_context_takeover; "
           + "server_max_window_bits=9"
       ),
+      (
+        "permessage-deflate; server_max_window_bits=15",
+        "permessage-deflate; server_no_context_takeover; client_no_context_takeover; "
+          + "server_max_window_bits=15"
+      ),
       ("permessage-deflate; what", nil), ("permessage-deflate; server_max_window_bits", nil),
       ("permessage-deflate; client_max_window_bits=16", nil),
       ("permessage-deflate; server_no_context_takeover; server_no_context_takeover", nil),
@@ -61,6 +66,42 @@ import Testing
       #expect(line?.dropFirst(26) == answer.map { $0[...] })
       try await peer.send("hello")
       #expect(try await peer.receive() == "hello")
+    }
+  }
+
+  @Test("Messages that arrive together are expanded only as fast as they are read")
+  func backlog() async throws {
+    var options = WebSocketOptions()
+    options.compression = .deflate()
+    let server = HTTPServer { [options] _ in
+      .webSocket(options) { socket in
+        var count = 0
+        for await _ in socket.messages {
+          count += 1
+          try await socket.send("\(count)")
+        }
+      }
+    }
+    var settings = DeflateStreams.Settings()
+    settings.bytesMin = 1
+    let zeros = [UInt8](repeating: 0, count: 100_000)
+    var (payload, frames): ([UInt8], [UInt8]) = ([], [])
+    let streams = try #require(DeflateStreams(settings))
+    let isCompressed = streams.compress(zeros.span.bytes, into: &payload)
+    try #require(isCompressed)
+    for _ in 0..<20 {
+      WebSocketFrame.write(
+        .binary, payload.span.bytes, isCompressed: true, mask: 0x0BAD_CAFE, into: &frames)
+    }
+    // It is answered when the server gets to it.
+    WebSocketFrame.write(.ping, RawSpan(), mask: 0x0BAD_CAFE, into: &frames)
+    try await Place.serving(server) { place in
+      let peer = try await Self.peer(place)
+      try await peer.client.write(frames)
+      var heard: [String?] = []
+      for _ in 0..<21 { heard.append(try await peer.receive()) }
+      #expect(heard.filter { $0 != "pong " } == (1...20).map { "\($0)" })
+      #expect(try #require(heard.firstIndex(of: "pong ")) >= 17, "\(heard)")
     }
   }
 

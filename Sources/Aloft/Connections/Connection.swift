@@ -77,9 +77,9 @@ public struct Connection: Hashable, Sendable {
     _ text: String, _ done: (@Sendable (WriteResult) -> Void)? = nil
   ) -> SendResult { post(Message(copying: text), done) }
 
-  /// Sends queued output, then closes. What the peer sends meanwhile is read and dropped, for two
-  /// seconds once the peer has received everything, so that no reset discards what it hasn't read
-  /// yet.
+  /// Sends queued output, then closes. What the peer sends meanwhile is read and dropped, until it
+  /// has received everything and been silent for two seconds (30 s at most), so that no reset
+  /// discards what it hasn't read yet.
   public func close() { unsafe loop?._withUnsafeGuaranteedRef { $0.close(id) } }
 
   /// Closes at once with a reset; queued output is lost. A Unix-domain socket has no reset: its

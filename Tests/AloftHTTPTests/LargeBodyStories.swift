@@ -1,0 +1,49 @@
+import Aloft
+import AloftHTTP
+import TestSupport
+import Testing
+
+/// Responses whose bodies are larger than a connection's queue, or aren't made at all.
+@Suite(.timeLimit(.minutes(2))) struct LargeBodyStories {
+  private final class Download: HTTPHandler {
+    let body: [UInt8] = Array(Array(repeating: Array(0..<251), count: 80_000).joined())
+    let queuedBytes = Guarded(0)
+
+    func received(_ request: HTTPRequestHead, _ exchange: HTTPExchange) {
+      exchange.respond(HTTPResponse(body: body))
+      queuedBytes.with { $0 = max($0, exchange.connection.queuedBytes) }
+    }
+  }
+
+  @Test("A large body arrives whole, also twice in a row, and isn't copied to the queue")
+  func download() async throws {
+    let handler = Download()
+    try await Place.serving(HTTPServer(handler: handler)) { place in
+      let client = try await Client(place)
+      try await client.send("GET / HTTP/1.1|Host: x||GET / HTTP/1.1|Host: x|Connection: close||")
+      var all: [UInt8] = []
+      for try await part in client.connection.messages { all += part }
+      var rest: ArraySlice<UInt8> = all[...]
+      for _ in 0..<2 {
+        let head = try #require(rest.prefix(500).firstRange(of: Array("\r\n\r\n".utf8)))
+        rest = rest[head.upperBound...]
+        let isWhole: Bool = Array(rest.prefix(handler.body.count)) == handler.body
+        #expect(isWhole)
+        rest = rest.dropFirst(handler.body.count)
+      }
+      #expect(rest.isEmpty)
+      #expect(handler.queuedBytes.now <= 1 << 20)
+    }
+  }
+
+  @Test(
+    "HEAD may name the length of a body that isn't made, and GET may not",
+    arguments: [("HEAD", "42", 42), ("HEAD", "-1", 0), ("HEAD", "many", 0), ("GET", "42", 0)])
+  func length(method: String, given: String, sent: Int) async throws {
+    let server = HTTPServer { _ in HTTPResponse(.ok, ["content-length": given]) }
+    try await Place.serving(server) { place in
+      let head = try await Client.ask("\(method) / HTTP/1.1|Host: x|Connection: close||", place)
+      #expect(head.contains("|content-length: \(sent)|"), "\(head)")
+    }
+  }
+}
