@@ -21,6 +21,9 @@ final class Gateway: Sendable {
   private struct State {
     /// Processes that clients without a session share.
     var shared: [ServerLink] = []
+    /// The same for each principal, because a server may keep what it is told. The first one to
+    /// call gets `shared`, which has heard nothing of any client until then.
+    var sharedByPrincipal: [String: [ServerLink]] = [:]
     /// All, to look for what takes too long.
     var links: [ObjectIdentifier: ServerLink] = [:]
     /// Tools that may be called a second time, as the server's lists say.
@@ -40,7 +43,7 @@ final class Gateway: Sendable {
   private let isShared: Bool
   private let state = Mutex(State())
 
-  /// - Parameter isShared: sessions have no process of their own.
+  /// - Parameter isShared: sessions and principals have no processes of their own.
   init(_ launcher: Launcher, _ http: ToolServer.HTTPOptions, limits: Limits, isShared: Bool) {
     self.launcher = launcher
     self.http = http
@@ -51,11 +54,7 @@ final class Gateway: Sendable {
   /// Starts the shared processes, and returns when the first has answered its handshake.
   func start(processes: Int) async throws {
     let (greetings, greeted) = AsyncStream.makeStream(of: ServerLink.Outcome.self)
-    let links = (0..<processes).map { _ in
-      ServerLink(
-        self, handshake: Self.handshake, output: { [weak self] in self?.received($1, from: $0) },
-        greeted: { greeted.yield($0) }, lost: {})
-    }
+    let links = (0..<processes).map { _ in makeSharedLink { greeted.yield($0) } }
     state.withLock { $0.shared = links }
     for link in links { link.begin() }
     watch()
@@ -69,6 +68,14 @@ final class Gateway: Sendable {
     case nil: throw CancellationError()
     }
     learnTools()
+  }
+
+  private func makeSharedLink(
+    greeted: @escaping @Sendable (ServerLink.Outcome) -> Void
+  ) -> ServerLink {
+    ServerLink(
+      self, handshake: Self.handshake, output: { [weak self] in self?.received($1, from: $0) },
+      greeted: greeted, lost: {})
   }
 
   private static let handshake: JSON = [
@@ -94,8 +101,28 @@ final class Gateway: Sendable {
   }
 
   /// The shared process that has least to do.
-  var sharedLink: ServerLink? {
-    let all = state.withLock { $0.shared }
+  var sharedLink: ServerLink? { Self.leastBusy(state.withLock { $0.shared }) }
+
+  /// The same among those of a principal, which are started when it first needs them.
+  func sharedLink(of principal: String?) -> ServerLink? {
+    guard let principal else { return sharedLink }
+    let (links, areNew) = state.withLock { state -> ([ServerLink], Bool) in
+      if let known = state.sharedByPrincipal[principal] { return (known, false) }
+      guard !state.isClosed else { return ([], false) }
+      let areNew = !state.sharedByPrincipal.isEmpty
+      let links = areNew ? state.shared.map { _ in makeSharedLink { _ in } } : state.shared
+      if !links.isEmpty { state.sharedByPrincipal[principal] = links }
+      return (links, areNew)
+    }
+    if areNew {
+      for link in links { link.begin() }
+      // `close` may have come before they were known to it.
+      if state.withLock({ $0.isClosed }) { for link in links { link.close() } }
+    }
+    return Self.leastBusy(links)
+  }
+
+  private static func leastBusy(_ all: [ServerLink]) -> ServerLink? {
     let ready = all.filter(\.isReady)
     return (ready.isEmpty ? all : ready).min { $0.callCount < $1.callCount }
   }
@@ -174,8 +201,12 @@ extension Gateway {
     }
     guard method.hasSuffix("/list_changed") else { return }
     if method == "notifications/tools/list_changed" { learnTools() }
-    for peer in state.withLock({ $0.listeners.values.compactMap(\.peer) }) {
-      peer.listChanged(method)
+    let (peers, links) = state.withLock {
+      ($0.listeners.values.compactMap(\.peer), $0.sharedByPrincipal)
+    }
+    for peer in peers {
+      let own = peer.principal.flatMap { links[$0] }
+      if own?.contains(where: { $0 === link }) != false { peer.listChanged(method) }
     }
   }
 
@@ -194,9 +225,11 @@ extension Gateway {
   func endpoint(
     keeper: (any SessionKeeper)? = nil, relay: HTTPEndpoint.Relay? = nil
   ) -> HTTPEndpoint {
-    HTTPEndpoint(http, sessions, keeper: keeper, relay: relay) { [self] isSession, _, output in
+    HTTPEndpoint(http, sessions, keeper: keeper, relay: relay) {
+      [self] isSession, principal, output in
       let calls = Forwarding(self, output)
-      return isSession && !isShared ? SessionPeer(calls) : SharedPeer(calls)
+      if isShared { return SharedPeer(calls, of: nil) }
+      return isSession ? SessionPeer(calls) : SharedPeer(calls, of: principal)
     }
   }
 

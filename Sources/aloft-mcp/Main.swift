@@ -21,7 +21,7 @@ struct AloftMCPCommand: AsyncParsableCommand {
   @Option(help: "IP:PORT to listen on; with port 0 the system chooses it.")
   var listen = "127.0.0.1:8080"
   @Option(help: "The endpoint's path.") var path = "/mcp"
-  @Flag(help: "Sessions share processes, too: for servers that keep nothing about a client.")
+  @Flag(help: "All sessions and tokens share processes: for servers that keep nothing of a client.")
   var share = false
   @Option(help: "Processes that are shared, 1 to 100.") var processes = 1
   @Option(help: "Processes that run already and wait for a session, 0 to 100.") var spares = 1

@@ -13,10 +13,15 @@ final class SharedPeer: MessagePeer {
     var subscription: (id: JSONText, methods: Set<String>)?
   }
 
+  /// Whose processes it uses; nil for those that are everybody's.
+  let principal: String?
   private let calls: Forwarding
   private let state = Mutex(State())
 
-  init(_ calls: Forwarding) { self.calls = calls }
+  init(_ calls: Forwarding, of principal: String?) {
+    self.calls = calls
+    self.principal = principal
+  }
 
   deinit { calls.gateway.unlisten(ObjectIdentifier(self)) }
 
@@ -44,7 +49,8 @@ final class SharedPeer: MessagePeer {
       }
       return
     }
-    guard let link = calls.gateway.sharedLink, let greeting = calls.gateway.greeting else {
+    guard let link = calls.gateway.sharedLink(of: principal), let greeting = calls.gateway.greeting
+    else {
       throw .init(code: -32603, message: "the server has not been started")
     }
     switch request.method {

@@ -176,6 +176,20 @@ import ToolWeb
     }
   }
 
+  @Test("Clients with different tokens share a process only with --share", arguments: [false, true])
+  func principals(isShared: Bool) async throws {
+    let file = FileManager.default.temporaryDirectory
+      .appendingPathComponent("aloft-tokens-\(UUID().uuidString)")
+    defer { try? FileManager.default.removeItem(at: file) }
+    let (ada, bo) = ("0123456789abcdef", "fedcba9876543210")
+    try Data("ada \(ada)\nbo \(bo)\n".utf8).write(to: file)
+    try await serving(["--token-file", file.path] + (isShared ? ["--share"] : [])) { web, _ in
+      for (token, count) in zip([ada, ada, bo, ada, bo], isShared ? [1, 2, 3, 4, 5] : [1, 2, 1, 3, 2]) {
+        #expect(try await call(web.of(token), "count").contains("count \(count)"))
+      }
+    }
+  }
+
   private func call(
     _ web: Web, _ tool: String, _ more: String = "", session: String? = nil
   ) async throws -> String {
