@@ -131,6 +131,8 @@ int64_t aloft__linger_expire(aloft__loop *loop);
 // In a child of this process, on its way to another program: it gets the descriptor limit that this
 // one was given, for what relies on small numbers, such as select(). Makes system calls alone.
 void aloft__descriptor_limit_restore(void);
+// The same for the processors that its thread had before it was pinned.
+void aloft__unpin(void);
 // Makes room for `entries` in this thread's table of descriptors. `descriptor` is any open one.
 void aloft__descriptor_table_grow(int descriptor, uint64_t entries);
 

@@ -76,10 +76,10 @@ static int place_descriptors(birth *b) {
     }
   }
   // Whatever the application has open without O_CLOEXEC is not the worker's either.
-  if (syscall(SYS_close_range, (unsigned)ALOFT__SPAWN_DESCRIPTORS, ~0u, CLOSE_RANGE_CLOEXEC) != 0) {
-    return errno;
-  }
-  return 0;
+  // Linux has the call since 5.9, and its flag since 5.11.
+  unsigned first = ALOFT__SPAWN_DESCRIPTORS;
+  if (syscall(SYS_close_range, first, ~0u, CLOSE_RANGE_CLOEXEC) == 0) return 0;
+  return errno == EINVAL && syscall(SYS_close_range, first, ~0u, 0) == 0 ? 0 : errno;
 }
 
 static int be_born(void *argument) {
@@ -94,6 +94,7 @@ static int be_born(void *argument) {
   if (b->error == 0) b->error = place_descriptors(b);
   if (b->error == 0) {
     aloft__descriptor_limit_restore();
+    aloft__unpin();
     execve(b->how->path, b->how->arguments, b->how->environment);
     b->error = errno;
   }

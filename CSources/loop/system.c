@@ -181,8 +181,16 @@ void aloft__descriptor_table_grow(int descriptor, uint64_t entries) {
   if (last >= 0) close(last);
 }
 
+// The processors of a pinned thread before it was; none for other threads.
+static _Thread_local cpu_set_t unpinned;
+
+void aloft__unpin(void) {
+  if (CPU_COUNT(&unpinned) > 0) syscall(SYS_sched_setaffinity, 0, sizeof unpinned, &unpinned);
+}
+
 int aloft__pin_thread(int cpu) {
   cpu_set_t set;
+  (void)sched_getaffinity(0, sizeof unpinned, &unpinned);
   CPU_ZERO(&set);
   CPU_SET(cpu, &set);
   return sched_setaffinity(0, sizeof set, &set) == 0 ? 0 : -errno;

@@ -91,10 +91,11 @@ extension PoolCore {
       slots[slot].isReclaiming = false
     }
     let unchanged = now &- slots[slot].seenSince
-    if now >= slots[slot].expiresAt {
-      want(slot, .close, &actions)
-    } else if found.isLent, limits.leaseMax > 0, unchanged >= limits.leaseMax {
+    // Also past its lifetime: it is closed when it comes back, which it may never do.
+    if found.isLent, limits.leaseMax > 0, unchanged >= limits.leaseMax {
       reclaim(slot, &actions)
+    } else if now >= slots[slot].expiresAt {
+      want(slot, .close, &actions)
     } else if found.isIdle, limits.idleMax > 0, unchanged >= limits.idleMax,
       openCount - leaving > limits.sizeMin
     {

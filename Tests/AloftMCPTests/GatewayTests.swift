@@ -176,7 +176,8 @@ import ToolWeb
     }
   }
 
-  @Test("Clients with different tokens share a process only with --share", arguments: [false, true])
+  @Test(
+    "Clients with different tokens share a process only with --share", arguments: [false, true])
   func principals(isShared: Bool) async throws {
     let file = FileManager.default.temporaryDirectory
       .appendingPathComponent("aloft-tokens-\(UUID().uuidString)")
@@ -184,7 +185,9 @@ import ToolWeb
     let (ada, bo) = ("0123456789abcdef", "fedcba9876543210")
     try Data("ada \(ada)\nbo \(bo)\n".utf8).write(to: file)
     try await serving(["--token-file", file.path] + (isShared ? ["--share"] : [])) { web, _ in
-      for (token, count) in zip([ada, ada, bo, ada, bo], isShared ? [1, 2, 3, 4, 5] : [1, 2, 1, 3, 2]) {
+      for (token, count) in zip(
+        [ada, ada, bo, ada, bo], isShared ? [1, 2, 3, 4, 5] : [1, 2, 1, 3, 2])
+      {
         #expect(try await call(web.of(token), "count").contains("count \(count)"))
       }
     }

@@ -222,6 +222,16 @@ import struct TestSupport.SeededRandom
     #expect(world.state.statistics.reclaimed == 1 && world.granted[0] == nil)
   }
 
+  @Test("That holds also when the resource's lifetime ends first")
+  func reclaimsExpired() {
+    var world = PoolWorld(
+      Self.limits { ($0.leaseMax, $0.lifetimeMax) = (Self.second, Self.second / 2) })
+    world.ask(0)
+    world.settle()
+    for _ in 0..<20 { world.pass(Self.second / 10) }
+    #expect(world.state.statistics.reclaimed == 1 && world.granted[0] == nil)
+  }
+
   @Test("After failures in a row the upstream is left alone; one probe at a time finds it back")
   func breaker() {
     var world = PoolWorld(

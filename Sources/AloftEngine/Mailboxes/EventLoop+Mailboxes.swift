@@ -182,6 +182,8 @@ extension EventLoop {
     }
     unsafe state.pointee.flags.remove(.suspended)
     unsafe makeReady(id.slot, state)
+    // A host may be about to wait for the loop's descriptor.
+    if unsafe !hot.pointee.inTurn { _ = driver.expectTurn() }
   }
 
   /// What the rim made of a user's handler when it last opened a mailbox, to use it once more.

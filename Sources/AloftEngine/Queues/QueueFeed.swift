@@ -13,7 +13,7 @@ package final class QueueFeed: @unchecked Sendable {
   /// How a feed came to its end.
   package enum Ending: Sendable { case closed, cancelled, loopEnded }
 
-  private unowned let loop: EventLoop
+  private let loop: EventLoop
   private let queue: MessageQueue
   private let body: Body
   private var ended: ((Ending) -> Void)?
@@ -36,7 +36,23 @@ package final class QueueFeed: @unchecked Sendable {
   deinit { ended?(.loopEnded) }
 
   /// Any thread, once.
-  package func begin() { loop.executeUnrefused { [self] in serve() } }
+  package func begin() {
+    loop.executeUnrefused { [self] in
+      let watch = EndWatch(
+        isMoot: { [weak self] in self == nil }, { [weak self] _ in self?.loopEnded() })
+      loop.workers.ends.add(watch, endOf: loop)
+      serve()
+    }
+  }
+
+  private func serveLater() { loop.executeUnrefused { [self] in serve() } }
+
+  /// On the loop's thread, after its last turn: the queue must hand it no more messages.
+  private func loopEnded() {
+    if let waiter { queue.leave(waiter, .cancelled) }
+    waiter = nil
+    end(.loopEnded)
+  }
 
   /// Any thread that holds the loop: no message is taken from here on, but one that a thread has
   /// handed over already.
@@ -53,7 +69,7 @@ package final class QueueFeed: @unchecked Sendable {
 
   private func serve() {
     guard !isCancelled.load(ordering: .acquiring) else { return end(.cancelled) }
-    if queue.pop(limit: Self.takenAtOnce, body) == Self.takenAtOnce { return begin() }
+    if queue.pop(limit: Self.takenAtOnce, body) == Self.takenAtOnce { return serveLater() }
     let waiter = Waiter(self)
     self.waiter = waiter
     if let outcome = queue.enter(waiter) { told(outcome) }
@@ -66,7 +82,7 @@ package final class QueueFeed: @unchecked Sendable {
     case .served(let block):
       if let block { body(Message(adopting: block)) }
       serve()
-    case .again, .timedOut: begin()
+    case .again, .timedOut: serveLater()
     case .closed: end(.closed)
     case .cancelled: end(.cancelled)
     }

@@ -89,6 +89,8 @@ package final class ChildProcess: ConnectionHandler, @unchecked Sendable {
     settings.framing = .lengthPrefixed(max: Self.frameMax)
     settings.queuedMax = Self.frameMax + 4
     settings.stallTimeout = 0
+    // Its answers are always read: it may take no more jobs until they are.
+    settings.highWater = .max
     super.init(settings: settings)
   }
 

@@ -188,8 +188,8 @@ package final class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked S
       _ = successorInHand()
       return
     }
-    progress?.noteProgress()
     while let message = batch.next() {
+      progress?.noteProgress()
       guard let behavior = behavior ?? successor() else {
         counts.dropped += 1
         return
