@@ -24,6 +24,8 @@ final class Gateway: Sendable {
     /// The same for each principal, because a server may keep what it is told. The first one to
     /// call gets `shared`, which has heard nothing of any client until then.
     var sharedByPrincipal: [String: [ServerLink]] = [:]
+    /// When each of the others last used its processes.
+    var lastUse: [String: ContinuousClock.Instant] = [:]
     /// All, to look for what takes too long.
     var links: [ObjectIdentifier: ServerLink] = [:]
     /// Tools that may be called a second time, as the server's lists say.
@@ -107,11 +109,13 @@ final class Gateway: Sendable {
   func sharedLink(of principal: String?) -> ServerLink? {
     guard let principal else { return sharedLink }
     let (links, areNew) = state.withLock { state -> ([ServerLink], Bool) in
+      if state.lastUse[principal] != nil { state.lastUse[principal] = .now }
       if let known = state.sharedByPrincipal[principal] { return (known, false) }
       guard !state.isClosed else { return ([], false) }
       let areNew = !state.sharedByPrincipal.isEmpty
       let links = areNew ? state.shared.map { _ in makeSharedLink { _ in } } : state.shared
       if !links.isEmpty { state.sharedByPrincipal[principal] = links }
+      if areNew { state.lastUse[principal] = .now }
       return (links, areNew)
     }
     if areNew {
@@ -141,8 +145,29 @@ final class Gateway: Sendable {
         let (links, isClosed) = state.withLock { (Array($0.links.values), $0.isClosed) }
         if isClosed { return }
         for link in links { link.check(limits) }
+        endIdlePrincipals()
       }
     }
+  }
+
+  /// A principal's processes end as a session's do, when it has had no call for `--idle`.
+  private func endIdlePrincipals() {
+    guard let limit = http.sessions?.idleTimeout else { return }
+    let (all, peers) = state.withLock {
+      ($0.sharedByPrincipal, $0.listeners.values.compactMap(\.peer))
+    }
+    let busy = Set(all.filter { $0.value.contains { $0.callCount > 0 } }.keys)
+      .union(peers.compactMap(\.principal))
+    let idle: [ServerLink] = state.withLock { state in
+      let uses = state.lastUse
+      return uses.flatMap { principal, since -> [ServerLink] in
+        if busy.contains(principal) { state.lastUse[principal] = .now }
+        guard !busy.contains(principal), .now - since > limit else { return [] }
+        state.lastUse[principal] = nil
+        return state.sharedByPrincipal.removeValue(forKey: principal) ?? []
+      }
+    }
+    for link in idle { link.close() }
   }
 }
 

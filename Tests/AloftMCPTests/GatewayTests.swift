@@ -193,6 +193,23 @@ import ToolWeb
     }
   }
 
+  @Test("A principal's process ends when it is idle, and its next call gets a new one")
+  func idlePrincipal() async throws {
+    let file = FileManager.default.temporaryDirectory
+      .appendingPathComponent("aloft-tokens-\(UUID().uuidString)")
+    defer { try? FileManager.default.removeItem(at: file) }
+    let (ada, bo) = ("0123456789abcdef", "fedcba9876543210")
+    try Data("ada \(ada)\nbo \(bo)\n".utf8).write(to: file)
+    try await serving(["--token-file", file.path, "--idle", "1s"]) { web, _ in
+      #expect(try await call(web.of(ada), "count").contains("count 1"))
+      let answer = try await call(web.of(bo), "pid")
+      let pid = try #require(answer.firstMatch(of: /pid ([0-9]+)/).flatMap { Int32($0.1) })
+      while kill(pid, 0) == 0 { try await Task.sleep(for: .milliseconds(10)) }
+      #expect(try await call(web.of(bo), "count").contains("count 1"))
+      #expect(try await call(web.of(ada), "count").contains("count 2"))
+    }
+  }
+
   private func call(
     _ web: Web, _ tool: String, _ more: String = "", session: String? = nil
   ) async throws -> String {
