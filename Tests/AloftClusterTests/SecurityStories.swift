@@ -147,7 +147,10 @@ struct SecurityStories {
   func gone() throws {
     let node = try Node("node", id: 1)
     defer { node.stop() }
-    guard case .ip(_, let port) = node.address else { return }
+    guard case .ip(_, let port) = node.address else {
+      Issue.record("\(node.address) has no port")
+      return
+    }
     func callAndGo() {
       var address = sockaddr_in()
       address.sin_family = sa_family_t(AF_INET)

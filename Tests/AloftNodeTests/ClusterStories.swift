@@ -75,7 +75,9 @@ struct ClusterStories {
       let (here, there) = (nodes[0].runtime, nodes[1].runtime)
       try there.registry.register("far", await there.mailbox(handler: Heard()))
       try await eventually("a knows the name") { here.registry.lookUp("far") != nil }
-      guard case .mailbox(let far)? = here.registry.lookUp("far") else { return }
+      guard case .mailbox(let far)? = here.registry.lookUp("far") else {
+        throw NodeTestError("the name is no mailbox's")
+      }
       let near = try await here.mailbox(handler: Heard())
       let ends = Mutex<[EndReason]>([])
       here.monitor(far) { end in ends.withLock { $0.append(end) } }
@@ -102,7 +104,9 @@ struct ClusterStories {
       let mailbox = try await to.mailbox(on: to.eventLoops[receivingLoop], handler: heard)
       try to.registry.register("sink", mailbox)
       try await eventually("a knows the name") { from.registry.lookUp("sink") != nil }
-      guard case .mailbox(let target)? = from.registry.lookUp("sink") else { return }
+      guard case .mailbox(let target)? = from.registry.lookUp("sink") else {
+        throw NodeTestError("the name is no mailbox's")
+      }
       let count = getenv("ALOFT_SHORT") == nil ? 30_000 : 3_000
       for (sender, loop) in from.eventLoops.enumerated() {
         try Burst(target, sender: UInt8(sender), count: count).begin(on: loop)

@@ -6,13 +6,20 @@ extension Robustness {
   /// Descriptors and connections run out: at start that is an error with the numbers in it; later
   /// those beyond the limit are turned away, told of once, and the others are served on.
   @Suite struct LimitTests {
+    private static var descriptors: rlimit {
+      var limit: rlimit = rlimit()
+      getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
+      return limit
+    }
+
     /// The limit, raised as far as it may be, leaves no room for the connections asked for: the
     /// text says how much it leaves.
-    @Test func descriptorLimitAtStart() throws {
-      var limit = rlimit()
-      getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
-      // Where it's higher than a loop's connections go, nothing is refused for its sake.
-      guard limit.rlim_max <= 1 << 20 else { return }
+    @Test(
+      .enabled(
+        if: descriptors.rlim_max <= 1 << 20,
+        "a limit above a loop's most connections refuses nothing"))
+    func descriptorLimitAtStart() throws {
+      let limit: rlimit = Self.descriptors
       let error = #expect(throws: AloftError.self) {
         try Runtime(.init(eventLoops: 1, connectionsMax: Int(limit.rlim_max)))
       }

@@ -194,16 +194,22 @@ import Testing
     return try group.listen(Counter())
   }
 
-  @Test("A group that the descriptor limit has no room for is refused with the numbers")
-  func descriptorLimit() throws {
-    var limit = rlimit()
+  private static var descriptorsMax: rlim_t {
+    var limit: rlimit = rlimit()
     getrlimit(__rlimit_resource_t(7), &limit)  // RLIMIT_NOFILE
-    guard limit.rlim_cur < 1 << 20 else { return }
+    return limit.rlim_cur
+  }
+
+  @Test(
+    "A group that the descriptor limit has no room for is refused with the numbers",
+    .enabled(if: descriptorsMax < 1 << 20, "needs a descriptor limit below 2^20"))
+  func descriptorLimit() throws {
+    let limit: rlim_t = Self.descriptorsMax
     do {
       _ = try makeGroup(connectionsMax: 1 << 20)
-      Issue.record("made, with a limit of \(limit.rlim_cur)")
+      Issue.record("made, with a limit of \(limit)")
     } catch let error as AloftError {
-      #expect(error.code == .descriptorLimit && error.message.contains("\(limit.rlim_cur)"))
+      #expect(error.code == .descriptorLimit && error.message.contains("\(limit)"))
     }
   }
 
