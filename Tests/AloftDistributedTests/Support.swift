@@ -82,6 +82,12 @@ func eventually(
     if try await isSo() { return }
     try await Task.sleep(for: .milliseconds(1))
   }
-  Issue.record("it did not come to be: \(what)", sourceLocation: sourceLocation)
-  throw StageError(text: what)
+  Issue.record("timed out: \(what)", sourceLocation: sourceLocation)
+  throw TimedOut(what: what)
+}
+
+/// What a wait throws when its time is up. `script/parts/run-tests` knows it by its first words.
+struct TimedOut: Error, CustomStringConvertible {
+  let what: String
+  var description: String { "timed out: \(what)" }
 }

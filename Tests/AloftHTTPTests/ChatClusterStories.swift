@@ -1,5 +1,6 @@
 // The chat on three nodes, as processes that are killed, with real browsers.
 import Foundation
+import TestSupport
 import Testing
 import var TestSupport.productsUnderTest
 import func TestSupport.freePorts
@@ -79,7 +80,7 @@ extension Browser.Page {
 func eventually(_ what: String, _ isSo: () throws -> Bool) async throws {
   let end = ContinuousClock.now + .seconds(90)
   while try !isSo() {
-    guard ContinuousClock.now < end else { throw Browser.Failure(what: "never: \(what)") }
+    guard ContinuousClock.now < end else { throw TimedOut(what) }
     try await Task.sleep(for: .milliseconds(20))
   }
 }

@@ -3,6 +3,7 @@
 import Aloft
 @testable import AloftMCP
 import Foundation
+import TestSupport
 import Testing
 import var TestSupport.productsUnderTest
 import ToolWeb
@@ -370,7 +371,7 @@ import ToolWeb
           if let found, found["status"]?.string == status { return found }
           try await Task.sleep(for: .milliseconds(2))
         }
-        throw Web.Missing(text: "\(id) is never \(status)")
+        throw TimedOut("task \(id) is \(status)")
       }
       let slow = try await begin("slow_compute", #","arguments":{"seconds":600}"#)
       _ = try await Self.ask(web, "tasks/cancel", #""taskId":"\#(slow)""#)

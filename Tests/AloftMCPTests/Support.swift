@@ -1,5 +1,6 @@
 @testable import AloftMCP
 import Synchronization
+import TestSupport
 import Testing
 
 /// A client that keeps what it is sent.
@@ -30,10 +31,8 @@ final class Client: Sendable {
       if let found = messages.first(where: fits) { return found }
       try await Task.sleep(for: .milliseconds(2))
     }
-    throw Missing(messages: messages.map(\.text))
+    throw TimedOut("a message that fits, among \(messages.map(\.text))")
   }
-
-  struct Missing: Error { let messages: [String] }
 
   func answer(_ id: Int) async throws -> JSONText {
     try await message { $0["id"]?.integer == id && $0["method"] == nil }

@@ -1,5 +1,6 @@
 // A call that is a task goes on without its client, which asks for its state from anywhere.
 @testable import AloftMCP
+import TestSupport
 import Testing
 
 @Suite(.timeLimit(.minutes(2))) struct TaskTests {
@@ -48,7 +49,7 @@ import Testing
       if let last, last["status"]?.string == status { return last }
       try await Task.sleep(for: .milliseconds(2))
     }
-    throw Client.Missing(messages: [last?.text ?? ""])
+    throw TimedOut("task \(id) is \(status), after \(last?.text ?? "")")
   }
 
   @Test("A task outlives its client, and its result is kept")

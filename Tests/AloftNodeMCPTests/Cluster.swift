@@ -5,6 +5,7 @@ import AloftNode
 import AloftNodeMCP
 import Foundation
 import Synchronization
+import TestSupport
 import Testing
 import ToolWeb
 
@@ -16,8 +17,6 @@ final class Cluster: Sendable {
     let server: ToolServer
     let web: Web
   }
-
-  struct Late: Error { let what: String }
 
   private let members = Mutex<[Member]>([])
   private let clients: Runtime
@@ -96,7 +95,7 @@ final class Cluster: Sendable {
 func eventually(_ what: String, _ isSo: () async throws -> Bool) async throws {
   let end = ContinuousClock.now + .seconds(60)
   while try await !isSo() {
-    guard ContinuousClock.now < end else { throw Cluster.Late(what: what) }
+    guard ContinuousClock.now < end else { throw TimedOut(what) }
     try await Task.sleep(for: .milliseconds(5))
   }
 }

@@ -38,7 +38,6 @@ struct ReturnStories {
 
   @Test("A node that was off while another one was restarted knows that one's names")
   func missedRestart() async throws {
-    // It ends nodes itself, so it isn't told again when a late one was taken for dead.
     try await withCluster(["a", "b", "c", "d", "e"], timing: .relaxed) { nodes, data in
       let (seeds, timing) = ([await nodes[0].node.address], nodes[0].timing)
       let address: SocketAddress = await nodes[3].node.address

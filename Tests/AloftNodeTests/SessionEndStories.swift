@@ -340,7 +340,7 @@ struct SessionLinkStories {
       try await eventually("owners know") { await known([first.node, second]) == 20 }
       let seed = await second.address
       await first.end()
-      let again = try await TestNode("a", seeds: [seed], data: data["a"])
+      let again = try await TestNode("a", seeds: [seed], data: data["a"], timing: nodes[0].timing)
       try await eventually("they know again") { await known([again.node, second]) == 20 }
       await again.end()
     }

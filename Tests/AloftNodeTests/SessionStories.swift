@@ -215,7 +215,7 @@ struct SessionStories {
     try await withVoters { nodes, data in
       let made = try await nodes[0].node.sessions.create()
       let first = await nodes[0].node.address
-      let last = try await TestNode("d", seeds: [first], data: data["d"])
+      let last = try await TestNode("d", seeds: [first], data: data["d"], timing: nodes[0].timing)
       var expected: [UInt8] = []
       for number in 0..<100 {
         let node = number % 4 == 3 ? last : nodes[number % 4]

@@ -2,6 +2,7 @@ import Aloft
 import AloftNode
 import Foundation
 import Synchronization
+import TestSupport
 import Testing
 
 /// A node with a runtime and a data directory of its own, in this process.
@@ -10,7 +11,6 @@ final class TestNode: Sendable {
   let node: Node
   let events: Events
   let timing: NodeOptions.Timing
-  private let isEnding = Atomic<Bool>(false)
 
   static let key = Array("a key for the tests of a cluster".utf8)
 
@@ -36,10 +36,8 @@ final class TestNode: Sendable {
   }
 
   var number: Int { get async { await node.status()?.node ?? 0 } }
-  var hasEnded: Bool { isEnding.load(ordering: .acquiring) }
 
   func end() async {
-    isEnding.store(true, ordering: .releasing)
     await node.shutdown()
     await runtime.shutdown(within: .seconds(1))
   }
@@ -60,16 +58,6 @@ final class Events: Sendable {
   private let list = Mutex<[Node.Event]>([])
   func add(_ event: Node.Event) { list.withLock { $0.append(event) } }
   var all: [Node.Event] { list.withLock { $0 } }
-
-  /// Whether another node was taken for dead.
-  var hasLostOne: Bool {
-    all.contains { event in
-      switch event {
-      case .dead, .down: true
-      default: false
-      }
-    }
-  }
 }
 
 /// Directories for the data of nodes, taken away at the end.
@@ -98,55 +86,40 @@ func eventually(
     if await isSo() { return }
     try await Task.sleep(for: .milliseconds(1))
   }
-  Issue.record("it did not come to be: \(what)", sourceLocation: sourceLocation)
-  throw NodeTestError(what)
+  Issue.record("timed out: \(what)", sourceLocation: sourceLocation)
+  throw TimedOut(what)
 }
 
-/// Some nodes that are one cluster. One that is late may be taken for dead, and what is under way
-/// is lost: a story that fails after that is told again, with more time.
+/// Some nodes that are one cluster. Their timing is relaxed, so that a busy machine has none taken
+/// for dead. `body` runs once, and each of its failures counts.
 func withCluster(
-  _ names: [String], eventLoops: Int = 1, timing: NodeOptions.Timing = .standard,
+  _ names: [String], eventLoops: Int = 1, timing: NodeOptions.Timing = .relaxed,
   logEngine: NodeOptions.LogEngine = .standard,
   _ body: ([TestNode], DataDirectories) async throws -> Void
 ) async throws {
-  for attempt in 1...3 {
-    let data = try DataDirectories()
-    let nodes = Mutex<[TestNode]>([])
-    let isToldAgain = Atomic<Bool>(false)
-    do {
-      try await withKnownIssue("a node was late, and taken for dead", isIntermittent: true) {
-        for name in names {
-          var seeds: [SocketAddress] = []
-          if let first = nodes.withLock({ $0.first }) { seeds = [await first.node.address] }
-          let node = try await TestNode(
-            name, seeds: seeds, data: data[name], eventLoops: eventLoops,
-            timing: attempt == 1 ? timing : .relaxed, logEngine: logEngine)
-          nodes.withLock { $0.append(node) }
-        }
-        let all = nodes.withLock { $0 }
-        for node in all {
-          try await eventually("\(node.node.name) knows all") {
-            await node.node.status()?.members.filter { $0.state == .up }.count == all.count
-          }
-        }
-        try await body(all, data)
-      } when: {
-        attempt < 3
-      } matching: { _ in
-        let all = nodes.withLock { $0 }
-        guard !all.contains(where: \.hasEnded), all.contains(where: \.events.hasLostOne) else {
-          return false
-        }
-        isToldAgain.store(true, ordering: .relaxed)
-        return true
-      }
-    } catch {
-      for node in nodes.withLock({ $0 }) { await node.end() }
-      throw error
+  let data: DataDirectories = try DataDirectories()
+  defer { withExtendedLifetime(data) {} }
+  var nodes: [TestNode] = []
+  do {
+    for name in names {
+      var seeds: [SocketAddress] = []
+      if let first: TestNode = nodes.first { seeds = [await first.node.address] }
+      let node: TestNode = try await TestNode(
+        name, seeds: seeds, data: data[name], eventLoops: eventLoops, timing: timing,
+        logEngine: logEngine)
+      nodes.append(node)
     }
-    for node in nodes.withLock({ $0 }) { await node.end() }
-    if !isToldAgain.load(ordering: .relaxed) { return }
+    for node in nodes {
+      try await eventually("\(node.node.name) knows all") {
+        await node.node.status()?.members.filter { $0.state == .up }.count == names.count
+      }
+    }
+    try await body(nodes, data)
+  } catch {
+    for node in nodes { await node.end() }
+    throw error
   }
+  for node in nodes { await node.end() }
 }
 
 /// Counts the messages of its mailboxes.

@@ -86,7 +86,7 @@ func eventually(
   let end = ContinuousClock.now + limit
   while try await !condition() {
     guard ContinuousClock.now < end else {
-      Issue.record("not within \(limit): \(what)", sourceLocation: sourceLocation)
+      Issue.record("timed out: \(what), after \(limit)", sourceLocation: sourceLocation)
       return
     }
     try await Task.sleep(for: .milliseconds(1))

@@ -280,7 +280,11 @@ private final class Directories: Sendable {
   }
 }
 
-private struct Missing: Error {}
+/// What a wait throws when its time is up. `script/parts/run-tests` knows it by its first words.
+private struct TimedOut: Error, CustomStringConvertible {
+  let what: String
+  var description: String { "timed out: \(what)" }
+}
 
 private func eventually(
   _ what: Comment, sourceLocation: SourceLocation = #_sourceLocation,
@@ -290,6 +294,6 @@ private func eventually(
     if try await isSo() { return }
     try await Task.sleep(for: .milliseconds(1))
   }
-  Issue.record(what, sourceLocation: sourceLocation)
-  throw Missing()
+  Issue.record("timed out: \(what)", sourceLocation: sourceLocation)
+  throw TimedOut(what: what.rawValue)
 }

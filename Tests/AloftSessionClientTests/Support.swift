@@ -3,6 +3,7 @@ import AloftEngine
 import AloftNode
 import AloftSessionClient
 import Foundation
+import TestSupport
 import Testing
 
 /// Three nodes that listen for clients, and runtimes of clients, in this process.
@@ -171,8 +172,8 @@ func eventually(
     if await isSo() { return }
     try await Task.sleep(for: .milliseconds(1))
   }
-  Issue.record("it did not come to be: \(what)", sourceLocation: sourceLocation)
-  throw ListenerTestError(what)
+  Issue.record("timed out: \(what)", sourceLocation: sourceLocation)
+  throw TimedOut(what)
 }
 
 /// What a body throws, if that is a failure of a session.

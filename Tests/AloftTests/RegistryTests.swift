@@ -1,6 +1,7 @@
 import Aloft
 import Glibc
 import Synchronization
+import TestSupport
 import Testing
 
 /// The registry by its public calls: names for mailboxes and connections on real event loops, from
@@ -436,5 +437,5 @@ private func eventually(_ isSo: @escaping () -> Bool) async throws {
     if isSo() { return }
     try await Task.sleep(for: .milliseconds(1))
   }
-  Issue.record("it did not come to be")
+  throw TimedOut("it did not come to be")
 }

@@ -1,6 +1,7 @@
 import Aloft
 import Foundation
 import Synchronization
+import TestSupport
 import Testing
 
 /// What happened, from any thread.
@@ -72,5 +73,6 @@ func until(
     if try await condition() { return }
     try await Task.sleep(for: .milliseconds(1))
   }
-  Issue.record("30 s without: \(what)", sourceLocation: location)
+  Issue.record("timed out: \(what)", sourceLocation: location)
+  throw TimedOut(what)
 }
