@@ -37,7 +37,8 @@ struct LimitStories {
     let kept = await sessions.here { inner in
       inner.store.find(made.id).map { inner.store.info($0).idleTimeoutMs }
     }
-    #expect(kept == 45 * 86_400_000)
+    let givenMs: UInt32 = 45 * 86_400_000
+    #expect(kept == givenMs)
     let refused = await #expect(throws: SessionFailure.self) {
       _ = try await sessions.create(idleTimeout: Self.day * 60, options: durable)
     }
