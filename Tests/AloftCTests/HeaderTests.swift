@@ -25,8 +25,6 @@ struct HeaderTests {
   @Test("Each dialect takes each header without a warning", arguments: dialects.indices)
   func compiles(index: Int) throws {
     let (tool, language, standard) = Self.dialects[index]
-    // Debian's gcc comes without its C++ half.
-    guard tool != "g++" || Workbench.has(tool) else { return }
     let suffix = language == "c" ? "c" : "cc"
     let headers =
       Self.headers + Self.tlsHeaders + Self.nodeHeaders + Self.toolHeaders + Self.toolNodeHeaders

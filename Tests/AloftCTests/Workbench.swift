@@ -79,10 +79,6 @@ enum Workbench {
     return file
   }
 
-  static func has(_ tool: String) -> Bool {
-    (try? run("which", [tool])) != nil
-  }
-
   /// Runs a tool, or ends it after two minutes; what it printed.
   @discardableResult
   static func run(_ tool: String, _ arguments: [String]) throws -> String {
