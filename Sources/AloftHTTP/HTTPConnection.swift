@@ -334,7 +334,8 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
   func respond(
     _ number: UInt32, _ status: HTTPStatus, _ fields: HTTPFields, keeping body: [UInt8]
   ) -> Bool {
-    guard body.count > Self.partBytes else {
+    // Nothing is read while some is held, and a client may send all of its request before it reads.
+    guard body.count > Self.partBytes, exchange.isRequestOver || isEndDue else {
       return unsafe respond(number, status, fields, body.span.bytes)
     }
     return unsafe respond(number, status, fields, body.span.bytes, kept: body)

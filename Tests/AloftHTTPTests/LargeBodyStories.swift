@@ -36,6 +36,20 @@ import Testing
     }
   }
 
+  @Test("A client that sends all of a large request before it reads gets a large early response")
+  func early() async throws {
+    let handler = Download()
+    try await Place.serving(HTTPServer(handler: handler)) { place in
+      let client = try await Client(place)
+      try await client.send("POST / HTTP/1.1|Host: x|Content-Length: 16000000||")
+      let part = [UInt8](repeating: 0, count: 100_000)
+      for _ in 0..<160 { try await client.connection.write(part) }
+      var count: Int = 0
+      for try await part in client.connection.messages { count += part.count }
+      #expect((1..<500).contains(count - handler.body.count))
+    }
+  }
+
   @Test(
     "HEAD may name the length of a body that isn't made, and GET may not",
     arguments: [("HEAD", "42", 42), ("HEAD", "-1", 0), ("HEAD", "many", 0), ("GET", "42", 0)])
