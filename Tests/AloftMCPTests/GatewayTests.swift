@@ -188,7 +188,8 @@ import ToolWeb
       for (token, count) in zip(
         [ada, ada, bo, ada, bo], isShared ? [1, 2, 3, 4, 5] : [1, 2, 1, 3, 2])
       {
-        #expect(try await call(web.of(token), "count").contains("count \(count)"))
+        let answer = try await call(web.of(token), "count")
+        #expect(answer.contains("count \(count)"))
       }
     }
   }
