@@ -30,7 +30,7 @@ AT(aloft_runtime_options, flags, 32);
 AT(aloft_runtime_options, processors_count, 36);
 AT(aloft_runtime_options, processors, 40);
 
-SIZE(aloft_connection_options, 64);
+SIZE(aloft_connection_options, 80);
 AT(aloft_connection_options, struct_size, 0);
 AT(aloft_connection_options, framing, 8);
 AT(aloft_connection_options, frame_bytes_max, 12);
@@ -44,6 +44,8 @@ AT(aloft_connection_options, backlog, 40);
 AT(aloft_connection_options, flags, 44);
 AT(aloft_connection_options, tcp_keep_alive_s, 48);
 AT(aloft_connection_options, tls, 56);
+AT(aloft_connection_options, trusted_proxies, 64);
+AT(aloft_connection_options, skips_when_full, 72);
 
 SIZE(aloft_callbacks, 64);
 AT(aloft_callbacks, struct_size, 0);

@@ -1,5 +1,6 @@
 // Connections: readiness in, bytes out.
 #include <errno.h>
+#include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdlib.h>
@@ -453,4 +454,11 @@ int64_t aloft__connection_taken(aloft__loop *loop, uint32_t slot) {
   // A closed window is asked after without data; what gets lost is sent again and not answered.
   uint32_t sent = info.tcpi_last_data_sent, heard = info.tcpi_last_ack_recv;
   return sent > heard ? sent : heard;
+}
+
+int aloft__connection_unsent(aloft__loop *loop, uint32_t slot) {
+  connection *c = slot_at(loop, slot);
+  if (c->state != SLOT_OPEN) return -ENOTCONN;
+  int bytes = 0;
+  return ioctl(descriptor_of(c), SIOCOUTQNSD, &bytes) == 0 ? bytes : -errno;
 }

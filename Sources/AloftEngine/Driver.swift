@@ -26,6 +26,8 @@ package protocol Driver: AnyObject {
   /// Milliseconds since the peer last took something of what the system has for it; nil where the
   /// system has nothing to say of that.
   func sinceTaken(by slot: UInt32) -> UInt32?
+  /// Bytes that the system has taken for the peer and not yet sent; 0 where it doesn't say.
+  func unsentBytes(of slot: UInt32) -> Int
   /// Closes a descriptor that was handed over and found no taker, with a reset.
   func discard(descriptor: Int32)
   /// On the loop's thread, between two turns: something waits for the next one, which is to come
@@ -73,6 +75,9 @@ package struct ListenRequest: Sendable {
 extension Driver {
   /// For sockets that have no options.
   package func setOption(_ option: SocketOption, of slot: UInt32) {}
+
+  /// For sockets that send at once whatever they take.
+  package func unsentBytes(of slot: UInt32) -> Int { 0 }
 
   /// For those who call nobody between turns.
   package func expectTurn() -> Bool { true }

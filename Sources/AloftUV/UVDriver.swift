@@ -212,6 +212,10 @@ package final class UVDriver: Driver, @unchecked Sendable {
     return milliseconds < 0 ? nil : UInt32(clamping: milliseconds)
   }
 
+  package func unsentBytes(of slot: UInt32) -> Int {
+    unsafe max(Int(aloft__connection_unsent(loop, slot)), 0)
+  }
+
   package func discard(descriptor: Int32) { aloft__discard(descriptor) }
 
   package func expectTurn() -> Bool { unsafe aloft__loop_expect_turn(loop) != 0 }

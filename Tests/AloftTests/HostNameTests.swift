@@ -124,7 +124,7 @@ import Testing
     let late = await #expect(throws: AloftError.self) {
       try await connect(runtime, 1, names, limit: .milliseconds(50))
     }
-    #expect(late?.message.contains("no answer for 50 ms") == true)
+    #expect(late?.message.contains("name took longer than 50 ms") == true)
     let cancelled = Task { try await connect(runtime, 1, names) }
     cancelled.cancel()
     await #expect(throws: CancellationError.self) { try await cancelled.value }

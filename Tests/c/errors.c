@@ -164,6 +164,11 @@ static void test_connection_options(void) {
                                                               .queued_bytes_max = 9}));
   EXPECT(ALOFT_EINVAL, listen_with((aloft_connection_options){.tcp_keep_alive_s = 32768}));
   OK(listen_with((aloft_connection_options){.tcp_keep_alive_s = 32767}));
+  OK(listen_with((aloft_connection_options){.trusted_proxies = "10.0.0.0/8, ::1,unix"}));
+  EXPECT(ALOFT_EINVAL, listen_with((aloft_connection_options){.trusted_proxies = "::1,proxy"}));
+  EXPECT_MESSAGE("trusted_proxies has \"proxy\"");
+  OK(listen_with((aloft_connection_options){.skips_when_full = 1}));
+  EXPECT(ALOFT_EINVAL, listen_with((aloft_connection_options){.skips_when_full = 2}));
   EXPECT(ALOFT_EINVAL, listen_with((aloft_connection_options){.framing = ALOFT_FRAMING_LINES,
                                                               .frame_bytes_max = UINT32_MAX}));
   EXPECT_MESSAGE("frame_bytes_max must be between 1 and");

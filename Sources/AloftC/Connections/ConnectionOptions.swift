@@ -24,6 +24,7 @@ func readConnectionOptions(
   )
   options.writeHighWater =
     high != 0 ? high : min(options.writeHighWater, most == 0 ? .max : most)
+  options.isHighWaterSet = high != 0
   options.writeLowWater = low != 0 ? low : min(options.writeLowWater, options.writeHighWater)
   options.writeQueueMax = most != 0 ? most : max(options.writeQueueMax, options.writeHighWater)
   options.idleTimeout = unsafe given.idle_timeout_ms.limit(or: options.idleTimeout)
@@ -31,6 +32,13 @@ func readConnectionOptions(
   options.writeStallTimeout = unsafe given.stall_timeout_ms.limit(or: options.writeStallTimeout)
   let keepAlive = unsafe given.tcp_keep_alive_s
   if keepAlive != 0 { options.tcpKeepAlive = .seconds(keepAlive) }
+  let skips: UInt32 = unsafe given.skips_when_full
+  try AloftError.check(skips, 0...1, "skips_when_full")
+  options.skipsWhenFull = skips == 1
+  if let list = unsafe given.trusted_proxies {
+    let text: String = unsafe String(cString: list)
+    options.trustedProxies = text.split { $0 == "," || $0 == " " }.map { String($0) }
+  }
   let security = unsafe given.tls == nil ? nil : try SecurityHandle.of(given.tls).security
   return (try options.validated(), Int32(clamping: unsafe given.backlog.or(4_096)), security)
 }

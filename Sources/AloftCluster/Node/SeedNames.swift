@@ -50,7 +50,7 @@ final class SeedNames {
       let isAlone = "its name has no other address than this node's yet, and is resolved again"
       report(others.isEmpty ? .itself : nil, isAlone, name, at: place)
     // The addresses that were known may still be valid.
-    case .failed(let why): report(.unknownHost, why, name, at: place)
+    case .failed(let why): report(.unknownHost, why.description, name, at: place)
     }
   }
 

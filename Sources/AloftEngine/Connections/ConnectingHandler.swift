@@ -1,4 +1,5 @@
 package import AloftAtomics
+import Glibc
 
 /// An attempt to connect, and whoever waits for its outcome; then the real handler takes over.
 ///
@@ -23,6 +24,8 @@ package final class ConnectingHandler: ConnectionHandler, @unchecked Sendable {
   private var failures: [AloftError] = []
   private var nextAttempt: TimerID?
   private var deadline: TimerID?
+  /// While the name is looked up.
+  private var lookUp: HostNames.Request?
   private var isCancelled = false
 
   /// RFC 8305, 8: the delay that it recommends.
@@ -56,9 +59,12 @@ package final class ConnectingHandler: ConnectionHandler, @unchecked Sendable {
       guard let self else { return }
       deadline = nil
       self.reply = reply
-      finish(.failure(failure(.connectTimeout, of: address)))
+      guard lookUp != nil else { return finish(.failure(failure(.connectTimeout, of: address))) }
+      let text: String =
+        "connect to \(address): the look-up of the host's name took longer than \(limit) ms"
+      finish(.failure(AloftError(.system, errno: ETIMEDOUT, text)))
     }
-    hosts.find(address, on: loop) { [weak self] in self?.found($0) }
+    lookUp = hosts.find(address, on: loop) { [weak self] in self?.found($0) }
   }
 
   /// On the same loop, at any time: gives up what isn't connected yet.
@@ -71,12 +77,16 @@ package final class ConnectingHandler: ConnectionHandler, @unchecked Sendable {
   // MARK: Addresses
 
   private func found(_ answer: HostNames.Answer) {
+    lookUp = nil
     guard let waiting = replyLater else { return }
     reply = waiting
     switch answer {
     case .found(let addresses):
       left = Self.byTurns(addresses)
       tryNext()
+    case .failed(let reason) where reason.isTemporary:
+      let text: String = "connect to \(address): the look-up of the host's name failed: \(reason)"
+      finish(.failure(AloftError(.system, errno: EAGAIN, text)))
     case .failed(let reason):
       finish(
         .failure(
@@ -127,6 +137,8 @@ package final class ConnectingHandler: ConnectionHandler, @unchecked Sendable {
     guard let reply, let loop else { return }
     self.reply = nil
     replyLater = nil
+    if let lookUp { hosts.withdraw(lookUp) }
+    lookUp = nil
     for timer in [nextAttempt, deadline] { if let timer { loop.cancelTimer(timer) } }
     (nextAttempt, deadline, left) = (nil, nil, [])
     for attempt in attempts { loop.reset(attempt.id) }

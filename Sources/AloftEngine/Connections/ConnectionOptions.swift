@@ -18,15 +18,21 @@ public struct ConnectionOptions: Sendable {
   /// with LF or CR LF, which doesn't count and isn't passed on. What follows the last end is the
   /// last line. A peer that sends a longer line is reset. Only for connections without `framing`.
   public var lineBytesMax: Int?
-  /// Queued output above which the connection's own reads pause, in bytes. Two peers that both send
-  /// more than that before they read wait for each other until the stall time-out. To prevent that,
-  /// set this to `writeQueueMax` at one end, which then reads even while its peer is slow.
-  public var writeHighWater = 64 << 10
+  /// Queued output above which the connection's own reads pause, in bytes. For a connection that
+  /// `connect` has opened this holds only if it is set: two peers that both pause would wait for
+  /// each other until the stall time-out.
+  public var writeHighWater: Int = 64 << 10 {
+    didSet { isHighWaterSet = true }
+  }
+  package var isHighWaterSet: Bool = false
   /// Queued output, in bytes, at which reads resume and `writable` is called.
   public var writeLowWater = 16 << 10
   /// Maximum queued output, in bytes; a write beyond it returns `wouldBlock`. A single larger
   /// message is accepted while the queue is empty.
   public var writeQueueMax = 1 << 20
+  /// Whether a connection whose queue is full misses a broadcast or a send by name, instead of
+  /// being reset. For streams in which the next message makes up for a lost one.
+  public var skipsWhenFull: Bool = false
   /// The connection is closed if no byte passes in either direction for this long. Nil for never.
   public var idleTimeout: Duration?
   /// How long an attempt to connect may take. Nil for as long as the system tries.
@@ -43,6 +49,12 @@ public struct ConnectionOptions: Sendable {
   /// Encrypts the connections: `.tls(...)` of the module AloftTLS. Handlers, framing and limits
   /// stay the same, and see plain bytes. Nil for plain connections.
   public var security: ConnectionSecurity?
+
+  /// For a listener: the peers that must begin each connection with a PROXY protocol header,
+  /// version 1 or 2, before any TLS. The header's addresses become those of the connection. Other
+  /// peers are served directly. An entry is an IP address, a network such as `10.0.0.0/8`, or
+  /// `unix` for every peer of a Unix-domain socket.
+  public var trustedProxies: [String] = []
 
   public init() {}
 
@@ -75,12 +87,17 @@ public struct ConnectionOptions: Sendable {
     settings.lowWater = UInt32(writeLowWater)
     settings.highWater = UInt32(writeHighWater)
     settings.queuedMax = UInt32(writeQueueMax)
+    settings.skipsWhenFull = skipsWhenFull
     settings.idleTimeout = try idleTimeout.milliseconds("idleTimeout")
     settings.connectTimeout = try connectTimeout.milliseconds("connectTimeout")
     settings.stallTimeout = try writeStallTimeout.milliseconds("writeStallTimeout")
     if let tcpKeepAlive {
       try AloftError.check(tcpKeepAlive, .seconds(1) ... .seconds(32_767), "tcpKeepAlive")
       settings.keepAliveSeconds = UInt16((tcpKeepAlive.milliseconds + 999) / 1_000)
+    }
+    settings.readsOnIfOutgoing = !isHighWaterSet
+    if !trustedProxies.isEmpty {
+      settings.trustedProxies = try TrustedProxies(trustedProxies).register()
     }
     return settings
   }
@@ -103,6 +120,8 @@ public struct ConnectionSettings: Sendable {
   public var framing = Framing.none
   /// Frames that have arrived together are handed on together.
   public var takesFrames = false
+  /// `ConnectionOptions.skipsWhenFull`.
+  public var skipsWhenFull: Bool = false
   /// Above this much queued output the connection's own reads pause.
   public var highWater: UInt32 = 64 << 10
   /// At or below it they go on, and `writable` is called after a `wouldBlock`.
@@ -114,6 +133,10 @@ public struct ConnectionSettings: Sendable {
   public var stallTimeout: UInt32 = 30_000
   /// Seconds of `ConnectionOptions.tcpKeepAlive`; 0 for none.
   public var keepAliveSeconds: UInt16 = 0
+  /// `highWater` doesn't pause a connection that `connect` has opened.
+  package var readsOnIfOutgoing: Bool = false
+  /// The number of its `TrustedProxies`; 0 for none.
+  package var trustedProxies: UInt32 = 0
 
   public init() {}
 }

@@ -4,7 +4,7 @@ struct ConnectionState {
   enum Phase: UInt8 {
     case free = 0
     case connecting
-    /// The socket is connected, and its encryption is being agreed upon.
+    /// The socket is connected, and its PROXY header is awaited or its encryption agreed upon.
     case securing
     case open
     /// `close` was called; what is queued is still being sent, and nothing is read.
@@ -25,6 +25,8 @@ struct ConnectionState {
     static let peerEnded = Flags(rawValue: 8)
     /// `finishWriting` was called.
     static let ending = Flags(rawValue: 16)
+    /// `seal` was called.
+    static let sealed = Flags(rawValue: 32)
     /// Reads are paused because a mailbox that they feed is above its high-water mark.
     static let pausedByMailbox = Flags(rawValue: 64)
     /// The registry has names for it.
@@ -39,9 +41,15 @@ struct ConnectionState {
     static let secured = Flags(rawValue: 2_048)
     /// Accepted, but its handler doesn't know of it before it is secure.
     static let unannounced = Flags(rawValue: 4_096)
+    /// Opened by `connect`.
+    static let outgoing = Flags(rawValue: 8_192)
+    /// This side has sent a part of the handshake.
+    static let handshakeBegun = Flags(rawValue: 16_384)
+    /// `mayGiveWay` was called.
+    static let givesWay = Flags(rawValue: 32_768)
     /// Any of these needs more than a plain write. Not a literal of both, which would allocate an
     /// array for each message in a debug build.
-    static var hindersWrites: Flags { Flags(rawValue: 16 | 2_048) }
+    static var hindersWrites: Flags { Flags(rawValue: 16 | 32 | 2_048) }
   }
 
   /// 0 while the slot is free.

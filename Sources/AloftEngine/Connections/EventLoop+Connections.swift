@@ -22,6 +22,7 @@ extension EventLoop {
       guard let state = unsafe enter(slot, handler, phase: .connecting) else {
         throw AloftError(.system, errno: 12, "connect to \(address): no memory")
       }
+      unsafe state.pointee.flags.insert(.outgoing)
       if let channel {
         unsafe hot.pointee.secure.insert(slot, channel)
         unsafe state.pointee.flags.insert(.secured)
@@ -179,6 +180,12 @@ extension EventLoop {
     if unsafe state.pointee.queued == 0 { unsafe enqueue(Operation(.end, slot: id.slot)) }
   }
 
+  /// All later writes answer `closed`. Reading and closing go on as before.
+  package func seal(_ id: ConnectionID) {
+    guard let state = unsafe find(id) else { return }
+    unsafe state.pointee.flags.insert(.sealed)
+  }
+
   package func pauseReading(_ id: ConnectionID) {
     guard let state = unsafe find(id), unsafe state.pointee.phase == .open,
       unsafe !state.pointee.flags.contains(.pausedByUser)
@@ -201,7 +208,12 @@ extension EventLoop {
   /// was sent, and so hasn't got to a question at its end.
   package func isHeldUp(_ id: ConnectionID) -> Bool {
     guard let state = unsafe find(id) else { return false }
-    return unsafe state.pointee.isPaused || queuedBytes(id) > 0
+    if unsafe state.pointee.isPaused || queuedBytes(id) > 0 { return true }
+    // What the system has yet to send counts for as long as the peer takes of it.
+    guard driver.unsentBytes(of: id.slot) > 0, let since = driver.sinceTaken(by: id.slot),
+      let limit = settings(of: id)?.stallTimeout
+    else { return false }
+    return limit == 0 || UInt64(since) < 2 * UInt64(limit)
   }
 
   /// Replaces the connection's handler; called within `received`, it gets the bytes after those of
@@ -221,6 +233,9 @@ extension EventLoop {
     }
     unsafe state.pointee.handler = .passRetained(handler)
     unsafe hot.pointee.retired.append(old)
+    if handler.settings.readsOnIfOutgoing, unsafe state.pointee.flags.contains(.outgoing) {
+      unsafe endPauseByOutput(id.slot, state)
+    }
     unsafe watchTime(id.slot, state)
   }
 
@@ -258,6 +273,9 @@ extension EventLoop {
 
   package func name(of id: ConnectionID, peer: Bool) -> SocketAddress? {
     guard let state = unsafe find(id), unsafe state.pointee.phase != .free else { return nil }
+    if let proxied = unsafe hot.pointee.proxied.addresses[id.slot] {
+      return peer ? proxied.source : proxied.destination
+    }
     return driver.name(of: id.slot, peer: peer)
   }
 
@@ -298,7 +316,12 @@ extension EventLoop {
     } else {
       unsafe handler._withUnsafeGuaranteedRef { $0.closed(name, reason) }
     }
-    if unsafe state.pointee.flags.contains(.secured) { unsafe hot.pointee.secure.remove(slot) }
+    if unsafe state.pointee.flags.contains(.secured) {
+      unsafe hot.pointee.secure.remove(slot)
+      _ = unsafe hot.pointee.secure.waiting.take(name)
+    }
+    unsafe hot.pointee.proxied.remove(slot)
+    if unsafe state.pointee.flags.contains(.givesWay) { forgetMark() }
     if unsafe state.pointee.flags.contains(.watched) { workers.ends.ended(name, reason) }
     // A handler set during `closed` is the one to release.
     let last = unsafe state.pointee.handler

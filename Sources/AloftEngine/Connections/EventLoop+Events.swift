@@ -96,7 +96,14 @@ extension EventLoop {
     unsafe hot.pointee.toldRefused[Int(listener)] = false
     statistics.accepted.add(1)
     guard let state = unsafe enter(slot, handler, phase: .open) else { return }
-    if let security = handler.security { return unsafe accept(slot, state, security) }
+    makeWayIfFull()
+    if handler.settings.trustedProxies != 0, unsafe awaitProxyHeader(slot, state, handler) {
+      return
+    }
+    if let security = handler.security {
+      unsafe beginUnannounced(slot, state, security)
+      return unsafe beginHandshake(slot, state, security)
+    }
     unsafe watchTime(slot, state)
     unsafe handler.opened(id(slot, state.pointee.generation))
   }
@@ -141,6 +148,7 @@ extension EventLoop {
 
   func refused(_ event: Event) {
     statistics.refused.add(1)
+    makeWayIfFull()
     let listener = Int(event.tag)
     if event.flags & Event.listenerPaused != 0 {
       _ = startTimer(afterMilliseconds: Self.listenerPause) {
@@ -162,7 +170,8 @@ extension EventLoop {
 
   private func ended(_ slot: UInt32) {
     guard let state = unsafe hot.pointee.table.find(slot) else { return }
-    if unsafe state.pointee.flags.contains(.secured) {
+    if unsafe state.pointee.flags.contains(.secured) || state.pointee.phase == .securing {
+      unsafe serveLastOfHandshake(slot, state)
       unsafe socketEnded(slot, state)
     } else {
       unsafe peerEnded(slot, state)
@@ -187,6 +196,7 @@ extension EventLoop {
 
   private func failed(_ slot: UInt32, errno: Int32) {
     guard let state = unsafe hot.pointee.table.find(slot) else { return }
+    unsafe serveLastOfHandshake(slot, state)
     unsafe drop(slot, state, .system(errno: errno))
   }
 
@@ -216,11 +226,15 @@ extension EventLoop {
     }
   }
 
+  func endPauseByOutput(_ slot: UInt32, _ state: UnsafeMutablePointer<ConnectionState>) {
+    guard unsafe state.pointee.phase == .open && state.pointee.flags.contains(.pausedByOutput)
+    else { return }
+    unsafe state.pointee.flags.remove(.pausedByOutput)
+    if unsafe !state.pointee.isPaused { unsafe enqueue(Operation(.resume, slot: slot)) }
+  }
+
   private func hasRoom(_ slot: UInt32, _ state: UnsafeMutablePointer<ConnectionState>) {
-    if unsafe state.pointee.flags.contains(.pausedByOutput) {
-      unsafe state.pointee.flags.remove(.pausedByOutput)
-      if unsafe !state.pointee.isPaused { unsafe enqueue(Operation(.resume, slot: slot)) }
-    }
+    unsafe endPauseByOutput(slot, state)
     if unsafe state.pointee.flags.contains(.blocked) {
       unsafe state.pointee.flags.remove(.blocked)
       unsafe hot.pointee.writable.append(slot)

@@ -280,7 +280,9 @@ extension EventLoop {
       unsafe state.pointee.progress = UInt32(truncatingIfNeeded: hot.pointee.tick)
       unsafe watchTime(slot, state)
     }
-    let high = unsafe handler._withUnsafeGuaranteedRef { $0.settings.highWater }
+    let settings = unsafe handler._withUnsafeGuaranteedRef { $0.settings }
+    if settings.readsOnIfOutgoing, unsafe state.pointee.flags.contains(.outgoing) { return }
+    let high: UInt32 = settings.highWater
     if unsafe queued > high && !state.pointee.flags.contains(.pausedByOutput) {
       if unsafe !state.pointee.isPaused { unsafe enqueue(Operation(.pause, slot: slot)) }
       unsafe state.pointee.flags.insert(.pausedByOutput)

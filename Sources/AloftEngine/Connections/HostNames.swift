@@ -5,16 +5,37 @@ import Synchronization
 /// Looks up the addresses behind hosts' names, off the loops: getaddrinfo(3) blocks for as long
 /// as the name servers take, which may be half a minute.
 ///
-/// It has up to four threads of its own, which end when there is nothing to look up. Requests for a
-/// name that is being looked up share the answer. **Threads**: any.
+/// Each name has a thread of its own, up to 256, so that a slow one holds up no other. The threads
+/// end when there is nothing to look up. Requests for a name that is being looked up share the
+/// answer. **Threads**: any.
 package final class HostNames: Sendable {
   package static let shared = HostNames()
+
+  /// Why a name has no address.
+  package struct Failure: Hashable, Sendable, CustomStringConvertible, ExpressibleByStringLiteral {
+    /// In the system's words.
+    package let description: String
+    /// To try again may help.
+    package let isTemporary: Bool
+
+    package init(_ description: String, isTemporary: Bool) {
+      self.description = description
+      self.isTemporary = isTemporary
+    }
+
+    package init(stringLiteral text: String) { self.init(text, isTemporary: false) }
+  }
+
+  /// Names a call of `find` that waits for its answer.
+  package struct Request: Sendable {
+    fileprivate let host: String
+    fileprivate let number: UInt64
+  }
 
   package enum Answer: Hashable, Sendable {
     /// In the order in which they are to be tried (RFC 6724), with the port that was asked for.
     case found([SocketAddress])
-    /// Why there are none, in the system's words.
-    case failed(String)
+    case failed(Failure)
 
     /// Where to listen, if the host is this machine: at the first address of IPv4, because clients
     /// that know only that are more frequent than the others. Nil if there is none.
@@ -30,42 +51,94 @@ package final class HostNames: Sendable {
   }
 
   private struct State {
-    var waiting: [String: [Waiter]] = [:]
+    /// By the numbers of their requests, for each name that is queued or being looked up.
+    var waiting: [String: [UInt64: Waiter]] = [:]
     var queue: [String] = []
     var threads = 0
+    var requests: UInt64 = 0
   }
 
-  private static let threadsMax = 4
+  /// As `startThread`.
+  package typealias Start = @Sendable (@escaping @Sendable () -> Void) -> Int32
+
+  private let threadsMax: Int
   private let state = Mutex(State())
+  private let start: Start
   private let lookUp: @Sendable (String) -> Answer
 
   /// - Parameter lookUp: for tests; it may block.
-  package init(_ lookUp: @escaping @Sendable (String) -> Answer = { HostNames.ask($0) }) {
+  package convenience init(
+    _ lookUp: @escaping @Sendable (String) -> Answer = { HostNames.ask($0) }
+  ) {
+    self.init(threadsMax: 256, start: { startThread($0) }, lookUp: lookUp)
+  }
+
+  package init(
+    threadsMax: Int, start: @escaping Start, lookUp: @escaping @Sendable (String) -> Answer
+  ) {
+    self.threadsMax = threadsMax
+    self.start = start
     self.lookUp = lookUp
   }
 
   /// Has `answer` called on the loop with the addresses behind this one; at once, and with nothing
   /// but itself, for an IP literal or a path. Never after the loop's end.
+  /// - Returns: nil if it has been called.
+  @discardableResult
   package func find(
     _ address: SocketAddress, on loop: EventLoop, _ answer: @escaping (Answer) -> Void
-  ) {
+  ) -> Request? {
     guard case .ip(let host, let port) = address, address.isName else {
-      return answer(.found([address]))
+      answer(.found([address]))
+      return nil
     }
     // Used on the loop alone, where it's called and let go of.
     nonisolated(unsafe) let answer = answer
     let waiter = Waiter(port: port) { found in
       loop.executeUnrefused { unsafe answer(found) }
     }
-    let isThreadMissing = state.withLock { state in
-      state.waiting[host, default: []].append(waiter)
-      guard state.waiting[host]?.count == 1 else { return false }
-      state.queue.append(host)
-      guard state.threads < Self.threadsMax else { return false }
+    let (number, isThreadMissing) = state.withLock { (state: inout State) -> (UInt64, Bool) in
+      let isNew: Bool = state.waiting[host] == nil
+      state.requests += 1
+      let number: UInt64 = state.requests
+      state.waiting[host, default: [:]][number] = waiter
+      if isNew { state.queue.append(host) }
+      guard isNew, state.threads < threadsMax else { return (number, false) }
       state.threads += 1
-      return true
+      return (number, true)
     }
-    if isThreadMissing, startThread({ [self] in work() }) != 0 { work() }
+    if isThreadMissing { addThread(for: host) }
+    return Request(host: host, number: number)
+  }
+
+  /// On the request's loop: nobody waits for its answer any more, which may be on its way all the
+  /// same.
+  package func withdraw(_ request: Request) {
+    // Released outside the lock.
+    _ = state.withLock { (state: inout State) -> Waiter? in
+      state.waiting[request.host]?.removeValue(forKey: request.number)
+    }
+  }
+
+  private func addThread(for host: String) {
+    let status: Int32 = start { [self] in work() }
+    guard status != 0 else { return }
+    let failed: [UInt64: Waiter]? = state.withLock { (state: inout State) -> [UInt64: Waiter]? in
+      state.threads -= 1
+      // Another thread may have taken it meanwhile.
+      guard let place = state.queue.lastIndex(of: host) else { return nil }
+      state.queue.remove(at: place)
+      return state.waiting.removeValue(forKey: host)
+    }
+    let text: String = "no thread can be started to look it up: \(describeErrno(status))"
+    tell(failed, .failed(Failure(text, isTemporary: true)))
+  }
+
+  private func tell(_ waiters: [UInt64: Waiter]?, _ answer: Answer) {
+    guard let waiters else { return }
+    for number in waiters.keys.sorted() {
+      if let waiter = waiters[number] { waiter.tell(answer.with(port: waiter.port)) }
+    }
   }
 
   /// The same for a thread that may block, as when a program starts.
@@ -76,19 +149,24 @@ package final class HostNames: Sendable {
 
   /// Until there is nothing more to look up.
   private func work() {
-    while true {
-      let host: String? = state.withLock { state in
-        guard !state.queue.isEmpty else {
-          state.threads -= 1
-          return nil
-        }
-        return state.queue.removeFirst()
-      }
-      guard let host else { return }
+    while let host = nextHost() {
       let answer = lookUp(host)
-      for waiter in state.withLock({ $0.waiting.removeValue(forKey: host) }) ?? [] {
-        waiter.tell(answer.with(port: waiter.port))
+      tell(state.withLock { $0.waiting.removeValue(forKey: host) }, answer)
+    }
+  }
+
+  /// The first in the queue that somebody still waits for. With nil the thread counts as ended.
+  private func nextHost() -> String? {
+    state.withLock { (state: inout State) -> String? in
+      var passed: Int = 0
+      defer { state.queue.removeFirst(passed) }
+      for host in state.queue {
+        passed += 1
+        if state.waiting[host]?.isEmpty == false { return host }
+        state.waiting[host] = nil
       }
+      state.threads -= 1
+      return nil
     }
   }
 
@@ -127,7 +205,7 @@ package final class HostNames: Sendable {
 
   /// Asks the system, whatever it takes.
   private static func ask(_ host: String) -> Answer {
-    if let problem = problem(of: host) { return .failed(problem) }
+    if let problem = problem(of: host) { return .failed(Failure(problem, isTemporary: false)) }
     var hints = unsafe addrinfo()
     unsafe hints.ai_family = AF_UNSPEC
     unsafe hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
@@ -136,7 +214,7 @@ package final class HostNames: Sendable {
     guard status == 0 else {
       let text =
         status == EAI_SYSTEM ? describeErrno(errno) : unsafe String(cString: gai_strerror(status))
-      return .failed(text)
+      return .failed(Failure(text, isTemporary: status == EAI_AGAIN))
     }
     defer { unsafe freeaddrinfo(first) }
     var found: [SocketAddress] = []

@@ -14,11 +14,25 @@ extension EventLoop {
     return false
   }
 
-  func accept(
-    _ slot: UInt32, _ state: UnsafeMutablePointer<ConnectionState>, _ security: ConnectionSecurity
+  /// Keeps an accepted connection from its handler, for the handshake's time-out at most.
+  func beginUnannounced(
+    _ slot: UInt32, _ state: UnsafeMutablePointer<ConnectionState>, _ security: ConnectionSecurity?
   ) {
     unsafe state.pointee.flags.insert(.unannounced)
+    unsafe state.pointee.phase = .securing
+    unsafe watchTime(slot, state)
+    guard let security else { return }
     unsafe hot.pointee.secure.handshakes += 1
+    // The socket forgets it when the peer resets the connection.
+    if security.refused != nil {
+      unsafe hot.pointee.secure.strangers[slot] = driver.name(of: slot, peer: true)
+    }
+  }
+
+  /// Gives an accepted connection its channel.
+  func beginHandshake(
+    _ slot: UInt32, _ state: UnsafeMutablePointer<ConnectionState>, _ security: ConnectionSecurity
+  ) {
     let channel: any SecureChannel
     do throws(AloftError) {
       channel = try security.makeChannel(nil, unsafe hot.pointee.secure.output)
@@ -27,20 +41,20 @@ extension EventLoop {
       return
     }
     unsafe hot.pointee.secure.insert(slot, channel)
-    // The socket forgets it when the peer resets the connection.
-    if security.refused != nil {
-      unsafe hot.pointee.secure.strangers[slot] = driver.name(of: slot, peer: true)
-    }
     unsafe state.pointee.flags.insert(.secured)
-    unsafe state.pointee.phase = .securing
-    unsafe watchTime(slot, state)
   }
 
   /// Goes on with the handshake, also to begin it.
   func shakeHands(
     _ slot: UInt32, _ state: UnsafeMutablePointer<ConnectionState>, _ channel: any SecureChannel
   ) {
+    let start: UInt64 = driver.now()
     let step = channel.shakeHands()
+    let duration: UInt64 = driver.now() &- start
+    unsafe hot.pointee.secure.waiting.spent &+= duration
+    if unsafe hot.pointee.secure.output.count > 0 {
+      unsafe state.pointee.flags.insert(.handshakeBegun)
+    }
     unsafe sendSecured(slot, state)
     unsafe hot.pointee.secure.output.trim()
     guard unsafe state.pointee.phase == .securing else { return }
@@ -69,12 +83,15 @@ extension EventLoop {
 
   /// An accepted connection has ended that no handler has heard of.
   func endUnannounced(_ slot: UInt32, _ state: UnsafeMutablePointer<ConnectionState>) {
+    guard let security = unsafe state.pointee.handler?._withUnsafeGuaranteedRef({ $0.security })
+    else { return }
     unsafe hot.pointee.secure.handshakes -= 1
     let peer = unsafe hot.pointee.secure.strangers.removeValue(forKey: slot)
-    guard let security = unsafe state.pointee.handler?._withUnsafeGuaranteedRef({ $0.security }),
-      let refused = security.refused
-    else { return }
+    guard let refused = security.refused else { return }
     let reason = unsafe state.pointee.closeReason
+    if reason == .system(errno: EPROTO), unsafe !state.pointee.flags.contains(.secured) {
+      return refused(peer, "the peer is a trusted proxy, and sent no valid PROXY header")
+    }
     refused(peer, unsafe hot.pointee.secure[slot]?.problem ?? Self.text(reason, security))
   }
 

@@ -7,32 +7,45 @@ extension EventLoop: SecureSink {
   @inline(never)
   func receivedSecured(_ event: Event) {
     guard let state = unsafe hot.pointee.table.find(event.slot),
-      unsafe state.pointee.flags.contains(.secured),
-      unsafe state.pointee.phase == .open || state.pointee.phase == .securing,
-      let channel = unsafe hot.pointee.secure[event.slot]
+      unsafe state.pointee.phase == .open || state.pointee.phase == .securing
     else { return }
     statistics.receives.add(1)
     statistics.bytesReceived.add(UInt64(event.length))
+    let bytes = unsafe UnsafeRawBufferPointer(start: event.data, count: Int(event.length))
+    if unsafe state.pointee.phase == .open {
+      unsafe decrypt(event.slot, state, bytes)
+    } else if unsafe state.pointee.flags.contains(.secured) {
+      unsafe receivedInHandshake(event.slot, state, bytes)
+    } else {
+      unsafe receivedProxyHeader(event.slot, state, bytes)
+    }
+  }
+
+  /// Hands bytes to the connection's channel, and what that makes of them to its handler.
+  func decrypt(
+    _ slot: UInt32, _ state: UnsafeMutablePointer<ConnectionState>, _ bytes: UnsafeRawBufferPointer
+  ) {
+    guard let channel = unsafe hot.pointee.secure[slot] else { return }
     // What was written before comes before what the channel answers.
     encryptGathered()
-    unsafe channel.receive(UnsafeRawBufferPointer(start: event.data, count: Int(event.length)))
+    unsafe channel.receive(bytes)
     // What is left when the connection closes half-way is nobody's.
     defer { unsafe channel.receive(UnsafeRawBufferPointer(start: nil, count: 0)) }
-    if unsafe state.pointee.phase == .securing { unsafe shakeHands(event.slot, state, channel) }
+    if unsafe state.pointee.phase == .securing { unsafe shakeHands(slot, state, channel) }
     unsafe state.pointee.activity = UInt32(truncatingIfNeeded: hot.pointee.tick)
     while unsafe state.pointee.phase == .open && !state.pointee.flags.contains(.peerEnded) {
       encryptGathered()
       let (count, step) = unsafe channel.read(into: hot.pointee.secure.input)
-      unsafe sendSecured(event.slot, state)
+      unsafe sendSecured(slot, state)
       if count > 0, unsafe state.pointee.phase == .open {
         let plain = unsafe hot.pointee.secure.input[..<count]
-        unsafe deliver(event.slot, state, UnsafeRawBufferPointer(rebasing: plain))
+        unsafe deliver(slot, state, UnsafeRawBufferPointer(rebasing: plain))
       }
       switch step {
       case .done: continue
       case .needsMore: return
-      case .ended: return unsafe peerEnded(event.slot, state)
-      case .failed: return unsafe failSecured(event.slot, state)
+      case .ended: return unsafe peerEnded(slot, state)
+      case .failed: return unsafe failSecured(slot, state)
       }
     }
   }
@@ -44,6 +57,7 @@ extension EventLoop: SecureSink {
   ) -> WriteResult {
     guard let state = unsafe find(id), unsafe state.pointee.phase == .open,
       unsafe state.pointee.flags.contains(.secured),
+      unsafe !state.pointee.flags.contains(.sealed),
       unsafe !state.pointee.flags.contains(.ending), let handler = unsafe state.pointee.handler
     else { return .closed }
     let limit = unsafe Int(handler._withUnsafeGuaranteedRef { $0.settings.queuedMax })

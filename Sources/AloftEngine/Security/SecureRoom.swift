@@ -11,6 +11,7 @@ struct SecureRoom: ~Copyable {
   private var channels: [(any SecureChannel)?] = []
   /// Handshakes of accepted connections that are under way.
   var handshakes = 0
+  var waiting: HandshakeQueue = HandshakeQueue()
   /// Addresses of accepted peers by slot, until their handshakes end, if somebody wants to know.
   var strangers: [UInt32: SocketAddress] = [:]
   private var made: SecureOutput?
