@@ -17,15 +17,26 @@ AT(aloft_http_request, host, 32);
 AT(aloft_http_request, fields, 40);
 AT(aloft_http_request, fields_count, 48);
 
-SIZE(aloft_http_callbacks, 56);
+SIZE(aloft_http_access, 64);
+AT(aloft_http_access, method, 8);
+AT(aloft_http_access, target, 16);
+AT(aloft_http_access, address, 24);
+AT(aloft_http_access, refusal, 32);
+AT(aloft_http_access, body_bytes, 40);
+AT(aloft_http_access, duration_us, 48);
+AT(aloft_http_access, status, 56);
+AT(aloft_http_access, complete, 60);
+
+SIZE(aloft_http_callbacks, 64);
 AT(aloft_http_callbacks, on_request, 8);
 AT(aloft_http_callbacks, on_body, 16);
 AT(aloft_http_callbacks, on_end, 24);
 AT(aloft_http_callbacks, on_writable, 32);
 AT(aloft_http_callbacks, on_drain, 40);
 AT(aloft_http_callbacks, on_close, 48);
+AT(aloft_http_callbacks, on_access, 56);
 
-SIZE(aloft_http_options, 40);
+SIZE(aloft_http_options, 48);
 AT(aloft_http_options, head_bytes_max, 8);
 AT(aloft_http_options, fields_max, 12);
 AT(aloft_http_options, body_bytes_max, 16);
@@ -33,6 +44,8 @@ AT(aloft_http_options, requests_max, 24);
 AT(aloft_http_options, head_timeout_ms, 28);
 AT(aloft_http_options, body_timeout_ms, 32);
 AT(aloft_http_options, idle_timeout_ms, 36);
+AT(aloft_http_options, event_keep_alive_ms, 40);
+AT(aloft_http_options, cancels_on_half_close, 44);
 
 SIZE(aloft_http_response, 40);
 AT(aloft_http_response, status, 8);

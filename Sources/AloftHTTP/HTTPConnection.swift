@@ -27,6 +27,8 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
     /// A write found no room.
     var isBlocked = false
     var framing = HTTPResponseHead.Framing.none
+    /// Of an event stream that is kept alive by comments.
+    var events: EventStreamTail?
     var context: AnyObject?
     /// The task that answers, and whether it has no end by itself.
     var task: Task<Void, Never>?
@@ -38,7 +40,7 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
   }
 
   /// What the connection waits for, and how long at most.
-  private enum Wait { case nothing, request, head, body, answer }
+  private enum Wait { case nothing, request, head, body, answer, event }
 
   // Nobody is called while one of these is changed: so they aren't checked for exclusivity, as in
   // `LoopShare`.
@@ -64,6 +66,8 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
   /// The client's silence meant nothing when its time was up.
   private var isHeldUp = false
   private var timer: (timer: Timer, at: Int)?
+  private var madePeer: ConnectionPeer?
+  private let log: AccessRecorder?
 
   init(
     _ server: HTTPServer, _ connection: Connection, on eventLoop: EventLoop, _ share: LoopShare
@@ -73,6 +77,21 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
     self.eventLoop = eventLoop
     self.share = share
     parser = HTTPRequestParser(server.limits)
+    if let hook = server.options.onAccess {
+      let peer: ConnectionPeer = ConnectionPeer(connection)
+      madePeer = peer
+      log = AccessRecorder(peer, hook)
+    } else {
+      log = nil
+    }
+  }
+
+  /// Made once, and only if somebody asks: it costs a system call.
+  var peer: ConnectionPeer {
+    if let madePeer { return madePeer }
+    let made: ConnectionPeer = ConnectionPeer(connection)
+    madePeer = made
+    return made
   }
 
   private var handle: HTTPExchange { HTTPExchange(core: self, number: exchange.number) }
@@ -96,12 +115,15 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
     hasInputEnded = true
     if isAnswerOwed, server.options.cancelsOnHalfClose { return connection.reset() }
     windUp()
-    if isAnswerOwed { expect(.answer) }
+    guard isAnswerOwed else { return }
+    expect(.answer)
+    connection.mayGiveWay()
   }
 
   func writable(_ connection: Connection) {
     if !held.isEmpty {
       guard sendHeld() else { return }
+      if log?.isEnding == true { reportAnswer() }
       if isClosing { return connection.close() }
     }
     if exchange.isOpen, exchange.isBlocked {
@@ -141,6 +163,9 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
     timer?.timer.cancel()
     timer = nil
     abandon()
+    log?.lost(held.count)
+    log?.report(isComplete: false)
+    if madePeer != nil { ConnectionPeer.forget(connection) }
     (backlog, unread, held) = ([], 0, [])
   }
 
@@ -203,16 +228,21 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
   private func read(_ bytes: RawSpan, _ at: inout Int) {
     isReading = true
     defer { isReading = false }
+    var start: Int = at
     do throws(HTTPError) {
       while canRead {
+        start = at
         switch try parser.next(bytes, &at, into: &share.head) {
-        case .needsMore: return expectMore()
+        case .needsMore:
+          if let log, !exchange.isOpen, parser.isWithinRequest { log.sawHead(bytes, from: start) }
+          return expectMore()
         case .head: begin(share.head)
         case .body(let range): receivedBody(bytes.extracting(range))
         case .end: requestEnded()
         }
       }
     } catch {
+      if !exchange.isOpen { log?.sawHead(bytes, from: start) }
       refuse(error)
     }
   }
@@ -252,6 +282,7 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
 
   private func begin(_ head: HTTPRequestHead) {
     expect(.nothing)
+    log?.began(head)
     guard head.method != .connect else {
       return refuse(HTTPError(.notImplemented, "CONNECT is for proxies, and this is none"))
     }
@@ -311,6 +342,8 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
     guard !isClosing else { return }
     let isAnswerBegun = exchange.isOpen && exchange.isAnswerBegun
     let isHead = exchange.isOpen && exchange.isHead
+    if !exchange.isOpen { log?.beganUnread() }
+    log?.refused(error.reason)
     if isAnswerCut { return connection.reset() }
     abandon()
     if !isAnswerBegun {
@@ -319,6 +352,8 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
       writeHead(error.status, HTTPResponse(error).fields, .length(body.count))
       if !isHead { share.out += body }
       sendOut()
+      log?.wrote(isHead ? 0 : body.count)
+      reportAnswer()
     }
     close()
   }
@@ -329,6 +364,19 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
   private static let copiedBytesMax = 16 << 10
   /// What is held goes to the connection's queue in parts of this size.
   private static let partBytes = 256 << 10
+
+  /// The response that follows is that of an `HTTPError`: its sentence, and a line end.
+  func noteRefusal(_ number: UInt32, _ body: [UInt8]) {
+    guard let log, isCurrent(number), !exchange.isAnswerBegun else { return }
+    log.refused(String(decoding: body.dropLast(), as: UTF8.self))
+  }
+
+  /// Tells the access log of a response that has ended, once the connection has all of it.
+  @inline(__always)
+  private func reportAnswer() {
+    guard let log else { return }
+    if held.isEmpty { log.report(isComplete: connection.isOpen) } else { log.isEnding = true }
+  }
 
   /// Answers with a body that can be kept, and so isn't copied as a whole for a slow client.
   func respond(
@@ -367,11 +415,16 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
     } else if hasBody, body.byteCount > Self.copiedBytesMax {
       send(body)
     }
+    if hasBody { log?.wrote(body.byteCount) }
     answerEnded()
     return true
   }
 
-  func begin(_ number: UInt32, _ status: HTTPStatus, _ fields: HTTPFields, length: Int?) -> Bool {
+  /// - Parameter isPushed: the body is an `HTTPPushedBody`, which keeps itself alive.
+  func begin(
+    _ number: UInt32, _ status: HTTPStatus, _ fields: HTTPFields, length: Int?,
+    isPushed: Bool = false
+  ) -> Bool {
     guard isCurrent(number), !exchange.isAnswerBegun, isFinal(status) else { return false }
     // An answer that begins before the body was read may well be made of it.
     if exchange.waitsForSign { sendSign() }
@@ -382,6 +435,10 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
     }
     writeHead(status, fields, exchange.framing)
     sendOut()
+    if server.eventMilliseconds > 0, !isPushed, length == nil, !exchange.isHead, !status.hasNoBody {
+      exchange.events = EventStreamTail(fields)
+      if wait == .nothing { expect(.nothing) }
+    }
     return true
   }
 
@@ -417,7 +474,11 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
       }
     }
     if result == .wouldBlock { exchange.isBlocked = true }
-    if wait == .answer { expect(.answer) }
+    if result == .accepted {
+      exchange.events?.wrote(bytes)
+      log?.wrote(bytes.byteCount)
+    }
+    if wait == .answer || wait == .event { expect(wait) }
     return result
   }
 
@@ -444,6 +505,7 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
     _ status: HTTPStatus, _ fields: HTTPFields, _ framing: HTTPResponseHead.Framing
   ) {
     if isDraining || hasInputEnded || fields.asksToClose { exchange.closes = true }
+    log?.responded(status)
     let head = HTTPResponseHead(
       status, framing, closes: exchange.closes, isVersion10: exchange.isVersion10)
     share.clearOut()
@@ -465,7 +527,9 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
   private func sendHeld() -> Bool {
     while !held.isEmpty {
       let part = held.prefix(Self.partBytes)
-      guard unsafe connection.write(part.span.bytes) != .wouldBlock else { return false }
+      let result: Connection.WriteResult = unsafe connection.write(part.span.bytes)
+      guard result != .wouldBlock else { return false }
+      if result == .closed { log?.lost(part.count) }
       held = held.dropFirst(part.count)
     }
     held = []
@@ -479,6 +543,8 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
 
   private func answerEnded() {
     exchange.isAnswerOver = true
+    exchange.events = nil
+    reportAnswer()
     dropBody()
     if exchange.closes {
       close()
@@ -596,6 +662,8 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
     timer?.timer.cancel()
     timer = nil
     connection.setHandler(socket)
+    log?.responded(.switchingProtocols)
+    reportAnswer()
     socket.begin(pingInterval: options.pingInterval)
     if isDraining { socket.draining(connection) }
     goOn()
@@ -616,11 +684,13 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
   private func expect(_ next: Wait) {
     // A client that has gone looks like one that has only finished sending, and waits.
     wait = next == .nothing && hasInputEnded ? .answer : next
+    if wait == .nothing, exchange.events != nil { wait = .event }
     guard wait != .nothing, !isClosing else { return }
     let limit =
       switch wait {
       case .head: server.headMilliseconds
       case .body: server.bodyMilliseconds
+      case .event: server.eventMilliseconds
       case .request, .answer, .nothing: server.idleMilliseconds
       }
     wait(atMost: limit)
@@ -651,6 +721,7 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
     guard wait != .nothing, !isClosing else { return }
     let left = deadline - LoopShare.now
     guard left <= 0 else { return startTimer(left) }
+    if wait == .event { return keepEventsAlive() }
     // A slow client is busy with an answer, and has all of the time once it isn't any more. One
     // that takes nothing has a time-out of its own.
     let wasHeldUp = isHeldUp
@@ -659,6 +730,15 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
     if wait == .request { return close() }
     if wait == .answer { return connection.reset() }
     refuse(HTTPError(.requestTimeout, "the request took too long to arrive"))
+  }
+
+  /// Proxies give up a response that is silent for long. One with queued output isn't silent.
+  private func keepEventsAlive() {
+    if exchange.events?.isBetweenEvents == true, held.isEmpty, connection.queuedBytes == 0 {
+      let comment: [UInt8] = Array(":\n\n".utf8)
+      _ = unsafe write(exchange.number, comment.span.bytes)
+    }
+    expect(.nothing)
   }
 }
 

@@ -49,6 +49,8 @@ public struct HTTPExchange: Sendable {
 
   /// The connection below. What is written there is no part of an answer.
   public var connection: Connection { core.connection }
+  /// The client, as a value that other threads may be given. Made when it is first asked for.
+  public var peer: ConnectionPeer { core.peer }
   /// The loop that it lives on.
   public var eventLoop: EventLoop { core.eventLoop }
 
@@ -58,6 +60,7 @@ public struct HTTPExchange: Sendable {
   public func respond(_ response: HTTPResponse) -> Bool {
     switch response.content {
     case .bytes:
+      if response.isRefusal { core.noteRefusal(number, response.body) }
       return response.withFields {
         core.respond(number, response.status, $0, keeping: response.body)
       }
@@ -66,7 +69,8 @@ public struct HTTPExchange: Sendable {
       core.run(number, isEndless: isEndless) { await write(body) }
       return true
     case .pushed(let body):
-      guard begin(response.status, response.fields) else { return false }
+      guard core.begin(number, response.status, response.fields, length: nil, isPushed: true)
+      else { return false }
       core.push(number, body)
       return true
     case .webSocket(let options, let serve):

@@ -12,7 +12,11 @@ public struct HTTPRequest: Sendable {
   /// The connection that it came on. Its calls belong to the connection's event loop, where the
   /// request's task runs, too.
   public let connection: Connection
+  /// The client, for any thread: its address, and with the module AloftTLS `peer.tls`.
+  public let peer: ConnectionPeer
 
+  /// The client's address, for any thread.
+  public var remoteAddress: SocketAddress? { peer.address }
   /// GET, POST …
   public var method: HTTPMethod { head.method }
   /// The target's path, as it was sent: what is escaped by `%` still is.
@@ -162,7 +166,8 @@ final class TaskHandler: HTTPHandler {
       // The client is asked for its body when the program reads it.
       if head.hasExpectation { exchange.pauseBody() }
     }
-    let request = HTTPRequest(head: head, body: body, connection: exchange.connection)
+    let request = HTTPRequest(
+      head: head, body: body, connection: exchange.connection, peer: exchange.peer)
     exchange.core.run(exchange.number) { [respond] in
       do {
         exchange.respond(try await respond(request))

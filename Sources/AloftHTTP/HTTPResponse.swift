@@ -28,6 +28,8 @@ public struct HTTPResponse: Sendable {
   // each copy would take the reference count's cache line from the other cores.
   private var ownFields: HTTPFields
   private var usual: UsualFields?
+  /// Made of an `HTTPError`, whose sentence is the body.
+  private(set) var isRefusal: Bool = false
   let content: Content
   /// That of `Content.bytes`.
   private(set) var body: [UInt8] = []
@@ -79,6 +81,7 @@ public struct HTTPResponse: Sendable {
   /// What an error is answered with: its sentence, as a text.
   public init(_ error: HTTPError) {
     self.init(error.status, as: .plainText, body: Self.body(of: error))
+    isRefusal = true
     // Clients are to learn what they could speak instead (RFC 9110, 15.5.22).
     if error.status == .upgradeRequired {
       fields.add("upgrade", "websocket")
@@ -222,8 +225,8 @@ public struct HTTPEventWriter: Sendable {
     try await body.write(text + "\n")
   }
 
-  /// Sends a line that clients ignore. Proxies and clients give up connections that are silent for
-  /// long, so send one every 15 seconds or so.
+  /// Sends a line that clients ignore. The server sends one by itself when the stream has been
+  /// quiet for `HTTPServer.Options.eventKeepAlive`.
   /// - Throws: as `send`.
   public func comment(_ text: String = "") async throws {
     try await body.write(": \(Self.line(text))\n\n")

@@ -36,7 +36,11 @@ public final class HTTPServer: ConnectionHandler, Sendable {
     public var bodyTimeout: Duration = .seconds(30)
     /// For so long a connection may be quiet between two requests. It ends without a word. It is
     /// also how long a client that has finished sending, or gone, waits for more of its response.
-    public var idleTimeout: Duration = .seconds(60)
+    /// Keep it longer than that of a load balancer in front, which is commonly 60 s.
+    public var idleTimeout: Duration = .seconds(75)
+    /// An event stream (`text/event-stream`) that has been quiet for so long is sent a comment, so
+    /// that proxies keep it open. Never within an event. Nil for never.
+    public var eventKeepAlive: Duration? = .seconds(15)
     /// Whether a request is cancelled at once when its client finishes sending. That is how a
     /// client that has gone looks; a few, such as `nc -N`, still expect their response.
     public var cancelsOnHalfClose: Bool = false
@@ -44,6 +48,9 @@ public final class HTTPServer: ConnectionHandler, Sendable {
     /// a stream or a WebSocket. Called on an event loop; must not block. Without it they go to
     /// standard error, a line a second at most.
     public var onUncaughtError: (@Sendable (any Error) -> Void)?
+    /// Called once for each request, when its response or its connection has ended: also for those
+    /// that the server refuses by itself, and for upgrades. On an event loop; must not block.
+    public var onAccess: (@Sendable (HTTPAccess) -> Void)?
     /// At a shutdown the first request of a new connection may be on its way, and its client
     /// wouldn't send it again. The server waits for it until the connection has this age.
     package var newcomerTimeout: Duration = .seconds(1)
@@ -58,6 +65,8 @@ public final class HTTPServer: ConnectionHandler, Sendable {
   let bodyMilliseconds: Int
   let idleMilliseconds: Int
   let newcomerMilliseconds: Int
+  /// 0 for never.
+  let eventMilliseconds: Int
   /// One for each event loop that a process can have; the connection's number says which.
   private let shares = (0..<256).map { _ in LoopShare() }
 
@@ -83,6 +92,7 @@ public final class HTTPServer: ConnectionHandler, Sendable {
     bodyMilliseconds = options.bodyTimeout.wholeMilliseconds
     idleMilliseconds = options.idleTimeout.wholeMilliseconds
     newcomerMilliseconds = options.newcomerTimeout.wholeMilliseconds
+    eventMilliseconds = options.eventKeepAlive?.wholeMilliseconds ?? 0
   }
 
   /// A server that runs `respond` in a task for each request.

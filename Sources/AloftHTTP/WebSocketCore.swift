@@ -140,6 +140,7 @@ final class WebSocketCore: ConnectionHandler, @unchecked Sendable {
     timer?.cancel()
     timer = nil
     unread = []
+    ConnectionPeer.forget(connection)
     handler.closed(socket, code: peerCode ?? 1006)
   }
 
@@ -201,6 +202,8 @@ final class WebSocketCore: ConnectionHandler, @unchecked Sendable {
     unsafe WebSocketFrame.write(.close, payload.span.bytes, into: &share.out)
     guard write() != .wouldBlock else { return }
     unsentClose = nil
+    // Broadcasts and posts don't come by `send`, and nothing may follow (RFC 6455, 5.5.1).
+    connection.seal()
     timer?.cancel()
     timer = nil
     if peerCode != nil { return end() }

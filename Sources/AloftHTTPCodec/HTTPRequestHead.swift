@@ -100,7 +100,9 @@ extension HTTPRequestHead {
     var at = methodEnd + 1
     while at < bytes.byteCount, 0x21...0x7E ~= bytes.byte(at) { at += 1 }
     guard at < bytes.byteCount else { return nil }
-    guard bytes.byte(at) == .space else { throw Self.noRequestLine }
+    guard bytes.byte(at) == .space else {
+      throw bytes.byte(at) < 0x80 ? Self.noRequestLine : Self.beyondASCII
+    }
     let targetEnd = at
     guard let end = try readVersion(bytes, at + 1) else { return nil }
     method = Self.method(bytes, start..<methodEnd)
@@ -111,6 +113,9 @@ extension HTTPRequestHead {
 
   private static let noRequestLine = HTTPError(
     .badRequest, "a request begins with METHOD TARGET HTTP/1.1, a space between each")
+
+  private static let beyondASCII: HTTPError = HTTPError(
+    .badRequest, "bytes beyond ASCII in a target must be percent-encoded, as in caf%C3%A9")
 
   /// The most frequent one without a look at a text.
   private static func method(_ bytes: RawSpan, _ range: Range<Int>) -> HTTPMethod {

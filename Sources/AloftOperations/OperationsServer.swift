@@ -19,6 +19,8 @@ public final class OperationsServer: Sendable {
   /// `/health` and `/ready` are answered, because a supervisor would otherwise restart a node that
   /// many people look at.
   static let connectionsMax = 64
+  /// Each open live page has an event stream. They count apart, so that they keep no scraper out.
+  static let streamsMax: Int = 256
   /// How long the node's event loop may take to report its status.
   static let answerMax = Duration.seconds(5)
   /// How long a request's head may take to arrive, and the client to close after the answer.
@@ -33,6 +35,7 @@ public final class OperationsServer: Sendable {
   private let delays: LoopDelays
   private let patience: Duration
   private let connections = Atomic<Int>(0)
+  private let streams: Atomic<Int> = Atomic(0)
   private let measuring: Task<Void, Never>
 
   /// Starts to measure the delays of the loops.
@@ -101,7 +104,14 @@ public final class OperationsServer: Sendable {
 
   func serve(_ connection: AsyncConnection) async throws {
     let others = connections.add(1, ordering: .relaxed).oldValue
-    defer { connections.subtract(1, ordering: .relaxed) }
+    var isStream: Bool = false
+    defer {
+      if isStream {
+        streams.subtract(1, ordering: .relaxed)
+      } else {
+        connections.subtract(1, ordering: .relaxed)
+      }
+    }
     var requests = PageRequests()
     var isFirst = true
     while true {
@@ -110,7 +120,10 @@ public final class OperationsServer: Sendable {
       do {
         guard let next = try await next(&requests, of: connection, isFirst) else { return }
         request = next
-        if others >= Self.connectionsMax, next.page != "/health", next.page != "/ready" {
+        if next.page == "/events", next.method == .get {
+          try countAsStream()
+          isStream = true
+        } else if others >= Self.connectionsMax, next.page != "/health", next.page != "/ready" {
           throw HTTPError(
             .serviceUnavailable, "\(Self.connectionsMax) connections are open, the maximum")
         }
@@ -127,6 +140,16 @@ public final class OperationsServer: Sendable {
       if closes { return try await finish(connection) }
       isFirst = false
     }
+  }
+
+  /// Moves a connection from the count of connections to that of event streams.
+  private func countAsStream() throws(HTTPError) {
+    guard streams.add(1, ordering: .relaxed).oldValue < Self.streamsMax else {
+      streams.subtract(1, ordering: .relaxed)
+      throw HTTPError(
+        .serviceUnavailable, "\(Self.streamsMax) live pages are open, the maximum: close some")
+    }
+    connections.subtract(1, ordering: .relaxed)
   }
 
   /// Nil when the client has disconnected, or is quiet after an answer.

@@ -1,6 +1,6 @@
 public import Aloft
 internal import AloftEngine
-internal import AloftTLSSession
+package import AloftTLSSession
 internal import COpenSSL
 
 /// What the two ends of an encrypted connection have agreed upon.
@@ -29,13 +29,26 @@ public struct TLSDetails: Hashable, Sendable {
 
 extension Connection {
   /// The details of its encryption, from `opened` until `closed` returns; nil for a plain
-  /// connection. On the connection's loop, as all its calls.
+  /// connection. On other threads than its loop's, see `remoteAddress`.
   public var tls: TLSDetails? {
     let id = ConnectionID(rawValue: rawValue)
-    let channel = AloftEngine.EventLoop.owner(of: id)?.secureChannel(of: id)
-    return (channel as? TLSSession).map { session in
-      session.use { unsafe TLSDetails($0, session.applicationProtocol) }
+    guard case .here(let loop) = LoopTable.whereabouts(of: id) else {
+      return ConnectionPeer.find(self)?.tls
     }
+    return (loop.secureChannel(of: id) as? TLSSession)?.details as? TLSDetails
+  }
+}
+
+extension ConnectionPeer {
+  /// The details of the connection's encryption; nil for a plain connection.
+  public var tls: TLSDetails? { security as? TLSDetails }
+}
+
+extension TLSSession: DescribedSecurity {
+  package var details: any Sendable {
+    let name: [UInt8] = applicationProtocol
+    let agreed: TLSDetails = use { unsafe TLSDetails($0, name) }
+    return agreed
   }
 }
 

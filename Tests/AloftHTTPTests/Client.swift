@@ -63,11 +63,13 @@ struct Place {
 
   /// Serves for as long as `body` runs.
   static func serving(
-    loops: Int = 1, _ server: HTTPServer, _ body: (Place) async throws -> Void
+    loops: Int = 1, options: ConnectionOptions = .init(), _ server: HTTPServer,
+    _ body: (Place) async throws -> Void
   ) async throws {
     try await Runtime.with { clients in
       try await Runtime.with(.init(eventLoops: loops), drain: .seconds(60)) { runtime in
-        let listener = try await runtime.listen(on: .init("127.0.0.1", 0), handler: server)
+        let listener = try await runtime.listen(
+          on: .init("127.0.0.1", 0), options: options, handler: server)
         try await body(Place(runtime: runtime, clients: clients, listener: listener))
       }
     }

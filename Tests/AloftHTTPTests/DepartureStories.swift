@@ -64,6 +64,35 @@ import Testing
     }
   }
 
+  @Test("Long polls whose clients have gone give way at the limit of connections")
+  func givingWay() async throws {
+    var options = HTTPServer.Options()
+    options.idleTimeout = .seconds(3_600)
+    let polls = Guarded(0)
+    let server = HTTPServer(options) { request in
+      guard request.path == "/" else { return .text("served") }
+      polls.with { $0 += 1 }
+      try await Task.sleep(for: .seconds(3_600))
+      return .text("too late")
+    }
+    try await Runtime.with { clients in
+      try await Runtime.with(.init(eventLoops: 1, connectionsMax: 4), drain: .zero) { runtime in
+        let listener = try await runtime.listen(on: .init("127.0.0.1", 0), handler: server)
+        let place = Place(runtime: runtime, clients: clients, listener: listener)
+        for count in 1...4 {
+          let client = try await Client(place)
+          try await client.send(Self.get)
+          while polls.now < count { try await Task.sleep(for: .milliseconds(1)) }
+          await client.connection.close()
+        }
+        let other: String = "GET /other HTTP/1.1|Host: x|Connection: close||"
+        while (try? await Client.ask(other, place))?.hasSuffix("served") != true {
+          try await Task.sleep(for: .milliseconds(10))
+        }
+      }
+    }
+  }
+
   @Test("A task that reads a body behind the response is told that no more comes")
   func lateReader() async throws {
     let (ended, hasThrown) = (Signal(), Guarded(false))

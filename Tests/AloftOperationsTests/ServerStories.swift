@@ -12,7 +12,7 @@ struct ServerStories {
     patience: Duration = .seconds(60),
     _ body: (SocketAddress, Runtime) async throws -> Void
   ) async throws {
-    try await Runtime.with(.init(eventLoops: 2, connectionsMax: 256), drain: .seconds(1)) {
+    try await Runtime.with(.init(eventLoops: 2, connectionsMax: 600), drain: .seconds(1)) {
       runtime in
       var instruments = Instruments(runtime)
       let pool = try Pool(runtime, .init(size: 2), open: { 7 }, close: { _ in })
@@ -144,6 +144,27 @@ struct ServerStories {
       while !answer.hasPrefix("HTTP/1.1 200 ") {
         answer = try await ask(address, "GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n")
       }
+    }
+  }
+
+  @Test("Live pages count apart, and keep no scraper out")
+  func livePages() async throws {
+    try await Self.withServer { address, runtime in
+      let events: String = "GET /events HTTP/1.1\r\nHost: a\r\n\r\n"
+      var pages: [AsyncConnection] = []
+      for _ in 0..<OperationsServer.streamsMax {
+        let page: AsyncConnection = try await runtime.connect(to: address)
+        try await page.write(events)
+        var messages = page.messages.makeAsyncIterator()
+        let head: [UInt8] = try await messages.next() ?? []
+        try #require(head.starts(with: "HTTP/1.1 200 ".utf8))
+        pages.append(page)
+      }
+      let figures: String = try await ask(address, "GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n")
+      #expect(figures.hasPrefix("HTTP/1.1 200 "))
+      let refusal: String = try await ask(address, events)
+      #expect(refusal.hasPrefix("HTTP/1.1 503 ") && refusal.contains("256 live pages are open"))
+      for page in pages { await page.close() }
     }
   }
 

@@ -51,6 +51,21 @@ import Testing
     }
   }
 
+  @Test("A request's encryption is known on any thread")
+  func peer() async throws {
+    let server = HTTPServer { request in
+      let found: TLSDetails? = await Task.detached { request.connection.tls }.value
+      return .text("\(request.peer.tls?.version ?? "none") \(found == request.peer.tls)")
+    }
+    try await Runtime.with { runtime in
+      let listener = try await runtime.listen(
+        on: .init("127.0.0.1", 0), options: Certificates.server(), handler: server)
+      let page: String = "https://127.0.0.1:\(try #require(listener.address.port))/"
+      let got = try await Command.run(["curl", "-sS", "--cacert", ca, "--tlsv1.3", page])
+      #expect(got.output == "TLSv1.3 true")
+    }
+  }
+
   @Test("That a client breaks a download off is no error of the server's")
   func brokenOff() async throws {
     let (errors, ended) = (Guarded<[String]>([]), Guarded(0))

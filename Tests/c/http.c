@@ -125,6 +125,11 @@ static void on_request(aloft_exchange exchange, const aloft_http_request *reques
     OK(aloft_http_write(exchange, "one", 3));
     OK(aloft_http_write(exchange, "two", 3));
     OK(aloft_http_finish(exchange));
+  } else if (strcmp(request->path, "/events") == 0) {
+    aloft_http_field type = {"content-type", "text/event-stream"};
+    aloft_http_response response = {.struct_size = sizeof response, .fields_count = 1,
+                                    .fields = &type};
+    OK(aloft_http_begin(exchange, &response));
   } else if (strcmp(request->path, "/late") == 0) {
     late = exchange;
     latch_down(&came);
@@ -278,6 +283,40 @@ static void test_socket(void) {
   close(s);
 }
 
+static latch logged = LATCH_INIT(1);
+static char log_line[256];
+
+static void on_access(const aloft_http_access *entry, void *context) {
+  CHECK(context == &runtime && strncmp(entry->address, "127.0.0.1:", 10) == 0);
+  snprintf(log_line, sizeof log_line, "%s %s %u %u %d", entry->method ? entry->method : "-",
+           entry->target ? entry->target : "-", entry->status, entry->complete,
+           entry->refusal != NULL);
+  latch_down(&logged);
+}
+
+// A second server, with an access log, keep-alives, and no patience for a client that half-closes.
+static void test_options(aloft_http_callbacks callbacks) {
+  static const char request[] = "GET /events HTTP/1.1\r\n" LAST "\r\n";
+  aloft_http_options options = {.struct_size = sizeof options, .idle_timeout_ms = 3600000,
+                                .event_keep_alive_ms = 5, .cancels_on_half_close = 1};
+  aloft_listener listener;
+  callbacks.on_access = on_access;
+  callbacks.on_close = NULL;
+  OK(aloft_http_listen(runtime, "127.0.0.1:0", NULL, &options, &callbacks, &runtime, &listener));
+  port = (uint16_t)aloft_listener_port(runtime, listener);
+  int s = dial();
+  say(s, request, sizeof request - 1);
+  CHECK(strstr(hear(s, ":\n\n"), "\r\n\r\n3\r\n:\n\n") != NULL);
+  CHECK(shutdown(s, SHUT_WR) == 0);
+  latch_wait(&logged);
+  CHECK(strcmp(log_line, "GET /events 200 0 0") == 0);
+  close(s);
+  logged = (latch)LATCH_INIT(1);
+  ask("hello\r\n\r\n");
+  latch_wait(&logged);
+  CHECK(strcmp(log_line, "- - 400 1 1") == 0);
+}
+
 static void test_errors(const aloft_http_callbacks *callbacks) {
   aloft_connection_options framed = {.struct_size = sizeof framed, .framing = ALOFT_FRAMING_LINES};
   aloft_http_options options = {.struct_size = sizeof options, .head_bytes_max = UINT32_MAX};
@@ -305,6 +344,7 @@ int main(void) {
   test_stream();
   test_late();
   test_socket();
+  test_options(callbacks);
   OK(aloft_runtime_shutdown(runtime, 10000, NULL, NULL));
   OK(aloft_runtime_wait(runtime));
   OK(aloft_runtime_destroy(runtime));

@@ -7,9 +7,9 @@ public import AloftQueue
 /// no effect and report that. A handle is never reused for another connection.
 ///
 /// **Threads**: all calls must be made on the connection's own event loop, where its handler is
-/// called. Use `EventLoop.execute` to get there from other threads; only `post` may be called on
-/// any thread. Any other call on another thread while the loop runs traps, with a message: it is a
-/// programming error. **Blocking**: no call blocks.
+/// called. Use `EventLoop.execute` to get there from other threads; only `post`, `remoteAddress`
+/// and `tls` may be used on any thread. Any other call on another thread while the loop runs traps,
+/// with a message: it is a programming error. **Blocking**: no call blocks.
 public struct Connection: Hashable, Sendable {
   let id: ConnectionID
 
@@ -138,14 +138,24 @@ public struct Connection: Hashable, Sendable {
     unsafe loop?._withUnsafeGuaranteedRef { $0.isHeldUp(id) } ?? false
   }
 
+  /// Has all later writes answer `closed`, whoever makes them.
+  package func seal() { unsafe loop?._withUnsafeGuaranteedRef { $0.seal(id) } }
+
+  /// Lets the loop reset it first when `connectionsMax` is reached.
+  package func mayGiveWay() { unsafe loop?._withUnsafeGuaranteedRef { $0.mayGiveWay(id) } }
+
   /// This side's address; nil once the connection has ended.
   public var localAddress: SocketAddress? {
     unsafe loop?._withUnsafeGuaranteedRef { $0.name(of: id, peer: false) }
   }
 
-  /// The peer's address; nil once the connection has ended.
+  /// The peer's address; nil once the connection has ended. On other threads than its loop's it is
+  /// known only for a connection that has a ``ConnectionPeer``, as that of an `HTTPRequest` has.
   public var remoteAddress: SocketAddress? {
-    unsafe loop?._withUnsafeGuaranteedRef { $0.name(of: id, peer: true) }
+    guard case .here(let loop) = LoopTable.whereabouts(of: id) else {
+      return ConnectionPeer.find(self)?.address
+    }
+    return loop.name(of: id, peer: true)
   }
 
   /// Unretained: on the loop's own thread it can't go away during a call.

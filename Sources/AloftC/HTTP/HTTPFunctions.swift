@@ -15,7 +15,9 @@ public func aloft_http_listen(
 ) -> Int32 {
   unsafe RuntimeHandle.with(runtime) { runtime in
     let handler = unsafe try RequestHandler(callbacks, context)
-    let server = unsafe HTTPServer(try readHTTPOptions(options), handler: handler)
+    var chosen: HTTPServer.Options = unsafe try readHTTPOptions(options)
+    chosen.onAccess = handler.accessHook
+    let server = HTTPServer(chosen, handler: handler)
     unsafe try runtime.listen(address, connection, listener) { settings throws(AloftError) in
       guard settings.framing == .none else {
         throw AloftError(ALOFT_EINVAL, "framing must be 0: HTTP has its own")
@@ -45,6 +47,10 @@ private func readHTTPOptions(
   options.headTimeout = time(given.head_timeout_ms, options.headTimeout)
   options.bodyTimeout = time(given.body_timeout_ms, options.bodyTimeout)
   options.idleTimeout = time(given.idle_timeout_ms, options.idleTimeout)
+  options.eventKeepAlive =
+    given.event_keep_alive_ms == ALOFT_NEVER
+    ? nil : options.eventKeepAlive.map { time(given.event_keep_alive_ms, $0) }
+  options.cancelsOnHalfClose = given.cancels_on_half_close != 0
   return options
 }
 

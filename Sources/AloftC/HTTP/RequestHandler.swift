@@ -27,6 +27,16 @@ final class RequestHandler: HTTPHandler, @unchecked Sendable {
     unsafe texts.deallocate()
   }
 
+  /// Nil without `on_access`, so that nothing is gathered for it.
+  var accessHook: (@Sendable (HTTPAccess) -> Void)? {
+    guard unsafe app.functions.on_access != nil else { return nil }
+    return { (access: HTTPAccess) in self.accessed(access) }
+  }
+
+  private func accessed(_ access: HTTPAccess) {
+    unsafe access.withC { unsafe app.functions.on_access?($0, app.context) }
+  }
+
   func received(_ request: HTTPRequestHead, _ exchange: HTTPExchange) {
     let loop = ConnectionID(rawValue: exchange.connection.rawValue).loop
     // The call may answer a request on another connection, whose next one is then told within it.
