@@ -435,7 +435,7 @@ let package = Package(
 
     // The same on three nodes, whose users stay when one is killed.
     .executableTarget(
-      name: "example-chat-cluster", dependencies: ["Aloft", "AloftHTTP", "AloftNode"],
+      name: "example-chat-cluster", dependencies: ["Aloft", "AloftHTTP", "AloftNode", "AloftTLS"],
       path: "Benchmarks/example-chat-cluster", resources: [.embedInCode("chat.html")],
       swiftSettings: strict),
 

@@ -1,6 +1,8 @@
 import Aloft
 import AloftHTTP
 import AloftNode
+import AloftTLS
+import Glibc
 import Synchronization
 
 /// A chat in the browser on three nodes, any of which may be killed: its users stay in their rooms.
@@ -9,8 +11,9 @@ import Synchronization
 /// chat 1        # founds a cluster, and serves http://127.0.0.1:8080/
 /// chat 2        # joins it, and serves http://127.0.0.2:8080/; chat 3 does the same
 /// ```
-/// What follows `#` in the page's address is the room, for up to 64 browsers at a time. Two more
-/// numbers choose the ports of HTTP and of the cluster.
+/// What follows `#` in the page's address is the room. Two more numbers choose the ports of HTTP
+/// and of the cluster. It serves HTTPS if `CHAT_CERTIFICATE` names a PEM file with a certificate
+/// and its key.
 @main
 struct ChatCluster: AsyncProgram {
   static let hosts = ["127.0.0.1", "127.0.0.2", "127.0.0.3"]
@@ -26,20 +29,37 @@ struct ChatCluster: AsyncProgram {
     options.listen = SocketAddress(host, ports[2])
     options.seeds = number == 1 ? [] : [SocketAddress(hosts[0], ports[2])]
     let runtime = try Runtime()
-    let sessions = try await runtime.join(options).sessions
+    let sessions = try await runtime.join(options, onEvent: report).sessions
     await sessions.serve(Doorman(sessions: sessions))
+    var connections = ConnectionOptions()
+    let certificate: String? = unsafe getenv("CHAT_CERTIFICATE").map { unsafe String(cString: $0) }
+    if let certificate {
+      connections.security = .tls(try TLSServer([TLSCertificate(file: certificate)]))
+    }
+    let (http, ws): (String, String) = certificate == nil ? ("http", "ws") : ("https", "wss")
     // A page connects to any of the nodes, whichever it is from.
-    let nodes = hosts.map { "ws://\($0):\(ports[1])" }.joined(separator: " ")
+    let nodes = hosts.map { "\(ws)://\($0):\(ports[1])" }.joined(separator: " ")
     let text = String(decoding: PackageResources.chat_html, as: UTF8.self)
     let page = HTTPResponse.html(text.replacing("NODES", with: nodes))
     var web = WebSocketOptions()
-    web.origins = .list((hosts + ["localhost"]).map { "http://\($0):\(ports[1])" })
+    web.origins = .list((hosts + ["localhost"]).map { "\(http)://\($0):\(ports[1])" })
     web.messageBytesMax = 3 << 10
     let server = HTTPServer { [web] request in
       request.path == "/chat" ? .webSocket(web) { try await talk($0, sessions) } : page
     }
-    print("http://\(try await runtime.listen(on: .init(host, ports[1]), handler: server).address)/")
+    let listener: Listener = try await runtime.listen(
+      on: .init(host, ports[1]), options: connections, handler: server)
+    print("\(http)://\(listener.address)/")
     while true { try await Task.sleep(for: .seconds(3_600)) }
+  }
+
+  @Sendable static func report(_ event: Node.Event) {
+    switch event {
+    case .dead(let peer), .down(let peer):
+      let line: String = "node \(peer.node) is declared dead\n"
+      _ = unsafe Glibc.write(STDERR_FILENO, line, line.utf8.count)
+    default: break
+    }
   }
 
   static func talk(_ socket: AsyncWebSocket, _ sessions: Sessions) async throws {
@@ -47,10 +67,12 @@ struct ChatCluster: AsyncProgram {
     guard case .text(let hello) = await socket.messages.first(where: { _ in true }) else { return }
     let words = hello.split(separator: "\n")
     guard words.count == 4, let next = UInt64(words[1]) else { return }
-    let room = try await sessions.open("room \(words[2])")
+    let room = try await sessions.room(words[2])
     // Ends 15 s after the last attachment: until then the user may return, at any node.
     let user = try await sessions.open(
-      "user \(words[0])", "\(words[2])\n\(words[3])", idleTimeout: .seconds(15))
+      named: "user \(words[0])", state: Array("\(words[2])\n\(words[3])".utf8),
+      idleTimeout: .seconds(15)
+    ).session
     let presence = try await user.attach()
     defer { presence.detach() }
     try await withThrowingTaskGroup { tasks in
@@ -72,14 +94,11 @@ struct ChatCluster: AsyncProgram {
 }
 
 extension Sessions {
-  /// The session of that name, which is created when it is first asked for.
-  func open(
-    _ name: String, _ state: String = "", idleTimeout: Duration = .seconds(86_400)
-  ) async throws -> Session {
-    if let found = try await get(named: name) { return found }
-    return try await create(
-      state: Array(state.utf8), name: name, idleTimeout: idleTimeout,
-      options: SessionOptions(outboxBytesMax: 1 << 20))
+  /// A room's session, whose outbox has its last lines.
+  func room(_ name: Substring) async throws -> Session {
+    let options = SessionOptions(outboxEventsMax: 4_096, outboxBytesMax: 1 << 20, keysMax: 32)
+    return try await open(named: "room \(name)", idleTimeout: .seconds(86_400), options: options)
+      .session
   }
 }
 
@@ -87,11 +106,21 @@ extension Session {
   /// Publishes a line, which begins with an ID: pages know by it what was sent twice, because the
   /// first node died before it could confirm it. When there is no room, the oldest lines go.
   func add(_ line: String) async throws {
-    do {
-      try await publish(Array(line.utf8))
-    } catch let failure as SessionFailure where failure.code == .limit {
-      try await acknowledge(through: events(max: 1).first + 63)
-      try await publish(Array(line.utf8))
+    // Read before the attempt that fails: all who find the outbox full delete the same quarter.
+    var before: Contents?
+    while !Task.isCancelled {
+      do {
+        try await publish(Array(line.utf8))
+        return
+      } catch let failure as SessionFailure where failure.code == .limit {
+        if let before {
+          let quarter: UInt64 = (before.nextEvent - before.firstEvent) / 4
+          try await acknowledge(through: before.firstEvent + quarter)
+        }
+        before = try await read()
+      } catch let failure as SessionFailure where failure.code == .uncertain {
+        continue
+      }
     }
   }
 }
@@ -114,6 +143,6 @@ struct Doorman: SessionHandler {
     let words = String(decoding: state, as: UTF8.self).split(separator: "\n")
     guard words.count == 2 else { return }
     let line = "\(UInt64.random(in: 0 ... .max)) \(words[1]) \(what)"
-    Task { try await sessions.open("room \(words[0])").add(line) }
+    Task { try await sessions.room(words[0]).add(line) }
   }
 }

@@ -200,6 +200,22 @@ public final class SessionClient: Sendable {
         state, named: name, idleTimeout: idleTimeout, options, milliseconds: patience))
   }
 
+  /// The session with this name, which is created if there is none. Of any number of callers at
+  /// any nodes, one is told `isNew`, and all get the same session.
+  ///
+  /// `state`, `idleTimeout` and `options` are those of
+  /// ``create(state:name:idleTimeout:options:)``, and apply to a new session only.
+  /// - Throws: ``SessionFailure``; `forbidden` if the session belongs to another principal,
+  ///   `invalid` for an empty name or an option that isn't possible.
+  public func open(
+    named name: String, state: [UInt8] = [], idleTimeout: Duration? = nil,
+    options: SessionOptions = SessionOptions()
+  ) async throws -> (session: ClientSession, isNew: Bool) {
+    let (id, isNew): (String, Bool) = try await route.open(
+      named: name, state, idleTimeout: idleTimeout, options, milliseconds: patience)
+    return (session(id), isNew)
+  }
+
   /// The session with this ID, which may have been created elsewhere.
   /// - Throws: ``SessionFailure``: `unknown` when there is none, or the ID is invalid; `closed`;
   ///   `forbidden` when it belongs to another principal.

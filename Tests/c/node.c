@@ -508,6 +508,13 @@ static void test_names(void) {
   }
   EVENTUALLY(got_all(&in, 1000));
   CHECK(in.disorders == 0);
+  // More than a link takes.
+  size_t length = ((size_t)64 << 20) + 1;
+  void *large = calloc(length, 1);
+  CHECK(large != NULL);
+  aloft_mailbox far = {target.id};
+  EXPECT(ALOFT_EMSGSIZE, aloft_mailbox_send_bytes(far, large, length, ALOFT_PRIORITY_NORMAL));
+  free(large);
   OK(aloft_mailbox_close(mailbox, 0));
   for (int i = 0; i < NODES; i++) {
     EVENTUALLY(aloft_registry_look_up(peers[i].runtime, aloft_key_name("orders"), &target) ==

@@ -327,8 +327,10 @@ static void test_operations(aloft_sessions *s) {
   EXPECT(0, ASK(&b, aloft_session_touch(s, a.id, answered, &b)));
   EXPECT(0, ASK(&b, aloft_session_find(s, "basket", answered, &b)));
   CHECK(strcmp(a.id, b.id) == 0);
+  b.id[0] = '\0';
   EXPECT(ALOFT_ENAMETAKEN,
-         ASK(&b, aloft_session_create(s, "basket", NULL, 0, NULL, answered, &b)));
+         ASK(&b, aloft_session_create(s, "basket", "x", 1, NULL, answered, &b)));
+  CHECK(strcmp(a.id, b.id) == 0); // open-or-create
   EXPECT(0, ASK(&b, aloft_session_set_phase(s, a.id, ALOFT_PHASE_SUSPENDED, answered, &b)));
   EXPECT(ALOFT_EINVAL,
          ASK(&b, aloft_session_set_phase(s, a.id, ALOFT_PHASE_NEGOTIATING, answered, &b)));

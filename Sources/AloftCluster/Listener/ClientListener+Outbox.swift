@@ -3,7 +3,7 @@ import AloftMembership
 import AloftSession
 
 /// A connection's subscription of a session: it is attached, and gets events from a number on.
-final class ListenerSubscription {
+final class ListenerSubscription: Subscriber {
   unowned let connection: ListenerConnection
   /// The client's number for it.
   let number: UInt32
@@ -17,6 +17,7 @@ final class ListenerSubscription {
   /// Whether the node that has the session in its memory is being asked.
   var isAsking = false
   var askAt: UInt64 = 0
+  var place: Int = 0
 
   init(_ connection: ListenerConnection, _ number: UInt32, _ id: SessionID) {
     self.connection = connection
@@ -47,7 +48,7 @@ extension ClientListener {
     let subscription = ListenerSubscription(connection, call.number, id)
     connection.subscriptions[call.number] = subscription
     begin(call)
-    sessions.attach(id, connection.principal, deadline: call.deadline) {
+    sessions.attach(id, connection.principal, isShared: true, deadline: call.deadline) {
       [weak self, weak sessions] attachment, outcome, view in
       guard let self else { return }
       guard outcome.code == .done, let view, !subscription.isOver else {
@@ -67,7 +68,7 @@ extension ClientListener {
     guard !subscription.isOver, let sessions else { return }
     subscription.next = next
     sessions.store.watched.isOn = true
-    watching[subscription.id, default: []].append(subscription)
+    watching[subscription.id, default: []].add(subscriber: subscription)
     sendEvents(subscription)
   }
 
@@ -76,7 +77,7 @@ extension ClientListener {
     guard !subscription.isOver else { return }
     subscription.isOver = true
     subscription.connection.subscriptions[subscription.number] = nil
-    watching[subscription.id]?.removeAll { $0 === subscription }
+    watching[subscription.id]?.remove(subscriber: subscription)
     if watching[subscription.id]?.isEmpty == true { watching[subscription.id] = nil }
     if subscription.attachment != 0 { sessions?.detach(subscription.attachment) }
   }

@@ -43,10 +43,7 @@ final class NodeGateway: RemoteWay, @unchecked Sendable {
       unsafe counts.pointee.messagesOut &+= 1
       return .accepted
     case .wouldBlock: return .full
-    case .noLink: return .closed
-    case .tooLarge:
-      unsafe counts.pointee.messagesDropped += 1
-      return .accepted
+    case .noLink, .tooLarge: return .closed
     }
   }
 
@@ -90,6 +87,8 @@ final class NodeGateway: RemoteWay, @unchecked Sendable {
 extension ClusterNode {
   func openGateway(to peer: LinkPeer) {
     if let former = gateways.removeValue(forKey: peer.id) { close(former) }
+    // Names of the node's previous process are entered with the previous prefix.
+    if prefixes.life(of: peer.id) != peer.life { names.removeAll(of: peer.id) }
     guard let prefix = prefixes.claim(for: peer.id, life: peer.life) else { return }
     let gateway = NodeGateway(self, peer, prefix: prefix)
     var mailboxOptions = MailboxLimits(capacity: options.queueMax)
@@ -97,7 +96,7 @@ extension ClusterNode {
     guard let mailbox = try? loop.openMailbox(mailboxOptions, handler: gateway) else { return }
     gateway.mailbox = mailbox
     gateways[peer.id] = gateway
-    RemoteGateways.set(gateway, mailbox, for: prefix, on: loop)
+    RemoteGateways.set(gateway, mailbox, for: prefix, messageMax: peer.messageMax, on: loop)
   }
 
   func close(_ gateway: NodeGateway) {

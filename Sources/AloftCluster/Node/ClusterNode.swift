@@ -337,6 +337,7 @@ package final class ClusterNode: @unchecked Sendable {
     gateways = [:]
     prefixes.releaseAll()
     links.stop()
+    dropDeferredPosts()
     let asked = requests
     requests = [:]
     for answer in asked.values { answer(.unknown) }
@@ -396,7 +397,7 @@ package struct NodeStatistics: Hashable, Sendable {
   /// Messages for mailboxes of other nodes, accepted by a link.
   package var messagesOut: UInt64 = 0
   package var messagesIn: UInt64 = 0
-  /// Messages that arrived for a mailbox that has ended or is full.
+  /// Messages that arrived for a mailbox that has ended, or whose link ended before they were sent.
   package var messagesDropped: UInt64 = 0
   /// Messages of the log for which there was no link or no room; the log sends them again.
   package var logMessagesDropped: UInt64 = 0

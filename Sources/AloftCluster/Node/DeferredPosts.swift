@@ -1,98 +1,161 @@
 import AloftEngine
 import AloftQueue
 
-/// A peer's messages for loops that have the maximum number of messages on their way.
+/// A peer's messages for mailboxes that have no room.
 ///
-/// They wait here, in order, and further messages of that peer behind them. The peer gets no credit
-/// until they are delivered, so that no more than the stream's credit arrives.
+/// They wait here, in a queue for each mailbox, and later ones for that mailbox behind them. The
+/// first of a queue waits at the mailbox, among its other senders. While too many wait, the peer
+/// gets no credit, so its senders are told `full` in the end.
 @safe
-final class DeferredPosts {
-  let peer: LinkPeer
-  private var blocks: [MessageBlock] = []
-  private var first = 0
+final class DeferredPosts: @unchecked Sendable {
+  // @unchecked: used on the home loop only.
 
-  init(_ peer: LinkPeer) { self.peer = peer }
+  /// Bytes from which on the credit is held, until half of them are delivered.
+  private static let bytesMax: Int = 4 << 20
+  /// What a message costs beside its bytes.
+  private static let headerBytes: Int = 64
 
-  deinit { for block in blocks[first...] { MessageBlock.release(block) } }
+  private final class Queue {
+    /// The next one last.
+    private var front: [MessageBlock] = []
+    private var back: [MessageBlock] = []
 
-  func append(_ post: Post) {
-    let block = unsafe EventLoop.newMessage(copying: post.bytes)
-    unsafe block.header.pointee.target = MailboxID(rawValue: post.mailbox)
-    unsafe block.header.pointee.tag = post.tag
-    unsafe block.header.pointee.priority = post.priority
-    blocks.append(block)
+    deinit { for block in front + back { MessageBlock.release(block) } }
+
+    var count: Int { front.count + back.count }
+
+    func append(_ block: MessageBlock) { back.append(block) }
+
+    func popFirst() -> MessageBlock? {
+      if front.isEmpty { (front, back) = (back.reversed(), []) }
+      return front.popLast()
+    }
   }
 
-  /// Sends the messages for which there is room; returns whether none is left.
-  func send(dropped: inout UInt64) -> Bool {
-    while first < blocks.count {
-      let block = blocks[first]
-      let result = unsafe EventLoop.send(
-        block, to: block.header.pointee.target, priority: block.header.pointee.priority)
-      if result == .busy { return false }
-      if result != .accepted {
-        MessageBlock.release(block)
-        dropped += 1
-      }
-      first += 1
+  /// It owns this object.
+  private unowned let node: ClusterNode
+  private let peer: LinkPeer
+  /// There is a queue, which may be empty, as long as a message waits at the mailbox.
+  private var queues: [MailboxID: Queue] = [:]
+  private var bytes: Int = 0
+  private var holdsCredit: Bool = false
+
+  init(_ node: ClusterNode, _ peer: LinkPeer) {
+    self.node = node
+    self.peer = peer
+  }
+
+  /// The messages that no mailbox knows of yet.
+  var count: Int { queues.values.reduce(0) { $0 + $1.count } }
+
+  func hasQueue(for id: MailboxID) -> Bool { queues[id] != nil }
+
+  func append(_ post: Post) {
+    let id: MailboxID = MailboxID(rawValue: post.mailbox)
+    let block: MessageBlock = unsafe EventLoop.newMessage(copying: post.bytes)
+    unsafe block.header.pointee.tag = post.tag
+    unsafe block.header.pointee.priority = post.priority
+    bytes += Self.cost(block)
+    if let queue: Queue = queues[id] { return queue.append(block) }
+    queues[id] = Queue()
+    wait(block, at: id)
+  }
+
+  /// After each record of the peer, because a new link begins with all of its credit.
+  func limitCredit() {
+    if bytes > Self.bytesMax { holdsCredit = true }
+    if holdsCredit { node.links.holdCredit(of: peer, stream: NodeStream.messages) }
+  }
+
+  private static func cost(_ block: MessageBlock) -> Int {
+    unsafe headerBytes + Int(block.header.pointee.count)
+  }
+
+  private func wait(_ block: MessageBlock, at id: MailboxID) {
+    let (loop, cost): (EventLoop, Int) = (node.loop, Self.cost(block))
+    let priority: UInt8 = unsafe block.header.pointee.priority
+    let goOn: @Sendable (WaitOutcome) -> Void = { [weak self] outcome in
+      self?.finished(cost, isAccepted: outcome == .accepted)
+      self?.sendQueue(for: id)
     }
-    blocks = []
-    first = 0
-    return true
+    // The outcome comes on any loop, or during the call: the rest follows in a job.
+    EventLoop.send(
+      Message(adopting: block), to: id, priority: priority, withinMilliseconds: .max
+    ) { outcome in loop.executeUnrefused { goOn(outcome) } }
+  }
+
+  private func finished(_ cost: Int, isAccepted: Bool) {
+    bytes -= cost
+    if !isAccepted { unsafe node.counts.pointee.messagesDropped += 1 }
+    guard holdsCredit, bytes < Self.bytesMax / 2 else { return }
+    holdsCredit = false
+    node.links.giveCredit(to: peer, stream: NodeStream.messages, bytes: nil)
+  }
+
+  /// Sends the messages for which there is room.
+  private func sendQueue(for id: MailboxID) {
+    guard let queue: Queue = queues[id] else { return }
+    while let block: MessageBlock = queue.popFirst() {
+      let cost: Int = Self.cost(block)
+      let priority: UInt8 = unsafe block.header.pointee.priority
+      let result: SendResult = EventLoop.send(block, to: id, priority: priority)
+      if result == .full || result == .busy { return wait(block, at: id) }
+      if result != .accepted { MessageBlock.release(block) }
+      finished(cost, isAccepted: result == .accepted)
+    }
+    queues[id] = nil
+    if queues.isEmpty { node.deferredPosts[ObjectIdentifier(peer)] = nil }
   }
 }
 
 extension ClusterNode {
   /// Messages for mailboxes here have arrived.
   package func posted(_ peer: LinkPeer, stream: UInt16, _ posts: inout PostReader) {
-    let loop = loop
+    let loop: EventLoop = loop
     defer { unsafe counts.pointee.messagesIn &+= UInt64(posts.count) }
-    if !deferredPosts.isEmpty, let waiting = deferredPosts[ObjectIdentifier(peer)] {
-      return takeAll(&posts, into: waiting)
+    if !deferredPosts.isEmpty, let waiting: DeferredPosts = deferredPosts[ObjectIdentifier(peer)] {
+      return deliver(&posts, beside: waiting)
     }
-    while let post = posts.next() {
-      let id = MailboxID(rawValue: post.mailbox)
-      let result =
-        if let holder = post.holder {
-          unsafe loop.deliver(
-            post.bytes, of: holder, tag: post.tag, to: id, priority: post.priority)
-        } else {
-          unsafe loop.deliver(
-            copying: post.bytes, tag: post.tag, to: id, priority: post.priority)
-        }
-      if result == .accepted { continue }
-      if result == .busy { return fallBehind(peer, stream, post, &posts) }
-      unsafe counts.pointee.messagesDropped += 1
+    while let post: Post = posts.next() {
+      if deliver(post, on: loop) { continue }
+      let waiting: DeferredPosts = DeferredPosts(self, peer)
+      deferredPosts[ObjectIdentifier(peer)] = waiting
+      waiting.append(post)
+      return deliver(&posts, beside: waiting)
     }
   }
 
-  private func takeAll(_ posts: inout PostReader, into waiting: DeferredPosts) {
-    while let post = posts.next() { waiting.append(post) }
+  /// Returns false when the message has to wait.
+  @inline(__always)
+  private func deliver(_ post: Post, on loop: EventLoop) -> Bool {
+    let id: MailboxID = MailboxID(rawValue: post.mailbox)
+    let result: SendResult =
+      if let holder: MessageBlock = post.holder {
+        unsafe loop.deliver(post.bytes, of: holder, tag: post.tag, to: id, priority: post.priority)
+      } else {
+        unsafe loop.deliver(copying: post.bytes, tag: post.tag, to: id, priority: post.priority)
+      }
+    if result == .accepted { return true }
+    if result == .full || result == .busy { return false }
+    unsafe counts.pointee.messagesDropped += 1
+    return true
   }
 
-  private func fallBehind(
-    _ peer: LinkPeer, _ stream: UInt16, _ post: Post, _ posts: inout PostReader
-  ) {
-    let waiting = DeferredPosts(peer)
-    waiting.append(post)
-    takeAll(&posts, into: waiting)
-    if deferredPosts.isEmpty { catchUpLater() }
-    deferredPosts[ObjectIdentifier(peer)] = waiting
-    links.holdCredit(of: peer, stream: stream)
-  }
-
-  /// Tens of thousands of messages are on their way: some of them arrive within a tick.
-  private func catchUpLater() {
-    _ = loop.startTimer(afterMilliseconds: 1) { self.catchUp() }
-  }
-
-  private func catchUp() {
-    if isStopped { deferredPosts = [:] }
-    for (key, waiting) in deferredPosts {
-      guard unsafe waiting.send(dropped: &counts.pointee.messagesDropped) else { continue }
-      deferredPosts[key] = nil
-      links.giveCredit(to: waiting.peer, stream: NodeStream.messages, bytes: nil)
+  @inline(never)
+  private func deliver(_ posts: inout PostReader, beside waiting: DeferredPosts) {
+    while let post: Post = posts.next() {
+      if waiting.hasQueue(for: MailboxID(rawValue: post.mailbox)) || !deliver(post, on: loop) {
+        waiting.append(post)
+      }
     }
-    if !deferredPosts.isEmpty { catchUpLater() }
+    waiting.limitCredit()
+  }
+
+  /// At the node's end.
+  func dropDeferredPosts() {
+    for waiting in deferredPosts.values {
+      unsafe counts.pointee.messagesDropped += UInt64(waiting.count)
+    }
+    deferredPosts = [:]
   }
 }

@@ -33,8 +33,9 @@ final class RemoteNames: @unchecked Sendable {
   private var others: [NodeID: NameBook] = [:]
   /// Nodes whose names are known, but not in the registry.
   private var hidden: Set<NodeID> = []
-  /// Names that are being removed from the registry, or entered again, from a place on.
-  private var reviews: [(id: NodeID, book: NameBook, place: Int)] = []
+  /// Names that are being removed from the registry, or entered again, from a place on; with the
+  /// prefix that they were entered with.
+  private var reviews: [(id: NodeID, prefix: UInt8?, book: NameBook, place: Int)] = []
   /// What has to be sent to peers, by the link's number.
   private var outgoing: [UInt: Outgoing] = [:]
   /// What has come from other nodes, and had no time in its turn.
@@ -236,7 +237,7 @@ final class RemoteNames: @unchecked Sendable {
 
   func received(_ peer: LinkPeer, _ message: UnsafeRawBufferPointer) {
     let id = peer.id
-    guard id.rawValue != 0 else { return }
+    guard id.rawValue != 0, node.prefixes.life(of: id) == peer.life else { return }
     if backlogs[id] == nil {
       let done = unsafe apply(message, of: id)
       guard done < message.count else { return }
@@ -286,8 +287,8 @@ final class RemoteNames: @unchecked Sendable {
     return message.count
   }
 
-  private func target(_ mailbox: UInt64, of id: NodeID) -> Target? {
-    node.prefixes[id].map { .mailbox(MailboxID(MailboxID(rawValue: mailbox), node: $0).rawValue) }
+  private func target(_ mailbox: UInt64, prefix: UInt8?) -> Target? {
+    prefix.map { .mailbox(MailboxID(MailboxID(rawValue: mailbox), node: $0).rawValue) }
   }
 
   private func came(_ name: Name, _ mailbox: UInt64, of id: NodeID) {
@@ -300,7 +301,7 @@ final class RemoteNames: @unchecked Sendable {
   }
 
   private func enter(_ name: Name, _ mailbox: UInt64, of id: NodeID) {
-    guard let target = target(mailbox, of: id) else { return }
+    guard let target = target(mailbox, prefix: node.prefixes[id]) else { return }
     // Another node has the name: this one is entered when that one is removed.
     unsafe name.withUnsafeBytes { bytes in
       unsafe try? names.registerRemote(names.hashed(bytes), target)
@@ -310,11 +311,11 @@ final class RemoteNames: @unchecked Sendable {
   private func gone(_ name: Name, _ mailbox: UInt64, of id: NodeID) {
     guard others[id]?[name] == mailbox else { return }
     others[id]?.remove(name)
-    leave(name, mailbox, of: id)
+    leave(name, mailbox, prefix: node.prefixes[id])
   }
 
-  private func leave(_ name: Name, _ mailbox: UInt64, of id: NodeID) {
-    guard let target = target(mailbox, of: id) else { return }
+  private func leave(_ name: Name, _ mailbox: UInt64, prefix: UInt8?) {
+    guard let target = target(mailbox, prefix: prefix) else { return }
     unsafe name.withUnsafeBytes { bytes in
       unsafe names.unregisterRemote(names.hashed(bytes), target)
     }
@@ -353,7 +354,7 @@ final class RemoteNames: @unchecked Sendable {
 
   private func review(_ book: NameBook?, of id: NodeID) {
     guard let book else { return }
-    reviews.append((id, book, 0))
+    reviews.append((id, node.prefixes[id], book, 0))
     if reviews.count == 1 { reviewSome() }
   }
 
@@ -364,17 +365,17 @@ final class RemoteNames: @unchecked Sendable {
 
   /// Brings the registry up to date for one name; returns whether there are more.
   private func reviewOne() -> Bool {
-    guard let (id, book, place) = reviews.first else { return false }
+    guard let (id, prefix, book, place) = reviews.first else { return false }
     guard let (name, mailbox, end) = book.next(from: place) else {
       reviews.removeFirst()
       return !reviews.isEmpty
     }
     reviews[0].place = end
     // The present state counts: the node may have returned, and sent the same mailbox again.
-    if !hidden.contains(id), others[id]?[name] == mailbox {
+    if !hidden.contains(id), prefix == node.prefixes[id], others[id]?[name] == mailbox {
       enter(name, mailbox, of: id)
     } else {
-      leave(name, mailbox, of: id)
+      leave(name, mailbox, prefix: prefix)
     }
     return true
   }

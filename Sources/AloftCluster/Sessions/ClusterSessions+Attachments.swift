@@ -1,15 +1,26 @@
 import AloftMembership
 package import AloftSession
 
-/// A connection of this node that uses a session.
+/// A connection of this node that uses a session, or all of its subscriptions of one.
 struct Attachment {
   var id: SessionID
   var principal: Principal
   /// The owner's term when it last learned of the attachment.
   var told: Term
+  let isShared: Bool
+  /// Including those that wait for the owner's answer.
+  var users: Int = 0
+  /// Whether the owner may have learned of it.
+  var mayBeKnown: Bool = false
   var isAsking = false
   /// It has ended, and the owner doesn't know yet.
   var isOver = false
+
+  /// What subscriptions that share an attachment have in common.
+  struct Key: Hashable {
+    let id: SessionID
+    let principal: Principal
+  }
 
   /// Changes when the session has another owner, or when the incarnation of the owner's node or of
   /// this one is over: then the owner has forgotten the attachment, or doesn't count it any more.
@@ -39,30 +50,57 @@ struct OwedAttachments {
 extension ClusterSessions {
   /// Attaches a connection: the session doesn't expire until `detach`. Returns the attachment's
   /// number, and the session.
+  ///
+  /// Those that are `isShared` have one number, and are one attachment for the owner, however many
+  /// they are. Each of them must be detached exactly once, at the latest when the session ends.
   package func attach(
-    _ id: SessionID, _ principal: Principal, deadline: UInt64,
+    _ id: SessionID, _ principal: Principal, isShared: Bool = false, deadline: UInt64,
     _ answer: @escaping (UInt64, SessionOutcome, SessionView?) -> Void
   ) {
-    attachmentsMade += 1
-    let number = attachmentsMade
     let term = term(of: id)
+    let number: UInt64 = addUser(Attachment.Key(id: id, principal: principal), isShared, term)
     let query = SessionQuery.attach(number: number, since: term.owner)
     self.query(query, id, principal, deadline: deadline) { [self] outcome, view in
       // Without an answer, the owner may still know of the attachment.
-      let isUncertain = outcome.code == .uncertain
-      if outcome.code == .done || isUncertain, !hasStopped {
-        attachments[number] = Attachment(
-          id: id, principal: principal, told: term, isOver: isUncertain)
-        if isUncertain || self.term(of: id) != term { owedAttachments.now.append(number) }
+      if outcome.code == .done || outcome.code == .uncertain {
+        attachments[number]?.mayBeKnown = true
+      }
+      if outcome.code != .done {
+        if removeUser(number) { owedAttachments.now.append(number) }
+      } else if !hasStopped {
+        attachments[number]?.told = term
+        if self.term(of: id) != term { owedAttachments.now.append(number) }
       }
       answer(number, outcome, view)
     }
   }
 
   package func detach(_ number: UInt64) {
-    guard attachments[number] != nil else { return }
-    attachments[number]?.isOver = true
-    notifyOwner(number)
+    if removeUser(number) { notifyOwner(number) }
+  }
+
+  private func addUser(_ key: Attachment.Key, _ isShared: Bool, _ term: Attachment.Term) -> UInt64 {
+    if isShared, let number: UInt64 = sharedAttachments[key] {
+      attachments[number]?.users += 1
+      return number
+    }
+    attachmentsMade += 1
+    attachments[attachmentsMade] = Attachment(
+      id: key.id, principal: key.principal, told: term, isShared: isShared, users: 1)
+    if isShared { sharedAttachments[key] = attachmentsMade }
+    return attachmentsMade
+  }
+
+  /// Returns true when that was the last one, and the owner has to be told.
+  private func removeUser(_ number: UInt64) -> Bool {
+    guard var attachment: Attachment = attachments[number], !attachment.isOver else { return false }
+    attachment.users -= 1
+    attachment.isOver = attachment.users == 0
+    if attachment.isOver, attachment.isShared {
+      sharedAttachments[Attachment.Key(id: attachment.id, principal: attachment.principal)] = nil
+    }
+    attachments[number] = attachment.isOver && !attachment.mayBeKnown ? nil : attachment
+    return attachment.isOver && attachment.mayBeKnown
   }
 
   private func term(of id: SessionID) -> Attachment.Term {
@@ -95,7 +133,9 @@ extension ClusterSessions {
   }
 
   private func notifyOwner(_ number: UInt64) {
-    guard let attachment = attachments[number], !attachment.isAsking else { return }
+    guard let attachment = attachments[number], attachment.mayBeKnown, !attachment.isAsking else {
+      return
+    }
     attachments[number]?.isAsking = true
     let term = term(of: attachment.id)
     let query =
@@ -114,13 +154,16 @@ extension ClusterSessions {
     guard !hasStopped, attachments[number] != nil else { return }
     attachments[number]?.isAsking = false
     switch code {
-    case .done where isDetached: attachments[number] = nil
-    // The session has ended meanwhile, or is another one.
-    case .unknown, .closed, .forbidden: attachments[number] = nil
-    case .done: attachments[number]?.told = term
-    default: owedAttachments.later.append(number)
+    // The session may have ended meanwhile, or be another one.
+    case .done, .unknown, .closed, .forbidden: break
+    default: return owedAttachments.later.append(number)
     }
-    guard code == .done, let attachment = attachments[number] else { return }
+    // Subscriptions of a new session with the same name may share it by now.
+    if isDetached || code != .done && attachments[number]?.isShared == false {
+      attachments[number] = nil
+    }
+    attachments[number]?.told = term
+    guard let attachment = attachments[number] else { return }
     if attachment.isOver || attachment.told != self.term(of: attachment.id) {
       owedAttachments.now.append(number)
     }

@@ -67,10 +67,12 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
   var parkedUntil = UInt64.max
   var bytesHeld = 0
   var attachments: [UInt64: Attachment] = [:]
+  var sharedAttachments: [Attachment.Key: UInt64] = [:]
   var attachmentsMade: UInt64 = 0
   var owedAttachments = OwedAttachments()
   /// Programs of this node that are attached.
   var watching: [SessionID: [NodeSubscription]] = [:]
+  var deliveries: EventDeliveries = EventDeliveries()
   /// Those of them whose sessions are in the memory of another node.
   var watchingAfar: [ObjectIdentifier: NodeSubscription] = [:]
   /// An entry has been applied that only a later version can read.
@@ -261,6 +263,7 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
     parked = []
     for pending in requests { pending.answer(pending.lastOutcome, nil) }
     attachments = [:]
+    sharedAttachments = [:]
     owedReplies = [:]
     endSubscriptions()
     let waiters = readyWaiters

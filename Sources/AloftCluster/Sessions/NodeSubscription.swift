@@ -1,8 +1,9 @@
+import AloftEngine
 import AloftMembership
 package import AloftSession
 
 /// A program's subscription of a session at its own node: it is attached, and gets events.
-package final class NodeSubscription {
+package final class NodeSubscription: Subscriber {
   package let id: SessionID
   let principal: Principal
   /// The next event to deliver; nil for none.
@@ -15,6 +16,9 @@ package final class NodeSubscription {
   fileprivate var version: UInt64 = 0
   fileprivate var isOver = false
   fileprivate var isTelling = false
+  /// It waits for a later turn.
+  fileprivate var isDue: Bool = false
+  var place: Int = 0
   // For a session in the memory of another node.
   fileprivate var askAt: UInt64 = 0
   fileprivate var pause = NodeSubscription.pauseMin
@@ -46,7 +50,8 @@ extension ClusterSessions {
     told: @escaping (UInt64, [UInt8]) -> Void, ended: @escaping (SessionCode) -> Void
   ) -> NodeSubscription {
     let subscription = NodeSubscription(id, principal, told, ended)
-    attach(id, principal, deadline: deadline) { [weak self] attachment, outcome, view in
+    attach(id, principal, isShared: true, deadline: deadline) {
+      [weak self] attachment, outcome, view in
       guard outcome.code == .done, let view, !subscription.isOver, let self else {
         if outcome.code == .done { self?.detach(attachment) }
         subscription.isOver = true
@@ -59,7 +64,7 @@ extension ClusterSessions {
       guard !subscription.isOver, !hasStopped else { return }
       subscription.next = from.map { max($0, first) }
       store.watched.isOn = true
-      watching[id, default: []].append(subscription)
+      watching[id, default: []].add(subscriber: subscription)
       if isAfar(id) { watchingAfar[ObjectIdentifier(subscription)] = subscription }
       deliverEvents(subscription)
     }
@@ -74,7 +79,7 @@ extension ClusterSessions {
   package func unsubscribe(_ subscription: NodeSubscription) {
     guard !subscription.isOver else { return }
     subscription.isOver = true
-    watching[subscription.id]?.removeAll { $0 === subscription }
+    watching[subscription.id]?.remove(subscriber: subscription)
     if watching[subscription.id]?.isEmpty == true { watching[subscription.id] = nil }
     watchingAfar[ObjectIdentifier(subscription)] = nil
     if subscription.attachment != 0 { detach(subscription.attachment) }
@@ -84,6 +89,7 @@ extension ClusterSessions {
   func endSubscriptions() {
     let all = watching.values.flatMap { $0 }
     (watching, watchingAfar) = ([:], [:])
+    deliveries = EventDeliveries()
     for subscription in all where !subscription.isOver {
       subscription.isOver = true
       subscription.ended(.notAccepting)
@@ -114,10 +120,43 @@ extension ClusterSessions {
     for subscription in watchingAfar.values where now >= subscription.askAt { poll(subscription) }
   }
 
+  /// At once, unless this turn has had its share of events.
   private func deliverEvents(_ subscription: NodeSubscription) {
+    if subscription.isDue { return }
+    let turn: UInt64 = node.loop.turnTime
+    if deliveries.turn != turn { (deliveries.turn, deliveries.events) = (turn, 0) }
+    if deliveries.events < EventDeliveries.eventsPerTurn { return lookForEvents(subscription) }
+    subscription.isDue = true
+    deliveries.append(subscription)
+    deliverLater()
+  }
+
+  /// When the loop has checked its sockets again: a job would run in the same turn.
+  private func deliverLater() {
+    guard !deliveries.isScheduled, !deliveries.isEmpty else { return }
+    let timer = node.loop.startTimer(afterMilliseconds: 1) { [weak self] in
+      self?.deliverDue(eventsMax: EventDeliveries.eventsPerTurn)
+    }
+    deliveries.isScheduled = true
+    if timer == nil { deliverDue(eventsMax: .max) }
+  }
+
+  private func deliverDue(eventsMax: Int) {
+    if hasStopped { return }
+    (deliveries.turn, deliveries.events) = (node.loop.turnTime, 0)
+    while deliveries.events < eventsMax, let subscription = deliveries.popFirst() {
+      subscription.isDue = false
+      lookForEvents(subscription)
+    }
+    deliveries.isScheduled = false
+    if !hasStopped { deliverLater() }
+  }
+
+  private func lookForEvents(_ subscription: NodeSubscription) {
     guard !subscription.isOver, !subscription.isTelling else { return }
     if isAfar(subscription.id) { return poll(subscription) }
     statistics.looksForEvents += 1
+    deliveries.events += 1
     let reading = store.read(
       subscription.id, by: subscription.principal, toldUntil: subscription.next ?? .max,
       token: subscription.version)
@@ -126,6 +165,7 @@ extension ClusterSessions {
       let isClosed = store.isClosed(ref)
       if let next = subscription.next, store.nextEvent(ref) > next {
         let found = store.events(ref, from: next)
+        deliveries.events += found.events.count
         deliverEvents(subscription, found.first, found.events)
       }
       if isClosed { end(subscription, .closed) }

@@ -59,6 +59,32 @@ extension SessionRoute {
       .write(.create(options, name: name, state: state))
     return id
   }
+
+  /// Of all creates with one name, the log lets one succeed; the others find its session.
+  package func open(
+    named name: String, _ state: [UInt8], idleTimeout: Duration?, _ options: SessionOptions,
+    milliseconds: UInt32
+  ) async throws -> (id: Access.ID, isNew: Bool) {
+    guard !name.isEmpty else { throw SessionFailure(.invalid, "a session's name can't be empty") }
+    var options: SessionOptions = options
+    try options.setIdleTimeout(idleTimeout)
+    let id: Access.ID = try await newID(
+      named: name, isLocal: options.durability == .local, milliseconds: milliseconds)
+    let caller: RoutedCaller<Self> = RoutedCaller(self, id, milliseconds: milliseconds)
+    var contention: Contention = Contention(patience: .milliseconds(milliseconds))
+    while true {
+      do {
+        try await caller.write(.create(options, name: Array(name.utf8), state: state))
+        return (id, true)
+      } catch let failure as SessionFailure where [.exists, .limit].contains(failure.code) {
+        // A limit on new sessions doesn't apply to one that exists.
+        if try await caller.exists() { return (id, false) }
+        guard failure.code == .exists else { throw failure }
+        // It has ended in between.
+        try await contention.wait(after: failure)
+      }
+    }
+  }
 }
 
 /// The calls of one session, by any route. Each waits for its answer for at most the session's

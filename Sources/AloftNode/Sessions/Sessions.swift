@@ -46,6 +46,22 @@ public struct Sessions: Sendable {
     return session(id, principal: principal)
   }
 
+  /// The session with this name, which is created if there is none. Of any number of callers at
+  /// any nodes, one is told `isNew`, and all get the same session.
+  ///
+  /// `state`, `idleTimeout` and `options` are those of
+  /// ``create(state:name:principal:idleTimeout:options:)``, and apply to a new session only.
+  /// - Throws: ``SessionFailure``; `forbidden` if the session belongs to another principal,
+  ///   `invalid` for an empty name or an option that isn't possible.
+  public func open(
+    named name: String, state: [UInt8] = [], principal: Principal = .anyone,
+    idleTimeout: Duration? = nil, options: SessionOptions = SessionOptions()
+  ) async throws -> (session: Session, isNew: Bool) {
+    let (id, isNew): (SessionID, Bool) = try await route(principal).open(
+      named: name, state, idleTimeout: idleTimeout, options, milliseconds: milliseconds)
+    return (session(id, principal: principal), isNew)
+  }
+
   /// The session with this ID, if it exists and belongs to the principal.
   public func get(_ id: SessionID, principal: Principal = .anyone) async throws -> Session? {
     try await caller(id, principal).exists() ? session(id, principal: principal) : nil

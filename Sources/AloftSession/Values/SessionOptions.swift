@@ -91,8 +91,9 @@ package struct SessionLimits: Hashable, Sendable {
   package var entriesInFlightMax = 8
   /// Bytes of operations that wait: beyond that, because the log is too slow, the answer is `busy`.
   package var queuedBytesMax = 8 << 20
-  /// Maximum number of attachments of one session.
-  package var attachmentsMax = 64
+  /// Maximum number of attachments of one session. All subscriptions at a node are one, and a
+  /// cluster has up to 254 nodes. Only the session's owner applies it.
+  package var attachmentsMax = 256
   /// How long a closed session is remembered, so that a repeated write gets its answer.
   package var closedRetentionMs: UInt64 = 30_000
   /// How long clients may take to find another node when theirs has died or hangs: no session to

@@ -42,5 +42,7 @@ package final class LinkPeer: @unchecked Sendable {
   package var incarnation: Incarnation { unsafe state.pointee.incarnation }
   /// The peer's epoch when it sent what was received last.
   package var epoch: Epoch { unsafe state.pointee.epoch }
+  /// The most bytes of a message that both sides of the link accept.
+  var messageMax: Int { unsafe state.pointee.messageMax }
   package var isUp: Bool { unsafe state.pointee.isUp }
 }
