@@ -1,0 +1,198 @@
+// One seed: a runtime, its activities, the watch on its timers and resources, and its shutdown.
+#include <dirent.h>
+#include <malloc.h>
+
+#include "random.h"
+
+enum {
+  ACTIVITIES_MAX = 5,
+  TURN_MS_MAX = 150,     // of processor time; the longest callback here takes a few
+  RESIDENT_MIB_MAX = 48, // of growth: pools that loops keep, and the libraries' pages
+  AMPLE_MS = 600000
+};
+
+program world;
+
+static const struct kind {
+  const char *name;
+  void (*run)(dice *);
+  uint32_t weight;
+} kinds[] = {
+  {"senders", mix_senders, 8},   {"room", mix_room, 12},
+  {"tasks", mix_tasks, 3},       {"lives", mix_lives, 5},
+  {"pool", mix_pool, 4},         {"worker", mix_worker, 5},
+  {"process", mix_process, 3},   {"pipeline", mix_pipeline, 3},
+  {"burst", mix_burst, 2},       {"forwarding", mix_forwarding, 2},
+  {"backlog", mix_backlog, 2},   {"handshakes", mix_handshakes, 2},
+  {"nodes", mix_nodes, 1},
+};
+
+static const struct kind *kind_named(const char *name) {
+  for (size_t i = 0; i < COUNT(kinds); i++) {
+    if (strcmp(kinds[i].name, name) == 0) return &kinds[i];
+  }
+  return NULL;
+}
+
+bool is_activity(const char *name) { return kind_named(name) != NULL; }
+
+static const struct kind *any_kind(dice *d) {
+  uint32_t sum = 0;
+  for (size_t i = 0; i < COUNT(kinds); i++) sum += kinds[i].weight;
+  const struct kind *kind = kinds;
+  for (uint32_t left = below(d, sum); left >= kind->weight; kind++) left -= kind->weight;
+  return kind;
+}
+
+#define DESCRIBE(...) \
+  snprintf(strchr(book->program, 0), sizeof book->program - strlen(book->program), __VA_ARGS__)
+
+// ---- Activities and the shutdown
+
+static pthread_rwlock_t set_up = PTHREAD_RWLOCK_INITIALIZER;
+
+bool set_up_begin(void) {
+  pthread_rwlock_rdlock(&set_up);
+  if (!world.is_stopping) return true;
+  set_up_end();
+  return false;
+}
+
+void set_up_end(void) { pthread_rwlock_unlock(&set_up); }
+
+static struct {
+  void (*judge)(void *);
+  void *subject;
+} later[2 * ACTIVITIES_MAX];
+static atomic_uint later_count;
+
+void afterwards(void (*judge)(void *), void *subject) {
+  unsigned index = later_count++;
+  later[index].judge = judge;
+  later[index].subject = subject;
+}
+
+typedef struct activity {
+  const struct kind *kind;
+  dice dice;
+  pthread_t thread;
+} activity;
+
+static void *run_activity(void *context) {
+  activity *a = context;
+  usleep(below(&a->dice, 5000));
+  a->kind->run(&a->dice);
+  return NULL;
+}
+
+static void on_ended(int status UNUSED, void *context) {
+  promise_keep(context);
+  world.has_ended = true;
+}
+
+static void shut_down(uint32_t drain_ms) {
+  pthread_rwlock_wrlock(&set_up);
+  world.is_stopping = true;
+  set_up_end();
+  MUST(aloft_runtime_shutdown(world.runtime, drain_ms, on_ended, promise_new("on_ended", NULL)));
+  INSIST(ENDS, world.has_ended, "a shutdown with %u ms doesn't end", drain_ms);
+  MUST(aloft_runtime_wait(world.runtime));
+}
+
+// ---- Timers and resources
+
+static void on_tick(void *context) {
+  double *last = context, now = thread_ms();
+  REQUIRE(TURNS, now - *last < TURN_MS_MAX,
+          "a loop has computed for %.0f ms between two ticks of a timer of 1 ms", now - *last);
+  *last = now;
+}
+
+static void watch_turns(void *context) {
+  *(double *)context = thread_ms();
+  MUST(aloft_timer_start(world.runtime, 1, 1, on_tick, context, NULL));
+}
+
+// Without what malloc merely keeps for later.
+static long resident_mib(void) {
+  long pages = 0;
+  malloc_trim(0);
+  FILE *file = fopen("/proc/self/statm", "re");
+  REQUIRE(SET_UP, file != NULL && fscanf(file, "%*d %ld", &pages) == 1, "no /proc/self/statm");
+  fclose(file);
+  return pages * getpagesize() >> 20;
+}
+
+static int descriptors(void) {
+  int count = 0;
+  DIR *directory = opendir("/proc/self/fd");
+  REQUIRE(SET_UP, directory != NULL, "no /proc/self/fd");
+  while (readdir(directory) != NULL) count++;
+  closedir(directory);
+  return count;
+}
+
+static long resident_before;
+
+void await_memory(const char *when) {
+  INSIST(RESOURCES, resident_mib() - resident_before <= RESIDENT_MIB_MAX,
+         "%ld MiB more are resident %s", resident_mib() - resident_before, when);
+}
+
+static void create_runtime(dice *d) {
+  world.loops = 1 + below(d, 3);
+  world.inbox_capacity = ONE_OF(d, 8, 32, 256, 4096);
+  NEW(aloft_runtime_options, options, .event_loops = world.loops, .connections_max = 2048,
+      .inbox_capacity = world.inbox_capacity);
+  options.sibling_inbox_capacity = ONE_OF(d, 4, 32, 1024);
+  options.timers_max = ONE_OF(d, 16, 100, 0);
+  DESCRIBE("%u loops, inboxes of %u and %u;", world.loops, world.inbox_capacity,
+           options.sibling_inbox_capacity);
+  MUST(aloft_runtime_create(&options, &world.runtime));
+  for (uint32_t i = 0; i < world.loops; i++) on_loop(i, watch_turns, zeroed(sizeof(double)));
+  for (size_t i = 0; i < COUNT(world.shared); i++) target_open(&world.shared[i], d);
+}
+
+// The first runtime of a process opens descriptors that libuv keeps.
+static void warm_up(void) {
+  NEW(aloft_runtime_options, options, .connections_max = 16);
+  aloft_runtime *runtime;
+  MUST(aloft_runtime_create(&options, &runtime));
+  MUST(aloft_runtime_destroy(runtime));
+}
+
+void program_run(uint64_t seed, const char *only) {
+  dice *d = &(dice){seed};
+  warm_up();
+  int descriptors_before = descriptors();
+  create_runtime(d);
+  resident_before = resident_mib();
+  bool is_early = one_in(d, 3);
+  uint32_t drain_ms = is_early ? ONE_OF(d, 0, 20, 500) : ONE_OF(d, 0, AMPLE_MS, AMPLE_MS);
+  world.drains_at_rest = drain_ms == AMPLE_MS;
+  activity activities[ACTIVITIES_MAX];
+  uint32_t count = 1 + below(d, ACTIVITIES_MAX);
+  for (activity *a = activities; a < activities + count; a++) {
+    a->kind = only != NULL ? kind_named(only) : any_kind(d);
+    a->dice = split(d);
+    DESCRIBE(" %s", a->kind->name);
+  }
+  DESCRIBE("; shutdown %s, with %u ms", is_early ? "meanwhile" : "afterwards", drain_ms);
+  for (uint32_t i = 0; i < count; i++) activities[i].thread = spawn(run_activity, &activities[i]);
+  if (is_early) {
+    usleep(below(d, ONE_OF(d, 10000, 100000)));
+    shut_down(drain_ms);
+  }
+  for (uint32_t i = 0; i < count; i++) pthread_join(activities[i].thread, NULL);
+  if (!is_early) {
+    await_memory("after all was handled");
+    shut_down(drain_ms);
+  }
+  for (unsigned i = 0; i < later_count; i++) later[i].judge(later[i].subject);
+  MUST(aloft_runtime_destroy(world.runtime));
+  promises_judge();
+  await_memory("after the runtime was destroyed");
+  INSIST(RESOURCES, descriptors() <= descriptors_before,
+         "%d more descriptors are open after the runtime was destroyed",
+         descriptors() - descriptors_before);
+}
