@@ -196,6 +196,19 @@ int aloft__pin_thread(int cpu) {
   return sched_setaffinity(0, sizeof set, &set) == 0 ? 0 : -errno;
 }
 
+int aloft__may_pin_thread(int cpu) {
+  cpu_set_t before, set;
+  if (cpu < 0 || cpu >= CPU_SETSIZE) return -EINVAL;
+  // With more processors than a set holds nothing is known.
+  if (sched_getaffinity(0, sizeof before, &before) != 0 || CPU_ISSET(cpu, &before)) return 0;
+  // The caller may be pinned itself: only an attempt shows what its cpuset allows.
+  CPU_ZERO(&set);
+  CPU_SET(cpu, &set);
+  if (sched_setaffinity(0, sizeof set, &set) != 0) return -errno;
+  (void)sched_setaffinity(0, sizeof before, &before);
+  return 0;
+}
+
 const char *aloft__error_name(int status) { return uv_err_name(status); }
 
 const char *aloft__error_text(int status) { return uv_strerror(status); }

@@ -41,7 +41,7 @@ public struct EventLoop: Sendable, Hashable {
   /// - Throws: `inboxFull` when the loop's inbox is full (try again later), `closed` after the
   ///   runtime has ended.
   public func execute(_ body: sending @escaping () -> Void) throws(AloftError) {
-    try core.execute(body)
+    try core.execute(followsMessages: true, body)
   }
 
   /// Runs `body` on the loop and returns its result. May be called on any thread; suspends, never

@@ -35,6 +35,7 @@ extension AloftError {
       .registryFull:
       ALOFT_ELIMIT
     case .nameTooLong: ALOFT_ENAMETOOLONG
+    case .messageTooLarge: ALOFT_EMSGSIZE
     case .wrongThread: ALOFT_EWRONGTHREAD
     case .nameTaken: ALOFT_ENAMETAKEN
     case .nameUnknown: ALOFT_ENONAME

@@ -65,7 +65,7 @@ public func aloft_execute(
     guard unsafe task != nil else { throw AloftError.null("task") }
     let target = try runtime.loop(at: loop)
     try unsafe StatusPromise(task, context).begin { promise in
-      try target.execute { promise.complete(nil) }
+      try target.execute(followsMessages: true) { promise.complete(nil) }
     }
   }
 }

@@ -96,11 +96,8 @@ package final class RuntimeHandle: OpaqueObject, @unchecked Sendable {
       throw .runtimeClosed
     }
     if unsafe task != nil { unsafe onEnded = try Callback(task, context, "on_ended") }
-    EventLoop.onEach(drainMax == 0 ? [] : loops) {
-      $0.drain(within: UInt64(drainMax), $1)
-    } then: { [loops] in
-      for loop in loops { loop.requestStop() }
-    }
+    guard drainMax == 0 else { return EventLoop.shutDown(loops, within: UInt64(drainMax)) }
+    for loop in loops { loop.requestStop() }
   }
 
   private func didEnd() {

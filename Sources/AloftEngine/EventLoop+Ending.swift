@@ -20,6 +20,23 @@ extension EventLoop {
     }
   }
 
+  /// Any thread: shuts supervisors down, then closes listeners and drains connections, for up to
+  /// `milliseconds` each; then ends the loops. Returns at once.
+  package static func shutDown(_ loops: [EventLoop], within milliseconds: UInt64) {
+    onEach(loops) {
+      $0.shutDownSupervisors(within: milliseconds, $1)
+    } then: {
+      // By a job: this may be called from within a supervisor's end.
+      loops[0].executeUnrefused {
+        onEach(loops) {
+          $0.drain(within: milliseconds, $1)
+        } then: {
+          for loop in loops { loop.requestStop() }
+        }
+      }
+    }
+  }
+
   /// On the loop: shuts its supervisors down, each in its own order, and waits for them up to the
   /// limit.
   package func shutDownSupervisors(within milliseconds: UInt64, _ done: Promise<Void>) {

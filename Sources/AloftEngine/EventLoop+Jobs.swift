@@ -26,13 +26,23 @@ extension EventLoop {
 
   final class Job {
     let body: () -> Void
-    init(_ body: @escaping () -> Void) { self.body = body }
+    /// The mailboxes first handle what has arrived before it.
+    let followsMessages: Bool
+
+    init(followsMessages: Bool = false, _ body: @escaping () -> Void) {
+      self.body = body
+      self.followsMessages = followsMessages
+    }
   }
 
   /// Any thread: has `body` run on the loop, after what the same thread sent before. Never blocks.
+  /// - Parameter followsMessages: whether earlier messages are handled first, as far as the time of
+  ///   a turn allows, or need only have arrived.
   /// - Throws: `inboxFull` with the capacity, `closed` when the loop has ended.
-  package func execute(_ body: sending @escaping () -> Void) throws(AloftError) {
-    let job = unsafe Unmanaged.passRetained(Job(body))
+  package func execute(
+    followsMessages: Bool = false, _ body: sending @escaping () -> Void
+  ) throws(AloftError) {
+    let job = unsafe Unmanaged.passRetained(Job(followsMessages: followsMessages, body))
     let word = unsafe UInt(bitPattern: job.toOpaque())
     guard !stopRequested.load(ordering: .acquiring) || isCurrent else {
       unsafe job.release()
@@ -117,10 +127,10 @@ extension EventLoop {
   private func push(_ word: UInt, from sibling: EventLoop, unrefused: Bool) -> PushResult {
     if sibling.ended.load(ordering: .relaxed) {
       // It has handed over what it had gathered, and gathers no more.
-      return overflow.isEmpty ? inbox.push(word, fromLoop: sibling.position) : .full
+      return overflow.isEmpty ? sibling.push(word, to: self) : .full
     }
     if sibling.sendBehindMessages(word, to: self) { return .accepted }
-    let result = inbox.push(word, fromLoop: sibling.position)
+    let result = sibling.push(word, to: self)
     return result == .full && unrefused && sibling.keep(word, for: self) ? .accepted : result
   }
 
@@ -129,38 +139,57 @@ extension EventLoop {
   func endHandOver() { unsafe hot.pointee.jobs.handsOver -= 1 }
 
   var hasJobs: Bool {
-    unsafe hot.pointee.jobs.count > 0 || hot.pointee.mail.ready.count > 0 || !inbox.isEmpty
-      || !overflow.isEmpty
+    unsafe hasOwnJobs || hot.pointee.mail.ready.count > 0 || !inbox.isEmpty || !overflow.isEmpty
   }
 
+  @inline(__always)
+  var hasOwnJobs: Bool { unsafe hot.pointee.jobs.count > 0 || hot.pointee.parcel != nil }
+
   /// Runs what waits, and what that adds, up to a turn's fair share: jobs, what has come in, and
-  /// mailboxes, in rounds, so that none of them waits until another has no more to do.
+  /// mailboxes, in rounds, so that none of them waits until another has no more to do. Each of them
+  /// makes some progress in a turn, whatever time the others have taken.
   func runJobs() {
     var jobs = Self.jobsPerTurn
     var messages = Self.messagesPerTurn
-    var rounds = 0
+    let now = driver.now()
+    // As much time as the sockets had, for they may have left a job each.
+    let limit = unsafe min(max(TurnClock.turnMax, now &- hot.pointee.now), Self.jobTimeMax)
+    unsafe hot.pointee.clock.begin(at: now, for: limit)
     unsafe hot.pointee.endsTurnEarly = false
     repeat {
-      var round = unsafe min(hot.pointee.jobs.count, jobs)
-      jobs -= round
-      while round > 0, let word = unsafe hot.pointee.jobs.popFirst() {
-        round -= 1
-        run(word)
+      jobs -= runRound(atMost: jobs)
+      // What isn't taken in holds its senders up.
+      let received = unsafe hot.pointee.jobs.ordered < Self.jobsPerTurn ? receiveWords() : 0
+      if received > 0 {
+        unsafe hot.pointee.hasArrivals = true
+        tellOfRoom()
       }
-      let received = receiveWords()
-      if received > 0 { tellOfRoom() }
       if unsafe hot.pointee.mail.ready.count > 0 { messages -= serveMailboxes(messages) }
       flushOutboxes()
-      if received == 0, unsafe hot.pointee.jobs.count == 0 && hot.pointee.mail.ready.count == 0 {
-        break
-      }
-      rounds += 1
-      // Jobs that go on for long let the loop look at its sockets in between.
-      if rounds & 7 == 0, unsafe driver.now() &- hot.pointee.now > Self.turnMax { break }
+      if received == 0, unsafe !hasOwnJobs && hot.pointee.mail.ready.count == 0 { break }
     } while unsafe jobs > 0 && messages > 0 && !hot.pointee.endsTurnEarly
+      && !hot.pointee.clock.isOver && !isTimeUp(after: 1)
     if jobs < Self.jobsPerTurn || messages < Self.messagesPerTurn {
       unsafe hot.pointee.lastWork = unsafe hot.pointee.now
     }
+  }
+
+  /// Runs the jobs that wait at this moment; returns how many.
+  private func runRound(atMost limit: Int) -> Int {
+    if let parcel = unsafe hot.pointee.parcel.take() {
+      deliver(parcel)
+      if unsafe hot.pointee.parcel != nil { return 1 }
+    }
+    let round = unsafe min(hot.pointee.jobs.count, limit)
+    var done = 0
+    while done < round, let word = unsafe hot.pointee.jobs.popFirst() {
+      done += 1
+      run(word)
+      if unsafe hot.pointee.parcel != nil || isTimeUp(after: 1) || hot.pointee.clock.isOver {
+        break
+      }
+    }
+    return done
   }
 
   /// Answers how many jobs and messages came. Those that found the inbox full come behind what was
@@ -174,14 +203,23 @@ extension EventLoop {
     var received = drainInbox(atMost: sources * fullest * 2 * MessagePacket.messagesMax)
     overflow.handOut(spilled) { word in
       received += 1
-      // As from the inbox: messages don't wait behind jobs, where later ones would pass them.
-      switch word & Tag.mask {
-      case Tag.message, Tag.packet, Tag.parcel: run(word)
-      default: unsafe hot.pointee.jobs.append(word)
-      }
+      arrived(word)
     }
     return received
   }
+
+  /// A message goes to its mailbox at once, unless it would overtake a job or a broadcast that came
+  /// before it. A task that only resumes holds up no message.
+  private func arrived(_ word: UInt) {
+    switch word & Tag.mask {
+    case Tag.executor, Tag.task, Tag.descriptor: unsafe hot.pointee.jobs.append(word)
+    case Tag.message where !isOrdering, Tag.packet where !isOrdering: run(word)
+    default: unsafe hot.pointee.jobs.appendInOrder(word)
+    }
+  }
+
+  @inline(__always)
+  private var isOrdering: Bool { unsafe hot.pointee.jobs.ordered > 0 || hot.pointee.parcel != nil }
 
   private func drainInbox(atMost limit: Int) -> Int {
     unsafe withUnsafeTemporaryAllocation(of: UInt.self, capacity: Self.drainMax) { words in
@@ -198,7 +236,7 @@ extension EventLoop {
     }
   }
 
-  /// Messages go to their mailboxes at once, jobs wait their turn. Answers how many they are.
+  /// Takes words in, as `arrived` does. Answers how many jobs and messages they are.
   private func sort(_ words: UnsafeMutableBufferPointer<UInt>, _ count: Int) -> Int {
     // Each header's line is in the sender's cache. Writing to all of them first has the lines come
     // at the same time; one after the other, each would be waited for.
@@ -220,27 +258,24 @@ extension EventLoop {
       }
     }
     var items = count
+    var isDirect = !isOrdering
     for index in 0..<count {
       let word = unsafe words[index]
-      if word & Tag.mask == Tag.message {
+      if word & Tag.mask == Tag.message, isDirect {
         deliver(MessageBlock(address: word & ~Tag.mask))
-      } else if word & Tag.mask == Tag.packet {
-        let packet = MessagePacket(word: word)
-        items += packet.messageCount - 1
-        deliver(packet)
-      } else if word & Tag.mask == Tag.parcel {
-        Parcel.take(word).deliver(on: self)
-      } else {
-        unsafe hot.pointee.jobs.append(word)
+        continue
       }
+      if word & Tag.mask == Tag.packet { items += MessagePacket(word: word).messageCount - 1 }
+      arrived(word)
+      isDirect = !isOrdering
     }
     return items
   }
 
   private static let jobsPerTurn = 4_096
   private static let messagesPerTurn = 16_384
-  /// Nanoseconds from a turn's beginning after which it takes no more than it has begun.
-  private static let turnMax: UInt64 = 2_000_000
+  /// Nanoseconds for jobs in a turn whose sockets have taken as long, or longer.
+  private static let jobTimeMax: UInt64 = 16_000_000
   /// Jobs and messages taken in before the mailboxes they are for are served.
   private static let itemsPerRound = 1_024
   /// Words of a temporary buffer: above 1,024 bytes it would come from the heap, each turn.
@@ -250,22 +285,33 @@ extension EventLoop {
 
   private func run(_ word: UInt) {
     switch word & Tag.mask {
-    case Tag.job, Tag.sureJob: runJob(word)
-    case Tag.executor, Tag.task: runTaskJob(word)
+    case Tag.job, Tag.sureJob:
+      let job = Self.take(job: word)
+      if job.followsMessages, unsafe hot.pointee.hasArrivals { catchUpWithMessages() }
+      job.body()
+    case Tag.executor, Tag.task:
+      unsafe hot.pointee.mail.gatherMax = 1
+      runTaskJob(word)
+      unsafe hot.pointee.mail.gatherMax = Outbox.gatherMax
     case Tag.message:
       let block = MessageBlock(address: word & ~Tag.mask)
       unsafe block.header.pointee.arrived = UInt32(truncatingIfNeeded: hot.pointee.tick)
+      unsafe hot.pointee.hasArrivals = true
       deliver(block)
-    case Tag.packet: deliver(MessagePacket(word: word))
-    case Tag.parcel: Parcel.take(word).deliver(on: self)
+    case Tag.packet:
+      unsafe hot.pointee.hasArrivals = true
+      deliver(MessagePacket(word: word))
+    case Tag.parcel:
+      unsafe hot.pointee.hasArrivals = true
+      deliver(Parcel.take(word))
     default:
       adopt(descriptor: Int32(truncatingIfNeeded: word >> 16), listener: UInt16(word >> 3 & 0xFF))
     }
   }
 
-  private func runJob(_ word: UInt) {
+  private static func take(job word: UInt) -> Job {
     let pointer = unsafe UnsafeRawPointer(bitPattern: word & ~Tag.mask)!
-    unsafe Unmanaged<Job>.fromOpaque(pointer).takeRetainedValue().body()
+    return unsafe Unmanaged<Job>.fromOpaque(pointer).takeRetainedValue()
   }
 
   // MARK: Connections from a listener that all loops share
@@ -315,7 +361,7 @@ extension EventLoop {
     case Tag.job:
       let pointer = unsafe UnsafeRawPointer(bitPattern: word)!
       unsafe Unmanaged<Job>.fromOpaque(pointer).release()
-    case Tag.sureJob: runJob(word)
+    case Tag.sureJob: Self.take(job: word).body()
     case Tag.executor, Tag.task: runTaskJob(word)
     case Tag.message:
       deadLetter(MessageBlock(address: word & ~Tag.mask))

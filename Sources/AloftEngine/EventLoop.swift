@@ -58,11 +58,14 @@ package final class EventLoop: @unchecked Sendable {
   package private(set) var siblings: [EventLoop] = []
   /// Jobs that found the inbox full: rare, unbounded, and in order among themselves.
   let overflow = OverflowStack()
+  /// Connections that have missed a broadcast, because the inbox was full.
+  let missing = Mutex<Set<ConnectionID>>([])
   let stopRequested = Atomic<Bool>(false)
   /// Nobody drains the inbox any more.
   let ended = Atomic<Bool>(false)
   /// A sibling sleeps until there is room in its lane.
   let isAskedForRoom = Atomic<Bool>(false)
+  let givingWayNotice: GivingWayNotice = GivingWayNotice()
   private let servingLate = Atomic<Bool>(false)
   let hot: UnsafeMutablePointer<HotState>
   /// The loop's own, which the table would have to be asked for each time.
@@ -98,7 +101,8 @@ package final class EventLoop: @unchecked Sendable {
     unsafe hot.initialize(
       to: HotState(
         driver: driver,
-        timersMax: options.timersMax + options.connectionsMax + Self.ownTimersMax,
+        timersMax: options.timersMax + options.connectionsMax + Self.ownTimersMax
+          + Self.reservedTimersMax,
         generation: generation, timerGeneration: timerGenerationFirst, number: number,
         mailboxesMax: options.mailboxesMax))
     unsafe hot.pointee.batchNumber = options.firstBatch
@@ -108,9 +112,12 @@ package final class EventLoop: @unchecked Sendable {
     unsafe entry.pointee.receiver.store(address, ordering: .releasing)
   }
 
-  /// One for each listener, the end of draining, senders that wait for room, messages that were
-  /// left lying, and threads that may still be sending to a drained mailbox.
-  private static let ownTimersMax = 64 + 4
+  /// Timers of the runtime's parts, such as workers, pools and waiting senders. They take addresses
+  /// alone until they run.
+  static let ownTimersMax = 1 << 20
+  /// One each for senders that wait for room, messages that were left lying, and threads that may
+  /// still be sending to a drained mailbox.
+  static let reservedTimersMax = 4
 
   deinit {
     closeClientListener()
@@ -222,6 +229,7 @@ package final class EventLoop: @unchecked Sendable {
     _ = servingLate.exchange(true, ordering: .sequentiallyConsistent)
     ended.store(true, ordering: .sequentiallyConsistent)
     spillOutboxes()
+    unsafe hot.pointee.parcel.take()?.drop()
     while let word = unsafe hot.pointee.jobs.popFirst() { serveLate(word) }
     _ = servingLate.exchange(false, ordering: .sequentiallyConsistent)
     serveLateWords()
@@ -279,6 +287,9 @@ package final class EventLoop: @unchecked Sendable {
     flushOutboxes()
     if final {
       statistics.turns.add(1)
+      if unsafe hot.pointee.secure.waiting.spent > 0 || hot.pointee.secure.waiting.count > 0 {
+        serveHandshakes()
+      }
       if hasJobs { runJobs() }
       if unsafe hot.pointee.wheel.count > 0 { fireTimers() }
       if stopRequested.load(ordering: .acquiring) { shutDown() }
@@ -312,13 +323,14 @@ package final class EventLoop: @unchecked Sendable {
   /// Milliseconds that the loop may sleep: 0 for not at all, -1 for without bound.
   package func prepareToSleep() -> Int64 {
     announceEpoch()
-    if unsafe hot.pointee.jobs.count > 0 || hot.pointee.stopped { return 0 }
+    if unsafe hasOwnJobs || hot.pointee.stopped { return 0 }
     // Asked for between turns, by a host's own callbacks: the turn after the poll sees to it.
     if unsafe hot.pointee.hasOutput || !hot.pointee.finished.isEmpty
       || !hot.pointee.turnEnds.isEmpty
     {
       return 0
     }
+    if unsafe hot.pointee.secure.waiting.count > 0 { return 0 }
     if !mailIsAtRest { return 0 }
     let isHeldUp = unsafe hot.pointee.mail.outboxes.pendingCount > 0
     if isHeldUp && pollsForRoom() { return 0 }
@@ -407,7 +419,7 @@ package final class EventLoop: @unchecked Sendable {
     for _ in 0..<Self.lastRounds where driver.now() - begun < Self.lastNanoseconds {
       runJobs()
       settle()
-      if unsafe hot.pointee.jobs.count == 0 && inbox.isEmpty && overflow.isEmpty { break }
+      if !hasOwnJobs && inbox.isEmpty && overflow.isEmpty { break }
     }
     driver.stop()
   }

@@ -26,6 +26,11 @@ struct HotState: ~Copyable {
   var turnEnds: [TurnEndHandler] = []
   var spareTurnEnds: [TurnEndHandler] = []
   var jobs = JobQueue()
+  var clock = TurnClock()
+  /// A broadcast that the turn's end has interrupted. It goes on before any other job.
+  var parcel: Parcel?
+  /// Messages may have come from other threads since the mailboxes last caught up.
+  var hasArrivals = false
   var frames = PartialFramePool()
   var listeners: [ConnectionHandler?] = []
   /// Per listener: a refused connection has been reported, and none was accepted since.
@@ -65,6 +70,8 @@ struct HotState: ~Copyable {
   var unpassed = 0
   /// Pools whose home this is.
   var pools: [PoolEntry] = []
+  var proxied: ProxiedConnections = ProxiedConnections()
+  var givingWay: GivingWayList = GivingWayList()
 
   init(
     driver: any Driver, timersMax: Int, generation: UInt32, timerGeneration: UInt32, number: Int,

@@ -7,6 +7,8 @@ package struct JobQueue: ~Copyable {
   private var streak = 0
   /// Above 0 while something is being handed over.
   package var handsOver = 0
+  /// How many are left up to the last one that later messages must not overtake.
+  private(set) var ordered = 0
 
   /// This number in a row may overtake those that wait, which so get their turn however many more
   /// arrive.
@@ -25,12 +27,19 @@ package struct JobQueue: ~Copyable {
     }
   }
 
+  /// For a word from another thread that keeps its place before all which arrive later.
+  mutating func appendInOrder(_ word: UInt) {
+    usual.append(word)
+    ordered = usual.count
+  }
+
   package mutating func popFirst() -> UInt? {
     if urgent.count > 0, streak < Self.streakMax || usual.count == 0 {
       streak += 1
       return urgent.popFirst()
     }
     streak = 0
+    if ordered > 0 { ordered -= 1 }
     return usual.popFirst()
   }
 }

@@ -14,7 +14,22 @@ extension HashMemory {
     yield: { sched_yield() })
 }
 
-enum SystemMemory {
+package enum SystemMemory {
+  /// Before an allocation whose size the program chooses, and that would trap.
+  /// - Throws: `system` with ENOMEM if the machine or the process's limit hasn't that much.
+  package static func check(bytes: Int, for what: @autoclosure () -> String) throws(AloftError) {
+    if bytes <= sysconf(Int32(_SC_PHYS_PAGES)) * sysconf(Int32(_SC_PAGESIZE)) {
+      let start = unsafe mmap(
+        nil, max(bytes, 1), PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)
+      if let start = unsafe start, unsafe start != MAP_FAILED {
+        return unsafe unmap(start, max(bytes, 1))
+      }
+    }
+    throw AloftError(
+      .system, errno: ENOMEM,
+      "\(what()) needs \(bytes >> 20) MiB of memory, which this process can't have: ask for less")
+  }
+
   /// Traps when the system has none: a table can't go on without.
   static func map(_ bytes: Int) -> UnsafeMutableRawPointer {
     let start = unsafe mmap(

@@ -16,6 +16,10 @@ extension PoolCore {
       vacant.remove(slot)
       setDue(slot, limits.openMax, now)
       slots[slot].upstream = upstream
+      if limits.upstreams > 1 {
+        slots[slot].slowAt = now &+ Self.slowOpening
+        nextDue = min(nextDue, slots[slot].slowAt)
+      }
       breakers[upstream].began(now: now)
       openingCount += 1
       openPerUpstream[upstream] += 1
@@ -27,23 +31,42 @@ extension PoolCore {
   @inline(__always)
   var isSomethingMissing: Bool {
     let open = openCount + openingCount + closingCount
-    let forWaiters = queue.count > openingCount && open < limits.sizeMax + limits.overflowMax
+    let forWaiters =
+      queue.count > openingCount - slowCount && open < limits.sizeMax + limits.overflowMax
     let toKeep = openCount + openingCount < limits.sizeMin && open < limits.sizeMax
     return phase == .open && (forWaiters || toKeep)
   }
 
-  /// Of those that allow an attempt, the upstream with the fewest open resources.
+  /// Nanoseconds after which waiters no longer count on an attempt, if there is another upstream to
+  /// ask: as long as between a host's addresses (RFC 8305, 8).
+  private static var slowOpening: UInt64 { 250_000_000 }
+
+  /// Of those that allow an attempt, the upstream with the fewest open resources; one with a slow
+  /// attempt last, and never to make up for a slow attempt.
   private func upstreamToAsk(_ now: UInt64) -> Int? {
+    func rank(_ index: Int) -> (Int, Int) {
+      (min(slowPerUpstream[index], 1), openPerUpstream[index])
+    }
     var best: Int?
     for index in breakers.indices where breakers[index].permits(now: now) {
-      if best == nil || openPerUpstream[index] < openPerUpstream[best!] { best = index }
+      if best == nil || rank(index) < rank(best!) { best = index }
     }
-    return best
+    guard let best, slowPerUpstream[best] > 0 else { return best }
+    return queue.count > openingCount || openCount + openingCount < limits.sizeMin ? best : nil
+  }
+
+  mutating func setSlow(_ slot: Int, _ isSlow: Bool) {
+    slots[slot].slowAt = .max
+    guard slots[slot].isSlow != isSlow else { return }
+    slots[slot].isSlow = isSlow
+    slowCount += isSlow ? 1 : -1
+    slowPerUpstream[slots[slot].upstream] += isSlow ? 1 : -1
   }
 
   package mutating func opened(
     _ slot: Int, now: UInt64, random: UInt64, into actions: inout [PoolAction]
   ) {
+    setSlow(slot, false)
     slots[slot].opened()
     openingCount -= 1
     openCount += 1
@@ -63,6 +86,7 @@ extension PoolCore {
   package mutating func openFailed(
     _ slot: Int, now: UInt64, random: UInt64, into actions: inout [PoolAction]
   ) {
+    setSlow(slot, false)
     slots[slot].openFailed()
     vacant.insert(slot)
     openingCount -= 1
@@ -96,6 +120,14 @@ extension PoolCore {
 
   mutating func bringHome(_ actions: inout [PoolAction]) {
     for slot in slots.indices where slots[slot].state == .out {
+      setRecall(slot, true, &actions)
+      actions.append(.fetch(slot: slot))
+    }
+  }
+
+  /// Brings these home, from where they are shared with all threads.
+  package mutating func fetch(_ idle: [Int], into actions: inout [PoolAction]) {
+    for slot in idle where slots[slot].isPlainlyOut {
       setRecall(slot, true, &actions)
       actions.append(.fetch(slot: slot))
     }

@@ -24,7 +24,10 @@ extension PoolCore {
     if let wait = queue.nextDeadline { next = min(next, wait) }
     // Only if a probe would follow: otherwise this deadline would stay in the past.
     if isSomethingMissing {
-      for breaker in breakers { next = min(next, breaker.asksAgainAt ?? .max) }
+      let isForSlow = queue.count <= openingCount && openCount + openingCount >= limits.sizeMin
+      for index in breakers.indices where !isForSlow || slowPerUpstream[index] == 0 {
+        next = min(next, breakers[index].asksAgainAt ?? .max)
+      }
     }
     return next == .max ? nil : next
   }
@@ -70,6 +73,10 @@ extension PoolCore {
 
   private mutating func giveUp(_ now: UInt64, _ actions: inout [PoolAction]) {
     nextDue = .max
+    for slot in slots.indices where slots[slot].slowAt != .max {
+      if now >= slots[slot].slowAt { setSlow(slot, true) }
+      nextDue = min(nextDue, slots[slot].slowAt)
+    }
     for slot in slots.indices where slots[slot].dueAt != .max {
       if now >= slots[slot].dueAt {
         // Only once, because its outcome may be on the way.

@@ -25,6 +25,9 @@ package struct PoolCore: ~Copyable {
   var vacant: SlotSet
   var recalledCount = 0
   var openPerUpstream: [Int]
+  /// Attempts to open that take long.
+  var slowCount = 0
+  var slowPerUpstream: [Int]
   var phase = Phase.open
   var nextSweep: UInt64
   var drainsUntil = UInt64.max
@@ -44,6 +47,7 @@ package struct PoolCore: ~Copyable {
     queue = WaiterQueue(max: limits.waitersMax, now: now)
     breakers = Array(repeating: CircuitBreaker(limits.breaker), count: limits.upstreams)
     openPerUpstream = Array(repeating: 0, count: limits.upstreams)
+    slowPerUpstream = openPerUpstream
     trustedUntil = Array(repeating: 0, count: limits.upstreams)
     nextSweep = .max
     planSweep(now)

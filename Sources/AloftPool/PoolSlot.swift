@@ -21,6 +21,9 @@ struct PoolSlot {
   var isReclaiming = false
   /// The deadline for opening, checking or closing it.
   var dueAt = UInt64.max
+  /// From when on opening it counts as slow, and whether it does.
+  var slowAt = UInt64.max
+  var isSlow = false
   var expiresAt = UInt64.max
   /// The slot's word at the last look, and when it was first seen.
   var seen: UInt64 = 0

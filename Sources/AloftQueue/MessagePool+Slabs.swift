@@ -90,6 +90,10 @@ extension MessagePool {
     if let partial = unsafe sizeClass(size).pointee.partial {
       unsafe unlink(partial, from: &sizeClass(size).pointee.partial)
       unsafe slab = unsafe partial
+    } else if unsafe state.pointee.slabBytes - state.pointee.emptyBytes
+      >= state.pointee.slabBytesMax, let successor = unsafe state.pointee.successor
+    {
+      return MessagePool(address: successor(address)).allocate(count: count)
     } else if let fresh = unsafe emptySlab(size: size) {
       unsafe slab = unsafe fresh
     } else {

@@ -79,6 +79,9 @@ public struct MessagePool: @unchecked Sendable {
     var gathered = 0
     /// Of each small size; 0 without spares.
     var sparesMax: UInt32
+    /// See ``renew(above:by:)``.
+    var slabBytesMax = Int.max
+    var successor: (@convention(c) (_ pool: UInt) -> UInt)?
   }
 
   /// One size of blocks: the slab that is being allocated from, and others that have room.
@@ -153,6 +156,14 @@ public struct MessagePool: @unchecked Sendable {
         + size * Int(Self.sparesMax)
     }
     for place in 0..<Self.outgoingPlaces { unsafe outgoing(place).initialize(to: Outgoing()) }
+  }
+
+  /// For an owner that may never come back to take what others have freed. When more than `bytes`
+  /// are in use, `successor` ends this pool and returns the address of a new one. The last of the
+  /// old one's messages then takes its memory along, on whatever thread.
+  package func renew(above bytes: Int, by successor: @escaping @convention(c) (UInt) -> UInt) {
+    unsafe state.pointee.slabBytesMax = bytes
+    unsafe state.pointee.successor = successor
   }
 
   /// The pool behind ``address``.

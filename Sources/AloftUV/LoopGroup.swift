@@ -93,6 +93,7 @@ package final class LoopGroup: @unchecked Sendable {
     try AloftError.check(options.loop.inboxCapacity, 1...(1 << 24), "inboxCapacity")
     try AloftError.check(
       options.loop.laneCapacity, 1...(1 << 24), "siblingInboxCapacity")
+    try checkResources(options)
     if let busyPoll = options.busyPoll {
       try AloftError.check(busyPoll, .zero ... .seconds(1), "busyPoll")
       if busyPoll > .zero { options.loop.busyPollMax = UInt64(busyPoll / .nanoseconds(1)) }
@@ -104,6 +105,20 @@ package final class LoopGroup: @unchecked Sendable {
       openTimers
     }
     return try checkDescriptorLimit(options)
+  }
+
+  private static func checkResources(_ options: LoopGroupOptions) throws(AloftError) {
+    let (loops, loop) = (options.eventLoops, options.loop)
+    try SystemMemory.check(
+      bytes: loops * (loop.inboxCapacity + (loops - 1) * loop.laneCapacity) * 8,
+      for: "inboxCapacity and siblingInboxCapacity of \(loops) event loops")
+    for processor in options.processors.prefix(loops)
+    where aloft__may_pin_thread(Int32(clamping: processor)) != 0 {
+      throw AloftError(
+        .invalidOption,
+        "processors has \(processor), which doesn't exist, or which this process may not use: "
+          + "see Cpus_allowed_list in /proc/self/status")
+    }
   }
 
   /// Swift's tasks sleep by timers of Dispatch, whose thread is woken through a descriptor. It has
@@ -243,18 +258,7 @@ package final class LoopGroup: @unchecked Sendable {
   /// Shuts supervisors down, then closes listeners and drains connections, for up to `milliseconds`
   /// each; then ends all loops. Returns at once.
   package func shutDown(within milliseconds: UInt64) {
-    EventLoop.onEach(loops) {
-      $0.shutDownSupervisors(within: milliseconds, $1)
-    } then: { [self] in
-      // By a job: this may be called from within a supervisor's end.
-      loops[0].executeUnrefused { [self] in
-        EventLoop.onEach(loops) {
-          $0.drain(within: milliseconds, $1)
-        } then: {
-          self.requestStop()
-        }
-      }
-    }
+    EventLoop.shutDown(loops, within: milliseconds)
   }
 
   package func requestStop() {

@@ -152,6 +152,8 @@ void aloft__set_option(aloft__loop *loop, uint32_t slot, int level, int name, in
 // Milliseconds since the peer last took something of what the system has for it: a system with a
 // lot takes nothing from us for long, however steadily the peer reads.
 int64_t aloft__connection_taken(aloft__loop *loop, uint32_t slot);
+// Bytes that the system has taken for a TCP peer and not yet sent, or a negative errno value.
+int aloft__connection_unsent(aloft__loop *loop, uint32_t slot);
 
 // A process of which we hold nothing but a pidfd and a channel.
 typedef struct aloft__process aloft__process;
@@ -209,6 +211,8 @@ int aloft__descriptor_limit(uint64_t wanted, uint64_t *limit, uint64_t *in_use);
 void *aloft__pages_allocate(size_t bytes);
 void aloft__pages_free(void *pages, size_t bytes);
 int aloft__pin_thread(int cpu);
+// 0 if a thread of this process can be pinned there. The caller stays as it is.
+int aloft__may_pin_thread(int cpu);
 const char *aloft__error_name(int status);
 const char *aloft__error_text(int status);
 

@@ -31,7 +31,8 @@ public struct Mailbox: Hashable, Sendable {
   /// Whether it accepts messages at this moment.
   public var isOpen: Bool { AloftEngine.EventLoop.isOpen(id) }
 
-  /// Sends a message. One that isn't accepted is released.
+  /// Sends a message. One that isn't accepted is released. A mailbox of another node answers
+  /// `closed` to a message of more than 64 MiB.
   @discardableResult
   @inline(__always)
   public func send(
@@ -85,19 +86,21 @@ public struct Mailbox: Hashable, Sendable {
       switch outcome {
       case .accepted: body(.accepted)
       case .timedOut: body(.full)
-      case .closed: body(.closed)
+      case .closed, .tooLarge: body(.closed)
       }
     }
   }
 
   /// Sends as soon as there is room; waiting senders are served in order. Suspends, never blocks.
-  /// Messages that the caller sends meanwhile may arrive earlier.
+  /// Messages that the caller sends meanwhile are refused, or arrive later.
   ///
   /// - Throws: `timedOut` when there was no room within `limit`, `closed` when the mailbox has
-  ///   ended. Cancelling the task doesn't end the wait, which takes `limit` at most.
+  ///   ended, `messageTooLarge` for more than another node takes. Cancelling the task doesn't end
+  ///   the wait, which takes `limit` at most.
   public func send(
     _ message: consuming Message, priority: MessagePriority = .normal, within limit: Duration
   ) async throws(AloftError) {
+    let count = message.count
     let block = message.take()
     let wait = UInt64(max(0, limit.milliseconds))
     let outcome = await Promise.value(ended: .closed) { outcome in
@@ -110,6 +113,7 @@ public struct Mailbox: Hashable, Sendable {
     case .timedOut:
       throw AloftError(.timedOut, "the mailbox was full for \(limit)")
     case .closed: throw AloftError(.closed, "the mailbox has ended")
+    case .tooLarge: throw RemoteGateways.tooLarge(count, for: id)
     }
   }
 

@@ -12,39 +12,24 @@ public import AloftPool
 /// must not be used afterwards.
 @safe
 public struct Lease<Resource: Sendable>: ~Copyable, Sendable {
-  // Unretained: the pool's home holds it until the last lease has ended.
-  @usableFromInline let store: Unmanaged<PoolStore<Resource>>
-  /// The lease's ID: pool 12 bits, slot 12, generation 40.
-  public let rawValue: UInt64
-  /// It began on a loop, which keeps the resource if the lease ends there, too.
-  @usableFromInline let isLoops: Bool
-  /// Where the pool may take the lease back: what was lent, for the place may be another's by then.
-  @usableFromInline let lent: Unmanaged<Lent<Resource>>?
+  @usableFromInline let claim: LeaseClaim<Resource>
+  /// The pool may take the lease back, and its place may then be another resource's.
+  @usableFromInline let lent: Resource
 
   @inlinable @inline(__always)
   init(
     _ store: PoolStore<Resource>, _ lease: UInt64, isLoops: Bool, _ resource: Resource? = nil
   ) {
-    unsafe self.store = .passUnretained(store)
-    rawValue = lease
-    self.isLoops = isLoops
-    unsafe lent = store.takesBack ? .passRetained(Lent(resource ?? store.resource(of: lease))) : nil
+    lent = resource ?? store.resource(of: lease)
+    claim = LeaseClaim(store, lease, isLoops: isLoops)
   }
 
-  @inlinable @inline(__always)
-  deinit {
-    unsafe lent?.release()
-    _ = unsafe store._withUnsafeGuaranteedRef { [rawValue, isLoops] in
-      isLoops ? $0.giveBack(rawValue) : $0.giveBackShared(rawValue)
-    }
-  }
+  /// The lease's ID: pool 12 bits, slot 12, generation 40.
+  @inlinable public var rawValue: UInt64 { claim.lease }
 
-  /// The lent resource. It must not be used once the lease has ended. If the pool has taken it back
-  /// because of `leaseMax`, it is closed.
-  @inlinable public var resource: Resource {
-    if let lent = unsafe lent { return unsafe lent._withUnsafeGuaranteedRef { $0.resource } }
-    return unsafe store._withUnsafeGuaranteedRef { [rawValue] in $0.resource(of: rawValue) }
-  }
+  /// The lent resource. It must not be used once the lease has ended. If the pool has taken the
+  /// lease back, this is still its own resource, which is closed.
+  @inlinable public var resource: Resource { lent }
 
   /// Returns the resource now.
   /// - Throws: `staleLease` when the pool has taken it back, because it was lent for longer than
@@ -55,18 +40,38 @@ public struct Lease<Resource: Sendable>: ~Copyable, Sendable {
   /// needed. Throws as `end`.
   public consuming func discard() throws(PoolError) { try end(.broken) }
 
+  consuming func end(_ ending: LeaseEnding) throws(PoolError) { try claim.end(ending) }
+}
+
+/// The duty to return a lease. It is apart from the resource, because Swift 6.3 may leave out the
+/// `deinit` of a struct whose layout depends on a generic parameter.
+@safe
+@usableFromInline
+struct LeaseClaim<Resource: Sendable>: ~Copyable, Sendable {
+  // Unretained: it stays until the last lease has ended, also one that the pool has taken back.
+  @usableFromInline let store: Unmanaged<PoolStore<Resource>>
+  @usableFromInline let lease: UInt64
+  /// It began on a loop, which keeps the resource if the lease ends there, too.
+  @usableFromInline let isLoops: Bool
+
+  @inlinable @inline(__always)
+  init(_ store: PoolStore<Resource>, _ lease: UInt64, isLoops: Bool) {
+    unsafe self.store = .passUnretained(store)
+    self.lease = lease
+    self.isLoops = isLoops
+  }
+
+  @inlinable @inline(__always)
+  deinit {
+    _ = unsafe store._withUnsafeGuaranteedRef { [lease, isLoops] in
+      isLoops ? $0.giveBack(lease) : $0.giveBackShared(lease)
+    }
+  }
+
   consuming func end(_ ending: LeaseEnding) throws(PoolError) {
     let store = unsafe store.takeUnretainedValue()
-    let lease = rawValue
-    unsafe lent?.release()
+    let lease = lease
     discard self
     if !store.giveBack(lease, ending) { throw PoolError.stale(lease) }
   }
-}
-
-/// A resource whose lease may end without its holder's doing.
-@usableFromInline
-final class Lent<Resource: Sendable>: Sendable {
-  @usableFromInline let resource: Resource
-  @usableFromInline init(_ resource: Resource) { self.resource = resource }
 }

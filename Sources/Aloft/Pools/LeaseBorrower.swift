@@ -42,12 +42,11 @@ extension Lease {
   /// Takes the lease back when `borrower` ends, or at once if it has ended. With several borrowers
   /// the first end counts. May be called on any thread; O(1).
   ///
-  /// From then on the lease is stale: `end` throws, and `resource` must not be read, because it may
-  /// be closed or lent again.
+  /// From then on the lease is stale: `end` throws, and its `resource` is closed.
   /// - Throws: `staleLease` when the lease was taken back before.
   public borrowing func bind(to borrower: LeaseBorrower) throws(PoolError) {
     let (lease, borrower) = (rawValue, borrower.home)
-    let isLent = unsafe store._withUnsafeGuaranteedRef {
+    let isLent = unsafe claim.store._withUnsafeGuaranteedRef {
       $0.home.bind(LeaseHandle(rawValue: lease), to: borrower)
     }
     if !isLent { throw PoolError.stale(lease) }

@@ -43,7 +43,9 @@ public struct LocalPool<Resource: Sendable> {
     let kept = slice.take()
     if _fastPath(kept != nil) { return kept }
     let lease = unsafe store._withUnsafeGuaranteedRef { $0.takeShared() }
-    return lease == 0 ? nil : slice.own(LeaseHandle(rawValue: lease))
+    if lease != 0 { return slice.own(LeaseHandle(rawValue: lease)) }
+    unsafe store._withUnsafeGuaranteedRef { $0.missed() }
+    return nil
   }
 }
 

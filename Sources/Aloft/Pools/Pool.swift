@@ -125,11 +125,12 @@ public final class Pool<Resource: Sendable>: Sendable {
   }
 
   /// Takes a lease of an idle resource; nil if none is idle or others wait for one. Never waits,
-  /// and opens nothing.
+  /// and opens nothing. Idle resources that other event loops keep for themselves are fetched after
+  /// a refusal, for a later call.
   @inlinable @inline(__always)
   public func tryLease() -> Lease<Resource>? {
     let position = store.position()
-    let lease = store.tryTake(position)
+    let lease = store.tryTakeAlone(position)
     return lease == 0 ? nil : Lease(store, lease, isLoops: position >= 0)
   }
 

@@ -23,6 +23,8 @@ final class PoolOpener<Resource: Sendable>: ResourceHandler<Resource>, @unchecke
 
   override var hasCheck: Bool { actions.check != nil }
 
+  override func reclaimed() { pool?.awaitStaleLease() }
+
   override func drained() {
     super.drained()
     attempts = [:]

@@ -70,6 +70,12 @@ public struct LoopInbox: ~Copyable, Sendable {
     unsafe core.pushForeign(contentsOf: items)
   }
 
+  /// Loop `fromLoop`. Whether the owner has taken all of its lane.
+  package func isDrained(fromLoop: Int) -> Bool { core.lane(lane(of: fromLoop)).isDrained }
+
+  /// Any thread. How many items, of `wanted`, leave half of the foreign ring free.
+  package func foreignRoom(for wanted: Int) -> Int { core.foreign.roomBelowHalf(for: wanted) }
+
   /// Any thread, to have the owner see to something else than the inbox: `true` when it sleeps and
   /// the caller has to wake it.
   @inlinable @inline(__always)

@@ -79,6 +79,14 @@ public struct MPSCRingCore<Memory: AtomicMemory>: SingleConsumerRing {
     return capacity &- Int(bitPattern: tail &- head)
   }
 
+  /// Producer. How many items, of `wanted`, left half of the ring free a moment ago.
+  @inlinable
+  package func roomBelowHalf(for wanted: Int) -> Int {
+    let half = Int(bitPattern: (mask &+ 1) / 2)
+    let room = room(after: memory.loadRelaxed(RingLayout.tail), orMore: half &+ wanted)
+    return max(0, min(wanted, room &- half))
+  }
+
   // MARK: Consumer
 
   @inlinable @inline(__always)

@@ -33,6 +33,12 @@ public struct SPSCRingCore<Memory: AtomicMemory>: SingleConsumerRing {
 
   // MARK: Producer
 
+  /// Producer. Whether the consumer has taken everything.
+  @inlinable
+  package var isDrained: Bool {
+    memory.loadAcquire(RingLayout.head) == memory.loadOwn(RingLayout.tail)
+  }
+
   @inlinable @inline(__always)
   public func push(_ item: UInt, _ publication: Publication) -> Bool {
     let tail = memory.loadOwn(RingLayout.tail)

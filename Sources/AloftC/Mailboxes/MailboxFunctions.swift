@@ -29,7 +29,8 @@ public func aloft_mailbox_send(
 ) -> Int32 {
   returning {
     let (block, rank) = (unsafe try MessageBlock.of(message), try readPriority(priority))
-    return EventLoop.send(block, to: MailboxID(rawValue: mailbox.id), priority: rank).code
+    let id = MailboxID(rawValue: mailbox.id)
+    return EventLoop.send(block, to: id, priority: rank).code(of: block.byteCount, to: id)
   }
 }
 
@@ -39,7 +40,8 @@ public func aloft_mailbox_send_bytes(
 ) -> Int32 {
   returning {
     let (bytes, rank) = (unsafe try readBytes(data, length), try readPriority(priority))
-    return unsafe MailboxID(rawValue: mailbox.id).send(copying: bytes, priority: rank).code
+    let id = MailboxID(rawValue: mailbox.id)
+    return unsafe id.send(copying: bytes, priority: rank).code(of: length, to: id)
   }
 }
 
@@ -78,6 +80,7 @@ extension WaitOutcome {
     case .accepted: ALOFT_OK
     case .timedOut: ALOFT_ETIMEDOUT
     case .closed: ALOFT_ECLOSED
+    case .tooLarge: ALOFT_EMSGSIZE
     }
   }
 }
@@ -85,6 +88,19 @@ extension WaitOutcome {
 extension SendResult {
   @inline(__always)
   var code: Int { RouteResult(self).code }
+
+  /// The same, which tells a message that is too large for another node from a mailbox that has
+  /// ended. `count` is asked only of a message that wasn't accepted.
+  @inline(__always)
+  func code(of count: @autoclosure () -> Int, to id: MailboxID) -> Int {
+    self == .closed && id.node != 0 ? Self.refusal(count(), id) : code
+  }
+
+  @inline(never)
+  private static func refusal(_ count: Int, _ id: MailboxID) -> Int {
+    guard RemoteGateways.limit(below: count, for: id) != nil else { return ALOFT_ECLOSED }
+    return RemoteGateways.tooLarge(count, for: id).report()
+  }
 }
 
 // MARK: On a mailbox

@@ -48,7 +48,16 @@ package func readBytes(
 
 @inline(__always)
 private func checkLength(_ length: Int, _ max: Int) throws(AloftError) {
+  if UInt(bitPattern: length) > UInt(min(max, uncheckedBytesMax)) { try checkLarge(length, max) }
+}
+
+/// For more than this the system is asked whether it has the memory for a copy.
+private let uncheckedBytesMax = 16 << 20
+
+@inline(never)
+private func checkLarge(_ length: Int, _ max: Int) throws(AloftError) {
   guard UInt(bitPattern: length) <= UInt(max) else { throw tooLong(length, max) }
+  try SystemMemory.check(bytes: length, for: "a message of \(length) bytes")
 }
 
 @inline(never)

@@ -52,7 +52,7 @@ public func aloft_sender_send_bytes(
     let (bytes, rank) = (unsafe try readBytes(data, length), try readPriority(priority))
     return unsafe box._withUnsafeGuaranteedRef {
       unsafe $0.sender.send(copying: bytes, to: MailboxID(rawValue: mailbox.id), priority: rank)
-        .code
+        .code(of: length, to: MailboxID(rawValue: mailbox.id))
     }
   }
 }

@@ -76,7 +76,7 @@ public func aloft_pool_try_lease(
 ) -> Int32 {
   unsafe CPool.ask(pool) { pool in
     guard let lease = unsafe lease else { throw AloftError.null("lease") }
-    let taken = pool.tryTake(pool.position())
+    let taken = pool.tryTakeAlone(pool.position())
     // That nothing is idle is a matter of course: no message is made.
     guard taken != 0 else { return ALOFT_EAGAIN }
     unsafe lease.pointee = aloft_lease(id: taken)

@@ -15,6 +15,11 @@ extension EventLoop {
     let result = withExistingLoop(id.loop) { loop -> SendResult in
       guard loop.mayHave(connection: id.generation) else { return .closed }
       let posted = PostedWrite(block, done)
+      if loop.isCurrent, loop.isRunning {
+        // At once, for a write or a broadcast that follows goes at once, too.
+        posted.write(id, asFrame, loop, tellsLater: true)
+        return .accepted
+      }
       do throws(AloftError) {
         try loop.execute { [unowned loop] in posted.write(id, asFrame, loop) }
         return .accepted
@@ -54,7 +59,7 @@ private final class PostedWrite: @unchecked Sendable {
   /// It was not sent: the message is still its sender's, who is told at once.
   func forget() { (block, done) = (nil, nil) }
 
-  func write(_ id: ConnectionID, _ asFrame: Bool, _ loop: EventLoop) {
+  func write(_ id: ConnectionID, _ asFrame: Bool, _ loop: EventLoop, tellsLater: Bool = false) {
     guard let block else { return }
     let result = asFrame ? loop.writeFrame(id, adopting: block) : loop.write(id, adopting: block)
     if result == .accepted { self.block = nil }
@@ -63,11 +68,44 @@ private final class PostedWrite: @unchecked Sendable {
       return
     }
     self.done = nil
-    done(result)
+    if tellsLater { loop.executeSurely { done(result) } } else { done(result) }
   }
 }
 
+/// No peer gets later messages after it has missed one, unless the program has chosen that.
 extension EventLoop {
+  /// Writes a message whose sender doesn't learn the result, and takes the reference over in any
+  /// case. Returns whether it was written.
+  func writeOrReset(_ id: ConnectionID, adopting block: MessageBlock) -> Bool {
+    let result = write(id, adopting: block)
+    if result == .accepted { return true }
+    MessageBlock.release(block)
+    if result == .wouldBlock { resetUnlessSkipping(id) }
+    return false
+  }
+
+  func resetUnlessSkipping(_ id: ConnectionID) {
+    if settings(of: id)?.skipsWhenFull == false { giveUp(id) }
+  }
+
+  /// Any thread: the inbox had no room for a broadcast to these. They are reset before the same
+  /// thread's next one reaches them. One job is under way at most, however many are missed.
+  func missed(_ connections: [ConnectionID]) {
+    guard !connections.isEmpty else { return }
+    let isFirst = missing.withLock { missing in
+      defer { missing.formUnion(connections) }
+      return missing.isEmpty
+    }
+    guard isFirst else { return }
+    executeUnrefused { [unowned self] in
+      let all = missing.withLock { missing in
+        defer { missing = [] }
+        return missing
+      }
+      for id in all { resetUnlessSkipping(id) }
+    }
+  }
+
   fileprivate func giveUp(_ id: ConnectionID) {
     guard let state = unsafe find(id) else { return }
     unsafe drop(id.slot, state, .writeStalled, .reset)

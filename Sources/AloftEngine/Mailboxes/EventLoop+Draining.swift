@@ -43,10 +43,9 @@ extension EventLoop {
       if inbox.pushForeign(unsafe UInt(bitPattern: job.toOpaque())) != .full { return workCame() }
       unsafe job.release()
     }
-    let timer = startTimer(afterMilliseconds: 1) { [unowned self] in
+    startReservedTimer { [unowned self] in
       fenceThreads()
     }
-    precondition(timer != nil, "the wheel has room for the loop's own timers")
   }
 
   fileprivate func fenceAnswered() {

@@ -121,6 +121,7 @@ extension EventLoop {
       unsafe state.pointee.flags.isDisjoint(with: [.dead, .draining])
     else { return .closed }
     if unsafe state.pointee.flags.contains(.bounded) {
+      if unsafe state.pointee.flags.contains(.awaited) { return .full }
       let gates = unsafe hot.pointee.mail.gates
       let result = unsafe hot.pointee.mail.creditCache.reserve(id, at: gates.gate(id.slot))
       if result != .accepted { return result }
@@ -216,8 +217,8 @@ extension EventLoop {
   /// Something was added.
   @inline(__always)
   private func gathered(_ box: UnsafeMutablePointer<Outbox>) {
-    if unsafe box.pointee.gathered >= Outbox.gatherMax {
-      unsafe flush(box)
+    if unsafe box.pointee.gathered >= hot.pointee.mail.gatherMax {
+      unsafe flushGathered(box)
     } else if unsafe !box.pointee.listed {
       unsafe list(box)
     }
@@ -239,14 +240,51 @@ extension EventLoop {
     unsafe hot.pointee.mail.outboxes.pendingCount = count + 1
   }
 
+  @inline(never)
+  private func flushGathered(_ box: UnsafeMutablePointer<Outbox>) {
+    if unsafe hot.pointee.mail.gatherMax == 1 {
+      // The sibling is behind: what follows may as well be packed.
+      if unsafe box.pointee.listed && box.pointee.count > 1
+        && box.pointee.gathered < Outbox.gatherMax
+      {
+        return
+      }
+      if unsafe !box.pointee.usesRing {
+        // Not past what is still in the lane.
+        let isDrained = unsafe box.pointee.target._withUnsafeGuaranteedRef {
+          $0.inbox.isDrained(fromLoop: position)
+        }
+        unsafe box.pointee.usesRing = isDrained
+      }
+    }
+    unsafe flush(box)
+  }
+
+  /// Pushes words to a sibling. Half of the shared ring stays free for other threads.
+  private func push(
+    _ words: UnsafeBufferPointer<UInt>, to target: EventLoop, usesRing: Bool
+  ) -> BulkPushResult {
+    guard usesRing else { return unsafe target.inbox.push(contentsOf: words, fromLoop: position) }
+    let taken = unsafe words.prefix(target.inbox.foreignRoom(for: words.count))
+    return unsafe target.inbox.pushForeign(contentsOf: UnsafeBufferPointer(rebasing: taken))
+  }
+
+  /// One word for a sibling, for which nothing is gathered.
+  func push(_ word: UInt, to target: EventLoop) -> PushResult {
+    guard unsafe hot.pointee.mail.outboxes.find(target.number)?.pointee.usesRing == true else {
+      return target.inbox.push(word, fromLoop: position)
+    }
+    return target.inbox.pushForeign(word)
+  }
+
   /// Hands over as much as the sibling's lane takes; the rest stays, in order.
   @inline(never)
   private func flush(_ box: UnsafeMutablePointer<Outbox>) {
     unsafe box.pointee.gathered = 0
     let target = unsafe box.pointee.target
     unsafe target._withUnsafeGuaranteedRef { target in
-      let result = unsafe target.inbox.push(
-        contentsOf: box.pointee.pending, fromLoop: position)
+      let usesRing = unsafe box.pointee.usesRing
+      let result = unsafe push(box.pointee.pending, to: target, usesRing: usesRing)
       if result.accepted > 0 {
         unsafe box.pointee.removeFirst(result.accepted)
         unsafe hot.pointee.mail.outboxes.vainPolls = 0
@@ -256,8 +294,7 @@ extension EventLoop {
         // Nobody drains that lane any more but who finds words in it.
         while unsafe box.pointee.count > 0 {
           target.serveLateWords()
-          let more = unsafe target.inbox.push(
-            contentsOf: box.pointee.pending, fromLoop: position)
+          let more = unsafe push(box.pointee.pending, to: target, usesRing: usesRing)
           unsafe box.pointee.removeFirst(more.accepted)
         }
         target.serveLateWords()

@@ -9,10 +9,20 @@ extension EventLoop {
   func deliver(_ block: MessageBlock) {
     let id = unsafe block.header.pointee.target
     if id.node != 0 { return deliverToWay(block) }
-    guard let state = unsafe hot.pointee.mail.table.find(id),
-      unsafe !state.pointee.flags.contains(.dead)
-    else { return deadLetter(block) }
-    unsafe enqueue(block, id.slot, state)
+    guard let state = unsafe hot.pointee.mail.table.find(id) else { return deadLetter(block) }
+    unsafe deliver(block, id.slot, state)
+  }
+
+  /// The same for a mailbox that was found. If it is bounded, the message has a credit.
+  @inline(__always)
+  func deliver(_ block: MessageBlock, _ slot: UInt32, _ state: UnsafeMutablePointer<MailboxState>) {
+    if unsafe state.pointee.flags.rawValue & MailboxFlags.hindersArrivals == 0 {
+      unsafe enqueue(block, slot, state)
+    } else if unsafe state.pointee.flags.contains(.dead) {
+      deadLetter(block)
+    } else {
+      unsafe queueBehindWaiters(block, slot, state)
+    }
   }
 
   @inline(never)
@@ -81,10 +91,37 @@ extension EventLoop {
       let state = unsafe hot.pointee.mail.table.state(slot)
       unsafe state.pointee.flags.remove(.ready)
       guard unsafe state.pointee.isServed, unsafe !state.pointee.queue.isEmpty else { continue }
-      left -= max(unsafe serve(slot, state, left), 1)
+      // Slow handlers get no more at a time than they handle between two readings of the clock.
+      let pace = unsafe hot.pointee.clock.pace
+      let share = pace < TurnClock.paceMax ? min(pace, left) : left
+      let taken = max(unsafe serve(slot, state, share), 1)
+      left -= taken
+      if isTimeUp(after: taken) { break }
     }
     return max(limit - left, 1)
   }
+
+  /// Before a job of the program: has the mailboxes handle what waits at this moment. A backlog that
+  /// takes longer than a few turns is not waited for, because all later arrivals would wait, too.
+  func catchUpWithMessages() {
+    unsafe hot.pointee.hasArrivals = false
+    var waiting = 0
+    for place in 0..<min(unsafe hot.pointee.mail.ready.count, Self.caughtUpMax) {
+      let slot = UInt32(truncatingIfNeeded: unsafe hot.pointee.mail.ready[place])
+      let state = unsafe hot.pointee.mail.table.state(slot)
+      if unsafe state.pointee.isServed { waiting += unsafe state.pointee.queue.depth }
+    }
+    guard waiting > 0 else { return }
+    waiting = min(waiting, Self.caughtUpMax)
+    let (turn, now) = (unsafe hot.pointee.clock, driver.now())
+    unsafe hot.pointee.clock.begin(at: now, for: 4 * TurnClock.turnMax)
+    while waiting > 0, unsafe hot.pointee.mail.ready.count > 0 && !hot.pointee.clock.isOver {
+      waiting -= serveMailboxes(waiting)
+    }
+    unsafe hot.pointee.clock.resume(turn)
+  }
+
+  private static let caughtUpMax = 16_384
 
   /// About the number of loads that a core keeps in flight.
   private static let aheadMax = 16
@@ -135,13 +172,12 @@ extension EventLoop {
     guard unsafe !state.pointee.queue.isEmpty else { return }
     unsafe hot.pointee.mail.left.append(slot)
     guard unsafe hot.pointee.mail.left.count == 1 else { return }
-    let timer = startTimer(afterMilliseconds: 1) { [unowned self] in
+    startReservedTimer { [unowned self] in
       let slots = unsafe hot.pointee.mail.left
       unsafe hot.pointee.mail.left.removeAll(keepingCapacity: true)
       // Whoever lives there by now: one without messages isn't served.
       for slot in slots { unsafe makeReady(slot, hot.pointee.mail.table.state(slot)) }
     }
-    precondition(timer != nil, "the wheel has room for the loop's own timers")
   }
 
   /// After this number of messages has been taken: admits waiting senders, and resumes reads.
@@ -174,7 +210,7 @@ extension EventLoop {
     _ slot: UInt32, _ state: UnsafeMutablePointer<MailboxState>, _ credits: UInt32
   ) {
     var credits = credits
-    if unsafe state.pointee.flags.contains(.extras) {
+    if unsafe state.pointee.flags.contains(.awaited) {
       credits = unsafe admitWaiters(slot, state, credits)
     }
     guard credits > 0 else { return }

@@ -8,6 +8,8 @@ package enum WaitOutcome: Hashable, Sendable {
   case timedOut
   /// The mailbox has ended, or never was.
   case closed
+  /// It is more than the link to the mailbox's node takes.
+  case tooLarge
 }
 
 /// A message on its way to a mailbox that is full, and whom to tell what came of it. If it is
@@ -22,6 +24,8 @@ final class WaitingSend: @unchecked Sendable {
   let priority: UInt8
   /// The tick from which on it is too late.
   let deadline: UInt64
+  /// Its sender was told that it is accepted: it only waits so as not to overtake others.
+  var isAccepted = false
   private var completion: ((WaitOutcome) -> Void)?
 
   init(
@@ -51,7 +55,7 @@ extension EventLoop {
   /// Any thread, never blocks: sends when there is room, in the order of those who wait.
   ///
   /// `completion` is called once: at once on the calling thread, or later on the mailbox's loop. It
-  /// must not block. What the same sender sends meanwhile may arrive before.
+  /// must not block. What the same sender sends meanwhile is refused, or arrives later.
   package static func send(
     _ message: consuming Message, to id: MailboxID, priority: UInt8 = 1,
     withinMilliseconds limit: UInt64, _ completion: @escaping @Sendable (WaitOutcome) -> Void
@@ -60,8 +64,9 @@ extension EventLoop {
     switch trySend(block, to: id, priority: priority) {
     case .accepted: completion(.accepted)
     case .closed:
+      let isTooLarge = RemoteGateways.limit(below: block.byteCount, for: id) != nil
       MessageBlock.release(block)
-      completion(.closed)
+      completion(isTooLarge ? .tooLarge : .closed)
     case .full, .busy:
       // To another node: by way of the mailbox that leads there.
       guard let mailbox = id.node == 0 ? id : RemoteGateways.mailbox(for: id.node) else {
@@ -73,6 +78,8 @@ extension EventLoop {
         let waiting = WaitingSend(
           block, to: mailbox, for: id, priority: priority, deadline: loop.tick(after: limit),
           completion)
+        // At once on its own loop, where the next send doesn't go by way of the jobs either.
+        if loop.isCurrent, loop.isRunning { return loop.await(waiting) }
         loop.executeUnrefused { loop.await(waiting) }
       }
       // It has gone since its mailbox was looked at.
@@ -126,8 +133,23 @@ extension EventLoop {
       return
     }
     extras.append(waiting)
-    unsafe hot.pointee.mail.waited.insert(slot)
-    watchWaiters()
+    unsafe state.pointee.flags.insert(.awaited)
+    unsafe watchWaiters(slot, state, extras)
+  }
+
+  /// A message with a credit has come for a mailbox at which senders wait. Its sender may be one of
+  /// them: so the first of them gets the credit, and it takes the last place.
+  @inline(never)
+  func queueBehindWaiters(
+    _ block: MessageBlock, _ slot: UInt32, _ state: UnsafeMutablePointer<MailboxState>
+  ) {
+    let (target, priority) = unsafe (block.header.pointee.target, block.header.pointee.priority)
+    let waiting = WaitingSend(
+      block, to: unsafe mailboxID(slot, state), for: target, priority: priority, deadline: .max
+    ) { _ in }
+    waiting.isAccepted = true
+    unsafe extras(slot, state).append(waiting)
+    _ = unsafe admitWaiters(slot, state, 1)
   }
 
   private func takeCredit(_ slot: UInt32, _ state: UnsafeMutablePointer<MailboxState>) -> Bool {
@@ -162,45 +184,75 @@ extension EventLoop {
     guard let extras = unsafe hot.pointee.mail.extras[slot] else { return left }
     while left > 0, unsafe !state.pointee.flags.contains(.dead), let next = extras.popFirst() {
       if next.block != nil { left -= 1 }
+      // Before its sender is told, who may send again.
+      if extras.waitersCount == 0 { unsafe endWaiting(slot, state, extras) }
       unsafe admit(next, slot, state)
     }
-    if extras.waitersCount == 0 { unsafe hot.pointee.mail.waited.remove(slot) }
     return left
   }
 
-  /// The mailbox takes no more.
+  /// The mailbox takes no more. What it has accepted is handled, or dropped with the rest.
   func refuseWaiters(_ slot: UInt32, _ state: UnsafeMutablePointer<MailboxState>) {
-    guard unsafe state.pointee.flags.contains(.extras),
+    guard unsafe state.pointee.flags.contains(.awaited),
       let extras = unsafe hot.pointee.mail.extras[slot]
     else { return }
-    while let next = extras.popFirst() { next.finish(.closed) }
-    unsafe hot.pointee.mail.waited.remove(slot)
+    unsafe endWaiting(slot, state, extras)
+    while let next = extras.popFirst() {
+      if next.isAccepted { unsafe admit(next, slot, state) } else { next.finish(.closed) }
+    }
   }
 
-  /// While anybody waits, the loop looks once a tick: for those whose time is over, and for credits
-  /// that others have given back.
-  private func watchWaiters() {
+  private func endWaiting(
+    _ slot: UInt32, _ state: UnsafeMutablePointer<MailboxState>, _ extras: MailboxExtras
+  ) {
+    unsafe state.pointee.flags.remove(.awaited)
+    unsafe hot.pointee.mail.waited.remove(slot)
+    if let timer = extras.timer.take() { cancelTimer(timer.id) }
+  }
+
+  /// Comes back at the first deadline. In a mailbox that is full only this loop makes room. While
+  /// others hold credits, which they may give back unused, the loop looks once a tick.
+  private func watchWaiters(
+    _ slot: UInt32, _ state: UnsafeMutablePointer<MailboxState>, _ extras: MailboxExtras
+  ) {
+    let due = extras.nextDeadline
+    if due < extras.timer?.due ?? .max {
+      if let timer = extras.timer { cancelTimer(timer.id) }
+      let timer = startTimer(afterMilliseconds: due - min(due, tick(after: 0))) { [unowned self] in
+        extras.timer = nil
+        lookAfterWaiters(slot)
+      }
+      extras.timer = timer.map { ($0, due) }
+    }
+    let capacity = unsafe Int(hot.pointee.mail.options[state.pointee.options].capacity)
+    guard unsafe state.pointee.queue.depth < capacity || extras.timer == nil && due != .max else {
+      unsafe hot.pointee.mail.waited.remove(slot)
+      return
+    }
+    unsafe hot.pointee.mail.waited.insert(slot)
     guard unsafe !hot.pointee.mail.watchesWaiters else { return }
     unsafe hot.pointee.mail.watchesWaiters = true
-    let timer = startTimer(afterMilliseconds: 1) { [unowned self] in
+    startReservedTimer { [unowned self] in
       unsafe hot.pointee.mail.watchesWaiters = false
       for slot in unsafe hot.pointee.mail.waited { lookAfterWaiters(slot) }
-      if unsafe !hot.pointee.mail.waited.isEmpty { watchWaiters() }
     }
-    precondition(timer != nil, "the wheel has room for the loop's own timers")
   }
 
   private func lookAfterWaiters(_ slot: UInt32) {
     let state = unsafe hot.pointee.mail.table.state(slot)
-    guard let extras = unsafe hot.pointee.mail.extras[slot] else {
-      unsafe hot.pointee.mail.waited.remove(slot)
-      return
-    }
+    guard unsafe state.pointee.flags.contains(.awaited),
+      let extras = unsafe hot.pointee.mail.extras[slot]
+    else { return }
     while extras.waitersCount > 0, unsafe takeCredit(slot, state) {
       if unsafe admitWaiters(slot, state, 1) > 0 { unsafe giveBack(slot, state) }
     }
-    for late in extras.removeLate(unsafe hot.pointee.tick) { late.finish(.timedOut) }
-    if extras.waitersCount == 0 { unsafe hot.pointee.mail.waited.remove(slot) }
+    let late = extras.removeLate(unsafe hot.pointee.tick)
+    if extras.waitersCount == 0 {
+      unsafe endWaiting(slot, state, extras)
+    } else {
+      unsafe watchWaiters(slot, state, extras)
+    }
+    for waiting in late { waiting.finish(.timedOut) }
   }
 }
 

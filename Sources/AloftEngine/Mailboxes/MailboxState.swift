@@ -54,6 +54,10 @@ struct MailboxFlags: OptionSet {
   @inlinable static var watched: MailboxFlags { .init(rawValue: 8_192) }
   /// Other threads want to know how many messages wait.
   @inlinable static var measured: MailboxFlags { .init(rawValue: 16_384) }
+  /// Senders wait for room, and nobody may overtake them.
+  @inlinable static var awaited: MailboxFlags { .init(rawValue: 32_768) }
+  /// `dead` or `awaited`.
+  @inlinable static var hindersArrivals: UInt16 { 2 | 32_768 }
 }
 
 /// Counters, apart from what is touched with each message.

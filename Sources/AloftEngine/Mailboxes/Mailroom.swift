@@ -30,7 +30,10 @@ struct Mailroom: ~Copyable {
   var creditCache: CreditCache
   /// Marks that were crossed and not yet told.
   var pressed: [(MailboxID, Bool)] = []
-  /// Slots of mailboxes for which senders wait.
+  /// Messages are handed over to a sibling when this number is gathered. It is 1 while a task runs,
+  /// which may go on with another thread, and send from there, before its job here returns.
+  var gatherMax = Outbox.gatherMax
+  /// Slots of mailboxes for which senders wait while others hold credits.
   var waited: Set<UInt32> = []
   var watchesWaiters = false
   /// Slots of mailboxes whose handlers took nothing of what waits.
@@ -69,6 +72,9 @@ struct Outbox: ~Copyable {
   /// What the last word stands for, as long as more may be added.
   private(set) var packet: MessagePacket?
   var listed = false
+  /// A task has sent through it. From then on its words take the ring that all threads share, in
+  /// which a task's messages keep their order wherever it runs.
+  var usesRing = false
 
   init(_ target: EventLoop) {
     unsafe self.target = unsafe .passUnretained(target)
@@ -194,6 +200,8 @@ final class MailboxExtras {
   var firstWaiter = 0
   /// No later than the first of the waiters' deadlines.
   var nextDeadline = UInt64.max
+  /// Fires at that tick.
+  var timer: (id: TimerID, due: UInt64)?
   /// Those that were taken over from the count beside the gate.
   var refusals: UInt64 = 0
 

@@ -10,8 +10,8 @@ enum MessageMemory {
   /// The number of pieces of receive memory that messages may hold of one loop at a time: 16 MiB
   /// with the 256 KiB of the libuv driver.
   static let arenasMax = 64
-  /// A foreign thread's pool has nobody who trims it.
-  private static let foreignEmptyBytesMax = 4 << 20
+  /// A foreign thread's pool has nobody who trims it: it is replaced at this size.
+  private static let foreignBytesMax = 4 << 20
 
   /// Ends a foreign thread's pool with the thread.
   private static let ownKey: pthread_key_t = {
@@ -47,7 +47,11 @@ enum MessageMemory {
 
   @inline(never)
   private static func makeForeignPool() -> MessagePool {
-    let pool = MessagePool(source: source, emptyBytesMax: foreignEmptyBytesMax)
+    let pool = MessagePool(source: source, emptyBytesMax: foreignBytesMax)
+    pool.renew(above: foreignBytesMax) { full in
+      MessagePool(address: full).end()
+      return MessageMemory.makeForeignPool().address
+    }
     unsafe pthread_setspecific(ownKey, UnsafeRawPointer(bitPattern: pool.address))
     ThreadLocal.messagePool = pool.address
     return pool

@@ -24,6 +24,8 @@ struct RemoteWays: ~Copyable {
   private struct Way {
     var handler: Unmanaged<RemoteWay>
     var mailbox: MailboxID
+    /// The mailbox's, whose memory stays as long as the loop.
+    var state: UnsafeMutablePointer<MailboxState>
   }
 
   /// 256 places, made with the first way.
@@ -35,18 +37,27 @@ struct RemoteWays: ~Copyable {
     unsafe places.deallocate()
   }
 
+  /// Nil also while messages wait in the way's mailbox, which a later one must not overtake.
   @inline(__always)
-  func find(_ node: UInt8) -> Unmanaged<RemoteWay>? { unsafe places?[Int(node)]?.handler }
+  func find(_ node: UInt8) -> Unmanaged<RemoteWay>? {
+    guard let way = unsafe places?[Int(node)] else { return nil }
+    let isServed = unsafe way.state.pointee.isServed
+    // A way that isn't served has no room, and says so itself.
+    return unsafe way.state.pointee.queue.isEmpty || !isServed ? way.handler : nil
+  }
 
   func mailbox(_ node: UInt8) -> MailboxID? { unsafe places?[Int(node)]?.mailbox }
 
-  mutating func set(_ way: RemoteWay, _ mailbox: MailboxID, for node: UInt8) {
+  mutating func set(
+    _ way: RemoteWay, _ mailbox: MailboxID, _ state: UnsafeMutablePointer<MailboxState>,
+    for node: UInt8
+  ) {
     if unsafe places == nil {
       unsafe places = .allocate(capacity: 256)
       unsafe places?.initialize(repeating: nil, count: 256)
     }
     let former = unsafe places?[Int(node)]
-    unsafe places?[Int(node)] = Way(handler: .passRetained(way), mailbox: mailbox)
+    unsafe places?[Int(node)] = Way(handler: .passRetained(way), mailbox: mailbox, state: state)
     unsafe former?.handler.release()
   }
 
@@ -73,6 +84,8 @@ package enum RemoteGateways {
   }
 
   private static let places = Places()
+  /// The most bytes of a message to each node.
+  private static let limits = Places()
   /// The mailboxes of all ways to each node, the latest last. There are several where a process has
   /// several nodes of a cluster, as tests do.
   private static let open: Mutex<[UInt8: [MailboxID]]> = Mutex([:])
@@ -80,10 +93,13 @@ package enum RemoteGateways {
   /// On the way's loop, where its mailbox is. Messages for `node` go there from now on: all of this
   /// loop's, and those of threads where no way to it begins.
   package static func set(
-    _ way: RemoteWay, _ mailbox: MailboxID, for node: UInt8, on loop: EventLoop
+    _ way: RemoteWay, _ mailbox: MailboxID, for node: UInt8, messageMax: Int = .max,
+    on loop: EventLoop
   ) {
     loop.preconditionOnLoop()
-    unsafe loop.hot.pointee.ways.set(way, mailbox, for: node)
+    let state = unsafe loop.hot.pointee.mail.table.state(mailbox.slot)
+    unsafe loop.hot.pointee.ways.set(way, mailbox, state, for: node)
+    unsafe limits.words[Int(node)].store(UInt64(messageMax), ordering: .relaxed)
     changeWays(to: node) { $0.append(mailbox) }
   }
 
@@ -107,6 +123,22 @@ package enum RemoteGateways {
     return word == 0 ? nil : MailboxID(rawValue: word)
   }
 
+  /// Any thread: the most bytes of a message to that mailbox, if `count` is more. Such a message is
+  /// answered `closed`.
+  package static func limit(below count: Int, for id: MailboxID) -> Int? {
+    guard id.node != 0, mailbox(for: id.node) != nil else { return nil }
+    let limit = unsafe Int(limits.words[Int(id.node)].load(ordering: .relaxed))
+    return count > limit ? limit : nil
+  }
+
+  /// The error for a message above that limit.
+  package static func tooLarge(_ count: Int, for id: MailboxID) -> AloftError {
+    let most = limit(below: count, for: id).map { "at most \($0)" } ?? "fewer"
+    return AloftError(
+      .messageTooLarge,
+      "a message to another node must have \(most) bytes, not \(count): send it in parts")
+  }
+
   /// The reference stays the caller's unless it is accepted.
   @inline(never)
   static func send(_ shared: MessageBlock, to id: MailboxID, priority: UInt8) -> SendResult {
@@ -117,7 +149,9 @@ package enum RemoteGateways {
       if result == .accepted { MessageBlock.release(shared) }
       return result
     }
-    guard let mailbox = mailbox(for: id.node) else { return .closed }
+    guard let mailbox = mailbox(for: id.node), limit(below: bytes.count, for: id) == nil else {
+      return .closed
+    }
     return EventLoop.trySend(shared, to: mailbox, priority: priority, for: id)
   }
 
@@ -127,7 +161,9 @@ package enum RemoteGateways {
     copying bytes: UnsafeRawBufferPointer, to id: MailboxID, priority: UInt8
   ) -> SendResult {
     if let result = unsafe sendHere(bytes, of: nil, tag: 0, id, priority) { return result }
-    guard let mailbox = mailbox(for: id.node) else { return .closed }
+    guard let mailbox = mailbox(for: id.node), limit(below: bytes.count, for: id) == nil else {
+      return .closed
+    }
     let block = unsafe EventLoop.newMessage(copying: bytes)
     let result = EventLoop.trySend(block, to: mailbox, priority: priority, for: id)
     if result != .accepted { MessageBlock.release(block) }
@@ -156,7 +192,7 @@ extension EventLoop {
     guard let mailbox = unsafe hot.pointee.ways.mailbox(node),
       let state = unsafe findMailbox(mailbox)
     else { return deadLetter(block) }
-    unsafe enqueue(block, mailbox.slot, state)
+    unsafe deliver(block, mailbox.slot, state)
   }
 
   /// On this loop's thread: a copy of a message that came from elsewhere, for a mailbox of this
@@ -168,6 +204,7 @@ extension EventLoop {
     guard let state = unsafe findMailbox(id), unsafe !state.pointee.flags.contains(.draining)
     else { return unsafe deliverElsewhere(bytes, tag, id, priority) }
     if unsafe state.pointee.flags.contains(.bounded) {
+      if unsafe state.pointee.flags.contains(.awaited) { return refused(id, .full) }
       let gate = unsafe hot.pointee.mail.gates.gate(id.slot)
       let result = unsafe hot.pointee.mail.creditCache.reserve(id, at: gate)
       if result != .accepted { return refused(id, result) }

@@ -8,7 +8,7 @@ import Synchronization
 extension Names {
   /// Sends to all members as they stand at this moment; the answer is how many accepted it, of how
   /// many. A connection of another loop accepts with its loop; whether its queue had room is known
-  /// when the loop comes to it.
+  /// when the loop comes to it. A connection that misses it is reset, unless it skips.
   /// - Parameter completion: told once how many got it, of how many, by the thread that knows last.
   package func broadcast(
     _ message: consuming Message, to group: NameKey, priority: UInt8 = 1,
@@ -45,9 +45,12 @@ extension Names {
     }
     members.forEach { target in
       guard let number = target.loop, number != own else {
-        if send(message.share(), toAny: target, priority: priority) == .accepted {
+        let result = send(message.share(), toAny: target, priority: priority)
+        if result == .accepted {
           accepted += 1
           tally?.count(1)
+        } else if result == .full, target.kind == .connection {
+          EventLoop.current?.resetUnlessSkipping(ConnectionID(rawValue: target.rawValue))
         }
         return
       }

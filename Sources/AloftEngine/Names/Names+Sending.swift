@@ -180,7 +180,7 @@ extension Names {
   }
 
   /// A connection is written to on its own loop: at once here, from elsewhere when the loop comes
-  /// to it. What doesn't fit then is dropped, as with any write that nobody waits for.
+  /// to it. If it has no room then, it is reset, unless it skips.
   private func write(_ message: consuming Message, to id: ConnectionID) -> RouteResult {
     guard let loop = elsewhere(.connection(id.rawValue)) else {
       guard let owner = unsafe LoopTable.owner(of: id) else { return .closed }
@@ -195,9 +195,7 @@ extension Names {
     }
     let carried = CarriedMessage(message)
     do throws(AloftError) {
-      try loop.execute {
-        unsafe carried.message.withUnsafeBytes { bytes in _ = unsafe loop.write(id, bytes) }
-      }
+      try loop.execute { _ = loop.writeOrReset(id, adopting: carried.message.share().take()) }
       return .accepted
     } catch {
       return error.code == .closed ? .closed : .busy

@@ -10,6 +10,9 @@ final class Parcel: @unchecked Sendable {
   private let priority: UInt8
   private let tally: BroadcastTally?
   var targets: [Target] = []
+  /// Targets that it was offered to, and those of them that took it.
+  private var done = 0
+  private var reached = 0
 
   init(_ message: consuming Message, priority: UInt8, tally: BroadcastTally?) {
     self.message = message
@@ -24,24 +27,25 @@ final class Parcel: @unchecked Sendable {
     return unsafe Unmanaged<Parcel>.fromOpaque(pointer).takeRetainedValue()
   }
 
-  /// On the loop that the targets live on.
-  func deliver(on loop: EventLoop) {
-    var reached = 0
-    for target in targets {
+  /// On the loop that the targets live on. False when the turn's time was up before the last one.
+  fileprivate func deliver(on loop: EventLoop) -> Bool {
+    while done < targets.count {
+      let target = targets[done]
+      done += 1
       let block = message.share().take()
       if target.isMailbox {
         reached += loop.deliverReserved(block, to: MailboxID(rawValue: target.rawValue), priority)
-      } else if loop.write(ConnectionID(rawValue: target.rawValue), adopting: block) == .accepted {
+      } else if loop.writeOrReset(ConnectionID(rawValue: target.rawValue), adopting: block) {
         reached += 1
-      } else {
-        MessageBlock.release(block)
       }
+      if loop.isTimeUp(after: 1), done < targets.count { return false }
     }
     tally?.add(reached: reached)
+    return true
   }
 
   /// The loop has ended, and the targets with it.
-  func drop() { tally?.add(reached: 0) }
+  func drop() { tally?.add(reached: reached) }
 
   /// There was no room for it: gives back the places in mailboxes.
   func giveBack() {
@@ -54,6 +58,11 @@ final class Parcel: @unchecked Sendable {
 }
 
 extension EventLoop {
+  /// What this turn has no time for is the next one's first job.
+  func deliver(_ parcel: Parcel) {
+    if !parcel.deliver(on: self) { unsafe hot.pointee.parcel = parcel }
+  }
+
   /// Any thread: hands a parcel over to the loop of that number, behind whatever the same thread
   /// has sent there. False when as much is on its way there as the loop takes.
   static func post(_ parcel: Parcel, to number: Int) -> Bool {
@@ -61,8 +70,11 @@ extension EventLoop {
     let isPosted =
       unsafe unretainedCurrent?._withUnsafeGuaranteedRef { $0.gather(word, for: number) }
       ?? ForeignThread.withLoop(number) { $0.pushForeign(word) } ?? false
-    if !isPosted { _ = Parcel.take(word) }
-    return isPosted
+    if isPosted { return true }
+    _ = Parcel.take(word)
+    let missing = parcel.targets.filter { !$0.isMailbox }
+    _ = withExistingLoop(number) { $0.missed(missing.map { ConnectionID(rawValue: $0.rawValue) }) }
+    return false
   }
 
   /// Any thread: takes a place in a mailbox of this process, to be filled by a parcel.

@@ -1,6 +1,7 @@
 package import AloftAtomics
 package import AloftPool
 package import AloftQueue
+import Synchronization
 
 /// Requests from any thread.
 extension PoolCoordinator {
@@ -51,6 +52,20 @@ extension PoolCoordinator {
       let isDone = complete(result, lease, ending)
       if holdsBack, !isDone { onHome { home, _ in home.state.heldBack += 1 } }
       return isDone
+    }
+  }
+
+  /// Any thread: has the loops share the idle resources that they keep, at most once in 10 ms.
+  func shareKept() {
+    guard !isSharingKept.load(ordering: .relaxed),
+      loops.indices.contains(where: { table.core.keptCount(by: $0) > 0 }),
+      !isSharingKept.exchange(true, ordering: .relaxed)
+    else { return }
+    onHome { home, _ in
+      let idle = (0..<home.slots).filter { home.table.core.observe($0).isIdle }
+      home.core.fetch(idle, into: &home.state.actions)
+      let again = { home.isSharingKept.store(false, ordering: .relaxed) }
+      if home.loop.startTimer(afterMilliseconds: 10, again) == nil { again() }
     }
   }
 

@@ -161,6 +161,7 @@ extension PoolCoordinator {
       position == loop.position
       ? table.core.sendHome(lease, on: loop.position) : table.core.sendHome(lease)
     if result == .mustSendHome {
+      handler.reclaimed()
       core.cameBack(slot, .reclaimed, now: now, into: &state.actions)
     } else {
       _ = complete(result, lease, .reclaimed)

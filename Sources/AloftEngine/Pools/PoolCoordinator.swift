@@ -52,6 +52,8 @@ package final class PoolCoordinator: @unchecked Sendable {
   var whenDrained: [() -> Void] = []
   /// Its place in the loop's list.
   var entryIndex = 0
+  /// The loops were asked for their idle resources a moment ago.
+  let isSharingKept = Atomic<Bool>(false)
   /// A word for the home's mailbox, then one for each loop's, a line each.
   private let mailboxes: WordBlock
   /// For each slot one to the home and one to a loop; then one for the wake-up; then one for each
@@ -230,6 +232,7 @@ package final class PoolCoordinator: @unchecked Sendable {
     switch kind {
     case .returned(let ending):
       if ending == .sound, let id = core.handOver(slot, now: now) { return lend(slot, to: id) }
+      if ending == .reclaimed { handler.reclaimed() }
       let isUnsure = ending == .broken || ending == .doubtful
       if isUnsure, handler.hasCheck { state.heldBack += 1 }
       let known = ending == .doubtful && !handler.hasCheck ? .broken : ending

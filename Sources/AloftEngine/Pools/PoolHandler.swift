@@ -18,6 +18,8 @@ open class PoolHandler: @unchecked Sendable {
   /// already. After true it must not be reported, and a resource that is opened later has to be
   /// closed.
   open func abandon(_ slot: Int) -> Bool { false }
+  /// A lease was taken back from its holder.
+  open func reclaimed() {}
   /// The pool is drained: the last call.
   open func drained() {}
 }

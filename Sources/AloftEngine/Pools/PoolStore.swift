@@ -1,5 +1,6 @@
 public import AloftAtomics
 package import AloftPool
+import Synchronization
 
 /// The resources of a pool, and their leases: what the Swift and the C API have in common.
 ///
@@ -24,6 +25,9 @@ public final class PoolStore<Resource>: @unchecked Sendable {
   public let takesBack: Bool
   package let slots: Int
   package let home: PoolCoordinator
+  /// Leases that the pool has taken back, less those that were returned too late. While there are
+  /// any the store retains itself, because their holders will come back to it.
+  private let staleLeases = Mutex<Int>(0)
 
   /// - Throws: `invalidOption`, `poolLimit`.
   package init(
@@ -74,6 +78,18 @@ public final class PoolStore<Resource>: @unchecked Sendable {
     return lease == 0 ? 0 : lease | tag
   }
 
+  /// The same for a caller that won't wait. If other loops keep idle resources, it can't have them
+  /// now, but can when it tries again.
+  @inlinable @inline(__always)
+  public func tryTakeAlone(_ position: Int) -> UInt64 {
+    let lease = tryTake(position)
+    if lease == 0 { missed() }
+    return lease
+  }
+
+  /// A caller that won't wait has found nothing.
+  public func missed() { home.shareKept() }
+
   // MARK: The resource of a lease
 
   @inlinable @inline(__always)
@@ -94,7 +110,22 @@ public final class PoolStore<Resource>: @unchecked Sendable {
 
   /// Any thread. False when there is no such lease.
   package func giveBack(_ lease: UInt64, _ ending: LeaseEnding) -> Bool {
-    home.giveBack(LeaseHandle(rawValue: lease), ending)
+    if home.giveBack(LeaseHandle(rawValue: lease), ending) { return true }
+    countStale(-1)
+    return false
+  }
+
+  /// At home: a lease was taken back from a holder who is sure to return it once.
+  package func awaitStaleLease() { countStale(1) }
+
+  /// The holder may come before the home has counted its lease. The store may be gone afterwards.
+  private func countStale(_ step: Int) {
+    let isLast = staleLeases.withLock { count in
+      count += step
+      if step > 0, count == 1 { _ = unsafe Unmanaged.passUnretained(self).retain() }
+      return step < 0 && count == 0
+    }
+    if isLast { unsafe Unmanaged.passUnretained(self).release() }
   }
 
   /// The usual end of a lease. False when there is no such lease.
@@ -121,6 +152,8 @@ public final class PoolStore<Resource>: @unchecked Sendable {
 
   /// The second half of a return that was not a plain one. False when there is no such lease.
   public func complete(_ result: LeaseReturn, _ lease: UInt64) -> Bool {
-    home.complete(result, LeaseHandle(rawValue: lease))
+    if home.complete(result, LeaseHandle(rawValue: lease)) { return true }
+    countStale(-1)
+    return false
   }
 }

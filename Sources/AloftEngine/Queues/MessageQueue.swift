@@ -8,7 +8,11 @@ package final class MessageQueue: Sendable {
   private let pressure: QueuePressure?
 
   package init(_ options: QueueOptions) throws(AloftError) {
-    ring = MPMCQueue(try options.validated())
+    let limits = try options.validated()
+    let words = MPMCRingCore<HardwareMemory>.words(capacity: limits.slots)
+    try SystemMemory.check(
+      bytes: words * MemoryLayout<UInt>.stride, for: "a queue of capacity \(options.capacity)")
+    ring = MPMCQueue(limits)
     pressure = options.onPressure.map(QueuePressure.init)
   }
 

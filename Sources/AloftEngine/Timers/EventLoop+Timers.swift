@@ -10,8 +10,8 @@ extension EventLoop {
     afterMilliseconds delay: UInt64, period: UInt32 = 0, _ action: @escaping () -> Void
   ) throws(AloftError) -> TimerID {
     preconditionOnLoop()
-    guard unsafe hot.pointee.timers.count < options.timersMax,
-      let timer = startTimer(afterMilliseconds: delay, period: period, action)
+    guard unsafe hot.pointee.timers.usersCount < options.timersMax,
+      let timer = startTimer(delay, period, isUsers: true, action)
     else {
       throw AloftError(
         .timerLimit,
@@ -22,12 +22,27 @@ extension EventLoop {
   }
 
   /// Calls `action` on the loop, `delay` milliseconds from this moment at the soonest, and again
-  /// every `period` milliseconds if that isn't 0. The application's limit isn't for these. Nil only
-  /// without memory: the wheel has room for the runtime's own.
+  /// every `period` milliseconds if that isn't 0. The application's limit isn't for these. Nil when
+  /// `ownTimersMax` of them run.
   package func startTimer(
     afterMilliseconds delay: UInt64, period: UInt32 = 0, _ action: @escaping () -> Void
   ) -> TimerID? {
-    guard let index = unsafe hot.pointee.timers.insert(period: period, action: action) else {
+    let own = unsafe hot.pointee.timers.count - hot.pointee.timers.usersCount
+    return own < Self.ownTimersMax ? startTimer(delay, period, isUsers: false, action) : nil
+  }
+
+  /// Calls `action` in the next tick, by one of the `reservedTimersMax` that nobody else can take.
+  func startReservedTimer(_ action: @escaping () -> Void) {
+    let timer = startTimer(1, 0, isUsers: false, action)
+    precondition(timer != nil, "the wheel has room for the loop's reserved timers")
+  }
+
+  @inline(__always)
+  private func startTimer(
+    _ delay: UInt64, _ period: UInt32, isUsers: Bool, _ action: @escaping () -> Void
+  ) -> TimerID? {
+    let index = unsafe hot.pointee.timers.insert(period: period, isUsers: isUsers, action: action)
+    guard let index else {
       return nil
     }
     let payload = UserTimers.payloadBit | index
@@ -85,15 +100,23 @@ extension EventLoop {
   func fireTimers() {
     // Once more for periodic ones that are late by more than one period.
     var rounds = Self.lateFiringsMax
+    var isClocked = false
     while true {
       unsafe hot.pointee.hasLateTimers = false
       unsafe hot.pointee.wheel.advance(to: hot.pointee.tick)
       while let due = unsafe hot.pointee.wheel.popDue() {
+        if !isClocked {
+          isClocked = true
+          let now = driver.now()
+          unsafe hot.pointee.clock.begin(at: now, for: TurnClock.turnMax)
+        }
         if due.payload & UserTimers.payloadBit != 0 {
           fireUserTimer(due.payload & ~UserTimers.payloadBit)
         } else {
           connectionTimeDue(due.payload)
         }
+        // The others stay due, so the loop doesn't sleep.
+        if isTimeUp(after: 1) { return }
       }
       if unsafe !hot.pointee.hasLateTimers || rounds == 0 { return }
       rounds -= 1

@@ -20,6 +20,7 @@ package struct TimerID: Hashable, Sendable {
 struct UserTimers: ~Copyable {
   /// Payloads of the wheel: this bit marks a user's timer, the rest is its index here.
   static let payloadBit: UInt32 = 1 << 31
+  /// What an ID has room for.
   static let timersMax = 1 << 24
 
   struct Entry {
@@ -30,6 +31,8 @@ struct UserTimers: ~Copyable {
     /// The tick at which it is to fire next.
     var due: UInt64 = 0
     var nextFree: UInt32 = 0
+    /// It counts towards the application's limit.
+    var isUsers = false
     var action: (() -> Void)?
   }
 
@@ -38,6 +41,7 @@ struct UserTimers: ~Copyable {
   private let firstGeneration: UInt32
   var free: UInt32 = 0
   private(set) var count = 0
+  private(set) var usersCount = 0
 
   init(firstGeneration: UInt32) {
     self.firstGeneration = firstGeneration
@@ -49,7 +53,9 @@ struct UserTimers: ~Copyable {
     firstGeneration &+ entries.reduce(0) { max($0, $1.generation &- firstGeneration) } &+ 1
   }
 
-  mutating func insert(period: UInt32, action: @escaping () -> Void) -> UInt32? {
+  mutating func insert(
+    period: UInt32, isUsers: Bool = false, action: @escaping () -> Void
+  ) -> UInt32? {
     var index = free
     if index != 0 {
       free = entries[Int(index)].nextFree
@@ -60,6 +66,8 @@ struct UserTimers: ~Copyable {
     }
     entries[Int(index)].period = period
     entries[Int(index)].action = action
+    entries[Int(index)].isUsers = isUsers
+    if isUsers { usersCount += 1 }
     count += 1
     return index
   }
@@ -70,6 +78,7 @@ struct UserTimers: ~Copyable {
     entries[Int(index)].node = 0
     entries[Int(index)].nextFree = free
     free = index
+    if entries[Int(index)].isUsers { usersCount -= 1 }
     count -= 1
   }
 

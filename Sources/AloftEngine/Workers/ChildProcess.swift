@@ -34,6 +34,13 @@ package final class ChildProcess: ConnectionHandler, @unchecked Sendable {
   /// Most bytes of a frame from the process. To it they may have as many as a message.
   package static let frameMax: UInt32 = 16 << 20
 
+  private static let queuedMax: UInt32 = 64 << 10
+  /// Bytes that were written to its channel; those of them that the driver has accepted; and those
+  /// that the system has taken, which nobody can take back.
+  private(set) var written = 0
+  private var submitted = 0
+  private(set) var taken = 0
+
   /// Milliseconds that what a process has left behind in its channel may take to be read: somebody
   /// who isn't in its group may hold the other end for ever.
   private static let lastWordsMax: UInt64 = 1_000
@@ -87,7 +94,8 @@ package final class ChildProcess: ConnectionHandler, @unchecked Sendable {
     since = loop.driver.now()
     var settings = ConnectionSettings()
     settings.framing = .lengthPrefixed(max: Self.frameMax)
-    settings.queuedMax = Self.frameMax + 4
+    // A backlog belongs into the worker's mailbox, where it counts.
+    settings.queuedMax = Self.queuedMax
     settings.stallTimeout = 0
     // Its answers are always read: it may take no more jobs until they are.
     settings.highWater = .max
@@ -134,7 +142,26 @@ package final class ChildProcess: ConnectionHandler, @unchecked Sendable {
   /// All of it, as one frame, or nothing.
   package func write(_ bytes: UnsafeRawBufferPointer) -> WriteResult {
     guard end == nil, let connection else { return .closed }
-    return unsafe loop.writeFrame(connection, bytes)
+    let size = bytes.count + 4
+    if loop.queuedBytes(connection) + size > Self.queuedMax { flush() }
+    let result = unsafe loop.writeFrame(connection, bytes)
+    if result == .accepted { written += size }
+    return result
+  }
+
+  /// Hands what was written to the system now, to know how much of it that takes.
+  func flush() {
+    guard let connection else { return }
+    if submitted < written {
+      loop.flushWrites()
+      if loop.isOpen(connection) { submitted = written }
+    }
+    noteTaken()
+  }
+
+  private func noteTaken() {
+    guard let connection else { return }
+    taken = max(taken, submitted - loop.queuedBytes(connection))
   }
 
   /// It is told that nothing follows what it was sent, by the end of its channel.
@@ -181,6 +208,7 @@ package final class ChildProcess: ConnectionHandler, @unchecked Sendable {
     timer = nil
     loop.workers.processes[tag] = nil
     driver?.freeProcess(handle)
+    noteTaken()
     if let connection { loop.reset(connection) }
     connection = nil
     owner?.ended(self, end ?? .unknown)
@@ -197,6 +225,7 @@ package final class ChildProcess: ConnectionHandler, @unchecked Sendable {
 
   override package func closed(_ id: ConnectionID, _ reason: CloseReason) {
     guard connection == id else { return }
+    noteTaken()
     connection = nil
     if end != nil { return forget() }
     // One that has broken the framing can't be understood any more, and is ended. Any other may be

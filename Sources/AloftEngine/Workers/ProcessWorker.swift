@@ -40,8 +40,7 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
   /// It was sent something and has said nothing since: it may be at work on that.
   private var owesAnswer = false
   private var usesStock = false
-  /// A message that did not fit into the channel.
-  private var waiting: MessageBlock?
+  private var untaken = UntakenMessages()
   private var progress: ProgressWatch?
   /// Until the stop signal, or SIGKILL.
   private var ending: TimerID?
@@ -55,10 +54,6 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
     stock = supervisor.stocks.stock(of: program, on: supervisor.loop)
     self.options = options
     self.behavior = behavior
-  }
-
-  deinit {
-    if let waiting { MessageBlock.release(waiting) }
   }
 
   package var pid: Int32? { process?.pid }
@@ -112,6 +107,7 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
     owesAnswer = false
     if let assignment = options.assignment {
       _ = unsafe assignment.withUnsafeBytes { unsafe fresh.write($0) }
+      fresh.flush()
     }
     behavior.started(self, pid: fresh.pid)
   }
@@ -196,8 +192,7 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
   package func release() {
     if usesStock { stock.leave() }
     usesStock = false
-    if let waiting { MessageBlock.release(waiting) }
-    waiting = nil
+    untaken = UntakenMessages()
     guard let mailbox else { return }
     self.mailbox = nil
     loop.closeMailbox(mailbox)
@@ -228,6 +223,7 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
   package func received(_ process: ChildProcess, _ bytes: UnsafeRawBufferPointer) {
     progress?.noteProgress()
     owesAnswer = false
+    if !untaken.isEmpty { flush() }
     if !isStopping { cameUp() }
     unsafe behavior.received(self, bytes)
   }
@@ -236,6 +232,8 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
 
   package func ended(_ process: ChildProcess, _ end: ProcessEnd) {
     self.process = nil
+    untaken.forget(taken: process.taken)
+    untaken.rewind()
     let wasStarting = !isUp
     isUp = false
     stopWatching()
@@ -243,7 +241,7 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
     behavior.ended(self, end)
     if isStopping {
       // It has ended before all was passed on: the rest is the next one's.
-      if isDraining, waiting != nil || mailbox != nil { return passOn() }
+      if isDraining, untaken.hasWaiting || mailbox != nil { return passOn() }
       hasStopped()
     } else if wasStarting, let failure = end.failure {
       answerEnded(.startFailure, failure)
@@ -266,10 +264,9 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
   /// What waited for room first, then the others.
   private func passOn() {
     guard isDraining || isUp && !isStopping else { return }
-    if let block = waiting {
-      waiting = nil
-      guard write(Message(adopting: block)) else { return }
-    }
+    let isWritten = writeWaiting()
+    flush()
+    guard isWritten else { return }
     if let mailbox {
       loop.resumeMailbox(mailbox)
     } else if isDraining {
@@ -280,42 +277,50 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
   private func allIsPassedOn() { if process == nil { hasStopped() } else { askToEnd() } }
 
   override package func received(_ batch: inout MessageBatch) throws {
+    defer { flush() }
     while let message = batch.next() {
-      if !write(message) { return }
+      untaken.append(message)
+      if !writeWaiting() { return }
     }
   }
 
-  /// False when it has to wait, for room or for the next process.
-  private func write(_ message: consuming Message) -> Bool {
-    let block = message.take()
-    if process == nil, isDraining {
-      do throws(AloftError) {
-        try launch()
-      } catch {
-        // Nobody is left to take it, nor the rest.
-        MessageBlock.release(block)
-        if let mailbox { loop.closeMailbox(mailbox) } else { hasStopped() }
+  private func flush() {
+    guard let process else { return }
+    process.flush()
+    untaken.forget(taken: process.taken)
+  }
+
+  /// False when a message has to wait, for room or for the next process.
+  private func writeWaiting() -> Bool {
+    while let block = untaken.firstWaiting {
+      if process == nil, isDraining {
+        do throws(AloftError) {
+          try launch()
+        } catch {
+          // Nobody is left to take it, nor the rest.
+          untaken = UntakenMessages()
+          if let mailbox { loop.closeMailbox(mailbox) } else { hasStopped() }
+          return false
+        }
+      }
+      let result = unsafe block.withBytes { unsafe process?.write($0) } ?? .closed
+      guard result == .accepted, let process else {
+        suspend()
+        // It has closed its channel, and takes nothing more: the next one will.
+        if result == .closed, isDraining { askToEnd() }
         return false
       }
-    }
-    let result = unsafe block.withBytes { unsafe process?.write($0) } ?? .closed
-    if result == .accepted {
-      MessageBlock.release(block)
+      untaken.wrote(upTo: process.written)
       owesAnswer = true
-      return true
     }
-    waiting = block
-    suspend()
-    // It has closed its channel, and takes nothing more: the next one will.
-    if result == .closed, isDraining { askToEnd() }
-    return false
+    return true
   }
 
   override package func closed(_ mailbox: MailboxID, _ reason: MailboxCloseReason) {
     guard self.mailbox == mailbox else { return }
     self.mailbox = nil
     if isDraining {
-      if waiting == nil { allIsPassedOn() }
+      if !untaken.hasWaiting { allIsPassedOn() }
     } else if process != nil, !isStopping {
       // Closed by somebody else: the process ends, as a handler would.
       isStopping = true
@@ -334,7 +339,7 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
 }
 
 extension MessageBlock {
-  var byteCount: Int { unsafe Int(header.pointee.count) }
+  package var byteCount: Int { unsafe Int(header.pointee.count) }
 
   func withBytes<Value>(_ body: (UnsafeRawBufferPointer) -> Value) -> Value {
     unsafe body(

@@ -71,7 +71,7 @@ package final class EndWatches {
       loop.addMailboxClosedHook { [weak self] id, reason in self?.ended(id, reason) }
     }
     // Once watched it can't end unheard.
-    guard EventLoop.watchMailbox(id) else {
+    guard EventLoop.watchMailbox(id) || loop.watchDraining(id) else {
       return watch.notify(failures[id.slot] == id ? .failed : .gone)
     }
     mailboxes[id.rawValue, default: Watchers()].append(watch)
@@ -180,6 +180,13 @@ package final class EndWatch: @unchecked Sendable {
 }
 
 extension EventLoop {
+  /// Has the end of a mailbox reported that takes no more, but is still being served.
+  func watchDraining(_ id: MailboxID) -> Bool {
+    guard let state = unsafe findMailbox(id) else { return false }
+    unsafe state.pointee.flags.insert(.watched)
+    return true
+  }
+
   /// Has the connection's end reported to `EndWatches`. False when that has begun.
   func watchConnection(_ id: ConnectionID) -> Bool {
     guard id.loop == number, isAlive(id), let state = unsafe find(id) else { return false }
