@@ -60,6 +60,8 @@ package final class EventLoop: @unchecked Sendable {
   let overflow = OverflowStack()
   /// Connections that have missed a broadcast, because the inbox was full.
   let missing = Mutex<Set<ConnectionID>>([])
+  let hasMissing = Atomic<Bool>(false)
+  let isCalledForMissing = Atomic<Bool>(false)
   let stopRequested = Atomic<Bool>(false)
   /// Nobody drains the inbox any more.
   let ended = Atomic<Bool>(false)

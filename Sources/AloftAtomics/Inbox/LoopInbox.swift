@@ -76,6 +76,12 @@ public struct LoopInbox: ~Copyable, Sendable {
   /// Any thread. How many items, of `wanted`, leave half of the foreign ring free.
   package func foreignRoom(for wanted: Int) -> Int { core.foreign.roomBelowHalf(for: wanted) }
 
+  /// Any thread. A mark behind all that it has pushed to the foreign ring.
+  package var foreignMark: UInt { core.foreign.mark }
+
+  /// Any thread. Whether the owner has taken everything before such a mark.
+  package func hasTakenForeign(upTo mark: UInt) -> Bool { core.foreign.isTaken(upTo: mark) }
+
   /// Any thread, to have the owner see to something else than the inbox: `true` when it sleeps and
   /// the caller has to wake it.
   @inlinable @inline(__always)

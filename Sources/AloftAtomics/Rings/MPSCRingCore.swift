@@ -87,6 +87,16 @@ public struct MPSCRingCore<Memory: AtomicMemory>: SingleConsumerRing {
     return max(0, min(wanted, room &- half))
   }
 
+  /// Producer. A mark behind all that it has pushed.
+  @inlinable
+  package var mark: UInt { memory.loadRelaxed(RingLayout.tail) }
+
+  /// Producer. Whether the consumer has taken everything before a mark.
+  @inlinable
+  package func isTaken(upTo mark: UInt) -> Bool {
+    Int(bitPattern: memory.loadAcquire(RingLayout.head) &- mark) >= 0
+  }
+
   // MARK: Consumer
 
   @inlinable @inline(__always)

@@ -61,6 +61,7 @@ private final class PostedWrite: @unchecked Sendable {
 
   func write(_ id: ConnectionID, _ asFrame: Bool, _ loop: EventLoop, tellsLater: Bool = false) {
     guard let block else { return }
+    loop.resetMissing()
     let result = asFrame ? loop.writeFrame(id, adopting: block) : loop.write(id, adopting: block)
     if result == .accepted { self.block = nil }
     guard let done else {
@@ -77,6 +78,7 @@ extension EventLoop {
   /// Writes a message whose sender doesn't learn the result, and takes the reference over in any
   /// case. Returns whether it was written.
   func writeOrReset(_ id: ConnectionID, adopting block: MessageBlock) -> Bool {
+    resetMissing()
     let result = write(id, adopting: block)
     if result == .accepted { return true }
     MessageBlock.release(block)
@@ -88,22 +90,29 @@ extension EventLoop {
     if settings(of: id)?.skipsWhenFull == false { giveUp(id) }
   }
 
-  /// Any thread: the inbox had no room for a broadcast to these. They are reset before the same
-  /// thread's next one reaches them. One job is under way at most, however many are missed.
+  /// Any thread: the inbox had no room for a broadcast to these. They are reset before anything
+  /// else from other threads reaches them. One job is under way at most, however many are missed.
   func missed(_ connections: [ConnectionID]) {
     guard !connections.isEmpty else { return }
-    let isFirst = missing.withLock { missing in
-      defer { missing.formUnion(connections) }
-      return missing.isEmpty
+    missing.withLock { missing in
+      missing.formUnion(connections)
+      hasMissing.store(true, ordering: .relaxed)
     }
-    guard isFirst else { return }
+    guard !isCalledForMissing.exchange(true, ordering: .acquiringAndReleasing) else { return }
     executeUnrefused { [unowned self] in
-      let all = missing.withLock { missing in
-        defer { missing = [] }
-        return missing
-      }
-      for id in all { resetUnlessSkipping(id) }
+      _ = isCalledForMissing.exchange(false, ordering: .acquiringAndReleasing)
+      resetMissing()
     }
+  }
+
+  fileprivate func resetMissing() {
+    guard hasMissing.load(ordering: .relaxed) else { return }
+    let all = missing.withLock { missing in
+      hasMissing.store(false, ordering: .relaxed)
+      defer { missing = [] }
+      return missing
+    }
+    for id in all { resetUnlessSkipping(id) }
   }
 
   fileprivate func giveUp(_ id: ConnectionID) {

@@ -244,37 +244,50 @@ extension EventLoop {
   private func flushGathered(_ box: UnsafeMutablePointer<Outbox>) {
     if unsafe hot.pointee.mail.gatherMax == 1 {
       // The sibling is behind: what follows may as well be packed.
-      if unsafe box.pointee.listed && box.pointee.count > 1
-        && box.pointee.gathered < Outbox.gatherMax
-      {
-        return
-      }
-      if unsafe !box.pointee.usesRing {
+      if unsafe box.pointee.isHeldUp && box.pointee.gathered < Outbox.gatherMax { return }
+      unsafe box.pointee.target._withUnsafeGuaranteedRef { target in
         // Not past what is still in the lane.
-        let isDrained = unsafe box.pointee.target._withUnsafeGuaranteedRef {
-          $0.inbox.isDrained(fromLoop: position)
+        if unsafe box.pointee.ringMark == nil, target.inbox.isDrained(fromLoop: position) {
+          unsafe box.pointee.ringMark = target.inbox.foreignMark
         }
-        unsafe box.pointee.usesRing = isDrained
       }
     }
     unsafe flush(box)
   }
 
-  /// Pushes words to a sibling. Half of the shared ring stays free for other threads.
-  private func push(
-    _ words: UnsafeBufferPointer<UInt>, to target: EventLoop, usesRing: Bool
-  ) -> BulkPushResult {
-    guard usesRing else { return unsafe target.inbox.push(contentsOf: words, fromLoop: position) }
-    let taken = unsafe words.prefix(target.inbox.foreignRoom(for: words.count))
-    return unsafe target.inbox.pushForeign(contentsOf: UnsafeBufferPointer(rebasing: taken))
+  /// How many of `count` words go into the sibling's shared ring; nil if they take the lane. Half
+  /// of the ring stays free for other threads. If those have filled it, the lane keeps this loop
+  /// from starving, once its own words have left the ring.
+  private func ringRoom(
+    for count: Int, _ box: UnsafeMutablePointer<Outbox>, _ target: EventLoop
+  ) -> Int? {
+    guard let mark = unsafe box.pointee.ringMark else { return nil }
+    let room = target.inbox.foreignRoom(for: count)
+    if room > 0 || !target.inbox.hasTakenForeign(upTo: mark) { return room }
+    unsafe box.pointee.ringMark = nil
+    return nil
+  }
+
+  /// Pushes what an outbox has gathered.
+  private func push(_ box: UnsafeMutablePointer<Outbox>, to target: EventLoop) -> BulkPushResult {
+    let words = unsafe box.pointee.pending
+    guard let room = unsafe ringRoom(for: words.count, box, target) else {
+      return unsafe target.inbox.push(contentsOf: words, fromLoop: position)
+    }
+    let taken = unsafe UnsafeBufferPointer(rebasing: words.prefix(room))
+    let result = unsafe target.inbox.pushForeign(contentsOf: taken)
+    if result.accepted > 0 { unsafe box.pointee.ringMark = target.inbox.foreignMark }
+    return result
   }
 
   /// One word for a sibling, for which nothing is gathered.
   func push(_ word: UInt, to target: EventLoop) -> PushResult {
-    guard unsafe hot.pointee.mail.outboxes.find(target.number)?.pointee.usesRing == true else {
-      return target.inbox.push(word, fromLoop: position)
-    }
-    return target.inbox.pushForeign(word)
+    guard let box = unsafe hot.pointee.mail.outboxes.find(target.number),
+      unsafe ringRoom(for: 1, box, target) != nil
+    else { return target.inbox.push(word, fromLoop: position) }
+    let result = target.inbox.pushForeign(word)
+    if result != .full { unsafe box.pointee.ringMark = target.inbox.foreignMark }
+    return result
   }
 
   /// Hands over as much as the sibling's lane takes; the rest stays, in order.
@@ -283,8 +296,7 @@ extension EventLoop {
     unsafe box.pointee.gathered = 0
     let target = unsafe box.pointee.target
     unsafe target._withUnsafeGuaranteedRef { target in
-      let usesRing = unsafe box.pointee.usesRing
-      let result = unsafe push(box.pointee.pending, to: target, usesRing: usesRing)
+      let result = unsafe push(box, to: target)
       if result.accepted > 0 {
         unsafe box.pointee.removeFirst(result.accepted)
         unsafe hot.pointee.mail.outboxes.vainPolls = 0
@@ -294,13 +306,14 @@ extension EventLoop {
         // Nobody drains that lane any more but who finds words in it.
         while unsafe box.pointee.count > 0 {
           target.serveLateWords()
-          let more = unsafe push(box.pointee.pending, to: target, usesRing: usesRing)
+          let more = unsafe push(box, to: target)
           unsafe box.pointee.removeFirst(more.accepted)
         }
         target.serveLateWords()
       }
     }
-    if unsafe box.pointee.count > 0 && !box.pointee.listed { unsafe list(box) }
+    unsafe box.pointee.isHeldUp = box.pointee.count > 0
+    if unsafe box.pointee.isHeldUp && !box.pointee.listed { unsafe list(box) }
   }
 
   /// Hands over what this turn has gathered. What a full lane leaves is tried again.

@@ -101,8 +101,8 @@ extension EventLoop {
     return max(limit - left, 1)
   }
 
-  /// Before a job of the program: has the mailboxes handle what waits at this moment. A backlog that
-  /// takes longer than a few turns is not waited for, because all later arrivals would wait, too.
+  /// Before a job of the program: has the mailboxes handle what waits at this moment. A backlog of
+  /// more than a few turns is not waited for, because all later arrivals would wait, too.
   func catchUpWithMessages() {
     unsafe hot.pointee.hasArrivals = false
     var waiting = 0

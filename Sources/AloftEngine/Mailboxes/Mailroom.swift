@@ -72,9 +72,12 @@ struct Outbox: ~Copyable {
   /// What the last word stands for, as long as more may be added.
   private(set) var packet: MessagePacket?
   var listed = false
-  /// A task has sent through it. From then on its words take the ring that all threads share, in
-  /// which a task's messages keep their order wherever it runs.
-  var usesRing = false
+  /// Once a task has sent through it, its words take the ring that all threads share, in which a
+  /// task's messages keep their order wherever it runs. The mark is behind the last of them. Nil
+  /// while they take the lane.
+  var ringMark: UInt?
+  /// The sibling had no room for all that was last handed over.
+  var isHeldUp = false
 
   init(_ target: EventLoop) {
     unsafe self.target = unsafe .passUnretained(target)

@@ -1,6 +1,7 @@
 import AloftAtomics
 import AloftQueue
 import AloftRegistry
+import Synchronization
 
 /// One message for many targets of one event loop: a single entry of its inbox, however many they
 /// are. Places in the mailboxes among them are taken already.
@@ -66,6 +67,9 @@ extension EventLoop {
   /// Any thread: hands a parcel over to the loop of that number, behind whatever the same thread
   /// has sent there. False when as much is on its way there as the loop takes.
   static func post(_ parcel: Parcel, to number: Int) -> Bool {
+    // A loop that ends refuses posts: a broadcast that still came would follow a gap.
+    let isEnding = withExistingLoop(number) { $0.stopRequested.load(ordering: .acquiring) }
+    guard isEnding == false else { return false }
     let word = parcel.word | Tag.parcel
     let isPosted =
       unsafe unretainedCurrent?._withUnsafeGuaranteedRef { $0.gather(word, for: number) }
