@@ -1,5 +1,6 @@
 // Backlogs: they outlive a process that fails and a shutdown, they don't keep a loop from its
 // timers, and waiting for them costs nothing. Limits that are reached give errors.
+#include <fcntl.h>
 #include <unistd.h>
 #include "check.h"
 
@@ -55,15 +56,16 @@ static void on_answer(const void *data, size_t length, void *done) {
 
 // The first process reads nothing, and fails when its file is gone. The second one is `cat`.
 static void test_process(void) {
-  char first[] = "/tmp/aloft-first-XXXXXX", go[] = "/tmp/aloft-go-XXXXXX", command[256];
+  char first[32], go[32], command[256];
   char job[JOB_BYTES] = "";
   const char *const words[] = {"-c", command, NULL};
   aloft_process_callbacks callbacks = {.struct_size = sizeof callbacks, .on_data = on_answer};
   aloft_process_options program = {.struct_size = sizeof program, .path = "/bin/sh",
                                    .arguments = words};
   latch done = LATCH_INIT(1);
-  close(mkstemp(first));
-  close(mkstemp(go));
+  snprintf(first, sizeof first, "/tmp/aloft-first-%d", (int)getpid());
+  snprintf(go, sizeof go, "/tmp/aloft-go-%d", (int)getpid());
+  CHECK(close(creat(first, 0600)) == 0 && close(creat(go, 0600)) == 0);
   snprintf(command, sizeof command,
            "if /bin/rm %s 2>/dev/null; then while [ -e %s ]; do /bin/sleep 0.01; done; exit 1; fi;"
            " exec /bin/cat <&3 >&3", first, go);

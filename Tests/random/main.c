@@ -109,8 +109,9 @@ static void report(uint64_t seed) {
 }
 
 static bool run_seed(uint64_t seed) {
-  char directory[] = "seed-XXXXXX";
-  if (mkdtemp(directory) == NULL || chdir(directory) != 0) perror("random"), exit(2);
+  char directory[32];
+  snprintf(directory, sizeof directory, "seed-%" PRIu64, seed);
+  if (mkdir(directory, 0700) != 0 || chdir(directory) != 0) perror("random"), exit(2);
   ledger_open();
   book->patience_s = options.patience_s;
   double began = now_s();
