@@ -130,6 +130,7 @@ import Testing
     let peers: [SimPeer] = (0..<5).map { _ in scene.world.connectPeer(to: scene.address) }
     scene.run(1)
     var slots: [UInt32] = []
+    // swift-format-ignore: ReplaceForEachWithForLoop
     scene.loop.hot.pointee.table.forEach { slot, _ in slots.append(slot) }
     for batch in [[(client: 4, bytes: [4])], events] {
       scene.on(scene.loop, run: 5) {
