@@ -31,7 +31,7 @@ final class NodeProcess: Sendable {
     self.options = options
     log = options.log
     Self.hasBegun.store(true, ordering: .relaxed)
-    connections = try ConnectionBudget(clients: options.node.clientsMax)
+    connections = try ConnectionBudget(clients: options.node.clientsMax, loops: options.loops)
     manager = try ServiceManager()
     self.signals = signals
     runtime = try Runtime(.init(eventLoops: options.loops, connectionsMax: connections.node))

@@ -175,6 +175,8 @@ package final class ClusterNode: @unchecked Sendable {
       if contacts.isEmpty, others.isEmpty { try store.checkLog(former) }
       return .resume(former, contacts: contacts, seeds: seeds)
     }
+    let mayFound = options.expectedNodes != nil || others.isEmpty && options.founding != .never
+    if mayFound { try NestedData.check(options.data) }
     if options.expectedNodes != nil { return .join(seeds: seeds) }
     // A host name that isn't resolved yet counts as a seed, too.
     switch (options.founding, others.isEmpty) {
