@@ -234,9 +234,7 @@ let package = Package(
     // What operators look at over HTTP: figures, health, a live page.
     .target(
       name: "AloftOperations",
-      dependencies: [
-        "Aloft", "AloftAtomics", "AloftCluster", "AloftFigures", "AloftHTTPCodec", "AloftNode",
-      ],
+      dependencies: ["Aloft", "AloftAtomics", "AloftFigures", "AloftHTTPCodec", "AloftNode"],
       resources: [.embedInCode("Page/live.html")], swiftSettings: strict),
 
     // Uses a cluster's sessions from outside of it.

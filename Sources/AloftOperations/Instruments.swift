@@ -31,10 +31,6 @@ public struct Instruments: Sendable {
       guard let node = place.node else { return [] }
       return await Reading.all(of: node)
     }
-    sources.append {
-      guard let resources = await place.node?.resources() else { return [] }
-      return Reading.all(of: resources)
-    }
   }
 
   /// Adds a pool; its figures have the label `pool`.

@@ -133,8 +133,7 @@ static void check_file(aloft__raft *r, const char *name) {
     aloft__raft_die(
         r,
         "The log's file %s/%s is damaged. This node has lost entries that it had promised to keep:"
-        " move the directory aside, and let it join again. If the others are lost, it is the last"
-        " copy: use `aloft-node recover`.",
+        " replace it, that is, empty the directory and let it join again.",
         r->directory, name);
   }
 }
@@ -225,7 +224,7 @@ static void check_order(aloft__raft *r) {
     aloft__raft_die(
         r,
         "The log in %s has two accounts of its entry %llu: a cut of it never reached the disk."
-        " Replace this node: move the directory aside, and let it join again.",
+        " Replace this node: empty the directory and let it join again.",
         r->directory, file->first);
   }
   free(files);

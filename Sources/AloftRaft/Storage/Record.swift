@@ -54,7 +54,7 @@ package enum Record: Hashable, Sendable {
     }
   }
 
-  package func write(to out: inout [UInt8], batch: UInt64) {
+  func write(to out: inout [UInt8], batch: UInt64) {
     let (kind, index, term, bytes) = fields
     let start = out.count
     out.put(UInt32(0))

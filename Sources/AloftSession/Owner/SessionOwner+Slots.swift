@@ -71,8 +71,7 @@ extension SessionOwner {
     settleSlots()
   }
 
-  /// That incarnation has said itself that it has stopped serving. Neither silence nor a refused
-  /// connection proves that.
+  /// The process of that incarnation has certainly ended, and isn't just silent.
   package func isGone(_ node: NodeID, _ incarnation: Incarnation, now: UInt64) {
     self.now = now
     slots.isGone(incarnation)

@@ -8,8 +8,6 @@ package enum SeededFault: String, CaseIterable, Sendable {
   case commitByHalf
   /// A proposal that is sent again gets a new number.
   case retryNotDeduplicated
-  /// A refused connection ends the lease of the node that was dialled.
-  case refusalIsProof
 
   // Former faults, with which the cluster doesn't become stable.
   //
@@ -29,7 +27,7 @@ package enum SeededFault: String, CaseIterable, Sendable {
     case .installForgets: .installForgets
     case .promotionWaits: .promotionWaits
     case .demotionTold: .demotionTold
-    case .refusalIsProof, .fenceUnchecked, .retryNotDeduplicated, .overUntold: nil
+    case .fenceUnchecked, .retryNotDeduplicated, .overUntold: nil
     }
   }
 }

@@ -51,8 +51,6 @@ struct PeerState: ~Copyable {
   var connection = ConnectionID(rawValue: 0)
   var carrier: Unmanaged<LinkConnection>?
   var isUp = false
-  /// It belongs to another cluster.
-  var isForeign: Bool = false
 
   // Sending.
   //

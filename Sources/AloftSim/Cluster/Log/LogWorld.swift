@@ -195,8 +195,7 @@ package final class LogWorld {
       900, 4_000, 300
     )
     do {
-      var found = try LogRecovery(node.files, faults: options.faults)
-      try found.check(against: node.mark, faults: options.faults)
+      let found = try LogRecovery(node.files, faults: options.faults)
       node.life += 1
       (node.state, node.work, node.timerAt, node.leads) = (SimState(), [:], .max, false)
       (node.held, node.end) = ([], nil)
@@ -205,7 +204,7 @@ package final class LogWorld {
       drain(node)
     } catch {
       node.end = "\(error)"
-      if !node.mayEnd { violate("\(number) doesn't start: \(error)") }
+      violate("\(number) doesn't start: \(error)")
     }
   }
 
