@@ -234,7 +234,9 @@ let package = Package(
     // What operators look at over HTTP: figures, health, a live page.
     .target(
       name: "AloftOperations",
-      dependencies: ["Aloft", "AloftAtomics", "AloftFigures", "AloftHTTPCodec", "AloftNode"],
+      dependencies: [
+        "Aloft", "AloftAtomics", "AloftCluster", "AloftFigures", "AloftHTTPCodec", "AloftNode",
+      ],
       resources: [.embedInCode("Page/live.html")], swiftSettings: strict),
 
     // Uses a cluster's sessions from outside of it.

@@ -41,9 +41,6 @@ enum {
   TRANSFER_STALL_MS = 5000,
   CHANGE_RETRY_MS = 30000,
   STOP_PATIENCE_MS = 5000,
-  // After a start, the time until the member's file is written again: by then there may be a
-  // leader.
-  MEMBER_RENEW_MS = 1000,
 };
 
 // Before an entry's own bytes there is their length, and after them zeros up to a multiple of 8, as
@@ -66,6 +63,7 @@ struct request {
   uint8_t node;
   uint8_t role;
   uint8_t change;
+  bool is_essential; // of PROPOSE
   uint64_t token; // of SNAPSHOT: its index
   uint8_t *bytes; // framed for PROPOSE and SNAPSHOT; ours to free
   size_t length;
@@ -151,6 +149,32 @@ struct flow {
   unsigned first, count;
 };
 
+// How far the log has gone; kept in the member's file.
+struct mark {
+  uint64_t stored; // the last entry on disk
+  uint64_t agreed; // the last of them that is known to be committed
+  uint64_t term;
+};
+
+// What the time-out of elections follows.
+struct pace {
+  uint64_t asked_ms; // for votes, without an answer so far; 0: not
+  uint64_t round_trip_ms;
+  unsigned terms;         // begun since a leader was last established
+  uint64_t followed_term; // whose leader the follower's timer is set for
+  unsigned appends;       // under way
+  bool is_timed;          // a write has ended in this turn of the loop
+};
+
+// Written by the raft thread, read by any.
+struct health {
+  _Atomic(uint64_t) appending_ns, blocked_ns; // since when; 0: not
+  _Atomic(uint64_t) sync_us, syncs, sync_total_us, free_bytes, election_ms;
+  _Atomic(bool) is_low, feigns_stall;
+  _Atomic(uint8_t) last_node;
+  _Atomic(uint64_t) lags[NODES]; // plus 1; 0: none
+};
+
 struct aloft__raft {
   aloft__raft_options options;
   char directory[4096];
@@ -217,7 +241,10 @@ struct aloft__raft {
   // The term and commit index of the latest leader's first message, while this member arrives.
   uint64_t heard_term, heard_commit;
   uint64_t arrives_ms;
-  uint64_t renew_ms; // when the member's file is to be made anew; 0: it has been
+  bool is_new; // the member's file is still empty
+  struct mark mark;
+  size_t mark_offset; // of its line in the member's file; 0: there is none
+  struct pace pace;
 
   // Requests under way.
   struct pending *pending; // a ring of `pending_room`
@@ -295,6 +322,7 @@ struct aloft__raft {
   aloft__raft_block *spare;
   _Atomic(uint64_t) counts[sizeof(aloft__raft_statistics) / sizeof(uint64_t)];
   _Atomic(int64_t) faults[ALOFT__RAFT_FAULTS]; // -1: none; else so many go well first
+  struct health health;
   _Atomic(bool) appends_held;
   _Atomic(bool) snapshots_held;
   _Atomic(uint32_t) guards_removed;
@@ -358,6 +386,8 @@ bool aloft__raft_directory_has_log(aloft__raft *raft, bool or_term);
 // Whether there is a file whose name begins like this.
 bool aloft__raft_directory_has(aloft__raft *raft, const char *beginning);
 void aloft__raft_directory_empty(aloft__raft *raft);
+// Makes sure that a new directory still exists after a loss of power.
+int aloft__raft_directory_sync_parent(const aloft__raft *raft);
 // Fills in `text` and returns -status.
 int aloft__raft_refuse(char *text, int status, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
@@ -385,8 +415,32 @@ int aloft__raft_member_open(aloft__raft *raft, char text[ALOFT__RAFT_TEXT]);
 int aloft__raft_member_write(aloft__raft *raft);
 void aloft__raft_member_hears(aloft__raft *raft, uint64_t term, uint64_t commit);
 void aloft__raft_member_arrives(aloft__raft *raft);
-void aloft__raft_member_renew(aloft__raft *raft);
 void aloft__raft_member_lacks(aloft__raft *raft, uint64_t term, uint64_t index);
+
+// mark.c
+enum { MARK_BYTES = 72 };
+void aloft__raft_mark_line(const struct mark *mark, char line[MARK_BYTES]);
+void aloft__raft_mark_read(aloft__raft *raft, const char *lines);
+// Called when the log has been loaded; ends the member if it is shorter than it was.
+void aloft__raft_mark_check(aloft__raft *raft);
+void aloft__raft_mark_advance(aloft__raft *raft);
+// Must be called before entries behind `index` are removed.
+void aloft__raft_mark_lower(aloft__raft *raft, uint64_t index);
+// Whether a leader's entry differs from one that was agreed on; the member has ended then.
+bool aloft__raft_contradicts(aloft__raft *raft, uint64_t index, uint64_t term);
+
+// pace.c: the times of the disk, and the time-outs that follow them.
+void aloft__raft_append_begins(aloft__raft *raft);
+void aloft__raft_append_ends(aloft__raft *raft);
+// Around a call for which the raft thread waits, with this number of syncs.
+void aloft__raft_block_begins(aloft__raft *raft);
+void aloft__raft_block_ends(aloft__raft *raft, unsigned syncs);
+void aloft__raft_vote_stored(aloft__raft *raft);
+void aloft__raft_vote_answered(aloft__raft *raft);
+bool aloft__raft_is_hung(const aloft__raft *raft);
+// Called after each call into libraft, and before each tick.
+void aloft__raft_pace_after(aloft__raft *raft);
+void aloft__raft_pace_tick(aloft__raft *raft);
 
 // segments.c
 struct snapshot_file {

@@ -170,7 +170,8 @@ static int io_load(
   r->term = *term;
   r->stored_index = r->next_index - 1;
   r->snapshot_index = r->put_index = l.snapshot != NULL ? l.snapshot->index : 0;
-  return 0;
+  aloft__raft_mark_check(r);
+  return r->dead ? RAFT_CORRUPT : 0;
 }
 
 static void on_tick(struct raft_io *disk) {
@@ -178,7 +179,8 @@ static void on_tick(struct raft_io *disk) {
   if (r->dead || r->stopping) { return; }
   aloft__raft_check_room(r);
   aloft__raft_give_way(r);
-  aloft__raft_member_renew(r);
+  aloft__raft_mark_advance(r);
+  aloft__raft_pace_tick(r);
   aloft__raft_may_stand(r);
   r->tick(&r->io);
   aloft__raft_after(r);
@@ -213,8 +215,12 @@ static int io_recover(struct raft_io *io, const struct raft_configuration *c) {
 static int io_set_term(struct raft_io *io, raft_term term) {
   aloft__raft *r = of(io);
   if (r->dead) { return 0; }
+  aloft__raft_block_begins(r);
   int status = aloft__raft_fails(r, ALOFT__RAFT_FAIL_TERM) ? RAFT_IOERR
                                                            : r->disk.set_term(&r->disk, term);
+  aloft__raft_block_ends(r, 1);
+  r->pace.terms++;
+  aloft__raft_vote_stored(r);
   if (status != 0) {
     aloft__raft_disk_failed(r, "the write of a term", status);
   } else {
@@ -226,8 +232,11 @@ static int io_set_term(struct raft_io *io, raft_term term) {
 static int io_set_vote(struct raft_io *io, raft_id node) {
   aloft__raft *r = of(io);
   if (r->dead) { return 0; }
+  aloft__raft_block_begins(r);
   int status = aloft__raft_fails(r, ALOFT__RAFT_FAIL_VOTE) ? RAFT_IOERR
                                                            : r->disk.set_vote(&r->disk, node);
+  aloft__raft_block_ends(r, 1);
+  aloft__raft_vote_stored(r);
   if (status != 0) { aloft__raft_disk_failed(r, "the write of a vote", status); }
   return 0;
 }
@@ -253,6 +262,7 @@ static void on_appended(struct raft_io_append *disk, int status) {
   struct append *a = disk->data;
   aloft__raft *r = a->raft;
   r->disk_under_way--;
+  aloft__raft_append_ends(r);
   if (r->dead) { return; }
   if (status == 0 && a->fails) { status = RAFT_IOERR; }
   // Writes that were requested before a truncation may end before it, too.
@@ -312,12 +322,14 @@ static int io_append(
     aloft__raft_disk_failed(r, "a write to the log", status);
   } else {
     r->disk_under_way++;
+    aloft__raft_append_begins(r);
   }
   return 0;
 }
 
 static int io_truncate(struct raft_io *io, raft_index index) {
   aloft__raft *r = of(io);
+  if (!r->dead) { aloft__raft_mark_lower(r, index - 1); }
   if (r->dead) { return 0; }
   int status = r->disk.truncate(&r->disk, index);
   if (status != 0) {

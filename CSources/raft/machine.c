@@ -237,7 +237,7 @@ void aloft__raft_after(aloft__raft *r) {
   if (state == RAFT_UNAVAILABLE) {
     aloft__raft_die(
         r, "libraft has given up (%s): the log of %s and the cluster's contradict each other."
-           " Replace this node: empty its directory and let it join again.",
+           " Replace this node: move its directory aside, and let it join again.",
         raft_errmsg(&r->raft), r->directory);
     return;
   }
@@ -249,6 +249,7 @@ void aloft__raft_after(aloft__raft *r) {
   if (state == RAFT_LEADER && r->leading_term == 0) { enter(r); }
   if (r->dead) { return; }
   if (r->leading_term != 0 && r->own_index == 0) { append_own(r); }
+  aloft__raft_pace_after(r);
   tell_leader(r);
   aloft__raft_change_go_on(r);
   aloft__raft_tell_commit(r);

@@ -63,6 +63,9 @@ static void go_on_stopping(aloft__raft *r) {
     return;
   }
   r->closing = true;
+  // No copy that was made while the member ran has this file.
+  aloft__raft_mark_advance(r);
+  aloft__raft_member_write(r);
   if (r->take != NULL) { aloft__raft_snapshot_taken(r, r->take_index, NULL, 0); }
   aloft__raft_transfer_close(r);
   aloft__raft_sent(r);
@@ -82,6 +85,7 @@ static void turn(aloft__raft *r) {
 static void on_prepare(uv_prepare_t *prepare) {
   aloft__raft *r = prepare->data;
   atomic_store(&r->sleeping, false);
+  r->pace.is_timed = false;
   if (!r->dead) { turn(r); }
   if (r->dead || r->finished) { return; }
   aloft__raft_flush(r);
@@ -135,9 +139,6 @@ static void configure(aloft__raft *r) {
   r->kept = r->options.trailing_entries;
   raft_set_snapshot_trailing(&r->raft, r->kept);
   raft_set_install_snapshot_timeout(&r->raft, 2 * TRANSFER_STALL_MS);
-  // A lost message is sent again after an election time-out; after twice that time, the member that
-  // was to get a vote is missing. No other change can begin before that is known.
-  raft_set_max_catch_up_round_duration(&r->raft, 2 * r->options.election_ms);
   raft_set_pre_vote(&r->raft, true);
 }
 
@@ -154,8 +155,19 @@ static bool prepare(aloft__raft *r) {
   return true;
 }
 
+// A new directory is durable before anything of a log is written.
+static bool begin(aloft__raft *r) {
+  int status = aloft__raft_directory_sync_parent(r);
+  if (status == 0) { status = aloft__raft_member_write(r); }
+  if (status == 0) { return true; }
+  aloft__raft_die(
+      r, "%s can't be written to (%s): check its disk.", r->directory, strerror(-status));
+  return false;
+}
+
 static void start(aloft__raft *r) {
   char address[4];
+  if (r->is_new && !begin(r)) { return; }
   bool founds = prepare(r);
   aloft__raft_address(address, r->options.node);
   aloft__raft_check_room(r);
@@ -177,8 +189,8 @@ static void start(aloft__raft *r) {
   if (status != 0) {
     aloft__raft_die(
         r,
-        "The log in %s can't be read (%s, %s). If the disk is sound, replace this node: empty the"
-        " directory and let it join again.",
+        "The log in %s can't be read (%s, %s). If the disk is sound, replace this node: move the"
+        " directory aside, as it may be the last copy, and let it join again.",
         r->directory, raft_strerror(status), r->io.errmsg);
     return;
   }
@@ -189,12 +201,12 @@ static void start(aloft__raft *r) {
     return;
   }
   r->started = true;
-  if (r->founding) {
-    r->founding = false;
-    aloft__raft_member_write(r);
-  } else {
-    r->renew_ms = r->disk.time(&r->disk) + MEMBER_RENEW_MS;
-  }
+  // Written again, so that a file which is overwritten in place is detected as a copy, too. On a
+  // full disk the old file remains.
+  bool is_fresh = r->is_new && !r->founding;
+  r->founding = false;
+  if (!is_fresh) { aloft__raft_member_write(r); }
+  aloft__raft_pace_tick(r);
   aloft__raft_after(r);
 }
 
@@ -265,6 +277,7 @@ static aloft__raft *make(
   r->blocks_last = &r->blocks;
   r->outbox_last = &r->outbox;
   r->next_index = 1;
+  atomic_store(&r->health.free_bytes, UINT64_MAX);
   pthread_mutex_init(&r->outbox_lock, NULL);
   if (getrandom(&r->random, sizeof r->random, 0) != sizeof r->random || r->random == 0) {
     r->random = 1;

@@ -39,11 +39,12 @@ static int push_counted(aloft__raft *r, const struct request *request) {
   return status;
 }
 
-int aloft__raft_propose(aloft__raft *r, const uint8_t *bytes, size_t length, uint64_t token) {
+static int push_entry(
+    aloft__raft *r, const uint8_t *bytes, size_t length, uint64_t token, bool is_essential) {
   if (length > r->options.entry_bytes_max) { return -EMSGSIZE; }
   uint64_t waiting = atomic_load_explicit(&r->inflight_bytes, memory_order_relaxed);
   if (waiting + length > r->options.inflight_bytes_max) { return -EAGAIN; }
-  struct request request = {.kind = REQUEST_PROPOSE, .token = token};
+  struct request request = {.kind = REQUEST_PROPOSE, .is_essential = is_essential, .token = token};
   request.bytes = aloft__raft_frame(bytes, length, &request.length);
   if (request.bytes == NULL) { return -ENOMEM; }
   atomic_fetch_add_explicit(&r->inflight_bytes, request.length, memory_order_relaxed);
@@ -53,6 +54,15 @@ int aloft__raft_propose(aloft__raft *r, const uint8_t *bytes, size_t length, uin
     raft_free(request.bytes);
   }
   return status;
+}
+
+int aloft__raft_propose(aloft__raft *r, const uint8_t *bytes, size_t length, uint64_t token) {
+  return push_entry(r, bytes, length, token, false);
+}
+
+int aloft__raft_propose_essential(
+    aloft__raft *r, const uint8_t *bytes, size_t length, uint64_t token) {
+  return push_entry(r, bytes, length, token, true);
 }
 
 int aloft__raft_barrier(aloft__raft *r, uint64_t token) {
@@ -230,7 +240,7 @@ static void submit(aloft__raft *r, struct batch *b) {
 
 static void propose(aloft__raft *r, struct batch *b, struct request *request) {
   uint8_t outcome = obstacle(r);
-  if (outcome == ALOFT__RAFT_COMMITTED && r->disk_low) {
+  if (outcome == ALOFT__RAFT_COMMITTED && (request->is_essential ? r->disk_full : r->disk_low)) {
     COUNT(r, refused_for_disk);
     outcome = ALOFT__RAFT_BUSY;
   }

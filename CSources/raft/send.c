@@ -129,10 +129,18 @@ static bool cut_would_be_lost(const aloft__raft *r, const struct raft_append_ent
          && !aloft__raft_is_unguarded(r, ALOFT__RAFT_UNGUARDED_CUT);
 }
 
+static bool contradicts(aloft__raft *r, const struct raft_append_entries *args) {
+  if (args->term < r->term) { return false; }
+  if (aloft__raft_contradicts(r, args->prev_log_index, args->prev_log_term)) { return true; }
+  uint64_t index = aloft__raft_conflict(r, args);
+  return index != 0
+         && aloft__raft_contradicts(r, index, args->entries[index - args->prev_log_index - 1].term);
+}
+
 static void receive_entries(aloft__raft *r, uint8_t node, struct decoded *d) {
   struct raft_message *message = &d->message;
   struct raft_append_entries *args = &message->append_entries;
-  if (!one_leader(r, args->term, node)) {
+  if (!one_leader(r, args->term, node) || contradicts(r, args)) {
     aloft__raft_drop_entries(args);
     return;
   }
@@ -159,6 +167,14 @@ static bool holds_result(aloft__raft *r, const struct raft_append_entries_result
   return r->leading_term != r->term || !r->own_stored;
 }
 
+// An answer that is held still shows that the member follows, however slow the leader's disk is.
+static void note_contact(aloft__raft *r, uint8_t node) {
+  const struct raft_configuration *c = &r->raft.configuration;
+  for (unsigned i = 0; i < c->n; i++) {
+    if (c->servers[i].id == node) { r->raft.leader_state.progress[i].recent_recv = true; }
+  }
+}
+
 void aloft__raft_receive_now(aloft__raft *r, uint8_t node, const uint8_t *bytes, size_t length) {
   enum { OTHER_ENGINE = 0xA1 };
   // An invalid message has no other effect.
@@ -166,8 +182,8 @@ void aloft__raft_receive_now(aloft__raft *r, uint8_t node, const uint8_t *bytes,
     aloft__raft_die(
         r,
         "Node %u keeps its log with the engine aloft, and this node with libraft: all nodes of a"
-        " cluster have the same. Choose the others' (--log-engine aloft), and empty this node's"
-        " data directory, so that it joins again.",
+        " cluster have the same. Choose the others' (--log-engine aloft), and move this node's"
+        " data directory aside, so that it joins again.",
         node);
     return;
   }
@@ -183,6 +199,9 @@ void aloft__raft_receive_now(aloft__raft *r, uint8_t node, const uint8_t *bytes,
   switch (d.type) {
   case RAFT_IO_APPEND_ENTRIES: receive_entries(r, node, &d); break;
   case MESSAGE_PART:
+    if (d.part.term >= r->term && aloft__raft_contradicts(r, d.part.index, d.part.index_term)) {
+      break;
+    }
     if (one_leader(r, d.part.term, node)) { aloft__raft_transfer_part(r, node, &d.part); }
     break;
   case MESSAGE_PART_ACK: aloft__raft_transfer_ack(r, node, &d.ack); break;
@@ -190,11 +209,16 @@ void aloft__raft_receive_now(aloft__raft *r, uint8_t node, const uint8_t *bytes,
   case RAFT_IO_APPEND_ENTRIES_RESULT:
     if (holds_result(r, &d.message.append_entries_result)) {
       COUNT(r, results_held);
+      if (d.message.append_entries_result.term == r->term) { note_contact(r, node); }
       break;
     }
     aloft__raft_deliver_result(r, node, &d.message);
     break;
   case RAFT_IO_REQUEST_VOTE: aloft__raft_asked_for_vote(r, node, &d.message); break;
+  case RAFT_IO_REQUEST_VOTE_RESULT:
+    aloft__raft_vote_answered(r);
+    aloft__raft_deliver(r, node, &d.message);
+    break;
   case RAFT_IO_TIMEOUT_NOW:
     if (aloft__raft_may_stand(r)) { aloft__raft_deliver(r, node, &d.message); }
     break;

@@ -15,6 +15,7 @@ static void claim_what_is_stored(aloft__raft *r, struct raft_request_vote *vote)
 
 void aloft__raft_ask_for_vote(aloft__raft *r, struct raft_message *message) {
   claim_what_is_stored(r, &message->request_vote);
+  r->pace.asked_ms = r->disk.time(&r->disk);
   aloft__raft_send_one(r, message);
 }
 
@@ -67,9 +68,11 @@ void aloft__raft_asked_for_vote(aloft__raft *r, uint8_t node, struct raft_messag
 }
 
 // Neither may a node that lacks entries which it has confirmed, nor one that has no log at all
-// while it replaces it by a snapshot. libraft's own timer is kept from firing.
+// while it replaces it by a snapshot, nor one whose disk hangs. libraft's own timer is kept from
+// firing.
 bool aloft__raft_may_stand(aloft__raft *r) {
-  if (!r->arriving && (r->put_request == NULL || !r->put_install)) { return true; }
+  bool installs = r->put_request != NULL && r->put_install;
+  if (!r->arriving && !installs && !aloft__raft_is_hung(r)) { return true; }
   if (raft_state(&r->raft) == RAFT_FOLLOWER) {
     r->raft.election_timer_start = r->disk.time(&r->disk);
   }

@@ -29,6 +29,9 @@ package class OpenSSLObject: @unchecked Sendable {
 package final class Certificate: OpenSSLObject, @unchecked Sendable {
   deinit { unsafe X509_free(pointer) }
 
+  /// Seconds until it expires; negative afterwards.
+  package var secondsLeft: Int64 { unsafe aloft__x509_seconds_left(pointer) }
+
   /// All certificates of a file, at least one.
   /// - Parameter what: the file's name in errors.
   package static func all(

@@ -169,7 +169,8 @@ public final class Node: Sendable {
 
   /// Leaves the cluster for good: its slots move to the others first. Then it shuts down.
   /// - Throws: ``NodeFailure`` when the others could not agree in time. The node continues to leave
-  ///   then, and ``Event/stopped(_:)`` reports when it has.
+  ///   then, and ``Event/stopped(_:)`` reports when it has. Also, and then it stays, when there are
+  ///   replicated sessions, and fewer than two other nodes that may vote are up.
   public func leave(within limit: Duration = .seconds(30)) async throws {
     let waiter = Waiter()
     leaving.withLock { $0.append(waiter) }
@@ -287,7 +288,10 @@ public final class Node: Sendable {
 
   private func handle(_ event: NodeEvent) {
     switch event {
-    case .joined: joining.end(nil)
+    case .joined:
+      // Reported on the node's loop.
+      if carried.value?.isFounder == true { box.withLock { $0.isFounder = true } }
+      joining.end(nil)
     case .stopped(let end):
       joining.end(end.text)
       for waiter in leaving.withLock({ $0 }) { waiter.end(end == .left ? nil : end.text) }

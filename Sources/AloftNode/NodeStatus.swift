@@ -32,8 +32,17 @@ extension Node {
     public var snapshotsPutOff: UInt64
     /// Snapshots that were found damaged on this node's disk, and replaced.
     public var snapshotsDamaged: UInt64
+    /// Why this node should get no requests; nil if it should.
+    package var unreadiness: String?
+    /// Why it can't do its work, if that is the reason.
+    package var ailment: String?
+    /// The numbers of members that make no progress.
+    package var stalled: [Int]
 
     init(_ status: ClusterStatus, _ snapshots: SnapshotFigures) {
+      unreadiness = status.unreadiness
+      ailment = status.ailment?.sentence
+      stalled = status.stalled.map { Int($0.rawValue) }
       snapshotBytes = snapshots.bytes
       snapshotsPutOff = snapshots.putOff
       snapshotsDamaged = snapshots.damaged

@@ -188,7 +188,7 @@ extension AloftError {
     let code =
       switch outcome {
       case .done: ALOFT_OK
-      case .refused: ALOFT_EREFUSED
+      case .refused, .needed: ALOFT_EREFUSED
       case .unknownName: ALOFT_ENONAME
       case .busy: ALOFT_EAGAIN
       case .unknown: ALOFT_EUNDECIDED

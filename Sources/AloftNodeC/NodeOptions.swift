@@ -39,6 +39,14 @@ package struct NodeOptionsGiven {
       cluster.tls = unsafe try readCertificate(certificate)
     }
     try unsafe readNumbers(given)
+    let (expected, forgetAfter) = unsafe (given.expected_nodes, given.forget_after_ms)
+    if expected != 0 { cluster.expectedNodes = Int(expected) }
+    if forgetAfter != 0 { cluster.forgetAfter = .milliseconds(forgetAfter) }
+    do throws(NodeError) {
+      try cluster.checkMembership()
+    } catch {
+      throw AloftError(ALOFT_EINVAL, error.description)
+    }
   }
 
   private mutating func readNumbers(_ given: aloft_node_options) throws(AloftError) {

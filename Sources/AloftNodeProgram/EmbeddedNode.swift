@@ -10,6 +10,11 @@ package struct EmbeddedNode: Sendable {
   /// Reads and checks the options.
   package init(config: String) throws {
     let options = try RunCommand.parse(["--config=\(config)"]).checked().resolved()
+    guard !options.leavesAtStop else {
+      throw UserError(
+        "leave-at-stop is for `aloft-node run`: remove it from \(config), and use `aloft-node "
+          + "leave` or forget-after")
+    }
     process = try NodeProcess(options, signals)
   }
 

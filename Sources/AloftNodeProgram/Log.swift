@@ -1,3 +1,4 @@
+import AloftCluster
 import AloftNode
 import AloftOperations
 import Glibc
@@ -112,6 +113,15 @@ extension Log {
       write(.warning, "a link was refused", [("address", address), ("why", reason)])
     case .stopped(let reason): write(.critical, "the node has stopped", [("why", reason)])
     }
+  }
+
+  func write(_ news: DiskSpaceNews) {
+    let fields: [(String, String)] = [("data", news.directory), ("free", "\(news.freeBytes)")]
+    guard news.isLow else { return write(.notice, "the disk has room again", fields) }
+    let why: String =
+      "it needs \(news.neededBytes >> 20) MiB and room for a snapshot; while most voters have "
+      + "less, writes are refused as busy"
+    write(.error, "the disk is nearly full: make room on it", fields + [("why", why)])
   }
 
   private static func of(_ peer: Node.Peer) -> [(String, String)] {

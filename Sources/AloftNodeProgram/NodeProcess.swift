@@ -21,30 +21,21 @@ final class NodeProcess: Sendable {
   private let journal = Journal()
   /// The reason if it has ended by itself, for the exit status.
   private let end = Mutex<String?>(nil)
-  private let connectionsMax: Int
+  private let connections: ConnectionBudget
   private let owesReload = Atomic<Bool>(false)
 
   /// Whether this process runs a node.
   static let hasBegun = Atomic<Bool>(false)
 
-  /// Links and clients together.
-  private static let connectionsMax = 4_096
-  /// The log's files, listeners, and files that the system's libraries open.
-  private static let descriptorsBeside = 128
-
   init(_ options: RunOptions, _ signals: Signals) throws {
     self.options = options
     log = options.log
     Self.hasBegun.store(true, ordering: .relaxed)
-    let wanted = Self.connectionsMax + ControlServer.connectionsMax
-    let room = max(
-      64, Descriptors.raise(to: wanted + Self.descriptorsBeside) - Self.descriptorsBeside)
-    let asked = min(ControlServer.connectionsMax, room / 4)
-    connectionsMax = min(Self.connectionsMax, room - asked)
+    connections = try ConnectionBudget(clients: options.node.clientsMax, loops: options.loops)
     manager = try ServiceManager()
     self.signals = signals
-    runtime = try Runtime(.init(eventLoops: options.loops, connectionsMax: connectionsMax))
-    control = try ControlServer(connectionsMax: asked)
+    runtime = try Runtime(.init(eventLoops: options.loops, connectionsMax: connections.node))
+    control = try ControlServer(connectionsMax: connections.control)
   }
 
   /// Has the process end when the node takes too long to stop.
@@ -57,10 +48,13 @@ final class NodeProcess: Sendable {
       let handler = ControlHandler(options.node.name, place, signals, options.secrets, operations)
       try await control.open(options, operations, handler, manager)
       for notice in options.notices { log.write(.notice, notice) }
-      if connectionsMax < Self.connectionsMax {
+      if connections.isShort {
         log.write(
           .notice, "the descriptor limit is low: raise it (`ulimit -Hn`)",
-          [("connectionsMax", "\(connectionsMax)")])
+          [
+            ("connectionsMax", "\(connections.node)"),
+            ("descriptorsWanted", "\(connections.descriptorsWanted)"),
+          ])
       }
       for warning in options.secrets.warnings { log.write(.warning, warning) }
       for done in DataDirectory.repair(options.node.data) { log.write(.notice, done) }
@@ -77,7 +71,9 @@ final class NodeProcess: Sendable {
   private func live(_ joined: @Sendable (Node) -> Void) async throws {
     manager.reportJoining(within: options.joinLimit)
     let joining = Task {
-      try await runtime.join(options.node, within: options.joinLimit) { [self] in happened($0) }
+      var node: NodeOptions = options.node
+      node.onDiskSpace = { [log] in log.write($0) }
+      return try await runtime.join(node, within: options.joinLimit) { [self] in happened($0) }
     }
     let serving = Task {
       await serve()
@@ -92,7 +88,7 @@ final class NodeProcess: Sendable {
     }
     place.set(node)
     joined(node)
-    if node.isFounder, options.node.founding != .asked {
+    if node.isFounder, options.node.founding != .asked, options.node.expectedNodes == nil {
       log.write(
         .notice,
         "founded a new cluster, because there are no seeds: confirm that with --found, or "
@@ -115,6 +111,12 @@ final class NodeProcess: Sendable {
     if event == .accepting(false), signals.isLeaving.load(ordering: .sequentiallyConsistent) {
       return log.write(.notice, "not accepting any more: the node leaves")
     }
+    if event == .accepting(false), let node: Node = place.node {
+      Task { [log] in
+        guard let ailment: String = await node.status()?.ailment else { return }
+        log.write(.error, "the node has given up its work until a fault passes", [("why", ailment)])
+      }
+    }
     guard case .stopped(let reason) = event else { return log.write(event) }
     if reason == ClusterEnd.left.text {
       log.write(.notice, "left the cluster for good")
@@ -130,12 +132,27 @@ final class NodeProcess: Sendable {
   private func serve() async {
     for await request in signals.requests {
       if request == .stop { return }
+      if request == .leave {
+        Task { await leaveAndStop() }
+        continue
+      }
       guard let node = place.node else {
         owesReload.store(true, ordering: .releasing)
         continue
       }
       await reload(node)
     }
+  }
+
+  /// If it can't leave in time, it stops as a member. Service managers usually wait for 30 s.
+  private func leaveAndStop() async {
+    signals.isLeaving.store(true, ordering: .sequentiallyConsistent)
+    do {
+      try await place.node?.leave(within: .seconds(20))
+    } catch {
+      log.write(.warning, "it stops without having left the cluster", [("why", "\(error)")])
+    }
+    signals.stop()
   }
 
   private func reload(_ node: Node) async {

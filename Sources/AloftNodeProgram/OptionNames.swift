@@ -3,8 +3,10 @@ enum OptionNames {
   static let all: [String] = [
     "name", "listen", "advertise", "seeds", "key-file", "data", "cluster", "zone", "weight", "role",
     "timing", "control", "session-listen", "loops", "certificate", "private-key", "authorities",
+    "connections", "session-memory",
     "plaintext-off-loopback", "metrics-listen", "log", "log-level", "join-within",
     "found", "join-only", "principal-limits", "log-engine",
+    "expect", "leave-at-stop", "forget-after",
   ]
 
   static var list: String { all.sorted().joined(separator: ", ") }

@@ -12,6 +12,8 @@ struct RunOptions: Sendable {
   let log: Log
   /// How long it tries to join.
   let joinLimit: Duration
+  /// It leaves the cluster at SIGTERM and SIGINT.
+  let leavesAtStop: Bool
   /// Options that were ignored or corrected.
   let notices: [String]
 
@@ -42,6 +44,13 @@ struct RunOptions: Sendable {
     rows.append(("listen", node.listen.description))
     rows.append(("advertise", node.advertise?.description ?? ""))
     rows.append(("seeds", node.seeds.map(\.description).joined(separator: ",")))
+    if let count: Int = node.expectedNodes { rows.append(("expect", String(count))) }
+    if leavesAtStop { rows.append(("leave-at-stop", "yes")) }
+    if let time: Duration = node.forgetAfter {
+      let isWhole: Bool = time.components.attoseconds == 0
+      let text: String = isWhole ? "\(time.components.seconds)s" : "\(time / .milliseconds(1))ms"
+      rows.append(("forget-after", text))
+    }
     rows.append(("session-listen", node.sessionListen?.description ?? ""))
     rows.append(("metrics-listen", metrics?.description ?? ""))
     rows.append(("control", control?.host ?? ""))
@@ -51,6 +60,8 @@ struct RunOptions: Sendable {
     rows.append(("timing", node.timing.rawValue))
     rows.append(("log-engine", node.logEngineInUse.rawValue))
     rows.append(("loops", String(loops)))
+    rows.append(("connections", String(node.clientsMax ?? ConnectionBudget.clientsUsual)))
+    rows.append(("session-memory", "\(node.sessionMemoryInUse >> 20)MiB"))
     rows.append(("keys", String(node.keys.count)))
     rows.append(("encrypted", node.tls == nil ? "no" : "yes"))
     rows.append(("plaintext-off-loopback", node.plaintextOffLoopback ? "yes" : "no"))

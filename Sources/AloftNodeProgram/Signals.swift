@@ -3,7 +3,7 @@ import Synchronization
 
 /// SIGTERM, SIGINT and SIGHUP, and `stop`, as a stream of requests.
 final class Signals: Sendable {
-  enum Request { case stop, reload }
+  enum Request { case stop, leave, reload }
 
   let requests: AsyncStream<Request>
   private let continuation: AsyncStream<Request>.Continuation
@@ -21,7 +21,8 @@ final class Signals: Sendable {
 
   /// Only once in a process. It uses handlers, because blocked signals can't be waited for: Swift's
   /// main thread waits in a call that lets them through.
-  func trap() throws {
+  /// - Parameter leavesFirst: the first SIGTERM or SIGINT is a request to leave.
+  func trap(leavesFirst: Bool = false) throws {
     var pipes: [Int32] = [0, 0]
     guard unsafe pipe(&pipes) == 0 else { throw UserError("no pipe is left") }
     unsafe pipeEnd = pipes[1]
@@ -43,9 +44,15 @@ final class Signals: Sendable {
     let end = pipes[0]
     runOnThread { [self] in
       var byte: UInt8 = 0
+      var leaves: Bool = leavesFirst
       while true {
         let count = unsafe read(end, &byte, 1)
-        if count == 1 { if Int32(byte) == SIGHUP { reload() } else { stop() } }
+        if count == 1, Int32(byte) == SIGHUP {
+          reload()
+        } else if count == 1 {
+          if leaves { continuation.yield(.leave) } else { stop() }
+          leaves = false
+        }
         if count == 0 || count < 0 && errno != EINTR { return }
       }
     }

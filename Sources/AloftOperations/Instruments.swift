@@ -31,6 +31,10 @@ public struct Instruments: Sendable {
       guard let node = place.node else { return [] }
       return await Reading.all(of: node)
     }
+    sources.append {
+      guard let resources = await place.node?.resources() else { return [] }
+      return Reading.all(of: resources)
+    }
   }
 
   /// Adds a pool; its figures have the label `pool`.

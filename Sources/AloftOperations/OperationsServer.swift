@@ -284,11 +284,7 @@ public final class OperationsServer: Sendable {
       return .text(.serviceUnavailable, Self.stuck)
     }
     guard let status = answer else { return .text(.serviceUnavailable, "the node has ended") }
-    guard status.isMember else { return .text(.serviceUnavailable, "not a member yet") }
-    guard status.isAccepting else { return .text(.serviceUnavailable, "no majority is in reach") }
-    if status.members.contains(where: { $0.node == status.node && $0.isDraining }) {
-      return .text(.serviceUnavailable, "draining")
-    }
+    if let reason: String = status.unreadiness { return .text(.serviceUnavailable, reason) }
     return .text(.ok, "ready")
   }
 

@@ -19,6 +19,7 @@ extension Reading {
     let leads = status.isMember && status.leader == status.node
     return [
       .level("node_accepting", status.isAccepting ? 1 : 0, "1 while a majority is in reach."),
+      .level("node_ready", status.unreadiness == nil ? 1 : 0, "1 while /ready answers 200."),
       .level("node_leading", leads ? 1 : 0, "1 while this node leads."),
       .level("node_slots", own?.slots ?? 0, "Slots that this node owns, of 16,384."),
       .level(
@@ -68,7 +69,7 @@ extension Node.Status {
   /// The number of voters that may die now, one after the other, while a majority remains.
   package var deathsBorne: Int {
     let voters = members.filter(\.isVoter)
-    let living = voters.count { $0.state == .up && !$0.isSuspected }
+    let living = voters.count { $0.state == .up && !$0.isSuspected && !stalled.contains($0.node) }
     return isAccepting ? max(0, living - (voters.count / 2 + 1)) : 0
   }
 }

@@ -37,6 +37,9 @@ struct AloftSimCommand: ParsableCommand {
   @Option(help: "Maximum latency of the network, in milliseconds.")
   var delayMs = 2
 
+  @Flag(help: "Add hung disks, distance, throttling and partial partitions; raise --events, too.")
+  var hardships: Bool = false
+
   @Option(help: "A fault to be injected into the sessions.")
   var sessionFault: SessionFault?
 
@@ -103,6 +106,10 @@ struct AloftSimCommand: ParsableCommand {
       throw ValidationError("--nodes must be between 1 and 100")
     }
     options.events = events
+    if hardships {
+      (options.hasHardships, options.rest) = (true, 24_000_000_000)
+      options.misfortune = 20_000_000...2_000_000_000
+    }
     options.isTraced = self.seed != nil
     options.sessions = sessions
     options.clients = clients

@@ -47,12 +47,12 @@ struct FormStories {
     return log.state
   }
 
-  @Test("A founder writes the newest form at once: nobody else is there to read it")
+  @Test("A founder writes the usual form at once: nobody else is there to read it")
   func alone() {
     var leader = Leader()
     leader.run()
-    #expect(leader.core.state.forms == Forms.newest)
-    #expect(leader.actions.contains(.keepForms(Forms.newest)))
+    #expect(leader.core.state.forms == Forms.usual)
+    #expect(leader.actions.contains(.keepForms(Forms.usual)))
     let own = leader.core.state.members[0].description
     #expect(own.leaseMs == UInt32(leader.core.options.lease / Self.ms))
   }
@@ -81,7 +81,7 @@ struct FormStories {
     }
     leader.core.handle(.tick, now: leader.core.now + 100 * Self.ms)
     leader.run()
-    #expect(leader.core.state.forms == (isUpgraded ? Forms.newest : Forms.first))
+    #expect(leader.core.state.forms == (isUpgraded ? Forms.usual : Forms.first))
     let lease = leader.core.state.member(named: "n2")?.description.leaseMs
     #expect(lease == (isUpgraded ? 100 : 0))
   }
@@ -143,8 +143,8 @@ struct FormStories {
     (newcomer.forms, newcomer.leaseMs) = (forms, 250)
     leader.core.handle(ask(), now: 2 * Self.ms)
     leader.run()
-    #expect((leader.core.state.member(named: "n2") != nil) == (forms == Forms.newest))
-    if forms < Forms.newest {
+    #expect((leader.core.state.member(named: "n2") != nil) == (forms == Forms.usual))
+    if forms < Forms.usual {
       #expect(answers(leader.actions).last == .notAdmitted(.outdated, birth: 7))
     }
   }

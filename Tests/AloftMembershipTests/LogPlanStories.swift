@@ -55,8 +55,11 @@ struct LogPlanStories {
   }
 
   /// Carries the steps out until none is left; what could be borne at the worst moment.
-  static func settle(_ states: String, _ roles: String) -> (log: String, steps: Int, margin: Int) {
-    let members = members(states)
+  static func settle(
+    _ states: String, _ roles: String, zones: String = "", unheard: UInt8 = 0
+  ) -> (log: String, steps: Int, margin: Int) {
+    var members = members(states)
+    for (position, zone) in zones.enumerated() { members[position].description.zone = "\(zone)" }
     var log = log(roles)
     let gone = Set(members.filter { $0.status == .left }.map(\.id))
     var worst = margin(members, log)
@@ -64,7 +67,7 @@ struct LogPlanStories {
       let plan = LogPlan(
         members: members, log: log, leader: NodeID(rawValue: 1), gone: gone,
         ready: Set(members.map(\.id)), votersMax: 5,
-        heard: Set(members.filter(\.isAlive).map(\.id)))
+        heard: Set(members.filter { $0.isAlive && $0.id.rawValue != unheard }.map(\.id)))
       guard let change = plan.next else { return (text(log, states.count), step, worst) }
       switch change {
       case .add(let id, let role): log.append(LogMember(id: id, role: role))
@@ -88,6 +91,8 @@ struct LogPlanStories {
       ("uuuu", "vpvv", "vsvv"),
       // Who leaves gives its vote away first.
       ("uluu", "vvvs", "vsvv"), ("uguu", "vsvv", "v-vv"), ("ul", "vv", "vs"), ("ug", "vs", "v-"),
+      // Two are kept, because one would accept no writes.
+      ("uug", "vvv", "vv-"), ("uul", "vvv", "vvs"), ("ulu", "vvs", "vsv"),
       // By wish.
       ("uss", "v--", "vss"), ("uwss", "v---", "vsss"), ("uuwu", "v---", "vvvs"),
       ("uuuw", "v---", "vvsv"),
@@ -145,6 +150,35 @@ struct LogPlanStories {
         #expect(voters % 2 == 1 && voters >= min(nodes, 5) - 1)
       }
     }
+  }
+
+  @Test("In any zones, votes move until no move would help, and then stay", arguments: 4...7)
+  func spread(nodes: Int) {
+    let states = String(repeating: "u", count: nodes)
+    let voters: Int = nodes < 5 ? 3 : 5
+    let roles =
+      String(repeating: "v", count: voters) + String(repeating: "s", count: nodes - voters)
+    var layouts: [String] = ["a"]
+    for _ in 1..<nodes { layouts = layouts.flatMap { [$0 + "a", $0 + "b", $0 + "c"] } }
+    for zones in layouts {
+      let outcome = Self.settle(states, roles, zones: zones)
+      #expect(outcome.steps <= 4 && outcome.margin == voters / 2, "\(zones)")
+      var votes: [Character: Int] = [:]
+      for (zone, role) in zip(zones, outcome.log) where role == "v" { votes[zone, default: 0] += 1 }
+      #expect(votes.values.reduce(0, +) == voters, "\(zones)")
+      let fullest: Int = votes.values.max() ?? 0
+      for (zone, role) in zip(zones, outcome.log) where role == "s" {
+        #expect(votes[zone, default: 0] + 1 >= fullest, "\(zones) \(outcome.log)")
+      }
+    }
+  }
+
+  @Test("No vote moves while a voter is silent, nor to a silent node")
+  func silent() {
+    #expect(Self.settle("uuuuuu", "vvvvvs", zones: "aaabbc").log == "vvsvvv")
+    #expect(Self.settle("uuuuuu", "vvvvvs", zones: "aaabbc", unheard: 4).steps == 0)
+    #expect(Self.settle("uuuuuu", "vvvvvs", zones: "aaabbc", unheard: 6).steps == 0)
+    #expect(Self.settle("uuuuuu", "vvvvvv", zones: "aaabbc", unheard: 6).steps == 0)
   }
 
   @Test("Voters are in as many zones as there are")

@@ -71,6 +71,36 @@ struct SimulationTests {
     #expect(isWrong || violations.isEmpty, "\(violations)")
   }
 
+  @Test(
+    "A refused connection that ends a lease is seen, a leader's or a follower's",
+    arguments: [false, true], [0, 1])
+  func rejected(isWrong: Bool, node: Int) {
+    var options: ClusterSimOptions = Self.options(1, isWrong ? [.refusalIsProof] : [])
+    (options.nodes, options.sessions) = (3, 20)
+    let result: ClusterSimResult = ClusterSim(seed: 1, options: options).runRejecting(node)
+    #expect(isWrong ? result.violation?.contains("serves slot") == true : result.violation == nil)
+    #expect(result.convictions > 0, "\(result.violation ?? "")")
+  }
+
+  @Test("Nodes that expect each other found one cluster, whichever of them are replaced")
+  func expecting() {
+    for seed: UInt64 in 1...12 {
+      var options: ClusterSimOptions = Self.options(seed)
+      (options.nodes, options.events, options.expectsAll) = (Int(2 + seed % 4), 8_000, true)
+      let violation: String? = ClusterSim(seed: seed, options: options).run().violation
+      #expect(violation == nil, "seed \(seed)")
+    }
+  }
+
+  @Test("More nodes than a cluster has numbers come and go, and half of them are killed")
+  func churn() {
+    var options: ClusterSimOptions = ClusterSimOptions()
+    (options.nodes, options.forgetAfter) = (7, 500_000_000)
+    let result: ClusterSimResult = ClusterSim(seed: 1, options: options).runChurn(count: 270)
+    #expect(result.violation == nil)
+    #expect(result.convictions >= 135)
+  }
+
   @Test("Nodes of two versions are one cluster, whatever befalls them while they are upgraded")
   func upgrades() {
     let violations = (1...12).map(UInt64.init).compactMap { seed in

@@ -26,7 +26,8 @@ struct OptionStories {
       ("\u{FEFF}zone = east\r\nweight = 50\r\n", "zone east"), ("zone = \"east\"", "zone east"),
       ("zone = \u{201C}east\u{201D}", "zone east"), ("zone = 'a # b'", "zone a\\u{20}#\\u{20}b"),
       ("  zone=east # rack 4", "zone east"), ("zone = \"east\" # the \"old\" one", "zone east"),
-      ("zone = rack#4", "zone rack#4"),
+      ("zone = rack#4", "zone rack#4"), ("zone = a", "connections 131072"),
+      ("connections = 500", "connections 500"), ("session-memory = 2GiB", "session-memory 2048MiB"),
       ("Session_Listen = 127.0.0.1:7", "session-listen 127.0.0.1:7"),
       ("seeds = 10.0.0.1:1, 10.0.0.2:2,", "seeds 10.0.0.1:1,10.0.0.2:2"),
       ("listen = localhost:7001", "listen localhost:7001"),
@@ -67,7 +68,8 @@ struct OptionStories {
       ("listen = 10.0.0.256:7001", "four numbers from 0 to 255"), ("listen = 7001", "IP:PORT"),
       ("zone = ${ZONE}", "variable"), ("timing = quick", "fast, standard or relaxed"),
       ("seeds =", "seeds is empty"), ("name", "line 1"), ("log-level = loud", "log-level"),
-      ("join-within = soon", "join-within"),
+      ("join-within = soon", "join-within"), ("connections = 0", "connections"),
+      ("session-memory = 512", "at least 1MiB"),
     ])
   func refused(text: String, word: String) throws {
     let said = try Self.check(Data(text.utf8))

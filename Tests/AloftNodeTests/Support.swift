@@ -17,7 +17,7 @@ final class TestNode: Sendable {
   init(
     _ name: String, seeds: [SocketAddress], data: String, key: [UInt8] = TestNode.key,
     eventLoops: Int = 1, timing: NodeOptions.Timing = .standard,
-    logEngine: NodeOptions.LogEngine = .standard, listen: SocketAddress? = nil
+    logEngine: NodeOptions.LogEngine? = .standard, listen: SocketAddress? = nil
   ) async throws {
     runtime = try Runtime(.init(eventLoops: eventLoops, connectionsMax: 256))
     events = Events()
@@ -25,7 +25,7 @@ final class TestNode: Sendable {
     var options = NodeOptions(name: name, keys: [key], data: data)
     options.seeds = seeds
     options.timing = timing
-    options.logEngine = logEngine
+    if let logEngine { options.logEngine = logEngine }
     if let listen { options.listen = listen }
     do {
       node = try await runtime.join(options, within: .seconds(20)) { [events] in events.add($0) }

@@ -57,13 +57,46 @@ import Testing
     #expect(cut > 0)
   }
 
+  @Test("Of a damaged log everything before the damage is saved, with a warning")
+  func salvaged() throws {
+    let (name, bytes) = file(of: written(8))
+    let whole = try LogSalvage(files(name, bytes))
+    #expect(whole.faults.isEmpty && whole.entries.count >= 9)
+    var ends: [Int] = []
+    var at: Int = 0
+    while let (record, _, end) = try Record.read(bytes, at: at) {
+      if case .entry = record { ends.append(end) }
+      at = end
+    }
+    for place in 0..<at {
+      var changed = bytes
+      changed[place] ^= 4
+      let found = try LogSalvage(files(name, changed))
+      #expect(whole.entries.starts(with: found.entries) && !found.faults.isEmpty, "byte \(place)")
+      #expect(found.entries.count >= ends.count { $0 <= place }, "byte \(place)")
+    }
+  }
+
+  @Test("Entries that a damaged record had replaced aren't joined to their successors")
+  func replacedBehindDamage() throws {
+    func entry(_ index: UInt64, term: UInt64) -> Record {
+      .entry(index, LogEntry(term: term, kind: .command, bytes: [1]))
+    }
+    var bytes: [UInt8] = []
+    for record in [entry(1, term: 1), entry(2, term: 1)] { record.write(to: &bytes, batch: 1) }
+    bytes += [UInt8](repeating: 0xFF, count: 97)
+    entry(3, term: 2).write(to: &bytes, batch: 2)
+    let found = try LogSalvage(files("log-1", bytes))
+    #expect(found.entries.count == 2 && found.faults.count == 2)
+  }
+
   @Test("What is refused is told in a sentence that says what to do")
   func sentence() {
     let (name, bytes) = file(of: written(8))
     var changed = bytes
     changed[100] ^= 4
     let error = #expect(throws: StorageDamage.self) { try LogRecovery(files(name, changed)) }
-    #expect(error?.description.contains("Remove the directory") == true)
+    #expect(error?.description.contains("may be the last copy") == true)
   }
 
   /// A node alone writes entries and snapshots, and something happens at each piece of its disk's

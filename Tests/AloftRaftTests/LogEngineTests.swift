@@ -81,6 +81,7 @@ import Testing
     // Behind the last entry's batch is the empty one of a stop.
     ftruncate(file, off_t(size - bytes))
     close(file)
+    forgetMark(in: world.directory(1))
     let one = try world.start(1)
     try #require(world.until { one.isSelf || one.ended != nil })
     try world.on {

@@ -201,9 +201,14 @@ import Testing
 }
 
 /// What an operator does who knows that a copied directory is the newest.
-func vouch(for directory: String) {
+func vouch(for directory: String) { removeLine("born ", in: directory) }
+
+/// As after a crash before the mark followed the log, and as earlier releases wrote the file.
+func forgetMark(in directory: String) { removeLine("reached ", in: directory) }
+
+private func removeLine(_ beginning: String, in directory: String) {
   let path = "\(directory)/aloft-member"
-  let lines = memberLines(directory).filter { !$0.hasPrefix("born ") }
+  let lines = memberLines(directory).filter { !$0.hasPrefix(beginning) }
   let file = open(path, O_WRONLY | O_TRUNC)
   _ = Array((lines.joined(separator: "\n") + "\n").utf8).withUnsafeBytes {
     write(file, $0.baseAddress, $0.count)

@@ -10,7 +10,8 @@ struct ChaosCommand: ParsableCommand {
     discussion: """
       kills: SIGKILL under message load. stops: SIGSTOP. hogs: processes that burn time, and no \
       death may be told of. partitions: networks cut, with namespaces and iptables, as root. \
-      sessions: all of these and full disks, drawn from the seed, while every operation of clients \
+      sessions: all of these, rejected links, distance, throttling, and disks that are full, slow, \
+      hung, rolled back or replaced, drawn from the seed, while every operation of clients \
       is judged: nothing lost, doubled, stale, or from the future. recovery: how soon sessions are \
       served again after each kind of fault, and what other sessions notice. upgrade: nodes of an \
       earlier release are replaced one by one.
@@ -33,7 +34,12 @@ struct ChaosCommand: ParsableCommand {
   @Option(help: "Of sessions and recovery: what keeps the nodes' logs, libraft or aloft.")
   var logEngine = NodeOptions.LogEngine.standard.rawValue
 
-  @Option(help: "Of upgrade: the earlier release's aloft-bench.") var former = ""
+  @Option(help: "Of sessions: only this kind of fault; may be repeated.")
+  var only: [ChaosFault] = []
+  @Option(help: "Of sessions: where script/chaos has put the programs of Benchmarks/faults.")
+  var tools: String?
+  @Option(help: "Of upgrade and sessions: an earlier release's aloft-bench, which the nodes run.")
+  var former = ""
 
   func run() throws {
     bench_children_guard()
@@ -60,6 +66,9 @@ struct ChaosCommand: ParsableCommand {
     print("seed \(seed)")
     var chaos = SessionChaos(
       machine, engine: logEngine, sessions: sessions, operations: operations, faults: faults)
+    if !only.isEmpty { chaos.wanted = only }
+    chaos.tools = tools
+    chaos.program = former.isEmpty ? nil : former
     return try chaos.run(&random)
   }
 }

@@ -76,6 +76,9 @@ final class NodeWork: Sendable {
     case ("state", 0): return await state()
     case ("serve", 0): return "serving \(try await service.withLock { $0 }?.start() ?? 0)"
     case ("door", 0): return "door \(await current()?.sessionAddress?.description ?? "")"
+    case ("voters", 0):
+      let members: [Node.Member] = await current()?.status()?.members ?? []
+      return "voters \(members.count { $0.isVoter && $0.state == .up })"
     case ("number", 0): return "number \(await current()?.status()?.node ?? 0)"
     default:
       for part in parts.withLock({ $0 }) {

@@ -78,7 +78,7 @@ struct RoleNode: ParsableCommand {
     let all = options
     let node = try waitFor { try await runtime.join(all) { work.happened($0) } }
     work.node.withLock { $0 = node }
-    let history = SessionHistory(node, seed: UInt64.random(in: 1 ... .max))
+    let history = SessionHistory(node, runtime, seed: UInt64.random(in: 1 ... .max))
     work.parts.withLock {
       $0 = [history, SessionChurn(node), SessionClients(runtime), SessionWork(node)]
     }

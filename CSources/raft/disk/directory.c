@@ -35,12 +35,8 @@ static int sync_directory(int directory_fd, const char *path) {
   return status;
 }
 
-// Makes sure that a new directory still exists after a loss of power.
-static int sync_parent(const char *path) {
-  int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  int status = fd >= 0 ? sync_directory(fd, "..") : -errno;
-  if (fd >= 0) { close(fd); }
-  return status;
+int aloft__raft_directory_sync_parent(const aloft__raft *r) {
+  return r->made ? sync_directory(r->directory_fd, "..") : 0;
 }
 
 static void other_name(char out[NAME_ROOM], const char *name) {
@@ -89,7 +85,7 @@ static int check_kind(const char *path, bool *made, char *text) {
           path, strerror(errno));
     }
     *made = mkdir(path, 0700) == 0;
-    if (*made && sync_parent(path) == 0) { return 0; }
+    if (*made) { return 0; }
     return aloft__raft_refuse(
         text, errno,
         "The data directory %s is missing and can't be made (%s): make it, owned by this user, with"

@@ -5,8 +5,9 @@
 //     born 1766249632.518220391    when this very file was created
 //     founding                     the cluster's first entry may not exist yet
 //     arriving                     entries that this member has confirmed may be missing
+//     reached 0…977 0…975 0…3      how far the log has gone: see mark.c
 //
-// The file is written again soon after each start. A copy, for example from a backup, contains
+// The file is written again at each start and stop. A copy, for example from a backup, contains
 // another creation time than its own.
 #include <errno.h>
 #include <fcntl.h>
@@ -46,12 +47,12 @@ int aloft__raft_member_engine(aloft__raft *r, char text[ALOFT__RAFT_TEXT]) {
   return aloft__raft_refuse(
       text, EINVAL,
       "%s holds a log of the engine aloft, and this node is to keep its log with the engine"
-      " libraft: choose aloft (--log-engine aloft), as the rest of its cluster has, or empty all of"
-      " the node's data directory to begin again.",
+      " libraft: choose aloft (--log-engine aloft), as the rest of its cluster has, or move"
+      " the node's data directory aside to begin again.",
       r->directory);
 }
 
-int aloft__raft_member_write(aloft__raft *r) {
+static int write_file(aloft__raft *r) {
   char lines[LINES], born[BORN];
   int fd = aloft__raft_file_begin(r->directory_fd, MEMBER_FILE);
   if (fd < 0) { return fd; }
@@ -59,6 +60,10 @@ int aloft__raft_member_write(aloft__raft *r) {
   int length = snprintf(
       lines, sizeof lines, "aloft log 1 node %u%s%s%s", r->options.node,
       born[0] != 0 ? born : "\n", r->founding ? "founding\n" : "", r->arriving ? "arriving\n" : "");
+  size_t mark_offset = (size_t)length;
+  if (r->arriving) { r->mark = (struct mark){0}; }
+  aloft__raft_mark_line(&r->mark, lines + mark_offset);
+  length += MARK_BYTES - 1;
   // The file replaces the old one, with the lock on it.
   int status = flock(fd, LOCK_EX | LOCK_NB) == 0 ? 0 : -errno;
   if (status == 0) {
@@ -70,7 +75,15 @@ int aloft__raft_member_write(aloft__raft *r) {
   }
   close(r->lock_fd);
   r->lock_fd = fd;
+  r->mark_offset = mark_offset;
   return 0;
+}
+
+int aloft__raft_member_write(aloft__raft *r) {
+  aloft__raft_block_begins(r);
+  int status = write_file(r);
+  aloft__raft_block_ends(r, 2);
+  return status;
 }
 
 static int begin(aloft__raft *r, char *text) {
@@ -83,11 +96,9 @@ static int begin(aloft__raft *r, char *text) {
   }
   r->founding = r->options.bootstrap;
   r->arriving = !r->founding;
-  int status = aloft__raft_member_write(r);
-  if (status == 0) { return 0; }
-  return aloft__raft_refuse(
-      text, -status, "%s can't be written to (%s): check its disk.", r->directory,
-      strerror(-status));
+  // The raft thread writes it: home doesn't wait for a disk.
+  r->is_new = true;
+  return 0;
 }
 
 static int check(aloft__raft *r, char *text) {
@@ -109,14 +120,16 @@ static int check(aloft__raft *r, char *text) {
   }
   r->founding = strstr(lines, "\nfounding\n") != NULL;
   r->arriving = strstr(lines, "\narriving\n") != NULL;
+  aloft__raft_mark_read(r, lines);
   birth_of(r->lock_fd, born);
   bool is_copy = born[0] != 0 && strstr(lines, "\nborn ") != NULL && strstr(lines, born) == NULL;
   if (!is_copy || !aloft__raft_directory_has_log(r, false)) { return 0; }
   return aloft__raft_refuse(
       text, ESTALE,
       "%s is a copy, for example from a backup. Entries that node %u has confirmed since then would"
-      " be missing, and with its vote the cluster could lose them: empty the node's data directory,"
-      " and it joins again. Only if it was stopped before the copy was made, and hasn't run since,"
+      " be missing, and with its vote the cluster could lose them: move the node's data directory"
+      " aside, and it joins again; if the others are lost, use `aloft-node recover`."
+      " Only if it was stopped before the copy was made, and hasn't run since,"
       " delete the line 'born' in " MEMBER_FILE " there.",
       r->directory, r->options.node);
 }
@@ -138,7 +151,7 @@ int aloft__raft_member_open(aloft__raft *r, char text[ALOFT__RAFT_TEXT]) {
     return aloft__raft_refuse(
         text, ENODATA,
         "%s is empty, but node %u had a log there: if that is on another disk, mount it. If it is"
-        " lost, empty all of the node's data directory, and it begins again.",
+        " lost, move the node's data directory aside, and it begins again.",
         r->directory, r->options.node);
   }
   do {
@@ -195,14 +208,6 @@ void aloft__raft_member_lacks(aloft__raft *r, uint64_t term, uint64_t index) {
   r->arriving = true;
   r->heard_term = 0;
   // If there is no room for it, this process still knows.
-  aloft__raft_member_write(r);
-}
-
-// So that a file which was overwritten in place is detected as well. On a full disk the old file
-// remains.
-void aloft__raft_member_renew(aloft__raft *r) {
-  if (r->renew_ms == 0 || r->disk.time(&r->disk) < r->renew_ms) { return; }
-  r->renew_ms = 0;
   aloft__raft_member_write(r);
 }
 

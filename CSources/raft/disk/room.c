@@ -51,7 +51,8 @@ static bool next_fits(aloft__raft *r, uint64_t room) {
 // be created again. A follower uses half of it for entries of leaders: if all disks are nearly
 // full, none accepts much, and the next leader must still get its first entry to a majority.
 void aloft__raft_check_room(aloft__raft *r) {
-  uint64_t reserve = r->options.reserve_bytes, room = reserve == 0 ? 0 : free_bytes(r);
+  uint64_t reserve = r->options.reserve_bytes, room = free_bytes(r);
+  atomic_store_explicit(&r->health.free_bytes, room, memory_order_relaxed);
   if (reserve == 0 || room == UINT64_MAX) { return; }
   bool fits = next_fits(r, room);
   r->disk_full = !r->reserve_there && room < reserve / 2;
@@ -68,6 +69,7 @@ void aloft__raft_check_room(aloft__raft *r) {
     r->disk_low = true;
   }
   if (!r->disk_low) { r->gave_way_ms = 0; }
+  atomic_store_explicit(&r->health.is_low, r->disk_low, memory_order_relaxed);
 }
 
 // In addition to what the log needs for its next files.

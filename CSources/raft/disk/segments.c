@@ -133,7 +133,8 @@ static void check_file(aloft__raft *r, const char *name) {
     aloft__raft_die(
         r,
         "The log's file %s/%s is damaged. This node has lost entries that it had promised to keep:"
-        " replace it, that is, empty the directory and let it join again.",
+        " move the directory aside, and let it join again. If the others are lost, it is the last"
+        " copy: use `aloft-node recover`.",
         r->directory, name);
   }
 }
@@ -224,7 +225,7 @@ static void check_order(aloft__raft *r) {
     aloft__raft_die(
         r,
         "The log in %s has two accounts of its entry %llu: a cut of it never reached the disk."
-        " Replace this node: empty the directory and let it join again.",
+        " Replace this node: move the directory aside, and let it join again.",
         r->directory, file->first);
   }
   free(files);

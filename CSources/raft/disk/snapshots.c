@@ -244,6 +244,7 @@ int aloft__raft_io_snapshot_put(
     struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *request,
     const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb done) {
   aloft__raft *r = io->impl;
+  if (!r->dead && trailing == 0) { aloft__raft_mark_lower(r, snapshot->index); }
   if (r->dead) { return 0; }
   r->put_request = request;
   r->put_done = done;

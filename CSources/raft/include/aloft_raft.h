@@ -109,6 +109,9 @@ void aloft__raft_give_back(aloft__raft *raft, aloft__raft_block *blocks);
 // Requests. They return -EAGAIN when too many or too large ones are under way, and -EMSGSIZE.
 int aloft__raft_propose(
     aloft__raft *raft, const uint8_t *bytes, size_t length, uint64_t token);
+// The same for an entry that may use the disk's reserve.
+int aloft__raft_propose_essential(
+    aloft__raft *raft, const uint8_t *bytes, size_t length, uint64_t token);
 int aloft__raft_barrier(aloft__raft *raft, uint64_t token);
 enum { ALOFT__RAFT_ADD = 0, ALOFT__RAFT_ASSIGN = 1, ALOFT__RAFT_REMOVE = 2 };
 int aloft__raft_change(
@@ -151,6 +154,21 @@ typedef struct aloft__raft_statistics {
 } aloft__raft_statistics;
 void aloft__raft_read_statistics(const aloft__raft *raft, aloft__raft_statistics *out);
 
+// Any thread; never waits, even while the raft thread does.
+typedef struct aloft__raft_health {
+  uint64_t stalled_ms;     // for which the disk has had a write, and finished none
+  uint64_t sync_us;        // of a write with its sync, smoothed
+  uint64_t syncs;
+  uint64_t sync_total_us;
+  uint64_t free_bytes;     // UINT64_MAX: unknown
+  uint64_t election_ms;    // as it is now
+  bool is_low;             // only essential entries are accepted, if any
+  uint8_t last_node;       // the greatest number that has a lag
+} aloft__raft_health;
+void aloft__raft_read_health(const aloft__raft *raft, aloft__raft_health *out);
+// On a leader, the entries that a member had yet to confirm at the last tick; otherwise -1.
+int64_t aloft__raft_lag(const aloft__raft *raft, uint8_t node);
+
 // For tests. Any thread. The next operation of a kind, after `skip` others, fails as on a faulty
 // disk.
 enum {
@@ -165,6 +183,8 @@ enum {
 void aloft__raft_inject(aloft__raft *raft, int fault, uint32_t skip);
 // While held, appended entries are written, but libraft isn't notified.
 void aloft__raft_hold_appends(aloft__raft *raft, bool held);
+// While true, the disk counts as hung.
+void aloft__raft_feign_stall(aloft__raft *raft, bool stalls);
 // While held, a snapshot that is to be written waits, as on a slow disk.
 void aloft__raft_hold_snapshots(aloft__raft *raft, bool held);
 // Disables guards, to show the faults against which they protect.

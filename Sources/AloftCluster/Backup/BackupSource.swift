@@ -109,6 +109,7 @@ extension ClusterNode {
     // Everything that was agreed on before this request has been applied here when the barrier is
     // answered.
     request(.barrier) { [self] outcome in
+      if case .unknown = outcome, space.isLow { return answer(.failure(diskIsFull)) }
       if let reason = Self.refusal(outcome) { return answer(.failure(NodeError(reason))) }
       // The sessions are notified of it after this call.
       loop.executeUnrefused { [self] in
@@ -125,6 +126,13 @@ extension ClusterNode {
   }
 
   private static let stopped = NodeError("the node has stopped: ask another one")
+
+  private var diskIsFull: NodeError {
+    NodeError(
+      "no majority answered in time, and the disk of \(store.directory) is nearly full: a backup "
+        + "needs \(options.diskReserve >> 21) MiB on most voters' disks. Make room and try again, "
+        + "or stop the node: `aloft-node recover` uses what it has")
+  }
 
   private static func refusal(_ outcome: RequestOutcome) -> String? {
     if case .unknown = outcome {

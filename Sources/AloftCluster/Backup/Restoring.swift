@@ -139,6 +139,11 @@ private struct Survivor {
       restore: { unsafe state.restore($0, $1) },
       apply: { (index, entry) throws(NodeError) in unsafe try state.apply(index, entry) })
     guard state.cluster.cluster != 0 else {
+      guard faults.isEmpty else {
+        throw NodeError(
+          "nothing of \(path) can be saved (\(faults.joined(separator: "; "))): keep it, and "
+            + "recover another node's directory, or restore a backup")
+      }
       throw NodeError("\(path) belongs to no cluster yet: there is nothing to recover")
     }
     (self.path, cluster, self.end, self.faults) = (path, state.cluster.cluster, end, faults)

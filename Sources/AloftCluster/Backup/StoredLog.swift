@@ -44,7 +44,7 @@ struct StoredLog: SurvivingLog {
   init(_ folder: String) throws(NodeError) {
     self.folder = folder
     let names = FileBytes.names(in: folder)
-    guard names.contains(MemberFile.name) else {
+    guard names.contains(where: { $0 == MemberFile.name || $0.hasPrefix("log-") }) else {
       throw NodeError(
         "\(folder) has no log that this version can read: name a node's data directory")
     }

@@ -17,16 +17,18 @@ protocol SurvivingLog {
   ) throws(NodeError) -> (end: StoredLog.End, faults: [String])
 }
 
-/// A log that Aloft's own engine has written. Unlike libraft's it is read completely or not at all,
-/// because a member writes nothing behind damaged bytes.
+/// A log that Aloft's own engine has written.
 struct OwnLog: SurvivingLog {
   private let folder: String
   let writtenAt: Int
 
   /// Nil when another engine has written it.
   init?(_ folder: String, writtenAt: Int) throws(NodeError) {
-    let file = try SmallFile.read(MemberFile.name, in: folder, most: MemberFile.bytesMax) ?? []
-    guard MemberFile(file).engine == .aloft else { return nil }
+    // The member's file may be the one that is damaged.
+    if !FileBytes.names(in: folder).contains(where: { $0.hasPrefix("log-") }) {
+      let file = try SmallFile.read(MemberFile.name, in: folder, most: MemberFile.bytesMax) ?? []
+      guard MemberFile(file).engine == .aloft else { return nil }
+    }
     (self.folder, self.writtenAt) = (folder, writtenAt)
   }
 
@@ -34,14 +36,14 @@ struct OwnLog: SurvivingLog {
     restore: (UInt64, UnsafeRawBufferPointer) -> Bool,
     apply: (UInt64, UnsafeRawBufferPointer) throws(NodeError) -> Void
   ) throws(NodeError) -> (end: StoredLog.End, faults: [String]) {
-    let found: LogRecovery
+    let found: LogSalvage
     do {
-      found = try LogRecovery(FolderReader(folder: folder))
+      found = try LogSalvage(FolderReader(folder: folder))
     } catch {
       let reason = (error as? DiskFailure)?.text ?? "\(error)"
       throw NodeError("the log in \(folder) can't be read: \(reason)")
     }
-    if let head = found.snapshotHead {
+    if let head = found.snapshot {
       let file = try MappedFile("\(folder)/\(SnapshotHead.name(head.index))")
       let isRead = unsafe try file.withBytes { (bytes) throws(NodeError) in
         let state = unsafe bytes[SnapshotHead.bytes..<SnapshotHead.bytes + Int(head.length)]
@@ -51,8 +53,8 @@ struct OwnLog: SurvivingLog {
         throw NodeError("the snapshot in \(folder) is of a later version: recover it with that one")
       }
     }
-    for index in found.entriesBehindSnapshot where found.entry(index).kind == .command {
-      let entry = found.entry(index).bytes
+    for (index, stored) in zip(found.first..., found.entries) where stored.kind == .command {
+      let entry = stored.bytes
       // `withUnsafeBytes` doesn't pass on typed errors.
       var failure: NodeError?
       unsafe entry.withUnsafeBytes { bytes in
@@ -60,7 +62,10 @@ struct OwnLog: SurvivingLog {
       }
       if let failure { throw failure }
     }
-    return (StoredLog.End(term: found.endTerm, index: found.end), [])
+    let end = StoredLog.End(
+      term: found.entries.last?.term ?? found.snapshot?.term ?? 0,
+      index: found.first - 1 + UInt64(found.entries.count))
+    return (end, found.faults.map { "in \(folder), \($0)" })
   }
 }
 

@@ -29,7 +29,7 @@ package enum LogConversion {
     let (path, former) = (options.directory, former(options.directory))
     if unsafe access(former, F_OK) == 0 {
       throw RaftLogError(
-        errno: EEXIST, message: "\(former) is there from before: move it away, or remove it.")
+        errno: EEXIST, message: "\(former) is there from before: move it away.")
     }
     let lock = try lock(options)
     defer { close(lock) }
@@ -43,6 +43,8 @@ package enum LogConversion {
       FileBytes.remove(new.directory)
       throw RaftLogError(errno: EIO, message: error.description)
     }
+    var owner = stat()
+    if unsafe fstat(lock, &owner) == 0 { FileBytes.give(new.directory, to: owner) }
     let status = unsafe aloft__file_exchange(new.directory, path)
     guard status == 0, unsafe rename(new.directory, former) == 0 else {
       let reason = unsafe String(cString: strerror(status == 0 ? errno : -status))

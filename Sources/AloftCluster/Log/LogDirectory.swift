@@ -1,4 +1,5 @@
 import AloftMembership
+import AloftRaft
 import Glibc
 
 /// The directory of a log of Aloft's own engine. Its ``MemberFile`` is locked while a process uses
@@ -11,6 +12,11 @@ final class LogDirectory: @unchecked Sendable {
   private(set) var isFounding = false
   private let node: NodeID
   private var lock: Int32 = -1
+  /// The last one that was read or written, and its place in a file that this process has written.
+  private(set) var mark = LogMark()
+  private var markOffset: Int?
+  /// The member's file is still empty.
+  private var isNew = false
 
   static let reserveFile = "aloft-reserve"
 
@@ -36,7 +42,7 @@ final class LogDirectory: @unchecked Sendable {
       throw RaftLogError(
         errno: ENODATA,
         message: "\(path) is empty, but node \(node.rawValue) had a log there: if that is on "
-          + "another disk, mount it. If it is lost, empty all of the node's data directory, and it "
+          + "another disk, mount it. If it is lost, move the node's data directory aside, and it "
           + "begins again.")
     }
     try takeLock()
@@ -66,7 +72,7 @@ final class LogDirectory: @unchecked Sendable {
         throw refusal(
           "The data directory \(path) can't be accessed", "give this user access to it")
       }
-      guard unsafe mkdir(path, 0o700) == 0, syncParent() else {
+      guard unsafe mkdir(path, 0o700) == 0 else {
         throw refusal(
           "The data directory \(path) is missing and can't be made",
           "make it, owned by this user, with mode 0700")
@@ -168,13 +174,13 @@ final class LogDirectory: @unchecked Sendable {
         message: "\(path) holds the log of node \(owner.rawValue), this is node \(node.rawValue): "
           + "start that node here, or name another directory.")
     }
-    isFounding = file.has("founding")
+    (isFounding, mark) = (file.has("founding"), file.mark)
     if hasLog, file.isCopy(lock) { throw MemberFile.copied(path, node) }
     if !hasLog, !isFounding, !file.has("joining") {
       throw RaftLogError(
         errno: ENODATA,
         message: "\(path) has lost the files of its log: restore them all. If they are lost for "
-          + "good, empty all of the node's data directory, and let it join again.")
+          + "good, move the node's data directory aside, and let it join again.")
     }
   }
 
@@ -185,10 +191,25 @@ final class LogDirectory: @unchecked Sendable {
         message: "\(path) holds a log without \(MemberFile.name): it is not Aloft's, or files were "
           + "lost; restore them, or name an empty directory.")
     }
-    if !write(founds ? "founding" : "joining") {
+    (isFounding, isNew) = (founds, true)
+  }
+
+  /// Makes a new directory durable, before anything of a log is written. Waits for the disk.
+  func prepare() throws(RaftLogError) {
+    guard isNew else { return }
+    // A parent that can't be read is none that this process has made the directory in.
+    guard syncParent() || errno == EACCES, write(isFounding ? "founding" : "joining") else {
       throw refusal("\(path) can't be written to", "check its disk")
     }
-    isFounding = founds
+    isNew = false
+  }
+
+  /// Overwrites the mark, without a sync: if that is lost, the older one holds.
+  func write(_ mark: LogMark) {
+    self.mark = mark
+    guard let markOffset else { return }
+    let bytes: [UInt8] = Array(MemberFile.line(mark).utf8)
+    _ = unsafe pwrite(lock, bytes, bytes.count, off_t(markOffset))
   }
 
   /// Writes a new file, under another name first: it replaces the old one, with the lock on it. On
@@ -201,7 +222,7 @@ final class LogDirectory: @unchecked Sendable {
       descriptor, other, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0o600)
     guard file >= 0 else { return false }
     let text = MemberFile.text(.aloft, node, born: MemberFile.birth(of: file), state: state)
-    let bytes = Array(text.utf8)
+    let bytes = Array((text + MemberFile.line(mark)).utf8)
     let isWritten =
       unsafe flock(file, LOCK_EX | LOCK_NB) == 0
       && bytes.withUnsafeBytes { unsafe Glibc.write(file, $0.baseAddress, $0.count) } == bytes.count
@@ -213,7 +234,7 @@ final class LogDirectory: @unchecked Sendable {
       return false
     }
     if lock >= 0 { _ = Glibc.close(lock) }
-    lock = file
+    (lock, markOffset) = (file, text.utf8.count)
     return true
   }
 }

@@ -29,6 +29,7 @@ final class LogDisk: Sendable {
   }
 
   var isFounding: Bool { directory.isFounding }
+  var freeBytes: UInt64? { room.freeBytes }
 
   private func thread(_ lane: DiskLane) -> DiskThread { lane == .log ? log : snapshots }
   private func files(_ lane: DiskLane) -> LogFiles { lane == .log ? logFiles : snapshotFiles }
@@ -37,7 +38,12 @@ final class LogDisk: Sendable {
   func read(_ told: @escaping @Sendable (LogRecovery?, String) -> Void) {
     log.run { [self] in
       do {
-        told(try LogRecovery(logFiles), "")
+        try directory.prepare()
+        var found = try LogRecovery(logFiles)
+        try found.check(against: directory.mark)
+        told(found, "")
+      } catch let refusal as RaftLogError {
+        told(nil, refusal.message)
       } catch let damage as StorageDamage {
         told(nil, "\(directory.path): \(damage)")
       } catch {
@@ -74,6 +80,8 @@ final class LogDisk: Sendable {
 
   /// Writes the member's file again; see ``LogDirectory``.
   func renew() { log.run { [self] in directory.write("") } }
+
+  func keep(_ mark: LogMark) { log.run { [self] in directory.write(mark) } }
 
   /// Finishes the jobs under way, and then releases the directory.
   func close(_ told: @escaping @Sendable () -> Void) {

@@ -1,5 +1,6 @@
 package import AloftEngine
 package import AloftMembership
+import AloftRaft
 import Glibc
 
 package typealias LogEngine = NodeOptions.LogEngine
@@ -13,6 +14,15 @@ extension NodeOptions.LogEngine {
     defer { _ = close(file) }
     guard let engine = MemberFile(file).engine, Self.available.contains(engine) else { return nil }
     self = engine
+  }
+
+  /// The engine whose messages begin with this byte.
+  init?(ofMessage first: UInt8?) {
+    switch first {
+    case RaftCodec.mark: self = .aloft
+    case RaftCodec.othersMark: self = .libraft
+    default: return nil
+    }
   }
 
   /// Opens a log in a directory of its own: a ``RaftLog`` (docs/RAFT.md), or a ``MemberLog``

@@ -22,6 +22,7 @@ final class LogRoom: Sendable {
   private let reserve: UInt64
   private let margin: UInt64
   private let state = Mutex<State>(State())
+  private let lastFree = Atomic<UInt64>(.max)
 
   init(_ directory: LogDirectory, _ options: RaftLogOptions) {
     self.directory = directory
@@ -38,12 +39,20 @@ final class LogRoom: Sendable {
   private var free: UInt64? {
     var disk = statvfs()
     guard unsafe fstatvfs(directory.descriptor, &disk) == 0 else { return nil }
-    return UInt64(disk.f_bavail) * UInt64(disk.f_frsize)
+    let bytes: UInt64 = UInt64(disk.f_bavail) * UInt64(disk.f_frsize)
+    lastFree.store(bytes, ordering: .relaxed)
+    return bytes
+  }
+
+  /// The free space at the last look. Never waits.
+  var freeBytes: UInt64? {
+    let bytes: UInt64 = lastFree.load(ordering: .relaxed)
+    return bytes == .max ? nil : bytes
   }
 
   /// Checks the free space, and deletes or creates the reserve file if necessary.
   func look() -> DiskRoom {
-    guard reserve > 0, let free else { return .plenty }
+    guard let free, reserve > 0 else { return .plenty }
     return state.withLock { state in
       if state.isStale { measure(&state) }
       // The next snapshot may use the reserve, and the space of the older of the two snapshots.

@@ -1,4 +1,5 @@
 import AloftMembership
+import AloftRaft
 import CAloftFiles
 import Glibc
 
@@ -7,10 +8,11 @@ import Glibc
 ///     aloft own log 1 node 3
 ///     born 1766249632.518220391    when this very file was created
 ///     founding                     or `joining`: there may be no files of the log yet
+///     reached 00…0412 00…0977      a ``LogMark``, overwritten in place
 ///
 /// libraft's directories have the same file with `aloft log 1 node 3`, and `arriving` where entries
-/// may be missing that the member has confirmed. The file is written again at each start, so a
-/// copy, for example from a backup, has another creation time than the line says.
+/// may be missing that the member has confirmed. The file is written again at each start and
+/// stop, so a copy, for example from a backup, has another creation time than the line says.
 struct MemberFile {
   static let name = "aloft-member"
   static let bytesMax = 256
@@ -46,6 +48,24 @@ struct MemberFile {
 
   func has(_ line: String) -> Bool { lines.contains { $0 == line } }
 
+  /// All zeros in a file without one.
+  var mark: LogMark {
+    let words: [Substring] = lines.first { $0.hasPrefix("reached ") }?.split(separator: " ") ?? []
+    guard words.count == 3, let batch = UInt64(words[1]), let agreed = UInt64(words[2]) else {
+      return LogMark()
+    }
+    return LogMark(batch: batch, agreed: agreed)
+  }
+
+  /// The line for a mark, which always has the same length.
+  static func line(_ mark: LogMark) -> String {
+    func padded(_ number: UInt64) -> String {
+      let digits = String(number)
+      return String(repeating: "0", count: 20 - digits.count) + digits
+    }
+    return "reached \(padded(mark.batch)) \(padded(mark.agreed))\n"
+  }
+
   /// Whether this is a copy of the file that was written. False where the file system has no
   /// creation times.
   func isCopy(_ file: Int32) -> Bool {
@@ -78,7 +98,8 @@ struct MemberFile {
       errno: ESTALE,
       message: "\(path) is a copy, for example from a backup. Entries that node \(node.rawValue) "
         + "has confirmed since then would be missing, and with its vote the cluster could lose "
-        + "them: empty the node's data directory, and it joins again. Only if it was stopped "
+        + "them: move the node's data directory aside, and it joins again; if the others are lost, "
+        + "use `aloft-node recover`. Only if it was stopped "
         + "before the copy was made, and hasn't run since, delete the line 'born' in \(name)"
         + " there.")
   }

@@ -33,6 +33,12 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
   private var timerAt = UInt64.max
   private var roomTimer: TimerID?
   private var room = DiskRoom.plenty
+  private var syncs = SyncTimes()
+  /// The last mark that was passed to the disk; nil until the member is open.
+  private var mark: LogMark?
+  private var markTimer: TimerID?
+  /// The time in milliseconds by which the mark follows the log.
+  private static let markDelay: UInt64 = 20
 
   /// Events for the client that weren't reported yet, in order, from `place` on. Messages to other
   /// nodes are sent at once.
@@ -97,12 +103,20 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
 
   package func barrier(token: UInt64) { propose([], .barrier, token) }
 
-  private func propose(_ entry: [UInt8], _ kind: LogEntry.Kind, _ token: UInt64) {
-    if room != .plenty, kind == .command { statistics.refusedForDisk += 1 }
+  package func propose(essential entry: UnsafeRawBufferPointer, token: UInt64) {
+    propose(unsafe Array(entry), .command, token, isEssential: true)
+  }
+
+  private func propose(
+    _ entry: [UInt8], _ kind: LogEntry.Kind, _ token: UInt64, isEssential: Bool = false
+  ) {
+    if room != .plenty, kind == .command, room == .full || !isEssential {
+      statistics.refusedForDisk += 1
+    }
     if member == nil {
       untold.append(.outcome(token: token, refusal))
     } else {
-      member?.propose(entry, kind: kind, token: token)
+      member?.propose(entry, kind: kind, isEssential: isEssential, token: token)
     }
     awaitTurnEnd()
   }
@@ -170,6 +184,15 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
     awaitTurnEnd()
   }
 
+  package var health: LogHealth {
+    var health: LogHealth = syncs.health(now: ClusterNode.now())
+    (health.freeBytes, health.isLowOnSpace) = (disk?.freeBytes, room != .plenty)
+    health.refusedForDisk = statistics.refusedForDisk
+    health.electionMilliseconds = (member?.core.timeout ?? 0) / 1_000_000
+    health.lags = member?.core.lags ?? [:]
+    return health
+  }
+
   // MARK: Snapshots
 
   package func giveSnapshot(index: UInt64, _ snapshot: [UInt8]) {
@@ -225,12 +248,26 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
       for action in actions { perform(action) }
     }
     setTimer()
+    if markTimer == nil, let mark, mark != member?.mark, end != .closing {
+      markTimer = loop.startTimer(afterMilliseconds: Self.markDelay) { [self] in
+        markTimer = nil
+        keepMark()
+      }
+    }
     deliverPending()
+  }
+
+  private func keepMark() {
+    guard mark != nil, let reached = member?.mark else { return }
+    mark = reached
+    disk?.keep(reached)
   }
 
   private func perform(_ action: MemberAction) {
     switch action {
     case .disk(let lane, let steps):
+      // The first work of a start is much more than one write.
+      if lane == .log, mark != nil { syncs.begin(now: ClusterNode.now()) }
       disk?.carryOut(lane, steps) { [self] result, room in
         loop.executeUnrefused { self.done(lane, result, room) }
       }
@@ -249,6 +286,7 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
     _ lane: DiskLane, _ result: Result<[UInt8], DiskFailure>, _ room: DiskRoom
   ) {
     let (now, isBeginning) = (ClusterNode.now(), member?.isOpen == false)
+    if lane == .log { syncs.end(now: now) }
     switch result {
     case .success(let read): member?.diskDone(lane, read: read, now: now)
     case .failure(let failure):
@@ -257,6 +295,8 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
     }
     if isBeginning, member?.isOpen == true {
       // From now on other members may rely on this log.
+      mark = member?.mark
+      keepMark()
       disk?.renew()
       hear()
     }
@@ -360,7 +400,11 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
       endReason = reason
       client.ended(reason: reason)
       close()
-    case .stopped: close()
+    case .stopped:
+      // No copy that was made while it ran has this file.
+      keepMark()
+      disk?.renew()
+      close()
     case .disk, .send: break
     }
   }
@@ -370,8 +414,8 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
   private func close() {
     guard end != .closing else { return }
     end = .closing
-    for timer in [timer, roomTimer] { if let timer { loop.cancelTimer(timer) } }
-    (timer, roomTimer) = (nil, nil)
+    for timer in [timer, roomTimer, markTimer] { if let timer { loop.cancelTimer(timer) } }
+    (timer, roomTimer, markTimer) = (nil, nil, nil)
     disk?.close { [self] in loop.executeUnrefused { self.closed() } }
   }
 

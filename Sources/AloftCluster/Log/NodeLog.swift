@@ -10,6 +10,9 @@ package protocol NodeLog: ReplicatedLog {
 
   /// The same for bytes at any address; they are copied.
   func propose(_ entry: UnsafeRawBufferPointer, token: UInt64)
+  /// The same for an entry that frees space or keeps the cluster working: it may use the disk's
+  /// reserve, and is refused only when half of that is left.
+  func propose(essential entry: UnsafeRawBufferPointer, token: UInt64)
   /// A node can be reached, for the first time or again: a leader sends it what it has for it at
   /// once.
   func reach(_ node: NodeID)
@@ -24,6 +27,7 @@ package protocol NodeLog: ReplicatedLog {
   func beginSnapshot(index: UInt64, expected: Int) -> any LogImage
 
   var statistics: RaftLogStatistics { get }
+  var health: LogHealth { get }
 }
 
 /// A snapshot that is passed piece by piece, each copied once. So no step takes long, however large

@@ -69,9 +69,22 @@ package final class RaftLog: NodeLog, @unchecked Sendable {
   }
 
   package func propose(_ entry: UnsafeRawBufferPointer, token: UInt64) {
+    unsafe propose(entry, token, isEssential: false)
+  }
+
+  package func propose(essential entry: UnsafeRawBufferPointer, token: UInt64) {
+    unsafe propose(entry, token, isEssential: true)
+  }
+
+  private func propose(_ entry: UnsafeRawBufferPointer, _ token: UInt64, isEssential: Bool) {
     guard let raft = unsafe live(token) else { return }
     let bytes = unsafe entry.assumingMemoryBound(to: UInt8.self)
-    let status = unsafe aloft__raft_propose(raft, bytes.baseAddress, bytes.count, token)
+    let status: Int32 =
+      if isEssential {
+        unsafe aloft__raft_propose_essential(raft, bytes.baseAddress, bytes.count, token)
+      } else {
+        unsafe aloft__raft_propose(raft, bytes.baseAddress, bytes.count, token)
+      }
     if status == -EMSGSIZE {
       refuse(
         token,
@@ -138,6 +151,23 @@ package final class RaftLog: NodeLog, @unchecked Sendable {
     var numbers = aloft__raft_statistics()
     unsafe aloft__raft_read_statistics(raft, &numbers)
     return RaftLogStatistics(numbers)
+  }
+
+  package var health: LogHealth {
+    var health = LogHealth()
+    guard let raft = unsafe raft else { return health }
+    var numbers = aloft__raft_health()
+    unsafe aloft__raft_read_health(raft, &numbers)
+    (health.stalledMilliseconds, health.syncMicroseconds) = (numbers.stalled_ms, numbers.sync_us)
+    (health.syncs, health.syncTotalMicroseconds) = (numbers.syncs, numbers.sync_total_us)
+    health.freeBytes = numbers.free_bytes == .max ? nil : numbers.free_bytes
+    (health.isLowOnSpace, health.electionMilliseconds) = (numbers.is_low, numbers.election_ms)
+    health.refusedForDisk = statistics.refusedForDisk
+    for node in stride(from: numbers.last_node, to: 0, by: -1) {
+      let lag: Int64 = unsafe aloft__raft_lag(raft, node)
+      if lag >= 0 { health.lags[NodeID(rawValue: node)] = UInt64(lag) }
+    }
+    return health
   }
 
   /// For tests: the shim's handle, while the thread runs.

@@ -5,14 +5,15 @@ import Glibc
 /// Carries out the core's actions.
 extension ClusterNode {
   func perform(_ action: ClusterAction) {
+    if writes.holds(action) { return }
     switch action {
     case .keep(let identity): keep(identity)
     case .keepContacts(let contacts): store.write(contacts)
-    case .keepForms(let forms): keep(forms)
+    case .keepForms(let forms): save(store.note(forms: forms))
     case .startLog(let identity, let isFounder): startLog(identity, isFounder: isFounder)
     case .propose(let entry, let token):
       guard let log else { return handle(.proposed(token: token, .busy)) }
-      log.propose(entry, token: token)
+      unsafe entry.withUnsafeBytes { unsafe log.propose(essential: $0, token: token) }
     case .changeLog(let change, let token):
       guard let log else { return handle(.proposed(token: token, .busy)) }
       log.change(change, token: token)
@@ -55,11 +56,9 @@ extension ClusterNode {
   // MARK: The disk and the log
 
   private func keep(_ identity: NodeIdentity) {
-    do throws(NodeError) {
-      try store.write(identity)
-    } catch {
-      return handle(.logEnded(reason: error.description))
-    }
+    // The others expect heartbeats of this incarnation now, however slow the disk is.
+    save(store.note(identity))
+    links.setCluster(identity.cluster)
     // Messages that it sent with its previous identity must not arrive now.
     owed = [:]
     // From now on the log may send messages, and the others have to know the sender.
@@ -67,15 +66,10 @@ extension ClusterNode {
     for peer in links.linkedPeers { greet(peer) }
   }
 
-  private func keep(_ forms: UInt8) {
-    do throws(NodeError) {
-      try store.write(forms: forms)
-    } catch {
-      handle(.logEnded(reason: error.description))
-    }
-  }
-
   private func startLog(_ identity: NodeIdentity, isFounder: Bool) {
+    links.setCluster(identity.cluster)
+    // What they have sent before was dropped: this makes them send it again at once.
+    for peer in links.linkedPeers where !peer.isForeign { nameCluster(to: peer) }
     var logOptions = RaftLogOptions(node: identity.id, directory: store.logDirectory)
     logOptions.bootstraps = isFounder
     // A node that was killed before its cluster's first entry may have no log yet.
@@ -84,11 +78,7 @@ extension ClusterNode {
     logOptions.reserveBytes = options.diskReserve
     logOptions.entryBytesMax = sessions.logEntryBytesMax
     if let entries = options.snapshotEntries { logOptions.snapshotEntries = entries }
-    do throws(RaftLogError) {
-      log = try options.logEngineInUse.open(logOptions, on: loop, client: self)
-    } catch {
-      handle(.logEnded(reason: error.message))
-    }
+    openLog(logOptions)
   }
 
   private func joined(_ identity: NodeIdentity) {
@@ -139,7 +129,8 @@ extension ClusterNode {
 
   /// Stops dialling the address. Links that are up stay up.
   func dialNoMore(_ address: SocketAddress) {
-    if asked.contains(address) || dialled.values.contains(address) { return }
+    if asked.contains(address) || searched.contains(address) { return }
+    if dialled.values.contains(address) { return }
     owed[address] = nil
     links.disconnect(from: address)
   }
@@ -172,9 +163,9 @@ extension ClusterNode {
       guard probes.removeValue(forKey: ObjectIdentifier(probe)) != nil else { return }
       handle(.probed(id, incarnation, result))
       guard result == .refused, !isStopped else { return }
-      // That process isn't a leader and serves nothing any more, whatever lease it had.
+      // Reason enough for an election. But firewalls and proxies refuse, too: the process may
+      // still serve its slots, so its lease is waited for.
       log?.isGone(id)
-      sessions.isGone(id, incarnation)
     }
     probes[ObjectIdentifier(probe)] = probe
     probe.begin()

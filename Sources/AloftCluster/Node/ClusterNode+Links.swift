@@ -34,6 +34,8 @@ enum NodeKind {
   static let channel: UInt8 = 10
   /// On the sessions' stream: the time by the cluster's clock.
   static let clock: UInt8 = 20
+  /// One byte: whether the sender is low on disk space.
+  static let space: UInt8 = 40
 }
 
 extension ClusterNode: LinkClient {
@@ -41,6 +43,7 @@ extension ClusterNode: LinkClient {
     strangersMet += 1
     strangers[strangersMet] = peer
     peer.context = UInt(strangersMet)
+    links.forgetPeers { core.state.member(named: $0) != nil }
     if peer.id.rawValue != 0 { met(peer) }
     if core.state.member(named: peer.name) != nil {
       perform(.reply(link: strangersMet, core.introduction(to: peer.name)))
@@ -78,27 +81,34 @@ extension ClusterNode: LinkClient {
   /// A peer names its cluster when it has a log, or is about to: that needn't wait for the next
   /// heartbeat. A new member's number may be known before or after that.
   private func offerLog(to peer: LinkPeer) {
-    if peerClusters[peer.name] == core.identity.cluster, peer.id.rawValue != 0 {
-      log?.reach(peer.id)
-    }
+    if isOfThisCluster(peer) { log?.reach(peer.id) }
+  }
+
+  /// Whether it has a number, and has named this node's cluster.
+  private func isOfThisCluster(_ peer: LinkPeer) -> Bool {
+    peer.clusterID == core.identity.cluster && peer.id.rawValue != 0
   }
 
   /// Sends the number of this node's cluster, and the names that are registered here.
   func greet(_ peer: LinkPeer) {
-    guard core.identity.cluster != 0 else { return }
-    unsafe withUnsafeBytes(of: core.identity.cluster.littleEndian) { bytes in
-      _ = unsafe links.send(to: peer, stream: NodeStream.log, kind: NodeKind.cluster, bytes)
-    }
+    guard core.identity.cluster != 0, !peer.isForeign else { return }
+    nameCluster(to: peer)
+    tellSpace(to: peer)
     names.greet(peer)
     sessions.announce(to: peer)
   }
 
+  func nameCluster(to peer: LinkPeer) {
+    unsafe withUnsafeBytes(of: core.identity.cluster.littleEndian) { bytes in
+      _ = unsafe links.send(to: peer, stream: NodeStream.log, kind: NodeKind.cluster, bytes)
+    }
+  }
+
   package func linkDown(_ peer: LinkPeer, reason: LinkEnd) {
     strangers[UInt64(peer.context)] = nil
-    // The peer sends it again on the next link.
-    if links.peer(named: peer.name) === peer { peerClusters[peer.name] = nil }
     names.forget(peer)
     guard peer.id.rawValue != 0 else { return }
+    noteSpace(of: peer.id, isLow: false)
     channelTaker?.linkDown(to: peer.id)
     if let gateway = gateways[peer.id], gateway.peer === peer {
       gateways[peer.id] = nil
@@ -106,6 +116,10 @@ extension ClusterNode: LinkClient {
     }
     // Unless another peer has the number by now.
     if gateways[peer.id] == nil { names.removeAll(of: peer.id) }
+    // Its own word, which it sends after it has stopped serving.
+    if reason == .peer(LinkCode.stopped), !isStopped, isOfThisCluster(peer) {
+      sessions.isGone(peer.id, peer.incarnation)
+    }
     switch reason {
     case .local, .stopped: break
     default: handle(.linkDown(peer.id, peer.incarnation))
@@ -147,12 +161,17 @@ extension ClusterNode: LinkClient {
       handle(.received(from: source, envelope))
     case NodeKind.cluster:
       guard message.count == 8 else { return }
-      peerClusters[peer.name] = unsafe UInt64(littleEndian: message.loadUnaligned(as: UInt64.self))
+      let cluster: UInt64 = unsafe UInt64(littleEndian: message.loadUnaligned(as: UInt64.self))
+      links.setCluster(cluster, of: peer)
       offerLog(to: peer)
     case NodeKind.log:
       // A node of a cluster that was founded again under the same name doesn't belong to this one.
-      guard peerClusters[peer.name] == core.identity.cluster, peer.id.rawValue != 0 else { return }
+      guard isOfThisCluster(peer) else { return }
+      if log == nil { openAwaitedLog(firstByte: unsafe message.first) }
       unsafe log?.receive(from: peer.id, message: message)
+    case NodeKind.space:
+      guard isOfThisCluster(peer) else { return }
+      noteSpace(of: peer.id, isLow: unsafe message.first == 1)
     case NodeKind.names: unsafe names.received(peer, message)
     case NodeKind.epoch: unsafe sessions.announced(peer, message)
     case NodeKind.clock: unsafe sessions.timeReceived(peer, message)
@@ -250,6 +269,7 @@ extension ClusterNode: ReplicatedLogClient {
   package func membersChanged(_ members: [LogMember]) {
     send(pacer.setMembers(members))
     sessions.votersChanged(members)
+    space.voters = members.filter { $0.role == .voter }.map(\.id)
     handle(.logMembers(members))
   }
 

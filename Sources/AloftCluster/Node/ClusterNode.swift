@@ -6,8 +6,8 @@ import Glibc
 /// home.
 ///
 /// Every call must be made on the home loop, where all callbacks are called; other threads use
-/// `EventLoop.executeUnrefused`. Nothing blocks, except for one small file that is written when the
-/// node is admitted. It retains itself until it has stopped.
+/// `EventLoop.executeUnrefused`. Once it has begun, nothing waits for the disk. It retains itself
+/// until it has stopped.
 @safe
 package final class ClusterNode: @unchecked Sendable {
   // @unchecked: for closures that go to the home loop; it is used there only.
@@ -28,11 +28,17 @@ package final class ClusterNode: @unchecked Sendable {
   let store: NodeStore
   package internal(set) var links: LinkTable!
   var log: (any NodeLog)?
+  /// The options of a log whose engine isn't known yet.
+  var awaitedLog: RaftLogOptions?
+  var space = DiskSpace()
+  var spaceTimer: TimerID?
   var pacer = StandbyPacer()
   var pacerTimer: TimerID?
+  /// Of the certificates in use; nil without any.
+  private(set) var certificateExpiry: CertificateExpiry?
   let names: RemoteNames
   /// Nil if all seeds are addresses.
-  private var seedNames: SeedNames?
+  private(set) var seedNames: SeedNames?
   package let sessions: ClusterSessions
   /// The listener for clients of sessions, if there is one.
   package private(set) var clientListener: ClientListener?
@@ -43,8 +49,9 @@ package final class ClusterNode: @unchecked Sendable {
   var deferredPosts: [ObjectIdentifier: DeferredPosts] = [:]
   var strangers: [UInt64: LinkPeer] = [:]
   var strangersMet: UInt64 = 0
-  /// The number of the cluster that a peer has sent, by the peer's name.
-  var peerClusters: [String: UInt64] = [:]
+  var writes: StoreWrites = StoreWrites()
+  /// Addresses of seeds that are dialled because a member is missing.
+  var searched: Set<SocketAddress> = []
   /// The last link that wasn't established: the address, and the reason.
   var lastRefusal: (address: String, reason: LinkRefusal.Told)?
   /// Messages that are sent to an address as soon as there is a link.
@@ -84,12 +91,14 @@ package final class ClusterNode: @unchecked Sendable {
     clientListenerNumber: UInt16? = nil
   ) throws(NodeError) {
     try options.checkTexts()
+    try options.checkMembership()
     for seed in options.seeds { try NodeAddress.check(seed, as: "a seed", mayBeName: true) }
     if let told = options.advertise { try NodeAddress.check(told, as: "this node") }
     var options = options
     // No disk is as large as that, and sums with it don't overflow.
     options.diskReserve = min(options.diskReserve, 1 << 60)
     self.options = options
+    certificateExpiry = options.tls.flatMap { CertificateExpiry($0) }
     self.loop = loop
     store = try NodeStore(options.data)
     let former = try store.read()
@@ -115,12 +124,16 @@ package final class ClusterNode: @unchecked Sendable {
       options: options.timing.core,
       seed: seed, start: .found)
     links = try makeLinks(former)
+    // One that has yet to found its cluster must notice the members of another one.
+    if let former, former.incarnation.rawValue != 0 { links.setCluster(former.cluster) }
     do throws(NodeError) {
       address = try listen(listener)
       core = ClusterCore(
         description: try describe(), options: options.timing.core, seed: seed,
         start: try start(former))
       core.isRestored = store.isRestored
+      core.expected = options.expectedNodes.map { UInt8($0) }
+      core.forgetAfter = options.forgetAfterNanoseconds
       if let address = options.sessionListen, let clientListenerNumber {
         try openClientListener(address, clientListenerNumber)
       }
@@ -162,6 +175,9 @@ package final class ClusterNode: @unchecked Sendable {
       if contacts.isEmpty, others.isEmpty { try store.checkLog(former) }
       return .resume(former, contacts: contacts, seeds: seeds)
     }
+    let mayFound = options.expectedNodes != nil || others.isEmpty && options.founding != .never
+    if mayFound { try NestedData.check(options.data) }
+    if options.expectedNodes != nil { return .join(seeds: seeds) }
     // A host name that isn't resolved yet counts as a seed, too.
     switch (options.founding, others.isEmpty) {
     case (.never, true):
@@ -243,9 +259,10 @@ package final class ClusterNode: @unchecked Sendable {
       period: UInt32(core.options.tick / 1_000_000)
     ) {
       guard !self.isStopped else { return }
+      self.noteProgress()
       self.handle(.tick)
       if self.isStopped { return }
-      if self.core.isSeeking { self.seedNames?.ask() }
+      self.followSeeds()
       self.sessions.tick()
       self.clientListener?.tick()
     }
@@ -253,7 +270,7 @@ package final class ClusterNode: @unchecked Sendable {
   }
 
   /// This start of the node founds its cluster.
-  package var isFounder: Bool { core.start.isFounding }
+  package var isFounder: Bool { core.start.isFounding || core.hasFounded }
 
   /// Monotonic nanoseconds; not the turn's time, which would be old after a long turn. The clock
   /// continues while the machine is suspended: leases that ended meanwhile are over.
@@ -275,8 +292,13 @@ package final class ClusterNode: @unchecked Sendable {
   func handle(_ event: ClusterEvent) {
     if isStopped { return }
     core.handle(event, now: Self.now())
-    if isPerforming { return }
+    if !isPerforming { perform([]) }
+  }
+
+  /// Carries out these actions, and then those of the core.
+  func perform(_ earlier: [ClusterAction]) {
     isPerforming = true
+    for action in earlier where !isStopped { perform(action) }
     while let action = core.nextAction() { perform(action) }
     isPerforming = false
     if !isStopped { sessions.coreChanged() }
@@ -293,6 +315,7 @@ package final class ClusterNode: @unchecked Sendable {
       throw LinkError("the node's links are in plain text: give it a certificate when it joins")
     }
     try links.setTLS(tls)
+    certificateExpiry = CertificateExpiry(tls)
     try clientListener?.setTLS(tls)
   }
 
@@ -305,6 +328,7 @@ package final class ClusterNode: @unchecked Sendable {
 
   /// Requests a change of the cluster; `answer` is called once.
   package func request(_ request: ClusterRequest, _ answer: @escaping (RequestOutcome) -> Void) {
+    if request == .leave, !isStopped, isNeededForWrites { return answer(.needed) }
     if isStopped { return answer(.unknown) }
     requestsMade += 1
     requests[requestsMade] = answer
@@ -343,9 +367,10 @@ package final class ClusterNode: @unchecked Sendable {
     for answer in asked.values { answer(.unknown) }
     endReason = reason
     // The cluster that it has founded must not be used at the next start.
-    if reason == .displaced, log != nil { try? store.markDisplaced() }
-    if reason == .left { try? store.markDeparted() }
+    mark(reason)
     if let reason { onEvent?(.stopped(reason)) }
+    if let spaceTimer { loop.cancelTimer(spaceTimer) }
+    spaceTimer = nil
     guard let log else { return finished() }
     log.onStopped = { self.finished() }
     log.stop()
@@ -353,7 +378,10 @@ package final class ClusterNode: @unchecked Sendable {
 
   private func finished() {
     log = nil
-    store.close()
+    closeStore { self.closed() }
+  }
+
+  private func closed() {
     hasFinished = true
     let told = whenStopped
     whenStopped = []

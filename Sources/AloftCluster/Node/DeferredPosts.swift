@@ -111,6 +111,7 @@ final class DeferredPosts: @unchecked Sendable {
 extension ClusterNode {
   /// Messages for mailboxes here have arrived.
   package func posted(_ peer: LinkPeer, stream: UInt16, _ posts: inout PostReader) {
+    if peer.isForeign { return }
     let loop: EventLoop = loop
     defer { unsafe counts.pointee.messagesIn &+= UInt64(posts.count) }
     if !deferredPosts.isEmpty, let waiting: DeferredPosts = deferredPosts[ObjectIdentifier(peer)] {

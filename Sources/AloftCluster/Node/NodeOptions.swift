@@ -29,6 +29,17 @@ public struct NodeOptions: Sendable {
   /// ``Founding/asked`` for the first node of a cluster and ``Founding/never`` for all others, so
   /// that a missing list of seeds never creates a second cluster.
   public var founding = Founding.withoutSeeds
+  /// Lets all nodes have the same options: a cluster is founded when this number of nodes with
+  /// empty data directories, 2 to 254, have found each other through their ``seeds``, and no
+  /// cluster answers. Exactly one of them founds it. Otherwise the node joins.
+  ///
+  /// It must be more than half of all nodes: two such groups that can't reach each other would
+  /// found a cluster each. ``founding`` must keep its default.
+  public var expectedNodes: Int?
+  /// While this node leads, it forgets members that have been down for this time and have neither
+  /// slots nor a vote, as ``Node/forget(_:)`` does; nil for never. For nodes that don't return
+  /// under their names: one that was forgotten can only join with an empty data directory.
+  public var forgetAfter: Duration?
   /// The cluster's keys, of at least 16 bytes. The first one is used for proofs, and all are
   /// accepted. To change a key without downtime, see ``Node/setKeys(_:)``.
   public var keys: [[UInt8]]
@@ -47,13 +58,17 @@ public struct NodeOptions: Sendable {
   /// node by node.
   public var timing = Timing.standard
   /// The engine that keeps the log. It must be the same for all nodes of a cluster. Unless it is
-  /// set, a node uses the engine of its data directory, and ``LogEngine/standard`` for a new one.
+  /// set, a node uses the engine of its data directory, or that of the cluster which it joins; a
+  /// founder uses ``LogEngine/standard``.
   /// With another engine than the directory's it doesn't start: see `aloft-node convert-log`.
   public var logEngine: LogEngine {
     get { chosenLogEngine ?? .standard }
     set { chosenLogEngine = newValue }
   }
   private var chosenLogEngine: LogEngine?
+  var isLogEngineChosen: Bool { chosenLogEngine != nil }
+  /// Called on the node's loop.
+  package var onDiskSpace: (@Sendable (DiskSpaceNews) -> Void)?
   /// The engine that a node with these options runs.
   package var logEngineInUse: LogEngine {
     chosenLogEngine ?? LogEngine(ofLogIn: NodeStore.logDirectory(in: data)) ?? .standard
@@ -70,6 +85,21 @@ public struct NodeOptions: Sendable {
   /// A snapshot of the log is made after this number of entries, where its size allows it: for
   /// tests. Nil for the log's default.
   package var snapshotEntries: UInt32?
+
+  /// Bytes that all sessions together may have: their states, names and events, and 256 for each.
+  /// Beyond it, writes that need more fail as `busy`; reads, closing and other writes go on.
+  ///
+  /// The process needs up to five times as much, and 128 MiB. With nil the limit follows by that
+  /// rule from the memory of its control group or machine. At least 1 MiB. Every node has all
+  /// sessions, and applies its own limit to its own slots: give all that of the smallest.
+  public var sessionMemoryMax: Int?
+  /// The limit that a node with these options has.
+  package var sessionMemoryInUse: Int {
+    let bytes: Int = sessionMemoryMax ?? MemoryBudget.sessions(within: MemoryBudget.process)
+    return max(SessionLimits.memoryBytesMin, bytes)
+  }
+  /// Connections of clients; nil for the listener's default.
+  package var clientsMax: Int?
 
   /// Limits for each principal, for the cluster's sessions and this node's clients.
   public var principalLimits = PrincipalLimits()
@@ -187,6 +217,7 @@ extension NodeOptions {
 
   var sessionLimits: SessionLimits {
     var limits = SessionLimits()
+    limits.memoryBytesMax = sessionMemoryInUse
     limits.sessionsPerPrincipalMax = principalLimits.sessions
     limits.bytesPerPrincipalMax = principalLimits.bytes
     return limits
@@ -194,6 +225,7 @@ extension NodeOptions {
 
   var clientListener: ClientListenerOptions {
     var options = ClientListenerOptions()
+    if let clientsMax { options.connectionsMax = clientsMax }
     options.perPrincipalMax = principalLimits.clients
     options.requestsPerPrincipalMax = max(1, principalLimits.requests)
     options.requestBytesPerPrincipalMax = max(1, principalLimits.requestBytes)

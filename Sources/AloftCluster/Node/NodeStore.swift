@@ -84,19 +84,20 @@ final class NodeStore {
     if try SmallFile.read(Self.displacedFile, in: directory, most: 1) != nil {
       throw NodeError(
         "\(directory) belongs to a second cluster, which this node founded while another one had "
-          + "it as a member: remove the directory and start the node with a seed of that cluster, "
+          + "it as a member: move it aside and start the node with a seed of that cluster, "
           + "or remove the file \(Self.displacedFile) from it to continue with the second one")
     }
     if try SmallFile.read(Self.departedFile, in: directory, most: 1) != nil {
       throw NodeError(
-        "the node of \(directory) has left its cluster for good: remove the directory, and it "
+        "the node of \(directory) has left its cluster for good: move it aside, and it "
           + "joins as a new node. If it was the last one, `aloft-node recover` saves the sessions")
     }
     guard let bytes = try SmallFile.read(Self.identityFile, in: directory, most: 64) else {
       if unsafe access("\(logDirectory)/\(MemberFile.name)", F_OK) == 0 {
         throw NodeError(
           "\(directory) has a log, but the file \(Self.identityFile) with the node's identity is "
-            + "missing: restore it, or remove the whole directory, and the node joins as a new one"
+            + "missing: restore it, or move the directory aside, and the node joins as a new one. "
+            + "If the others are lost, `aloft-node recover` saves its sessions"
         )
       }
       return nil
@@ -113,8 +114,8 @@ final class NodeStore {
       words[words.count - 1] == Self.sum(words), let id = UInt8(exactly: words[2])
     else {
       throw NodeError(
-        "\(directory)/\(Self.identityFile) is broken: remove the whole directory, and the node "
-          + "joins as a new one")
+        "\(directory)/\(Self.identityFile) is broken: move the directory aside, and the node "
+          + "joins as a new one. If the others are lost, `aloft-node recover` saves its sessions")
     }
     if words.count == 6 { forms = UInt8(clamping: words[4]) }
     guard forms <= Forms.newest else {
@@ -129,6 +130,29 @@ final class NodeStore {
   /// The identity is on the disk when this returns.
   func write(_ identity: NodeIdentity) throws(NodeError) {
     self.identity = identity
+    try write(identityBytes: encoded(identity))
+  }
+
+  /// Any thread: writes the result of `note`, which is on the disk when this returns.
+  func write(identityBytes bytes: [UInt8]) throws(NodeError) {
+    try SmallFile.write(bytes, to: Self.identityFile, in: directory)
+  }
+
+  /// The node has this identity from now on. Returns the bytes to be written; nil if it had it.
+  func note(_ identity: NodeIdentity) -> [UInt8]? {
+    guard identity != self.identity else { return nil }
+    self.identity = identity
+    return encoded(identity)
+  }
+
+  /// The same for the form of the directory's contents.
+  func note(forms: UInt8) -> [UInt8]? {
+    guard forms > self.forms, let identity else { return nil }
+    self.forms = forms
+    return encoded(identity)
+  }
+
+  private func encoded(_ identity: NodeIdentity) -> [UInt8] {
     var words = [
       Self.magic[forms == Forms.first ? 0 : 1], identity.cluster, UInt64(identity.id.rawValue),
       identity.incarnation.rawValue,
@@ -136,16 +160,12 @@ final class NodeStore {
     if forms > Forms.first { words.append(UInt64(forms)) }
     words.append(0)
     words[words.count - 1] = Self.sum(words)
-    let bytes = words.flatMap { word in (0..<8).map { UInt8(truncatingIfNeeded: word >> (8 * $0)) }
-    }
-    try SmallFile.write(bytes, to: Self.identityFile, in: directory)
+    return words.flatMap { word in (0..<8).map { UInt8(truncatingIfNeeded: word >> (8 * $0)) } }
   }
 
   /// The directory's contents have this form from now on.
   func write(forms: UInt8) throws(NodeError) {
-    guard forms > self.forms, let identity else { return }
-    self.forms = forms
-    try write(identity)
+    if let bytes: [UInt8] = note(forms: forms) { try write(identityBytes: bytes) }
   }
 
   /// The node has founded its cluster with the state of another one.
@@ -159,9 +179,9 @@ final class NodeStore {
     else { return }
     throw NodeError(
       "\(logDirectory) is missing or empty, and this node knows no other node that has its "
-        + "contents: if it is on another disk, mount that. If it is lost, remove \(directory), and "
-        + "restore a backup (`aloft-node restore`), or start from scratch. If there are other "
-        + "nodes, name one as a seed"
+        + "contents: if it is on another disk, mount that. If it is lost, move \(directory) "
+        + "aside, and restore a backup (`aloft-node restore`), or start from scratch. If there are "
+        + "other nodes, name one as a seed"
     )
   }
 

@@ -3,9 +3,9 @@ import AloftMembership
 
 /// A node's seeds, some of which may be host names: all addresses of a host are seeds.
 ///
-/// Names are resolved again as long as the node asks to be admitted, because machines and
-/// containers may start late, and restart with other addresses. On the node's loop, which never
-/// waits for a name server.
+/// Names are resolved again as long as the node asks to be admitted, or a member is down, because
+/// machines and containers may start late, and restart with other addresses. On the node's loop,
+/// which never waits for a name server.
 final class SeedNames {
   /// The pause between an answer and the next query, so that name servers aren't overloaded.
   private static let period: UInt64 = 1_000_000_000
@@ -29,6 +29,9 @@ final class SeedNames {
 
   func end() { unsafe node = nil }
 
+  /// The addresses that are known at present.
+  var addresses: [SocketAddress] { routes.all }
+
   /// Resolves the names, except for those that were resolved just now.
   func ask() {
     let now = ClusterNode.now()
@@ -48,9 +51,11 @@ final class SeedNames {
       routes.found(others, at: place)
       if routes.all != before { node.seedsChanged(from: before, to: routes.all) }
       let isAlone = "its name has no other address than this node's yet, and is resolved again"
+      guard node.core.isSeeking else { return }
       report(others.isEmpty ? .itself : nil, isAlone, name, at: place)
     // The addresses that were known may still be valid.
-    case .failed(let why): report(.unknownHost, why.description, name, at: place)
+    case .failed(let why):
+      if node.core.isSeeking { report(.unknownHost, why.description, name, at: place) }
     }
   }
 
@@ -58,13 +63,29 @@ final class SeedNames {
   private func report(
     _ reason: LinkRefusal?, _ why: String, _ name: SocketAddress, at place: Int
   ) {
-    guard let reason else { return problems[place] = nil }
+    guard let reason else {
+      problems[place] = nil
+      return
+    }
     guard problems.updateValue(why, forKey: place) != why, let node = unsafe node else { return }
     node.onEvent?(.refused(address: "\(name)", .init(reason: reason, why: why)))
   }
 }
 
 extension ClusterNode {
+  /// Called at each tick. While a member is down, all seeds are dialled: it may be back at another
+  /// address without its disk, and must learn of this cluster before it serves one of its own.
+  func followSeeds() {
+    guard let seedNames else { return }
+    let isMissing: Bool = core.isMember && core.state.members.contains { $0.status == .down }
+    if core.isSeeking || isMissing { seedNames.ask() }
+    guard isMissing || !searched.isEmpty else { return }
+    let former: Set<SocketAddress> = searched
+    searched = isMissing ? Set(seedNames.addresses) : []
+    for address in searched.subtracting(former) { links.connect(to: address) }
+    for address in former.subtracting(searched) { dialNoMore(address) }
+  }
+
   /// Whether this is an address of the node itself.
   func isOwn(_ seed: SocketAddress) -> Bool {
     NodeAddress.isOwn(seed, bound: address, told: options.advertise ?? address)

@@ -9,6 +9,12 @@ extension ClusterNode {
       return "the cluster has admitted this node, which is still fetching the sessions: allow it "
         + "more time to join"
     }
+    if let gathered: Int = core.gathered, let expected: Int = options.expectedNodes,
+      gathered > 1 || lastRefusal == nil
+    {
+      return "no cluster answers, and \(gathered) of the \(expected) nodes that found one are "
+        + "here: start the others, and check that the seeds lead to all of them"
+    }
     if linkStatistics.linksUp > 0 {
       return "other nodes answer, but none admits this node: check that a majority is up"
     }
@@ -56,8 +62,8 @@ extension CommandRefusal {
     case .unknownMember: "that node is no longer a member"
     case .unknownFormer:
       "the cluster doesn't know the incarnation in this data directory: the node has left or was "
-        + "forgotten, or the directory is an old copy or another cluster's. Remove it, and the "
-        + "node joins as a new one"
+        + "forgotten, or the directory is an old copy or another cluster's. Move it aside, and "
+        + "the node joins as a new one"
     case .wrongStatus: "the node's present state doesn't allow that: `members` shows it"
     case .ownsSlots: "the node still owns slots"
     case .staleBase: "the cluster has changed meanwhile; repeat the request"
@@ -77,6 +83,9 @@ extension RequestOutcome {
     case .refused(let reason): "the cluster refused: \(reason.text)"
     case .unknownName:
       "no member has that name, or it has left for good: `members` lists all"
+    case .needed:
+      "without this node fewer than two voters would be up, and replicated sessions would accept "
+        + "no writes: add a node first, or close those sessions. To end the cluster, stop its nodes"
     case .busy: "too many requests are under way, or the node is not a member"
     case .unknown: "no majority answered in time: it may be done now or later"
     }

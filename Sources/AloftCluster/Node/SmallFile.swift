@@ -90,7 +90,7 @@ final class LateFile: Sendable {
     self.directory = directory
   }
 
-  /// Must be called on the same thread as `finish`.
+  /// Must not be called at the same time as `finish`.
   func write(_ bytes: [UInt8]) {
     let isRunning = state.withLock { state in
       defer { state.next = bytes }

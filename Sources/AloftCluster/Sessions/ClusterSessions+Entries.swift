@@ -24,7 +24,7 @@ extension ClusterSessions {
     static let unknown: UInt8 = 4
   }
 
-  private static let entryTimeoutMs: UInt32 = 2_000
+  static let entryTimeoutMinMs: UInt32 = 2_000
 
   /// Sends the entries that are gathered, as far as more may be in flight.
   func sendEntries() {
@@ -60,7 +60,9 @@ extension ClusterSessions {
       returned(under: leadership)
       return failed(entry.sequence)
     }
-    log.propose(entry.bytes, token: Token.own(entry.sequence))
+    let token: UInt64 = Token.own(entry.sequence)
+    guard node.space.isLow else { return log.propose(entry.bytes, token: token) }
+    unsafe entry.bytes.withUnsafeBytes { unsafe node.propose(sessions: $0, token: token, to: log) }
   }
 
   private func failed(_ sequence: UInt64) {
@@ -75,7 +77,7 @@ extension ClusterSessions {
     let start = unsafe entry.bytes.withUnsafeBytes { bytes in
       unsafe node.links.call(
         to: id, stream: NodeStream.entries, kind: NodeKind.entry, bytes,
-        timeout: Self.entryTimeoutMs
+        timeout: entryTimeoutMs
       ) { [self] outcome in
         guard !hasStopped else { return }
         returned(under: leadership)
@@ -117,7 +119,7 @@ extension ClusterSessions {
     else { return refuse(call, EntryRefusal.notLeader) }
     forwardedMade += 1
     forwarded[forwardedMade] = call
-    unsafe log.propose(entry, token: Token.forwarded(forwardedMade))
+    unsafe node.propose(sessions: entry, token: Token.forwarded(forwardedMade), to: log)
   }
 
   private func refuse(_ call: IncomingCall, _ code: UInt8) {
@@ -189,7 +191,7 @@ extension ClusterSessions {
     var random = SystemRandomNumberGenerator()
     var entry = [LogEntryKind.sessionSecret]
     for _ in 0..<SessionKeys.secretBytes { entry.append(UInt8.random(in: 0...255, using: &random)) }
-    log.propose(entry, token: Token.secret)
+    unsafe entry.withUnsafeBytes { unsafe log.propose(essential: $0, token: Token.secret) }
   }
 
   func set(secret bytes: [UInt8]) {

@@ -46,6 +46,8 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
   @safe @exclusivity(unchecked) var forwarded: [UInt64: IncomingCall] = [:]
   @safe @exclusivity(unchecked) var forwardedMade: UInt64 = 0
   @safe @exclusivity(unchecked) var onTheirWay = 0
+  /// The time for the leader's verdict: more with slow disks.
+  @safe @exclusivity(unchecked) var entryTimeoutMs: UInt32 = ClusterSessions.entryTimeoutMinMs
   /// The link to the leader has no room.
   var isBlocked = false
   /// What this node knew at its last two ticks.
@@ -153,7 +155,7 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
     owner.voters = members.count { $0.role == .voter }
   }
 
-  /// That process has ended: it won't send anything any more.
+  /// That process has said that it serves nothing any more.
   func isGone(_ id: NodeID, _ incarnation: Incarnation) {
     owner.isGone(id, incarnation, now: ClusterNode.now())
     slotsMoved()

@@ -9,9 +9,11 @@ extension ClusterCore {
     guard isMember else {
       return propose(.admit(written(description), birth: birth, former: formerLife))
     }
-    raiseForms()
+    raiseForms(upTo: Forms.usual)
     convictTheDead()
+    sidelineTheAiling()
     seeOffTheLeaving()
+    forgetTheMissing()
     spreadSlots()
     changeLog()
     passOnLeadership()
@@ -23,17 +25,17 @@ extension ClusterCore {
   }
 
   /// Newer forms may be written once they are read by all members, including those that may rejoin.
-  private mutating func raiseForms() {
-    guard state.forms < description.forms else { return }
+  mutating func raiseForms(upTo wanted: UInt8) {
+    var lowest: UInt8 = min(description.forms, wanted)
+    guard state.forms < lowest else { return }
     let members = state.members.filter { $0.status != .left }
-    var lowest = description.forms
     var leases: [LeaseTerm] = []
     for member in members {
       let isSelf = member.id == identity.id
       let said =
         isSelf ? (description.forms, description.leaseMs) : duties.readers[member.incarnation]
       lowest = min(lowest, said?.0 ?? member.description.forms)
-      let leaseMs = said?.1 ?? member.description.leaseMs
+      let leaseMs = max(said?.1 ?? 0, member.description.leaseMs)
       leases.append(LeaseTerm(life: member.incarnation, milliseconds: leaseMs))
     }
     if lowest > state.forms { propose(.raiseForms(lowest, base: state.epoch, leases)) }
@@ -54,7 +56,8 @@ extension ClusterCore {
 
   /// The minimum number of milliseconds since a node's lease was last renewed.
   private func silence(of id: NodeID) -> UInt32 {
-    guard now >= votersChangedAt + 4 * options.lease,
+    let length: UInt64 = leaseLength(grantedMs: state[id]?.description.leaseMs ?? 0)
+    guard now >= votersChangedAt + 4 * length,
       let last = lease.lastGrant(to: id, voters: voters, selfID: identity.id)
     else { return 0 }
     return UInt32(clamping: (now - min(now, last)) / 1_000_000)
@@ -131,19 +134,19 @@ extension ClusterCore {
   /// Whether it has answered just now. A node that answered a while ago may be dead, and with one
   /// voter fewer there might be no majority any more.
   private func answers(_ id: NodeID) -> Bool {
-    lease.answers(id, within: 2) && !detector.isConvicted(id)
+    lease.answers(id, within: 2) && !detector.isConvicted(id) && !checkup.stalled.contains(id)
   }
 
-  /// A node that is about to leave, or is a witness, passes leadership to another node if there is
-  /// one.
+  /// A node that is about to leave, is a witness or ails passes leadership to another node if there
+  /// is one.
   private mutating func passOnLeadership() {
-    guard let own = state[identity.id], own.status != .up || own.description.role == .witness else {
-      return
-    }
+    guard let own = state[identity.id],
+      own.status != .up || own.description.role == .witness || checkup.ailments[own.id] != nil
+    else { return }
     if let at = duties.transferredAt, now < at + options.lease { return }
     let heir = state.members.first { member in
       member.status == .up && member.description.role != .witness && member.id != identity.id
-        && !detector.isSuspected(member.id)
+        && !detector.isSuspected(member.id) && !checkup.stalled.contains(member.id)
         && logMembers.contains(LogMember(id: member.id, role: .voter))
     }
     guard let heir else { return }

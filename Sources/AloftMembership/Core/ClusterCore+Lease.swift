@@ -3,19 +3,24 @@ extension ClusterCore {
 
   mutating func beatIfDue() {
     guard now >= lease.beatAt else { return }
-    let round = lease.begin(now: now, next: now + options.beatInterval)
+    let round = lease.begin(now: now, next: now + beatInterval)
     countAnswers()
     for (id, contact) in links.sorted(by: { $0.key < $1.key }) {
       // A node that is down according to the log gets no lease, whether it knows that or not.
-      let isCurrent = state.isCurrent(id, contact.incarnation)
+      // Nor does one whose death is proposed: that entry says when its last lease began.
+      let isCurrent =
+        state.isCurrent(id, contact.incarnation) && !duties.isConvicting(contact.incarnation)
       let echo = isCurrent ? lease.echo(to: id, contact.incarnation) : 0
-      send(.beat(term: term, round: round, echo: echo), to: id)
+      let addition: BeatAddition? = readsNotes(contact) ? .note(note(for: id)) : nil
+      send(.beat(term: term, round: round, echo: echo), to: id, adding: addition)
     }
   }
 
   private mutating func countAnswers() {
     let wasBacked = lease.isBacked
-    let isBacked = lease.count(voters: voters, selfID: identity.id, lease: options.lease)
+    let length: UInt64 = leaseLength(grantedMs: isMember ? grantedMs(to: identity.id) : 0)
+    let isBacked = lease.count(voters: voters, selfID: identity.id, lease: length)
+    if isBacked { lease.measureOwn(now: now) }
     // Until a majority has followed the leader, no node may accept requests: the others wait for
     // the news. A leader whose own incarnation is over won't accept requests anyway, so that can
     // wait.
@@ -32,14 +37,20 @@ extension ClusterCore {
     countAnswers()
   }
 
-  mutating func beatReceived(from node: NodeID, term: Term, round: UInt64, echo: UInt64) {
+  mutating func beatReceived(
+    from node: NodeID, term: Term, round: UInt64, echo: UInt64, note: HealthNote?
+  ) {
     guard !isLeader, term >= self.term else { return }
-    guard lease.beat(term, echo: echo, lease: options.lease, now: now) else { return }
+    let length: UInt64 = leaseLength(grantedMs: note?.leaseMs ?? 0)
+    guard lease.beat(term, echo: echo, lease: length, now: now) else { return }
+    health.told(note ?? HealthNote(), isMember: isMember || phase == .arriving, now: now)
     // A node that doesn't get the log, or not yet, learns the leader from this message.
     if leader == nil || term > self.term { leader = node }
     self.term = term
     let turned = lease.turned(now: now)
-    send(.beatAnswer(term: term, round: round, stamp: now, turned: turned), to: node)
+    send(
+      .beatAnswer(term: term, round: round, stamp: now, turned: turned), to: node,
+      adding: note == nil ? nil : .report(report))
     // A leader that doesn't know this yet gets it at once, and again later in case it was lost.
     if round % 16 == 1, state.forms < description.forms {
       send(introduction(isMember: true), to: node)

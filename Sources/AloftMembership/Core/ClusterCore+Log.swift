@@ -13,6 +13,9 @@ extension ClusterCore {
     {
       noteEnd(life, silentMs: silentMs)
     }
+    if applied.result == .done, case .depart(let life) = applied.proposal?.command {
+      noteEnd(life, silentMs: 0)
+    }
     if applied.result == .done { stateChanged(from: members, slotsEpoch: slotsEpoch) }
     guard let proposal = applied.proposal else { return }
     answerJoiner(proposal.command, applied.result)
@@ -53,6 +56,8 @@ extension ClusterCore {
     updateOwnLife()
     continueLeaving()
     announce(old)
+    updatePatience()
+    noteTheMissing()
     if state.slotsEpoch != slotsEpoch { act(.slotsChanged(state.slotsEpoch)) }
     updateLinks()
     duties.isDue = true
@@ -162,7 +167,11 @@ extension ClusterCore {
     if isSelf || term >= self.term { self.leader = leader }
     self.term = max(self.term, term)
     isLeader = isSelf
-    if wasLeader || isSelf { duties.reset(now: now) }
+    if wasLeader || isSelf {
+      duties.reset(now: now)
+      checkup = Checkup()
+      leaseLengths.interrupt()
+    }
     if wasLeader { lease.mayHaveFollowed(until: now) }
     // They ask again, and get an answer from the next leader.
     if wasLeader { joining.waiting = [:] }

@@ -2,6 +2,7 @@ extension ClusterCore {
   mutating func received(_ envelope: ClusterEnvelope, from source: MessageSource) {
     let sender = envelope.sender
     if isDisplaced(by: envelope) { return stop(.displaced) }
+    if sender.cluster != 0 { gathering = nil }
     // A node that is in no cluster yet sends 0; so does this node before it is admitted.
     let isOurs = sender.cluster == identity.cluster || sender.cluster == 0 || identity.cluster == 0
     guard isOurs else {
@@ -18,10 +19,16 @@ extension ClusterCore {
     case .redirected(let address): joining.redirect(to: address)
     case .notAdmitted(let refusal, let birth): notAdmitted(refusal, birth)
     case .beat(let term, let round, let echo):
-      beatReceived(from: sender.id, term: term, round: round, echo: echo)
+      var note: HealthNote?
+      if case .note(let added) = envelope.addition { note = added }
+      beatReceived(from: sender.id, term: term, round: round, echo: echo, note: note)
     case .beatAnswer(let term, let round, let stamp, let turned):
       duties.noteEpoch(envelope.epoch, of: sender)
+      if isLeader, case .report(let report) = envelope.addition {
+        checkup.note(report, of: sender.incarnation)
+      }
       beatAnswered(by: sender, term: term, round: round, stamp: stamp, turned: turned)
+    case .founding(let word): received(word, from: source)
     case .forward(let proposal): forwarded(proposal, by: sender)
     case .opinionRequest(let incarnation):
       guard state.fence(sender) == .passed else { return }
@@ -68,12 +75,14 @@ extension ClusterCore {
     switch envelope.message {
     case .joinRequest, .forward, .beat, .beatAnswer, .opinionRequest:
       reply(.over(envelope.sender.incarnation), to: source)
-    case .admitted, .redirected, .notAdmitted, .opinion, .over, .introduction: break
+    case .founding, .admitted, .redirected, .notAdmitted, .opinion, .over, .introduction: break
     }
   }
 
-  mutating func send(_ message: ClusterMessage, to id: NodeID) {
-    act(.send(to: id, envelope(message)))
+  mutating func send(_ message: ClusterMessage, to id: NodeID, adding: BeatAddition? = nil) {
+    var envelope: ClusterEnvelope = envelope(message)
+    envelope.addition = adding
+    act(.send(to: id, envelope))
   }
 
   mutating func reply(_ message: ClusterMessage, to source: MessageSource) {

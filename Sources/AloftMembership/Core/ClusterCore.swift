@@ -62,8 +62,16 @@ package struct ClusterCore {
   /// It founds, or has founded, a cluster with the state of another one. Once it has begun, it
   /// doesn't end because a node of that cluster has it as a member.
   package var isRestored = false
+  /// Set before it starts: if it is to join and no cluster answers, this number of empty nodes
+  /// founds one; see `Gathering`.
+  package var expected: UInt8?
+  /// This process has begun a cluster from nothing.
+  package internal(set) var hasFounded: Bool = false
+  /// Set before it starts: as a leader it forgets members that have been down for this time.
+  package var forgetAfter: UInt64?
   /// Sessions by slot, or empty; a leader uses them to balance slots.
   package var slotLoads: [UInt32] = []
+  package var progress: LogProgress = LogProgress()
 
   var phase = Phase.new
   var now: UInt64 = 0
@@ -75,11 +83,17 @@ package struct ClusterCore {
   /// The random number of this attempt to join; see `Member.birth`.
   var birth: UInt64 = 0
   var joining: Joining
+  /// Nil unless it may still found a cluster with other empty nodes.
+  var gathering: Gathering?
+  var downSince: [Incarnation: UInt64] = [:]
   var detector: FailureDetector
   var lease = LeaderLease()
   /// When this node last learned that the log's voters have changed.
   var votersChangedAt: UInt64 = 0
   var duties = Duties()
+  var health: OwnHealth = OwnHealth()
+  var checkup: Checkup = Checkup()
+  var leaseLengths: LeaseLengths = LeaseLengths()
   var requests = Requests()
   /// Whether this node's program wants it to leave, since its process started.
   var leaving = Leaving()
@@ -130,7 +144,9 @@ package struct ClusterCore {
     case .linkDown(let id, let incarnation): detector.linkDown(id, incarnation)
     case .probed(let id, let incarnation, let result): detector.probed(id, incarnation, result)
     case .heard(let id, let incarnation): detector.heard(id, incarnation, now: now)
-    case .seeds(let seeds): joining.seeds = seeds
+    case .seeds(let seeds):
+      if !seeds.allSatisfy(joining.seeds.contains) { gathering?.waitAgain() }
+      joining.seeds = seeds
     case .delayed(let delay): detector.delayed(by: delay)
     case .received(let source, let envelope): received(envelope, from: source)
     case .applied(let index, let entry): applied(index, entry)
@@ -164,13 +180,9 @@ package struct ClusterCore {
     birth = random.next()
     lease.mayHaveFollowed(until: now)
     switch start {
-    case .found:
-      identity = NodeIdentity(
-        cluster: random.next() | 1, id: NodeID(rawValue: 1), incarnation: Incarnation(rawValue: 0))
-      enter(.returning)
-      act(.keep(identity))
-      act(.startLog(identity, isFounder: true))
+    case .found: found()
     case .join:
+      if let expected { gathering = Gathering(description, expected: expected, birth: birth) }
       enter(.joining)
       askToJoin()
     case .resume(let identity, let contacts, _):
@@ -190,6 +202,8 @@ package struct ClusterCore {
     if phase == .new, start.isFounding, incarnation.rawValue != 0 {
       return stop(isRestored ? .formerClusterLives : .displaced)
     }
+    // Only a node of a cluster has a number.
+    gathering = nil
     detector.linkUp(id, incarnation, now: now)
   }
 
@@ -220,7 +234,9 @@ package struct ClusterCore {
     }
     lastTick = now
     detector.tick(now: now)
-    if isSeeking { askToJoin() }
+    checkHealth()
+    if isSeeking, !isConvalescent { askToJoin() }
+    gather()
     retryRequests()
     duties.isDue = isLeader
   }

@@ -9,7 +9,7 @@ package enum MessageSource: Hashable, Sendable {
 package enum ProbeResult: Hashable, Sendable {
   /// A process listens there.
   case accepted
-  /// No process listens there: the node's process has ended.
+  /// The node's process has ended, or a firewall or proxy refuses in its place.
   case refused
   /// No answer, or an error that says nothing about the process.
   case unknown
@@ -70,6 +70,8 @@ package enum RequestOutcome: Hashable, Sendable {
   case refused(CommandRefusal)
   /// The cluster has no node of that name.
   case unknownName
+  /// The node doesn't leave, because writes need its vote.
+  case needed
   /// Too many requests are under way, or this node isn't a member yet: certainly not done.
   case busy
   /// No answer came in time: it may be done, or may still be done later.

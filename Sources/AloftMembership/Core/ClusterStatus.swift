@@ -13,6 +13,26 @@ package struct ClusterStatus: Hashable, Sendable {
   package var suspects: [NodeID]
   /// The number of slots, by number of the node that owns them.
   package var slotCounts: [Int]
+  /// Why this node can't do its work; nil if it can.
+  package var ailment: Ailment?
+  /// Members that make no progress, as far as this node knows.
+  package var stalled: [NodeID] = []
+
+  /// Why this node should get no requests; nil if it should.
+  package var unreadiness: String? {
+    if let ailment { return ailment.sentence }
+    guard isMember else { return "not a member yet" }
+    guard isAccepting else { return "no majority is in reach" }
+    if members.contains(where: { $0.id == identity.id && $0.isDraining }) { return "draining" }
+    let voters: [NodeID] = roles.filter { $0.value == .voter }.map(\.key)
+    if !voters.isEmpty, 2 * voters.count(where: stalled.contains) >= voters.count {
+      return "no majority of the voters writes the log"
+    }
+    if voters.count < 2, members.count(where: \.mayVote) >= 3 {
+      return "replicated sessions are refused until a second node has a vote"
+    }
+    return nil
+  }
 }
 
 extension ClusterCore {
@@ -22,10 +42,12 @@ extension ClusterCore {
   package func status(now: UInt64) -> ClusterStatus {
     var roles: [NodeID: LogRole] = [:]
     for member in logMembers { roles[member.id] = member.role }
+    let ailment: Ailment? = ailment(now: now)
     return ClusterStatus(
       identity: identity, isMember: isMember, isAccepting: accepts(now: now), leader: leader,
       term: term, epoch: state.epoch, members: state.members, roles: roles,
       suspects: state.members.map(\.id).filter { detector.isSuspected($0) },
-      slotCounts: state.slots.counts)
+      slotCounts: state.slots.counts, ailment: ailment,
+      stalled: health.stalled + (ailment == nil ? [] : [identity.id]))
   }
 }

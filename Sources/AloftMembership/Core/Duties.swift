@@ -44,6 +44,15 @@ struct Duties {
     }
   }
 
+  var areLeasesUnderWay: Bool {
+    proposals.values.contains {
+      switch $0.command {
+      case .setLeases, .raiseForms: true
+      default: false
+      }
+    }
+  }
+
   var areSlotsUnderWay: Bool {
     proposals.values.contains {
       if case .assignSlots = $0.command { true } else { false }

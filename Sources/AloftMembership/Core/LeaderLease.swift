@@ -14,7 +14,7 @@
 /// them.
 struct LeaderLease {
   /// The number of rounds that are remembered. A round that is backed later grants nothing.
-  private static let length: UInt64 = 32
+  private static let length: UInt64 = 128
 
   private struct Follower {
     var incarnation: Incarnation
@@ -22,6 +22,8 @@ struct LeaderLease {
     var stamp: UInt64 = 0
     /// When its last answer came.
     var heardAt: UInt64 = 0
+    /// The round that was the last one then.
+    var heardIn: UInt64 = 0
     /// When it last followed a leader of an earlier term, or was one.
     var turnedAt: UInt64 = 0
     /// The node's stamp at the start of each of the last rounds, by round modulo their number.
@@ -32,6 +34,7 @@ struct LeaderLease {
   private(set) var until: UInt64 = 0
   /// On a leader, when the next heartbeat is due.
   var beatAt: UInt64 = 0
+  private(set) var need: LeaseNeed = LeaseNeed()
   private(set) var round: UInt64 = 0
   private var backed: UInt64 = 0
   private var term = Term(rawValue: 0)
@@ -79,7 +82,7 @@ struct LeaderLease {
     }
     follower.answered = max(follower.answered, round)
     follower.stamp = max(follower.stamp, stamp)
-    follower.heardAt = now
+    (follower.heardAt, follower.heardIn) = (now, self.round)
     follower.turnedAt = now - min(turned, now)
     followers[sender.id] = follower
   }
@@ -95,6 +98,11 @@ struct LeaderLease {
     backed = majority
     if round - backed < Self.length { until = max(until, begun[Self.place(backed)] + lease) }
     return true
+  }
+
+  /// More rounds are backed than before.
+  mutating func measureOwn(now: UInt64) {
+    if round - backed < Self.length { need.renewed(from: begun[Self.place(backed)], now: now) }
   }
 
   /// The time since which no leader can have granted a lease to a node; nil while it isn't known.
@@ -121,10 +129,11 @@ struct LeaderLease {
     return follower.stamps[Self.place(backed)]
   }
 
-  /// Whether a node, in any incarnation, has answered one of the last rounds.
+  /// Whether a node, in any incarnation, has answered during the last rounds. From far away that
+  /// is the answer to an earlier one.
   func answers(_ id: NodeID, within rounds: UInt64) -> Bool {
     guard let follower = followers[id], follower.answered > 0 else { return false }
-    return follower.answered + rounds > round
+    return follower.heardIn + rounds > round
   }
 
   /// It was declared dead: its earlier answers don't count any more.
@@ -137,7 +146,9 @@ struct LeaderLease {
     guard term >= self.term else { return false }
     turn(to: term)
     followedAt = now
-    if echo > 0 { until = max(until, echo + lease) }
+    guard echo > 0 else { return true }
+    until = max(until, echo + lease)
+    need.renewed(from: echo, now: now)
     return true
   }
 
@@ -149,11 +160,15 @@ struct LeaderLease {
     guard term > self.term else { return }
     self.term = term
     turnedAt = followedAt
+    need.interrupt()
   }
 
   /// How long ago this node turned away from all leaders before the present one.
   func turned(now: UInt64) -> UInt64 { now - min(now, turnedAt) }
 
   /// A lease ends with the incarnation to which it was granted.
-  mutating func end() { until = 0 }
+  mutating func end() {
+    until = 0
+    need.interrupt()
+  }
 }

@@ -5,6 +5,9 @@
 /// because fewer voters would have to return otherwise; then it is the first to lose its vote.
 /// Reducing an odd number of voters by one leaves the majority as large as before, so that costs
 /// nothing. Adding one would make the majority larger, and the death of one more node could end it.
+///
+/// Two voters are never reduced to one while both may vote, because replicated sessions accept no
+/// write with one. When nothing else is to be done, votes move from full zones to emptier ones.
 struct LogPlan {
   let members: [Member]
   let log: [LogMember]
@@ -20,7 +23,7 @@ struct LogPlan {
 
   /// The next step; nil when the configuration is as it should be.
   var next: LogChange? {
-    arrival ?? exchange ?? surplus ?? removal
+    arrival ?? exchange ?? surplus ?? removal ?? spread
   }
 
   private func role(_ id: NodeID) -> LogRole? { log.first { $0.id == id }?.role }
@@ -35,6 +38,7 @@ struct LogPlan {
       member.mayVote || member.status == .down && role(member.id) == .voter
     }
     let most = max(1, min(votersMax, eligible))
+    if most == 2, voters.count >= 2 { return 2 }
     return most % 2 == 1 ? most : most - 1
   }
 
@@ -79,8 +83,39 @@ struct LogPlan {
     guard voters.count > target else { return nil }
     if let dismissal = dismissal(where: { _ in true }) { return dismissal }
     guard upVoters.count > target else { return nil }
-    let least = upVoters.last { $0.id != leader && isBorne(without: $0.id) }
-    return least.map { .assign($0.id, role: .standby) }
+    func rank(_ member: Member) -> (Int, Int, Int, NodeID) {
+      let isWitness: Bool = member.description.role == .witness
+      return (votes(beside: member), isHeard(member) ? 0 : 1, isWitness ? 0 : 1, member.id)
+    }
+    let able: [Member] = upVoters.filter { $0.id != leader && isBorne(without: $0.id) }
+    guard let least: Member = able.max(by: { rank($0) < rank($1) }) else { return nil }
+    // A silent voter is heard again, or declared dead: until then no sound one gives up its vote.
+    guard !isHeard(least) || upVoters.allSatisfy(isHeard) else { return nil }
+    return .assign(least.id, role: .standby)
+  }
+
+  /// The first half of a move: a vote for a zone that has at least two fewer than another one.
+  /// `surplus` then takes one from the fullest zone. Each move lowers the sum of the squares of the
+  /// zones' votes, so moves come to an end; and with all voters up, one more costs nothing.
+  private var spread: LogChange? {
+    let up: [Member] = upVoters
+    guard voters.count == target, up.count == target, up.allSatisfy(isHeard),
+      let fullest: Int = up.map(votes(beside:)).max(),
+      members.contains(where: { $0.description.zone != up[0].description.zone }),
+      let next: Member = candidates.first(where: { votes(beside: $0) + 2 <= fullest })
+    else { return nil }
+    return .assign(next.id, role: .voter)
+  }
+
+  /// The living voters in a member's zone.
+  private func votes(beside member: Member) -> Int {
+    members.count {
+      $0.description.zone == member.description.zone && $0.mayVote && role($0.id) == .voter
+    }
+  }
+
+  private func isHeard(_ member: Member) -> Bool {
+    member.id == leader || heard.contains(member.id)
   }
 
   /// Voters that can't use their vote, or won't for long: first those that won't return, then those

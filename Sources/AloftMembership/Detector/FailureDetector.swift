@@ -36,6 +36,8 @@ package struct FailureDetector: Sendable {
     /// The last link was closed, and there is no other yet.
     var isClosed = false
     var phase = Phase.fine
+    /// Added to the time-outs for this peer.
+    var patience: UInt64 = 0
     /// The number of peers that were asked.
     var asked = 0
     var askedAt: UInt64 = 0
@@ -84,6 +86,17 @@ package struct FailureDetector: Sendable {
     return true
   }
 
+  /// The peers that are suspected or convicted.
+  var suspects: [Incarnation] {
+    peers.compactMap { if case .fine = $0.phase { nil } else { $0.incarnation } }
+  }
+
+  /// Lengthens the time-outs for a peer that is far or slow.
+  mutating func setPatience(_ patience: UInt64, for id: NodeID) {
+    guard let position: Int = peers.firstIndex(where: { $0.id == id }) else { return }
+    peers[position].patience = patience
+  }
+
   package func isConvicted(_ id: NodeID) -> Bool {
     guard let peer = peers.first(where: { $0.id == id }) else { return false }
     if case .declaredDead = peer.phase { return true }
@@ -94,7 +107,8 @@ package struct FailureDetector: Sendable {
   package func hears(_ incarnation: Incarnation, now: UInt64) -> Bool {
     guard let peer = peers.first(where: { $0.incarnation == incarnation }) else { return false }
     if case .declaredDead = peer.phase { return false }
-    return now < peer.heardAt + options.suspectAfter && !(peer.isClosed && !peer.isLinked)
+    return now < peer.heardAt + options.suspectAfter + peer.patience
+      && !(peer.isClosed && !peer.isLinked)
   }
 
   // MARK: Events
@@ -189,7 +203,8 @@ package struct FailureDetector: Sendable {
     for position in peers.indices {
       switch peers[position].phase {
       case .fine:
-        guard now >= peers[position].heardAt + silenceMax else { continue }
+        let patience: UInt64 = peers[position].patience
+        guard now >= peers[position].heardAt + silenceMax + patience else { continue }
         peers[position].phase = .suspected(since: now)
         verdicts.append(.suspect(peers[position].id))
         ask(position, now: now)
@@ -223,9 +238,10 @@ package struct FailureDetector: Sendable {
       // this node is the one that is cut off.
       let isComplete = peer.silentOpinions >= peer.asked
       let isEnough = 2 * peer.silentOpinions >= peer.asked
-      guard isComplete && waited > 0 || isEnough && waited >= options.opinionWait else {
+      let wait: UInt64 = options.opinionWait + peer.patience
+      guard isComplete && waited > 0 || isEnough && waited >= wait else {
         // Questions or answers may have been lost.
-        if now >= peers[position].askedAt + options.opinionWait { ask(position, now: now) }
+        if now >= peers[position].askedAt + wait { ask(position, now: now) }
         return
       }
     }

@@ -6,6 +6,8 @@ extension ClusterEnvelope {
     case admitted, redirected, notAdmitted, forward, beat, beatAnswer, opinionRequest, opinion, over
     // Nodes of version 0.1 ignore these.
     case introduction, joinRequestWhole
+    // Nodes without the option to expect others ignore this.
+    case founding = 32
   }
 
   /// The form in which it is sent.
@@ -15,6 +17,7 @@ extension ClusterEnvelope {
     sender.write(&writer)
     writer.put(epoch)
     write(message, to: &writer)
+    addition?.write(&writer)
     return writer.take()
   }
 
@@ -39,6 +42,9 @@ extension ClusterEnvelope {
       put(.notAdmitted)
       writer.put(refusal.rawValue)
       writer.put(birth)
+    case .founding(let word):
+      put(.founding)
+      word.write(&writer)
     case .forward(let proposal):
       put(.forward)
       writer.put(proposal.bytes)
@@ -80,6 +86,7 @@ extension ClusterEnvelope {
     sender = try NodeIdentity(&reader)
     epoch = try reader.epoch()
     message = try Self.message(&reader)
+    addition = try BeatAddition.read(&reader, behind: message)
     try reader.end()
   }
 
@@ -97,6 +104,7 @@ extension ClusterEnvelope {
     case .redirected: .redirected(address: try reader.text())
     case .notAdmitted:
       .notAdmitted(try reader.value(CommandRefusal.self), birth: try reader.long())
+    case .founding: .founding(try FoundingWord(&reader))
     case .forward: .forward(try ClusterProposal(bytes: try reader.block()))
     case .beat:
       .beat(

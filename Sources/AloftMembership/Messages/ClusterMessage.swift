@@ -11,6 +11,8 @@ package enum ClusterMessage: Hashable, Sendable {
   /// The node that sent `birth` can't be admitted. The reason may pass only if it is `nameTaken` or
   /// `wrongStatus`.
   case notAdmitted(CommandRefusal, birth: UInt64)
+  /// Between empty nodes that expect to found a cluster. Earlier versions ignore this.
+  case founding(FoundingWord)
   /// Asks the leader to propose this.
   case forward(ClusterProposal)
   /// The heartbeat of this term's leader. `echo` is a stamp of the receiver that arrived before the
@@ -51,4 +53,6 @@ package struct ClusterEnvelope: Hashable, Sendable {
   package var sender: NodeIdentity
   package var epoch: Epoch
   package var message: ClusterMessage
+  /// Only for a receiver that is known to read it.
+  var addition: BeatAddition?
 }

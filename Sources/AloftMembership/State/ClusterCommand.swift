@@ -28,6 +28,8 @@ package enum ClusterCommand: Hashable, Sendable {
   /// From now on, entries, snapshots and messages may have this form, provided that the state is
   /// still that of epoch `base`, whose members all read it. Also sets the members' leases.
   case raiseForms(UInt8, base: Epoch, [LeaseTerm])
+  /// Members' leases get these lengths, provided that the state is still that of epoch `base`.
+  case setLeases(base: Epoch, [LeaseTerm])
 
   /// Changes nothing, in the first form: no cluster's state has epoch 0.
   static let barrier = ClusterCommand.assignSlots(base: Epoch(rawValue: 0), [])

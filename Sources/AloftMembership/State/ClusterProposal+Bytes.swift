@@ -14,6 +14,8 @@ extension ClusterProposal {
     case admit, declareDead, leave, depart, forget, setDraining, setWeight, assignSlots
     // From form 2 on.
     case raiseForms, admitWhole
+    // From form 3 on.
+    case setLeases
   }
 
   /// The entry for the log.
@@ -65,11 +67,19 @@ extension ClusterProposal {
       put(.raiseForms)
       writer.put(form)
       writer.put(base)
-      writer.put(UInt16(leases.count))
-      for lease in leases {
-        writer.put(lease.life)
-        writer.put(lease.milliseconds)
-      }
+      write(leases, to: &writer)
+    case .setLeases(let base, let leases):
+      put(.setLeases)
+      writer.put(base)
+      write(leases, to: &writer)
+    }
+  }
+
+  private func write(_ leases: [LeaseTerm], to writer: inout ByteWriter) {
+    writer.put(UInt16(leases.count))
+    for lease in leases {
+      writer.put(lease.life)
+      writer.put(lease.milliseconds)
     }
   }
 
@@ -109,6 +119,7 @@ extension ClusterProposal {
     case .assignSlots: .assignSlots(base: try reader.epoch(), try runs(&reader))
     case .raiseForms:
       .raiseForms(try reader.byte(), base: try reader.epoch(), try leases(&reader))
+    case .setLeases: .setLeases(base: try reader.epoch(), try leases(&reader))
     }
   }
 

@@ -19,6 +19,7 @@ extension ClusterState {
       defer { members[position].description.weight = weight }
       return members[position].description.weight != weight
     case .assignSlots(let base, let runs): return try assign(runs, base: base, index: index)
+    case .setLeases(let base, let leases): return try setLeases(leases, base: base)
     // `raise` handles it, because it isn't a node's request.
     case .raiseForms: throw .malformed
     }

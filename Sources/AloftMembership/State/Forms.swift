@@ -6,8 +6,11 @@
 package enum Forms {
   /// The form that nodes of version 0.1 read, which don't report it.
   package static let first: UInt8 = 1
-  /// 2: members have leases of their own; snapshots contain their form.
-  package static let newest: UInt8 = 2
+  /// Members have leases of their own; snapshots contain their form. Written as soon as possible.
+  package static let usual: UInt8 = 2
+  /// The lengths of leases change. Written only once a member needs a longer one.
+  package static let paced: UInt8 = 3
+  package static let newest: UInt8 = paced
 }
 
 /// How long an incarnation of a node goes on accepting requests without a majority, in

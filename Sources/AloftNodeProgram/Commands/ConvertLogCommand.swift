@@ -8,7 +8,7 @@ struct ConvertLogCommand: ParsableCommand {
     abstract: "Converts the log of a stopped node from libraft's format to the engine aloft's.",
     discussion: """
       All nodes of a cluster must have the same engine: stop them all, run this for each, and \
-      start them with --log-engine aloft.
+      start them again, without --log-engine libraft.
       """)
 
   @Option(help: "The node's data directory.") var data: String
@@ -24,6 +24,7 @@ struct ConvertLogCommand: ParsableCommand {
     }
     Output.standard.say(
       "done: start the node with --log-engine aloft. The old log is in "
-        + "\(LogConversion.former(data + "/log")); remove it when the node works.")
+        + "\(LogConversion.former(data + "/log")); keep it until the cluster works, and has a "
+        + "backup.")
   }
 }

@@ -1,7 +1,7 @@
-import AloftText
 import Aloft
 import AloftCluster
 import AloftNode
+import AloftText
 import ArgumentParser
 import Glibc
 
@@ -24,6 +24,12 @@ struct RunCommand: AsyncParsableCommand {
   @Flag(help: "Founds a cluster, if its data directory belongs to none: for the first node.")
   var found = false
   @Flag(help: "Never founds a cluster: for all nodes but the first.") var joinOnly = false
+  @Option(help: "Founds a cluster when this many empty nodes see each other and none answers.")
+  var expect: String?
+  @Flag(help: "Leaves the cluster for good at SIGTERM or SIGINT: for nodes that don't return.")
+  var leaveAtStop = false
+  @Option(help: "Forgets members without slots or a vote that are down for this long: 10m, 24h.")
+  var forgetAfter: String?
   @Option(
     help: "A file with the cluster's keys, one per line; the first is used, all are accepted.")
   var keyFile: String?
@@ -37,7 +43,7 @@ struct RunCommand: AsyncParsableCommand {
   @Option(
     help: """
       libraft or aloft: the engine that keeps the log, the same on all nodes. Default: that of the \
-      data directory.
+      data directory, or of the cluster that the node joins.
       """)
   var logEngine: String?
   @Option(help: "The control socket's path, for the other commands. By default one is chosen.")
@@ -50,6 +56,11 @@ struct RunCommand: AsyncParsableCommand {
   var metricsListen: String?
   @Option(help: "Limits for each principal, such as clients=500,requests=1000.")
   var principalLimits: String?
+  @Option(help: "Connections of clients. Default: 131072, or what the descriptor limit allows.")
+  var connections: String?
+  @Option(
+    help: "Memory for all sessions, such as 512MiB. Default: about a fifth of what it may use.")
+  var sessionMemory: String?
   @Option(help: "text or json: the format of the log, on standard error.")
   var log: String?
   @Option(help: "debug, info, notice, warning, error or critical: the lowest level that is logged.")
@@ -59,7 +70,7 @@ struct RunCommand: AsyncParsableCommand {
 
   func run() async throws {
     let (options, signals) = (try checked().resolved(), Signals())
-    try signals.trap()
+    try signals.trap(leavesFirst: options.leavesAtStop)
     let process = try NodeProcess(options, signals)
     process.limitTimeToStop()
     try await process.run()
@@ -92,7 +103,9 @@ struct RunCommand: AsyncParsableCommand {
         try address($0, "metrics-listen", orPath: true)
       },
       control: controlPath(settings).map { SocketAddress(unixPath: $0) }, log: log,
-      joinLimit: joinLimit, notices: settings.notices)
+      joinLimit: joinLimit,
+      leavesAtStop: try leaveAtStop || flag(settings, "leave-at-stop"),
+      notices: settings.notices)
   }
 
   private func controlPath(_ settings: Settings) -> String? {
@@ -167,6 +180,7 @@ struct RunCommand: AsyncParsableCommand {
     }
     options.founding = try founding(settings)
     options.seeds = try seedAddresses(settings, data, options.founding)
+    try readMembership(settings, into: &options)
     options.cluster = cluster ?? settings["cluster"] ?? options.cluster
     options.zone = zone ?? settings["zone"] ?? ""
     options.weight = try number(weight ?? settings["weight"] ?? "100", "weight", 0...UInt16.max)
@@ -184,6 +198,7 @@ struct RunCommand: AsyncParsableCommand {
     options.plaintextOffLoopback =
       try plaintextOffLoopback || flag(settings, "plaintext-off-loopback")
     options.tls = try secrets.tls()
+    try readLimits(settings, into: &options)
     let limits = principalLimits ?? settings["principal-limits"]
     if let limits {
       do {
@@ -195,12 +210,40 @@ struct RunCommand: AsyncParsableCommand {
     return options
   }
 
+  private func readLimits(_ settings: Settings, into options: inout NodeOptions) throws {
+    if let text: String = connections ?? settings["connections"] {
+      options.clientsMax = try number(text, "connections", 1...1_000_000)
+    }
+    guard let text: String = sessionMemory ?? settings["session-memory"] else { return }
+    guard let bytes: Int = Written.bytes(text), bytes >= 1 << 20 else {
+      throw UserError(
+        "session-memory must be a size of at least 1MiB, such as 512MiB or 2GiB, not `\(text)`")
+    }
+    options.sessionMemoryMax = bytes
+  }
+
   private func flag(_ settings: Settings, _ name: String) throws -> Bool {
     let text = settings[name] ?? "no"
     guard let value = Written.flag(text) else {
       throw UserError("\(name) must be yes or no, not `\(text)`")
     }
     return value
+  }
+
+  private func readMembership(_ settings: Settings, into options: inout NodeOptions) throws {
+    if let text: String = forgetAfter ?? settings["forget-after"] {
+      guard let time: Duration = Written.duration(text, unit: .seconds(1)), time > .zero else {
+        throw UserError("forget-after must be a time such as 10m or 24h, not `\(text)`")
+      }
+      options.forgetAfter = time
+    }
+    guard let text: String = expect ?? settings["expect"] else { return }
+    options.expectedNodes = try number(text, "expect", 2...254)
+    do throws(NodeError) {
+      try options.checkMembership()
+    } catch {
+      throw UserError("expect: \(error)")
+    }
   }
 
   private func founding(_ settings: Settings) throws -> NodeOptions.Founding {

@@ -34,6 +34,11 @@ final class ControlServer: Sendable {
     _ manager: ServiceManager
   ) async throws {
     if let descriptor = manager.sockets["control"] {
+      if let why: String = SocketAccess.openness(of: descriptor) {
+        options.log.write(
+          .warning, "every user can use the control socket, and read all sessions through it",
+          [("why", why)])
+      }
       _ = try await runtime.listen(inherited: descriptor, handler: handler)
     } else if let control = options.control {
       if let file = try file(control, "control") {

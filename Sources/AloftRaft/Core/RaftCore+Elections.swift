@@ -30,10 +30,11 @@ extension RaftCore {
     now = time
     guard role == .leader else {
       if now < electionAt { return }
+      if isSaving, leader == nil, !faults.has(.fixedTimeouts) { return resetElection() }
       return mayStand ? campaign(isTrial: true) : loseLeader()
     }
     let isFollowed = members.isMajority {
-      $0 == id || now < max(answer(of: $0), ledAt) + 2 * pace.election
+      $0 == id || now < max(answer(of: $0) + 2 * pace.election, ledAt + 2 * timeout)
     }
     if !isFollowed, !faults.has(.leadsAlone) { return follow(term: term) }
     if let successor, now >= successor.until { self.successor = nil }
@@ -61,11 +62,13 @@ extension RaftCore {
     electionAt = now + 10_000_000 + 40_000_000 * UInt64(place)
   }
 
-  mutating func resetElection() {
+  /// - Parameter time: the least time to wait, if it isn't the configured one.
+  mutating func resetElection(_ time: UInt64? = nil) {
+    let time: UInt64 = time ?? pace.election
     random ^= random << 13
     random ^= random >> 7
     random ^= random << 17
-    electionAt = now + pace.election + random % pace.election
+    electionAt = now + time + random % time
   }
 
   mutating func loseLeader() {
@@ -85,8 +88,11 @@ extension RaftCore {
     if !isTrial {
       (pledge.term, matched) = (term + 1, committed)
       save(vote: id)
+      times.stood()
     }
-    votes = [id]
+    if isTrial { times.asked(now: now) }
+    if isTrial { votes = [id] } else { ballots = [id] }
+    if faults.has(.fixedTimeouts), isTrial { ballots = [] }
     let claim = faults.has(.claimsUnwritten) ? log.last : max(stored, log.base)
     let question = RaftMessage.ask(
       last: claim, lastTerm: log.term(at: claim) ?? 0, isTrial: isTrial, isForced: isForced)
@@ -95,8 +101,8 @@ extension RaftCore {
   }
 
   private mutating func countVotes() {
-    guard members.isMajority({ votes.contains($0) }) else { return }
-    if role == .trial { campaign(isTrial: false) } else { lead() }
+    if !ballots.isEmpty, members.isMajority({ ballots.contains($0) }) { return lead() }
+    if role == .trial, members.isMajority({ votes.contains($0) }) { campaign(isTrial: false) }
   }
 
   mutating func follow(term: UInt64) {
@@ -106,6 +112,7 @@ extension RaftCore {
     }
     if role == .leader { matched = committed }
     (role, successor, isReady, peers) = (.follower, nil, false, [])
+    ballots = []
     loseLeader()
   }
 
@@ -124,11 +131,14 @@ extension RaftCore {
     if isTrial {
       // A trial asks about the term after the candidate's.
       isGranted = isGranted && term >= self.term
+      // Over a long link two trials cross, and both candidates would vote for themselves.
+      let isAhead: Bool = (lastTerm, last) > (log.lastTerm, log.last) || node < id
+      if isGranted, role == .trial, isAhead { votes = [] }
     } else {
       let isFree = pledge.vote.rawValue == 0 || pledge.vote == node || faults.has(.votesTwice)
       isGranted = isGranted && term == self.term && isFree
       if isGranted, pledge.vote != node { save(vote: node) }
-      if isGranted { resetElection() }
+      if isGranted { resetElection(timeout) }
     }
     let isTold = isGranted || faults.has(.refusalHidesTerm) && isTrial
     send(.vote(isGranted: isGranted, isTrial: isTrial), to: node, in: isTold ? term : self.term)
@@ -145,8 +155,12 @@ extension RaftCore {
       asked(by: node, term, last, lastTerm, isTrial: isTrial, isForced: isForced)
     case .vote(let isGranted, let isTrial):
       if term > self.term { return follow(term: term) }
-      guard isGranted, term == self.term, role == (isTrial ? .trial : .candidate) else { return }
-      if !votes.contains(node) { votes.append(node) }
+      guard term == self.term, role == .trial || role == .candidate else { return }
+      if isTrial { times.answered(now: now) }
+      // Either list is empty when this node has given up.
+      guard isGranted, isTrial ? role == .trial && !votes.isEmpty : !ballots.isEmpty else { return }
+      if isTrial, !votes.contains(node) { votes.append(node) }
+      if !isTrial, !ballots.contains(node) { ballots.append(node) }
       countVotes()
     case .append(let previous, let previousTerm, let entries, let committed, let confirmed):
       guard hears(node, term) else { return }
@@ -184,6 +198,7 @@ extension RaftCore {
     resetElection()
     if leader != node {
       leader = node
+      times.settled()
       actions.append(.leader(node, term: term, isSelf: false))
     }
     return true

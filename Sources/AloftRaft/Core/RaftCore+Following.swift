@@ -28,13 +28,13 @@ extension RaftCore {
         .broken(
           "The disk has entries up to \(log.last), but this node has confirmed them up to "
             + "\(confirmed): it was put back to an earlier day, or has lost what was written. "
-            + "Remove the directory and let the node join again."))
+            + "Move the directory aside, and let the node join again."))
     }
     guard previous <= log.last else {
       return send(.lacks(previous: previous, hint: log.last), to: node)
     }
     if previous >= log.base, log.term(at: previous) != previousTerm {
-      if previous <= committed { return contradicted(previous) }
+      if previous <= agreed { return contradicted(previous) }
       return send(.lacks(previous: previous, hint: beforeTerm(of: previous)), to: node)
     }
     // If all disks are nearly full, the next leader must still get its first entry to a majority.
@@ -47,7 +47,7 @@ extension RaftCore {
       first += 1
     }
     if first <= log.last, first <= end || faults.has(.cutsWithoutConflict) {
-      if first <= self.committed { return contradicted(first) }
+      if first <= agreed { return contradicted(first) }
       cut(from: first)
     }
     let isNew = first <= end
@@ -65,11 +65,24 @@ extension RaftCore {
     arrive()
   }
 
+  /// Whether a leader's snapshot ends with another entry than the one that was agreed on. The
+  /// member ends then.
+  mutating func isContradicted(by head: SnapshotHead) -> Bool {
+    guard head.index <= agreed, let term = log.term(at: head.index), term != head.term else {
+      return false
+    }
+    contradicted(head.index)
+    return true
+  }
+
   private mutating func contradicted(_ index: UInt64) {
     actions.append(
       .broken(
         "The leader of term \(term) has another entry \(index) than the one that was agreed on: a "
-          + "majority's disks have forgotten what they had confirmed."))
+          + "majority's disks have forgotten what they had confirmed. This node has kept the "
+          + "entries up to \(agreed), perhaps as the only one: keep its directory. `aloft-node "
+          + "recover` saves its sessions; to go on without them, move it aside, and let it join "
+          + "again."))
   }
 
   /// The entry before the first one of that entry's term: the leader probably lacks the whole term.

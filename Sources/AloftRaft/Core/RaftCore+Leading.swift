@@ -3,6 +3,7 @@ package import AloftMembership
 extension RaftCore {
   mutating func lead() {
     (role, leader, isReady, ledAt, peers) = (.leader, id, false, now, [])
+    ballots = []
     meetPeers(next: log.last + 1)
     own = log.last + 1
     append([LogEntry(term: term, kind: .barrier)])
@@ -30,6 +31,13 @@ extension RaftCore {
 
   /// The last entry that is known to be on a node's disk.
   package func match(of node: NodeID) -> UInt64 { place(node).map { peers[$0].match } ?? 0 }
+
+  /// On a leader, the number of entries that each member which gets the log has yet to confirm.
+  package var lags: [NodeID: UInt64] {
+    var lags: [NodeID: UInt64] = [:]
+    for peer in peers { lags[peer.node] = log.last - min(peer.match, log.last) }
+    return lags
+  }
 
   /// Whether a node has all entries up to this one, and may vote.
   package func isLevel(_ node: NodeID, with index: UInt64) -> Bool {
@@ -62,7 +70,7 @@ extension RaftCore {
   package mutating func transfer(to node: NodeID, now time: UInt64) {
     now = time
     guard isLeading, node != id, members.voters.contains(node) else { return }
-    successor = (node, until: now + pace.election)
+    successor = (node, until: now + timeout)
     handOver()
   }
 
@@ -208,6 +216,7 @@ extension RaftCore {
     newsAt = faults.has(.newsWaitForBeat) ? .max : min(newsAt, now + pace.news)
     if !isReady, committed >= own {
       isReady = true
+      times.settled()
       actions.append(.leader(id, term: term, isSelf: true))
     }
     // A leader that loses its vote leads until the change is committed.

@@ -75,7 +75,13 @@ package struct RaftCore: Sendable {
   var matched: UInt64 = 0
   var heardAt: UInt64?
   var electionAt: UInt64 = 0
+  /// Those that would vote for it in the next term, and those that have in this one. A vote counts
+  /// however late it comes, as long as this node has followed nobody since.
   var votes: [NodeID] = []
+  var ballots: [NodeID] = []
+  var times = ElectionTimes()
+  /// The last entry that was known to be committed before this start.
+  var agreedBefore: UInt64 = 0
   var peers: [Peer] = []
   var beatAt: UInt64 = 0
   var ledAt: UInt64 = 0
@@ -108,6 +114,14 @@ package struct RaftCore: Sendable {
   var mayStand: Bool {
     !isArriving && (isVoter || membersBefore?.voters.contains(id) == true)
   }
+  /// The time-out of elections as it is now.
+  package var timeout: UInt64 {
+    faults.has(.fixedTimeouts) ? pace.election : times.timeout(atLeast: pace.election)
+  }
+  /// No leader may have other entries up to this one.
+  var agreed: UInt64 { max(committed, agreedBefore) }
+  /// Its term or vote isn't on disk yet, so it can't speak.
+  var isSaving: Bool { written < savedAt }
   /// Whether it accepts entries.
   package var isLeading: Bool { role == .leader && isReady && successor == nil }
   package var canChange: Bool {
@@ -166,7 +180,7 @@ package struct RaftCore: Sendable {
   /// The oldest `count` of the requested writes are on disk.
   package mutating func written(_ count: Int, now time: UInt64) {
     now = time
-    let before = stored
+    let (before, wasSaving) = (stored, isSaving)
     for last in writes.prefix(count) { stored = max(stored, last) }
     writes.removeFirst(count)
     written += UInt64(count)
@@ -175,6 +189,8 @@ package struct RaftCore: Sendable {
       unsaid = []
     }
     if role == .leader { return advance() }
+    // The others hear of it only now.
+    if wasSaving, !isSaving, leader == nil, !faults.has(.fixedTimeouts) { resetElection(timeout) }
     if stored > before { confirm() }
     arrive()
   }

@@ -21,6 +21,8 @@ package enum RaftFault: UInt8, CaseIterable, Sendable {
   case leadsAlone
   /// Voters wait for a leader that is known to be dead.
   case waitsForTheDead
+  /// An election has to fit into the configured time, however slow disks and links are.
+  case fixedTimeouts
 
   // Entries.
   //
@@ -68,6 +70,10 @@ package enum RaftFault: UInt8, CaseIterable, Sendable {
   case votesWithoutLog
   /// An old copy of a disk counts as the current one.
   case trustsOldDisk
+  /// A log whose end is missing counts as complete.
+  case trustsShortLog
+  /// A start forgets which entries were committed.
+  case forgetsAgreed
   /// A nearly full disk is written to.
   case ignoresLowDisk
 

@@ -5,8 +5,8 @@ internal import AloftMembership
 package enum RaftCodec {
   /// The first byte. Messages of libraft's members begin with 1: all nodes of a cluster use the
   /// same engine.
-  static let mark: UInt8 = 0xA1
-  static let othersMark: UInt8 = 1
+  package static let mark: UInt8 = 0xA1
+  package static let othersMark: UInt8 = 1
 
   private enum Kind: UInt8 {
     case ask = 1, trial, forced, vote, trialVote, append, has, lacks, leadNow, piece, took, missed,

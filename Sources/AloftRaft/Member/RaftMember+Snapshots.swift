@@ -7,7 +7,8 @@ struct SnapshotJob: Sendable {
     case own, ownEnd
     /// Pieces of another node's snapshot: the number of the piece; for the last one, also the
     /// snapshot's index.
-    case sent(UInt64), sentEnd(UInt64, index: UInt64)
+    case sent(UInt64)
+    case sentEnd(UInt64, index: UInt64)
     case read(NodeID, UInt64, piece: UInt64)
     case tidy
   }
@@ -209,6 +210,7 @@ extension RaftMember {
 
   mutating func received(_ piece: SnapshotPiece, from leader: NodeID, now: UInt64) {
     let head = piece.head
+    if core.isContradicted(by: head) { return }
     if head.index <= core.committed, !options.faults.has(.installForgets) {
       return say(.took(index: head.index, pieces: max(head.pieces, 1)), to: leader)
     }

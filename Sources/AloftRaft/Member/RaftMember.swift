@@ -15,6 +15,8 @@ package struct RaftMember: Sendable {
   private var pledge: Pledge
   private enum Stop { case asked, written }
   private var stop: Stop?
+  /// When the batch that is being written was begun.
+  private var batchAt: UInt64 = 0
 
   // Proposals.
   private var gathered: [LogEntry] = []
@@ -66,6 +68,12 @@ package struct RaftMember: Sendable {
   /// The log that was found on disk, until the member is open.
   package var found: EntryLog? { recovery?.log }
 
+  /// To be kept outside the log's files from time to time, once the member has been open.
+  package var mark: LogMark {
+    LogMark(
+      batch: journal.lastStored, agreed: max(min(core.committed, core.stored), core.agreedBefore))
+  }
+
   private mutating func open(now: UInt64) {
     guard let found = recovery else { return }
     recovery = nil
@@ -73,6 +81,7 @@ package struct RaftMember: Sendable {
     let head = found.snapshot?.head
     (snapshot, formerSnapshot, applied) = (found.snapshot, found.former, head?.index ?? 0)
     if let snapshot { actions.append(.restore(snapshot)) }
+    core.agreedBefore = found.agreed
     core.start(
       pledge, log: found.log, snapshot: applied, changedAt: head?.changedAt ?? 0,
       members: head?.members ?? LogMembers(), now: now)
@@ -88,6 +97,7 @@ package struct RaftMember: Sendable {
     } else if recovery != nil {
       open(now: now)
     } else {
+      core.times.synced(in: now - min(batchAt, now))
       core.written(journal.done(), now: now)
     }
     pump(now: now)
@@ -114,7 +124,7 @@ package struct RaftMember: Sendable {
         end(
           "Node \(node.rawValue) keeps its log with the engine libraft, and this node with aloft: "
             + "all nodes of a cluster have the same. Choose the others' (--log-engine libraft), "
-            + "and empty this node's data directory, so that it joins again.")
+            + "and move this node's data directory aside, so that it joins again.")
       }
       return
     }
@@ -189,15 +199,16 @@ package struct RaftMember: Sendable {
   // MARK: Proposals
 
   /// Gathered with other proposals until ``flush(now:)``, or the next event.
+  /// - Parameter isEssential: it may use the disk's reserve.
   package mutating func propose(
-    _ bytes: [UInt8], kind: LogEntry.Kind = .command, token: UInt64
+    _ bytes: [UInt8], kind: LogEntry.Kind = .command, isEssential: Bool = false, token: UInt64
   ) {
     if bytes.count > options.entryBytesMax {
       let most = options.entryBytesMax
       let sentence = "An entry must have at most \(most) bytes, not \(bytes.count)."
       return actions.append(.outcome(token: token, .failed(sentence)))
     }
-    if let refusal = refusal(of: bytes.count, kind) {
+    if let refusal = refusal(of: bytes.count, kind, isEssential: isEssential) {
       return actions.append(.outcome(token: token, refusal))
     }
     gathered.append(LogEntry(term: core.term, kind: kind, bytes: bytes))
@@ -205,7 +216,9 @@ package struct RaftMember: Sendable {
     waitingBytes += bytes.count
   }
 
-  private func refusal(of bytes: Int, _ kind: LogEntry.Kind) -> LogOutcome? {
+  private func refusal(
+    of bytes: Int, _ kind: LogEntry.Kind, isEssential: Bool = false
+  ) -> LogOutcome? {
     if let endReason { return .failed(endReason) }
     if stop != nil { return .failed("The log has been stopped.") }
     guard isOpen, core.role == .leader, core.isReady else {
@@ -214,7 +227,7 @@ package struct RaftMember: Sendable {
     let isFull =
       waiting.count + gathered.count >= options.inflightMax
       || waitingBytes + bytes > options.inflightBytesMax && waitingBytes > 0
-    let hasRoom = core.room == .plenty || kind != .command
+    let hasRoom = core.room == .plenty || kind != .command || isEssential && core.room == .low
     return isFull || !hasRoom || !core.isLeading ? .busy : nil
   }
 
@@ -265,7 +278,7 @@ package struct RaftMember: Sendable {
     if let node = candidate(of: change, now: now) {
       // It has to catch up before it gets a vote. A member that fails meanwhile isn't waited for.
       let patience = options.faults.has(.promotionWaits) ? 200 * options.pace.election : 0
-      promotion = (node, token, core.log.last, now + 2 * options.pace.election + patience)
+      promotion = (node, token, core.log.last, now + 2 * core.timeout + patience)
     } else {
       submit(change, token, now: now)
     }
@@ -325,10 +338,11 @@ package struct RaftMember: Sendable {
     writeSnapshots(now: now)
     if endReason != nil { return }
     if let steps = journal.next(isForced: core.room != .plenty && journal.canShrink) {
+      batchAt = now
       actions.append(.disk(.log, steps))
     } else if stop == .asked, !journal.isBusy, let steps = journal.next(isForced: true) {
       // One more batch, so that damage to the last one can be distinguished from a torn end.
-      stop = .written
+      (stop, batchAt) = (.written, now)
       actions.append(.disk(.log, steps))
     } else if stop == .written, !journal.isBusy {
       endReason = "The log has been stopped."

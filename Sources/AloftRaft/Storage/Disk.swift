@@ -63,7 +63,8 @@ package struct StorageDamage: Error, Hashable, Sendable, CustomStringConvertible
   /// identity.
   static func lost(_ what: String) -> StorageDamage {
     StorageDamage(
-      "\(what) This node has lost what it had confirmed. Remove the directory, and let the node "
-        + "join again while a majority of the others is up.")
+      "\(what) This node has lost what it had confirmed. Keep its directory, which may be the "
+        + "last copy. If a majority of the others is up, move it aside, and let the node join "
+        + "again; if they are lost, `aloft-node recover` saves what is readable.")
   }
 }

@@ -105,6 +105,9 @@ struct LogJournal {
     return steps + (isNew ? [.syncNames] : []) + removals()
   }
 
+  /// The last batch that is on disk.
+  var lastStored: UInt64 { batch - (isBusy ? 2 : 1) }
+
   /// Returns how many of the core's requests are on disk with the batch that was in progress.
   mutating func done() -> Int {
     defer { (underWay, isBusy) = (0, false) }

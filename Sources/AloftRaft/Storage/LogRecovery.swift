@@ -13,6 +13,8 @@ package struct LogRecovery: Sendable {
   var repairs: [DiskStep] = []
   /// The log continues behind the snapshot.
   var isReplaced = false
+  /// The last entry that was known to be committed: see ``check(against:faults:)``.
+  var agreed: UInt64 = 0
 
   /// Nothing was ever written here, or the first write was lost.
   package var isEmpty: Bool {

@@ -54,7 +54,7 @@ package enum Record: Hashable, Sendable {
     }
   }
 
-  func write(to out: inout [UInt8], batch: UInt64) {
+  package func write(to out: inout [UInt8], batch: UInt64) {
     let (kind, index, term, bytes) = fields
     let start = out.count
     out.put(UInt32(0))

@@ -11,8 +11,8 @@ package enum SlotEvent: Hashable, Sendable {
 ///
 /// A slot that changes hands is served by its new owner once no other node can still consider
 /// itself the owner: all incarnations that ever owned slots have confirmed that they know of the
-/// change, or are over, and then for as long as a lease lasts, unless their process is known to be
-/// gone.
+/// change, or are over, and then for as long as a lease lasts, unless they have said that they
+/// have stopped.
 struct OwnedSlots {
   enum Standing: UInt8 { case foreign, waiting, ready }
 

@@ -71,7 +71,8 @@ extension SessionOwner {
     settleSlots()
   }
 
-  /// The process of that incarnation has certainly ended, and isn't just silent.
+  /// That incarnation has said itself that it has stopped serving. Neither silence nor a refused
+  /// connection proves that.
   package func isGone(_ node: NodeID, _ incarnation: Incarnation, now: UInt64) {
     self.now = now
     slots.isGone(incarnation)

@@ -127,8 +127,26 @@ extension SessionOwner {
       if let refusal = unsafe checkCreate(head, body, number) { return refusal }
     }
     guard head.kind.adds else { return nil }
+    if isDiskLow, !head.id.isLocal {
+      refusedForDisk &+= 1
+      return .diskLow
+    }
     if body.count > bodyMax { return SessionOutcome(.tooLarge, number: UInt64(bodyMax)) }
-    return checkRoom(head, growth(head, body.count, number))
+    let bytes: Int = growth(head, body.count, number)
+    return checkMemory(bytes) ?? checkRoom(head, bytes)
+  }
+
+  /// Checks the limit for all sessions. Only the owner does, before it proposes: what is in the log
+  /// is applied by every node, whatever its limit. So other owners may exceed the limit by what
+  /// they have in flight.
+  @inline(__always)
+  private func checkMemory(_ growth: Int) -> SessionOutcome? {
+    let inFlight: Int = pendingBytes &+ pendingCreates &* SessionStore.overheadBytes
+    guard growth > 0, store.countedBytes &+ inFlight &+ growth > limits.memoryBytesMax else {
+      return nil
+    }
+    refusedForMemory &+= 1
+    return SessionOutcome(.busy, number: UInt64(limits.memoryBytesMax))
   }
 
   /// The answer of the time when it was done before. Operations in flight can't change it, but

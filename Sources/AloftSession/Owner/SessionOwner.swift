@@ -71,6 +71,12 @@ package final class SessionOwner {
   @safe @exclusivity(unchecked) var unarmed: [Slot] = []
   @safe @exclusivity(unchecked) var placer = SlotPlacer()
   @safe @exclusivity(unchecked) var now: UInt64 = 0
+  /// The number of writes that were refused because of the memory limit.
+  @safe @exclusivity(unchecked) package internal(set) var refusedForMemory: UInt64 = 0
+  /// Writes that need room in the log are refused meanwhile.
+  @safe @exclusivity(unchecked) package var isDiskLow: Bool = false
+  /// The number of writes that were refused for that reason.
+  @safe @exclusivity(unchecked) package internal(set) var refusedForDisk: UInt64 = 0
   /// The number of sessions that have expired.
   @safe @exclusivity(unchecked) package internal(set) var expiries: UInt64 = 0
 

@@ -66,6 +66,7 @@ extension SessionStore {
   /// The size of the session has changed by this number of bytes.
   @inline(__always)
   func addBytes(_ number: UInt32, _ difference: Int) {
+    contentBytes &+= difference
     let owner = records[number].principal
     principals[owner].bytes = UInt64(
       truncatingIfNeeded: Int(truncatingIfNeeded: principals[owner].bytes) &+ difference)

@@ -1,5 +1,5 @@
-package import AloftMembership
 internal import AloftAtomics
+package import AloftMembership
 
 /// A reference to a session's record: valid until the next entry is applied.
 package struct SessionRef: Hashable, Sendable {
@@ -44,6 +44,8 @@ package final class SessionStore {
   @safe @exclusivity(unchecked) package internal(set) var appliedIndex: UInt64 = 0
   /// Sessions in the index, including tombstones.
   @safe @exclusivity(unchecked) package internal(set) var count = 0
+  /// Bytes of the states, names and events of all sessions.
+  @safe @exclusivity(unchecked) var contentBytes: Int = 0
   /// The number of tombstones.
   @safe @exclusivity(unchecked) package internal(set) var tombstones = 0
   /// The number of malformed entries.
@@ -85,6 +87,7 @@ package final class SessionStore {
     Swift.swap(&marks, &other.marks)
     (appliedIndex, other.appliedIndex) = (other.appliedIndex, appliedIndex)
     (count, other.count) = (other.count, count)
+    (contentBytes, other.contentBytes) = (other.contentBytes, contentBytes)
     (tombstones, other.tombstones) = (other.tombstones, tombstones)
     cancelSnapshot()
     other.cancelSnapshot()

@@ -75,6 +75,10 @@ package struct SessionLimits: Hashable, Sendable {
   /// Maximum number of sessions in the cluster, including closed ones that are still remembered,
   /// and those in this node's memory only: 2.5 GB at 600 bytes each.
   package var sessionsMax = 4 << 20
+  /// Maximum of ``SessionStore/countedBytes``: an owner proposes nothing that would exceed it.
+  package var memoryBytesMax: Int = .max
+  /// Its lowest value. Fewer operations wait, so the number of a `busy` tells which it is.
+  package static let memoryBytesMin: Int = 1 << 20
   /// Limits for one principal; ``Principal/anyone`` has only the general ones.
   package var sessionsPerPrincipalMax = 1 << 20
   package var bytesPerPrincipalMax = 1 << 30

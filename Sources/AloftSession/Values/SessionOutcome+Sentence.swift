@@ -24,6 +24,11 @@ extension SessionOutcome {
       a replicated session needs three nodes that may vote, and \(number) \
       \(number == 1 ? "votes" : "vote"): add nodes until there are three, or ask for \(durable)
       """
+    case .busy where number == Self.diskLow.number:
+      "the nodes' disks are nearly full: make room on them; reading and closing sessions still work"
+    case .busy where number >= UInt64(SessionLimits.memoryBytesMin):
+      "the sessions have reached the node's memory limit of \(number >> 20) MiB: close some, or "
+        + "raise the limit"
     case .busy: "\(number) operations are waiting, the maximum: try again later"
     case .moved, .notReady, .notAccepting:
       "no node could answer for the session in time: check that a majority is up"

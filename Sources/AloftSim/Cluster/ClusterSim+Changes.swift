@@ -96,7 +96,7 @@ extension ClusterSim {
   func seeds(of node: SimNode) -> [String] {
     let others = nodes.filter { $0 !== node }
     let members = others.filter { $0.disk.identity != nil }
-    if !members.isEmpty, random.chance(50) {
+    if !members.isEmpty, !options.expectsAll, random.chance(50) {
       return [members[random.below(members.count)].description.address]
     }
     return others.map(\.description.address)

@@ -21,7 +21,10 @@ extension ClusterSim {
     guard node.life == life, let wait = node.waitsForData[data], let core = node.core else {
       return
     }
-    guard wait.tries > 0 else { return node.waitsForData[data] = nil }
+    guard wait.tries > 0 else {
+      node.waitsForData[data] = nil
+      return
+    }
     node.waitsForData[data]?.tries -= 1
     if let to = node.wanted[wait.to].flatMap({ Int($0.address) }) {
       let packet = SimPacket.data(
@@ -51,7 +54,7 @@ extension ClusterSim {
       violate("slot \(slot.rawValue) has two owners in epoch \(state.epoch.rawValue)")
     }
     ownerOf[key] = me.id
-    if let at = convictedAt[me.incarnation], now > at + core.options.lease {
+    if let at = convictedAt[me.incarnation], now > leaseOverAt[me.incarnation] ?? at {
       violate("n\(node.number) takes a message \((now - at) / 1_000_000) ms after its conviction")
     }
     let isOver = convictedAt[sender.incarnation] != nil
@@ -76,6 +79,9 @@ extension ClusterSim {
   func down(_ number: Int, _ id: NodeID, _ incarnation: Incarnation) {
     if convictedAt[incarnation] == nil {
       convictedAt[incarnation] = now
+      let leaseMs: UInt32 = nodes[number].core?.state[incarnation]?.description.leaseMs ?? 0
+      leaseOverAt[incarnation] =
+        now + max(ClusterOptions.default.lease, UInt64(leaseMs) * 1_000_000)
       result.convictions += 1
       trace("\(id.rawValue)/\(incarnation.rawValue) is down")
     }

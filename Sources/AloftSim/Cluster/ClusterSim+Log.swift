@@ -28,7 +28,7 @@ extension ClusterSim {
     guard node.raft != nil, let identity = node.core?.identity else { return }
     switch action {
     case .disk(let lane, let steps):
-      node.work[lane] = steps
+      (node.work[lane], node.hardships.workAt[lane]) = (steps, now)
       later(.written(node.number, life: node.life, lane), node.disk.delay)
     case .send(let id, let message):
       guard let to = address(node, of: id) else { return }
@@ -64,6 +64,9 @@ extension ClusterSim {
   }
 
   func written(_ node: SimNode, _ lane: DiskLane) {
+    guard now >= node.hardships.hangsUntil else {
+      return agenda.add(.written(node.number, life: node.life, lane), at: now + 50_000_000)
+    }
     guard let steps = node.work.removeValue(forKey: lane) else { return }
     do throws(DiskFailure) {
       if node.disk.isFull { throw DiskFailure(isFull: true, "no space left") }

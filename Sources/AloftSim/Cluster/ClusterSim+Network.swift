@@ -7,8 +7,10 @@ extension ClusterSim {
   func send(_ packet: SimPacket, _ from: Int, _ to: Int) {
     guard to >= 0, to < nodes.count, passes(from, to) else { return }
     if !isHealed, random.chance(options.loss) { return }
-    later(.arrive(to, packet), options.delay)
-    if !isHealed, random.chance(options.duplicates) { later(.arrive(to, packet), options.delay) }
+    let way: Int = Int(nodes[from].hardships.distance + nodes[to].hardships.distance)
+    let delay: ClosedRange<Int> = options.delay.lowerBound + way...options.delay.upperBound + way
+    later(.arrive(to, packet), delay)
+    if !isHealed, random.chance(options.duplicates) { later(.arrive(to, packet), delay) }
   }
 
   func arrive(_ node: SimNode, _ packet: SimPacket) {
@@ -23,6 +25,7 @@ extension ClusterSim {
       handle(node, .received(from: source, envelope))
     case .log(let message, let from, let at, let to, let cluster):
       guard to == core.identity.id, cluster == core.identity.cluster else { return }
+      if node.hardships.missesLog { return }
       node.origins[from] = at
       node.raft?.received(message, from: from, now: now)
       drain(node)
@@ -55,6 +58,7 @@ extension ClusterSim {
     guard !isHealed else { return }
     later(.misfortune, options.misfortune)
     let node = nodes[random.below(nodes.count)]
+    if options.hasHardships, random.chance(50) { return befall(node) }
     switch random.below(14) {
     case 0, 1, 2:
       kill(node, "killed")
@@ -64,6 +68,7 @@ extension ClusterSim {
       let end = now + UInt64(random.in(10_000_000...800_000_000))
       node.pausedUntil = max(node.pausedUntil, end)
       trace("n\(node.number) is stopped")
+    case 5 where random.chance(50): reject(node)
     case 5: cutOff(random.in(1...max(1, nodes.count / 2)), isOneWay: false)
     case 6: cutOff(1, isOneWay: true)
     case 7:
@@ -72,7 +77,7 @@ extension ClusterSim {
       cuts.insert(pair.1 << 8 | pair.0)
       trace("n\(pair.0) and n\(pair.1) are cut")
     case 8, 9:
-      cuts = []
+      (cuts, rejects) = ([], [])
       trace("the network heals")
     case 10: node.disk.isFull.toggle()
     case 11, 12: replace(node)
@@ -97,6 +102,7 @@ extension ClusterSim {
     cuts = []
     trace("all is healed")
     for node in nodes {
+      relieve(node)
       node.disk.isFull = false
       node.disk.delay = 20_000...400_000
       if !node.isUp { later(.restart(node.number), 0...100_000_000) }

@@ -40,6 +40,10 @@ extension ClusterSim {
     case .keep(let identity):
       node.disk.identity = identity
       isFounded = true
+      if let clusterID, clusterID != identity.cluster {
+        violate("n\(number) is in a second cluster")
+      }
+      clusterID = identity.cluster
     case .keepContacts(let contacts): node.disk.contacts = contacts
     case .startLog(let identity, let isFounder): startLog(node, identity, isFounder)
     case .propose(let bytes, let token):
@@ -64,7 +68,9 @@ extension ClusterSim {
     case .joined(let identity):
       trace("n\(number) is \(identity.id.rawValue)/\(identity.incarnation.rawValue)")
       // A node that dies shortly after joining leaves unfinished work behind.
-      if !isHealed, random.chance(10) { later(.strike(number, life: node.life), 0...20_000_000) }
+      if !isHealed, !options.sparesNewcomers, random.chance(10) {
+        later(.strike(number, life: node.life), 0...20_000_000)
+      }
     case .memberDown(let id, let incarnation): down(number, id, incarnation)
     case .memberDead(let id, _): trace("n\(number) finds \(id.rawValue) dead")
     case .memberSuspected(let id, _): trace("n\(number) suspects \(id.rawValue)")

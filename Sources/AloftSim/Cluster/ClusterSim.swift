@@ -19,6 +19,10 @@ package final class ClusterSim {
   var result: ClusterSimResult
   /// Pairs of sender and receiver between which all messages are lost.
   var cuts: Set<Int> = []
+  /// Those of them between which connections are refused, as by a firewall that sends resets.
+  var rejects: Set<Int> = []
+  /// The ID of the cluster that was founded.
+  var clusterID: UInt64?
   var isHealed = false
   var nextData: UInt64 = 1
   var nextWeight: UInt16 = 50
@@ -35,6 +39,7 @@ package final class ClusterSim {
   var ownerOf: [UInt64: NodeID] = [:]
   var takenBy: Set<UInt64> = []
   var convictedAt: [Incarnation: UInt64] = [:]
+  var leaseOverAt: [Incarnation: UInt64] = [:]
   var effects: [UInt16: UInt64] = [:]
   var clients = SimSessionClients()
 
@@ -89,11 +94,15 @@ package final class ClusterSim {
     if result.violation == nil { result.violation = text }
   }
 
-  private func step() -> Bool {
+  func step() -> Bool {
     guard let next = agenda.popFirst() else { return false }
     now = max(now, next.time)
     if let number = target(of: next.event), nodes[number].pausedUntil > now {
       agenda.add(next.event, at: nodes[number].pausedUntil)
+      return true
+    }
+    if let number = target(of: next.event), nodes[number].hardships.running(from: now) > now {
+      agenda.add(next.event, at: nodes[number].hardships.running(from: now))
       return true
     }
     result.events += 1
@@ -127,11 +136,10 @@ package final class ClusterSim {
     case .probed(let number, let life, let id, let incarnation, let peer):
       guard nodes[number].life == life else { return }
       let isReachable = passes(number, peer) && passes(peer, number)
+      let isRejected: Bool = !isReachable && rejects.contains(number << 8 | peer)
       let outcome: ProbeResult =
-        !isReachable ? .unknown : nodes[peer].isUp ? .accepted : .refused
-      if outcome == .refused {
-        nodes[number].sessions?.owner.isGone(id, incarnation, now: now)
-      }
+        isRejected ? .refused : !isReachable ? .unknown : nodes[peer].isUp ? .accepted : .refused
+      if outcome == .refused { refused(nodes[number], by: id, incarnation) }
       handle(nodes[number], .probed(id, incarnation, outcome))
     case .retry(let number, let life, let data, let slot):
       retry(nodes[number], life, data, slot)
@@ -157,7 +165,7 @@ package final class ClusterSim {
     if let identity = node.disk.identity {
       start = .resume(identity, contacts: node.disk.contacts, seeds: seeds)
     } else {
-      start = node.number == 0 && !isFounded ? .found : .join(seeds: seeds)
+      start = node.number == 0 && !isFounded && !options.expectsAll ? .found : .join(seeds: seeds)
     }
     trace("n\(node.number) starts, life \(node.life)")
     if options.versions == .mixed, node.life > 1, random.chance(50) { node.isUpgraded = true }
@@ -165,6 +173,8 @@ package final class ClusterSim {
     node.core = ClusterCore(
       description: node.description, seed: random.word(), start: start,
       forms: isNew ? Forms.newest : Forms.first)
+    if options.expectsAll { node.core?.expected = UInt8(nodes.count) }
+    node.core?.forgetAfter = options.forgetAfter
     startSessions(node)
     handle(node, .started)
     later(.tick(node.number, life: node.life), 0...10_000_000)
@@ -198,6 +208,7 @@ package final class ClusterSim {
   func tick(_ node: SimNode, _ life: Int) {
     guard node.life == life else { return }
     agenda.add(.tick(node.number, life: life), at: now + 10_000_000)
+    noteProgress(node)
     handle(node, .tick)
     tickSessions(node)
     if let deadline = node.raft?.deadline, now >= deadline { node.raft?.tick(now: now) }

@@ -19,7 +19,15 @@ package struct ClusterSimOptions: Sendable {
   package var misfortune = 20_000_000...400_000_000
   /// The time for the cluster to become stable after the last fault.
   package var rest: UInt64 = 8_000_000_000
+  /// Half of the faults are hung disks, distance, throttling and partial partitions.
+  package var hasHardships: Bool = false
+  /// Nothing happens to nodes that join.
+  var sparesNewcomers: Bool = false
   package var versions = Versions.new
+  /// All nodes begin alike, and expect all others; otherwise the first one founds the cluster.
+  package var expectsAll: Bool = false
+  /// The time after which members that are down are forgotten; nil for never.
+  package var forgetAfter: UInt64?
   /// Adds a line to the trace for each event.
   package var isTraced = false
 

@@ -8,6 +8,8 @@ package enum SeededFault: String, CaseIterable, Sendable {
   case commitByHalf
   /// A proposal that is sent again gets a new number.
   case retryNotDeduplicated
+  /// A refused connection ends the lease of the node that was dialled.
+  case refusalIsProof
 
   // Former faults, with which the cluster doesn't become stable.
   //
@@ -27,7 +29,7 @@ package enum SeededFault: String, CaseIterable, Sendable {
     case .installForgets: .installForgets
     case .promotionWaits: .promotionWaits
     case .demotionTold: .demotionTold
-    case .fenceUnchecked, .retryNotDeduplicated, .overUntold: nil
+    case .refusalIsProof, .fenceUnchecked, .retryNotDeduplicated, .overUntold: nil
     }
   }
 }

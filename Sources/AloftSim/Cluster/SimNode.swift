@@ -28,6 +28,7 @@ final class SimNode {
   var isUp = false
   /// Stopped until then, as by SIGSTOP or on a busy machine.
   var pausedUntil: UInt64 = 0
+  var hardships: SimHardships = SimHardships()
   var core: ClusterCore?
   var raft: RaftMember?
   /// The work in progress on the disk, by lane.

@@ -101,12 +101,56 @@ extension LogCase {
       world.isolate(3)
       world.commit(5, at: 1)
       world.crash(2, power: false, done: .none)
-      world[2].files = earlier
+      (world[2].files, world[2].mark) = (earlier, LogMark())
       world[2].forgetsWhatWasOnDisk()
       world[2].mayEnd = true
       world.start(2)
       world.run(for: 200 * milliseconds)
       return world[2].isUp ? "it goes on with a disk of an earlier day" : nil
+    },
+
+    // One of two that have an entry gets older files, and the other one is away.
+    LogCase(fault: .trustsShortLog) { world in
+      world.form(3, ledBy: 1)
+      let earlier = world[2].files
+      world.isolate(3)
+      world.commit(5, at: 1)
+      for number in [1, 2] { world.crash(number, power: false, done: .none) }
+      (world[2].files, world[2].mayEnd) = (earlier, true)
+      world[2].forgetsWhatWasOnDisk()
+      world.join()
+      world.start(2)
+      if world.isLed(within: second) { return "a leader without what was acknowledged" }
+      world.start(1)
+      return world.isLed(within: second) ? nil : "no leader when the other one is back"
+    },
+
+    // The same with its whole disk, which no mark can show.
+    LogCase(fault: .forgetsAgreed) { world in
+      world.form(3, ledBy: 1)
+      let earlier = (world[2].files, world[2].mark)
+      world.isolate(3)
+      world.commit(5, at: 1)
+      let last = world.last(of: 1)
+      for number in [1, 2] { world.crash(number, power: false, done: .none) }
+      (world[2].files, world[2].mark) = earlier
+      world[2].forgetsWhatWasOnDisk()
+      world.join()
+      world.start(2)
+      guard world.isLed(within: second) else { return "no leader" }
+      world[1].mayEnd = true
+      world.start(1)
+      world.run(for: second)
+      guard world[1].end?.contains("keep its directory") == true else { return "it goes on" }
+      return (try? LogRecovery(world[1].files))?.end == last ? nil : "it has given entries up"
+    },
+
+    LogCase(fault: .fixedTimeouts) { world in
+      world.form(3, ledBy: 1)
+      for node in world.nodes { node.diskDelay = 400_000_000...400_000_000 }
+      world.delay = 75_000_000...75_000_000
+      world.crash(1, power: false)
+      return world.isLed(within: 5 * second) ? nil : "no leader with slow disks and long links"
     },
 
     LogCase(fault: .ignoresLowDisk) { world in

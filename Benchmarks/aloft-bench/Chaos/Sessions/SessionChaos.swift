@@ -9,6 +9,28 @@ struct SessionChaos {
   private let faults: Int
   private let engine: String
   private var account = Account()
+  private var tallies: [ChaosFault: Tally] = [:]
+  /// The kinds of faults to draw from.
+  var wanted: [ChaosFault] = ChaosFault.allCases
+  /// The folder with the programs that make disks and the network slow.
+  var tools: String?
+  /// What the nodes run, if it isn't this very program.
+  var program: String?
+
+  /// Of one kind of fault.
+  private struct Tally {
+    var times = 0
+    /// Operations that were answered while it lasted.
+    var operations = 0
+    /// Reads that the harmed node answered to clients of its own.
+    var directReads = 0
+    var refusals = 0
+
+    var text: String {
+      "\(times); meanwhile \(operations) operations, \(directReads) of them reads at that node"
+        + (refusals > 0 ? "; \(refusals) times it refused to run" : "")
+    }
+  }
 
   /// What the clients' node said last.
   struct Account {
@@ -55,26 +77,28 @@ struct SessionChaos {
   mutating func run(_ random: inout SeededRandom) throws -> [String] {
     let isRoot = geteuid() == 0
     let network = isRoot ? try? ChaosNetwork(SessionChaosCluster.size + 1) : nil
-    let kinds = ChaosFault.allCases.filter {
+    let kinds = wanted.filter {
       (network != nil || !$0.needsNetwork) && (isRoot || $0 != .disk)
+        && (tools != nil || !$0.needsTools)
     }
-    for kind in ChaosFault.allCases where !kinds.contains(kind) {
+    guard !kinds.isEmpty else { throw BenchError("these faults need root, or --tools") }
+    for kind in wanted where !kinds.contains(kind) {
       print("left out: \(kind.rawValue)")
     }
     let cluster = try SessionChaosCluster(
       machine, network: network, disks: isRoot,
-      options: ["--log-engine", engine, "--snapshot-entries", "500"])
+      options: ["--log-engine", engine, "--snapshot-entries", "500"], program: program,
+      tools: tools)
     _ = try cluster.client.order("history \(sessions) \(max(1, sessions / 10)) 64", "going")
-    var counts: [ChaosFault: Int] = [:]
+    let drawn: [ChaosFault] = ChaosFault.draw(faults, of: kinds, &random)
     var broken: [String] = []
     var (done, snapshots) = (0, 0)
     var last = ChaosFault.kill
     while done < faults || account.operations < operations {
       if done < faults {
-        let kind = kinds.randomElement(using: &random)!
+        let kind = drawn[done]
         last = kind
         try harm(cluster, kind, &random)
-        counts[kind, default: 0] += 1
         done += 1
       } else {
         Thread.sleep(forTimeInterval: 0.5)
@@ -95,7 +119,7 @@ struct SessionChaos {
     }
     account = try Account(
       try cluster.client.order("judge", "judged", within: .seconds(120)))
-    for kind in kinds { tell("\(kind.rawValue): \(counts[kind] ?? 0)") }
+    for kind in kinds { tell("\(kind.rawValue): \(tallies[kind]?.text ?? "0")") }
     tell("\(snapshots) snapshots")
     tell(account.text)
     if account.faults.sum > 0 || account.missing > 0 { broken.append("see the counts above") }
@@ -125,19 +149,33 @@ struct SessionChaos {
     }
   }
 
-  private func harm(
+  private mutating func harm(
     _ cluster: SessionChaosCluster, _ kind: ChaosFault, _ random: inout SeededRandom
   ) throws {
     let nodes = Array((0..<SessionChaosCluster.size).shuffled(using: &random))
-    let pause = Double.random(in: 0.1...1.2, using: &random)
+    let pause = Double.random(in: kind.seconds, using: &random)
+    let losesLeader: Bool = Bool.random(using: &random) && [.slow, .far].contains(kind)
     var harms = [try SessionHarm(cluster, kind, nodes)]
+    if kind == .two { harms.append(try SessionHarm(cluster, kind, Array(nodes[1...]))) }
+    if losesLeader { harms.append(try SessionHarm(cluster, .killLeader, nodes)) }
+    let place: Int = harms[0].places[0]
+    let door: Substring = try cluster.nodes[place].order("door", "door")[1]
+    _ = try cluster.client.order("read-at \(try cluster.number(of: place)) \(door)", "reading")
     try harms[0].begin()
-    Thread.sleep(forTimeInterval: kind == .all ? pause / 4 : pause)
-    if kind == .two {
-      harms.append(try SessionHarm(cluster, kind, Array(nodes[1...])))
-      try harms[1].begin()
-      Thread.sleep(forTimeInterval: pause)
+    let before = try Account(try cluster.client.order("progress", "progress"))
+    _ = try cluster.client.order("read-count", "read")
+    harms[0].hold(seconds: pause)
+    for harm in harms.dropFirst() {
+      try harm.begin()
+      harm.hold(seconds: pause)
     }
+    var tally: Tally = tallies[kind] ?? Tally()
+    tally.directReads += Int(try cluster.client.order("read-count", "read")[1]) ?? 0
+    let after = try Account(try cluster.client.order("progress", "progress"))
     for harm in harms { try harm.end() }
+    tally.times += 1
+    tally.operations += after.operations - before.operations
+    if harms[0].wasRefused { tally.refusals += 1 }
+    tallies[kind] = tally
   }
 }

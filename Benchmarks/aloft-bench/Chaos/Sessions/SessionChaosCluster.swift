@@ -6,7 +6,9 @@ final class SessionChaosCluster {
   static let size = 4
   private let machine: Machine
   private let data: ScratchDirectory
-  private let network: ChaosNetwork?
+  private let tools: String?
+  private var slowDisks: [SlowDisk] = []
+  let network: ChaosNetwork?
   private let options: [String]
   /// What each node runs, where it isn't this very program.
   private var programs: [String?]
@@ -26,15 +28,22 @@ final class SessionChaosCluster {
   /// - Parameters:
   ///   - options: the nodes' own.
   ///   - program: what they run, if it isn't this very program; the clients' node runs this one.
+  ///   - tools: the folder with the programs that make disks and the network slow.
   init(
     _ machine: Machine, network: ChaosNetwork?, disks: Bool, options: [String] = [],
-    program: String? = nil
+    program: String? = nil, tools: String? = nil
   ) throws {
+    self.tools = tools
     self.machine = machine
     self.network = network
     self.options = options
     programs = [String?](repeating: program, count: Self.size) + [nil]
     data = try ScratchDirectory()
+    if let tools {
+      slowDisks = try (0..<Self.size).map { [data] in
+        try SlowDisk(file: "\(data.path)/delay\($0)", tools: tools)
+      }
+    }
     if disks {
       for index in 0..<Self.size { try mount("\(data.path)/n\(index)") }
     }
@@ -67,15 +76,18 @@ final class SessionChaosCluster {
     let seeds = all.filter { $0.index != index }.map(\.address).filter { !$0.isEmpty }
     var options = options
     if let network {
-      options += ["--plaintext", "--listen", "\(network.address(index)):7000"]
+      options += ["--plaintext", "--listen", "\(network.address(index)):\(ChaosNetwork.linkPort)"]
+      // Its clients find it again after a restart.
+      options += ["--session-port", "7100"]
     } else if index < nodes.count, !nodes[index].address.isEmpty {
       options += ["--listen", nodes[index].address]
     }
     if index == Self.size { options += ["--standby", "--weight", "0"] }
+    let disk: [String] = index < slowDisks.count ? slowDisks[index].prefix : []
     return try NodeProcess(
       .aloft, index: index, machine: machine, data: data.path,
       seed: seeds.isEmpty ? nil : seeds.joined(separator: ","), cpu: nil, options: options,
-      prefix: network?.prefix(index) ?? [], program: programs[index])
+      prefix: (network?.prefix(index) ?? []) + disk, program: programs[index])
   }
 
   /// A node's process anew, with the data that it left. It isn't waited for.
@@ -90,6 +102,33 @@ final class SessionChaosCluster {
   func restart(_ index: Int, as program: String?) throws {
     programs[index] = program
     try restart(index)
+  }
+
+  /// The same with an empty data directory.
+  func replace(_ index: Int) throws {
+    nodes[index].child.stop(grace: .zero)
+    for name in try FileManager.default.contentsOfDirectory(atPath: path(index)) {
+      try FileManager.default.removeItem(atPath: "\(path(index))/\(name)")
+    }
+    try restart(index)
+  }
+
+  /// Waits until all know of three voters that are up: only then may a disk be lost.
+  func waitForVoters() throws {
+    let end: ContinuousClock.Instant = .now + .seconds(60)
+    while try nodes.contains(where: { Int(try $0.order("voters", "voters")[1]) ?? 0 < 3 }) {
+      guard ContinuousClock.now < end else { throw BenchError("too few voters after 60 s") }
+      Thread.sleep(forTimeInterval: 0.01)
+    }
+  }
+
+  func delaySyncs(of index: Int, milliseconds: UInt32) throws {
+    try slowDisks[index].delay(milliseconds: milliseconds)
+  }
+
+  func moveApart(roundTripMilliseconds: Int) throws {
+    guard let network, let tools else { throw BenchError("distance needs a network and --tools") }
+    try network.moveApart(roundTripMilliseconds: roundTripMilliseconds, tools: tools)
   }
 
   /// Snapshots that nodes have made of their state. Those between the last look and a kill aren't

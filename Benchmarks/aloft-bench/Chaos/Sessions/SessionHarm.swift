@@ -1,28 +1,15 @@
 import Foundation
 
-/// What can befall the nodes of sessions.
-enum ChaosFault: String, CaseIterable {
-  case kill = "kill -9"
-  case killLeader = "kill -9 of the leader"
-  case stop = "SIGSTOP"
-  case lone = "one cut off"
-  case apart = "one cut off, not from clients"
-  case halves = "cut into halves"
-  case deaf = "one hears nobody"
-  case disk = "disk of the leader full"
-  case two = "kill -9 of two, one after the other"
-  case all = "kill -9 of all four"
-
-  var needsNetwork: Bool { [.lone, .apart, .halves, .deaf].contains(self) }
-}
-
 /// One fault, from its beginning to its end.
-struct SessionHarm {
+final class SessionHarm {
   private let cluster: SessionChaosCluster
   private let fault: ChaosFault
   private let order: [Int]
   /// The nodes that it befalls. Of two, the second one isn't among them: that is another harm.
   let places: [Int]
+  private var copy: DirectoryCopy?
+  /// Whether a node refused to start with its rolled-back directory.
+  private(set) var wasRefused = false
 
   /// - Parameter order: all nodes; the first ones are taken.
   init(_ cluster: SessionChaosCluster, _ fault: ChaosFault, _ order: [Int]) throws {
@@ -31,10 +18,11 @@ struct SessionHarm {
     self.order = order
     places =
       switch fault {
-      case .killLeader, .disk: [try cluster.leader() ?? order[0]]
+      case .killLeader, .disk, .rejectedLeader, .hungLeader: [try cluster.leader() ?? order[0]]
       case .halves: Array(order[0...1])
-      case .all: order
-      case .kill, .stop, .lone, .apart, .deaf, .two: [order[0]]
+      case .all, .slow, .far, .throttled: order
+      case .kill, .stop, .lone, .apart, .deaf, .two, .rejected, .hung, .rolledBack, .replaced:
+        [order[0]]
       }
   }
 
@@ -68,6 +56,54 @@ struct SessionHarm {
       let unheard = fault == .deaf ? [] : deafened.map { (from: $0.to, to: $0.from) }
       try cluster.cut(deafened + unheard)
     case .disk: try fill()
+    case .rejected, .rejectedLeader:
+      try cluster.network?.reject(places[0], bothWays: order[1] < order[2])
+    case .hung, .hungLeader: try delaySyncs(milliseconds: .max)
+    case .slow: try delaySyncs(milliseconds: 200)
+    case .far: try cluster.moveApart(roundTripMilliseconds: 150)
+    case .throttled: break
+    case .rolledBack:
+      try cluster.waitForVoters()
+      // As a snapshot of its volume would have it.
+      signal(SIGSTOP)
+      defer { signal(SIGCONT) }
+      copy = try DirectoryCopy(cluster.path(places[0]))
+    case .replaced:
+      try cluster.waitForVoters()
+      signal(SIGKILL)
+    }
+  }
+
+  /// Lets it last.
+  func hold(seconds: Double) {
+    guard fault == .throttled else { return Thread.sleep(forTimeInterval: seconds) }
+    // Out of step: each runs for 20 ms while the others are stopped.
+    signal(SIGSTOP)
+    for _ in 0..<Int(seconds * 10) {
+      for place in places {
+        cluster.nodes[place].child.signal(SIGCONT)
+        Thread.sleep(forTimeInterval: 0.02)
+        cluster.nodes[place].child.signal(SIGSTOP)
+        Thread.sleep(forTimeInterval: 0.005)
+      }
+    }
+  }
+
+  private func delaySyncs(milliseconds: UInt32) throws {
+    for place in places { try cluster.delaySyncs(of: place, milliseconds: milliseconds) }
+  }
+
+  /// The node may refuse the old files, or run with them while clients judge what it does.
+  private func rollBack(_ place: Int) throws {
+    cluster.nodes[place].child.stop(grace: .zero)
+    try copy?.putBack()
+    try cluster.restart(place)
+    do {
+      try cluster.nodes[place].waitUntilReady()
+      Thread.sleep(forTimeInterval: 1)
+      _ = try cluster.nodes[place].order("state", "state")
+    } catch {
+      wasRefused = true
     }
   }
 
@@ -78,9 +114,15 @@ struct SessionHarm {
   func end() throws {
     switch fault {
     case .kill, .killLeader, .two, .all: for place in places { try cluster.restart(place) }
-    case .stop: signal(SIGCONT)
-    case .lone, .apart, .halves, .deaf: try cluster.heal()
+    case .stop, .throttled: signal(SIGCONT)
+    case .lone, .apart, .halves, .deaf, .rejected, .rejectedLeader: try cluster.heal()
     case .disk: try? FileManager.default.removeItem(atPath: cluster.filler(places[0]))
+    case .hung, .hungLeader, .slow: try delaySyncs(milliseconds: 0)
+    case .far: try cluster.network?.bringNear()
+    case .rolledBack:
+      try rollBack(places[0])
+      try cluster.replace(places[0])
+    case .replaced: try cluster.replace(places[0])
     }
   }
 }

@@ -1,13 +1,20 @@
 import Aloft
 import AloftNode
+import AloftSessionClient
 import Foundation
 
 /// Clients of sessions, many at a time, whose every operation is judged as it ends. On the loop of
 /// a node that serves none of the sessions.
 final class SessionHistory: NodePart, @unchecked Sendable {
-  // @unchecked: used on the node's loop alone.
+  // @unchecked: used on the node's loop alone; `direct` by orders, which come one at a time.
   private let node: Node
+  private let runtime: Runtime
   private var sessions: Sessions
+  /// The registers' owner, so that clients of other nodes may read them.
+  private var principal: Principal = .anyone
+  /// Registers that are also read directly at the node that owned them, and who does that.
+  private var exposed: [Int] = []
+  private var direct: (client: SessionClient, readers: [Task<Void, Never>])?
   private var random: SeededRandom
   /// Some have a state that is replaced, the others one that is appended to.
   private var registers: [Register] = []
@@ -25,6 +32,7 @@ final class SessionHistory: NodePart, @unchecked Sendable {
     var uncertain = 0
     var missing = 0
     var ended = 0
+    var directReads = 0
   }
 
   private struct Register {
@@ -41,13 +49,16 @@ final class SessionHistory: NodePart, @unchecked Sendable {
     var isEnding = false
   }
 
+  private static let principalName = "bench"
+  private static let exposedMax = 8
   private static let bytes = 64
   /// A set of so many elements is closed, and another one takes its place.
   private static let elementsMax = 64
   /// Operations of one session at a time.
   private static let atWorkMax = 4
 
-  init(_ node: Node, seed: UInt64) {
+  init(_ node: Node, _ runtime: Runtime, seed: UInt64) {
+    self.runtime = runtime
     self.node = node
     sessions = node.sessions
     sessions.patience = .seconds(5)
@@ -57,16 +68,26 @@ final class SessionHistory: NodePart, @unchecked Sendable {
   func order(_ words: [String]) async throws -> String? {
     let numbers = words.dropFirst().compactMap { Int($0) }
     switch (words.first ?? "", numbers.count) {
-    case ("history", 3): return await begin(numbers[0], sets: numbers[1], clients: numbers[2])
+    case ("history", 3):
+      principal = try await sessions.principal(Self.principalName)
+      return await begin(numbers[0], sets: numbers[1], clients: numbers[2])
+    case ("read-at", 1): return try await readDirectly(at: numbers[0], door: words[2])
+    case ("read-count", 0):
+      return await onLoop { [self] done in
+        done("read \(counts.directReads)")
+        counts.directReads = 0
+      }
     case ("progress", 0): return await onLoop { [self] in $0("progress \(text)") }
-    case ("judge", 0): return await end()
+    case ("judge", 0):
+      await endDirectReads()
+      return await end()
     default: return nil
     }
   }
 
-  private func onLoop(
-    _ body: @escaping @Sendable (@escaping @Sendable (String) -> Void) -> Void
-  ) async -> String {
+  private func onLoop<Value: Sendable>(
+    _ body: @escaping @Sendable (@escaping @Sendable (Value) -> Void) -> Void
+  ) async -> Value {
     await withCheckedContinuation { done in
       try? node.eventLoop.execute { body { done.resume(returning: $0) } }
     }
@@ -116,7 +137,7 @@ final class SessionHistory: NodePart, @unchecked Sendable {
   private func makeOne(_ done: @escaping () -> Void) {
     var made: SessionID?
     let state = Self.state(0)
-    made = sessions.create(state.span.bytes) { [self] version, failure in
+    made = sessions.create(state.span.bytes, principal: principal) { [self] version, failure in
       if let id = made, failure == nil {
         var register = Register(id: id)
         register.judge.made(version: version)
@@ -154,7 +175,9 @@ final class SessionHistory: NodePart, @unchecked Sendable {
     if !sets.isEmpty, random.next() % 4 == 0 { return nextOfSet() }
     // Half of all go to a hundredth of the sessions.
     let some = random.next() % 2 == 0 ? max(1, registers.count / 100) : registers.count
-    let index = Int.random(in: 0..<some, using: &random)
+    var index = Int.random(in: 0..<some, using: &random)
+    // A read can only be stale where something is written.
+    if random.next() % 4 == 0 { index = exposed.randomElement(using: &random) ?? index }
     guard registers[index].atWork < Self.atWorkMax else { return later { self.next() } }
     registers[index].atWork += 1
     switch random.next() % 10 {
@@ -187,7 +210,7 @@ final class SessionHistory: NodePart, @unchecked Sendable {
 
   private func read(_ index: Int) {
     let start = registers[index].judge.begin()
-    sessions.read(registers[index].id) { [self] state, version, failure in
+    sessions.read(registers[index].id, principal: principal) { [self] state, version, failure in
       registers[index].atWork -= 1
       if failure == nil {
         counts.reads += 1
@@ -224,7 +247,9 @@ final class SessionHistory: NodePart, @unchecked Sendable {
   private func write(_ index: Int, expected: UInt64?) {
     let (start, number) = registers[index].judge.beginWrite()
     let state = Self.state(number)
-    sessions.put(state.span.bytes, to: registers[index].id, expected: expected) {
+    sessions.put(
+      state.span.bytes, to: registers[index].id, principal: principal, expected: expected
+    ) {
       [self] version, failure in
       registers[index].atWork -= 1
       let outcome = outcome(version, failure)
@@ -235,6 +260,61 @@ final class SessionHistory: NodePart, @unchecked Sendable {
       registers[index].version = max(registers[index].version, version, failure?.version ?? 0)
       goOn(failure?.code == .conflict ? nil : failure)
     }
+  }
+
+  // MARK: Clients of one node
+
+  /// From now on, a client that knows only this node reads some of its registers without a pause.
+  /// It still reaches the node when other nodes don't, and would see if it answered for too long.
+  private func readDirectly(at number: Int, door: String) async throws -> String {
+    await endDirectReads()
+    guard let address = SocketAddress(text: door) else { throw BenchError("no address: \(door)") }
+    var options = SessionClientOptions(
+      addresses: [address], token: try Node.clientToken(for: Self.principalName, key: RoleNode.key))
+    options.plaintextOffLoopback = true
+    options.patience = .seconds(1)
+    let client = try await SessionClient.connect(runtime, options, within: .seconds(30))
+    let owned: [(index: Int, id: SessionID)] = await onLoop { [self] done in
+      let owners: SlotOwners = node.owners
+      let all: [Int] = registers.indices.filter { index in
+        registers[index].id.slot.map { owners[Int($0.rawValue)] == number } ?? false
+      }
+      exposed = Array(all.prefix(Self.exposedMax))
+      done(exposed.map { ($0, registers[$0].id) })
+    }
+    var readers: [Task<Void, Never>] = []
+    for (index, id) in owned {
+      let session: ClientSession = client.session(try await sessions.text(of: id))
+      readers.append(Task { while !Task.isCancelled { await self.read(index, through: session) } })
+    }
+    direct = (client, readers)
+    return "reading"
+  }
+
+  private func read(_ index: Int, through session: ClientSession) async {
+    let start: RegisterJudge.Start = await onLoop { [self] in $0(registers[index].judge.begin()) }
+    do {
+      let contents: ClientSession.Contents = try await session.read()
+      try? node.eventLoop.execute { [self] in
+        counts.reads += 1
+        counts.directReads += 1
+        let state: [UInt8] = contents.state
+        took(index, start, state.span.bytes, contents.version)
+      }
+    } catch let failure as SessionFailure where [.unknown, .closed].contains(failure.code) {
+      try? node.eventLoop.execute { [self] in counts.missing += 1 }
+    } catch {
+      // A harmed node need not answer.
+    }
+    try? await Task.sleep(for: .milliseconds(5))
+  }
+
+  private func endDirectReads() async {
+    guard let (client, readers) = direct else { return }
+    direct = nil
+    for reader in readers { reader.cancel() }
+    for reader in readers { await reader.value }
+    await client.close()
   }
 
   // MARK: Sets
@@ -352,7 +432,7 @@ final class SessionHistory: NodePart, @unchecked Sendable {
     var left = to - from
     for index in from..<to {
       let start = registers[index].judge.begin()
-      sessions.read(registers[index].id) { [self] state, version, failure in
+      sessions.read(registers[index].id, principal: principal) { [self] state, version, failure in
         if failure == nil { took(index, start, state, version, isLast: true) }
         if failure != nil { counts.missing += 1 }
         left -= 1

@@ -137,6 +137,7 @@ extension LinkTable {
     _ peer: LinkPeer, _ state: UnsafeMutablePointer<PeerState>, _ header: RecordHeader,
     _ body: UnsafeRawBufferPointer
   ) {
+    if unsafe state.pointee.isForeign { return }
     let number = unsafe UInt64(littleEndian: body.loadUnaligned(as: UInt64.self))
     let timeout = unsafe UInt32(
       littleEndian: body.loadUnaligned(fromByteOffset: 8, as: UInt32.self))

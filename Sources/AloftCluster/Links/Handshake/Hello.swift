@@ -47,6 +47,23 @@ struct Hello: Equatable {
     nonce.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
   }
 
+  /// "cluster#", at byte 16 of a nonce whose last 8 bytes are the ID of the sender's cluster.
+  private static let clusterMark: [UInt8] = Array("cluster#".utf8)
+
+  /// The ID of the sender's cluster; 0 if it has none, or doesn't say. It is part of the nonce,
+  /// which keeps 16 random bytes, because earlier versions refuse a hello with further fields.
+  var clusterID: UInt64 {
+    get {
+      guard nonce.dropFirst(16).starts(with: Self.clusterMark) else { return 0 }
+      return nonce.suffix(8).reduce(0) { $0 << 8 | UInt64($1) }
+    }
+    set {
+      guard newValue != 0 else { return }
+      let bytes: [UInt8] = (0..<8).map { UInt8(truncatingIfNeeded: newValue >> (56 - 8 * $0)) }
+      nonce = Array(nonce.prefix(16)) + Self.clusterMark + bytes
+    }
+  }
+
   var encoded: [UInt8] {
     var out: [UInt8] = []
     out.reserveCapacity(Self.bytes)

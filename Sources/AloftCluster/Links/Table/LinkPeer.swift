@@ -11,6 +11,8 @@ package final class LinkPeer: @unchecked Sendable {
   package let life: UInt64
   /// The address at which it was reached, or from which it connected.
   package internal(set) var address: SocketAddress?
+  /// The ID of its cluster; 0 until it has named one.
+  package internal(set) var clusterID: UInt64 = 0
   /// For the client's use.
   package var context: UInt = 0
   let state: UnsafeMutablePointer<PeerState>
@@ -37,7 +39,9 @@ package final class LinkPeer: @unchecked Sendable {
     unsafe state.deallocate()
   }
 
-  /// 0 until it has a number.
+  /// It belongs to another cluster of the same name and key.
+  package var isForeign: Bool { unsafe state.pointee.isForeign }
+  /// 0 until it has a number, and if it is foreign.
   package var id: NodeID { unsafe state.pointee.id }
   package var incarnation: Incarnation { unsafe state.pointee.incarnation }
   /// The peer's epoch when it sent what was received last.

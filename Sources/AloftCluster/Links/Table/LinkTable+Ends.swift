@@ -78,6 +78,8 @@ extension LinkTable {
     unsafe state.pointee.windowOut = Int(hello.creditBytes)
     unsafe state.pointee.assemblyRoom = Int(min(hello.reassemblyMax, 1 << 40))
     unsafe state.pointee.epoch = hello.epoch
+    if hello.clusterID != 0 { peer.clusterID = hello.clusterID }
+    if isForeign(hello) { markForeign(peer) }
     identify(peer, id: hello.id, incarnation: hello.incarnation)
     // Both sides compare the same two words, and get the same result.
     let own = unsafe state.pointee.memory.countedSince
@@ -149,6 +151,8 @@ extension LinkTable {
   /// it, and messages by number don't reach the other any more.
   func identify(_ peer: LinkPeer, id: NodeID, incarnation: Incarnation) {
     let state = unsafe peer.state
+    // Its number means nothing in this cluster.
+    let id: NodeID = peer.isForeign ? NodeID(rawValue: 0) : id
     let before = unsafe state.pointee.id
     if unsafe byID[Int(before.rawValue)] == state { unsafe byID[Int(before.rawValue)] = nil }
     unsafe state.pointee.id = id

@@ -69,11 +69,13 @@ extension LinkTable {
   }
 
   private func hello(_ role: Hello.Role, _ channel: Hello.Channel) -> Hello {
-    Hello(
+    var hello: Hello = Hello(
       role: role, channel: channel, id: id, incarnation: incarnation, life: life, epoch: epoch,
       creditBytes: UInt32(options.creditBytes), frameMax: UInt32(options.frameMax),
       messageMax: UInt64(options.messageMax), reassemblyMax: UInt64(options.reassemblyMax),
       nonce: randomBytes(Hello.nonceBytes), name: options.name, cluster: options.cluster)
+    hello.clusterID = clusterID
+    return hello
   }
 
   /// Sends the handshake's output.
@@ -119,6 +121,7 @@ extension LinkTable {
       connection.handshake?.prove(Handshake.Memory())
     } else {
       dials[connection.dial]?.peerName = hello.name
+      if isImpostor(hello) { return fail(connection, .clusterName) }
       if known?.isUp == true || proving[hello.name] != nil {
         fail(connection, .duplicate)
         return
@@ -164,6 +167,7 @@ extension LinkTable {
   /// proof, it refuses the other's dial; before that, it accepts the other's and gives up its own.
   /// So both sides get the same result.
   private func judge(_ connection: LinkConnection, _ hello: Hello) -> LinkRefusal? {
+    if isImpostor(hello) { return .clusterName }
     if let peer = byName[hello.name], peer.isUp {
       if let refusal = judge(hello, against: peer, connection) { return refusal }
     }
@@ -171,7 +175,7 @@ extension LinkTable {
       if options.name < hello.name { return .duplicate }
       fail(own, .duplicate)
     }
-    if let other = unsafe byID[Int(hello.id.rawValue)], hello.id.rawValue != 0,
+    if let other = unsafe byID[Int(hello.id.rawValue)], hello.id.rawValue != 0, !isForeign(hello),
       let holder = unsafe other.pointee.peer?.takeUnretainedValue(), holder.name != hello.name
     {
       guard hello.incarnation > holder.incarnation else { return .superseded }
@@ -186,7 +190,7 @@ extension LinkTable {
   ) -> LinkRefusal? {
     guard let carrier = unsafe peer.state.pointee.carrier?.takeUnretainedValue() else { return nil }
     if peer.life != hello.life {
-      if hello.incarnation < peer.incarnation { return .superseded }
+      if hello.incarnation < peer.incarnation, !peer.isForeign { return .superseded }
       end(carrier, .superseded)
       return nil
     }

@@ -26,6 +26,10 @@ package final class LinkTable: TurnEndHandler, @unchecked Sendable {
   package internal(set) var id: NodeID
   package internal(set) var incarnation: Incarnation
   package internal(set) var epoch: Epoch
+  /// 0 while it belongs to no cluster.
+  var clusterID: UInt64 = 0
+  /// Processes that are known to belong to other clusters, whether their hellos say so or not.
+  var foreignLives: Set<UInt64> = []
 
   /// 256 places: for each number, the peer with the latest known incarnation.
   let byID: UnsafeMutablePointer<UnsafeMutablePointer<PeerState>?>

@@ -51,6 +51,8 @@ struct PeerState: ~Copyable {
   var connection = ConnectionID(rawValue: 0)
   var carrier: Unmanaged<LinkConnection>?
   var isUp = false
+  /// It belongs to another cluster.
+  var isForeign: Bool = false
 
   // Sending.
   //

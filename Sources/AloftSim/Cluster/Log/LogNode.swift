@@ -37,6 +37,10 @@ package final class LogNode {
   package let id: NodeID
   package internal(set) var member: RaftMember?
   package var files = SimFiles()
+  /// Kept beside the files, and never late here: so any start may show a false refusal.
+  package var mark = LogMark()
+  /// The files at an earlier time.
+  var copy: SimFiles?
   /// Increases with each start and end of the process.
   var life = 0
   package var isUp: Bool { member != nil }
@@ -78,7 +82,7 @@ package final class LogNode {
 
   /// It continues with an empty disk.
   package func losesItsDisk() {
-    files = SimFiles()
+    (files, mark, copy) = (SimFiles(), LogMark(), nil)
     forgetsWhatWasOnDisk()
   }
 }

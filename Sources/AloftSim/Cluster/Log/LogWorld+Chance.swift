@@ -78,7 +78,7 @@ extension LogWorld {
     let number = random.chance(35) ? leader ?? 1 : 1 + random.below(nodes.count)
     let node = self[number]
     if !node.isUp { return agenda.add(.restart(number), at: now) }
-    switch random.below(16) {
+    switch random.below(19) {
     case 0...3:
       crash(number, power: random.chance(60))
       agenda.add(.restart(number), at: now + UInt64(random.below(700_000_000)))
@@ -99,8 +99,30 @@ extension LogWorld {
     case 13: fail(node)
     case 14:
       node.pausedUntil = max(node.pausedUntil, now + UInt64(random.below(600_000_000)))
+    case 15: if node.holds == nil { node.holds = .log } else { letGo(number) }
+    case 16: for number in 1...nodes.count { letGo(number) }
+    case 17: rollBack(number)
     default: tell(number, isLow: !node.isLow)
     }
+  }
+
+  /// Copies a node's files, or puts an earlier copy back. The node starts with that only if nothing
+  /// is missing in it; otherwise it gets its own files again.
+  private func rollBack(_ number: Int) {
+    let node = self[number]
+    guard let copy = node.copy else {
+      if node.member?.isOpen == true { node.copy = node.files }
+      return
+    }
+    crash(number, power: false, done: .none)
+    let own: SimFiles = node.files
+    trace("\(number) gets older files")
+    (node.files, node.copy, node.mayEnd) = (copy, nil, true)
+    start(number)
+    node.mayEnd = false
+    if node.isUp { return }
+    node.files = own
+    start(number)
   }
 
   private func fail(_ node: LogNode) {
@@ -121,9 +143,13 @@ extension LogWorld {
       (node.diskDelay, node.pausedUntil) = (20_000...400_000, 0)
       (node.files.isFull, node.files.failingSyncs, node.files.failingWrites) = (false, 0, 0)
       tell(Int(node.id.rawValue), isLow: false)
+      letGo(Int(node.id.rawValue))
     }
     // Slow operations are still in progress.
     run(for: 700_000_000)
+    // So are time-outs that had grown with them.
+    let latest: UInt64 = nodes.compactMap { $0.member?.core.deadline }.max() ?? now
+    if leader == nil, latest > now { run(for: latest - now) }
     for number in 1...nodes.count { start(number) }
     var token: UInt64?
     let isServed = run(within: 1_000_000_000) {

@@ -5,6 +5,7 @@ package import AloftRaft
 extension LogWorld {
   func drain(_ node: LogNode) {
     let number = Int(node.id.rawValue)
+    if node.member?.isOpen == true, let mark = node.member?.mark { node.mark = mark }
     while let actions = node.member?.actions, !actions.isEmpty {
       node.member?.actions.removeAll(keepingCapacity: true)
       for action in actions { perform(node, number, action) }

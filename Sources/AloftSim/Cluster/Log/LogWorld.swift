@@ -195,7 +195,8 @@ package final class LogWorld {
       900, 4_000, 300
     )
     do {
-      let found = try LogRecovery(node.files, faults: options.faults)
+      var found = try LogRecovery(node.files, faults: options.faults)
+      try found.check(against: node.mark, faults: options.faults)
       node.life += 1
       (node.state, node.work, node.timerAt, node.leads) = (SimState(), [:], .max, false)
       (node.held, node.end) = ([], nil)
@@ -204,7 +205,7 @@ package final class LogWorld {
       drain(node)
     } catch {
       node.end = "\(error)"
-      violate("\(number) doesn't start: \(error)")
+      if !node.mayEnd { violate("\(number) doesn't start: \(error)") }
     }
   }
 

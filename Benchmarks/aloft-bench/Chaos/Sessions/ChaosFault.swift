@@ -1,0 +1,60 @@
+import ArgumentParser
+
+/// What can befall the nodes of sessions.
+enum ChaosFault: String, CaseIterable {
+  case kill = "kill -9"
+  case killLeader = "kill -9 of the leader"
+  case stop = "SIGSTOP"
+  case lone = "one cut off"
+  case apart = "one cut off, not from clients"
+  case halves = "cut into halves"
+  case deaf = "one hears nobody"
+  case disk = "disk of the leader full"
+  case two = "kill -9 of two, one after the other"
+  case all = "kill -9 of all four"
+  case rejected = "links of one rejected"
+  case rejectedLeader = "links of the leader rejected"
+  case hung = "disk of one hangs"
+  case hungLeader = "disk of the leader hangs"
+  case slow = "200 ms a sync"
+  case far = "150 ms a round trip"
+  case throttled = "all stopped for 80 of each 100 ms"
+  case rolledBack = "directory of one rolled back"
+  case replaced = "one replaced, with an empty disk"
+
+  var needsNetwork: Bool {
+    [.lone, .apart, .halves, .deaf, .rejected, .rejectedLeader, .far].contains(self)
+  }
+
+  /// Whether it needs what `script/chaos` compiles from `Benchmarks/faults`.
+  var needsTools: Bool { [.hung, .hungLeader, .slow, .far].contains(self) }
+
+  /// How long it lasts. What a cluster notices only after seconds lasts longer.
+  var seconds: ClosedRange<Double> {
+    switch self {
+    case .all: 0.025...0.3
+    case .rejected, .rejectedLeader: 0.5...2
+    case .hung, .hungLeader: 0.5...8
+    case .slow, .far, .throttled: 1...4
+    default: 0.1...1.2
+    }
+  }
+
+  /// The faults to come: each kind once, in a drawn order, before any comes again.
+  static func draw(
+    _ count: Int, of kinds: [ChaosFault], _ random: inout SeededRandom
+  ) -> [ChaosFault] {
+    var drawn: [ChaosFault] = []
+    while drawn.count < count, !kinds.isEmpty { drawn += kinds.shuffled(using: &random) }
+    return Array(drawn.prefix(count))
+  }
+}
+
+extension ChaosFault: ExpressibleByArgument {
+  init?(argument: String) {
+    guard let fault = Self.allCases.first(where: { "\($0)" == argument }) else { return nil }
+    self = fault
+  }
+
+  static var allValueStrings: [String] { allCases.map { "\($0)" } }
+}

@@ -1,0 +1,14 @@
+import AloftMembership
+import AloftSession
+
+extension ClusterNode {
+  /// Tells the core how far the log has come; called before each tick.
+  func noteProgress() {
+    guard let health: LogHealth = log?.health else { return }
+    core.progress = LogProgress(
+      stalledMs: UInt32(clamping: health.stalledMilliseconds),
+      applied: max(sessions.store.appliedIndex, core.state.appliedIndex))
+    sessions.entryTimeoutMs = max(
+      ClusterSessions.entryTimeoutMinMs, UInt32(clamping: 6 * health.syncMicroseconds / 1_000))
+  }
+}

@@ -1,0 +1,29 @@
+extension NodeOptions {
+  /// Checks `expectedNodes` and `forgetAfter`.
+  package func checkMembership() throws(NodeError) {
+    if let forgetAfter, forgetAfter <= .zero {
+      throw NodeError("the time after which members are forgotten must be above 0: \(forgetAfter)")
+    }
+    guard let expectedNodes else { return }
+    guard (2...254).contains(expectedNodes) else {
+      throw NodeError(
+        "a node can expect 2 to 254 nodes, not \(expectedNodes): a single node founds its cluster "
+          + "without seeds")
+    }
+    guard founding == .withoutSeeds else {
+      throw NodeError(
+        "nodes that expect each other choose the founder themselves: remove the option to found a "
+          + "cluster, or to join only")
+    }
+    guard !seeds.isEmpty else {
+      throw NodeError(
+        "a node that expects \(expectedNodes) nodes needs seeds: give the addresses of all, or a "
+          + "name for them")
+    }
+  }
+
+  /// `forgetAfter` in nanoseconds, up to some 30 years.
+  var forgetAfterNanoseconds: UInt64? {
+    forgetAfter.map { UInt64(min($0, .seconds(1 << 30)) / .nanoseconds(1)) }
+  }
+}

@@ -1,0 +1,29 @@
+import AloftMembership
+import AloftSession
+
+/// What a node may run out of: its disk, its memory for sessions, and its certificates' time.
+package struct NodeResources: Sendable {
+  /// Nil before the log is open.
+  package let log: LogHealth?
+  /// On a leader, the entries that each other member has yet to confirm, by name.
+  package let lags: [String: UInt64]
+  package let sessionBytes: Int
+  package let sessionBytesMax: Int
+  package let refusedForMemory: UInt64
+  package let certificates: CertificateExpiry?
+
+  /// On the node's loop.
+  package init(_ node: ClusterNode) {
+    let health: LogHealth? = node.log?.health
+    var named: [String: UInt64] = [:]
+    for member in node.core.state.members where member.status != .left {
+      if let lag: UInt64 = health?.lags[member.id] { named[member.name] = lag }
+    }
+    log = health
+    lags = named
+    sessionBytes = node.sessions.store.countedBytes
+    sessionBytesMax = node.sessions.limits.memoryBytesMax
+    refusedForMemory = node.sessions.owner.refusedForMemory
+    certificates = node.certificateExpiry
+  }
+}

@@ -1,0 +1,24 @@
+extension ClusterCore {
+  /// Notes since when members are down. All nodes do, so that a new leader needn't begin again.
+  mutating func noteTheMissing() {
+    guard forgetAfter != nil else { return }
+    var since: [Incarnation: UInt64] = [:]
+    for member in state.members where member.status == .down {
+      since[member.incarnation] = downSince[member.incarnation] ?? now
+    }
+    downSince = since
+  }
+
+  /// A leader's duty: forgets members that have been down for long, and that nothing depends on.
+  mutating func forgetTheMissing() {
+    guard let forgetAfter, !downSince.isEmpty, !logMembers.isEmpty else { return }
+    for member in state.members where member.status == .down {
+      // Its number may be given to another node, which must not happen within its lease.
+      guard let since: UInt64 = downSince[member.incarnation],
+        now - since >= max(forgetAfter, lease(of: member)),
+        !voters.contains(member.id), !state.slots.owns(member.id)
+      else { continue }
+      propose(.forget(member.incarnation))
+    }
+  }
+}

@@ -1,0 +1,34 @@
+/// How the process's descriptors are shared between clients, links and the control socket.
+struct ConnectionBudget {
+  /// Connections of the node's runtime: clients and links together.
+  let node: Int
+  /// Connections of the control socket and the page.
+  let control: Int
+  /// The descriptor limit that all clients would need.
+  let descriptorsWanted: Int
+  /// Whether the limit allows fewer clients than the default.
+  let isShort: Bool
+
+  static let clientsUsual: Int = 1 << 17
+  /// Links to 253 nodes, and the places at which new clients are authenticated.
+  private static let connectionsBeside: Int = 1_024
+
+  /// Raises the descriptor limit. Where that isn't enough, the default gives way.
+  /// - Throws: ``UserError`` if a number of clients was given, and the limit is too low for it.
+  init(clients: Int?, loops: Int) throws {
+    // The log's files, listeners, files that the system's libraries open, and each loop's own.
+    let beside: Int = 96 + 32 * loops
+    let wanted: Int = (clients ?? Self.clientsUsual) + Self.connectionsBeside
+    descriptorsWanted = wanted + ControlServer.connectionsMax + beside
+    let limit: Int = Descriptors.raise(to: descriptorsWanted)
+    if let clients, limit < descriptorsWanted {
+      throw UserError(
+        "connections: \(clients) need \(descriptorsWanted) descriptors, but the limit is \(limit): "
+          + "raise it (`ulimit -Hn`, LimitNOFILE= of systemd), or allow fewer connections")
+    }
+    let room: Int = max(64, limit - beside)
+    control = min(ControlServer.connectionsMax, room / 4)
+    node = min(wanted, room - control)
+    isShort = node < wanted
+  }
+}

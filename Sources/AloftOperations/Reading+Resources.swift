@@ -1,0 +1,50 @@
+import AloftCluster
+import AloftFigures
+import AloftNode
+
+/// The figures of a node's disk, memory and certificates.
+extension Reading {
+  static func all(of resources: NodeResources) -> [Reading] {
+    var all: [Reading] = [
+      .level("session_memory_bytes", resources.sessionBytes, "What all sessions count for."),
+      .level(
+        "session_memory_limit_bytes", resources.sessionBytesMax, "The limit for all sessions."),
+      .total(
+        "session_refused_for_memory", resources.refusedForMemory,
+        "Writes refused because of the memory limit."),
+    ]
+    if let log: LogHealth = resources.log { all += Self.all(of: log) }
+    for (name, lag) in resources.lags.sorted(by: { $0.key < $1.key }) {
+      let help: String = "Entries that a member has yet to confirm; on the leader only."
+      all.append(.level("log_member_lag_entries", Int(clamping: lag), help, [("member", name)]))
+    }
+    guard let expiry: CertificateExpiry = resources.certificates else { return all }
+    for (kind, time) in [("node", expiry.node), ("authority", expiry.authority)] {
+      all.append(
+        .level(
+          "certificate_expiry_timestamp_seconds", time,
+          "When a certificate expires, in seconds since 1970.", [("certificate", kind)]))
+    }
+    return all
+  }
+
+  private static func all(of log: LogHealth) -> [Reading] {
+    var all: [Reading] = [
+      .total("log_syncs", log.syncs, "Writes of the log that were synced."),
+      Reading(
+        name: "aloft_log_sync_seconds_total",
+        value: .totalSeconds(Double(log.syncTotalMicroseconds) / 1e6),
+        help: "The time of those writes, with their syncs."),
+      Reading(
+        name: "aloft_log_stalled_seconds", value: .level(Double(log.stalledMilliseconds) / 1e3),
+        help: "How long the disk has been busy without finishing a write."),
+      .level("log_disk_low", log.isLowOnSpace ? 1 : 0, "1 while the log's disk is nearly full."),
+      .total(
+        "log_refused_for_disk", log.refusedForDisk, "Entries refused for lack of disk space."),
+    ]
+    if let free: UInt64 = log.freeBytes {
+      all.append(.level("log_disk_free_bytes", Int(clamping: free), "Free space for the log."))
+    }
+    return all
+  }
+}

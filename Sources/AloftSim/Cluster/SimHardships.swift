@@ -1,0 +1,73 @@
+internal import AloftMembership
+internal import AloftRaft
+internal import AloftSession
+
+/// What makes a simulated node slow or useless without ending it. Times in nanoseconds.
+struct SimHardships {
+  /// Its disk finishes nothing until then.
+  var hangsUntil: UInt64 = 0
+  /// Added to the way of each message to it and from it.
+  var distance: UInt64 = 0
+  /// It runs for 20 ms of each 100 only, beginning at this offset.
+  var throttle: UInt64?
+  /// The log's messages don't reach it; all others do.
+  var missesLog: Bool = false
+  /// When each piece of work on its disk began.
+  var workAt: [DiskLane: UInt64] = [:]
+
+  /// The first moment from this one at which the process runs.
+  func running(from now: UInt64) -> UInt64 {
+    guard let throttle else { return now }
+    let phase: UInt64 = (now - throttle) % 100_000_000
+    return phase < 20_000_000 ? now : now + 100_000_000 - phase
+  }
+}
+
+extension ClusterSim {
+  /// Tells the core how far the log has come.
+  func noteProgress(_ node: SimNode) {
+    let since: UInt64 = node.work.keys.compactMap { node.hardships.workAt[$0] }.min() ?? now
+    let applied: UInt64 =
+      max(node.sessions?.owner.store.appliedIndex ?? 0, node.core?.state.appliedIndex ?? 0)
+    node.core?.progress = LogProgress(
+      stalledMs: UInt32(clamping: (now - since) / 1_000_000), applied: applied)
+  }
+
+  /// Begins or ends a hardship of this node.
+  func befall(_ node: SimNode) {
+    switch random.below(6) {
+    case 0: node.hardships.hangsUntil = now + UInt64(random.in(500_000_000...6_000_000_000))
+    case 1: node.hardships.distance = UInt64(random.in(5_000_000...60_000_000))
+    case 2: node.hardships.throttle = UInt64(random.below(100_000_000))
+    case 3: part(node, nodes[random.below(nodes.count)])
+    default: relieve(node)
+    }
+    trace("n\(node.number) has \(node.hardships)")
+  }
+
+  /// These two can't reach each other; both reach the rest.
+  func part(_ one: SimNode, _ other: SimNode) {
+    cuts.formUnion([one.number << 8 | other.number, other.number << 8 | one.number])
+  }
+
+  func relieve(_ node: SimNode) { node.hardships = SimHardships(workAt: node.hardships.workAt) }
+
+  // MARK: Histories with chosen faults
+
+  /// Starts all nodes and clients, without random faults.
+  func startCalmly() {
+    for node in nodes { agenda.add(.restart(node.number), at: now) }
+    startClients()
+  }
+
+  /// Runs for this number of milliseconds, or until the condition holds; returns whether it does.
+  @discardableResult
+  func run(ms: UInt64, until isSo: () -> Bool = { false }) -> Bool {
+    let end: UInt64 = now + ms * 1_000_000
+    while result.violation == nil, now < end, !isSo() {
+      let look: UInt64 = now + 10_000_000
+      while result.violation == nil, now < look { guard step() else { return false } }
+    }
+    return isSo()
+  }
+}

@@ -1,0 +1,98 @@
+# Alert rules for Aloft's nodes. docs/OPERATING.md explains the figures. Add a rule for `up` of the
+# job that scrapes them: a node that doesn't answer has no figures.
+groups:
+  - name: aloft
+    rules:
+      - alert: AloftNoMajority
+        expr: aloft_node_accepting == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            {{ $labels.instance }} reaches no majority, and acknowledges nothing.
+      - alert: AloftNotReady
+        expr: aloft_node_ready == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.instance }} isn't ready: its /ready says why.
+      - alert: AloftMemberDown
+        expr: aloft_cluster_members{state="down"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            A member is down: start it, or replace and forget it.
+      - alert: AloftNoVoterToSpare
+        expr: >-
+          aloft_cluster_deaths_borne == 0
+          and on (job, instance) aloft_cluster_members{state="up"} > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The next death of a voter stops the cluster: add a node.
+      - alert: AloftDiskStalled
+        expr: aloft_log_stalled_seconds > 5
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            The disk of {{ $labels.instance }} finishes no write.
+      - alert: AloftSyncsSlow
+        expr: rate(aloft_log_sync_seconds_total[5m]) / rate(aloft_log_syncs_total[5m]) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Syncs of {{ $labels.instance }} take more than 100 ms.
+      - alert: AloftMemberLags
+        expr: aloft_log_member_lag_entries > 1000
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.member }} doesn't keep up with the log.
+      - alert: AloftDiskFilling
+        expr: aloft_log_disk_free_bytes < 2 * aloft_log_snapshot_bytes + 512 * 1024 * 1024
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The disk of {{ $labels.instance }} will soon have no room for a snapshot.
+      - alert: AloftDiskFull
+        expr: aloft_log_disk_low == 1 or increase(aloft_log_refused_for_disk_total[5m]) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            {{ $labels.instance }} refuses writes for lack of disk space.
+      - alert: AloftMemoryFilling
+        expr: aloft_session_memory_bytes > 0.8 * aloft_session_memory_limit_bytes
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Sessions use more than 80 % of the memory limit of {{ $labels.instance }}.
+      - alert: AloftMemoryFull
+        expr: increase(aloft_session_refused_for_memory_total[5m]) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            {{ $labels.instance }} refuses writes because of its memory limit.
+      - alert: AloftCertificateExpires
+        expr: aloft_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The {{ $labels.certificate }} certificate of {{ $labels.instance }} ends in 14 days.
+      - alert: AloftConnectionsRefused
+        expr: increase(aloft_connections_refused_total[5m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.instance }} has reached its limit of connections or descriptors.
