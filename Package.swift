@@ -1,6 +1,10 @@
 // swift-tools-version: 6.3
 import PackageDescription
 
+typealias Dependency = Target.Dependency
+
+// MARK: Settings
+
 // The project's own builds leave no warning standing. A newer compiler's warnings are no errors to
 // somebody who only uses the package. No variable changes how a release build is compiled: the one
 // that is tested is the one that users get.
@@ -25,6 +29,8 @@ let optimised: [SwiftSetting] =
 let searching = tested + optimised
 // The simulation runs millions of steps in tests, too.
 let simulated = strict + optimised
+// For modules whose API returns spans.
+let spans: [SwiftSetting] = strict + [.enableExperimentalFeature("Lifetimes")]
 let strictC: [CSetting] =
   [.define("_GNU_SOURCE")] + (isOwnBuild ? [.treatAllWarnings(as: .error, inDebug)] : [])
   + [.enableWarning("all"), .enableWarning("extra")]
@@ -32,14 +38,405 @@ let strictC: [CSetting] =
 // Clusters keep their log with libraft where it is installed. ALOFT_LIBRAFT=0 leaves it out, for
 // programs that aren't to link it.
 let linksLibraft = Context.environment["ALOFT_LIBRAFT"] != "0"
-let libraft: [Target.Dependency] = linksLibraft ? ["CRaft"] : []
+let libraft: [Dependency] = linksLibraft ? ["CRaft"] : []
 let libraftC = strictC + (linksLibraft ? [] : [.define("ALOFT_WITHOUT_LIBRAFT")])
 
 // Programs without a cluster neither build nor link the logic of clusters.
-let loopLogic: [Target.Dependency] = [
+let loopLogic: [Dependency] = [
   "AloftQueue", "AloftRegistry", "AloftPool", "AloftSupervision",
 ]
-let logic: [Target.Dependency] = loopLogic + ["AloftMembership", "AloftSession"]
+let logic: [Dependency] = loopLogic + ["AloftMembership", "AloftSession"]
+
+let argumentParser: Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
+let configuration: Dependency = .product(name: "Configuration", package: "swift-configuration")
+let histogram: Dependency = .product(name: "Histogram", package: "hdrhistogram-swift")
+let inMemoryTracing: Dependency = .product(
+  name: "InMemoryTracing", package: "swift-distributed-tracing")
+let instrumentation: Dependency = .product(
+  name: "Instrumentation", package: "swift-distributed-tracing")
+let logging: Dependency = .product(name: "Logging", package: "swift-log")
+let metrics: Dependency = .product(name: "Metrics", package: "swift-metrics")
+let metricsTestKit: Dependency = .product(name: "MetricsTestKit", package: "swift-metrics")
+let serviceLifecycle: Dependency = .product(
+  name: "ServiceLifecycle", package: "swift-service-lifecycle")
+let serviceLifecycleTestKit: Dependency = .product(
+  name: "ServiceLifecycleTestKit", package: "swift-service-lifecycle")
+let tracing: Dependency = .product(name: "Tracing", package: "swift-distributed-tracing")
+let unixSignals: Dependency = .product(name: "UnixSignals", package: "swift-service-lifecycle")
+
+// MARK: Kinds of target
+
+@MainActor
+func module(_ name: String, _ needs: [Dependency] = [], _ settings: [SwiftSetting] = strict)
+  -> Target
+{
+  .target(name: name, dependencies: needs, swiftSettings: settings)
+}
+
+@MainActor
+func program(_ name: String, _ needs: [Dependency]) -> Target {
+  .executableTarget(name: name, dependencies: needs, swiftSettings: strict)
+}
+
+@MainActor
+func cModule(
+  _ name: String, in path: String, _ needs: [Dependency] = [], _ settings: [CSetting] = strictC
+) -> Target {
+  .target(name: name, dependencies: needs, path: path, cSettings: settings)
+}
+
+@MainActor
+func cProgram(
+  _ name: String, in path: String, _ needs: [Dependency] = [], _ settings: [CSetting] = strictC
+) -> Target {
+  .executableTarget(name: name, dependencies: needs, path: path, cSettings: settings)
+}
+
+@MainActor
+func example(_ name: String, _ needs: [Dependency], page: String? = nil) -> Target {
+  .executableTarget(
+    name: name, dependencies: needs, path: "Benchmarks/Examples/\(name)",
+    resources: page.map { [.embedInCode($0)] }, swiftSettings: strict)
+}
+
+@MainActor
+func probe(_ name: String, in folder: String, _ needs: [Dependency]) -> Target {
+  .executableTarget(
+    name: name, dependencies: needs, path: "Tests/Support/\(folder)", swiftSettings: tested)
+}
+
+@MainActor
+func suite(_ name: String, _ needs: [Dependency], _ settings: [SwiftSetting] = tested) -> Target {
+  .testTarget(name: name, dependencies: needs, swiftSettings: settings)
+}
+
+// MARK: Modules and programs
+
+let modules: [Target] = [
+  // Floor 0: the system.
+  .systemLibrary(
+    name: "CUV", path: "CSources/uv", pkgConfig: "libuv", providers: [.apt(["libuv1-dev"])]),
+  .systemLibrary(
+    name: "CRaft", path: "CSources/libraft", pkgConfig: "raft",
+    providers: [.apt(["libraft-dev"])]),
+  .systemLibrary(
+    name: "COpenSSL", path: "CSources/openssl", pkgConfig: "openssl",
+    providers: [.apt(["libssl-dev"])]),
+  .systemLibrary(
+    name: "CZlib", path: "CSources/zlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"])]),
+  .target(
+    name: "CAloft", path: ".",
+    exclude: [
+      "Benchmarks", "CHANGELOG.md", "CSources/abi/aloft.map", "CSources/abi/aloft_mcp.map",
+      "CSources/abi/aloft_node.map", "CSources/abi/aloft_node_mcp.map",
+      "CSources/abi/aloft_tls.map", "CSources/files", "CSources/intrinsics", "CSources/libraft",
+      "CSources/loop", "CSources/openssl", "CSources/raft", "CSources/uv", "CSources/zlib",
+      "LICENSE", "README.md", "Sources", "Tests", "docs", "packaging", "script",
+    ],
+    sources: ["CSources/abi"], publicHeadersPath: "include", cSettings: strictC),
+
+  // Floor 1: bricks.
+  cModule("CAloftIntrinsics", in: "CSources/intrinsics"),
+  module("AloftAtomics", ["CAloftIntrinsics"]),
+  .target(
+    name: "CAloftLoop", dependencies: ["CUV"], path: "CSources/loop",
+    publicHeadersPath: "include", cSettings: strictC,
+    // Also where there is no pkg-config to name it.
+    linkerSettings: [.linkedLibrary("uv")]),
+  // Texts, values and files as people write them.
+  module("AloftText"),
+  // Their certificates and keys, in OpenSSL's form.
+  module("AloftCertificates", ["AloftText", "COpenSSL"]),
+  cModule("CAloftFiles", in: "CSources/files"),
+  cModule("CAloftRaft", in: "CSources/raft", ["CAloftFiles", "CUV"] + libraft, libraftC),
+
+  // Floor 2: logic, pure and synchronous: events in, actions out.
+  module("AloftQueue", ["AloftAtomics"], spans),
+  module("AloftRegistry", ["AloftAtomics"]),
+  module("AloftPool", ["AloftAtomics"]),
+  module("AloftSupervision", ["AloftAtomics"]),
+  module("AloftMembership", ["AloftAtomics"]),
+  module("AloftSession", ["AloftAtomics", "AloftMembership"]),
+  // Raft and its storage, as it runs in nodes and in the simulator.
+  module("AloftRaft", ["AloftMembership"], simulated),
+  // HTTP/1.1 and WebSocket, as bytes in and events out.
+  module("AloftHTTPCodec"),
+
+  // Floor 3: the engine.
+  module("AloftEngine", ["AloftAtomics"] + loopLogic),
+  // One encrypted connection, by OpenSSL: for programs' own, for links and for clients of nodes.
+  module("AloftTLSSession", ["AloftCertificates", "AloftEngine", "COpenSSL"]),
+
+  // Floor 4: wings, which never import each other.
+  module("AloftUV", ["AloftAtomics", "AloftEngine", "CAloftLoop"] + loopLogic),
+  module("AloftSim", ["AloftAtomics", "AloftEngine", "AloftRaft"] + logic, simulated),
+  module(
+    "AloftCluster",
+    [
+      "AloftAtomics", "AloftCertificates", "AloftEngine", "AloftRaft", "AloftText",
+      "AloftTLSSession", "CAloftFiles", "CAloftRaft", "COpenSSL",
+    ] + logic),
+  // Simulates clusters from seeds, and replays one.
+  program("aloft-sim", ["AloftRaft", "AloftSession", "AloftSim", argumentParser]),
+
+  // Floor 5: the rim.
+  module("Aloft", ["AloftAtomics", "AloftEngine", "AloftUV"] + loopLogic, spans),
+  module("AloftHTTP", ["Aloft", "AloftAtomics", "AloftHTTPCodec"]),
+  module("AloftDeflate", ["AloftHTTP", "AloftHTTPCodec", "CZlib"]),
+  module(
+    "AloftTLS",
+    [
+      "Aloft", "AloftAtomics", "AloftCertificates", "AloftEngine", "AloftText", "AloftTLSSession",
+      "COpenSSL",
+    ]),
+  module(
+    "AloftC",
+    [
+      "Aloft", "AloftAtomics", "AloftEngine", "AloftHTTP", "AloftHTTPCodec", "AloftUV", "CAloft",
+      "CUV",
+    ] + loopLogic),
+  module("AloftTLSC", ["Aloft", "AloftC", "AloftEngine", "AloftTLS", "CAloft"]),
+  // AloftTLSC is for its library's users, and not for itself.
+  module(
+    "AloftNodeC",
+    ["AloftAtomics", "AloftC", "AloftCluster", "AloftEngine", "AloftTLSC", "CAloft"] + logic),
+  module(
+    "AloftNode", ["Aloft", "AloftAtomics", "AloftCluster", "AloftEngine", "AloftText"] + logic),
+  // Figures of runtimes and pools, under the names by which operators know them.
+  module("AloftFigures", ["Aloft"]),
+  // What operators look at over HTTP: figures, health, a live page.
+  .target(
+    name: "AloftOperations",
+    dependencies: [
+      "Aloft", "AloftAtomics", "AloftCluster", "AloftFigures", "AloftHTTPCodec", "AloftNode",
+    ],
+    resources: [.embedInCode("Page/live.html")], swiftSettings: strict),
+  // Uses a cluster's sessions from outside of it.
+  module(
+    "AloftSessionClient",
+    ["Aloft", "AloftAtomics", "AloftCluster", "AloftEngine", "AloftNode"] + logic),
+  // Runtimes and nodes in the ecosystem's own terms: who links Aloft alone pays for none of it.
+  module("AloftRuntimeService", ["Aloft", "AloftFigures", logging, metrics, serviceLifecycle]),
+  module(
+    "AloftService",
+    [
+      "Aloft", "AloftNode", "AloftOperations", "AloftRuntimeService", logging, metrics,
+      serviceLifecycle,
+    ]),
+  // Spans that go from node to node, by swift-distributed-tracing.
+  module("AloftTracing", ["Aloft", "AloftNode", instrumentation, tracing]),
+  // Options from files, variables and all else that swift-configuration reads.
+  module("AloftConfiguration", ["Aloft", "AloftCluster", "AloftNode", "AloftText", configuration]),
+  // Distributed actors that live on nodes.
+  module("AloftDistributed", ["Aloft", "AloftNode"]),
+  // `Codable` values as JSON. Nothing else depends on these, for they load Foundation.
+  module("AloftJSON", ["Aloft"]),
+  module("AloftMCP", ["Aloft", "AloftAtomics", "AloftHTTP", "AloftHTTPCodec"]),
+  // The same server on a cluster, whose nodes take each other's tasks over.
+  module("AloftNodeMCP", ["AloftAtomics", "AloftMCP", "AloftNode"]),
+  module("AloftNodeJSON", ["Aloft", "AloftJSON", "AloftNode", "AloftSessionClient"]),
+  module(
+    "AloftMCPC",
+    ["Aloft", "AloftAtomics", "AloftC", "AloftEngine", "AloftHTTP", "AloftMCP", "CAloft"]),
+  module(
+    "AloftNodeMCPC",
+    [
+      "Aloft", "AloftC", "AloftMCP", "AloftMCPC", "AloftNode", "AloftNodeC", "AloftNodeMCP",
+      "CAloft",
+    ]),
+  // A node as a program of its own, and questions to it.
+  program("aloft-node", ["AloftNodeProgram"]),
+  module(
+    "AloftNodeProgram",
+    [
+      "Aloft", "AloftAtomics", "AloftCluster", "AloftMembership", "AloftNode", "AloftOperations",
+      "AloftText", "CAloft", argumentParser,
+    ]),
+  // Puts a server of the Model Context Protocol that speaks on standard streams behind HTTP.
+  program(
+    "aloft-mcp",
+    [
+      "Aloft", "AloftHTTP", "AloftMCP", "AloftNode", "AloftNodeMCP", "AloftNodeProgram",
+      "AloftText", "AloftTLS", argumentParser, unixSignals,
+    ]),
+]
+
+// MARK: Benchmarks
+
+let bench: [Target] = [
+  // The bench, the plain C servers that it holds itself against, and its load generator.
+  cProgram("floor-epoll", in: "Benchmarks/peers/floor-epoll"),
+  cProgram("floor-uv", in: "Benchmarks/peers/floor-uv", ["CUV"]),
+  cProgram("floor-raft", in: "Benchmarks/peers/floor-raft", ["CUV"] + libraft, libraftC),
+  cProgram("raft-probe", in: "Benchmarks/raft-probe", ["CAloftRaft"]),
+  cProgram("process-worker", in: "Benchmarks/process-worker"),
+  cModule("CBenchLoad", in: "Benchmarks/load"),
+  cModule("CBenchBricks", in: "Benchmarks/bricks", ["CUV"]),
+  .executableTarget(
+    name: "aloft-bench",
+    dependencies: [
+      "Aloft", "AloftAtomics", "AloftHTTP", "AloftMCP", "AloftNode", "AloftSessionClient",
+      "AloftTLS", "CAloft", "CBenchLoad", "CBenchBricks", "process-worker",
+      argumentParser,
+      histogram,
+    ],
+    path: "Benchmarks/aloft-bench",
+    swiftSettings: tested),
+]
+
+// MARK: Examples
+
+let examples: [Target] = [
+  example("example-echo", ["Aloft"]),
+  example("example-calculator", ["Aloft", "AloftHTTP", "AloftMCP"]),
+  example("example-tools", ["AloftMCP"]),
+  example("example-films", ["Aloft", "AloftHTTP", "AloftMCP", "AloftNode", "AloftNodeMCP"]),
+  example("example-workers", ["Aloft"]),
+  example("example-pool", ["Aloft"]),
+  example("example-lines", ["Aloft"]),
+  example("example-farm", ["Aloft"]),
+  example("example-counter", ["Aloft", "AloftDistributed", "AloftNode"]),
+  example("example-list", ["Aloft", "AloftNode"]),
+  example("example-room", ["Aloft"]),
+  example("example-chat", ["Aloft", "AloftHTTP"], page: "chat.html"),
+  example(
+    "example-chat-cluster", ["Aloft", "AloftHTTP", "AloftNode", "AloftTLS"], page: "chat.html"),
+  example("example-jobs", ["Aloft"]),
+  example("example-crowd", ["Aloft"]),
+  example("example-cart", ["Aloft", "AloftNode", "AloftNodeJSON"]),
+  example("example-session", ["Aloft", "AloftNode", "AloftSessionClient"]),
+]
+
+// MARK: What tests use and start
+
+let probes: [Target] = [
+  // What the official conformance suite of tool servers wants to be served.
+  .executableTarget(
+    name: "example-fixture", dependencies: ["Aloft", "AloftHTTP", "AloftMCP"],
+    path: "Tests/Support/example-fixture", swiftSettings: strict),
+  cModule("ModelFibers", in: "Tests/ModelFibers"),
+  // Threads, locked state, seeded random numbers and free ports, for tests of all modules.
+  .target(
+    name: "TestSupport", path: "Tests/Support/TestSupport", swiftSettings: searching),
+  // Records operations of many threads and judges whether their history is linearizable.
+  .target(name: "Histories", path: "Tests/Support/Histories", swiftSettings: searching),
+  // The files of this checkout, and programs that are run on them.
+  .target(name: "Repository", path: "Tests/Support/Repository", swiftSettings: tested),
+  // Requests of tools' clients, as bytes.
+  .target(
+    name: "ToolWeb", dependencies: ["Aloft"], path: "Tests/Support/ToolWeb",
+    swiftSettings: tested),
+  // Counts allocations and reference counts of a running server: script/measure hotpath.
+  cModule("CallCounters", in: "Tests/Support/CallCounters"),
+  probe("hotpath-probe", in: "HotPathProbe", ["Aloft", "CallCounters"]),
+  // What operations cost in instructions: script/measure instructions.
+  cModule("InstructionMarks", in: "Tests/Support/InstructionMarks"),
+  probe(
+    "instruction-probe", in: "InstructionProbe", ["Aloft", "AloftAtomics", "InstructionMarks"]),
+  // A server for other people's clients, and a client of their servers: script/check clients.
+  probe("web-probe", in: "WebProbe", ["Aloft", "AloftDeflate", "AloftHTTP", "AloftTLS"]),
+  // A runtime with more and more event loops: script/measure loops.
+  probe("loops-probe", in: "LoopsProbe", ["Aloft"]),
+  // Messages over a link between two loops, as fast as they go: script/measure link.
+  probe(
+    "link-probe", in: "LinkProbe",
+    ["AloftCluster", "AloftEngine", "AloftUV", "CallCounters"] + logic),
+  probe(
+    "raftlog-probe", in: "RaftLogProbe",
+    ["AloftCluster", "AloftEngine", "AloftMembership", "AloftUV"]),
+  // Writes a log until it is killed.
+  probe(
+    "log-writer", in: "LogWriter", ["AloftCluster", "AloftEngine", "AloftMembership", "AloftUV"]),
+  // What sessions cost on a core of their own: script/measure sessions.
+  probe(
+    "session-probe", in: "SessionProbe", ["AloftMembership", "AloftSession", "InstructionMarks"]),
+  probe("robust-helper", in: "RobustHelper", ["Aloft"]),
+  // What earlier releases promised: a program against their Swift API, which sees of the modules
+  // what another package sees; one against their C headers; and their data directories.
+  .executableTarget(
+    name: "released-api",
+    dependencies: [
+      "Aloft", "AloftDistributed", "AloftNode", "AloftOperations", "AloftService",
+      "AloftSessionClient",
+      logging,
+      metrics,
+      serviceLifecycle,
+    ],
+    path: "Tests/Released/SwiftAPI", packageAccess: false,
+    swiftSettings: [.swiftLanguageMode(.v6)]),
+]
+
+// MARK: Test suites
+
+let suites: [Target] = [
+  suite(
+    "AloftAtomicsTests", ["AloftAtomics", "Histories", "ModelFibers", "TestSupport"], searching),
+  suite("AloftQueueTests", ["AloftAtomics", "AloftQueue", "Histories", "TestSupport"]),
+  suite("AloftRegistryTests", ["AloftAtomics", "AloftRegistry", "Histories", "TestSupport"]),
+  suite("AloftPoolTests", ["AloftAtomics", "AloftPool", "Histories", "TestSupport"]),
+  suite("AloftSupervisionTests", ["AloftSupervision"]),
+  suite("AloftMembershipTests", ["AloftMembership", "AloftSim"]),
+  suite("AloftSessionTests", ["AloftMembership", "AloftSession", "AloftSim", "Histories"]),
+  suite("AloftRaftCoreTests", ["AloftMembership", "AloftRaft", "AloftSim"], searching),
+  suite("AloftEngineTests", ["AloftAtomics", "AloftEngine", "AloftSim", "Histories"] + logic),
+  suite(
+    "AloftRaftTests",
+    ["AloftCluster", "AloftEngine", "AloftUV", "CAloftRaft", "log-writer", "TestSupport"] + logic),
+  suite(
+    "AloftClusterTests",
+    [
+      "AloftAtomics", "AloftCluster", "AloftEngine", "AloftText", "AloftUV", "COpenSSL",
+      "TestSupport",
+    ] + logic),
+  // Its programs are in Tests/c; they link the library, the tests don't.
+  suite("AloftCTests", ["TestSupport"]),
+  suite("AloftUVTests", ["AloftEngine", "AloftUV", "TestSupport"]),
+  suite("AloftTests", ["Aloft", "AloftEngine", "Histories", "TestSupport", "process-worker"]),
+  suite(
+    "AloftHTTPTests",
+    [
+      "Aloft", "AloftDeflate", "AloftHTTP", "AloftHTTPCodec", "example-chat",
+      "example-chat-cluster", "TestSupport",
+    ]),
+  suite("AloftTLSTests", ["Aloft", "AloftHTTP", "AloftTLS", "TestSupport"]),
+  suite(
+    "AloftNodeTests", ["Aloft", "AloftNode", "AloftSessionClient", "TestSupport", "aloft-node"]),
+  suite(
+    "AloftOperationsTests",
+    ["Aloft", "AloftHTTPCodec", "AloftNode", "AloftOperations", "AloftTLS", "TestSupport"]),
+  suite(
+    "AloftSessionClientTests",
+    ["Aloft", "AloftEngine", "AloftNode", "AloftSessionClient", "TestSupport", "aloft-node"]),
+  suite(
+    "AloftServiceTests",
+    [
+      "Aloft", "AloftNode", "AloftService", logging, metrics, metricsTestKit, serviceLifecycle,
+      serviceLifecycleTestKit,
+    ]),
+  suite("AloftTracingTests", ["Aloft", "AloftNode", "AloftTracing", inMemoryTracing, tracing]),
+  suite("AloftConfigurationTests", ["Aloft", "AloftConfiguration", "AloftNode", configuration]),
+  suite(
+    "AloftMCPTests",
+    [
+      "Aloft", "AloftHTTP", "AloftMCP", "aloft-mcp", "example-calculator", "example-fixture",
+      "TestSupport", "ToolWeb", argumentParser,
+    ]),
+  suite(
+    "AloftNodeMCPTests",
+    [
+      "Aloft", "AloftHTTP", "AloftMCP", "AloftNode", "AloftNodeMCP", "example-films", "TestSupport",
+      "ToolWeb",
+    ]),
+  suite(
+    "AloftJSONTests", ["Aloft", "AloftJSON", "AloftNode", "AloftNodeJSON", "AloftSessionClient"]),
+  suite("AloftDistributedTests", ["Aloft", "AloftDistributed", "AloftNode"]),
+  suite("BenchTests", ["aloft-bench", "CBenchLoad", "TestSupport"]),
+  suite("AloftRobustnessTests", ["Aloft", "robust-helper", "TestSupport"]),
+  suite("ExampleTests", ["Repository", "TestSupport"]),
+  suite("TidyTests", ["Repository", "TestSupport"]),
+]
+
+// MARK: The package
 
 let package = Package(
   name: "aloft",
@@ -89,585 +486,7 @@ let package = Package(
     .package(url: "https://github.com/apple/swift-metrics", from: "2.5.0"),
     .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.6.0"),
   ],
-  targets: [
-    // Floor 0: the system.
-    .systemLibrary(
-      name: "CUV", path: "CSources/uv", pkgConfig: "libuv", providers: [.apt(["libuv1-dev"])]),
-    .systemLibrary(
-      name: "CRaft", path: "CSources/libraft", pkgConfig: "raft",
-      providers: [.apt(["libraft-dev"])]),
-    .systemLibrary(
-      name: "COpenSSL", path: "CSources/openssl", pkgConfig: "openssl",
-      providers: [.apt(["libssl-dev"])]),
-    .systemLibrary(
-      name: "CZlib", path: "CSources/zlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"])]),
-    .target(
-      name: "CAloft", path: ".",
-      exclude: [
-        "Benchmarks", "CHANGELOG.md", "CSources/abi/aloft.map", "CSources/abi/aloft_mcp.map",
-        "CSources/abi/aloft_node.map", "CSources/abi/aloft_node_mcp.map",
-        "CSources/abi/aloft_tls.map", "CSources/files", "CSources/intrinsics", "CSources/libraft",
-        "CSources/loop", "CSources/openssl", "CSources/raft", "CSources/uv", "CSources/zlib",
-        "LICENSE", "README.md", "Sources", "Tests", "docs", "packaging", "script",
-      ],
-      sources: ["CSources/abi"], publicHeadersPath: "include", cSettings: strictC),
-
-    // Floor 1: bricks.
-    .target(name: "CAloftIntrinsics", path: "CSources/intrinsics", cSettings: strictC),
-    .target(name: "AloftAtomics", dependencies: ["CAloftIntrinsics"], swiftSettings: strict),
-    .target(
-      name: "CAloftLoop", dependencies: ["CUV"], path: "CSources/loop",
-      publicHeadersPath: "include", cSettings: strictC,
-      // Also where there is no pkg-config to name it.
-      linkerSettings: [.linkedLibrary("uv")]),
-
-    // Texts, values and files as people write them.
-    .target(name: "AloftText", swiftSettings: strict),
-    // Their certificates and keys, in OpenSSL's form.
-    .target(
-      name: "AloftCertificates", dependencies: ["AloftText", "COpenSSL"], swiftSettings: strict),
-
-    .target(
-      name: "CAloftFiles", path: "CSources/files", publicHeadersPath: "include",
-      cSettings: strictC),
-    .target(
-      name: "CAloftRaft", dependencies: ["CAloftFiles", "CUV"] + libraft, path: "CSources/raft",
-      publicHeadersPath: "include", cSettings: libraftC),
-
-    // Floor 2: logic, pure and synchronous: events in, actions out.
-    .target(
-      name: "AloftQueue", dependencies: ["AloftAtomics"],
-      // For a message's `bytes`, a span that ends with it.
-      swiftSettings: strict + [.enableExperimentalFeature("Lifetimes")]),
-    .target(name: "AloftRegistry", dependencies: ["AloftAtomics"], swiftSettings: strict),
-    .target(name: "AloftPool", dependencies: ["AloftAtomics"], swiftSettings: strict),
-    .target(name: "AloftSupervision", dependencies: ["AloftAtomics"], swiftSettings: strict),
-    .target(name: "AloftMembership", dependencies: ["AloftAtomics"], swiftSettings: strict),
-    .target(
-      name: "AloftSession", dependencies: ["AloftAtomics", "AloftMembership"],
-      swiftSettings: strict),
-    // Raft and its storage, as it runs in nodes and in the simulator.
-    .target(name: "AloftRaft", dependencies: ["AloftMembership"], swiftSettings: simulated),
-
-    // HTTP/1.1 and WebSocket, as bytes in and events out.
-    .target(name: "AloftHTTPCodec", swiftSettings: strict),
-
-    // Floor 3: the engine.
-    .target(name: "AloftEngine", dependencies: ["AloftAtomics"] + loopLogic, swiftSettings: strict),
-
-    // One encrypted connection, by OpenSSL: for programs' own, for links and for clients of nodes.
-    .target(
-      name: "AloftTLSSession", dependencies: ["AloftCertificates", "AloftEngine", "COpenSSL"],
-      swiftSettings: strict),
-
-    // Floor 4: wings, which never import each other.
-    .target(
-      name: "AloftUV", dependencies: ["AloftAtomics", "AloftEngine", "CAloftLoop"] + loopLogic,
-      swiftSettings: strict),
-    .target(
-      name: "AloftSim", dependencies: ["AloftAtomics", "AloftEngine", "AloftRaft"] + logic,
-      swiftSettings: simulated),
-
-    .target(
-      name: "AloftCluster",
-      dependencies: [
-        "AloftAtomics", "AloftCertificates", "AloftEngine", "AloftRaft", "AloftText",
-        "AloftTLSSession", "CAloftFiles", "CAloftRaft", "COpenSSL",
-      ] + logic,
-      swiftSettings: strict),
-
-    // Simulates clusters from seeds, and replays one.
-    .executableTarget(
-      name: "aloft-sim",
-      dependencies: [
-        "AloftRaft", "AloftSession", "AloftSim",
-        .product(name: "ArgumentParser", package: "swift-argument-parser"),
-      ],
-      swiftSettings: strict),
-
-    // Floor 5: the rim.
-    .target(
-      name: "Aloft", dependencies: ["AloftAtomics", "AloftEngine", "AloftUV"] + loopLogic,
-      // For the `bytes` of a span, which end with it.
-      swiftSettings: strict + [.enableExperimentalFeature("Lifetimes")]),
-    .target(
-      name: "AloftHTTP", dependencies: ["Aloft", "AloftAtomics", "AloftHTTPCodec"],
-      swiftSettings: strict),
-    .target(
-      name: "AloftDeflate", dependencies: ["AloftHTTP", "AloftHTTPCodec", "CZlib"],
-      swiftSettings: strict),
-    .target(
-      name: "AloftTLS",
-      dependencies: [
-        "Aloft", "AloftAtomics", "AloftCertificates", "AloftEngine", "AloftText", "AloftTLSSession",
-        "COpenSSL",
-      ],
-      swiftSettings: strict),
-    .target(
-      name: "AloftC",
-      dependencies: [
-        "Aloft", "AloftAtomics", "AloftEngine", "AloftHTTP", "AloftHTTPCodec", "AloftUV", "CAloft",
-        "CUV",
-      ] + loopLogic,
-      swiftSettings: strict),
-
-    .target(
-      name: "AloftTLSC", dependencies: ["Aloft", "AloftC", "AloftEngine", "AloftTLS", "CAloft"],
-      swiftSettings: strict),
-
-    // AloftTLSC is for its library's users, and not for itself.
-    .target(
-      name: "AloftNodeC",
-      dependencies: [
-        "AloftAtomics", "AloftC", "AloftCluster", "AloftEngine", "AloftTLSC", "CAloft",
-      ] + logic,
-      swiftSettings: strict),
-
-    .target(
-      name: "AloftNode",
-      dependencies: ["Aloft", "AloftAtomics", "AloftCluster", "AloftEngine", "AloftText"] + logic,
-      swiftSettings: strict),
-
-    // Figures of runtimes and pools, under the names by which operators know them.
-    .target(name: "AloftFigures", dependencies: ["Aloft"], swiftSettings: strict),
-
-    // What operators look at over HTTP: figures, health, a live page.
-    .target(
-      name: "AloftOperations",
-      dependencies: [
-        "Aloft", "AloftAtomics", "AloftCluster", "AloftFigures", "AloftHTTPCodec", "AloftNode",
-      ],
-      resources: [.embedInCode("Page/live.html")], swiftSettings: strict),
-
-    // Uses a cluster's sessions from outside of it.
-    .target(
-      name: "AloftSessionClient",
-      dependencies: ["Aloft", "AloftAtomics", "AloftCluster", "AloftEngine", "AloftNode"] + logic,
-      swiftSettings: strict),
-
-    // Runtimes and nodes in the ecosystem's own terms: who links Aloft alone pays for none of it.
-    .target(
-      name: "AloftRuntimeService",
-      dependencies: [
-        "Aloft", "AloftFigures",
-        .product(name: "Logging", package: "swift-log"),
-        .product(name: "Metrics", package: "swift-metrics"),
-        .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-      ],
-      swiftSettings: strict),
-    .target(
-      name: "AloftService",
-      dependencies: [
-        "Aloft", "AloftNode", "AloftOperations", "AloftRuntimeService",
-        .product(name: "Logging", package: "swift-log"),
-        .product(name: "Metrics", package: "swift-metrics"),
-        .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-      ],
-      swiftSettings: strict),
-
-    // Spans that go from node to node, by swift-distributed-tracing.
-    .target(
-      name: "AloftTracing",
-      dependencies: [
-        "Aloft", "AloftNode",
-        .product(name: "Instrumentation", package: "swift-distributed-tracing"),
-        .product(name: "Tracing", package: "swift-distributed-tracing"),
-      ],
-      swiftSettings: strict),
-
-    // Options from files, variables and all else that swift-configuration reads.
-    .target(
-      name: "AloftConfiguration",
-      dependencies: [
-        "Aloft", "AloftCluster", "AloftNode", "AloftText",
-        .product(name: "Configuration", package: "swift-configuration"),
-      ],
-      swiftSettings: strict),
-
-    // Distributed actors that live on nodes.
-    .target(
-      name: "AloftDistributed", dependencies: ["Aloft", "AloftNode"], swiftSettings: strict),
-
-    // `Codable` values as JSON. Nothing else depends on these, for they load Foundation.
-    .target(name: "AloftJSON", dependencies: ["Aloft"], swiftSettings: strict),
-    .target(
-      name: "AloftMCP", dependencies: ["Aloft", "AloftAtomics", "AloftHTTP", "AloftHTTPCodec"],
-      swiftSettings: strict),
-    // The same server on a cluster, whose nodes take each other's tasks over.
-    .target(
-      name: "AloftNodeMCP", dependencies: ["AloftAtomics", "AloftMCP", "AloftNode"],
-      swiftSettings: strict),
-    .target(
-      name: "AloftNodeJSON",
-      dependencies: ["Aloft", "AloftJSON", "AloftNode", "AloftSessionClient"],
-      swiftSettings: strict),
-
-    .target(
-      name: "AloftMCPC",
-      dependencies: [
-        "Aloft", "AloftAtomics", "AloftC", "AloftEngine", "AloftHTTP", "AloftMCP", "CAloft",
-      ],
-      swiftSettings: strict),
-    .target(
-      name: "AloftNodeMCPC",
-      dependencies: [
-        "Aloft", "AloftC", "AloftMCP", "AloftMCPC", "AloftNode", "AloftNodeC", "AloftNodeMCP",
-        "CAloft",
-      ],
-      swiftSettings: strict),
-
-    // A node as a program of its own, and questions to it.
-    .executableTarget(
-      name: "aloft-node", dependencies: ["AloftNodeProgram"], swiftSettings: strict),
-    .target(
-      name: "AloftNodeProgram",
-      dependencies: [
-        "Aloft", "AloftAtomics", "AloftCluster", "AloftMembership", "AloftNode", "AloftOperations",
-        "AloftText", "CAloft",
-        .product(name: "ArgumentParser", package: "swift-argument-parser"),
-      ],
-      swiftSettings: strict),
-
-    // Puts a server of the Model Context Protocol that speaks on standard streams behind HTTP.
-    .executableTarget(
-      name: "aloft-mcp",
-      dependencies: [
-        "Aloft", "AloftHTTP", "AloftMCP", "AloftNode", "AloftNodeMCP", "AloftNodeProgram",
-        "AloftText", "AloftTLS",
-        .product(name: "ArgumentParser", package: "swift-argument-parser"),
-        .product(name: "UnixSignals", package: "swift-service-lifecycle"),
-      ],
-      swiftSettings: strict),
-
-    // The bench, the plain C servers that it holds itself against, and its load generator.
-    .executableTarget(
-      name: "floor-epoll", path: "Benchmarks/floor-epoll", cSettings: strictC),
-    .executableTarget(
-      name: "floor-uv", dependencies: ["CUV"], path: "Benchmarks/floor-uv", cSettings: strictC),
-    .executableTarget(
-      name: "floor-raft", dependencies: ["CUV"] + libraft, path: "Benchmarks/floor-raft",
-      cSettings: libraftC),
-    .executableTarget(
-      name: "raft-probe", dependencies: ["CAloftRaft"], path: "Benchmarks/raft-probe",
-      cSettings: strictC),
-    .executableTarget(
-      name: "process-worker", path: "Benchmarks/process-worker", cSettings: strictC),
-    .target(
-      name: "CBenchLoad", path: "Benchmarks/load", publicHeadersPath: "include",
-      cSettings: strictC),
-    .target(
-      name: "CBenchBricks", dependencies: ["CUV"], path: "Benchmarks/bricks",
-      publicHeadersPath: "include", cSettings: strictC),
-    .executableTarget(
-      name: "aloft-bench",
-      dependencies: [
-        "Aloft", "AloftAtomics", "AloftHTTP", "AloftMCP", "AloftNode", "AloftSessionClient",
-        "AloftTLS", "CAloft", "CBenchLoad", "CBenchBricks", "process-worker",
-        .product(name: "ArgumentParser", package: "swift-argument-parser"),
-        .product(name: "Histogram", package: "hdrhistogram-swift"),
-      ],
-      path: "Benchmarks/aloft-bench",
-      swiftSettings: tested),
-
-    // README's Swift example; links Aloft alone, so TidyTests sees what that drags in.
-    .executableTarget(
-      name: "example-echo", dependencies: ["Aloft"], path: "Benchmarks/example-echo",
-      swiftSettings: strict),
-
-    // README's example of a tool.
-    .executableTarget(
-      name: "example-calculator", dependencies: ["Aloft", "AloftHTTP", "AloftMCP"],
-      path: "Benchmarks/example-calculator", swiftSettings: strict),
-
-    // The example of docs/MCP.md.
-    .executableTarget(
-      name: "example-tools", dependencies: ["AloftMCP"], path: "Benchmarks/example-tools",
-      swiftSettings: strict),
-
-    // What the official conformance suite of tool servers wants to be served.
-    .executableTarget(
-      name: "example-fixture", dependencies: ["Aloft", "AloftHTTP", "AloftMCP"],
-      path: "Benchmarks/example-fixture", swiftSettings: strict),
-
-    // A tool on three processes, of which any may be killed while it works.
-    .executableTarget(
-      name: "example-films",
-      dependencies: ["Aloft", "AloftHTTP", "AloftMCP", "AloftNode", "AloftNodeMCP"],
-      path: "Benchmarks/example-films", swiftSettings: strict),
-
-    // README's example of a supervised worker with a name.
-    .executableTarget(
-      name: "example-workers", dependencies: ["Aloft"], path: "Benchmarks/example-workers",
-      swiftSettings: strict),
-
-    // A pool of connections to a redis server, whose test starts one.
-    .executableTarget(
-      name: "example-pool", dependencies: ["Aloft"], path: "Benchmarks/example-pool",
-      swiftSettings: strict),
-
-    // Lines over TCP, a task for each connection.
-    .executableTarget(
-      name: "example-lines", dependencies: ["Aloft"], path: "Benchmarks/example-lines",
-      swiftSettings: strict),
-
-    // Jobs dealt out among supervised workers that fail now and then.
-    .executableTarget(
-      name: "example-farm", dependencies: ["Aloft"], path: "Benchmarks/example-farm",
-      swiftSettings: strict),
-
-    // A distributed actor that is used from several processes.
-    .executableTarget(
-      name: "example-counter", dependencies: ["Aloft", "AloftDistributed", "AloftNode"],
-      path: "Benchmarks/example-counter", swiftSettings: strict),
-
-    // The tutorial's program: a session that three processes share, and that survives any of them.
-    .executableTarget(
-      name: "example-list", dependencies: ["Aloft", "AloftNode"], path: "Benchmarks/example-list",
-      swiftSettings: strict),
-
-    // A chat of 2,000 members, of which one never reads.
-    .executableTarget(
-      name: "example-room", dependencies: ["Aloft"], path: "Benchmarks/example-room",
-      swiftSettings: strict),
-
-    // A chat in the browser, over WebSocket.
-    .executableTarget(
-      name: "example-chat", dependencies: ["Aloft", "AloftHTTP"], path: "Benchmarks/example-chat",
-      resources: [.embedInCode("chat.html")], swiftSettings: strict),
-
-    // The same on three nodes, whose users stay when one is killed.
-    .executableTarget(
-      name: "example-chat-cluster", dependencies: ["Aloft", "AloftHTTP", "AloftNode", "AloftTLS"],
-      path: "Benchmarks/example-chat-cluster", resources: [.embedInCode("chat.html")],
-      swiftSettings: strict),
-
-    // Jobs for an upstream that goes away and comes back.
-    .executableTarget(
-      name: "example-jobs", dependencies: ["Aloft"], path: "Benchmarks/example-jobs",
-      swiftSettings: strict),
-
-    // 500 tasks on 10 connections, of which a third is cancelled.
-    .executableTarget(
-      name: "example-crowd", dependencies: ["Aloft"], path: "Benchmarks/example-crowd",
-      swiftSettings: strict),
-
-    // Shopping carts on three processes, each of which may be killed.
-    .executableTarget(
-      name: "example-cart", dependencies: ["Aloft", "AloftNode", "AloftNodeJSON"],
-      path: "Benchmarks/example-cart", swiftSettings: strict),
-
-    // A session that outlives its process, and its client.
-    .executableTarget(
-      name: "example-session", dependencies: ["Aloft", "AloftNode", "AloftSessionClient"],
-      path: "Benchmarks/example-session", swiftSettings: strict),
-
-    // Tests.
-    .target(
-      name: "ModelFibers", path: "Tests/ModelFibers", publicHeadersPath: "include",
-      cSettings: strictC),
-    // Threads, locked state, seeded random numbers and free ports, for tests of all modules.
-    .target(
-      name: "TestSupport", path: "Tests/Support/TestSupport", swiftSettings: searching),
-    // Records operations of many threads and judges whether their history is linearizable.
-    .target(name: "Histories", path: "Tests/Support/Histories", swiftSettings: searching),
-    .testTarget(
-      name: "AloftAtomicsTests",
-      dependencies: ["AloftAtomics", "Histories", "ModelFibers", "TestSupport"],
-      swiftSettings: searching),
-    .testTarget(
-      name: "AloftQueueTests",
-      dependencies: ["AloftAtomics", "AloftQueue", "Histories", "TestSupport"],
-      swiftSettings: tested),
-    .testTarget(
-      name: "AloftRegistryTests",
-      dependencies: ["AloftAtomics", "AloftRegistry", "Histories", "TestSupport"],
-      swiftSettings: tested),
-    .testTarget(
-      name: "AloftPoolTests",
-      dependencies: ["AloftAtomics", "AloftPool", "Histories", "TestSupport"],
-      swiftSettings: tested),
-    .testTarget(
-      name: "AloftSupervisionTests", dependencies: ["AloftSupervision"], swiftSettings: tested),
-    .testTarget(
-      name: "AloftMembershipTests", dependencies: ["AloftMembership", "AloftSim"],
-      swiftSettings: tested),
-    .testTarget(
-      name: "AloftSessionTests",
-      dependencies: ["AloftMembership", "AloftSession", "AloftSim", "Histories"],
-      swiftSettings: tested),
-    .testTarget(
-      name: "AloftRaftCoreTests", dependencies: ["AloftMembership", "AloftRaft", "AloftSim"],
-      swiftSettings: searching),
-    .testTarget(
-      name: "AloftEngineTests",
-      dependencies: ["AloftAtomics", "AloftEngine", "AloftSim", "Histories"] + logic,
-      swiftSettings: tested),
-    .testTarget(
-      name: "AloftRaftTests",
-      dependencies: [
-        "AloftCluster", "AloftEngine", "AloftUV", "CAloftRaft", "log-writer", "TestSupport",
-      ] + logic,
-      swiftSettings: tested),
-    .testTarget(
-      name: "AloftClusterTests",
-      dependencies: [
-        "AloftAtomics", "AloftCluster", "AloftEngine", "AloftText", "AloftUV", "COpenSSL",
-        "TestSupport",
-      ] + logic,
-      swiftSettings: tested),
-    // Its programs are in Tests/c; they link the library, the tests don't.
-    .testTarget(name: "AloftCTests", dependencies: ["TestSupport"], swiftSettings: tested),
-    .testTarget(
-      name: "AloftUVTests", dependencies: ["AloftEngine", "AloftUV", "TestSupport"],
-      swiftSettings: tested),
-    .testTarget(
-      name: "AloftTests",
-      dependencies: ["Aloft", "AloftEngine", "Histories", "TestSupport", "process-worker"],
-      swiftSettings: tested),
-    .testTarget(
-      name: "AloftHTTPTests",
-      dependencies: [
-        "Aloft", "AloftDeflate", "AloftHTTP", "AloftHTTPCodec", "example-chat",
-        "example-chat-cluster", "TestSupport",
-      ],
-      swiftSettings: tested),
-    .testTarget(
-      name: "AloftTLSTests", dependencies: ["Aloft", "AloftHTTP", "AloftTLS", "TestSupport"],
-      swiftSettings: tested),
-    .testTarget(
-      name: "AloftNodeTests",
-      dependencies: ["Aloft", "AloftNode", "AloftSessionClient", "TestSupport", "aloft-node"],
-      swiftSettings: tested),
-    .testTarget(
-      name: "AloftOperationsTests",
-      dependencies: [
-        "Aloft", "AloftHTTPCodec", "AloftNode", "AloftOperations", "AloftTLS", "TestSupport",
-      ],
-      swiftSettings: tested),
-    .testTarget(
-      name: "AloftSessionClientTests",
-      dependencies: [
-        "Aloft", "AloftEngine", "AloftNode", "AloftSessionClient", "TestSupport", "aloft-node",
-      ],
-      swiftSettings: tested),
-    .testTarget(
-      name: "AloftServiceTests",
-      dependencies: [
-        "Aloft", "AloftNode", "AloftService",
-        .product(name: "Logging", package: "swift-log"),
-        .product(name: "Metrics", package: "swift-metrics"),
-        .product(name: "MetricsTestKit", package: "swift-metrics"),
-        .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-        .product(name: "ServiceLifecycleTestKit", package: "swift-service-lifecycle"),
-      ],
-      swiftSettings: tested),
-    .testTarget(
-      name: "AloftTracingTests",
-      dependencies: [
-        "Aloft", "AloftNode", "AloftTracing",
-        .product(name: "InMemoryTracing", package: "swift-distributed-tracing"),
-        .product(name: "Tracing", package: "swift-distributed-tracing"),
-      ],
-      swiftSettings: tested),
-    .testTarget(
-      name: "AloftConfigurationTests",
-      dependencies: [
-        "Aloft", "AloftConfiguration", "AloftNode",
-        .product(name: "Configuration", package: "swift-configuration"),
-      ],
-      swiftSettings: tested),
-    // Requests of tools' clients, as bytes.
-    .target(
-      name: "ToolWeb", dependencies: ["Aloft"], path: "Tests/Support/ToolWeb",
-      swiftSettings: tested),
-    .testTarget(
-      name: "AloftMCPTests",
-      dependencies: [
-        "Aloft", "AloftHTTP", "AloftMCP", "aloft-mcp", "example-calculator", "example-fixture",
-        "TestSupport", "ToolWeb",
-        .product(name: "ArgumentParser", package: "swift-argument-parser"),
-      ],
-      swiftSettings: tested),
-    .testTarget(
-      name: "AloftNodeMCPTests",
-      dependencies: [
-        "Aloft", "AloftHTTP", "AloftMCP", "AloftNode", "AloftNodeMCP", "example-films",
-        "TestSupport",
-        "ToolWeb",
-      ],
-      swiftSettings: tested),
-    .testTarget(
-      name: "AloftJSONTests",
-      dependencies: ["Aloft", "AloftJSON", "AloftNode", "AloftNodeJSON", "AloftSessionClient"],
-      swiftSettings: tested),
-    .testTarget(
-      name: "AloftDistributedTests", dependencies: ["Aloft", "AloftDistributed", "AloftNode"],
-      swiftSettings: tested),
-    .testTarget(
-      name: "BenchTests", dependencies: ["aloft-bench", "CBenchLoad", "TestSupport"],
-      swiftSettings: tested),
-    // Counts allocations and reference counts of a running server: script/measure hotpath.
-    .target(
-      name: "CallCounters", path: "Tests/Support/CallCounters", publicHeadersPath: "include",
-      cSettings: strictC),
-    .executableTarget(
-      name: "hotpath-probe", dependencies: ["Aloft", "CallCounters"],
-      path: "Tests/Support/HotPathProbe", swiftSettings: tested),
-    // What operations cost in instructions: script/measure instructions.
-    .target(
-      name: "InstructionMarks", path: "Tests/Support/InstructionMarks",
-      publicHeadersPath: "include", cSettings: strictC),
-    .executableTarget(
-      name: "instruction-probe", dependencies: ["Aloft", "AloftAtomics", "InstructionMarks"],
-      path: "Tests/Support/InstructionProbe", swiftSettings: tested),
-    // A server for other people's clients, and a client of their servers: script/check clients.
-    .executableTarget(
-      name: "web-probe", dependencies: ["Aloft", "AloftDeflate", "AloftHTTP", "AloftTLS"],
-      path: "Tests/Support/WebProbe", swiftSettings: tested),
-    // A runtime with more and more event loops: script/measure loops.
-    .executableTarget(
-      name: "loops-probe", dependencies: ["Aloft"], path: "Tests/Support/LoopsProbe",
-      swiftSettings: tested),
-    // Messages over a link between two loops, as fast as they go: script/measure link.
-    .executableTarget(
-      name: "link-probe",
-      dependencies: ["AloftCluster", "AloftEngine", "AloftUV", "CallCounters"] + logic,
-      path: "Tests/Support/LinkProbe", swiftSettings: tested),
-    .executableTarget(
-      name: "raftlog-probe",
-      dependencies: ["AloftCluster", "AloftEngine", "AloftMembership", "AloftUV"],
-      path: "Tests/Support/RaftLogProbe", swiftSettings: tested),
-    // Writes a log until it is killed.
-    .executableTarget(
-      name: "log-writer",
-      dependencies: ["AloftCluster", "AloftEngine", "AloftMembership", "AloftUV"],
-      path: "Tests/Support/LogWriter", swiftSettings: tested),
-    // What sessions cost on a core of their own: script/measure sessions.
-    .executableTarget(
-      name: "session-probe",
-      dependencies: ["AloftMembership", "AloftSession", "InstructionMarks"],
-      path: "Tests/Support/SessionProbe", swiftSettings: tested),
-    .executableTarget(
-      name: "robust-helper", dependencies: ["Aloft"], path: "Tests/Support/RobustHelper",
-      swiftSettings: tested),
-    .testTarget(
-      name: "AloftRobustnessTests", dependencies: ["Aloft", "robust-helper", "TestSupport"],
-      swiftSettings: tested),
-    // What earlier releases promised: a program against their Swift API, which sees of the modules
-    // what another package sees; one against their C headers; and their data directories.
-    .executableTarget(
-      name: "released-api",
-      dependencies: [
-        "Aloft", "AloftDistributed", "AloftNode", "AloftOperations", "AloftService",
-        "AloftSessionClient",
-        .product(name: "Logging", package: "swift-log"),
-        .product(name: "Metrics", package: "swift-metrics"),
-        .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-      ],
-      path: "Tests/Released/SwiftAPI", packageAccess: false,
-      swiftSettings: [.swiftLanguageMode(.v6)]),
-    .testTarget(name: "TidyTests", dependencies: ["TestSupport"], swiftSettings: tested),
-  ]
+  targets: modules + bench + examples + probes + suites
 )
 
 // ALOFT_TARGETS="AloftPoolTests AloftUVTests" leaves those targets and what they need: that builds

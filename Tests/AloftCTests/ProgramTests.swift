@@ -45,10 +45,10 @@ struct ProgramTests {
     #expect(try Workbench.run(program.path, []).contains("\(name): ok"))
   }
 
-  @Test("The example of docs/MCP.md answers the call that stands there")
+  @Test("The example of docs/guides/MCP.md answers the call that stands there")
   func calculator() throws {
     let source = Workbench.root.appendingPathComponent(
-      "Benchmarks/example-tools-c/calculator.c")
+      "Benchmarks/Examples/example-tools-c/calculator.c")
     let server = Process()
     server.executableURL = try Workbench.make(
       source, with: Workbench.compilers[0], library: Workbench.toolLibrary)
@@ -60,7 +60,7 @@ struct ProgramTests {
     try server.run()
     #expect(output.fileHandleForReading.availableData.count > 0)
     let page = try String(
-      contentsOf: Workbench.root.appendingPathComponent("docs/MCP.md"), encoding: .utf8)
+      contentsOf: Workbench.root.appendingPathComponent("docs/guides/MCP.md"), encoding: .utf8)
     let call = try #require(page.split(separator: "\n").first { $0.contains(#""name":"add""#) })
     let answer = try Workbench.run(
       "bash",
@@ -101,7 +101,7 @@ struct ProgramTests {
 
   @Test("What the example stores on three nodes is there after kill -9 of one")
   func sessionStore() throws {
-    let folder = Workbench.root.appendingPathComponent("Benchmarks/example-sessions-c")
+    let folder = Workbench.root.appendingPathComponent("Benchmarks/Examples/example-sessions-c")
     let program = try Workbench.make(
       folder.appendingPathComponent("session_store.c"), with: Workbench.compilers[0],
       library: Workbench.nodeLibrary)
@@ -113,10 +113,11 @@ struct ProgramTests {
     }
   }
 
-  @Test("The example of docs/EMBEDDING.md echoes, and ends when standard input does")
+  @Test("The example of docs/guides/EMBEDDING.md echoes, and ends when standard input does")
   func example() throws {
     let page = try String(
-      contentsOf: Workbench.root.appendingPathComponent("docs/EMBEDDING.md"), encoding: .utf8)
+      contentsOf: Workbench.root.appendingPathComponent("docs/guides/EMBEDDING.md"), encoding: .utf8
+    )
     let block = try #require(page.components(separatedBy: "```c\n").dropFirst().first)
     let text = try #require(block.components(separatedBy: "\n```").first) + "\n"
     let source = try Workbench.write(text, to: "example.c")

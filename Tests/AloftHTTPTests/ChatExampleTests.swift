@@ -23,13 +23,13 @@ import var TestSupport.productsUnderTest
     compiler.executableURL = URL(fileURLWithPath: "/usr/bin/env")
     compiler.arguments = [
       "cc", "-std=c11", "-Wall", "-Wextra", "-Werror", "-pedantic", "-I", "\(root)/include",
-      "\(root)/Benchmarks/example-webchat-c/webchat.c", "-o", program.path, "-L",
+      "\(root)/Benchmarks/Examples/example-webchat-c/webchat.c", "-o", program.path, "-L",
       Self.products.path, "-lAloftC", "-Wl,-rpath,\(Self.products.path)",
     ]
     try compiler.run()
     compiler.waitUntilExit()
     try #require(compiler.terminationStatus == 0)
-    try await talk(program, ["\(root)/Benchmarks/example-chat/chat.html", "127.0.0.1:0"])
+    try await talk(program, ["\(root)/Benchmarks/Examples/example-chat/chat.html", "127.0.0.1:0"])
   }
 
   private func talk(_ program: URL, _ arguments: [String]) async throws {

@@ -1,6 +1,8 @@
 import Foundation
+import Repository
 import Testing
 import func TestSupport.freePorts
+import var TestSupport.productsUnderTest
 
 /// README's examples do what README says: each is started as a process of its own and ends with its
 /// standard input.
@@ -8,7 +10,7 @@ struct ExampleTests {
   @Test("The Swift example echoes both ways, and ends when standard input does")
   func swift() throws {
     let ports = try freePorts(2)
-    let program = LinkageTests.products.appendingPathComponent("example-echo")
+    let program = productsUnderTest.appendingPathComponent("example-echo")
     try echoes(program, ports.map { String($0) }, ports: ports)
   }
 
@@ -18,10 +20,10 @@ struct ExampleTests {
   func takenPort(name: String) throws {
     let ports = try freePorts(2)
     let holder = try Server(
-      LinkageTests.products.appendingPathComponent("example-echo"), ports.map { "\($0)" })
+      productsUnderTest.appendingPathComponent("example-echo"), ports.map { "\($0)" })
     try Client(port: ports[1]) { holder.process.isRunning }.close()
     let (process, errors) = (Process(), Pipe())
-    process.executableURL = LinkageTests.products.appendingPathComponent(name)
+    process.executableURL = productsUnderTest.appendingPathComponent(name)
     process.arguments = ports.map { "\($0)" }
     process.standardInput = FileHandle.nullDevice
     process.standardError = errors
@@ -38,7 +40,7 @@ struct ExampleTests {
   /// The way a C program does it: a compiler, the header and the shared library.
   @Test("The C example, built by the C compiler, does the same")
   func c() throws {
-    try Self.withProgram("Benchmarks/example-echo-c/echo_server.c") { program in
+    try Self.withProgram("Benchmarks/Examples/example-echo-c/echo_server.c") { program in
       let port = try freePorts(1)[0]
       try echoes(program, ["127.0.0.1:\(port)"], ports: [port])
     }
@@ -48,7 +50,7 @@ struct ExampleTests {
   func calculator() throws {
     let port = try freePorts(1)[0]
     let server = try Server(
-      LinkageTests.products.appendingPathComponent("example-calculator"), ["\(port)"])
+      productsUnderTest.appendingPathComponent("example-calculator"), ["\(port)"])
     // Until it listens.
     try Client(port: port) { server.process.isRunning }.close()
     let page = try Checkout.current.text("README.md")
@@ -68,7 +70,7 @@ struct ExampleTests {
 
   @Test("A worker that fails is started again, with its name and what waits for it")
   func workers() throws {
-    let program = LinkageTests.products.appendingPathComponent("example-workers")
+    let program = productsUnderTest.appendingPathComponent("example-workers")
     let output = try Self.output(of: program, input: "a\nb\nboom\nc\n", lines: 3)
     #expect(output == "1 a\n2 b\n1 c\n")
   }
@@ -78,7 +80,7 @@ struct ExampleTests {
     let data = FileManager.default.temporaryDirectory
       .appendingPathComponent("aloft-notes-\(UUID().uuidString)")
     defer { try? FileManager.default.removeItem(at: data) }
-    let program = LinkageTests.products.appendingPathComponent("example-session")
+    let program = productsUnderTest.appendingPathComponent("example-session")
     let first = try Self.output(of: program, [data.path], input: "a\nb\n", lines: 3)
     let number = String(first.prefix { $0 != "\n" })
     #expect(first == "\(number)\n1 notes, the first is a\n2 notes, the first is a\n")
@@ -88,7 +90,7 @@ struct ExampleTests {
 
   @Test("The C example of a mailbox with a name counts what it is sent")
   func tally() throws {
-    try Self.withProgram("Benchmarks/example-tally-c/tally.c") { program in
+    try Self.withProgram("Benchmarks/Examples/example-tally-c/tally.c") { program in
       let output = try Self.output(of: program, input: "a\nb\n", lines: 2)
       #expect(output == "1 a\n2 b\n")
     }
@@ -96,7 +98,7 @@ struct ExampleTests {
 
   @Test("In the C example of a chat everybody hears everybody, and one alone what is for him")
   func chat() throws {
-    try Self.withProgram("Benchmarks/example-chat-c/chat.c") { program in
+    try Self.withProgram("Benchmarks/Examples/example-chat-c/chat.c") { program in
       let port = try freePorts(1)[0]
       let server = try Server(program, ["127.0.0.1:\(port)"])
       let (a, b, c) = try (0..<3).map { _ in
@@ -137,7 +139,7 @@ struct ExampleTests {
   func lines() throws {
     let port = try freePorts(1)[0]
     let server = try Server(
-      LinkageTests.products.appendingPathComponent("example-lines"), ["\(port)"])
+      productsUnderTest.appendingPathComponent("example-lines"), ["\(port)"])
     let client = try Client(port: port) { server.process.isRunning }
     #expect(try client.line() == "hello")
     try client.say("one\r\ntwo\nthr", end: "")
@@ -159,23 +161,11 @@ struct ExampleTests {
   @Test("A farm of workers that fail does every job")
   func farm() throws {
     let text = try Tool.output(
-      LinkageTests.products.appendingPathComponent("example-farm").path, [])
+      productsUnderTest.appendingPathComponent("example-farm").path, [])
     let words = text.split { " \n".contains($0) }
     #expect(words.count == 4 && words[1] == "1499500", "\(text)")
     // Eleven numbers of the thousand spoil a worker, unless it is its first.
     #expect(words.count == 4 && (1...11).contains(Int(words[3]) ?? 0), "\(text)")
-  }
-
-  @Test("Examples are short, and say first what they do")
-  func short() throws {
-    let examples = try Checkout.current.files([".swift", ".c"], in: ["Benchmarks"])
-      .filter { $0.path.hasPrefix("Benchmarks/example-") }
-    #expect(examples.count >= 9)
-    for example in examples {
-      #expect(example.lines.count <= 120, "\(example.path)")
-      let says = example.lines.prefix(8).contains { $0.hasPrefix("// ") || $0.hasPrefix("/// ") }
-      #expect(says, "\(example.path)")
-    }
   }
 
   static func output(
@@ -209,7 +199,7 @@ struct ExampleTests {
     try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
     defer { try? FileManager.default.removeItem(at: folder) }
     let program = folder.appendingPathComponent("program")
-    let products = LinkageTests.products.path
+    let products = productsUnderTest.path
     _ = try Tool.output(
       "cc",
       [

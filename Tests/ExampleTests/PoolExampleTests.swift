@@ -1,5 +1,7 @@
 import Foundation
+import Repository
 import Testing
+import var TestSupport.productsUnderTest
 
 /// The example of a pool runs against a real redis server: a process of its own on a free port of
 /// the loopback address, started and ended here.
@@ -8,7 +10,7 @@ struct PoolExampleTests {
   func redis() throws {
     let server = try RedisServer()
     defer { server.stop() }
-    let example = LinkageTests.products.appendingPathComponent("example-pool").path
+    let example = productsUnderTest.appendingPathComponent("example-pool").path
     let text = try Tool.output(example, ["\(server.port)"])
     let words = text.split(whereSeparator: { $0 == " " || $0 == "\n" })
     #expect(words.count == 6 && words[0] == "count" && words[1] == "1000", "\(text)")
@@ -22,7 +24,7 @@ extension PoolExampleTests {
   func c() throws {
     let server = try RedisServer()
     defer { server.stop() }
-    try ExampleTests.withProgram("Benchmarks/example-redis-c/redis_pool.c") { program in
+    try ExampleTests.withProgram("Benchmarks/Examples/example-redis-c/redis_pool.c") { program in
       let commands = String(repeating: "INCR n\n", count: 1_000) + "SET a b\nNONSENSE\n"
       let process = Process()
       let (to, from) = (Pipe(), Pipe())

@@ -1,13 +1,15 @@
 import Foundation
+import Repository
 import Testing
 import func TestSupport.freePorts
+import var TestSupport.productsUnderTest
 
 /// Four programs as users write them, in plain code: nothing is lost, and nothing is left behind.
 @Suite(.serialized)
 struct PromiseTests {
   /// The numbers of each line that an example prints.
   private static func numbers(of example: String) throws -> [[Int]] {
-    let program = LinkageTests.products.appendingPathComponent(example).path
+    let program = productsUnderTest.appendingPathComponent(example).path
     return try Tool.output(program, []).split(separator: "\n").map { line in
       line.split { !$0.isNumber }.compactMap { Int($0) }
     }

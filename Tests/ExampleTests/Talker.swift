@@ -1,4 +1,5 @@
 import Foundation
+import var TestSupport.productsUnderTest
 
 /// One of this build's programs as a process that is told lines, and answers with lines.
 final class Talker {
@@ -10,7 +11,7 @@ final class Talker {
     // Lines come out one by one.
     process.executableURL = URL(fileURLWithPath: "/usr/bin/stdbuf")
     process.arguments =
-      ["-oL", LinkageTests.products.appendingPathComponent(program).path] + words
+      ["-oL", productsUnderTest.appendingPathComponent(program).path] + words
     process.currentDirectoryURL = folder
     process.standardInput = to
     process.standardOutput = from

@@ -1,4 +1,5 @@
 import Foundation
+import Repository
 import Testing
 
 /// Documents tell the truth where a machine can know it: their examples are files that are
@@ -64,16 +65,16 @@ struct DocumentTests {
   }
 
   @Test(
-    "The examples of README and docs/EXAMPLES.md are the files that are compiled",
+    "The examples of README and docs/start/EXAMPLES.md are the files that are compiled",
     arguments: [
-      ("README.md", "Benchmarks/example-echo/EchoServer.swift"),
-      ("README.md", "Benchmarks/example-echo-c/echo_server.c"),
-      ("README.md", "Benchmarks/example-calculator/Calculator.swift"),
-      ("docs/EXAMPLES.md", "Benchmarks/example-workers/Workers.swift"),
-      ("docs/EXAMPLES.md", "Benchmarks/example-session/Notes.swift"),
-      ("docs/EXAMPLES.md", "Benchmarks/example-tally-c/tally.c"),
-      ("docs/MCP.md", "Benchmarks/example-tools/Orders.swift"),
-      ("docs/MCP.md", "Benchmarks/example-tools-c/calculator.c"),
+      ("README.md", "Benchmarks/Examples/example-echo/EchoServer.swift"),
+      ("README.md", "Benchmarks/Examples/example-echo-c/echo_server.c"),
+      ("README.md", "Benchmarks/Examples/example-calculator/Calculator.swift"),
+      ("docs/start/EXAMPLES.md", "Benchmarks/Examples/example-workers/Workers.swift"),
+      ("docs/start/EXAMPLES.md", "Benchmarks/Examples/example-session/Notes.swift"),
+      ("docs/start/EXAMPLES.md", "Benchmarks/Examples/example-tally-c/tally.c"),
+      ("docs/guides/MCP.md", "Benchmarks/Examples/example-tools/Orders.swift"),
+      ("docs/guides/MCP.md", "Benchmarks/Examples/example-tools-c/calculator.c"),
     ])
   func examples(document: String, path: String) throws {
     let example = try Checkout.current.text(path).text
@@ -85,10 +86,10 @@ struct DocumentTests {
   @Test(
     "So are the examples of DocC's pages",
     arguments: [
-      ("Serving", "Benchmarks/example-echo/EchoServer.swift"),
-      ("Serving", "Benchmarks/example-lines/Lines.swift"),
-      ("Surviving", "Benchmarks/example-list/ShoppingList.swift"),
-      ("Working", "Benchmarks/example-workers/Workers.swift"),
+      ("Serving", "Benchmarks/Examples/example-echo/EchoServer.swift"),
+      ("Serving", "Benchmarks/Examples/example-lines/Lines.swift"),
+      ("Surviving", "Benchmarks/Examples/example-list/ShoppingList.swift"),
+      ("Working", "Benchmarks/Examples/example-workers/Workers.swift"),
     ])
   func pages(page: String, path: String) throws {
     let example = try Checkout.current.text(path).text
@@ -137,9 +138,9 @@ struct DocumentTests {
     #expect(offences.isEmpty, "\(offences.list)")
   }
 
-  @Test("docs/TESTING.md tells of every suite")
+  @Test("docs/internals/TESTING.md tells of every suite")
   func suites() throws {
-    let text = try Checkout.current.text("docs/TESTING.md").text
+    let text = try Checkout.current.text("docs/internals/TESTING.md").text
     let suites = Set(
       Checkout.current.paths.compactMap { path -> String? in
         let folders = path.split(separator: "/")

@@ -1,3 +1,4 @@
+import Repository
 import Testing
 
 /// No function is longer than what fits a screen: 70 lines from its first to its last.

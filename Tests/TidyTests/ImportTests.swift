@@ -1,3 +1,4 @@
+import Repository
 import Testing
 
 /// Each shipped module imports what its floor allows, and nothing else. SwiftPM holds modules to

@@ -1,4 +1,5 @@
 import Foundation
+import Repository
 import Testing
 import var TestSupport.productsUnderTest
 
@@ -53,30 +54,5 @@ struct LinkageTests {
     let ldd = "\tlib_FoundationICU.so => /lib/lib_FoundationICU.so (0x1)\n\t/lib64/ld.so (0x2)\n"
     #expect(Self.unwelcome(Self.loaded(ldd)) == ["lib_FoundationICU.so"])
     #expect(Self.loaded(ldd).last == "ld.so")
-  }
-}
-
-/// A program of the system, run to its end.
-enum Tool {
-  struct Failure: Error {
-    let command: String
-    let status: Int32
-  }
-
-  static func output(_ name: String, _ arguments: [String]) throws -> String {
-    let process = Process()
-    process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
-    process.arguments = [name] + arguments
-    let pipe = Pipe()
-    process.standardOutput = pipe
-    process.standardInput = FileHandle.nullDevice
-    try process.run()
-    let data = pipe.fileHandleForReading.readDataToEndOfFile()
-    process.waitUntilExit()
-    guard process.terminationStatus == 0 else {
-      throw Failure(
-        command: ([name] + arguments).joined(separator: " "), status: process.terminationStatus)
-    }
-    return String(decoding: data, as: UTF8.self)
   }
 }

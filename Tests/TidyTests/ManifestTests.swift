@@ -1,3 +1,4 @@
+import Repository
 import Testing
 
 /// Package.swift stays one that others can depend on, and knows every top-level entry.

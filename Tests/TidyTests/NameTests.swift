@@ -1,3 +1,4 @@
+import Repository
 import Testing
 
 /// A type has a name of its own, so that a search for it finds one place.

@@ -1,4 +1,5 @@
 import Foundation
+import Repository
 import Testing
 
 /// What users meet says what it is: the compiler's own list of public symbols is gone through.

@@ -1,4 +1,5 @@
 import Foundation
+import Repository
 import Testing
 
 /// "By version" is true: a release has the tag that SwiftPM looks for, and README says how to ask.

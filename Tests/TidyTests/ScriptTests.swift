@@ -1,4 +1,5 @@
 import Foundation
+import Repository
 import Testing
 
 /// Scripts stop at the first failure, can be run, and are what the documents say they are.
@@ -50,14 +51,14 @@ struct ScriptTests {
     }
   }
 
-  @Test("Documents and scripts name scripts that exist, and docs/HACKING.md names all commands")
+  @Test("Documents and scripts name scripts that exist, and HACKING.md names all commands")
   func named() throws {
     let checkout = Checkout.current
     let known = Set(Self.all)
     let readers = try checkout.files([".md"]) + Self.all.map(checkout.text)
     let offences = readers.flatMap { Self.unknown($0, known: known) }
     #expect(offences.isEmpty, "\(offences.list)")
-    let told = Self.scripts(in: try checkout.text("docs/HACKING.md").text)
+    let told = Self.scripts(in: try checkout.text("docs/internals/HACKING.md").text)
     #expect(Set(Self.commands).subtracting(told).isEmpty)
   }
 

@@ -1,3 +1,4 @@
+import Repository
 import Testing
 
 /// Files to one screen's thought: each file and each line have a limit.

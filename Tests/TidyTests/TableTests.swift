@@ -1,3 +1,4 @@
+import Repository
 import Testing
 
 /// Tables that lead through the code, of functions and the files where they are, still lead there.

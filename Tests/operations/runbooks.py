@@ -24,7 +24,7 @@ STAND_INS = {
 
 class Page:
     def __init__(self, name):
-        self.name, self.text = name, (ROOT / "docs" / name).read_text()
+        self.name, self.text = name, (ROOT / "docs/operating" / name).read_text()
         self.blocks = re.findall(r"^ *```\w*\n(.*?)^ *```$", self.text, re.M | re.S)
         self.unused = set(self.blocks)
 

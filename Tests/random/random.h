@@ -1,4 +1,4 @@
-// Seeded random programs over the C API, judged by six rules: see docs/TESTING.md.
+// Seeded random programs over the C API, judged by six rules: see docs/internals/TESTING.md.
 //
 // A seed's process (program.c) draws a runtime and some *activities*, which run concurrently, each
 // on a thread of its own. What callbacks may refer to is never freed: the process is short-lived.

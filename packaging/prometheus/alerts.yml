@@ -1,4 +1,4 @@
-# Alert rules for Aloft's nodes. docs/OPERATING.md explains the figures. Add a rule for `up` of the
+# Alert rules for Aloft's nodes. OPERATING.md explains the figures. Add a rule for `up` of the
 # job that scrapes them: a node that doesn't answer has no figures.
 groups:
   - name: aloft

@@ -5,7 +5,7 @@ import PackageDescription
 let package = Package(
   name: "example-hummingbird",
   dependencies: [
-    .package(name: "aloft", path: "../.."),
+    .package(name: "aloft", path: "../../.."),
     .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.1"),
   ],
   targets: [

@@ -1,6 +1,6 @@
 // A chat in the browser, over WebSocket: the server of example-chat in C, with the same page.
 //
-//   webchat Benchmarks/example-chat/chat.html 127.0.0.1:8080
+//   webchat Benchmarks/Examples/example-chat/chat.html 127.0.0.1:8080
 //
 // Then open http://127.0.0.1:8080/ in two windows. It ends with standard input.
 #include <aloft.h>

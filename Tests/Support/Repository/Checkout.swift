@@ -1,13 +1,13 @@
 import Foundation
 
 /// The checkout that these tests were built from, as text.
-struct Checkout {
-  let root: URL
+package struct Checkout: Sendable {
+  package let root: URL
   /// Every file that is ours, by its path from the root; build products are not.
-  let paths: [String]
+  package let paths: [String]
 
-  static let current = Checkout(
-    root: URL(fileURLWithPath: #filePath)
+  package static let current = Checkout(
+    root: URL(fileURLWithPath: #filePath).deletingLastPathComponent()
       .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent())
 
   private static let folders = [
@@ -17,7 +17,7 @@ struct Checkout {
   /// Below Tests: programs against earlier releases, which stay as they were written.
   private static let kept = "Released"
 
-  init(root: URL) {
+  package init(root: URL) {
     self.root = root
     var found: [String] = []
     let manager = FileManager.default
@@ -41,23 +41,23 @@ struct Checkout {
     paths = found.sorted()
   }
 
-  func exists(_ path: String) -> Bool {
+  package func exists(_ path: String) -> Bool {
     FileManager.default.fileExists(atPath: root.appendingPathComponent(path).path)
   }
 
-  func isExecutable(_ path: String) -> Bool {
+  package func isExecutable(_ path: String) -> Bool {
     FileManager.default.isExecutableFile(atPath: root.appendingPathComponent(path).path)
   }
 
-  func text(_ path: String) throws -> TextFile {
+  package func text(_ path: String) throws -> TextFile {
     TextFile(path, try String(contentsOf: root.appendingPathComponent(path), encoding: .utf8))
   }
 
   /// All that is text, whatever its name.
-  var texts: [TextFile] { paths.compactMap { try? text($0) } }
+  package var texts: [TextFile] { paths.compactMap { try? text($0) } }
 
   /// Files with one of the endings, below one of the folders; nil for all of the checkout.
-  func files(_ endings: [String], in folders: [String]? = nil) throws -> [TextFile] {
+  package func files(_ endings: [String], in folders: [String]? = nil) throws -> [TextFile] {
     try paths.filter { path in
       endings.contains { path.hasSuffix($0) }
         && (folders?.contains { path.hasPrefix($0 + "/") } ?? true)
@@ -66,39 +66,44 @@ struct Checkout {
 }
 
 /// A text and where it lies. The checks take it and not a path, so that a test can seed one.
-struct TextFile {
-  let path: String
-  let text: String
-  let lines: [Substring]
+package struct TextFile: Sendable {
+  package let path: String
+  package let text: String
+  package let lines: [Substring]
 
-  init(_ path: String, _ text: String) {
+  package init(_ path: String, _ text: String) {
     self.path = path
     self.text = text
     lines = text.split(separator: "\n", omittingEmptySubsequences: false)
   }
 
-  var name: Substring { path.split(separator: "/").last ?? "" }
-  var isSwift: Bool { path.hasSuffix(".swift") }
+  package var name: Substring { path.split(separator: "/").last ?? "" }
+  package var isSwift: Bool { path.hasSuffix(".swift") }
 
-  func offence(line index: Int, _ what: String) -> Offence {
+  package func offence(line index: Int, _ what: String) -> Offence {
     Offence(place: "\(path):\(index + 1)", what: what)
   }
 }
 
 /// Something that breaks a rule of the house.
-struct Offence: CustomStringConvertible {
-  let place: String
-  let what: String
+package struct Offence: CustomStringConvertible {
+  package let place: String
+  package let what: String
 
-  var description: String { "\(place): \(what)" }
+  package init(place: String, what: String) {
+    self.place = place
+    self.what = what
+  }
+
+  package var description: String { "\(place): \(what)" }
 }
 
 extension [Offence] {
   /// For the message of an expectation: one a line.
-  var list: String { map { "\n  \($0)" }.joined() }
+  package var list: String { map { "\n  \($0)" }.joined() }
 }
 
 extension StringProtocol {
-  var trimmed: String { trimmingCharacters(in: .whitespaces) }
-  var indent: Int { prefix { $0 == " " }.count }
+  package var trimmed: String { trimmingCharacters(in: .whitespaces) }
+  package var indent: Int { prefix { $0 == " " }.count }
 }
