@@ -23,7 +23,7 @@ void ledger_open(void) {
 
 void broken(rule which, const char *format, ...) {
   if (atomic_exchange(&book->is_broken, true)) {
-    sleep(5); // The first finder is still writing.
+    sleep(70); // The first finder is still writing, or showing stacks.
     _exit(1);
   }
   va_list list;
@@ -31,6 +31,7 @@ void broken(rule which, const char *format, ...) {
   book->broken_rule = which;
   vsnprintf(book->finding, sizeof book->finding, format, list);
   va_end(list);
+  if (which == ENDS) show_stacks(getpid());
   _exit(1);
 }
 

@@ -27,7 +27,7 @@ static struct {
   uint64_t seed;
   long seconds, patience_s;
   const char *only, *replay;
-  bool keeps_going, is_verbose;
+  bool keeps_going, is_verbose, repeats;
 } options = {.seed = 1, .seconds = -1, .patience_s = 30, .replay = "random"};
 
 static unsigned findings[RULES];
@@ -35,7 +35,7 @@ static unsigned long delivered;
 
 static _Noreturn void usage(void) {
   fputs("usage: script/check random [--seconds N] [--seed S] [--libraries DIR] [--only ACTIVITY]\n"
-        "                           [--keep-going] [--patience SECONDS] [--verbose]\n",
+        "                           [--keep-going] [--patience SECONDS] [--verbose] [--repeat]\n",
         stderr);
   exit(64);
 }
@@ -51,7 +51,7 @@ static void read_options(int count, char **words) {
   static const struct option known[] = {
     {"seconds", 1, NULL, 't'},    {"seed", 1, NULL, 's'},     {"only", 1, NULL, 'o'},
     {"keep-going", 0, NULL, 'k'}, {"patience", 1, NULL, 'p'}, {"verbose", 0, NULL, 'v'},
-    {"replay-with", 1, NULL, 'r'}, {NULL, 0, NULL, 0}};
+    {"replay-with", 1, NULL, 'r'}, {"repeat", 0, NULL, 'a'}, {NULL, 0, NULL, 0}};
   bool has_seed = false;
   for (int option; (option = getopt_long(count, words, "", known, NULL)) != -1;) {
     switch (option) {
@@ -62,6 +62,7 @@ static void read_options(int count, char **words) {
       case 'p': options.patience_s = number(optarg); break;
       case 'v': options.is_verbose = true; break;
       case 'r': options.replay = optarg; break;
+      case 'a': options.repeats = true; break;
       default: usage();
     }
   }
@@ -87,6 +88,7 @@ static void await_seed(pid_t pid) {
   for (long naps = 0; waitpid(pid, &status, WNOHANG) == 0; naps++) {
     if (naps == options.patience_s * SEED_PATIENCES_MAX * 500) {
       record(ENDS, "the program doesn't end", "");
+      show_stacks(pid);
       kill(pid, SIGKILL);
     }
     usleep(2000);
@@ -119,6 +121,7 @@ static bool run_seed(uint64_t seed) {
   if (pid < 0) perror("random"), exit(2);
   if (pid == 0) {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
+    prctl(PR_SET_PTRACER, getppid()); // for show_stacks
     program_run(seed, options.only);
     _exit(0);
   }
@@ -148,7 +151,7 @@ int main(int count, char **words) {
   unsigned passed = 0, failed = 0;
   double end = now_s() + options.seconds;
   do {
-    if (run_seed(options.seed + passed + failed)) {
+    if (run_seed(options.seed + (options.repeats ? 0 : passed + failed))) {
       passed++;
     } else {
       failed++;

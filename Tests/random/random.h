@@ -173,6 +173,11 @@ double thread_ms(void);
 // Uses processor time.
 void work(double ms);
 
+// ---- stacks.c
+
+// Prints the state and the stack of each thread of a process.
+void show_stacks(pid_t process);
+
 // ---- The activities
 
 void mix_senders(dice *d), mix_tasks(dice *d), mix_lives(dice *d), mix_forwarding(dice *d);
