@@ -130,6 +130,10 @@ extension EventLoop {
       return overflow.isEmpty ? sibling.push(word, to: self) : .full
     }
     if sibling.sendBehindMessages(word, to: self) { return .accepted }
+    // After the end, what the lane has no room for is in the overflow.
+    if ended.load(ordering: .relaxed) {
+      return overflow.isEmpty ? sibling.push(word, to: self) : .full
+    }
     let result = sibling.push(word, to: self)
     return result == .full && unrefused && sibling.keep(word, for: self) ? .accepted : result
   }

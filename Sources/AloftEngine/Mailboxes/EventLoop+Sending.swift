@@ -293,27 +293,46 @@ extension EventLoop {
   /// Hands over as much as the sibling's lane takes; the rest stays, in order.
   @inline(never)
   private func flush(_ box: UnsafeMutablePointer<Outbox>) {
+    if unsafe handOver(box) { serveEndedSiblings() }
+  }
+
+  /// The same, but it runs nothing. True when the sibling has ended: it has got everything then,
+  /// which the caller has to serve.
+  private func handOver(_ box: UnsafeMutablePointer<Outbox>) -> Bool {
     unsafe box.pointee.gathered = 0
     let target = unsafe box.pointee.target
-    unsafe target._withUnsafeGuaranteedRef { target in
+    let hasEnded: Bool = unsafe target._withUnsafeGuaranteedRef { target in
+      if target.ended.load(ordering: .relaxed) { return true }
       let result = unsafe push(box, to: target)
       if result.accepted > 0 {
         unsafe box.pointee.removeFirst(result.accepted)
         unsafe hot.pointee.mail.outboxes.vainPolls = 0
       }
       if result.mustWake { target.driver.wake() }
-      if target.ended.load(ordering: .sequentiallyConsistent) {
-        // Nobody drains that lane any more but who finds words in it.
-        while unsafe box.pointee.count > 0 {
-          target.serveLateWords()
-          let more = unsafe push(box, to: target)
-          unsafe box.pointee.removeFirst(more.accepted)
-        }
-        target.serveLateWords()
-      }
+      return target.ended.load(ordering: .sequentiallyConsistent)
     }
+    // No waiting for room: who would make it may be this thread, further up its stack.
+    if hasEnded { unsafe moveToOverflow(box) }
     unsafe box.pointee.isHeldUp = box.pointee.count > 0
     if unsafe box.pointee.isHeldUp && !box.pointee.listed { unsafe list(box) }
+    return hasEnded
+  }
+
+  @inline(never)
+  private func moveToOverflow(_ box: UnsafeMutablePointer<Outbox>) {
+    let target: EventLoop = unsafe box.pointee.target.takeUnretainedValue()
+    for index in 0..<(unsafe box.pointee.count) {
+      target.overflow.push(unsafe box.pointee.pending[index])
+    }
+    unsafe box.pointee.removeFirst(box.pointee.count)
+  }
+
+  /// What runs here may send, so no outbox may be in the middle of a change.
+  @inline(never)
+  private func serveEndedSiblings() {
+    for sibling in siblings where sibling !== self {
+      if sibling.ended.load(ordering: .sequentiallyConsistent) { sibling.serveLateWords() }
+    }
   }
 
   /// Hands over what this turn has gathered. What a full lane leaves is tried again.
@@ -327,15 +346,17 @@ extension EventLoop {
     let count = unsafe hot.pointee.mail.outboxes.pendingCount
     unsafe hot.pointee.mail.outboxes.pendingCount = 0
     var spilled = 0
+    var hasAnyEnded: Bool = false
     // What is listed anew goes to the places that were read already.
     for index in 0..<count {
       let number = unsafe Int(hot.pointee.mail.outboxes.pending[index])
       guard let box = unsafe hot.pointee.mail.outboxes.find(number) else { continue }
       unsafe box.pointee.listed = false
-      if unsafe box.pointee.count > 0 { unsafe flush(box) }
+      if unsafe box.pointee.count > 0 && handOver(box) { hasAnyEnded = true }
       spilled += unsafe box.pointee.count
     }
     mailStatistics.spilled.store(UInt64(spilled), ordering: .relaxed)
+    if hasAnyEnded { serveEndedSiblings() }
   }
 
   /// A word for a sibling that must not overtake the messages gathered for it; false when it is for
@@ -359,14 +380,14 @@ extension EventLoop {
 
   /// At the loop's end: what siblings' lanes had no room for goes where there always is.
   func spillOutboxes() {
-    flushOutboxes()
     for sibling in siblings where sibling !== self {
       guard let box = unsafe hot.pointee.mail.outboxes.find(sibling.number) else { continue }
-      for index in 0..<(unsafe box.pointee.count) {
-        sibling.spill(unsafe box.pointee.pending[index])
-      }
-      unsafe box.pointee.removeFirst(box.pointee.count)
+      guard unsafe box.pointee.count > 0 else { continue }
+      _ = unsafe handOver(box)
+      unsafe moveToOverflow(box)
+      sibling.driver.wake()
     }
+    serveEndedSiblings()
   }
 
   /// Before the loop sleeps: hands over what is gathered, as far as lanes have room, and gives back
