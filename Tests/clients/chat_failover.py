@@ -148,6 +148,7 @@ class Crowd:
     def __init__(self, options, port, certificate, phase):
         self.options, self.port, self.phase = options, port, phase
         self.tls = ssl.create_default_context(cafile=certificate)
+        self.tls.set_ecdh_curve(options.curve)
         self.selector = selectors.DefaultSelector()
         self.figures = dict.fromkeys(FIGURES, 0)
         self.waiting = []
@@ -297,6 +298,9 @@ def main():
     parser.add_argument("program", type=Path, help="the path of example-chat-cluster")
     parser.add_argument("--clients", type=int, default=10_000)
     parser.add_argument("--room", type=int, default=100, help="members of a room, up to 3,000")
+    parser.add_argument(
+        "--curve", default="X25519", help="of the key exchange; secp384r1 overloads the nodes"
+    )
     parser.add_argument("--kill", type=int, default=1, choices=[1, 2, 3], help="which node")
     parser.add_argument("--patience", type=float, default=120, help="seconds for each step")
     options = parser.parse_args()
