@@ -85,8 +85,8 @@ public final class Runtime: Sendable {
   /// if `privateDescriptors` is set.
   ///
   /// - Parameter backlog: connections that may wait to be accepted; the system has its own bound.
-  /// - Throws: `system` (`EADDRINUSE`, `EACCES` …), `invalidAddress`, `listenerLimit`,
-  ///   `invalidOption`, `closed`.
+  /// - Throws: `system` (`EADDRINUSE`, `EACCES`, `EAGAIN` when no name server responds …),
+  ///   `invalidAddress`, `listenerLimit`, `invalidOption`, `closed`.
   public func listen(
     on address: SocketAddress, options: ConnectionOptions = .init(), backlog: Int = 4_096,
     handler: some ConnectionHandler

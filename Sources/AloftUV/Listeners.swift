@@ -92,10 +92,15 @@ package final class Listeners: @unchecked Sendable {
     }
   }
 
-  private static func literal(
+  /// Where to listen, given what the look-up of the address has found.
+  package static func literal(
     _ address: SocketAddress, _ answer: HostNames.Answer
   ) throws(AloftError) -> SocketAddress {
     if case .failed(let why) = answer {
+      if why.isTemporary {
+        let text: String = "listen on \(address): the look-up of the host's name failed: \(why)"
+        throw AloftError(.system, errno: EAGAIN, text)
+      }
       throw AloftError(
         .invalidAddress, errno: EINVAL,
         "listen on \(address): no address is known for it: \(why)")

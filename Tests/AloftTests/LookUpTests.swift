@@ -4,6 +4,7 @@ import Testing
 
 @testable import Aloft
 @testable import class AloftEngine.HostNames
+@testable import class AloftUV.Listeners
 
 /// Look-ups that are slow or fail. The name server is the test's own, and knows no address.
 @Suite(.timeLimit(.minutes(1))) struct LookUpTests {
@@ -43,6 +44,18 @@ import Testing
       let quick = try await failure(runtime, "quick", hosts)
       #expect(quick?.code == .system && quick?.errno == EAGAIN)
     }
+  }
+
+  @Test(
+    "To listen, a failed look-up is worth another try, and an unknown name isn't",
+    arguments: [true, false])
+  func listening(isTemporary: Bool) {
+    let error: AloftError? = #expect(throws: AloftError.self) {
+      try Listeners.literal(
+        .init("server.test", 1), .failed(.init("why", isTemporary: isTemporary)))
+    }
+    #expect(error?.code == (isTemporary ? .system : .invalidAddress))
+    #expect(error?.errno == (isTemporary ? EAGAIN : EINVAL))
   }
 
   @Test("A name that nobody waits for any more isn't looked up")
