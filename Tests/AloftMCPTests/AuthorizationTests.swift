@@ -100,7 +100,13 @@ import ToolWeb
       await calls[1].close()
       let begin =
         #"{"jsonrpc":"2.0","id":1,"method":"initialize","params":{"protocolVersion":"2025-11-25"}}"#
-      for (token, status) in [("ada", "200"), ("ada", "429"), ("bo", "200")] {
+      // An idle session gives way; one with a connection doesn't.
+      _ = try await web.of("ada").begin()
+      let session = try await web.of("ada").begin()
+      let stream = try await web.of("ada").open("GET", Web.fields(session))
+      try await stream.read(until: "text/event-stream")
+      defer { withExtendedLifetime(stream) {} }
+      for (token, status) in [("ada", "429"), ("bo", "200")] {
         let answer = try await web.ask("POST", ["authorization: Bearer \(token)"], begin)
         #expect(answer.hasPrefix("HTTP/1.1 \(status)"), "\(answer)")
       }

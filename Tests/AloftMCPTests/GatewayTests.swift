@@ -3,8 +3,9 @@
 import Aloft
 import Foundation
 import Testing
-import var TestSupport.productsUnderTest
 import ToolWeb
+
+import var TestSupport.productsUnderTest
 
 @Suite(.timeLimit(.minutes(3)), .serialized) struct GatewayTests {
   /// Keeps a count for its client, and ends on request.
@@ -160,7 +161,9 @@ import ToolWeb
       let session = try await web.of(ada).begin()
       #expect(try await call(web.of(ada), "count", session: session).contains("count 1"))
       #expect(try await call(web.of(bo), "count", session: session).contains("404"))
-      await #expect(throws: Web.Missing.self) { try await web.of(ada).begin() }
+      // The idle one gives way.
+      _ = try await web.of(ada).begin()
+      #expect(try await call(web.of(ada), "count", session: session).contains("404"))
     }
     for (text, complaint) in [
       ("\n", "has no token"), ("ada short", "16 or more"), (ada, "a client's name, a space"),

@@ -1,10 +1,11 @@
 // A session over HTTP hears of changes, asks its user, and goes on when a connection is lost.
 import Aloft
 import AloftHTTP
-@testable import AloftMCP
 import Synchronization
 import Testing
 import ToolWeb
+
+@testable import AloftMCP
 
 @Suite(.timeLimit(.minutes(2))) struct SessionTests {
   private func makeServer(_ gate: Gate = Gate()) -> ToolServer {
@@ -53,7 +54,7 @@ import ToolWeb
         let answer = try await web.ask(method, Web.fields(id), method == "POST" ? ping : "")
         #expect(answer.hasPrefix("HTTP/1.1 404"), "\(method)")
       }
-      #expect(try await web.ask("GET").hasPrefix("HTTP/1.1 400"))
+      #expect(try await web.ask("GET").hasPrefix("HTTP/1.1 405"))
       // Those without a session are served, too.
       #expect(try await web.call(3, "ping").all().contains(#""result":{}"#))
     }
@@ -176,6 +177,78 @@ import ToolWeb
       }
       #expect(try await web.begin() != id)
     }
+  }
+
+  @Test("At the limit the session that has been idle longest gives way")
+  func eviction() async throws {
+    try await serving(makeServer()) {
+      $0.countMax = 2
+      $0.idleTimeout = .seconds(Int.max)
+    } _: { web, _ in
+      let (first, second) = (try await web.begin(), try await web.begin())
+      _ = try await web.call(1, "ping", session: first).all()
+      let third = try await web.begin()
+      for (id, status) in [(first, 200), (second, 404), (third, 200)] {
+        #expect(try await web.call(2, "ping", session: id).all().hasPrefix("HTTP/1.1 \(status)"))
+      }
+    }
+  }
+
+  @Test("Requests with the same id are each answered on their connection")
+  func sameID() async throws {
+    try await serving(makeServer()) { web, _ in
+      let id = try await web.begin(#"{"elicitation":{}}"#)
+      var calls: [Web.Answer] = []
+      for number in 0..<3 {
+        calls.append(try await web.call(7, "tools/call", #""name":"greet""#, session: id))
+        try await calls[number].read(until: "elicitation/create")
+      }
+      for (number, city) in [(2, "Rome"), (1, "Oslo")] {
+        let result = #"{"action":"accept","content":{"city":"\#(city)"}}"#
+        _ = try await web.ask("POST", Web.fields(id), #"{"id":\#(number),"result":\#(result)}"#)
+        let answer = try await calls[number - 1].all()
+        #expect(answer.contains(#""id":7,"result""#) && answer.contains(city))
+      }
+      let cancel =
+        #"{"jsonrpc":"2.0","method":"notifications/cancelled","params":{"requestId":7}}"#
+      _ = try await web.ask("POST", Web.fields(id), cancel)
+      #expect(try await !calls[2].all().contains("result"))
+    }
+  }
+
+  @Test("A burst of log messages arrives whole, and an error has status 200")
+  func burst() async throws {
+    let server = makeServer()
+    server.addTool("chat", "Logs.") { (_: NoArguments, call) in
+      for _ in 0..<1_000 { call.log(.error, "~" + String(repeating: "x", count: 1_000)) }
+      return "done"
+    }
+    server.addTool("refuse", "Throws.") { (_: NoArguments, _) -> String in
+      throw ProtocolError.invalidRequest("no")
+    }
+    try await serving(server) { web, _ in
+      for id in [try await web.begin(), nil] {
+        let all = try await web.call(1, "tools/call", #""name":"chat""#, session: id).all()
+        #expect(all.utf8.count { $0 == UInt8(ascii: "~") } == 1_000)
+        let error = try await web.call(2, "tools/call", #""name":"refuse""#, session: id).all()
+        #expect(error.hasPrefix("HTTP/1.1 200") && error.contains("-32600"))
+      }
+    }
+  }
+
+  @Test("Reports for a client that doesn't read are limited, and its answer is kept")
+  func backlog() {
+    let feed = Feed<Int>()
+    for number in 1...100 { feed.send(number, droppableBytes: 1 << 20) }
+    feed.send(0)
+    #expect(Array(AnyIterator(feed.poll)) == [1, 2, 3, 4, 5, 0])
+    feed.send(6, droppableBytes: 1 << 20)
+    #expect(feed.poll() == 6)
+    var log = EventLog()
+    log.reader = (1, Feed(keepsNewest: true))
+    let event = ToolMessage(.report, [UInt8](repeating: 1, count: 1 << 20), for: nil)
+    for _ in 1...100 { log.append(event, bytesMax: 100) }
+    #expect(log.byteCount <= EventLog.backlogMax + (1 << 20))
   }
 
   @Test("A log keeps its newest half, and always the newest event")

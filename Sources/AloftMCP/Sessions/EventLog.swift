@@ -6,6 +6,9 @@ struct EventLog {
     let message: ToolMessage
   }
 
+  /// How far a connected client may be behind, in bytes, before it loses events.
+  static let backlogMax: Int = 4 << 20
+
   /// Wakes the connection that sends these events; nil without one.
   var reader: (number: Int, news: Feed<Void>)?
   private(set) var events: [Event] = []
@@ -22,8 +25,7 @@ struct EventLog {
   /// Nothing follows: the request is answered.
   var isFinished: Bool { events.last?.message.isAnswer ?? false }
 
-  /// Adds an event. Above `bytesMax` the older half is dropped; a client that comes back for it
-  /// goes on with the oldest event that is left. The newest event stays, whatever its size.
+  /// Adds an event, and trims the log.
   ///
   /// A signal takes the place of an earlier one that says the same, and is left out while that one
   /// still waits. So a client that is away costs the same after one change and after thousands.
@@ -38,15 +40,24 @@ struct EventLog {
     last += 1
     events.append(Event(number: last, message: message))
     byteCount += message.bytes.count
-    if byteCount > bytesMax {
-      var dropped = 0
-      while byteCount > bytesMax / 2, dropped < events.count - 1 {
-        byteCount -= events[dropped].message.bytes.count
-        dropped += 1
-      }
-      events.removeFirst(dropped)
-    }
+    trim(to: bytesMax)
     reader?.news.send(())
+  }
+
+  /// Above `bytesMax` the older half is dropped; a client that comes back for it goes on with the
+  /// oldest event that is left. The newest event stays, whatever its size, and so does the backlog
+  /// of an open connection.
+  mutating func trim(to bytesMax: Int) {
+    guard byteCount > bytesMax, let newest: Event = events.last else { return }
+    let keepsBacklog: Bool =
+      reader != nil && byteCount - newest.message.bytes.count - bytesMax <= Self.backlogMax
+    var dropped: Int = 0
+    while byteCount > bytesMax / 2, dropped < events.count - 1 {
+      if keepsBacklog, events[dropped].number > taken { break }
+      byteCount -= events[dropped].message.bytes.count
+      dropped += 1
+    }
+    events.removeFirst(dropped)
   }
 
   /// The events behind `number`.

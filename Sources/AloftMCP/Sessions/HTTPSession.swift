@@ -12,6 +12,8 @@ final class HTTPSession: Sendable {
     var logs: [Int: EventLog] = [0: EventLog()]
     /// The streams of requests under way, by the JSON of their id.
     var streams: [String: Int] = [:]
+    /// The client's ids of requests that the peer knows by another one, because theirs was in use.
+    var aliases: [String: JSONText] = [:]
     /// Streams whose request is answered, the oldest first.
     var answered: [Int] = []
     var answeredBytes = 0
@@ -88,9 +90,9 @@ final class HTTPSession: Sendable {
     for reader in readers { reader.news.finish() }
   }
 
-  /// Whether nobody has used it since then: no connection is open, and no request under way.
-  func isIdle(since time: ContinuousClock.Instant) -> Bool {
-    state.withLock { $0.lastUse < time && $0.readerCount == 0 && $0.streams.isEmpty }
+  /// Its last use; nil while a connection is open, or a request under way.
+  var idleSince: ContinuousClock.Instant? {
+    state.withLock { $0.readerCount == 0 && $0.streams.isEmpty ? $0.lastUse : nil }
   }
 
   /// Takes a message of the peer.
@@ -105,7 +107,8 @@ final class HTTPSession: Sendable {
         guard let stream = message.request.flatMap({ state.streams.removeValue(forKey: $0) }) else {
           return
         }
-        state.logs[stream]?.append(message, bytesMax: bytesMax)
+        let id: JSONText? = message.request.flatMap { state.aliases.removeValue(forKey: $0) }
+        state.logs[stream]?.append(id.map(message.answering) ?? message, bytesMax: bytesMax)
         state.answered.append(stream)
         state.answeredBytes += state.logs[stream]?.byteCount ?? 0
         state.lastUse = .now
@@ -137,15 +140,26 @@ final class HTTPSession: Sendable {
 
   // MARK: Connections
 
-  /// Opens a stream for a request, before the peer gets it. Returns nil if its id is in use.
-  func open(_ request: String) -> Reader? {
-    state.withLock { state in
-      guard !state.isClosed, state.streams[request] == nil else { return nil }
+  /// Opens a stream for a request, and passes the request to the peer. Some hosts give all requests
+  /// the same id. Returns nil if the session has ended.
+  func open(_ request: Request) -> Reader? {
+    guard let id: JSONText = request.id else { return nil }
+    var alias: JSON?
+    let reader: Reader? = state.withLock { state in
+      if state.isClosed { return nil }
+      if state.streams[id.text] != nil { alias = UnguessableID.make().json }
+      if let alias { state.aliases[alias.text] = id.detached }
       state.streamCount += 1
-      state.streams[request] = state.streamCount
+      state.streams[alias?.text ?? id.text] = state.streamCount
       state.logs[state.streamCount] = EventLog()
       return attach(state.streamCount, after: 0, &state)
     }
+    if let alias {
+      peer?.receive(id: alias, request.method, request.params.map(JSON.text))
+    } else {
+      peer?.receive(request)
+    }
+    return reader
   }
 
   /// The client listens for what belongs to no request; it gets what no connection has sent yet.
@@ -189,7 +203,16 @@ final class HTTPSession: Sendable {
       state.lastUse = .now
       if state.logs[reader.stream]?.reader?.number == reader.number {
         state.logs[reader.stream]?.reader = nil
+        trim(reader.stream, &state)
       }
+    }
+  }
+
+  private func trim(_ stream: Int, _ state: inout State) {
+    guard let before: Int = state.logs[stream]?.byteCount, before > bytesMax else { return }
+    state.logs[stream]?.trim(to: bytesMax)
+    if let log: EventLog = state.logs[stream], log.isFinished {
+      state.answeredBytes -= before - log.byteCount
     }
   }
 
@@ -211,7 +234,10 @@ final class HTTPSession: Sendable {
 
   /// The reader has written what it has got.
   func sent(_ reader: Reader) {
-    state.withLock { $0.logs[reader.stream]?.sent(through: reader.position) }
+    state.withLock { state in
+      state.logs[reader.stream]?.sent(through: reader.position)
+      trim(reader.stream, &state)
+    }
   }
 
   /// The answer, if it is all that a stream has: then it needs no stream, which is forgotten.
@@ -225,10 +251,24 @@ final class HTTPSession: Sendable {
     }
   }
 
-  /// The client has cancelled a request, which gets no answer: its stream ends without one.
-  func cancel(_ request: String) {
+  /// The client has cancelled the requests with an id: their streams end without an answer.
+  /// - Parameter params: those of `notifications/cancelled`.
+  func cancel(_ params: JSONText) {
+    guard let id: String = params["requestId"]?.text else { return }
+    let aliases: [String] = state.withLock { $0.aliases.filter { $0.value.text == id }.map(\.key) }
+    for request in [id] + aliases {
+      guard let id: JSONText = try? JSONScanner.check(Array(request.utf8)) else { continue }
+      peer?.receive(
+        id: nil, "notifications/cancelled",
+        .members(("requestId", .text(id)), ("reason", params["reason"].map(JSON.text))))
+      endStream(of: request)
+    }
+  }
+
+  private func endStream(of request: String) {
     let reader = state.withLock { state in
-      state.streams.removeValue(forKey: request)
+      state.aliases[request] = nil
+      return state.streams.removeValue(forKey: request)
         .flatMap { state.logs.removeValue(forKey: $0) }?.reader
     }
     reader?.news.finish()
@@ -240,5 +280,23 @@ final class HTTPSession: Sendable {
       guard let log = state.logs[reader.stream] else { return false }
       return log.last > reader.position || log.isPaused
     }
+  }
+}
+
+extension MessagePeer {
+  /// Takes a request, or without an id a notification, that is made on the client's behalf.
+  func receive(id: JSON?, _ method: String, _ params: JSON?) {
+    let message: JSON = Request.json(id: id, method, params)
+    if case .request(let request) = try? IncomingMessage(message.bytes) { receive(request) }
+  }
+}
+
+extension ToolMessage {
+  /// The same answer, to the request with this id.
+  fileprivate func answering(_ id: JSONText) -> ToolMessage {
+    let members = JSONText(bytes: bytes, range: 0..<bytes.count).members.map { name, value in
+      (name: name, value: JSON.text(name == "id" ? id : value))
+    }
+    return ToolMessage(kind, JSON.object(members).bytes, for: id.text)
   }
 }

@@ -1,20 +1,60 @@
+internal import AloftAtomics
 internal import Synchronization
 
 /// The sessions of one endpoint.
 package final class SessionTable: Sendable {
   private struct State {
     var sessions: [String: HTTPSession] = [:]
-    var counts: [String: Int] = [:]
+    /// Their ids by principal.
+    var owned: [String: Set<String>] = [:]
     var isWatched = false
+
+    mutating func remove(_ id: String) -> HTTPSession? {
+      let session: HTTPSession? = sessions.removeValue(forKey: id)
+      if let principal: String = session?.principal {
+        owned[principal]?.remove(id)
+        if owned[principal]?.isEmpty == true { owned[principal] = nil }
+      }
+      return session
+    }
+
+    /// What ``SessionTable/adopt(_:_:principalMax:)`` would end for a new session, if anything.
+    func victim(
+      for principal: String?, _ countMax: Int, _ principalMax: Int?
+    ) throws(Full) -> HTTPSession? {
+      if let principal, let principalMax, owned[principal]?.count ?? 0 >= principalMax {
+        let own: [HTTPSession] = owned[principal, default: []].compactMap { sessions[$0] }
+        guard let victim = Self.longestIdle(of: own) else {
+          throw .principal(principal, principalMax)
+        }
+        return victim
+      }
+      guard sessions.count >= countMax else { return nil }
+      guard let victim = Self.longestIdle(of: sessions.values) else { throw .all(countMax) }
+      return victim
+    }
+
+    private static func longestIdle(of all: some Sequence<HTTPSession>) -> HTTPSession? {
+      all.lazy.compactMap { one in one.idleSince.map { (session: one, since: $0) } }
+        .min { $0.since < $1.since }?.session
+    }
+  }
+
+  /// A limit is reached, and all sessions that count for it are in use.
+  enum Full: Error {
+    case all(Int)
+    case principal(String, Int)
   }
 
   private let state = Mutex(State())
+  private let evicted: @Sendable (_ principal: String?) -> Void
 
-  package init() {}
+  /// - Parameter evicted: called for each idle session that has given way to a new one.
+  package init(evicted: @escaping @Sendable (_ principal: String?) -> Void = { _ in }) {
+    self.evicted = evicted
+  }
 
   package var count: Int { state.withLock { $0.sessions.count } }
-
-  func count(of principal: String) -> Int { state.withLock { $0.counts[principal] ?? 0 } }
 
   /// A principal finds its own sessions only.
   subscript(_ id: String, _ principal: String?) -> HTTPSession? {
@@ -22,32 +62,44 @@ package final class SessionTable: Sendable {
     return session?.principal == principal ? session : nil
   }
 
-  /// Adds a session, unless there is one with its id, which is returned then. Returns nil if there
-  /// are as many as may be.
-  func adopt(_ session: HTTPSession, _ options: ToolServer.SessionOptions) -> HTTPSession? {
-    let (session, isFirst) = state.withLock { state -> (HTTPSession?, Bool) in
-      if let known = state.sessions[session.id] { return (known, false) }
-      if state.sessions.count >= options.countMax { return (nil, false) }
-      state.sessions[session.id] = session
-      if let principal = session.principal { state.counts[principal, default: 0] += 1 }
-      defer { state.isWatched = true }
-      return (session, !state.isWatched)
+  /// Throws if a new session would be refused now.
+  func checkRoom(
+    for principal: String?, _ options: ToolServer.SessionOptions, principalMax: Int?
+  ) throws(Full) {
+    try state.withLock { state throws(Full) in
+      _ = try state.victim(for: principal, options.countMax, principalMax)
     }
-    if isFirst { watch(options.idleTimeout) }
-    return session
+  }
+
+  /// Adds a session, unless there is one with its id, which is returned then. At a limit the
+  /// session that has been idle longest ends.
+  func adopt(
+    _ session: HTTPSession, _ options: ToolServer.SessionOptions, principalMax: Int?
+  ) throws(Full) -> (session: HTTPSession, evicted: HTTPSession?) {
+    let (session, victim, isFirst) = try state.withLock {
+      state throws(Full) -> (HTTPSession, HTTPSession?, Bool) in
+      if let known = state.sessions[session.id] { return (known, nil, false) }
+      let victim = try state.victim(for: session.principal, options.countMax, principalMax)
+      if let victim { _ = state.remove(victim.id) }
+      state.sessions[session.id] = session
+      if let principal = session.principal {
+        state.owned[principal, default: []].insert(session.id)
+      }
+      defer { state.isWatched = true }
+      return (session, victim, !state.isWatched)
+    }
+    if isFirst { watch(options.idleTimeout.clampedToClock) }
+    if let victim {
+      victim.close()
+      evicted(victim.principal)
+    }
+    return (session, victim)
   }
 
   /// Ends a session. False if there is none with this id.
   @discardableResult
   func end(_ id: String) -> Bool {
-    let session = state.withLock { state in
-      let session = state.sessions.removeValue(forKey: id)
-      if let principal = session?.principal {
-        let count = state.counts[principal, default: 1] - 1
-        state.counts[principal] = count > 0 ? count : nil
-      }
-      return session
-    }
+    let session = state.withLock { $0.remove(id) }
     session?.close()
     return session != nil
   }
@@ -71,7 +123,7 @@ package final class SessionTable: Sendable {
   /// False if no session is left, and nobody watches any more.
   private func endIdle(since time: ContinuousClock.Instant) -> Bool {
     let all = state.withLock { Array($0.sessions.values) }
-    for session in all where session.isIdle(since: time) { end(session.id) }
+    for session in all where session.idleSince ?? time < time { end(session.id) }
     return state.withLock { state in
       state.isWatched = !state.sessions.isEmpty
       return state.isWatched

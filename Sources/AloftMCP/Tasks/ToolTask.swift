@@ -1,3 +1,4 @@
+internal import AloftAtomics
 internal import Synchronization
 
 /// A call that goes on without its client, which asks for its state by the task's id.
@@ -46,7 +47,8 @@ final class ToolTask: LastingCall {
     self.id = id
     self.principal = principal
     self.options = options
-    state = Mutex(State(lifetime: options.timeLimit + options.keptFor))
+    state = Mutex(
+      State(lifetime: options.timeLimit.clampedToClock + options.keptFor.clampedToClock))
   }
 
   /// Whether nobody may ask for it any more.
@@ -65,7 +67,7 @@ final class ToolTask: LastingCall {
       }
     }
     let timer = Task { [weak self, options] in
-      try await Task.sleep(for: options.timeLimit)
+      try await Task.sleep(for: options.timeLimit.clampedToClock)
       let reason = "the call took longer than \(options.timeLimit)"
       self?.end(.failed(ProtocolError(code: -32603, message: reason)))
     }
@@ -88,7 +90,7 @@ final class ToolTask: LastingCall {
       (state.work, state.timer, state.questions) = (nil, nil, [])
       state.outcome = outcome
       state.updated = WallClock.now
-      state.lifetime = ContinuousClock.now - began + options.keptFor
+      state.lifetime = ContinuousClock.now - began + options.keptFor.clampedToClock
       return before
     }
     guard let before else { return }

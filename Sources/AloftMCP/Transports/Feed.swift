@@ -8,6 +8,8 @@ final class Feed<Element: Sendable>: Sendable {
     /// A slice, whose first value can be removed without moving the others.
     var values: ArraySlice<Element> = []
     var waiter: UnsafeContinuation<Element?, Never>?
+    /// About the bytes of the droppable ones among the values.
+    var backlog: Int = 0
     var isOver = false
     var observer: (@Sendable () -> Void)?
   }
@@ -30,7 +32,9 @@ final class Feed<Element: Sendable>: Sendable {
 
   /// - Parameter isSaidBy: whether a value that nobody has taken yet says the same. Then this one
   ///   isn't needed.
-  func send(_ value: Element, unless isSaidBy: ((Element) -> Bool)? = nil) {
+  /// - Parameter droppableBytes: the size of a value that is left out if the reader is far behind.
+  func send(_ value: Element, droppableBytes: Int = 0, unless isSaidBy: ((Element) -> Bool)? = nil)
+  {
     let (waiter, observer) = unsafe state.withLock {
       state -> (UnsafeContinuation<Element?, Never>?, (@Sendable () -> Void)?) in
       if state.isOver { return (nil, nil) }
@@ -43,6 +47,8 @@ final class Feed<Element: Sendable>: Sendable {
         state.values.removeAll(keepingCapacity: true)
       }
       if let isSaidBy, state.values.contains(where: isSaidBy) { return (nil, nil) }
+      if droppableBytes > 0, state.backlog > EventLog.backlogMax { return (nil, nil) }
+      state.backlog += droppableBytes
       state.values.append(value)
       return (nil, state.observer)
     }
@@ -68,6 +74,7 @@ final class Feed<Element: Sendable>: Sendable {
   func poll() -> Element? {
     state.withLock { state in
       guard let first = state.values.first else { return nil }
+      state.backlog -= state.backlog / state.values.count
       // An empty list needs no memory.
       if state.values.count == 1 { state.values = [] } else { state.values.removeFirst() }
       return first
@@ -80,7 +87,10 @@ final class Feed<Element: Sendable>: Sendable {
     return await withTaskCancellationHandler {
       await unsafe withUnsafeContinuation { continuation in
         let value: Element?? = state.withLock { state in
-          if !state.values.isEmpty { return state.values.removeFirst() }
+          if !state.values.isEmpty {
+            state.backlog -= state.backlog / state.values.count
+            return state.values.removeFirst()
+          }
           if state.isOver { return .some(nil) }
           unsafe state.waiter = continuation
           return nil

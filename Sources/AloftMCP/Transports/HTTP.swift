@@ -31,7 +31,8 @@ extension ToolServer {
 
   /// Limits of sessions over HTTP.
   public struct SessionOptions: Sendable {
-    /// Most sessions at a time. Beyond it a client is answered with status 503.
+    /// Most sessions at a time. At the limit the session that has been idle longest ends; if all
+    /// are in use, a handshake gets status 503.
     public var countMax = 10_000
     /// A session ends when its client has had no connection and no call for this time.
     public var idleTimeout: Duration = .seconds(3_600)

@@ -22,18 +22,14 @@ extension HTTPEndpoint {
   /// Tells a peer what the client has told another process. The ids are new, so that the answers
   /// belong to no request of the session, and are dropped.
   private static func replay(_ requests: some Sequence<Request>, to peer: any MessagePeer) {
-    func send(_ method: String, _ params: JSONText?, id: String?) {
-      let message = Request.json(id: id?.json, method, params.map(JSON.text))
-      if case .request(let request) = try? IncomingMessage(message.bytes) { peer.receive(request) }
-    }
     for request in requests {
-      send(request.method, request.params, id: UnguessableID.make())
-      if request.method == "initialize" { send("notifications/initialized", nil, id: nil) }
+      peer.receive(id: UnguessableID.make().json, request.method, request.params.map(JSON.text))
+      if request.method == "initialize" { peer.receive(id: nil, "notifications/initialized", nil) }
     }
   }
 
   /// The session with this id. If another process has begun it, this one goes on with it.
-  func session(_ id: String, _ principal: String?) async throws(ProtocolError) -> HTTPSession? {
+  func session(_ id: String, _ principal: String?) async throws -> HTTPSession? {
     let known = sessions[id, principal]
     guard let keeper, let limits = options.sessions else { return known }
     guard let kept = try await keeper.session(id, of: principal) else {
@@ -48,20 +44,28 @@ extension HTTPEndpoint {
       return known
     }
     // Before there is a peer, which may start a process.
-    guard sessions.count < limits.countMax else { throw Self.tooMany(limits) }
+    try sessions.checkRoom(for: principal, limits, principalMax: nil)
     let session = HTTPSession(id: id, principal, limits, isShared: true)
     let peer = makePeer(true, principal) { [weak session] in session?.send($0) }
     session.advance(to: kept.version, isWhole: true)
     Self.replay(kept.messages, to: peer)
     session.begin(peer)
-    let adopted = sessions.adopt(session, limits)
-    if adopted !== session { peer.close() }
-    guard let adopted else { throw Self.tooMany(limits) }
-    return adopted
+    return try await adopt(session, limits, principalMax: nil)
   }
 
-  static func tooMany(_ limits: ToolServer.SessionOptions) -> ProtocolError {
-    .init(code: -32603, message: "\(limits.countMax) sessions are open: try again later")
+  /// Adds a session to the table, and closes it if that has no room or has it already.
+  func adopt(
+    _ new: HTTPSession, _ limits: ToolServer.SessionOptions, principalMax: Int?
+  ) async throws -> HTTPSession {
+    var isAdopted: Bool = false
+    defer { if !isAdopted { new.close() } }
+    let (session, evicted) = try sessions.adopt(new, limits, principalMax: principalMax)
+    isAdopted = session === new
+    // If this fails, the session ends by its idle time-out.
+    if let evicted, calls == nil {
+      try? await keeper?.endSession(evicted.id, of: evicted.principal)
+    }
+    return session
   }
 
   /// Has the keeper run a call that lasts. Returns nil for one that doesn't.
@@ -71,11 +75,17 @@ extension HTTPEndpoint {
     guard let keeper = calls, call.method == "tools/call" else { return nil }
     let client = session.peer as? ToolClient
     do throws(ProtocolError) { try client?.enter() } catch {
-      return Self.json(error.answer(to: call.id), isModern: false)
+      return Self.json(inSession: error.answer(to: call.id))
     }
     var begun: String?
     defer { if begun == nil { client?.leave() } }
-    begun = try await keeper.beginCall(call, in: session.id, of: session.principal)
+    do throws(ProtocolError) {
+      begun = try await keeper.beginCall(call, in: session.id, of: session.principal)
+    } catch {
+      // The cluster is out of reach, so another node may do better.
+      if error.code == -32603 { throw error }
+      return Self.json(inSession: error.answer(to: call.id))
+    }
     guard let kept = begun else { return nil }
     client?.leave(after: kept)
     let event = KeptEvent(call: kept, number: 0)

@@ -137,6 +137,8 @@ package final class HTTPEndpoint: Sendable {
     } catch let error as ProtocolError {
       // The sessions' keeper can't be reached.
       return .text("\(error.message)\n", .serviceUnavailable)
+    } catch let full as SessionTable.Full {
+      return full.response
     }
   }
 
@@ -147,6 +149,8 @@ package final class HTTPEndpoint: Sendable {
       return HTTPResponse(.methodNotAllowed, ["allow": allowed])
     }
     guard let id = request.fields["mcp-session-id"] else {
+      // Hosts try GET before the handshake, and go on with POST only after this status.
+      if request.method == .get { return HTTPResponse(.methodNotAllowed, ["allow": "POST"]) }
       return .text("the field Mcp-Session-Id is missing\n", .badRequest)
     }
     let last = request.fields["last-event-id"]
@@ -179,7 +183,8 @@ package final class HTTPEndpoint: Sendable {
     let message: IncomingMessage
     switch read(body, headers, request.fields) {
     case .failure(let error):
-      return .answered(Self.json(error.answer(to: error.id), isModern: headers.isModern))
+      let status: HTTPStatus = Self.status(error.code, isModern: headers.isModern)
+      return .answered(HTTPResponse(status, as: .json, body: error.message(to: error.id).bytes))
     case .success(let read): message = read
     }
     if case .request(let call) = message,
@@ -231,17 +236,22 @@ package final class HTTPEndpoint: Sendable {
     // The priming event has no data, which older clients take for a fault.
     let isPrimed = headers.revision.map { $0 >= "2025-11-25" } ?? false
     if call.method == "initialize", call.id != nil {
-      return try await begin(call, limits, principal, isPrimed: isPrimed)
+      do {
+        return try await begin(call, limits, principal, isPrimed: isPrimed)
+      } catch let full as SessionTable.Full { return full.response }
     }
     guard let id = request.fields["mcp-session-id"] else {
       return try await answer(call, of: request, principal, isModern: false).response
     }
     guard let session = try await session(id, principal) else { return Self.noSession }
     guard call.id != nil else {
-      session.peer?.receive(call)
-      if call.method == "notifications/cancelled", let id = call.params?["requestId"] {
-        session.cancel(id.text)
+      if call.method == "notifications/cancelled", let params = call.params,
+        let id = params["requestId"]
+      {
+        session.cancel(params)
         try await calls?.cancelCall(of: id, in: session.id, of: principal)
+      } else {
+        session.peer?.receive(call)
       }
       return HTTPResponse(.accepted)
     }
@@ -261,19 +271,17 @@ package final class HTTPEndpoint: Sendable {
   private func begin(
     _ handshake: Request, _ limits: ToolServer.SessionOptions, _ principal: String?, isPrimed: Bool
   ) async throws -> HTTPResponse {
-    if let principal, let most = options.authorization?.sessionsMax,
-      sessions.count(of: principal) >= most
-    {
-      return .text("\(most) sessions of '\(principal)' are open: end one\n", .tooManyRequests)
-    }
+    let principalMax: Int? = options.authorization?.sessionsMax
+    if keeper != nil { try sessions.checkRoom(for: principal, limits, principalMax: principalMax) }
     let id =
       try await keeper?.beginSession(handshake, idleTimeout: limits.idleTimeout, of: principal)
       ?? UnguessableID.make()
     let new = HTTPSession(id: id, principal, limits, isShared: keeper != nil)
     new.begin(makePeer(true, principal) { [weak new] in new?.send($0) })
-    guard let session = sessions.adopt(new, limits) else {
+    let session: HTTPSession
+    do { session = try await adopt(new, limits, principalMax: principalMax) } catch {
       try await keeper?.endSession(id, of: principal)
-      return .text("\(Self.tooMany(limits).message)\n", .serviceUnavailable)
+      throw error
     }
     var response = try await answer(handshake, in: session, isPrimed: isPrimed)
     if sessions[id, principal] != nil {
@@ -287,11 +295,7 @@ package final class HTTPEndpoint: Sendable {
   private func answer(
     _ request: Request, in session: HTTPSession, isPrimed: Bool
   ) async throws -> HTTPResponse {
-    guard let id = request.id, let reader = session.open(id.text) else {
-      let error = ProtocolError.invalidRequest("id \(request.id?.text ?? "") is in use")
-      return Self.json(error.answer(to: nil), isModern: false)
-    }
-    session.peer?.receive(request)
+    guard let reader = session.open(request) else { return Self.noSession }
     let end = ContinuousClock.now + Self.streamAfter
     let timer = Pulse.every(Self.streamAfter) { reader.news.send(()) }
     defer { timer.cancel() }
@@ -302,7 +306,7 @@ package final class HTTPEndpoint: Sendable {
         if request.method == "initialize", answer.kind != .answer(error: nil) {
           sessions.end(session.id)
         }
-        return Self.json(answer, isModern: false)
+        return Self.json(inSession: answer)
       }
       if session.hasNews(reader) || ContinuousClock.now >= end { break }
       guard await reader.news.next() != nil else {
@@ -357,7 +361,7 @@ package final class HTTPEndpoint: Sendable {
       return .waiting { try await self.listen(request, id, principal, isModern: isModern) }
     }
     let messages = Feed<ToolMessage?>()
-    let peer = makePeer(false, principal) { messages.send($0) }
+    let peer = makePeer(false, principal) { messages.send($0, droppableBytes: $0.droppableBytes) }
     peer.receive(request)
     guard request.id != nil else {
       peer.close()
@@ -379,7 +383,7 @@ package final class HTTPEndpoint: Sendable {
       if message.kind == .signal {
         messages.send(message) { message.isSaid(by: $0) }
       } else {
-        messages.send(message)
+        messages.send(message, droppableBytes: message.droppableBytes)
       }
     }
     peer.receive(request)
@@ -408,8 +412,15 @@ package final class HTTPEndpoint: Sendable {
 
   package static func json(_ message: ToolMessage, isModern: Bool) -> HTTPResponse {
     guard case .answer(let error) = message.kind else { return HTTPResponse(.accepted) }
+    // The request was well-formed, whatever its peer says.
+    if !isModern, error == -32600 || error == -32700 { return json(inSession: message) }
     return HTTPResponse(
       status(error, isModern: isModern), as: .json, body: message.bytes)
+  }
+
+  /// Errors have status 200, too: clients give up their session after any other.
+  static func json(inSession answer: ToolMessage) -> HTTPResponse {
+    HTTPResponse(.ok, as: .json, body: answer.bytes)
   }
 
   /// Pages of the machine that the browser runs on.
@@ -439,4 +450,20 @@ package final class HTTPEndpoint: Sendable {
     default: .ok
     }
   }
+}
+
+extension SessionTable.Full {
+  fileprivate var response: HTTPResponse {
+    switch self {
+    case .all(let most):
+      .text("\(most) sessions are open and in use: try again later\n", .serviceUnavailable)
+    case .principal(let name, let most):
+      .text("\(most) sessions of '\(name)' are open and in use: end one\n", .tooManyRequests)
+    }
+  }
+}
+
+extension ToolMessage {
+  /// Its size, if a client that is far behind can do without it; otherwise 0.
+  fileprivate var droppableBytes: Int { kind == .report ? bytes.count : 0 }
 }
