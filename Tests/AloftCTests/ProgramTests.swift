@@ -54,8 +54,8 @@ struct ProgramTests {
       source, with: Workbench.compilers[0], library: Workbench.toolLibrary)
     let port = Int.random(in: 20_000..<30_000)
     server.arguments = ["127.0.0.1:\(port)"]
-    let (input, output) = (Pipe(), Pipe())
-    server.standardInput = input
+    let output = Pipe()
+    server.standardInput = FileHandle.nullDevice
     server.standardOutput = output
     try server.run()
     #expect(output.fileHandleForReading.availableData.count > 0)
@@ -70,7 +70,7 @@ struct ProgramTests {
           .replacingOccurrences(of: "8080", with: "\(port)"),
       ])
     #expect(answer.contains(#"{"type":"text","text":"3"}"#), "\(answer)")
-    try input.fileHandleForWriting.close()
+    server.terminate()
     server.waitUntilExit()
     #expect(server.terminationStatus == 0)
   }
@@ -113,7 +113,7 @@ struct ProgramTests {
     }
   }
 
-  @Test("The example of docs/guides/EMBEDDING.md echoes, and ends when standard input does")
+  @Test("The example of docs/guides/EMBEDDING.md echoes, and stops on SIGTERM")
   func example() throws {
     let page = try String(
       contentsOf: Workbench.root.appendingPathComponent("docs/guides/EMBEDDING.md"), encoding: .utf8
@@ -123,15 +123,15 @@ struct ProgramTests {
     let source = try Workbench.write(text, to: "example.c")
     let server = Process()
     server.executableURL = try Workbench.make(source, with: Workbench.compilers[0])
-    let (input, output) = (Pipe(), Pipe())
-    server.standardInput = input
+    let output = Pipe()
+    server.standardInput = FileHandle.nullDevice
     server.standardOutput = output
     try server.run()
     let line = String(decoding: output.fileHandleForReading.availableData, as: UTF8.self)
     let port = try #require(line.split(separator: " ").compactMap { Int($0) }.first)
     let talk = "exec 3<>/dev/tcp/127.0.0.1/\(port); echo hello >&3; head -n 1 <&3"
     #expect(try Workbench.run("bash", ["-c", talk]) == "hello\n")
-    try input.fileHandleForWriting.close()
+    server.terminate()
     server.waitUntilExit()
     #expect(server.terminationStatus == 0)
   }

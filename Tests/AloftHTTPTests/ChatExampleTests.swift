@@ -33,11 +33,10 @@ import var TestSupport.productsUnderTest
   }
 
   private func talk(_ program: URL, _ arguments: [String]) async throws {
-    let (process, to, from) = (Process(), Pipe(), Pipe())
-    // Its line comes out before it ends.
-    process.executableURL = URL(fileURLWithPath: "/usr/bin/stdbuf")
-    process.arguments = ["-oL", program.path] + arguments
-    process.standardInput = to
+    let (process, from) = (Process(), Pipe())
+    process.executableURL = program
+    process.arguments = arguments
+    process.standardInput = FileHandle.nullDevice
     process.standardOutput = from
     try process.run()
     defer { process.terminate() }
@@ -60,7 +59,7 @@ import var TestSupport.productsUnderTest
       await bert.client.close()
       #expect(try await anna.receive() == "<i>bert has left")
     }
-    try to.fileHandleForWriting.close()
+    process.terminate()
     process.waitUntilExit()
     #expect(process.terminationStatus == 0)
   }

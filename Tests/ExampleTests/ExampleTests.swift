@@ -4,14 +4,20 @@ import Testing
 import func TestSupport.freePorts
 import var TestSupport.productsUnderTest
 
-/// README's examples do what README says: each is started as a process of its own and ends with its
-/// standard input.
+/// README's examples do what README says: each is started as a process of its own.
 struct ExampleTests {
-  @Test("The Swift example echoes both ways, and ends when standard input does")
+  @Test("The Swift example echoes both ways, and stops on SIGTERM")
   func swift() throws {
     let ports = try freePorts(2)
     let program = productsUnderTest.appendingPathComponent("example-echo")
     try echoes(program, ports.map { String($0) }, ports: ports)
+  }
+
+  @Test("A Swift example also stops with the pipe that is its standard input")
+  func pipe() throws {
+    let program: String = productsUnderTest.appendingPathComponent("example-echo").path
+    let output: String = try Tool.output("sh", ["-c", #"echo | timeout 60 "$0" 0 0"#, program])
+    #expect(output.hasPrefix("echo on "))
   }
 
   @Test(
@@ -33,7 +39,7 @@ struct ExampleTests {
     #expect(process.terminationStatus == 1 && process.terminationReason == .exit)
     #expect(text.hasPrefix("Error: ") && text.contains("\(ports[0])"), "\(text)")
     #expect(text.count { $0 == "\n" } == 1, "\(text)")
-    try holder.input.close()
+    holder.process.terminate()
     holder.process.waitUntilExit()
   }
 
@@ -63,7 +69,7 @@ struct ExampleTests {
           .replacingOccurrences(of: "8080", with: "\(port)"),
       ])
     #expect(answer.contains(#""structuredContent":{"result":3.0}"#), "\(answer)")
-    try server.input.close()
+    server.process.terminate()
     server.process.waitUntilExit()
     #expect(server.process.terminationStatus == 0)
   }
@@ -128,7 +134,7 @@ struct ExampleTests {
         answer = try c.line()
       }
       #expect(try answer == "bert: is here" && a.line() == "bert: is here")
-      try server.input.close()
+      server.process.terminate()
       server.process.waitUntilExit()
       #expect(server.process.terminationStatus == 0)
       for client in [a, c] { client.close() }
@@ -152,7 +158,7 @@ struct ExampleTests {
     #expect(try endless.line() == "hello")
     try endless.say(String(repeating: "x", count: 2_000), end: "")
     #expect((try? endless.line()) == nil)
-    try server.input.close()
+    server.process.terminate()
     server.process.waitUntilExit()
     #expect(server.process.terminationStatus == 0)
     for open in [client, endless] { open.close() }
@@ -214,26 +220,27 @@ struct ExampleTests {
     let server = try Server(program, arguments)
     let clients = try ports.map { try Client(port: $0) { server.process.isRunning } }
     for client in clients { #expect(try client.echo("hello") == "hello") }
-    try server.input.close()
+    server.process.terminate()
     server.process.waitUntilExit()
     #expect(server.process.terminationStatus == 0)
     clients.forEach { $0.close() }
   }
 }
 
-/// A process that ends with its standard input.
+/// A process without standard input, as under systemd, that has printed its first line.
 private final class Server {
   let process = Process()
-  private let pipe = Pipe()
-
-  var input: FileHandle { pipe.fileHandleForWriting }
+  private let output = Pipe()
 
   init(_ program: URL, _ arguments: [String]) throws {
     process.executableURL = program
     process.arguments = arguments
-    process.standardInput = pipe
-    process.standardOutput = FileHandle.nullDevice
+    process.standardInput = FileHandle.nullDevice
+    process.standardOutput = output
     try process.run()
+    var line: pollfd = pollfd(
+      fd: output.fileHandleForReading.fileDescriptor, events: Int16(POLLIN), revents: 0)
+    try #require(poll(&line, 1, 60_000) == 1, "timed out: the first line of \(program.path)")
   }
 
   deinit { process.terminate() }

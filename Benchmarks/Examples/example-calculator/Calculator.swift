@@ -17,8 +17,8 @@ struct Calculator: AsyncProgram {
     let port = CommandLine.arguments.dropFirst().compactMap { UInt16($0) }.first ?? 8080
     let runtime = try Runtime()
     let listener = try await runtime.listen(on: .init("127.0.0.1", port), handler: http)
-    print("http://\(listener.address)/mcp, until standard input ends")
-    while readLine() != nil {}
+    print("http://\(listener.address)/mcp")
+    await ShutdownSignal.wait(orInputPipeCloses: true)
     await runtime.shutdown(within: .seconds(5))
   }
 }

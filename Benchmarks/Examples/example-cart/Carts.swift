@@ -42,6 +42,7 @@ struct Carts: AsyncProgram {
         print("not taken: \(error)")
       }
     }
+    await ShutdownSignal.wait(orInputPipeCloses: true)
     await node.shutdown()
     await runtime.shutdown(within: .seconds(5))
   }
@@ -49,9 +50,7 @@ struct Carts: AsyncProgram {
   static func put(
     _ count: Int, _ item: String, intoCartOf customer: String, at node: Node
   ) async throws -> String {
-    let found = try await node.sessions.get(named: customer)
-    let session =
-      if let found { found } else { try await node.sessions.create(name: customer) }
+    let session: Session = try await node.sessions.open(named: customer).session
     // Takes effect once, even if others change the cart or a process dies meanwhile.
     let cart = try await session.update(else: Cart()) { cart in
       let sum = cart.items[item, default: 0] + count

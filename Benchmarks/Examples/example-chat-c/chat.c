@@ -1,6 +1,8 @@
 // A chat over TCP: a client's first line is its name; each further line is sent to all, or, with
-// `@NAME text`, to one. Try it with several `nc 127.0.0.1 7777`. It ends with standard input.
+// `@NAME text`, to one. Try it with several `nc 127.0.0.1 7777`.
+#define _POSIX_C_SOURCE 200809L
 #include <aloft.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -95,6 +97,13 @@ static void on_close(aloft_connection connection, int reason, int error, void *c
 }
 
 int main(int count, char **words) {
+  sigset_t stop;
+  int received;
+  sigemptyset(&stop);
+  sigaddset(&stop, SIGTERM);
+  sigaddset(&stop, SIGINT);
+  sigprocmask(SIG_BLOCK, &stop, NULL); // first, so that Aloft's threads inherit the mask
+
   aloft_runtime_options options = {.struct_size = sizeof options, .event_loops = 2};
   aloft_callbacks callbacks = {.struct_size = sizeof callbacks,
                                .on_open = on_open, .on_data = on_data, .on_close = on_close};
@@ -104,8 +113,9 @@ int main(int count, char **words) {
     fprintf(stderr, "%s\n", aloft_last_error_message());
     return 1;
   }
-  printf("chat on %s, until standard input ends\n", address);
-  while (getchar() != EOF) continue;
+  printf("chat on %s\n", address);
+  fflush(stdout);
+  sigwait(&stop, &received);
   aloft_runtime_shutdown(runtime, 1000, NULL, NULL);
   aloft_runtime_wait(runtime);
   return aloft_runtime_destroy(runtime) == 0 ? 0 : 1;

@@ -19,8 +19,8 @@ struct Chat: AsyncProgram {
       }
     }
     let listener = try await runtime.listen(on: .init("127.0.0.1", port), handler: server)
-    print("http://\(listener.address)/, until standard input ends")
-    while readLine() != nil {}
+    print("http://\(listener.address)/")
+    await ShutdownSignal.wait(orInputPipeCloses: true)
     await runtime.shutdown(within: .seconds(5))
   }
 

@@ -42,6 +42,7 @@ struct Counting: AsyncProgram {
       try await system.checkIn(Counter(actorSystem: system), as: "counter")
     }
     await count(with: system)
+    await ShutdownSignal.wait(orInputPipeCloses: true)
     await node.shutdown()
     await runtime.shutdown(within: .seconds(5))
   }

@@ -19,8 +19,8 @@ struct EchoServer: AsyncProgram {
     let easy = try await runtime.listen(on: .init("127.0.0.1", ports[1])) { connection in
       for try await message in connection.messages { try await connection.write(message) }
     }
-    print("echo on \(fast.address) and \(easy.address), until standard input ends")
-    while readLine() != nil {}
+    print("echo on \(fast.address) and \(easy.address)")
+    await ShutdownSignal.wait(orInputPipeCloses: true)
     await runtime.shutdown(within: .seconds(5))
   }
 }

@@ -15,46 +15,20 @@ struct Lines: AsyncProgram {
     let listener = try await runtime.listen(on: .init("127.0.0.1", port), options: options) {
       try await serve($0)
     }
-    print("lines on \(listener.address), until standard input ends")
-    while readLine() != nil {}
+    print("lines on \(listener.address)")
+    await ShutdownSignal.wait(orInputPipeCloses: true)
     await runtime.shutdown(within: .seconds(5))
   }
 
   static func serve(_ connection: AsyncConnection) async throws {
     try await connection.write("hello\n")
     var number = 0
-    for try await line in LineSequence(connection.messages) {
+    for try await line in connection.lines(bytesMax: lineMax) {
       if line == "quit" { break }
       number += 1
       // Suspends while the other side is slow to read; meanwhile nothing more is read from it.
       try await connection.write("\(number) \(line)\n")
     }
     try await connection.write("bye\n")
-  }
-}
-
-/// Divides the received pieces into lines, without their line ends.
-struct LineSequence: AsyncSequence, AsyncIteratorProtocol {
-  struct TooLong: Error {}
-
-  private var pieces: AsyncConnection.Messages.AsyncIterator
-  private var buffer: [UInt8] = []
-
-  init(_ messages: AsyncConnection.Messages) { pieces = messages.makeAsyncIterator() }
-
-  func makeAsyncIterator() -> LineSequence { self }
-
-  mutating func next() async throws -> String? {
-    while true {
-      if let end = buffer.firstIndex(of: UInt8(ascii: "\n")) {
-        var line = buffer[..<end]
-        if line.last == UInt8(ascii: "\r") { line.removeLast() }
-        defer { buffer.removeSubrange(...end) }
-        return String(decoding: line, as: UTF8.self)
-      }
-      guard buffer.count <= Lines.lineMax else { throw TooLong() }
-      guard let more = try await pieces.next() else { return nil }
-      buffer += more
-    }
   }
 }

@@ -30,14 +30,14 @@ struct ShoppingList: AsyncProgram {
         print("not added: \(failure)")
       }
     }
+    await ShutdownSignal.wait(orInputPipeCloses: true)
     await node.shutdown()
     await runtime.shutdown(within: .seconds(5))
   }
 
   static func add(_ item: String, at node: Node) async throws -> String {
     // Every node finds the same session by its name. The first one creates it.
-    let found = try await node.sessions.get(named: "list")
-    let list = if let found { found } else { try await node.sessions.create(name: "list") }
+    let list: Session = try await node.sessions.open(named: "list").session
     // Returns when a majority of the nodes has it on disk.
     try await list.append(Array("\(item) ".utf8))
     let items = String(decoding: try await list.read().state, as: UTF8.self)

@@ -2,9 +2,11 @@
 //
 //   webchat Benchmarks/Examples/example-chat/chat.html 127.0.0.1:8080
 //
-// Then open http://127.0.0.1:8080/ in two windows. It ends with standard input.
+// Then open http://127.0.0.1:8080/ in two windows.
+#define _POSIX_C_SOURCE 200809L
 #include <aloft.h>
 #include <aloft_http.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -85,6 +87,13 @@ static void on_request(aloft_exchange exchange, const aloft_http_request *reques
 }
 
 int main(int count, char **words) {
+  sigset_t stop;
+  int received;
+  sigemptyset(&stop);
+  sigaddset(&stop, SIGTERM);
+  sigaddset(&stop, SIGINT);
+  sigprocmask(SIG_BLOCK, &stop, NULL); // first, so that Aloft's threads inherit the mask
+
   aloft_runtime_options options = {.struct_size = sizeof options, .event_loops = 2};
   aloft_http_callbacks callbacks = {.struct_size = sizeof callbacks, .on_request = on_request};
   char address[ALOFT_ADDRESS_SIZE];
@@ -103,8 +112,9 @@ int main(int count, char **words) {
     fprintf(stderr, "%s\n", aloft_last_error_message());
     return 1;
   }
-  printf("http://%s/, until standard input ends\n", address);
-  while (getchar() != EOF) continue;
+  printf("http://%s/\n", address);
+  fflush(stdout);
+  sigwait(&stop, &received);
   aloft_runtime_shutdown(runtime, 1000, NULL, NULL);
   aloft_runtime_wait(runtime);
   return aloft_runtime_destroy(runtime) == 0 ? 0 : 1;
