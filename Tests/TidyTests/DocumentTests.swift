@@ -70,6 +70,7 @@ struct DocumentTests {
       ("README.md", "Benchmarks/Examples/example-echo/EchoServer.swift"),
       ("README.md", "Benchmarks/Examples/example-echo-c/echo_server.c"),
       ("README.md", "Benchmarks/Examples/example-calculator/Calculator.swift"),
+      ("docs/start/SWIFT.md", "Benchmarks/Examples/example-notes/NotesService.swift"),
       ("docs/start/EXAMPLES.md", "Benchmarks/Examples/example-workers/Workers.swift"),
       ("docs/start/EXAMPLES.md", "Benchmarks/Examples/example-session/Notes.swift"),
       ("docs/start/EXAMPLES.md", "Benchmarks/Examples/example-tally-c/tally.c"),

@@ -148,6 +148,13 @@ struct ImportTests {
     #expect(offences.isEmpty, "\(offences.list)")
   }
 
+  @Test("No test imports XCTest, whose tests script/test leaves out")
+  func framework() throws {
+    for file in try Checkout.current.files([".swift"], in: ["Tests"]) {
+      #expect(!file.lines.contains("import XCTest"), "\(file.path)")
+    }
+  }
+
   /// All modules that one imports, and those that they import.
   static func closure(of module: String, in files: [TextFile]) -> Set<String> {
     var (found, left) = (Set<String>(), [module])
