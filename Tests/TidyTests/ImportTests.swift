@@ -64,7 +64,9 @@ struct ImportTests {
     case "AloftConfiguration": ["Aloft", "AloftCluster", "AloftNode", "AloftText", "Configuration"]
     case "AloftFigures": ["Aloft"]
     case "AloftOperations":
-      system.union(["Aloft", "AloftAtomics", "AloftFigures", "AloftHTTPCodec", "AloftNode"])
+      system.union([
+        "Aloft", "AloftAtomics", "AloftCluster", "AloftFigures", "AloftHTTPCodec", "AloftNode",
+      ])
     // For those without a cluster: nothing that needs libraft or OpenSSL.
     case "AloftRuntimeService":
       ["Aloft", "AloftFigures", "Logging", "Metrics", "ServiceLifecycle"]
