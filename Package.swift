@@ -170,10 +170,12 @@ let modules: [Target] = [
   // Floor 4: wings, which never import each other.
   module("AloftUV", ["AloftAtomics", "AloftEngine", "CAloftLoop"] + loopLogic),
   module("AloftSim", ["AloftAtomics", "AloftEngine", "AloftRaft"] + logic, simulated),
+  // A cluster's log and sessions in PostgreSQL. It loads libpq when it is used.
+  module("AloftPostgres", ["AloftMembership", "AloftSession"]),
   module(
     "AloftCluster",
     [
-      "AloftAtomics", "AloftCertificates", "AloftEngine", "AloftRaft", "AloftText",
+      "AloftAtomics", "AloftCertificates", "AloftEngine", "AloftPostgres", "AloftRaft", "AloftText",
       "AloftTLSSession", "CAloftFiles", "CAloftRaft", "COpenSSL",
     ] + logic),
   // Simulates clusters from seeds, and replays one.
@@ -250,7 +252,7 @@ let modules: [Target] = [
     "AloftNodeProgram",
     [
       "Aloft", "AloftAtomics", "AloftCluster", "AloftMembership", "AloftNode", "AloftOperations",
-      "AloftText", "CAloft", argumentParser,
+      "AloftPostgres", "AloftText", "CAloft", argumentParser,
     ]),
   // Puts a server of the Model Context Protocol that speaks on standard streams behind HTTP.
   program(

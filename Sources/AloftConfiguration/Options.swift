@@ -31,7 +31,8 @@ extension NodeOptions {
   /// Options from the keys `name`, `data` and `keys`, which are required, and `listen`,
   /// `advertise`, `seeds`, `cluster`, `zone`, `weight`, `role`, `timing` and
   /// `plaintextOffLoopback`. Addresses are texts such as `10.0.0.1:7000`; seeds may also be
-  /// `nodes.example:7000`. Only `keys` is read as a secret.
+  /// `nodes.example:7000`. With `store`, and optionally `storeReplicated`, there is no `data`, and
+  /// `name` is optional. `keys` and `store` are read as secrets.
   ///
   /// ```swift
   /// let node = try await runtime.join(NodeOptions(config.scoped(to: "aloft.node")))
@@ -43,13 +44,18 @@ extension NodeOptions {
     guard let keys = try values.keys(), !keys.isEmpty else {
       throw ConfigurationFailure(key: "keys", reason: "a node needs the cluster's key")
     }
-    guard let name = try values.text("name") else {
-      throw ConfigurationFailure(key: "name", reason: "a node needs a name")
+    let (name, data): (String?, String?) = (try values.text("name"), try values.text("data"))
+    if let store: String = config.string(forKey: "store", isSecret: true), !store.isEmpty {
+      self.init(keys: keys.map { Array($0.utf8) }, store: store)
+      (self.name, self.data) = (name ?? self.name, data ?? "")
+    } else {
+      guard let name else { throw ConfigurationFailure(key: "name", reason: "a node needs a name") }
+      guard let data else {
+        throw ConfigurationFailure(key: "data", reason: "a node needs a data directory")
+      }
+      self.init(name: name, keys: keys.map { Array($0.utf8) }, data: data)
     }
-    guard let data = try values.text("data") else {
-      throw ConfigurationFailure(key: "data", reason: "a node needs a data directory")
-    }
-    self.init(name: name, keys: keys.map { Array($0.utf8) }, data: data)
+    isStoreReplicated = try values.flag("storeReplicated") ?? false
     listen = try values.text("listen").map { try Self.address($0, "listen") } ?? listen
     advertise = try values.text("advertise").map { try Self.address($0, "advertise") }
     seeds = try (values.words("seeds") ?? []).map { try Self.address($0, "seeds") }

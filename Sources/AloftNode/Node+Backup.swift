@@ -80,6 +80,21 @@ extension Node {
     }
   }
 
+  /// Puts a backup into the ``NodeOptions/store`` of these options. Nodes that join with them
+  /// afterwards have its sessions.
+  ///
+  /// Blocks until everything is committed, so don't call it on an event loop.
+  /// - Throws: ``NodeFailure`` when the file is damaged, or a node of that ``NodeOptions/cluster``
+  ///   has run there before: nothing is ever overwritten.
+  @discardableResult
+  public static func restore(_ path: String, intoStoreOf options: NodeOptions) throws -> Backup {
+    do throws(NodeError) {
+      return Backup(try Restoring.restore(path, intoStoreOf: options))
+    } catch {
+      throw NodeFailure(error.description)
+    }
+  }
+
   /// Makes a data directory from the data of surviving nodes, when a majority is lost for good. The
   /// node that joins with it founds a new cluster, as after ``restore(_:into:)``.
   ///
@@ -151,6 +166,12 @@ public struct BackupBytes: AsyncSequence, Sendable {
 
     /// The next bytes; nil when the backup is complete.
     public mutating func next() async throws -> [UInt8]? {
+      // A store may have none yet.
+      while let bytes: [UInt8] = try await step() { if !bytes.isEmpty { return bytes } }
+      return nil
+    }
+
+    private mutating func step() async throws -> [UInt8]? {
       let source: BackupSource
       switch state {
       case .over: return nil

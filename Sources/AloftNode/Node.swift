@@ -273,6 +273,7 @@ public final class Node: Sendable {
     /// Whether this node accepts requests: false while no majority is in reach.
     case accepting(Bool)
     /// A link to another node could not be set up. Reported once for each address and reason.
+    /// Faults of a store have the address `the store`.
     case refused(address: String, reason: String)
     /// This node has ended by itself, for this reason.
     case stopped(String)

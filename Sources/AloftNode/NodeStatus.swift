@@ -38,10 +38,12 @@ extension Node {
     package var ailment: String?
     /// The numbers of members that make no progress.
     package var stalled: [Int]
+    package var hasStore: Bool
 
     init(_ status: ClusterStatus, _ snapshots: SnapshotFigures) {
       unreadiness = status.unreadiness
-      ailment = status.ailment?.sentence
+      ailment = status.ailment == nil ? nil : status.unreadiness
+      hasStore = status.hasStore
       stalled = status.stalled.map { Int($0.rawValue) }
       snapshotBytes = snapshots.bytes
       snapshotsPutOff = snapshots.putOff
@@ -145,6 +147,7 @@ extension Node.Event {
         .refused(address: address, reason: reason.description)
       case .clientRefused(let address, let reason):
         .refused(address: "a client at \(address)", reason: reason.sentence)
+      case .storeFailed(let reason): .refused(address: ClusterNode.storeAddress, reason: reason)
       case .stopped(let end): .stopped(end.text)
       }
   }

@@ -20,6 +20,7 @@ struct NodeCallbacks: Sendable {
     let (address, reason): (String, String)
     switch event {
     case .refused(let from, let why): (address, reason) = (from, why.description)
+    case .storeFailed(let why): (address, reason) = (ClusterNode.storeAddress, why)
     case .clientRefused(let from, let why):
       (address, reason) = ("a client at \(from)", why.sentence)
     default: return unsafe callback(node, &told, app.context)
@@ -99,7 +100,7 @@ extension aloft_node_event {
     case .accepting(let isAccepting):
       unsafe self.init(ALOFT_NODE_ACCEPTING)
       unsafe is_accepting = isAccepting ? 1 : 0
-    case .refused, .clientRefused: unsafe self.init(ALOFT_NODE_REFUSED)
+    case .refused, .clientRefused, .storeFailed: unsafe self.init(ALOFT_NODE_REFUSED)
     case .stopped: return nil
     }
   }

@@ -17,11 +17,17 @@ package struct NodeOptionsGiven {
     guard let source = unsafe source else { throw .null("options") }
     let given = unsafe try read(source, or: aloft_node_options())
     let directory = unsafe try text(given.data_directory, "data_directory")
-    guard let name = unsafe try text(given.name, "name"), let directory else {
-      throw AloftError(ALOFT_EINVAL, "a node needs a name and a data_directory")
+    let name: String? = unsafe try text(given.name, "name")
+    if let store: String = unsafe try text(given.store, "store") {
+      cluster = NodeOptions(keys: unsafe try readKeys(given.keys, given.keys_count), store: store)
+      (cluster.name, cluster.data) = (name ?? cluster.name, directory ?? "")
+    } else if let name, let directory {
+      cluster = NodeOptions(
+        name: name, keys: unsafe try readKeys(given.keys, given.keys_count), data: directory)
+    } else {
+      throw AloftError(ALOFT_EINVAL, "a node needs a name and a data_directory, or a store")
     }
-    cluster = NodeOptions(
-      name: name, keys: unsafe try readKeys(given.keys, given.keys_count), data: directory)
+    cluster.isStoreReplicated = unsafe given.store_replicated != 0
     if let listen = unsafe try address(given.listen) { cluster.listen = listen }
     loop = unsafe given.loop
     joinLimit = unsafe given.join_timeout_ms == 0 ? 30_000 : UInt64(given.join_timeout_ms)
@@ -44,6 +50,7 @@ package struct NodeOptionsGiven {
     if forgetAfter != 0 { cluster.forgetAfter = .milliseconds(forgetAfter) }
     do throws(NodeError) {
       try cluster.checkMembership()
+      _ = try cluster.storeLocation()
     } catch {
       throw AloftError(ALOFT_EINVAL, error.description)
     }

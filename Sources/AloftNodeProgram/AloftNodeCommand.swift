@@ -20,7 +20,7 @@ struct AloftNodeCommand: AsyncParsableCommand {
       SlotsCommand.self, MetricsCommand.self, TopCommand.self,
       DrainCommand.self, UndrainCommand.self, ForgetCommand.self, ReloadCommand.self,
       LeaveCommand.self, TokenCommand.self, BackupCommand.self, RestoreCommand.self,
-      RecoverCommand.self, ConvertLogCommand.self,
+      RecoverCommand.self, ConvertLogCommand.self, StoreSchemaCommand.self,
     ])
 
   static func main() async {

@@ -8,11 +8,13 @@ package struct EmbeddedNode: Sendable {
   private let process: NodeProcess
 
   /// Reads and checks the options.
-  package init(config: String) throws {
-    let options = try RunCommand.parse(["--config=\(config)"]).checked().resolved()
-    guard !options.leavesAtStop else {
+  package init(config: String?, store: String? = nil, keyFile: String? = nil) throws {
+    let given: [(String, String?)] = [("config", config), ("store", store), ("key-file", keyFile)]
+    let arguments: [String] = given.compactMap { name, value in value.map { "--\(name)=\($0)" } }
+    let options = try RunCommand.parse(arguments).checked().resolved()
+    guard !options.leavesAtStop || options.node.store != nil else {
       throw UserError(
-        "leave-at-stop is for `aloft-node run`: remove it from \(config), and use `aloft-node "
+        "leave-at-stop is for `aloft-node run`: remove it, and use `aloft-node "
           + "leave` or forget-after")
     }
     process = try NodeProcess(options, signals)

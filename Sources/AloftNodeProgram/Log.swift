@@ -109,6 +109,8 @@ extension Log {
     case .slotsChanged: write(.debug, "slots have changed owners")
     case .accepting(true): write(.notice, "accepting: a majority is in reach")
     case .accepting(false): write(.error, "not accepting: no majority is in reach")
+    case .refused(ClusterNode.storeAddress, let reason):
+      write(.error, "the store has a fault", [("why", reason)])
     case .refused(let address, let reason):
       write(.warning, "a link was refused", [("address", address), ("why", reason)])
     case .stopped(let reason): write(.critical, "the node has stopped", [("why", reason)])

@@ -57,7 +57,9 @@ final class NodeProcess: Sendable {
           ])
       }
       for warning in options.secrets.warnings { log.write(.warning, warning) }
-      for done in DataDirectory.repair(options.node.data) { log.write(.notice, done) }
+      if options.node.store == nil {
+        for done in DataDirectory.repair(options.node.data) { log.write(.notice, done) }
+      }
       try await live(joined)
     } catch {
       await finish(nil)
@@ -88,7 +90,9 @@ final class NodeProcess: Sendable {
     }
     place.set(node)
     joined(node)
-    if node.isFounder, options.node.founding != .asked, options.node.expectedNodes == nil {
+    if node.isFounder, options.node.store != nil {
+      log.write(.notice, "founded a new cluster in the store")
+    } else if node.isFounder, options.node.founding != .asked, options.node.expectedNodes == nil {
       log.write(
         .notice,
         "founded a new cluster, because there are no seeds: confirm that with --found, or "
@@ -116,6 +120,10 @@ final class NodeProcess: Sendable {
         guard let ailment: String = await node.status()?.ailment else { return }
         log.write(.error, "the node has given up its work until a fault passes", [("why", ailment)])
       }
+    }
+    if case .accepting(let isAccepting) = event, options.node.store != nil {
+      if isAccepting { return log.write(.notice, "accepting: the store is in reach") }
+      return log.write(.error, "not accepting: the store or the leader is out of reach")
     }
     guard case .stopped(let reason) = event else { return log.write(event) }
     if reason == ClusterEnd.left.text {
@@ -148,7 +156,8 @@ final class NodeProcess: Sendable {
   private func leaveAndStop() async {
     signals.isLeaving.store(true, ordering: .sequentiallyConsistent)
     do {
-      try await place.node?.leave(within: .seconds(20))
+      // With a store, nothing but a moment of waiting depends on it.
+      try await place.node?.leave(within: .seconds(options.node.store == nil ? 20 : 5))
     } catch {
       log.write(.warning, "it stops without having left the cluster", [("why", "\(error)")])
     }

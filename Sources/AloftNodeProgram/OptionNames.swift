@@ -6,7 +6,7 @@ enum OptionNames {
     "connections", "session-memory",
     "plaintext-off-loopback", "metrics-listen", "log", "log-level", "join-within",
     "found", "join-only", "principal-limits", "log-engine",
-    "expect", "leave-at-stop", "forget-after",
+    "expect", "leave-at-stop", "forget-after", "store", "store-replicated",
   ]
 
   static var list: String { all.sorted().joined(separator: ", ") }

@@ -1,6 +1,7 @@
 import Aloft
 import AloftCluster
 import AloftNode
+import AloftPostgres
 
 /// All options of a node, checked; nothing is opened or looked up yet.
 struct RunOptions: Sendable {
@@ -40,7 +41,12 @@ struct RunOptions: Sendable {
     var rows: [(String, String)] = []
     rows.append(("name", node.name))
     rows.append(("cluster", node.cluster))
-    rows.append(("data", node.data))
+    if let store: StoreLocation = try? node.storeLocation() {
+      rows.append(("store", store.database.description.replacing(" ", with: ";")))
+      rows.append(("store-replicated", node.isStoreReplicated ? "yes" : "no"))
+    } else {
+      rows.append(("data", node.data))
+    }
     rows.append(("listen", node.listen.description))
     rows.append(("advertise", node.advertise?.description ?? ""))
     rows.append(("seeds", node.seeds.map(\.description).joined(separator: ",")))
@@ -58,7 +64,7 @@ struct RunOptions: Sendable {
     rows.append(("weight", String(node.weight)))
     rows.append(("role", "\(node.role)"))
     rows.append(("timing", node.timing.rawValue))
-    rows.append(("log-engine", node.logEngineInUse.rawValue))
+    if node.store == nil { rows.append(("log-engine", node.logEngineInUse.rawValue)) }
     rows.append(("loops", String(loops)))
     rows.append(("connections", String(node.clientsMax ?? ConnectionBudget.clientsUsual)))
     rows.append(("session-memory", "\(node.sessionMemoryInUse >> 20)MiB"))

@@ -156,8 +156,10 @@ struct Settings {
   static func checked(_ value: String, _ place: String) throws -> String {
     let isVariable = value.first == "$" && value.dropFirst().first?.isLetter == true
     guard !isVariable, !value.contains("${"), !value.contains("$(") else {
+      // A connection string may have a password.
+      let shown: String = place.lowercased().hasSuffix("store") ? "it" : "`\(value)`"
       throw UserError(
-        "\(place): `\(value)` contains a variable that was not replaced by its value")
+        "\(place): \(shown) contains a variable that was not replaced by its value")
     }
     return value
   }

@@ -14,6 +14,7 @@ extension Reading {
         "Writes refused because of the memory limit."),
     ]
     if let log: LogHealth = resources.log { all += Self.all(of: log) }
+    if let store: StoreFigures = resources.store { all += Self.all(of: store) }
     for (name, lag) in resources.lags.sorted(by: { $0.key < $1.key }) {
       let help: String = "Entries that a member has yet to confirm; on the leader only."
       all.append(.level("log_member_lag_entries", Int(clamping: lag), help, [("member", name)]))
@@ -26,6 +27,17 @@ extension Reading {
           "When a certificate expires, in seconds since 1970.", [("certificate", kind)]))
     }
     return all
+  }
+
+  private static func all(of store: StoreFigures) -> [Reading] {
+    [
+      .total("store_failures", store.failures, "Calls to the store that have failed."),
+      .level(
+        "store_replicated", store.isReplicated ? 1 : 0,
+        "1 while the store accepts replicated sessions."),
+      .level("store_slots_loading", store.absentSlots, "Own slots that are not in memory yet."),
+      .level("store_sessions_held", store.sessions, "Open sessions in this node's memory."),
+    ]
   }
 
   private static func all(of log: LogHealth) -> [Reading] {

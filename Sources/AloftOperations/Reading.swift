@@ -7,7 +7,7 @@ extension Reading {
   package static func all(of node: Node) async -> [Reading] {
     guard let status = await node.status() else { return [] }
     guard let statistics = await node.sessions.statistics() else { return all(of: status) }
-    return all(of: status) + all(of: statistics, count: await node.sessions.count())
+    return all(of: status) + all(of: statistics, count: await node.sessions.reportedCount())
   }
 
   package static func all(of status: Node.Status) -> [Reading] {
@@ -68,8 +68,8 @@ extension Reading {
 extension Node.Status {
   /// The number of voters that may die now, one after the other, while a majority remains.
   package var deathsBorne: Int {
-    let voters = members.filter(\.isVoter)
+    let voters = hasStore ? members : members.filter(\.isVoter)
     let living = voters.count { $0.state == .up && !$0.isSuspected && !stalled.contains($0.node) }
-    return isAccepting ? max(0, living - (voters.count / 2 + 1)) : 0
+    return isAccepting ? max(0, living - (hasStore ? 1 : voters.count / 2 + 1)) : 0
   }
 }

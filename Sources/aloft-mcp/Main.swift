@@ -87,7 +87,7 @@ struct AloftMCPCommand: AsyncParsableCommand {
     _ = Descriptors.raise(to: 1_024 + 8 * sessions)
     let http = try http
     let tls = try certificate.map { try CertificateFiles($0, key: privateKey) }
-    let node = try node.map(EmbeddedNode.init)
+    let node = try node.map { try EmbeddedNode(config: $0) }
     // Not that of the requests, which end before the processes that answer them.
     let servers = try Runtime()
     let launcher = Launcher(

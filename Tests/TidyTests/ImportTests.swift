@@ -21,7 +21,7 @@ struct ImportTests {
   ])
   private static let nodeProgram: Set<String> = system.union([
     "Aloft", "AloftAtomics", "AloftCluster", "AloftMembership", "AloftNode", "AloftOperations",
-    "AloftText", "ArgumentParser", "CAloft",
+    "AloftPostgres", "AloftText", "ArgumentParser", "CAloft",
   ])
 
   /// Tools on a cluster, for C.
@@ -47,9 +47,10 @@ struct ImportTests {
     case "AloftUV": belowWings.union(system).union(["CAloftLoop", "Dispatch"])
     case "AloftSim": belowWings.union(system)
     case "aloft-sim": ["AloftRaft", "AloftSession", "AloftSim", "ArgumentParser"]
+    case "AloftPostgres": system.union(["AloftMembership", "AloftSession"])
     case "AloftCluster":
       belowWings.union(system).union([
-        "AloftCertificates", "AloftText", "AloftTLSSession", "CAloftFiles", "CAloftRaft",
+        "AloftCertificates", "AloftPostgres", "AloftText", "AloftTLSSession", "CAloftFiles", "CAloftRaft",
         "COpenSSL",
       ])
     case "Aloft": belowWings.union(wings).union(system)

@@ -26,11 +26,12 @@ package final class BackupSource: @unchecked Sendable {
   private let node: ClusterNode
   private let store: SessionStore
   private let copy: UInt64
+  /// Where the sessions come from if the node has only its own.
+  private let stored: StoreCopy?
   private var head: BackupHead
   private var writer = BackupForm.Writer()
   private var bytes: UInt64 = 0
-  /// The part before the sessions.
-  private var beginning: [UInt8]?
+  private var hasBegun = false
   private var askedAt = ClusterNode.now()
 
   /// The backup is cancelled when no bytes are requested for this time, because changes need memory
@@ -39,22 +40,22 @@ package final class BackupSource: @unchecked Sendable {
   private static let turnNs: UInt64 = 300_000
   private static let stepBytes = 128 << 10
 
-  init(_ node: ClusterNode) {
+  init(_ node: ClusterNode) throws(NodeError) {
+    stored = try node.storeLanes.map { lanes throws(NodeError) in try StoreCopy(lanes.location) }
+    node.storeCopy = stored
     self.node = node
     store = node.sessions.store
     head = BackupHead(
       forms: node.core.state.forms, cluster: node.core.identity.cluster,
       index: store.appliedIndex, time: TimeOfDay.milliseconds, clusterName: node.options.cluster,
       nodeName: node.options.name)
-    copy = store.beginCopy()
-    beginning =
-      BackupForm.mark + writer.block(.head, head.bytes)
-      + writer.block(.secret, node.sessions.secret ?? [])
+    copy = stored == nil ? store.beginCopy() : 0
     watch()
   }
 
   /// No reader is left.
   deinit {
+    stored?.cancel()
     let (node, copy) = (node, copy)
     node.loop.executeUnrefused { node.sessions.store.cancelCopy(copy) }
   }
@@ -62,29 +63,48 @@ package final class BackupSource: @unchecked Sendable {
   private func watch() {
     var timer: TimerID?
     timer = node.loop.startTimer(afterMilliseconds: 1_000, period: 1_000) {
-      [weak self, store, copy, loop = node.loop] in
+      [weak self, store, copy, stored, loop = node.loop] in
       if let self, ClusterNode.now() - self.askedAt < Self.patienceNs, self.isUnderWay { return }
       store.cancelCopy(copy)
+      stored?.cancel()
       if let timer { loop.cancelTimer(timer) }
     }
   }
 
-  private var isUnderWay: Bool { store.isUnderWay(copy: copy) }
+  private var isUnderWay: Bool { stored?.isUnderWay ?? store.isUnderWay(copy: copy) }
+
+  /// The part before the sessions, once.
+  private func beginning() -> [UInt8] {
+    if hasBegun { return [] }
+    hasBegun = true
+    return BackupForm.mark + writer.block(.head, head.bytes)
+      + writer.block(.secret, node.sessions.secret ?? [])
+  }
 
   /// The next bytes. Must not be called again after the last ones, or after a failure.
   package func next() -> BackupStep {
     askedAt = ClusterNode.now()
-    var step = beginning ?? []
-    beginning = nil
-    repeat {
+    var step: [UInt8] = []
+    filling: repeat {
       guard !node.isStopped else { return .failed("the node has stopped: ask another one") }
-      guard isUnderWay, let piece = store.nextCopyPiece() else {
+      guard isUnderWay else {
         return .failed(
           "the backup was cancelled, because its bytes were not read for a minute, or the node got "
             + "a new state meanwhile: start it again")
       }
+      let piece: SessionCopyPiece
+      switch stored == nil ? store.nextCopyPiece().map(StoreCopy.Step.piece) : stored?.next() {
+      case .piece(let next): piece = next
+      case .index(let index):
+        head.index = index
+        continue
+      case .failed(let reason): return .failed(reason)
+      case nil: break filling
+      }
+      step += beginning()
       if !piece.bytes.isEmpty { step += writer.block(.piece, piece.bytes) }
       guard let sessions = piece.sessions else { continue }
+      stored?.cancel()
       var count: [UInt8] = []
       count.put(sessions)
       step += writer.block(.end, count)
@@ -96,7 +116,10 @@ package final class BackupSource: @unchecked Sendable {
   }
 
   /// Drops the rest.
-  package func cancel() { store.cancelCopy(copy) }
+  package func cancel() {
+    store.cancelCopy(copy)
+    stored?.cancel()
+  }
 }
 
 extension ClusterNode {
@@ -114,13 +137,13 @@ extension ClusterNode {
       // The sessions are notified of it after this call.
       loop.executeUnrefused { [self] in
         if isStopped { return answer(.failure(Self.stopped)) }
-        if sessions.store.isCopyUnderWay {
+        if sessions.store.isCopyUnderWay || storeCopy?.isUnderWay == true {
           return answer(
             .failure(
               NodeError(
                 "another backup of this node is under way: wait until it has finished")))
         }
-        answer(.success(BackupSource(self)))
+        answer(Result { () throws(NodeError) in try BackupSource(self) })
       }
     }
   }
@@ -129,7 +152,7 @@ extension ClusterNode {
 
   private var diskIsFull: NodeError {
     NodeError(
-      "no majority answered in time, and the disk of \(store.directory) is nearly full: a backup "
+      "no majority answered in time, and the disk of \(options.data) is nearly full: a backup "
         + "needs \(options.diskReserve >> 21) MiB on most voters' disks. Make room and try again, "
         + "or stop the node: `aloft-node recover` uses what it has")
   }

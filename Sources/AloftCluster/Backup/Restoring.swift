@@ -76,7 +76,7 @@ package enum Restoring {
   /// have seen versions that this state doesn't contain: no write may get such a version again. So
   /// the new log begins after everything that may have been written meanwhile, at 4,096 entries a
   /// second.
-  private static func next(after index: UInt64, since time: UInt64) -> UInt64 {
+  static func next(after index: UInt64, since time: UInt64) -> UInt64 {
     let now = TimeOfDay.milliseconds
     let seconds = now > time ? (now - time) / 1_000 : 0
     return index + 1 << 30 + seconds << 12

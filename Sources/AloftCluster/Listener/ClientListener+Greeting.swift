@@ -81,7 +81,7 @@ extension ClientListener {
     var frame = ByteWriter(.welcome)
     frame.put(node?.core.identity.id.rawValue ?? 0)
     frame.put(UInt32(options.frameMax))
-    frame.put(sessions?.store.appliedIndex ?? 0)
+    frame.put(sessions?.knownIndex ?? 0)
     connection.channel.send(frame.finish())
     watchExpiry(connection, greeting.expiry)
     return nil

@@ -18,6 +18,7 @@ final class ListenerSubscription: Subscriber {
   var isAsking = false
   var askAt: UInt64 = 0
   var place: Int = 0
+  var fetching: Fetching = .no
 
   init(_ connection: ListenerConnection, _ number: UInt32, _ id: SessionID) {
     self.connection = connection
@@ -109,6 +110,7 @@ extension ClientListener {
     if let place = id.localNode, place != node?.core.identity.id {
       return wait(subscription)
     }
+    if subscription.fetching != .no || sessions.isElsewhere(id) { return fetch(subscription) }
     let store = sessions.store
     let reading = store.read(
       id, by: subscription.connection.principal, toldUntil: subscription.next ?? .max)
@@ -135,6 +137,30 @@ extension ClientListener {
     }
     // Its last events were kept for this.
     if store.isClosed(ref) { ended(subscription, .closed) }
+  }
+
+  /// With a store, other owners' events have to be asked for.
+  private func fetch(_ subscription: ListenerSubscription) {
+    let connection: ListenerConnection = subscription.connection
+    guard connection.channel.hasQueuedLess(than: Self.queuedMax) else { return wait(subscription) }
+    guard subscription.fetching.begin() else { return }
+    sessions?.partitioned?.events.fetch(
+      subscription.id, connection.principal, from: subscription.next
+    ) { [weak self] fetched in
+      guard let self, !subscription.isOver else { return }
+      let goesOn: Bool = subscription.fetching.end(fetched)
+      switch fetched {
+      case .events(let first, let events, _) where !events.isEmpty:
+        // Its other subscriptions may have filled the connection meanwhile.
+        guard connection.channel.hasQueuedLess(than: Self.queuedMax) else {
+          return wait(subscription)
+        }
+        send(first, events, to: subscription)
+      case .ended(let code): ended(subscription, code)
+      case .events, .failed: break
+      }
+      if goesOn { sendEvents(subscription) }
+    }
   }
 
   private func send(

@@ -64,7 +64,7 @@ extension ClientListener {
     }
     var frame = ByteWriter(.answer)
     frame.put(call.number)
-    frame.put(sessions.store.appliedIndex)
+    frame.put(sessions.knownIndex)
     frame.put(raw: SessionOutcome(.done).bytes)
     frame.put(raw: Array(keys.text(id).utf8))
     send(call.connection, frame.finish())
@@ -132,7 +132,7 @@ extension ClientListener {
     var frame = ByteWriter(.answer, capacity: unsafe 64 + (view?.bytes.count ?? 0))
     frame.put(call.number)
     // For the client's next requests, which must not see an older state.
-    frame.put(sessions?.store.appliedIndex ?? 0)
+    frame.put(sessions?.knownIndex ?? 0)
     frame.put(raw: SessionWire.answer(outcome, view))
     send(call.connection, frame.finish())
   }

@@ -202,24 +202,6 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
     awaitTurnEnd()
   }
 
-  package func beginSnapshot(index: UInt64, expected: Int) -> any LogImage {
-    Image(self, index, expected)
-  }
-
-  private final class Image: LogImage {
-    private let log: MemberLog
-    private let index: UInt64
-    private var bytes: [UInt8] = []
-
-    init(_ log: MemberLog, _ index: UInt64, _ expected: Int) {
-      (self.log, self.index) = (log, index)
-      bytes.reserveCapacity(expected)
-    }
-
-    func append(_ bytes: UnsafeRawBufferPointer) { unsafe self.bytes.append(contentsOf: bytes) }
-    func finish() { log.giveSnapshot(index: index, bytes) }
-  }
-
   // MARK: Actions of the member
 
   private final class TurnEnd: TurnEndHandler, @unchecked Sendable {

@@ -8,8 +8,8 @@ extension ClusterNode {
     if writes.holds(action) { return }
     switch action {
     case .keep(let identity): keep(identity)
-    case .keepContacts(let contacts): store.write(contacts)
-    case .keepForms(let forms): save(store.note(forms: forms))
+    case .keepContacts(let contacts): store?.write(contacts)
+    case .keepForms(let forms): save(store?.note(forms: forms))
     case .startLog(let identity, let isFounder): startLog(identity, isFounder: isFounder)
     case .propose(let entry, let token):
       guard let log else { return handle(.proposed(token: token, .busy)) }
@@ -57,7 +57,7 @@ extension ClusterNode {
 
   private func keep(_ identity: NodeIdentity) {
     // The others expect heartbeats of this incarnation now, however slow the disk is.
-    save(store.note(identity))
+    save(store?.note(identity))
     links.setCluster(identity.cluster)
     // Messages that it sent with its previous identity must not arrive now.
     owed = [:]
@@ -70,7 +70,7 @@ extension ClusterNode {
     links.setCluster(identity.cluster)
     // What they have sent before was dropped: this makes them send it again at once.
     for peer in links.linkedPeers where !peer.isForeign { nameCluster(to: peer) }
-    var logOptions = RaftLogOptions(node: identity.id, directory: store.logDirectory)
+    var logOptions = RaftLogOptions(node: identity.id, directory: NodeStore.logDirectory(in: options.data))
     logOptions.bootstraps = isFounder
     // A node that was killed before its cluster's first entry may have no log yet.
     logOptions.returns = isReturning && identity.incarnation.rawValue != 0
@@ -83,7 +83,7 @@ extension ClusterNode {
 
   private func joined(_ identity: NodeIdentity) {
     names.begin()
-    store.write(name: options.name)
+    store?.write(name: options.name)
     // Seeds that aren't members may have gone for good.
     let seeds = asked
     asked = []

@@ -18,7 +18,7 @@ extension ClusterNode {
       for peer in links.linkedPeers { tellSpace(to: peer) }
       options.onDiskSpace?(
         DiskSpaceNews(
-          isLow: space.isLow, directory: store.directory, freeBytes: health.freeBytes ?? 0,
+          isLow: space.isLow, directory: options.data, freeBytes: health.freeBytes ?? 0,
           neededBytes: 2 * options.diskReserve))
     } else if space.isLow {
       // A link may have had no room for it.
@@ -35,6 +35,7 @@ extension ClusterNode {
   }
 
   func noteSpace(of node: NodeID, isLow: Bool) {
+    guard storeLanes == nil else { return }
     if isLow { space.low.insert(node) } else { space.low.remove(node) }
     sessions.owner.isDiskLow = space.refusesWrites(under: sessions.leader.id)
   }

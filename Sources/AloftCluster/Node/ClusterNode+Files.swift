@@ -29,7 +29,7 @@ extension ClusterNode {
     guard let bytes else { return }
     offLoop { [self] in
       do throws(NodeError) {
-        try store.write(identityBytes: bytes)
+        try store?.write(identityBytes: bytes)
         return nil
       } catch {
         return error
@@ -48,7 +48,7 @@ extension ClusterNode {
     let isDisplaced: Bool = reason == .displaced && core.identity.cluster != 0
     guard isDisplaced || reason == .left else { return }
     offLoop { [self] in
-      if isDisplaced { try? store.markDisplaced() } else { try? store.markDeparted() }
+      if isDisplaced { try? store?.markDisplaced() } else { try? store?.markDeparted() }
       return nil
     } then: { _ in
     }
@@ -57,7 +57,7 @@ extension ClusterNode {
   /// Calls `body` when all files are written, and the directory is free.
   func closeStore(_ body: @escaping @Sendable () -> Void) {
     offLoop { [self] in
-      store.close()
+      store?.close()
       return nil
     } then: { _ in
       body()

@@ -5,6 +5,7 @@ extension ClusterNode {
   /// Whether fewer than two voters would be left without this node, while there are sessions that
   /// accept no write then.
   var isNeededForWrites: Bool {
+    if core.hasStore { return false }
     let own: NodeID = core.identity.id
     guard core.isMember, core.state[own]?.mayVote == true, sessions.owner.voters >= 2 else {
       return false

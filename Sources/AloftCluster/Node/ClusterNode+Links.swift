@@ -34,6 +34,11 @@ enum NodeKind {
   static let channel: UInt8 = 10
   /// On the sessions' stream: the time by the cluster's clock.
   static let clock: UInt8 = 20
+  /// On the sessions' stream, between nodes with a store: sessions that have news, what the sender
+  /// holds, and a request for counts and lists.
+  static let wake: UInt8 = 21
+  static let usage: UInt8 = 22
+  static let census: UInt8 = 23
   /// One byte: whether the sender is low on disk space.
   static let space: UInt8 = 40
 }
@@ -74,6 +79,8 @@ extension ClusterNode: LinkClient {
     openGateway(to: peer)
     updateNames(of: peer)
     sessions.writable(peer.id)
+    sessions.partitioned?.events.linkUp(to: peer.id)
+    sessions.partitioned?.reports.linkUp(to: peer.id)
     handle(.linkUp(peer.id, peer.incarnation))
     offerLog(to: peer)
   }
@@ -109,6 +116,7 @@ extension ClusterNode: LinkClient {
     names.forget(peer)
     guard peer.id.rawValue != 0 else { return }
     noteSpace(of: peer.id, isLow: false)
+    sessions.partitioned?.reports.linkDown(to: peer.id)
     channelTaker?.linkDown(to: peer.id)
     if let gateway = gateways[peer.id], gateway.peer === peer {
       gateways[peer.id] = nil
@@ -175,6 +183,8 @@ extension ClusterNode: LinkClient {
     case NodeKind.names: unsafe names.received(peer, message)
     case NodeKind.epoch: unsafe sessions.announced(peer, message)
     case NodeKind.clock: unsafe sessions.timeReceived(peer, message)
+    case NodeKind.wake: unsafe sessions.partitioned?.events.woken(message)
+    case NodeKind.usage: unsafe sessions.partitioned?.reports.received(message, from: peer.id)
     case NodeKind.channel:
       guard peer.id.rawValue != 0, let channel = Self.channel(stream) else { return }
       unsafe channelTaker?.received(from: peer.id, channel: channel, message)

@@ -25,7 +25,11 @@ package final class ClusterNode: @unchecked Sendable {
   }
   /// Handles messages on the application's channels; retained until it is replaced.
   package var channelTaker: (any ChannelTaker)?
-  let store: NodeStore
+  /// It has either a data directory, or connections to a shared store.
+  let store: NodeStore?
+  let storeLanes: StoreLanes?
+  var storeLog: StoreLog?
+  weak var storeCopy: StoreCopy?
   package internal(set) var links: LinkTable!
   var log: (any NodeLog)?
   /// The options of a log whose engine isn't known yet.
@@ -100,12 +104,15 @@ package final class ClusterNode: @unchecked Sendable {
     self.options = options
     certificateExpiry = options.tls.flatMap { CertificateExpiry($0) }
     self.loop = loop
-    store = try NodeStore(options.data)
-    let former = try store.read()
-    try store.check(name: options.name)
+    storeLanes = try options.storeLocation().map { location throws(NodeError) in
+      try StoreLanes(location, on: loop)
+    }
+    store = storeLanes == nil ? try NodeStore(options.data) : nil
+    let former = try store?.read()
+    try store?.check(name: options.name)
     isReturning = former != nil
     // The log accepts nothing new with less than twice the reserve.
-    if former == nil { try store.checkRoom(2 * options.diskReserve) }
+    if former == nil { try store?.checkRoom(2 * options.diskReserve) }
     address = options.listen
     self.names = try RemoteNames(names, loop)
     // After everything that may throw: `deinit` frees it, and isn't called for a partly initialised
@@ -131,7 +138,7 @@ package final class ClusterNode: @unchecked Sendable {
       core = ClusterCore(
         description: try describe(), options: options.timing.core, seed: seed,
         start: try start(former))
-      core.isRestored = store.isRestored
+      (core.isRestored, core.hasStore) = (store?.isRestored == true, storeLanes != nil)
       core.expected = options.expectedNodes.map { UInt8($0) }
       core.forgetAfter = options.forgetAfterNanoseconds
       if let address = options.sessionListen, let clientListenerNumber {
@@ -165,6 +172,7 @@ package final class ClusterNode: @unchecked Sendable {
   package var statistics: NodeStatistics { unsafe counts.pointee }
 
   private func start(_ former: NodeIdentity?) throws(NodeError) -> ClusterStart {
+    guard let store else { return .join(seeds: []) }
     let others = options.seeds.filter { !isOwn($0) }
     if others.contains(where: \.isName) {
       seedNames = SeedNames(others, options.hosts, of: self)
@@ -262,11 +270,13 @@ package final class ClusterNode: @unchecked Sendable {
       self.noteProgress()
       self.handle(.tick)
       if self.isStopped { return }
+      self.storeLog?.advance()
       self.followSeeds()
       self.sessions.tick()
       self.clientListener?.tick()
     }
     handle(.started)
+    if let storeLanes { openStore(storeLanes) }
   }
 
   /// This start of the node founds its cluster.
@@ -377,7 +387,8 @@ package final class ClusterNode: @unchecked Sendable {
   }
 
   private func finished() {
-    log = nil
+    (log, storeLog) = (nil, nil)
+    storeCopy?.cancel()
     closeStore { self.closed() }
   }
 
@@ -418,6 +429,8 @@ package enum NodeEvent: Sendable {
   case refused(address: String, LinkRefusal.Told)
   /// A client was refused; once for each reason.
   case clientRefused(address: String, ClientRefusal)
+  /// The store is out of reach, or has another fault; once a minute for each reason.
+  case storeFailed(String)
   case stopped(ClusterEnd)
 }
 

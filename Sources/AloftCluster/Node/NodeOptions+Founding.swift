@@ -24,6 +24,7 @@ extension NodeOptions {
 
   /// `forgetAfter` in nanoseconds, up to some 30 years.
   var forgetAfterNanoseconds: UInt64? {
-    forgetAfter.map { UInt64(min($0, .seconds(1 << 30)) / .nanoseconds(1)) }
+    (forgetAfter ?? store.map { _ in .seconds(600) })
+      .map { UInt64(min($0, .seconds(1 << 30)) / .nanoseconds(1)) }
   }
 }

@@ -38,7 +38,8 @@ public struct NodeOptions: Sendable {
   public var expectedNodes: Int?
   /// While this node leads, it forgets members that have been down for this time and have neither
   /// slots nor a vote, as ``Node/forget(_:)`` does; nil for never. For nodes that don't return
-  /// under their names: one that was forgotten can only join with an empty data directory.
+  /// under their names: one that was forgotten can only join with an empty data directory. With a
+  /// ``store``, nil means ten minutes.
   public var forgetAfter: Duration?
   /// The cluster's keys, of at least 16 bytes. The first one is used for proofs, and all are
   /// accepted. To change a key without downtime, see ``Node/setKeys(_:)``.
@@ -46,6 +47,11 @@ public struct NodeOptions: Sendable {
   /// The data directory, with the log and the node's identity. Created if missing; used by one node
   /// at a time.
   public var data: String
+  /// In a closure, so that printed options show no password.
+  var hiddenStore: (@Sendable () -> String)?
+  /// Declares that the provider replicates the ``store``'s disk, which SQL can't see. Without that,
+  /// sessions of durability `replicated` need a synchronous standby.
+  public var isStoreReplicated: Bool = false
   /// Nodes of clusters with different names refuse each other.
   public var cluster = "aloft"
   /// Nodes that may fail together have the same zone: copies are spread over zones.

@@ -11,6 +11,7 @@ package struct NodeResources: Sendable {
   package let sessionBytesMax: Int
   package let refusedForMemory: UInt64
   package let certificates: CertificateExpiry?
+  package let store: StoreFigures?
 
   /// On the node's loop.
   package init(_ node: ClusterNode) {
@@ -24,6 +25,7 @@ package struct NodeResources: Sendable {
     sessionBytes = node.sessions.store.countedBytes
     sessionBytesMax = node.sessions.limits.memoryBytesMax
     refusedForMemory = node.sessions.owner.refusedForMemory
+    store = StoreFigures(node)
     certificates = node.certificateExpiry
   }
 }

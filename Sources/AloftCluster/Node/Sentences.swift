@@ -5,6 +5,7 @@ package import AloftMembership
 extension ClusterNode {
   /// The probable reason why it hasn't been admitted yet.
   package var joiningTrouble: String {
+    if let trouble: String = storeJoiningTrouble { return trouble }
     if core.isFetchingLog {
       return "the cluster has admitted this node, which is still fetching the sessions: allow it "
         + "more time to join"

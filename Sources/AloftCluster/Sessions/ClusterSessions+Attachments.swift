@@ -158,6 +158,8 @@ extension ClusterSessions {
     case .done, .unknown, .closed, .forbidden: break
     default: return owedAttachments.later.append(number)
     }
+    // Until now this owner has woken nobody here.
+    if !isDetached, let id = attachments[number]?.id { partitioned?.events.wake(id) }
     // Subscriptions of a new session with the same name may share it by now.
     if isDetached || code != .done && attachments[number]?.isShared == false {
       attachments[number] = nil

@@ -211,7 +211,8 @@ extension ClusterSessions {
   func announce(to peer: LinkPeer) {
     guard node.core.identity.incarnation.rawValue != 0 else { return }
     sendTime(to: peer)
-    unsafe withUnsafeBytes(of: owner.epoch.rawValue.littleEndian) { bytes in
+    let confirmed: Epoch = partitioned?.confirmedEpoch ?? owner.epoch
+    unsafe withUnsafeBytes(of: confirmed.rawValue.littleEndian) { bytes in
       _ = unsafe node.links.send(
         to: peer, stream: NodeStream.epochs, kind: NodeKind.epoch, bytes)
     }

@@ -12,6 +12,8 @@ extension ClusterSessions {
     _ id: SessionID, _ principal: Principal, atLeast token: UInt64, deadline: UInt64,
     _ answer: @escaping (SessionOutcome, SessionView?) -> Void
   ) {
+    // Only the owner has a copy, and only its lease shows that to be a recent one.
+    if partitioned != nil { return query(.read, id, principal, deadline: deadline, answer) }
     switch store.read(id, by: principal, token: token) {
     case .found(let ref):
       statistics.readsHere += 1

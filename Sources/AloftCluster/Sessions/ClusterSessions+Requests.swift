@@ -93,7 +93,7 @@ extension ClusterSessions {
 
   func route(_ pending: PendingRequest) {
     guard !hasStopped else { return pending.answer(SessionOutcome(.notAccepting), nil) }
-    if pending.since == nil { pending.since = store.appliedIndex }
+    if pending.since == nil { pending.since = knownIndex }
     guard let server = server(of: pending.id) else {
       return park(pending, SessionOutcome(.notAccepting))
     }
@@ -135,6 +135,7 @@ extension ClusterSessions {
         to: id, stream: NodeStream.sessions, kind: kind, bytes, timeout: milliseconds
       ) { [self] outcome in
         if case .reply(let bytes) = outcome, let answer = unsafe SessionWire.answer(bytes) {
+          if !pending.id.isLocal { partitioned?.partition.heard(version: answer.0.version) }
           return handleReply(answer.0, answer.1, pending)
         }
         handleReply(SessionOutcome(.uncertain), nil, pending)
@@ -158,7 +159,7 @@ extension ClusterSessions {
     case .moved, .notReady, .notAccepting: park(pending, outcome)
     // Number 1 means that the key may be forgotten, so a repetition can't find out.
     case .uncertain where pending.isRepeatable && outcome.number == 0: park(pending, outcome)
-    case .weaker where expectsVoters: park(pending, outcome)
+    case .weaker where partitioned == nil && expectsVoters: park(pending, outcome)
     default: finish(pending, outcome, view)
     }
   }
@@ -279,6 +280,7 @@ extension ClusterSessions {
       let sender = NodeIdentity(
         cluster: owner.identity.cluster, id: peer.id, incarnation: peer.incarnation)
       reply(call, query, id, principal, from: sender)
+    case NodeKind.census: unsafe censusCalled(call, message)
     default: reply(call, SessionOutcome(.malformed))
     }
   }
@@ -387,6 +389,10 @@ extension ClusterSessions {
       guard owner.term(of: id) >= since else { return body(SessionOutcome(.notReady), nil) }
       reading = owner.attach(id, by: principal, Self.connection(sender, number), now: now)
     case .read: reading = owner.read(id, by: principal, now: now)
+    case .follow(let from):
+      let open = owner.read(id, by: principal, now: now)
+      reading = open.refusal == .closed ? store.read(id, by: principal, toldUntil: from) : open
+      if let ref = reading.ref { return events(ref, from, 1_024, 64 << 10, body) }
     case .events(let from, _, _):
       let open = owner.read(id, by: principal, now: now)
       // A client that is attached elsewhere to a session in this node's memory requests events,

@@ -26,6 +26,7 @@ extension ClusterSessions {
     guard !isOutdated, let log = node.log else { return }
     if snapshot != nil { store.cancelSnapshot() }
     let bytes = Self.snapshotHead(secret: secret, cluster: node.core.state.snapshot)
+    if partitioned != nil { return log.giveSnapshot(index: index, bytes + store.snapshotOfFence) }
     let image = log.beginSnapshot(
       index: index, expected: bytes.count + store.bytes + store.bytes / 8)
     unsafe bytes.withUnsafeBytes { unsafe image.append($0) }

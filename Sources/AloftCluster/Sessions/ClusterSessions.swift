@@ -29,6 +29,8 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
   package var formsMin: UInt8 = 1
   @safe @exclusivity(unchecked) package internal(set) var statistics = SessionStatistics()
   unowned var node: ClusterNode!
+  /// With a store: entries go there, not to the leader, and this node has only its own sessions.
+  @safe @exclusivity(unchecked) var partitioned: PartitionedSessions?
   @safe @exclusivity(unchecked) package private(set) var hasStopped = false
   var secret: [UInt8]?
   var isSecretProposed = false
@@ -205,13 +207,14 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
   /// Called at each tick of the node.
   func tick() {
     let now = ClusterNode.now()
-    looks = (looks.last, Look(at: now, appliedIndex: store.appliedIndex))
+    looks = (looks.last, Look(at: now, appliedIndex: knownIndex))
+    partitioned?.tick(now: now)
     _ = owner.tick(now: now)
     if leader.isSelf {
       proposeSecret()
       countTime()
       // Slots are distributed by their load; a value from a while ago is accurate enough.
-      if now >= loadsAt, loadsIndex != store.appliedIndex {
+      if partitioned == nil, now >= loadsAt, loadsIndex != store.appliedIndex {
         loadsAt = now + 100_000_000
         loadsIndex = store.appliedIndex
         node.core.slotLoads = store.slotLoads
@@ -236,9 +239,10 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
     isDue = false
     // The node may have ended in the same turn in which it stopped.
     guard !hasStopped else { return }
-    sendEntries()
+    if let partitioned { partitioned.advance() } else { sendEntries() }
     deliverAnswers()
     published()
+    partitioned?.events.send()
   }
 
   /// Delivers the owner's answers. A receiver may make further requests.
@@ -254,6 +258,7 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
   /// The node has ended: all waiting callers are answered.
   func stop() {
     hasStopped = true
+    partitioned = nil
     onNews = nil
     dispatcher?.stop()
     dispatcher = nil

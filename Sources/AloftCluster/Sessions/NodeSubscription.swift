@@ -19,6 +19,7 @@ package final class NodeSubscription: Subscriber {
   /// It waits for a later turn.
   fileprivate var isDue: Bool = false
   var place: Int = 0
+  var fetching: Fetching = .no
   // For a session in the memory of another node.
   fileprivate var askAt: UInt64 = 0
   fileprivate var pause = NodeSubscription.pauseMin
@@ -58,7 +59,7 @@ extension ClusterSessions {
         return answer(outcome, nil)
       }
       subscription.attachment = attachment
-      subscription.version = view.version
+      subscription.version = partitioned == nil ? view.version : 0
       let first = view.firstEvent
       answer(outcome, view)
       guard !subscription.isOver, !hasStopped else { return }
@@ -155,6 +156,7 @@ extension ClusterSessions {
   private func lookForEvents(_ subscription: NodeSubscription) {
     guard !subscription.isOver, !subscription.isTelling else { return }
     if isAfar(subscription.id) { return poll(subscription) }
+    if subscription.fetching != .no || isElsewhere(subscription.id) { return fetch(subscription) }
     statistics.looksForEvents += 1
     deliveries.events += 1
     let reading = store.read(
@@ -188,6 +190,20 @@ extension ClusterSessions {
       subscription.told(first + UInt64(place), event)
     }
     subscription.isTelling = false
+  }
+
+  private func fetch(_ subscription: NodeSubscription) {
+    guard subscription.fetching.begin() else { return }
+    partitioned?.events.fetch(subscription.id, subscription.principal, from: subscription.next) {
+      [self] fetched in
+      let goesOn: Bool = subscription.fetching.end(fetched)
+      switch fetched {
+      case .events(let first, let events, _): deliverEvents(subscription, first, events)
+      case .ended(let code): end(subscription, code)
+      case .failed: break
+      }
+      if goesOn, !hasStopped { deliverEvents(subscription) }
+    }
   }
 
   private func end(_ subscription: NodeSubscription, _ code: SessionCode) {

@@ -14,6 +14,8 @@ package enum SessionQuery: Hashable, Sendable {
   case detach(number: UInt64)
   /// Events from that number on, up to the limits.
   case events(from: UInt64, countMax: UInt32, bytesMax: UInt32)
+  /// The next events for a subscriber, also the last ones of a closed session. Only with a store.
+  case follow(from: UInt64)
 }
 
 /// A session as its owner describes it: valid until the closure that gets it returns.
@@ -46,6 +48,7 @@ enum SessionWire {
         (3, number, UInt32(truncatingIfNeeded: since), UInt32(truncatingIfNeeded: since >> 32))
       case .detach(let number): (4, number, 0, 0)
       case .events(let from, let countMax, let bytesMax): (5, from, countMax, bytesMax)
+      case .follow(let from): (6, from, 0, 0)
       }
     return ByteWriter.array(capacity: queryBytes) { writer in
       writer.put(kind)
@@ -84,6 +87,7 @@ enum SessionWire {
     case 3: query = .attach(number: a, since: UInt64(c) << 32 | UInt64(b))
     case 4: query = .detach(number: a)
     case 5: query = .events(from: a, countMax: b, bytesMax: c)
+    case 6: query = .follow(from: a)
     default: return nil
     }
     return id.map { (query, $0, principal) }

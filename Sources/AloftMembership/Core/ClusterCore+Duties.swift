@@ -3,6 +3,7 @@ extension ClusterCore {
   mutating func performDuties() {
     duties.isDue = false
     guard isLeader, now >= duties.pausedUntil else { return }
+    if isNewcomer { return takeOverCluster() }
     if state.cluster == 0 {
       return propose(.found(cluster: identity.cluster, description.plain, birth: birth))
     }
@@ -45,7 +46,7 @@ extension ClusterCore {
   /// Then it is known since when no other leader can have granted a lease, and the others only have
   /// to wait for the rest of the dead node's lease.
   private mutating func convictTheDead() {
-    guard lease.isBacked else { return }
+    guard lease.isBacked, mayConvict() else { return }
     for member in state.living where member.id != identity.id {
       guard detector.isConvicted(member.id), !duties.isConvicting(member.incarnation) else {
         continue
@@ -64,6 +65,8 @@ extension ClusterCore {
   }
 
   private mutating func seeOffTheLeaving() {
+    // They store the images of their former slots first.
+    if hasStore, now < duties.changedAt + options.lease { return }
     let living = state.living
     for member in living where member.status == .leaving {
       // It gives up its vote before it leaves: if three nodes left at the same time, the last one
@@ -147,7 +150,7 @@ extension ClusterCore {
     let heir = state.members.first { member in
       member.status == .up && member.description.role != .witness && member.id != identity.id
         && !detector.isSuspected(member.id) && !checkup.stalled.contains(member.id)
-        && logMembers.contains(LogMember(id: member.id, role: .voter))
+        && (hasStore || logMembers.contains(LogMember(id: member.id, role: .voter)))
     }
     guard let heir else { return }
     duties.transferredAt = now
@@ -160,7 +163,8 @@ extension ClusterCore {
   mutating func propose(_ command: ClusterCommand) {
     guard !duties.isUnderWay(command) else { return }
     let proposal = ClusterProposal(
-      proposer: identity.incarnation, sequence: duties.nextSequence(), command: command)
+      proposer: isNewcomer ? .newcomer : identity.incarnation, sequence: duties.nextSequence(),
+      command: command)
     act(.propose(proposal.bytes, token: duties.add(proposal)))
   }
 

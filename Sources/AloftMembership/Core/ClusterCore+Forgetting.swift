@@ -11,7 +11,9 @@ extension ClusterCore {
 
   /// A leader's duty: forgets members that have been down for long, and that nothing depends on.
   mutating func forgetTheMissing() {
-    guard let forgetAfter, !downSince.isEmpty, !logMembers.isEmpty else { return }
+    guard var forgetAfter, !downSince.isEmpty, hasStore || !logMembers.isEmpty else { return }
+    // Containers that keep crashing must not use up the numbers.
+    if hasStore, downSince.count > 32 { forgetAfter = 0 }
     for member in state.members where member.status == .down {
       // Its number may be given to another node, which must not happen within its lease.
       guard let since: UInt64 = downSince[member.incarnation],

@@ -36,7 +36,8 @@ extension ClusterCore {
     health.measured(stalledMs: progress.stalledMs, now: now)
     guard isLeader, isMember, checkup.isDue(now: now) else { return }
     checkup.note(report, of: identity.incarnation)
-    let voters: [NodeID] = voters
+    // All write to the same store, so the leader is the measure.
+    let voters: [NodeID] = hasStore ? [identity.id] : voters
     let patients: [Checkup.Patient] = state.members.filter { $0.status != .left }.map { member in
       let isSelf: Bool = member.id == identity.id
       let answers: Bool = isSelf || lease.answers(member.id, within: 8)

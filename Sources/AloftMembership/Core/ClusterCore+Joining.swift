@@ -50,14 +50,14 @@ extension ClusterCore {
   /// The last incarnation that this node can prove by its data: the stored one, or the one that its
   /// own log has for its number. No other node can have rejoined under that.
   var formerLife: NodeIdentity {
-    guard let own = state[identity.id], own.name == description.name, own.status != .left,
+    guard !hasStore, let own = state[identity.id], own.name == description.name, own.status != .left,
       own.incarnation > identity.incarnation
     else { return identity }
     return NodeIdentity(cluster: identity.cluster, id: own.id, incarnation: own.incarnation)
   }
 
   mutating func admitted(_ identity: NodeIdentity, _ contacts: [Contact], _ birth: UInt64) {
-    guard birth == self.birth else { return }
+    guard birth == self.birth, !hasStore else { return }
     // A returning node finds its identity in its log, too. But the log may have gigabytes to fetch
     // first, and the others expect heartbeats of the new life before that.
     let hasLog =
@@ -101,7 +101,7 @@ extension ClusterCore {
     _ description: MemberDescription, birth: UInt64, former: NodeIdentity,
     from source: MessageSource
   ) {
-    guard isLeader, state.cluster != 0 else {
+    guard isLeader, state.cluster != 0, !isNewcomer else {
       let address = leader.flatMap { state[$0] }?.description.address
       // A leader that hasn't applied its own log yet can't admit nodes: don't send anyone to it.
       let isSelf = leader == identity.id

@@ -16,7 +16,7 @@ extension ClusterCore {
     }
   }
 
-  private mutating func countAnswers() {
+  mutating func countAnswers() {
     let wasBacked = lease.isBacked
     let length: UInt64 = leaseLength(grantedMs: isMember ? grantedMs(to: identity.id) : 0)
     let isBacked = lease.count(voters: voters, selfID: identity.id, lease: length)

@@ -53,6 +53,8 @@ extension ClusterCore {
   }
 
   private mutating func stateChanged(from old: [Member], slotsEpoch: Epoch) {
+    endIfDismissed()
+    if phase == .stopped { return }
     updateOwnLife()
     continueLeaving()
     announce(old)
@@ -72,6 +74,8 @@ extension ClusterCore {
       guard !isMember || identity.incarnation != mine.incarnation else { return }
       identity = NodeIdentity(cluster: state.cluster, id: mine.id, incarnation: mine.incarnation)
       enter(.member)
+      if hasStore, isLeader { leader = mine.id }
+      if hasStore, state.cluster == birth | 1 { hasFounded = true }
       act(.keep(identity))
       act(.joined(identity))
       return
@@ -134,9 +138,11 @@ extension ClusterCore {
   /// Keeps links to all living members, and to all members of the log: those that are down may
   /// rejoin through their link, and their votes count.
   mutating func updateLinks() {
+    // It reads the log's past, whose addresses may be anybody's by now.
+    if isNewcomer { return }
     var wanted: [NodeID: Contact] = [:]
     for member in state.members {
-      let isInLog = logMembers.contains { $0.id == member.id }
+      let isInLog = hasStore || logMembers.contains { $0.id == member.id }
       guard member.id != identity.id, member.isAlive || isInLog && member.status == .down else {
         continue
       }

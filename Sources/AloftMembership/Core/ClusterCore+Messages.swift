@@ -49,7 +49,7 @@ extension ClusterCore {
   /// Whether this node has just founded a cluster, or is alone in it, while another cluster has it
   /// as a member: that cluster doesn't know yet that the node has gone.
   private func isDisplaced(by envelope: ClusterEnvelope) -> Bool {
-    guard !isRestored, case .introduction(_, _, isMember: true) = envelope.message,
+    guard !isRestored, !hasStore, case .introduction(_, _, isMember: true) = envelope.message,
       envelope.sender.cluster != 0, envelope.sender.cluster != identity.cluster
     else { return false }
     return start.isFounding && state.members.count <= 1 || isMember && isAlone

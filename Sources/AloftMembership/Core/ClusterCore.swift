@@ -69,6 +69,8 @@ package struct ClusterCore {
   package internal(set) var hasFounded: Bool = false
   /// Set before it starts: as a leader it forgets members that have been down for this time.
   package var forgetAfter: UInt64?
+  /// Set before it starts: a shared store keeps the log, which this node reads from the start.
+  package var hasStore: Bool = false
   /// Sessions by slot, or empty; a leader uses them to balance slots.
   package var slotLoads: [UInt32] = []
   package var progress: LogProgress = LogProgress()
@@ -160,6 +162,10 @@ package struct ClusterCore {
       duties.isDue = true
       updateLinks()
     case .logEnded(let reason): stop(.logEnded(reason))
+    case .confirmed(let time):
+      lease.confirm(roundsBefore: time)
+      if isLeader { countAnswers() }
+    case .sessionsLost: if isMember { endOwnLife() }
     case .requested(let request, let token): requested(request, token)
     }
     settle()
@@ -178,6 +184,7 @@ package struct ClusterCore {
   private mutating func begin() {
     precondition(phase == .new, "started twice")
     birth = random.next()
+    lease.hasStore = hasStore
     lease.mayHaveFollowed(until: now)
     switch start {
     case .found: found()

@@ -44,6 +44,10 @@ package enum ClusterEvent: Sendable {
   case proposed(token: UInt64, LogOutcome)
   case logMembers([LogMember])
   case logEnded(reason: String)
+  /// The store has confirmed that this node leads, in a call that began at this time.
+  case confirmed(since: UInt64)
+  /// The store has lost sessions of this node, which needs a new incarnation to load them again.
+  case sessionsLost
 
   /// A request of a program at this node; `ClusterAction.answered` follows, once.
   case requested(ClusterRequest, token: UInt64)

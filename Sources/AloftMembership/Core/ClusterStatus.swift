@@ -17,13 +17,18 @@ package struct ClusterStatus: Hashable, Sendable {
   package var ailment: Ailment?
   /// Members that make no progress, as far as this node knows.
   package var stalled: [NodeID] = []
+  package var hasStore: Bool = false
 
   /// Why this node should get no requests; nil if it should.
   package var unreadiness: String? {
+    if hasStore, ailment == .disk || ailment == nil && isMember && !isAccepting {
+      return "the store or the leader is out of reach"
+    }
     if let ailment { return ailment.sentence }
     guard isMember else { return "not a member yet" }
     guard isAccepting else { return "no majority is in reach" }
     if members.contains(where: { $0.id == identity.id && $0.isDraining }) { return "draining" }
+    if hasStore { return nil }
     let voters: [NodeID] = roles.filter { $0.value == .voter }.map(\.key)
     if !voters.isEmpty, 2 * voters.count(where: stalled.contains) >= voters.count {
       return "no majority of the voters writes the log"
@@ -48,6 +53,6 @@ extension ClusterCore {
       term: term, epoch: state.epoch, members: state.members, roles: roles,
       suspects: state.members.map(\.id).filter { detector.isSuspected($0) },
       slotCounts: state.slots.counts, ailment: ailment,
-      stalled: health.stalled + (ailment == nil ? [] : [identity.id]))
+      stalled: health.stalled + (ailment == nil ? [] : [identity.id]), hasStore: hasStore)
   }
 }

@@ -10,6 +10,8 @@ struct Duties {
   private(set) var proposals: [UInt64: ClusterProposal] = [:]
   private(set) var logChange: UInt64?
   var transferredAt: UInt64?
+  /// Since when this leader hears less than half of the members.
+  var outnumberedAt: UInt64?
   /// When this leader first saw that a member has left.
   private var leftAt: [NodeID: UInt64] = [:]
   private var epochs: [NodeID: (Incarnation, Epoch)] = [:]
@@ -87,6 +89,7 @@ struct Duties {
     proposals = [:]
     logChange = nil
     transferredAt = nil
+    outnumberedAt = nil
     leftAt = [:]
     epochs = [:]
     readers = [:]

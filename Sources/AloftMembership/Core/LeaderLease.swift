@@ -37,6 +37,10 @@ struct LeaderLease {
   private(set) var need: LeaseNeed = LeaseNeed()
   private(set) var round: UInt64 = 0
   private var backed: UInt64 = 0
+  /// A store backs rounds in place of a majority; up to this one so far.
+  var hasStore: Bool = false
+  private var confirmed: UInt64 = 0
+  private var ledAt: UInt64 = 0
   private var term = Term(rawValue: 0)
   /// When this node last followed a leader or was one, in any term and in an earlier one.
   private var followedAt: UInt64 = 0
@@ -54,7 +58,7 @@ struct LeaderLease {
 
   mutating func lead(_ term: Term, now: UInt64) {
     turn(to: term)
-    (round, backed) = (0, 0)
+    (round, backed, confirmed, ledAt) = (0, 0, 0, now)
     followers = [:]
     beatAt = now
   }
@@ -87,9 +91,19 @@ struct LeaderLease {
     followers[sender.id] = follower
   }
 
+  /// No other node had become the leader at this time.
+  mutating func confirm(roundsBefore time: UInt64) {
+    var last: UInt64 = round
+    while last > confirmed, round - last < Self.length {
+      if begun[Self.place(last)] <= time { confirmed = last }
+      last -= 1
+    }
+  }
+
   /// Returns true when more rounds are backed than before.
   mutating func count(voters: [NodeID], selfID: NodeID, lease: UInt64) -> Bool {
     var reached = voters.map { $0 == selfID ? round : followers[$0]?.answered ?? 0 }
+    if hasStore { reached = [confirmed] }
     guard !reached.isEmpty else { return false }
     reached.sort(by: >)
     // The last round that more than half of the voters have answered.
@@ -110,6 +124,8 @@ struct LeaderLease {
   /// An earlier leader needed a majority, and each majority contains a node of those that turned
   /// away first. That holds if the voters are the same as then, or differ by one.
   func lastGrant(to id: NodeID, voters: [NodeID], selfID: NodeID) -> UInt64? {
+    // The store has backed no earlier leader since this one began.
+    if hasStore { return max(ledAt, followers[id]?.heardAt ?? 0) }
     guard isBacked, !voters.isEmpty else { return nil }
     var turns = voters.map { voter in
       if voter == selfID { return turnedAt }

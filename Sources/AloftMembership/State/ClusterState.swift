@@ -89,6 +89,7 @@ package struct ClusterState: Hashable, Sendable {
   private mutating func checkProposer(of proposal: ClusterProposal) throws(CommandRefusal) {
     switch proposal.command {
     case .found, .admit: return
+    case .declareDead, .forget: if proposal.proposer == .newcomer { return }
     default: break
     }
     guard let proposer = self[proposal.proposer], proposer.isAlive else { throw .staleProposer }

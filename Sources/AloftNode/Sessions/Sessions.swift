@@ -112,25 +112,42 @@ public struct Sessions: Sendable {
   }
 
   /// The principal's sessions, some at a time, after the last one of the previous call. As known to
-  /// this node.
+  /// this node. With a store all owners are asked, as for the counts; those that don't answer
+  /// within ``patience`` are left out.
   public func list(
     principal: Principal, after: SessionID? = nil, max: Int = 1_000
   ) async -> [SessionID] {
-    await here { $0.store.list(principal: principal, after: after, max: max) } ?? []
+    await census(of: principal, after: after, max: max).page
   }
 
   /// The number of the cluster's sessions, as known to this node.
   public func count() async -> Int {
-    await here { $0.store.count - $0.store.tombstones } ?? 0
+    await census(of: .anyone).open
   }
 
   /// The number of the principal's sessions, including those that were closed less than half a
   /// minute ago.
   public func count(principal: Principal) async -> Int {
-    await here { $0.store.count(principal: principal) } ?? 0
+    await census(of: principal).ofPrincipal
   }
 
+  /// The same as ``count()`` without a wait: with a store, by the owners' last reports.
+  package func reportedCount() async -> Int { await here { $0.reportedSessions } ?? 0 }
+
   // MARK: Implementation
+
+  private func census(
+    of principal: Principal, after: SessionID? = nil, max: Int = 0
+  ) async -> SessionCensus {
+    let deadline: UInt64 = ClusterNode.monotonicNow() + UInt64(milliseconds) * 1_000_000
+    return await Promise.value(ended: SessionCensus()) { [node] promise in
+      node.eventLoop.engineLoop.executeUnrefused {
+        node.sessionsHere?.census(of: principal, after: after, max: max, deadline: deadline) {
+          promise.complete($0)
+        }
+      }
+    }
+  }
 
   private var milliseconds: UInt32 { patience.shortLimitMilliseconds ?? .max }
 

@@ -43,7 +43,7 @@ struct BackupCommand: ParsableCommand {
 struct RestoreCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "restore",
-    abstract: "Makes a data directory from a backup, for the first node of a new cluster.",
+    abstract: "Puts a backup into a data directory or a store, for a new cluster.",
     discussion: """
       Start one node with the directory: it founds the cluster. All others join it, with empty \
       directories, and with that node among their seeds.
@@ -53,11 +53,33 @@ struct RestoreCommand: ParsableCommand {
   @Option(
     name: [.customLong("data-dir"), .customLong("data")],
     help: "The new data directory, which must be missing or empty.")
-  var directory: String
+  var directory: String?
+  @Option(help: "A libpq connection string, in place of a data directory.") var store: String?
+  @Option(help: "With a store: the new cluster's name, which is that of its schema.")
+  var cluster: String = "aloft"
+  @Flag(help: "With a store: allows plain text to other machines.")
+  var plaintextOffLoopback: Bool = false
   @Option(help: "What the new cluster's nodes will keep their log with.")
   var logEngine = LogEngine.standard
 
+  func validate() throws {
+    guard (directory == nil) == (store == nil) else { return }
+    throw ValidationError("restore needs either --data-dir or --store")
+  }
+
+  private func restore(into store: String) throws {
+    var options: NodeOptions = NodeOptions(keys: [], store: store)
+    (options.cluster, options.plaintextOffLoopback) = (cluster, plaintextOffLoopback)
+    let state = try telling { () throws(NodeError) in
+      try Restoring.restore(file, intoStoreOf: options)
+    }
+    Output.standard.say(
+      "\(state.sessions) sessions of \(TimeOfDay.text(state.time)) are in the schema "
+        + "\(Terminal.word(cluster)): start the nodes with that store")
+  }
+
   func run() throws {
+    guard let directory else { return try restore(into: store ?? "") }
     let state = try telling { () throws(NodeError) in
       try Restoring.restore(file, into: directory, engine: logEngine)
     }
@@ -119,7 +141,7 @@ struct RecoverCommand: ParsableCommand {
 
 extension LogEngine: ExpressibleByArgument {}
 
-private func telling<Value: ~Copyable>(_ body: () throws(NodeError) -> Value) throws -> Value {
+func telling<Value: ~Copyable>(_ body: () throws(NodeError) -> Value) throws -> Value {
   do throws(NodeError) {
     return try body()
   } catch {

@@ -34,7 +34,15 @@ struct RunCommand: AsyncParsableCommand {
     help: "A file with the cluster's keys, one per line; the first is used, all are accepted.")
   var keyFile: String?
   @Option(help: "The data directory.") var data: String?
-  @Option(help: "The cluster's name.") var cluster: String?
+  @Option(
+    help: """
+      Keeps the cluster in PostgreSQL: a libpq connection string, such as postgresql://db/aloft. \
+      The node then has no data directory or seeds, needs no name, and leaves when it is stopped.
+      """)
+  var store: String?
+  @Flag(help: "Declares that the provider replicates the store's disk, in place of a standby.")
+  var storeReplicated = false
+  @Option(help: "The cluster's name; with a store, that of its schema. Default: aloft.") var cluster: String?
   @Option(help: "Nodes that may fail together have the same zone.") var zone: String?
   @Option(
     help: "Its share of the slots, relative to the others'. Default: 100.") var weight: String?
@@ -84,6 +92,7 @@ struct RunCommand: AsyncParsableCommand {
     let secrets = try self.secrets(settings)
     let options = try nodeOptions(settings, secrets)
     try secrets.check()
+    _ = try telling { () throws(NodeError) in try options.storeLocation() }
     let loops: Int = try number(self.loops ?? settings["loops"] ?? "1", "loops", 1...256)
     let log = Log(
       format: try choice(self.log ?? settings["log"] ?? "text", "log", Log.Format.allCases) {
@@ -104,7 +113,7 @@ struct RunCommand: AsyncParsableCommand {
       },
       control: controlPath(settings).map { SocketAddress(unixPath: $0) }, log: log,
       joinLimit: joinLimit,
-      leavesAtStop: try leaveAtStop || flag(settings, "leave-at-stop"),
+      leavesAtStop: try leaveAtStop || flag(settings, "leave-at-stop") || options.store != nil,
       notices: settings.notices)
   }
 
@@ -163,14 +172,28 @@ struct RunCommand: AsyncParsableCommand {
     return unsafe inet_pton(AF_INET, host, &four) == 1 || inet_pton(AF_INET6, literal, &six) == 1
   }
 
-  private func nodeOptions(_ settings: Settings, _ secrets: Secrets) throws -> NodeOptions {
+  /// The name, the keys, and where the cluster is kept.
+  private func basicOptions(_ settings: Settings, _ secrets: Secrets) throws -> NodeOptions {
+    if let store: String = store ?? settings["store"] {
+      var options = NodeOptions(
+        keys: try secrets.keys(), store: String(PlainText.Line.trimmed(store)))
+      options.name = name ?? settings["name"] ?? options.name
+      options.data = data ?? settings["data"] ?? ""
+      try NodeName.check(options.name, isKnown: false)
+      return options
+    }
     let name = try wanted(name ?? settings["name"], "name")
     let data = try wanted(data ?? settings["data"], "data")
     guard !data.hasPrefix("~") else {
       throw UserError("data: only a shell expands ~: write `\(data)` in full")
     }
     try NodeName.check(name, isKnown: DataDirectory.isKnown(data))
-    var options = NodeOptions(name: name, keys: try secrets.keys(), data: data)
+    return NodeOptions(name: name, keys: try secrets.keys(), data: data)
+  }
+
+  private func nodeOptions(_ settings: Settings, _ secrets: Secrets) throws -> NodeOptions {
+    var options = try basicOptions(settings, secrets)
+    options.isStoreReplicated = try storeReplicated || flag(settings, "store-replicated")
     if let text = listen ?? settings["listen"] { options.listen = try address(text, "listen") }
     options.sessionListen = try (sessionListen ?? settings["session-listen"]).map {
       try address($0, "session-listen")
@@ -179,7 +202,8 @@ struct RunCommand: AsyncParsableCommand {
       try address($0, "advertise")
     }
     options.founding = try founding(settings)
-    options.seeds = try seedAddresses(settings, data, options.founding)
+    options.seeds = try seedAddresses(
+      settings, options.data, options.store == nil ? options.founding : .asked)
     try readMembership(settings, into: &options)
     options.cluster = cluster ?? settings["cluster"] ?? options.cluster
     options.zone = zone ?? settings["zone"] ?? ""
@@ -257,7 +281,8 @@ struct RunCommand: AsyncParsableCommand {
     guard let value, !value.isEmpty else {
       throw UserError(
         "a node needs --name, --data and --key-file, but \(name) is missing: it can also be given "
-          + "in \(Settings.variable(name)), or as `\(name) = ...` in the file that --config names")
+          + "in \(Settings.variable(name)), or as `\(name) = ...` in the file that --config names. "
+          + "With --store it needs only the key file")
     }
     return value
   }

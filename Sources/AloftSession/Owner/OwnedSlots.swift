@@ -39,6 +39,13 @@ struct OwnedSlots {
   /// The end of each lease, for incarnations that were declared dead a moment ago.
   var leaseEnds: [Incarnation: UInt64] = [:]
 
+  /// The node has only its own slots in memory, and a ``Partition`` has to load them first.
+  var isPartitioned: Bool = false
+  var loaded: SlotSet = SlotSet()
+  /// Slots that were loaded and then lost, and whether any came or went; the partition resets both.
+  var released: SlotSet = SlotSet()
+  var haveChanged: Bool = false
+
   @inline(__always)
   subscript(slot: Slot) -> Standing { standings[Int(slot.rawValue)] }
 
@@ -53,11 +60,14 @@ struct OwnedSlots {
   mutating func lose(_ slot: Slot) {
     if standings[Int(slot.rawValue)] == .ready { events.add(.lost(slot)) }
     standings[Int(slot.rawValue)] = .foreign
+    if loaded.remove(slot) { released.insert(slot) }
+    haveChanged = true
   }
 
   mutating func gain(_ slots: [Slot], _ epoch: Epoch) {
     guard !slots.isEmpty else { return }
     lastGain &+= 1
+    haveChanged = true
     for slot in slots {
       standings[Int(slot.rawValue)] = .waiting
       gains[Int(slot.rawValue)] = lastGain
@@ -125,11 +135,19 @@ struct OwnedSlots {
         left.append(change)
         continue
       }
+      var absent: [Slot] = []
       for slot in change.slots
       where standings[Int(slot.rawValue)] == .waiting && gains[Int(slot.rawValue)] == change.number
       {
+        if isPartitioned, !loaded.contains(slot) {
+          absent.append(slot)
+          continue
+        }
         standings[Int(slot.rawValue)] = .ready
         ready.append(slot)
+      }
+      if !absent.isEmpty {
+        left.append(Gain(number: change.number, epoch: change.epoch, slots: absent))
       }
     }
     waiting = left

@@ -178,7 +178,7 @@ extension SessionOwner {
 
   /// An operation has come back from the log.
   @inline(__always)
-  private func operationApplied(
+  func operationApplied(
     _ operation: PendingOperation, _ id: SessionID, _ evaluation: Evaluation
   ) {
     slotInFlight[Int(id.place)] &-= 1
@@ -207,6 +207,7 @@ extension SessionOwner {
   @inline(__always)
   func stateChanged(_ evaluation: Evaluation, _ id: SessionID) {
     let number = evaluation.number
+    if slots.isPartitioned, !id.isLocal { wakeAttached(evaluation, id) }
     switch evaluation.effect {
     case .none, .removed: return
     case .created, .changed, .published, .trimmed: break

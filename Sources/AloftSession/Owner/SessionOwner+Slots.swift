@@ -14,7 +14,8 @@ extension SessionOwner {
     slots.leaseEnds = leaseEnds
     let isOtherLife = identity != self.identity
     if isOtherLife {
-      dropAll(as: .moved)
+      // A journal may still store the entry in flight.
+      if !slots.isPartitioned { dropAll(as: .moved) }
       for slot in slots.owned { slots.lose(slot) }
       self.identity = identity
     }
@@ -126,6 +127,7 @@ extension SessionOwner {
   /// - Parameter other: the result of ``SessionRestorer``.
   package func restore(_ other: SessionStore, now: UInt64) {
     self.now = now
+    if slots.isPartitioned { return restoreFence(from: other) }
     let before = store.fence
     store.swap(with: other)
     // Whatever happened to a slot meanwhile, it isn't the one that this node had.

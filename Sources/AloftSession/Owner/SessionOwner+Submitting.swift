@@ -211,7 +211,11 @@ extension SessionOwner {
   @inline(__always)
   private func checkRoom(_ head: OperationHead, _ bytes: Int) -> SessionOutcome? {
     guard let principal = head.principal, principal != .anyone else { return nil }
-    let taken = room.taken(by: principal)
+    var taken = room.taken(by: principal)
+    if let others: PrincipalUsage = store.usage?.elsewhere(principal) {
+      taken.sessions += others.sessions
+      taken.bytes += others.bytes
+    }
     if head.kind == .create,
       store.count(principal: principal) + taken.sessions >= limits.sessionsPerPrincipalMax
     {

@@ -25,7 +25,7 @@ package final class SessionOwner {
 
   /// Whether this node may accept requests: it is a member, and its lease runs.
   @safe @exclusivity(unchecked) package var isAccepting = false
-  /// The number of nodes that vote.
+  /// The number of nodes that vote. A store counts as 3 if it is replicated, and as 0 otherwise.
   @safe @exclusivity(unchecked) package var voters = 1
   /// Events for ``nextNews()`` are kept.
   @safe @exclusivity(unchecked) package var reportsNews = false
@@ -66,6 +66,8 @@ package final class SessionOwner {
 
   @safe @exclusivity(unchecked) var answers = Drain<SessionAnswer>()
   @safe @exclusivity(unchecked) var news = Drain<SessionNews>()
+  /// In a partition: sessions with news for subscribers at other nodes.
+  @safe @exclusivity(unchecked) var wakes: [NodeID: Set<SessionID>] = [:]
   @safe @exclusivity(unchecked) var scratch = ByteWriter()
   /// Slots whose sessions have no timers yet.
   @safe @exclusivity(unchecked) var unarmed: [Slot] = []

@@ -46,7 +46,7 @@ struct SlotPlacer {
   /// than the node with the fewest: each write to another node's session costs a round trip, and
   /// nodes learn of each other's sessions only when these are created. The remaining imbalance is
   /// small compared with what a node holds, and slots move when it isn't.
-  mutating func next(own: NodeID, _ count: (Int) -> Int) -> Slot? {
+  mutating func next(own: NodeID, usage: ClusterUsage? = nil, _ count: (Int) -> Int) -> Slot? {
     if let state {
       take(state)
       self.state = nil
@@ -57,6 +57,7 @@ struct SlotPlacer {
       for index in nodes.indices {
         nodes[index].given = 0
         nodes[index].counted = nodes[index].slots.reduce(0) { $0 + count(Int($1)) }
+        nodes[index].counted += usage?.sessions[nodes[index].number] ?? 0
       }
     }
     left -= 1

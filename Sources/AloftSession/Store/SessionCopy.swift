@@ -43,6 +43,10 @@ package struct SessionCopyPiece: Hashable, Sendable {
   package var bytes: [UInt8]
   /// Set with the last piece: the total number of sessions.
   package var sessions: UInt64?
+
+  package init(bytes: [UInt8], sessions: UInt64? = nil) {
+    (self.bytes, self.sessions) = (bytes, sessions)
+  }
 }
 
 extension SessionStore {

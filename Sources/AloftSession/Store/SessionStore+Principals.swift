@@ -25,6 +25,7 @@ extension SessionStore {
   /// The session belongs to this principal from now on.
   @inline(__always)
   func joinPrincipal(_ number: UInt32, _ principal: Principal) {
+    usage?.noteChange(of: principal)
     var owner = self.number(of: principal)
     if owner == 0 {
       guard let fresh = principals.take(&slabs.pages) else {
@@ -46,6 +47,7 @@ extension SessionStore {
 
   func leavePrincipal(_ number: UInt32) {
     let owner = records[number].principal
+    usage?.noteChange(of: principals[owner].principal)
     let (previous, next) = (
       records[number].previousOfPrincipal, records[number].nextOfPrincipal
     )
@@ -68,6 +70,7 @@ extension SessionStore {
   func addBytes(_ number: UInt32, _ difference: Int) {
     contentBytes &+= difference
     let owner = records[number].principal
+    if difference != 0 { usage?.noteChange(of: principals[owner].principal) }
     principals[owner].bytes = UInt64(
       truncatingIfNeeded: Int(truncatingIfNeeded: principals[owner].bytes) &+ difference)
   }

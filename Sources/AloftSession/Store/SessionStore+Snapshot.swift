@@ -46,7 +46,7 @@ extension SessionStore {
   }
 
   /// The last piece: the number of sessions.
-  static func lastPiece(sessions: UInt64) -> [UInt8] {
+  package static func lastPiece(sessions: UInt64) -> [UInt8] {
     var writer = ByteWriter()
     beginPiece(&writer, SessionSnapshotPiece.end)
     writer.put(sessions)

@@ -52,6 +52,8 @@ package final class SessionStore {
   @safe @exclusivity(unchecked) package internal(set) var malformed: UInt64 = 0
   /// Sessions with events that a client of this node may be waiting for.
   @safe @exclusivity(unchecked) package var watched = WatchedSessions()
+  /// Nil if it has the sessions of all owners.
+  @safe @exclusivity(unchecked) var usage: ClusterUsage?
   /// The last version that was assigned to a session in this node's memory.
   @safe @exclusivity(unchecked) var localVersion: UInt64 = 0
 

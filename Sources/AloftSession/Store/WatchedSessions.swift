@@ -6,7 +6,7 @@ package struct WatchedSessions {
   private var ids: [SessionID] = []
 
   @inline(__always)
-  mutating func add(_ id: @autoclosure () -> SessionID) {
+  package mutating func add(_ id: @autoclosure () -> SessionID) {
     guard isOn else { return }
     let id = id()
     // Several events of a session in one turn are reported once.

@@ -19,6 +19,10 @@ extension SessionOutcome {
     case .badTransition: "the session can't change from its present phase to that one"
     case .badNumber: "the session never had an event with that number"
     case .malformed: "the request is malformed"
+    case .weaker where number == 0:
+      "a replicated session needs a database with a synchronous standby: add one, declare that "
+        + "the provider replicates its disk (the node's option store-replicated), or ask for "
+        + durable
     case .weaker:
       """
       a replicated session needs three nodes that may vote, and \(number) \

@@ -1,0 +1,138 @@
+import AloftEngine
+import AloftMembership
+package import AloftSession
+
+/// Counts of the cluster's sessions, and a page of one principal's.
+package struct SessionCensus: Sendable {
+  /// Of all principals.
+  package var open: Int = 0
+  /// With those that were closed a moment ago.
+  package var ofPrincipal: Int = 0
+  package var page: [SessionID] = []
+
+  package init() {}
+}
+
+/// Lists and counts: from this node's copy, or with a store from all owners.
+extension ClusterSessions {
+  private struct Question {
+    let principal: Principal
+    let after: SessionID?
+    let max: Int
+  }
+
+  /// Of IDs in one answer.
+  private static var pageMax: Int { 16_384 }
+  private static var censusPauseMs: UInt64 { 20 }
+
+  /// In this node's memory.
+  var openSessions: Int { store.count - store.tombstones }
+
+  /// In the cluster, by the owners' last reports.
+  package var reportedSessions: Int {
+    (partitioned?.partition.usage.sessions ?? []).reduce(openSessions, +)
+  }
+
+  /// Asks again while slots move. After the deadline, it answers with what it has got.
+  package func census(
+    of principal: Principal, after: SessionID?, max: Int, deadline: UInt64,
+    _ answer: @escaping (SessionCensus) -> Void
+  ) {
+    let question: Question = Question(principal: principal, after: after, max: Swift.max(0, max))
+    guard partitioned != nil else { return answer(ownCensus(question)) }
+    let first: Question = Question(
+      principal: principal, after: after, max: min(question.max, Self.pageMax))
+    askOwners(first, deadline: deadline) { [self] found in
+      guard max > Self.pageMax, found.page.count == Self.pageMax, !hasStopped else {
+        return answer(found)
+      }
+      census(of: principal, after: found.page.last, max: max - Self.pageMax, deadline: deadline) {
+        var all: SessionCensus = found
+        all.page += $0.page
+        answer(all)
+      }
+    }
+  }
+
+  private func ownCensus(_ question: Question) -> SessionCensus {
+    var census: SessionCensus = SessionCensus()
+    (census.open, census.ofPrincipal) = (openSessions, store.count(principal: question.principal))
+    guard question.max > 0 else { return census }
+    let list = partitioned == nil ? store.list(principal:after:max:) : store.sortedList
+    census.page = list(question.principal, question.after, question.max)
+    return census
+  }
+
+  private func askOwners(
+    _ question: Question, deadline: UInt64, _ answer: @escaping (SessionCensus) -> Void
+  ) {
+    let state: ClusterState = node.core.state
+    let others: [NodeID] = state.members.map(\.id).filter {
+      $0 != owner.identity.id && state.slots.owns($0)
+    }
+    var sum: SessionCensus = SessionCensus()
+    var (missing, isComplete): (Int, Bool) = (others.count + 1, true)
+    func add(_ part: SessionCensus?) {
+      (missing, isComplete) = (missing - 1, isComplete && part != nil)
+      sum.open += part?.open ?? 0
+      sum.ofPrincipal += part?.ofPrincipal ?? 0
+      sum.page += part?.page ?? []
+      guard missing == 0 else { return }
+      sum.page = Array(sum.page.sorted { $0.precedes($1) }.prefix(question.max))
+      if isComplete || hasStopped || ClusterNode.now() >= deadline { return answer(sum) }
+      let timer: TimerID? = node.loop.startTimer(afterMilliseconds: Self.censusPauseMs) { [self] in
+        if hasStopped { answer(sum) } else { askOwners(question, deadline: deadline, answer) }
+      }
+      if timer == nil { answer(sum) }
+    }
+    add(isSettled(in: owner.epoch.rawValue) ? ownCensus(question) : nil)
+    for id in others { ask(id, question, add) }
+  }
+
+  /// Whether this node's memory has exactly its slots of that epoch.
+  private func isSettled(in epoch: UInt64) -> Bool {
+    owner.epoch.rawValue == epoch && node.core.isMember && partitioned?.partition.isSettled == true
+  }
+
+  private func ask(_ id: NodeID, _ question: Question, _ done: @escaping (SessionCensus?) -> Void) {
+    let request: [UInt8] = ByteWriter.array(capacity: 44) { writer in
+      writer.put(owner.epoch.rawValue)
+      writer.put(question.principal.high)
+      writer.put(question.principal.low)
+      writer.put(UInt16(question.max))
+      writer.put(raw: SessionWire.ids(question.after.map { [$0] } ?? []))
+    }
+    let start = unsafe request.withUnsafeBytes { bytes in
+      unsafe node.links.call(
+        to: id, stream: NodeStream.sessions, kind: NodeKind.census, bytes, timeout: 1_000
+      ) { outcome in
+        guard case .reply(let bytes) = outcome else { return done(nil) }
+        var reader: ByteReader = unsafe ByteReader(bytes)
+        guard let open = try? reader.word(), let own = try? reader.word() else { return done(nil) }
+        var census: SessionCensus = SessionCensus()
+        (census.open, census.ofPrincipal) = (Int(open), Int(own))
+        census.page = SessionWire.ids(&reader)
+        done(census)
+      }
+    }
+    if case .started = start { return }
+    done(nil)
+  }
+
+  /// The answer is empty if this node can't give one now.
+  func censusCalled(_ call: IncomingCall, _ message: UnsafeRawBufferPointer) {
+    var reader: ByteReader = unsafe ByteReader(message)
+    var writer: ByteWriter = ByteWriter()
+    if let epoch: UInt64 = try? reader.long(), isSettled(in: epoch),
+      let principal = try? Principal(high: reader.long(), low: reader.long()),
+      let max: UInt16 = try? reader.short()
+    {
+      let census: SessionCensus = ownCensus(
+        Question(principal: principal, after: SessionWire.ids(&reader).first, max: Int(max)))
+      writer.put(UInt32(clamping: census.open))
+      writer.put(UInt32(clamping: census.ofPrincipal))
+      writer.put(raw: SessionWire.ids(census.page))
+    }
+    _ = unsafe writer.withBytes { unsafe node.links.reply(to: call, $0) }
+  }
+}

@@ -1,0 +1,95 @@
+import AloftEngine
+import AloftPostgres
+
+/// A connection to the store with a thread of its own, for a loop that must not wait. It has one
+/// call in flight.
+final class StoreLane: @unchecked Sendable {
+  // @unchecked: the thread uses only `store` and `loop`; all else belongs to the loop.
+  /// Called with each failure, and with nil at the first success after one.
+  var onFailure: ((PostgresError?) -> Void)?
+  private(set) var failure: PostgresError?
+  private(set) var failures: UInt64 = 0
+  private(set) var isBusy: Bool = false
+  private var failingSince: UInt64?
+  private var times: SyncTimes = SyncTimes()
+  private var isClosed: Bool = false
+  private let loop: EventLoop
+  private let store: PostgresStore
+  private let thread: DiskThread
+
+  /// Short, because writes wait for the next attempt after a failover.
+  private static let pauseMaxMs: UInt64 = 250
+
+  init(_ location: StoreLocation, silence: Duration, on loop: EventLoop) throws {
+    self.loop = loop
+    store = try PostgresStore(location, silence: silence)
+    thread = try DiskThread()
+  }
+
+  deinit { thread.end() }
+
+  var health: LogHealth { times.health(now: ClusterNode.now()) }
+
+  /// For how long all calls have failed.
+  var failingMs: UInt64 { failingSince.map { (ClusterNode.now() - $0) / 1_000_000 } ?? 0 }
+
+  /// Runs `body` on the thread until it succeeds, or fails with an error that isn't to be repeated;
+  /// then `done` on the loop, unless the lane was closed.
+  func call<Value: Sendable>(
+    repeating repeats: @escaping @Sendable (PostgresError) -> Bool = { _ in true },
+    _ body: @escaping @Sendable (PostgresStore) throws -> Value,
+    done: @escaping @Sendable (Result<Value, PostgresError>) -> Void
+  ) {
+    precondition(!isBusy, "a call is in flight")
+    isBusy = true
+    times.begin(now: ClusterNode.now())
+    attempt(Call(repeats: repeats, body: body, done: done), pauseMs: 5)
+  }
+
+  private struct Call<Value>: Sendable {
+    let repeats: @Sendable (PostgresError) -> Bool
+    let body: @Sendable (PostgresStore) throws -> Value
+    let done: @Sendable (Result<Value, PostgresError>) -> Void
+  }
+
+  private func attempt<Value: Sendable>(_ call: Call<Value>, pauseMs: UInt64) {
+    if isClosed { return }
+    thread.run { [self] in
+      let result: Result<Value, PostgresError> = Result { try call.body(store) }
+        .mapError(PostgresError.init(wrapping:))
+      loop.executeUnrefused { [self] in finish(call, result, pauseMs: pauseMs) }
+    }
+  }
+
+  private func finish<Value: Sendable>(
+    _ call: Call<Value>, _ result: Result<Value, PostgresError>, pauseMs: UInt64
+  ) {
+    if isClosed { return }
+    if case .failure(let error) = result {
+      (failure, failures, failingSince) = (error, failures + 1, failingSince ?? ClusterNode.now())
+      onFailure?(error)
+      if call.repeats(error) {
+        let again = { [self] in attempt(call, pauseMs: min(2 * pauseMs, Self.pauseMaxMs)) }
+        if loop.startTimer(afterMilliseconds: pauseMs, again) == nil { again() }
+        return
+      }
+    } else if failure != nil {
+      (failure, failingSince) = (nil, nil)
+      onFailure?(nil)
+    }
+    isBusy = false
+    times.end(now: ClusterNode.now())
+    if !isClosed { call.done(result) }
+  }
+
+  /// Abandons the call in flight. `closed` follows on the loop.
+  func close(_ closed: @escaping @Sendable () -> Void) {
+    (isClosed, onFailure) = (true, nil)
+    store.interrupt()
+    thread.run { [store, loop] in
+      store.close()
+      loop.executeUnrefused(closed)
+    }
+    thread.end()
+  }
+}

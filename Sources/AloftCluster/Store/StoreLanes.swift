@@ -1,0 +1,57 @@
+import AloftEngine
+import AloftPostgres
+
+/// A node's three connections to its store. Leases never wait behind sessions, nor writes behind
+/// images.
+final class StoreLanes: @unchecked Sendable {
+  // @unchecked: used on the home loop only.
+  let location: StoreLocation
+  let log: StoreLane
+  let writes: StoreLane
+  let transfers: StoreLane
+  private let loop: EventLoop
+  private var reportedAt: [String: UInt64] = [:]
+  private var open: Int = 3
+  private var onClosed: (() -> Void)?
+
+  private static let reportInterval: UInt64 = 60_000_000_000
+  /// A thread that is connecting can't be interrupted; it ends by itself.
+  private static let closingMs: UInt64 = 500
+
+  init(_ location: StoreLocation, on loop: EventLoop) throws(NodeError) {
+    (self.location, self.loop) = (location, loop)
+    do {
+      log = try StoreLane(location, silence: .seconds(5), on: loop)
+      writes = try StoreLane(location, silence: .seconds(5), on: loop)
+      transfers = try StoreLane(location, silence: .seconds(30), on: loop)
+    } catch {
+      throw NodeError("\(error)")
+    }
+  }
+
+  var all: [StoreLane] { [log, writes, transfers] }
+
+  /// Whether this text hasn't been reported within the last minute; it counts as reported then.
+  func isNews(_ text: String) -> Bool {
+    let now: UInt64 = ClusterNode.now()
+    reportedAt = reportedAt.filter { now < $0.value + Self.reportInterval }
+    guard reportedAt[text] == nil, reportedAt.count < 16 else { return false }
+    reportedAt[text] = now
+    return true
+  }
+
+  func close(_ closed: @escaping () -> Void) {
+    onClosed = closed
+    let timer: TimerID? = loop.startTimer(afterMilliseconds: Self.closingMs) { [self] in
+      onClosed.take()?()
+    }
+    for lane in all {
+      lane.close { [self] in
+        open -= 1
+        guard open == 0, let closed = onClosed.take() else { return }
+        if let timer { loop.cancelTimer(timer) }
+        closed()
+      }
+    }
+  }
+}

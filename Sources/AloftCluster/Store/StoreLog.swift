@@ -1,0 +1,234 @@
+import AloftEngine
+import AloftMembership
+import AloftPostgres
+import AloftSession
+
+/// The log of members and slots in a store; sessions aren't in it.
+///
+/// Every node reads the entries from the store. The leader writes there once for each round of
+/// heartbeats, and then tells the others over the links how far the log goes.
+final class StoreLog: NodeLog, @unchecked Sendable {
+  // @unchecked: used on the home loop only.
+  var onStopped: (() -> Void)?
+  private(set) var endReason: String?
+  private(set) var statistics: RaftLogStatistics = RaftLogStatistics()
+  private(set) var election: StoreElection
+  /// Nil once it has stopped.
+  private var node: ClusterNode?
+  private let lanes: StoreLanes
+  private let holder: UInt64 = UInt64.random(in: 1...UInt64.max)
+  /// As last reported to the node.
+  private var leadership: ClusterSessions.Leadership = ClusterSessions.Leadership()
+  private var waiting: [(entry: [UInt8], token: UInt64)] = []
+  /// The round of heartbeats for which it has written last.
+  private var round: UInt64?
+  private var entriesSinceSnapshot: Int = 0
+  private var snapshot: [UInt8] = []
+  private var isApplying: Bool = false
+
+  private static let snapshotEntries: Int = 64
+  private static let waitingMax: Int = 1_024
+
+  init(_ lanes: StoreLanes, of node: ClusterNode) {
+    (self.lanes, self.node) = (lanes, node)
+    election = StoreElection(
+      heartbeat: UInt64(node.options.timing.heartbeatMilliseconds) * 1_000_000,
+      timeout: UInt64(node.options.timing.raft.electionMilliseconds) * 1_000_000)
+    lanes.log.call(repeating: { !$0.isLasting }, { try $0.prepare() }, done: { self.prepared($0) })
+  }
+
+  private func prepared(_ result: Result<Void, PostgresError>) {
+    guard case .failure(let error) = result else { return advance() }
+    end("the store (\(lanes.location.database)) can't be used: \(error)")
+  }
+
+  private func end(_ reason: String) {
+    endReason = reason
+    node?.ended(reason: reason)
+  }
+
+  func stop() {
+    node = nil
+    lanes.close { [self] in onStopped.take()?() }
+  }
+
+  var health: LogHealth {
+    var health: LogHealth = lanes.writes.health
+    let isLoading: Bool = node?.sessions.partitioned?.partition.absentSlots ?? 0 > 0
+    health.stalledMilliseconds = max(
+      health.stalledMilliseconds, lanes.log.health.stalledMilliseconds,
+      isLoading ? lanes.transfers.failingMs : 0)
+    health.isLowOnSpace = lanes.writes.failure?.isDiskFull == true
+    return health
+  }
+
+  // MARK: Calls
+
+  /// Makes the next call, if one is due; at each tick, too.
+  func advance() {
+    guard let node, !lanes.log.isBusy, !isApplying else { return }
+    var own: StoreLeader = election.leader
+    (own.holder, own.node) = (holder, node.core.identity.id)
+    own.address = node.core.description.address
+    own.peers = node.links.linkedPeers.count { $0.id.rawValue != 0 }
+    if leadership.isSelf { return lead(as: own, node) }
+    switch election.next(isNewcomer: node.core.isNewcomer, peers: own.peers, now: ClusterNode.now())
+    {
+    case .follow: send(LogCall(.follow, by: own), tokens: nil)
+    case .seize(let beats): send(LogCall(.seize(beats: beats), by: own), tokens: nil)
+    case nil: break
+    }
+  }
+
+  private func lead(as own: StoreLeader, _ node: ClusterNode) {
+    guard !waiting.isEmpty || round != node.core.round else { return }
+    round = node.core.round
+    if entriesSinceSnapshot >= Self.snapshotEntries { node.sessions.beginSnapshot(index: own.last) }
+    let call: LogCall = LogCall(.propose(waiting.map(\.entry), snapshot: snapshot), by: own)
+    send(call, tokens: waiting.map(\.token))
+    (waiting, snapshot) = ([], [])
+  }
+
+  /// - Parameter tokens: of the proposed entries; nil if it is no proposal.
+  private func send(_ call: LogCall, tokens: [UInt64]?) {
+    let (began, failures): (UInt64, UInt64) = (ClusterNode.now(), lanes.log.failures)
+    lanes.log.call {
+      try $0.perform(call)
+    } done: { [self] result in
+      guard case .success(let reading) = result, let node else { return }
+      guard continues(reading) else { return endAfterLoss(node) }
+      if lanes.log.failures != failures { election.interrupt() }
+      isApplying = true
+      apply(reading, tokens: tokens, began: began, to: node)
+      isApplying = false
+      advance()
+    }
+  }
+
+  /// Whether the store still has all that this node has read from it.
+  private func continues(_ reading: LogReading) -> Bool {
+    var last: UInt64 = election.leader.last
+    for entry in reading.entries {
+      guard entry.previous ?? last == last else { return false }
+      last = entry.index
+    }
+    return last == reading.leader.last && reading.leader.term >= election.leader.term
+  }
+
+  private func endAfterLoss(_ node: ClusterNode) {
+    let known: UInt64 = node.sessions.knownIndex
+    lanes.log.call {
+      try $0.skipIndexes(beyond: known)
+    } done: { [self] _ in
+      end(
+        "the store has lost changes of the cluster that it had acknowledged, as after the promotion "
+          + "of an asynchronous standby or a restore: start the node again to serve what is left")
+    }
+  }
+
+  private func apply(_ reading: LogReading, tokens: [UInt64]?, began: UInt64, to node: ClusterNode)
+  {
+    let leader: StoreLeader = reading.leader
+    let term: Term = Term(rawValue: leader.term)
+    let isStored: Bool = tokens != nil && leader.term == election.leader.term
+    if leader.term != election.leader.term { node.storeNamed(leaderAt: leader.address) }
+    election.read(leader, began: began, now: ClusterNode.now())
+    node.sessions.owner.voters = reading.isReplicated || node.options.isStoreReplicated ? 3 : 0
+    node.sessions.partitioned?.partition.heard(index: reading.clock)
+    for entry in reading.entries where !node.isStopped {
+      entriesSinceSnapshot += 1
+      unsafe entry.bytes.withUnsafeBytes { bytes in
+        if entry.previous == nil { return unsafe node.restore(index: entry.index, snapshot: bytes) }
+        unsafe node.apply(index: entry.index, term: term, entry: bytes)
+      }
+    }
+    if node.isStopped { return }
+    report(leader.node, term, isSelf: leader.holder == holder)
+    for token in tokens ?? [] {
+      node.proposed(token: token, isStored ? .committed(index: leader.last) : .unknown)
+    }
+    guard leadership.isSelf, !node.isStopped else { return }
+    for peer in node.links.linkedPeers { tell(peer.id, isHeir: false) }
+    // After the entries: a member that they declare dead must get no lease from this call.
+    if isStored { node.handle(.confirmed(since: began)) }
+  }
+
+  private func report(_ id: NodeID, _ term: Term, isSelf: Bool) {
+    let leader: NodeID? = id.rawValue == 0 ? nil : id
+    guard term > leadership.term || term == leadership.term && !isSelf && leader != leadership.id
+    else { return }
+    leadership = ClusterSessions.Leadership(id: leader, term: term, isSelf: isSelf)
+    for proposal in waiting { answer(proposal.token, .notLeader(leader: leader)) }
+    (waiting, round) = ([], nil)
+    node?.leaderChanged(leader: leader, term: term, isSelf: isSelf)
+  }
+
+  // MARK: Requests
+
+  func propose(_ entry: [UInt8], token: UInt64) {
+    guard leadership.isSelf else { return answer(token, .notLeader(leader: leadership.id)) }
+    guard waiting.count < Self.waitingMax else { return answer(token, .busy) }
+    waiting.append((entry, token))
+    if waiting.count == 1 { node?.loop.executeUnrefused { self.advance() } }
+  }
+
+  func propose(_ entry: UnsafeRawBufferPointer, token: UInt64) {
+    propose(unsafe Array(entry), token: token)
+  }
+
+  func propose(essential entry: UnsafeRawBufferPointer, token: UInt64) {
+    unsafe propose(entry, token: token)
+  }
+
+  func barrier(token: UInt64) { propose([], token: token) }
+
+  func change(_ change: LogChange, token: UInt64) {
+    answer(token, .failed("the log in a store has no voters to change"))
+  }
+
+  private func answer(_ token: UInt64, _ outcome: LogOutcome) {
+    node?.loop.executeUnrefused { self.node?.proposed(token: token, outcome) }
+  }
+
+  func giveSnapshot(index: UInt64, _ snapshot: [UInt8]) {
+    (self.snapshot, entriesSinceSnapshot) = (snapshot, 0)
+    statistics.snapshots.made += 1
+    statistics.snapshots.bytes = UInt64(snapshot.count)
+  }
+
+  // MARK: Other nodes
+
+  func transferLeadership(to id: NodeID) { tell(id, isHeir: true) }
+
+  func reach(_ id: NodeID) { tell(id, isHeir: false) }
+
+  func isGone(_ id: NodeID) { election.isGone(id) }
+
+  private func tell(_ id: NodeID, isHeir: Bool) {
+    guard let node, leadership.isSelf, id.rawValue != 0 else { return }
+    let message: [UInt8] = ByteWriter.array(capacity: 25) { writer in
+      writer.put(UInt8(isHeir ? 1 : 0))
+      writer.put(election.leader.term)
+      writer.put(election.leader.last)
+      writer.put(node.sessions.knownIndex)
+    }
+    _ = unsafe message.withUnsafeBytes {
+      unsafe node.links.send(to: id, stream: NodeStream.log, kind: NodeKind.log, $0)
+    }
+  }
+
+  func receive(from id: NodeID, message: UnsafeRawBufferPointer) {
+    var reader: ByteReader = unsafe ByteReader(message)
+    guard let flag: UInt8 = try? reader.byte(), let term: UInt64 = try? reader.long(),
+      let last: UInt64 = try? reader.long(), let index: UInt64 = try? reader.long()
+    else {
+      statistics.messagesRefused += 1
+      return
+    }
+    election.heard(term: term, last: last, isHeir: flag == 1, now: ClusterNode.now())
+    node?.sessions.partitioned?.partition.heard(index: index)
+    // A former leader that can't reach the store learns of its successor only here.
+    if term > leadership.term.rawValue { report(id, Term(rawValue: term), isSelf: false) }
+    advance()
+  }
+}

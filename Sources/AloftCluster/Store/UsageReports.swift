@@ -1,0 +1,73 @@
+import AloftMembership
+import AloftSession
+
+/// Tells the other owners how many sessions this one has, and what its principals use.
+final class UsageReports {
+  private let sessions: ClusterSessions
+  private let usage: ClusterUsage
+  /// By node, the principals that its next report has to name; no entry if it needs none.
+  private var owed: [NodeID: Set<Principal>] = [:]
+  private var reportedSessions: Int = 0
+  private var dueAt: UInt64 = 0
+
+  private static let interval: UInt64 = 100_000_000
+  private static let principalsPerMessage: Int = 2_048
+
+  init(_ sessions: ClusterSessions, _ usage: ClusterUsage) {
+    (self.sessions, self.usage) = (sessions, usage)
+  }
+
+  func linkUp(to node: NodeID) { owed[node] = Set(usage.own.keys) }
+
+  func linkDown(to node: NodeID) {
+    owed[node] = nil
+    usage.forget(node)
+  }
+
+  func tick(now: UInt64) {
+    if now >= dueAt {
+      dueAt = now + Self.interval
+      noteChanges()
+    }
+    for node in Array(owed.keys) { report(to: node) }
+  }
+
+  private func noteChanges() {
+    let changed: [Principal] = usage.takeChanges(in: sessions.store)
+    guard !changed.isEmpty || reportedSessions != sessions.openSessions else { return }
+    reportedSessions = sessions.openSessions
+    for peer in sessions.node.links.linkedPeers where peer.id.rawValue != 0 {
+      owed[peer.id, default: []].formUnion(changed)
+    }
+  }
+
+  private func report(to node: NodeID) {
+    let principals: [Principal] = Array((owed[node] ?? []).prefix(Self.principalsPerMessage))
+    let message: [UInt8] = ByteWriter.array(capacity: 4 + 28 * principals.count) { writer in
+      writer.put(UInt32(clamping: reportedSessions))
+      for principal in principals {
+        let used: PrincipalUsage = usage.own[principal] ?? .zero
+        writer.put(principal.high)
+        writer.put(principal.low)
+        writer.put(UInt32(clamping: used.sessions))
+        writer.put(UInt64(clamping: used.bytes))
+      }
+    }
+    guard sessions.send(message, kind: NodeKind.usage, to: node) != .wouldBlock else { return }
+    owed[node]?.subtract(principals)
+    if owed[node]?.isEmpty == true { owed[node] = nil }
+  }
+
+  func received(_ message: UnsafeRawBufferPointer, from node: NodeID) {
+    var reader: ByteReader = unsafe ByteReader(message)
+    guard node.rawValue != 0, let count: UInt32 = try? reader.word() else { return }
+    usage.set(sessions: Int(count), at: node)
+    while let principal = try? Principal(high: reader.long(), low: reader.long()),
+      let sessions: UInt32 = try? reader.word(), let bytes: UInt64 = try? reader.long()
+    {
+      // No node has that much, and sums of it don't overflow.
+      let used = PrincipalUsage(sessions: Int(sessions), bytes: Int(min(bytes, 1 << 50)))
+      usage.set(used, of: principal, at: node)
+    }
+  }
+}

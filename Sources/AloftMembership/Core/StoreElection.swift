@@ -1,0 +1,88 @@
+/// A store's record of the cluster's leader.
+package struct StoreLeader: Hashable, Sendable {
+  /// 0 before the first leader.
+  package var term: UInt64 = 0
+  /// Grows with each write of a leader.
+  package var beats: UInt64 = 0
+  /// The log's last entry.
+  package var last: UInt64 = 0
+  /// The random number of its process.
+  package var holder: UInt64 = 0
+  /// 0 until it is a member.
+  package var node: NodeID = NodeID(rawValue: 0)
+  /// The number of nodes that it has links with.
+  package var peers: Int = 0
+  package var address: String = ""
+
+  package init() {}
+}
+
+/// When a node that doesn't lead reads the store, and when it takes the lead.
+///
+/// The store allows one leader a term, so a wrong guess costs only time. No clock but the node's
+/// own is used; times are nanoseconds.
+package struct StoreElection {
+  package enum Step: Hashable, Sendable {
+    case follow
+    /// With `beats`, only if the leader hasn't written since.
+    case seize(beats: UInt64?)
+  }
+
+  package private(set) var leader: StoreLeader = StoreLeader()
+  private let heartbeat: UInt64
+  private let timeout: UInt64
+  /// When the last reading ended, and how long it took; nil if there is none to rely on.
+  private var reading: (at: UInt64, took: UInt64)?
+  /// When the leader's beats were first seen to be what they are.
+  private var stillSince: UInt64 = 0
+  /// When the leader last sent a message, or had its first chance to.
+  private var heardAt: UInt64 = 0
+  /// The latest that a leader has told of.
+  private var told: (term: UInt64, last: UInt64) = (0, 0)
+  private var isLeaderGone: Bool = false
+  private var isHeir: Bool = false
+
+  /// A node that hears the leader reads only to show that it reaches the store.
+  private static let idleInterval: UInt64 = 1_000_000_000
+
+  package init(heartbeat: UInt64, timeout: UInt64) {
+    (self.heartbeat, self.timeout) = (heartbeat, timeout)
+  }
+
+  package mutating func read(_ found: StoreLeader, began: UInt64, now: UInt64) {
+    if reading == nil || found.term != leader.term { heardAt = now }
+    if found.term != leader.term { (isLeaderGone, isHeir) = (false, false) }
+    if reading == nil || found.beats != leader.beats { stillSince = now }
+    (leader, reading) = (found, (now, now - began))
+  }
+
+  /// The store was out of reach, probably for the leader, too.
+  package mutating func interrupt() { reading = nil }
+
+  /// A leader has sent a message; with `isHeir`, that this node should replace it.
+  package mutating func heard(term: UInt64, last: UInt64, isHeir: Bool, now: UInt64) {
+    guard term >= leader.term else { return }
+    (told, heardAt, isLeaderGone) = ((term, last), now, false)
+    if isHeir, term == leader.term { self.isHeir = true }
+  }
+
+  /// That node's process seems to have ended.
+  package mutating func isGone(_ node: NodeID) { if node == leader.node { isLeaderGone = true } }
+
+  /// What is due. A newcomer gives the members the time to take the lead first.
+  /// - Parameter peers: the number of nodes that this one has links with.
+  package mutating func next(isNewcomer: Bool, peers: Int, now: UInt64) -> Step? {
+    guard let reading else { return .follow }
+    if leader.term == 0 || isHeir { return .seize(beats: nil) }
+    let patience: UInt64 = isNewcomer ? 5 * timeout : isLeaderGone ? 2 * heartbeat : timeout
+    if reading.at >= stillSince + patience + 3 * reading.took { return .seize(beats: leader.beats) }
+    // The leader reaches the store, but fewer nodes than this one.
+    if !isNewcomer, reading.at >= heardAt + 3 * timeout, peers > leader.peers {
+      return .seize(beats: nil)
+    }
+    let hears: Bool = !isNewcomer && !isLeaderGone && now < heardAt + 4 * heartbeat
+    let isBehind: Bool = told.term > leader.term || told.last > leader.last
+    told = (0, 0)
+    return isBehind || now >= reading.at + (hears ? Self.idleInterval : heartbeat) ? .follow : nil
+  }
+}

@@ -1,0 +1,70 @@
+import Glibc
+
+/// A connection string of libpq, as a URL or as keywords, checked. Its description has no secret.
+package struct ConnectionString: Sendable, CustomStringConvertible {
+  /// What is passed to libpq.
+  let options: [String: String]
+  package let description: String
+  private let allowsPlaintext: Bool
+
+  /// Unless the string or the environment has them. A primary that vanishes without closing its
+  /// connections is given up after three seconds.
+  private static let defaults: [String: String] = [
+    "connect_timeout": "2", "fallback_application_name": "aloft", "keepalives_idle": "1",
+    "keepalives_interval": "1", "tcp_user_timeout": "3000",
+  ]
+
+  /// - Parameter allowsPlaintext: whether other machines may be reached without encryption.
+  package init(_ text: String, allowsPlaintext: Bool) throws(PostgresError) {
+    let library: LibPQ = try unsafe LibPQ.shared.get()
+    // libpq's own message quotes the string.
+    guard !text.isEmpty, !text.utf8.contains(0), !Self.hasUnescapedPassword(text),
+      let given: [String: String] = unsafe library.take(options: library.conninfoParse(text, nil))
+    else {
+      throw PostgresError(
+        "the store must be a connection string of libpq, postgresql://USER@HOST:PORT/DATABASE or "
+          + "`host=... dbname=...`, with parameters that libpq knows. In a URL's password, write "
+          + "@ / % as %40 %2F %25. The given one isn't shown, because it may contain a password",
+        isLasting: true)
+    }
+    let inherited: [String: String] = unsafe library.take(options: library.conndefaults()) ?? [:]
+    var options: [String: String] = Self.defaults.filter { inherited[$0.key] == nil }
+    options.merge(given) { $1 }
+    options["target_session_attrs"] = "read-write"
+    options["client_encoding"] = "UTF8"
+    (self.options, self.allowsPlaintext) = (options, allowsPlaintext)
+    // What a service has is known only when libpq connects.
+    let isService: Bool = given["service"] != nil
+    let all: [String: String] = isService ? given : inherited.merging(given) { $1 }
+    description = ["service", "host", "hostaddr", "port", "dbname", "user"]
+      .compactMap { key in all[key].map { "\(key)=\($0)" } }.joined(separator: " ")
+    if !isService { try checkEncryption(all) }
+  }
+
+  /// libpq would take the rest of such a password for a host or a database, and print it.
+  private static func hasUnescapedPassword(_ text: String) -> Bool {
+    guard let scheme: String = ["postgresql://", "postgres://"].first(where: text.hasPrefix) else {
+      return false
+    }
+    let rest: Substring = text.dropFirst(scheme.count).drop { $0 != "@" && $0 != "/" }
+    return rest.dropFirst().prefix { $0 != "?" }.contains("@")
+  }
+
+  func checkEncryption(_ options: [String: String]) throws(PostgresError) {
+    let mode: String = options["sslmode"] ?? "prefer"
+    let hosts: [Substring] = (options["hostaddr"] ?? options["host"] ?? "").split(separator: ",")
+    guard !allowsPlaintext, ["disable", "allow", "prefer"].contains(mode),
+      let host: Substring = hosts.first(where: { !Self.isLocal(String($0)) })
+    else { return }
+    throw PostgresError(
+      "sslmode=\(mode) allows plain text to the store at \(host): add sslmode=verify-full to the "
+        + "connection string, or allow that with the option plaintext-off-loopback",
+      isLasting: true)
+  }
+
+  private static func isLocal(_ host: String) -> Bool {
+    var address: in_addr = in_addr()
+    if unsafe inet_pton(AF_INET, host, &address) == 1 { return host.hasPrefix("127.") }
+    return ["localhost", "::1"].contains(host) || host.hasPrefix("/") || host.hasPrefix("@")
+  }
+}

@@ -1,0 +1,82 @@
+import AloftMembership
+package import AloftSession
+
+extension PostgresStore: SessionJournal {
+  /// Of images in one statement; a message has at most 1 GB.
+  private static var statementBytes: Int { 16 << 20 }
+
+  package func open(_ stream: StreamOpening) throws -> JournalOutcome {
+    try write(
+      "open_stream",
+      [
+        .bigint(stream.id), .bigint(stream.epoch.rawValue), .bits(stream.slots.bytes),
+        .bigint(stream.former?.stream ?? 0), .bigint(stream.former?.number ?? 0),
+      ])
+  }
+
+  package func append(_ entry: [UInt8], after position: StreamPosition) throws -> JournalOutcome {
+    try write("append", [.bigint(position.stream), .bigint(position.number), .bytes(entry)])
+  }
+
+  package func load(_ slots: SlotSet, _ take: (JournalRow) -> Bool) throws {
+    try call("load_slots", [.bits(slots.bytes)], columns: 3) { row in
+      guard let slot: UInt16 = UInt16(exactly: row[0].number) else {
+        return take(.entry(index: row[1].number, row[2].bytes))
+      }
+      return take(.image(Slot(rawValue: slot), index: row[1].number, row[2].bytes))
+    }
+  }
+
+  package func checkpoint(
+    _ images: [SlotImage], at position: StreamPosition
+  ) throws -> JournalOutcome {
+    let batches: [[SlotImage]] = Self.batches(images)
+    func storeAll() throws -> JournalOutcome {
+      for batch in batches
+      where try write("store_images", position.values + Self.values(batch)) == .lost {
+        return .lost
+      }
+      return .stored(index: position.index)
+    }
+    return batches.count == 1 ? try storeAll() : try connection.transaction("", storeAll)
+  }
+
+  package func trim(
+    _ slots: SlotSet, at position: StreamPosition, isWhole: Bool
+  ) throws -> JournalOutcome {
+    try write("trim_journal", position.values + [.bits(slots.bytes), .boolean(isWhole)])
+  }
+
+  private func write(_ function: String, _ arguments: [PostgresValue]) throws -> JournalOutcome {
+    switch try call(function, arguments) {
+    case 0: .refused
+    case .max: .lost
+    case let index: .stored(index: index)
+    }
+  }
+
+  static func batches(_ images: [SlotImage]) -> [[SlotImage]] {
+    var batches: [[SlotImage]] = []
+    var bytes: Int = statementBytes
+    for image in images {
+      if bytes >= statementBytes {
+        batches.append([])
+        bytes = 0
+      }
+      batches[batches.count - 1].append(image)
+      bytes += image.bytes.count
+    }
+    return batches
+  }
+
+  static func values(_ images: [SlotImage]) -> [PostgresValue] {
+    [
+      .bigints(images.map { Int($0.slot.rawValue) }), .bigints(images.map(\.part)),
+      .byteStrings(images.map(\.bytes)),
+    ]
+  }
+}
+
+extension StreamPosition {
+  fileprivate var values: [PostgresValue] { [.bigint(stream), .bigint(number), .bigint(index)] }
+}

@@ -1,0 +1,73 @@
+package import AloftMembership
+
+/// A call on the log of members and slots. Each returns what the caller hasn't read yet, and may be
+/// repeated.
+package struct LogCall: Sendable {
+  package enum Intent: Sendable {
+    case follow
+    /// Takes the lead; with `beats`, only if the leader hasn't written since it had that many.
+    case seize(beats: UInt64?)
+    /// As the leader. The snapshot is as of `last`, or empty.
+    case propose([[UInt8]], snapshot: [UInt8])
+  }
+
+  let intent: Intent
+  /// The caller, with the term and the last entry that it knows.
+  let caller: StoreLeader
+
+  package init(_ intent: Intent, by caller: StoreLeader) {
+    (self.intent, self.caller) = (intent, caller)
+  }
+}
+
+/// The response to a ``LogCall``. Its term and entries survive a failover.
+package struct LogReading: Sendable {
+  package struct Entry: Sendable {
+    package let index: UInt64
+    /// Nil for a snapshot.
+    package let previous: UInt64?
+    package let bytes: [UInt8]
+  }
+
+  package var leader: StoreLeader = StoreLeader()
+  /// Whether commits wait for a standby's disk.
+  package var isReplicated: Bool = false
+  /// For the leader, an index below those of all later writes.
+  package var clock: UInt64 = 0
+  package var entries: [Entry] = []
+}
+
+extension PostgresStore {
+  package func perform(_ request: LogCall) throws -> LogReading {
+    let caller: StoreLeader = request.caller
+    let known: [PostgresValue] = [caller.holder, caller.term, caller.last].map { .bigint($0) }
+    let own: [PostgresValue] = known + [.bigint(caller.node.rawValue), .bigint(caller.peers)]
+    switch request.intent {
+    case .follow: return try read("follow", known)
+    case .seize(let beats):
+      return try read("seize", own + [.text(caller.address), .bigint(beats ?? .max)])
+    case .propose(let entries, let snapshot):
+      return try read("propose", own + [.byteStrings(entries), .bytes(snapshot)])
+    }
+  }
+
+  private func read(_ function: String, _ arguments: [PostgresValue]) throws -> LogReading {
+    var reading: LogReading = LogReading()
+    try call(function, arguments, columns: 12) { row in
+      reading.leader.term = row[0].number
+      reading.leader.beats = row[1].number
+      reading.leader.last = row[2].number
+      reading.leader.holder = row[3].number
+      reading.leader.node = NodeID(rawValue: UInt8(truncatingIfNeeded: row[4].number))
+      reading.leader.peers = Int(truncatingIfNeeded: row[5].number)
+      reading.leader.address = row[6].text
+      (reading.isReplicated, reading.clock) = (row[7].number != 0, row[8].number)
+      guard row[9].number != 0 else { return true }
+      let previous: UInt64? = row[10].number == .max ? nil : row[10].number
+      reading.entries.append(
+        LogReading.Entry(index: row[9].number, previous: previous, bytes: row[11].bytes))
+      return true
+    }
+    return reading
+  }
+}

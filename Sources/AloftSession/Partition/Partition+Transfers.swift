@@ -1,0 +1,145 @@
+internal import AloftMembership
+
+/// Slots on their way into memory and out of it.
+extension Partition {
+  /// Limits for the work in one call: about a millisecond.
+  private static var stepBytes: Int { 512 << 10 }
+  private static var stepSessions: Int { 4_096 }
+  private static var failurePause: UInt64 { 100_000_000 }
+  private static var memoryPause: UInt64 { 5_000_000_000 }
+
+  /// Nil while one is in flight, or none is due.
+  package func nextTransfer(now: UInt64) -> JournalCall? {
+    noteChanges()
+    hasWork = false
+    guard transfer == nil, now >= transferAt, !needsStream, !isLost else { return nil }
+    if case .open = write { return nil }
+    if var handover: Pass = handovers.first {
+      transfer = advance(&handover, at: handover.position, isWhole: false)
+      handovers[0] = handover
+    } else if !garbage.isEmpty {
+      evictSome()
+    } else if let stream {
+      transfer = nextLoad(stream, now: now) ?? nextCheckpoint(stream, now: now)
+    }
+    return transfer
+  }
+
+  /// - Parameter outcome: nil if it has failed.
+  package func finishTransfer(_ outcome: JournalOutcome?, now: UInt64) {
+    noteChanges()
+    owner.now = now
+    if outcome == .lost { isLost = true }
+    let hasFailed: Bool = outcome == nil || outcome == .lost
+    if hasFailed { transferAt = now + Self.failurePause }
+    switch transfer.take() {
+    case .load: if hasFailed { dropLoad() } else { finishLoad() }
+    case .checkpoint(let images, _):
+      guard hasFailed else { return }
+      for image in images { dirty.insert(image.slot) }
+      (pass, passAt) = (nil, now)
+      // Successors do without.
+      garbage += handovers.flatMap(\.slots.slots)
+      handovers = []
+    case .trim(_, _, isWhole: true): if !hasFailed { pass = nil }
+    case .trim: if !handovers.isEmpty { garbage += handovers.removeFirst().slots.slots }
+    default: preconditionFailure("no transfer is in flight")
+    }
+  }
+
+  private func evictSome() {
+    var work: Int = 0
+    while work < Self.stepSessions, let slot: Slot = garbage.popLast() {
+      dirty.remove(slot)
+      work += 1 + owner.store.evict(slot)
+    }
+    hasWork = true
+  }
+
+  // MARK: Loads
+
+  /// A former owner that lives confirms a change when it has stored the slots' images.
+  private func nextLoad(_ stream: Stream, now: UInt64) -> JournalCall? {
+    guard absentSlots > 0, now >= loadAt,
+      owner.slots.wait(now: now, own: owner.identity.incarnation) != nil
+    else { return nil }
+    let absent: [Slot] = stream.slots.subtracting(owner.slots.loaded).slots
+    let slots: SlotSet = SlotSet(absent.prefix(loadSlotsMax))
+    loader = SlotLoader(slots)
+    return .load(slots)
+  }
+
+  /// Takes a row of the load in flight. Returns false if the rest isn't wanted.
+  package func take(_ row: JournalRow, now: UInt64) -> Bool {
+    noteChanges()
+    guard let count: Int = loader?.slots.count, let stream else { return false }
+    if case .image = row, row.index > stream.openedAt {
+      // A later owner has stored it, and this node will hear of that.
+      return postponeLoad(until: now + Self.failurePause)
+    }
+    do {
+      // This stream has nothing of those slots yet, and later ones aren't this owner's business.
+      if row.index < stream.openedAt { try loader?.take(row, into: owner.store) }
+    } catch {
+      troubles.add(.unreadable(index: row.index))
+      return postponeLoad(until: .max)
+    }
+    // Without snapshots, the memory for which the limit is made has room for three times as much.
+    if owner.store.count <= owner.limits.sessionsMax,
+      owner.store.countedBytes / 3 <= owner.limits.memoryBytesMax
+    {
+      return true
+    }
+    loadSlotsMax = max(1, count / 2)
+    if count == 1 { troubles.add(.full(slots: absentSlots)) }
+    return postponeLoad(until: count == 1 ? now + Self.memoryPause : now)
+  }
+
+  private func postponeLoad(until time: UInt64) -> Bool {
+    dropLoad()
+    loadAt = time
+    return false
+  }
+
+  func dropLoad() { garbage += loader.take()?.slots.slots ?? [] }
+
+  private func finishLoad() {
+    guard let loader: SlotLoader = loader.take() else { return }
+    for slot in loader.slots.slots { owner.slots.loaded.insert(slot) }
+    for slot in loader.journaled.slots { dirty.insert(slot) }
+    loadSlotsMax = min(Slot.count, 2 * loadSlotsMax)
+    passAt = owner.now + Self.passDelay
+    owner.settleSlots()
+  }
+
+  // MARK: Images
+
+  /// One byte of images is written for two of the journal.
+  private func nextCheckpoint(_ stream: Stream, now: UInt64) -> JournalCall? {
+    if now >= passAt || journalBytes >= max(journalBytesMin, 2 * owner.store.countedBytes),
+      pass == nil
+    {
+      (passAt, journalBytes) = (.max, 0)
+      pass = Pass(slots: owner.slots.loaded, position: stream.position, rest: dirty.slots)
+    }
+    guard var current: Pass = pass.take() else { return nil }
+    defer { pass = current }
+    return advance(&current, at: stream.position, isWhole: true)
+  }
+
+  /// - Parameter position: up to which the slots in memory have their operations.
+  private func advance(_ pass: inout Pass, at position: StreamPosition, isWhole: Bool)
+    -> JournalCall?
+  {
+    var images: [SlotImage] = []
+    var bytes: Int = 0
+    while bytes < Self.stepBytes, let slot: Slot = pass.rest.popLast() {
+      guard dirty.remove(slot) else { continue }
+      let parts: [SlotImage] = owner.store.image(of: slot)
+      bytes = parts.reduce(bytes) { $0 + 64 + $1.bytes.count }
+      images += parts
+    }
+    if images.isEmpty { return .trim(pass.slots, at: pass.position, isWhole: isWhole) }
+    return .checkpoint(images, at: position)
+  }
+}

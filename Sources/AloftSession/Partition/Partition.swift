@@ -1,0 +1,172 @@
+internal import AloftAtomics
+internal import AloftMembership
+
+/// Keeps the slots of one owner in a ``SessionJournal``, and only those in its memory.
+///
+/// Events in, calls out, on two lanes with one call in flight each. *Writes* open streams and
+/// append entries; each is repeated until it has an outcome. *Transfers* load slots and store
+/// images, and may fail. A new slot is opened, loaded and served, in that order.
+package final class Partition {
+  /// What its node has to report or act on.
+  package enum Trouble: Hashable, Sendable {
+    /// The journal has lost entries. All slots are given up: the node needs a new incarnation.
+    case lost
+    /// This number of slots waits for memory.
+    case full(slots: Int)
+    /// A row is damaged, or of a later version.
+    case unreadable(index: UInt64)
+  }
+
+  struct Stream {
+    let slots: SlotSet
+    let openedAt: UInt64
+    var position: StreamPosition
+  }
+
+  /// Images that are stored, after which the journal is trimmed up to `position`.
+  struct Pass {
+    let slots: SlotSet
+    let position: StreamPosition
+    /// Those that haven't been looked at yet.
+    var rest: [Slot]
+  }
+
+  package let usage: ClusterUsage = ClusterUsage()
+  /// The journal may always have this number of bytes before images are stored.
+  package var journalBytesMin: Int = 4 << 20
+  /// The greatest index that the journal is known to have given out.
+  package private(set) var knownIndex: UInt64 = 0
+  /// Whether `nextTransfer` has paused in its work, and wants to be called again soon.
+  package internal(set) var hasWork: Bool = false
+
+  let owner: SessionOwner
+  var stream: Stream?
+  /// The stream is sealed, or has other slots than the owner.
+  private(set) var needsStream: Bool = false
+  private(set) var write: JournalCall?
+  private var refusedEpoch: Epoch?
+  private var random: SplitMix64
+  var isLost: Bool = false
+  var troubles: Drain<Trouble> = Drain()
+
+  var transfer: JournalCall?
+  var transferAt: UInt64 = 0
+  /// Slots in memory that differ from their images.
+  var dirty: SlotSet = SlotSet()
+  /// Of the entries since the last pass began.
+  var journalBytes: Int = 0
+  var pass: Pass?
+  /// When a pass is due, whatever the size of the journal.
+  var passAt: UInt64 = .max
+  /// Passes over slots that have gone to others, so that those needn't read this journal.
+  var handovers: [Pass] = []
+  /// Slots that have to leave memory.
+  var garbage: [Slot] = []
+  var loader: SlotLoader?
+  var loadAt: UInt64 = 0
+  var loadSlotsMax: Int = Slot.count
+
+  /// What an entry costs a successor beside its bytes.
+  private static let entryOverheadBytes: Int = 512
+  /// The time from a new stream to the first pass: its owner has other work at first.
+  static let passDelay: UInt64 = 1_000_000_000
+
+  /// The owner must have no slots yet.
+  package init(_ owner: SessionOwner, seed: UInt64) {
+    self.owner = owner
+    random = SplitMix64(seed: seed)
+    owner.slots.isPartitioned = true
+    owner.store.usage = usage
+  }
+
+  package func nextTrouble() -> Trouble? { troubles.next() }
+
+  package func heard(index: UInt64) { knownIndex = max(knownIndex, index) }
+
+  package func heard(version: UInt64) { heard(index: version >> SessionStore.versionShift) }
+
+  /// Whether slots that it has lost are still being stored.
+  package var isHandingOver: Bool { !owner.slots.released.isEmpty || !handovers.isEmpty }
+
+  /// Whether its memory has exactly the slots that it owns.
+  package var isSettled: Bool { !owner.slots.isWaiting && !isHandingOver && garbage.isEmpty }
+
+  /// The number of slots that it owns, and doesn't have in memory.
+  package var absentSlots: Int { max(0, (stream?.slots.count ?? 0) - owner.slots.loaded.count) }
+
+  // MARK: Writes
+
+  /// Nil while one is in flight, or there is nothing to write.
+  package func nextWrite(now: UInt64) -> JournalCall? {
+    guard write == nil else { return nil }
+    owner.now = now
+    if isLost { for slot in owner.slots.owned { owner.slots.lose(slot) } }
+    noteChanges()
+    releaseSlots()
+    if isLost { reset() }
+    if needsStream {
+      guard refusedEpoch != owner.epoch else { return nil }
+      needsStream = false
+      write = .open(
+        StreamOpening(
+          id: random.next() | 1, epoch: owner.epoch, slots: SlotSet(owner.slots.owned),
+          former: stream?.position))
+    } else if let position: StreamPosition = stream?.position, let entry = owner.firstEntry {
+      write = .append(entry, after: position)
+    }
+    return write
+  }
+
+  package func finishWrite(_ outcome: JournalOutcome, now: UInt64) {
+    owner.now = now
+    switch (write.take(), outcome) {
+    case (.open(let opening), .stored(let index)):
+      heard(index: index)
+      let position: StreamPosition = StreamPosition(stream: opening.id, number: 0, index: index)
+      stream = Stream(slots: opening.slots, openedAt: index, position: position)
+      if opening.slots.isEmpty { stream = nil }
+      (passAt, loadAt, loadSlotsMax) = (now + Self.passDelay, 0, Slot.count)
+    case (.open(let opening), .refused): (needsStream, refusedEpoch) = (true, opening.epoch)
+    case (.open, .lost): isLost = true
+    case (.append(let entry, _), .stored(let index)):
+      heard(index: index)
+      stream?.position.number += 1
+      stream?.position.index = index
+      journalBytes += entry.count + Self.entryOverheadBytes
+      owner.firstEntryStored(at: index, changed: &dirty)
+    case (.append, .refused): leaveStream()
+    case (.append, .lost):
+      owner.dropFirst(as: .uncertain)
+      isLost = true
+    default: preconditionFailure("no write is in flight")
+    }
+  }
+
+  func noteChanges() {
+    guard owner.slots.haveChanged else { return }
+    owner.slots.haveChanged = false
+    leaveStream()
+  }
+
+  private func leaveStream() {
+    needsStream = true
+    pass = nil
+    dropLoad()
+  }
+
+  /// Only while no entry is in flight: one with operations on these slots may yet be stored.
+  private func releaseSlots() {
+    guard !owner.slots.released.isEmpty, let stream else { return }
+    let slots: SlotSet = owner.slots.released
+    owner.slots.released = SlotSet()
+    owner.dropOperations(on: slots)
+    handovers.append(Pass(slots: slots, position: stream.position, rest: slots.slots))
+  }
+
+  /// Memory is ahead of the journal, so nothing of it may be stored.
+  private func reset() {
+    garbage += handovers.flatMap(\.slots.slots)
+    (handovers, stream, needsStream, isLost) = ([], nil, false, false)
+    troubles.add(.lost)
+  }
+}

@@ -1,0 +1,84 @@
+package import AloftMembership
+
+/// What an owner does differently when a ``Partition`` stores its entries.
+extension SessionOwner {
+  /// The oldest entry without a result.
+  var firstEntry: [UInt8]? {
+    if entries.isEmpty { closeEntry() }
+    return entries.first?.bytes
+  }
+
+  /// Applies that entry, and adds its slots to `changed`. The journal was the fence.
+  func firstEntryStored(at index: UInt64, changed: inout SlotSet) {
+    let entry: OwnEntry = entries.removeFirst()
+    var position: Int = 0
+    try? SessionEntry.forEachOperation(in: entry.bytes, index: index) { view, version in
+      changed.insert(Slot(rawValue: view.head.id.place))
+      operationApplied(
+        entry.operations[position], view.head.id, store.perform(view, version: version))
+      position += 1
+    }
+    precondition(position == entry.operations.count, "an own entry is malformed")
+  }
+
+  /// Refuses the operations on these slots; the others keep their order. None may be in flight.
+  func dropOperations(on lost: SlotSet) {
+    closeEntry()
+    let waiting: [OwnEntry] = entries
+    entries = []
+    for entry in waiting {
+      var operations: ArraySlice<PendingOperation> = entry.operations[...]
+      var offset: Int = SessionEntryHeader.byteCount
+      try? SessionEntry.forEachOperation(in: entry.bytes, index: 0) { view, _ in
+        let operation: PendingOperation = operations.removeFirst()
+        let range: Range<Int> = offset..<offset + Int(operation.bytes)
+        offset = range.upperBound
+        if lost.contains(Slot(rawValue: view.head.id.place)) {
+          return operationApplied(operation, view.head.id, Evaluation(SessionOutcome(.moved)))
+        }
+        if building.count == 0 { beginEntry() }
+        building.put(raw: Array(entry.bytes[range]))
+        buildingOperations.append(operation)
+      }
+      closeEntry()
+    }
+  }
+
+  /// Takes the slots' owners from a snapshot of the log, which has no sessions.
+  func restoreFence(from other: SessionStore) {
+    for slot in slots.owned {
+      let number: Int = Int(slot.rawValue)
+      if store.fence.since[number] != other.fence.since[number] { slots.lose(slot) }
+    }
+    (store.fence, store.appliedIndex, isFenceNew) = (other.fence, other.appliedIndex, true)
+  }
+
+  /// Notes the other nodes that wait for the events or the end of a session.
+  func wakeAttached(_ evaluation: Evaluation, _ id: SessionID) {
+    guard evaluation.effect == .published || evaluation.effect == .closed else { return }
+    var next: UInt32 = store.records[evaluation.number].attachment
+    while next != 0 {
+      let node: NodeID = NodeID(rawValue: store.attachments[next].node)
+      if node != identity.id { wakes[node, default: []].insert(id) }
+      next = store.attachments[next].next
+    }
+  }
+
+  /// Passes the sessions that each node has to be told of; they are kept unless `send` returns
+  /// true.
+  package func sendWakes(atATime: Int, _ send: (NodeID, [SessionID]) -> Bool) {
+    if wakes.isEmpty { return }
+    for (node, ids) in wakes {
+      var rest: ArraySlice<SessionID> = ArraySlice(ids)
+      while !rest.isEmpty, send(node, Array(rest.prefix(atATime))) {
+        rest = rest.dropFirst(atATime)
+      }
+      wakes[node] = rest.isEmpty ? nil : Set(rest)
+    }
+  }
+
+  /// No node has served for a while, so clients were sent away: they get the time to return.
+  package func resumed(now: UInt64) {
+    takenOverAt = Array(repeating: now / 1_000_000, count: Slot.count)
+  }
+}
