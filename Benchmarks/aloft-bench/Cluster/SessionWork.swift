@@ -80,7 +80,7 @@ final class SessionWork: NodePart, @unchecked Sendable {
       let members = status?.members.filter { $0.state == .up } ?? []
       let isSettled = members.allSatisfy { $0.slots > 0 || $0.weight == 0 }
       if status?.isAccepting == true, isSettled,
-        members.filter(\.isVoter).count >= min(3, owners),
+        RoleNode.store != nil || members.filter(\.isVoter).count >= min(3, owners),
         members.filter({ $0.slots > 0 }).count == owners
       {
         return "settled"

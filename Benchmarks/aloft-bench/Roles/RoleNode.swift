@@ -45,6 +45,8 @@ struct RoleNode: ParsableCommand {
   var certificateKey = ""
 
   static let key = Array("the bench's own cluster key".utf8)
+  /// With a connection string, each cluster is a schema there, named after its folder.
+  static let store: String? = ProcessInfo.processInfo.environment["ALOFT_BENCH_STORE"]
 
   func run() throws {
     var runtimeOptions = Runtime.Options(eventLoops: loops, connectionsMax: connections)
@@ -71,7 +73,13 @@ struct RoleNode: ParsableCommand {
     guard let engine = NodeOptions.LogEngine(rawValue: logEngine) else {
       throw BenchError("--log-engine wants libraft or aloft")
     }
-    options.logEngine = engine
+    if let store: String = Self.store {
+      (options.store, options.data, options.seeds) = (store, "", [])
+      options.cluster = URL(fileURLWithPath: data).deletingLastPathComponent().lastPathComponent
+      options.isStoreReplicated = true
+    } else {
+      options.logEngine = engine
+    }
     options.snapshotEntries = snapshotEntries
     options.weight = weight
     if standby { options.role = .standby }
