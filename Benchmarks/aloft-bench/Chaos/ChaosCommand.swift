@@ -34,6 +34,8 @@ struct ChaosCommand: ParsableCommand {
   @Option(help: "Of sessions and recovery: what keeps the nodes' logs, libraft or aloft.")
   var logEngine = NodeOptions.LogEngine.standard.rawValue
 
+  @Flag(help: "Of sessions: keep the cluster in PostgreSQL, and harm that in place of disks.")
+  var store: Bool = false
   @Option(help: "Of sessions: only this kind of fault; may be repeated.")
   var only: [ChaosFault] = []
   @Option(help: "Of sessions: where script/chaos has put the programs of Benchmarks/faults.")
@@ -67,6 +69,7 @@ struct ChaosCommand: ParsableCommand {
     var chaos = SessionChaos(
       machine, engine: logEngine, sessions: sessions, operations: operations, faults: faults)
     if !only.isEmpty { chaos.wanted = only }
+    chaos.hasStore = store
     chaos.tools = tools
     chaos.program = former.isEmpty ? nil : former
     return try chaos.run(&random)

@@ -21,6 +21,23 @@ enum ChaosFault: String, CaseIterable {
   case throttled = "all stopped for 80 of each 100 ms"
   case rolledBack = "directory of one rolled back"
   case replaced = "one replaced, with an empty disk"
+  case databaseCrash = "kill -9 of the database"
+  case databasePause = "SIGSTOP of the database"
+  case standbyAway = "kill -9 of the standby"
+  case failover = "failover, after cancelled waits for the standby"
+  case terminated = "connections to the database terminated"
+  case lateStatements = "statements of one delayed"
+  case storeless = "one cut off from the database"
+  case storelessLeader = "the leader cut off from the database"
+
+  var needsStore: Bool {
+    [
+      .databaseCrash, .databasePause, .standbyAway, .failover, .terminated, .lateStatements,
+      .storeless, .storelessLeader,
+    ].contains(self)
+  }
+
+  var needsDisk: Bool { [.disk, .hung, .hungLeader, .slow, .rolledBack, .replaced].contains(self) }
 
   var needsNetwork: Bool {
     [.lone, .apart, .halves, .deaf, .rejected, .rejectedLeader, .far].contains(self)
@@ -34,8 +51,8 @@ enum ChaosFault: String, CaseIterable {
     switch self {
     case .all: 0.025...0.3
     case .rejected, .rejectedLeader: 0.5...2
-    case .hung, .hungLeader: 0.5...8
-    case .slow, .far, .throttled: 1...4
+    case .hung, .hungLeader, .databasePause, .lateStatements, .storeless: 0.5...8
+    case .slow, .far, .throttled, .storelessLeader: 1...4
     default: 0.1...1.2
     }
   }

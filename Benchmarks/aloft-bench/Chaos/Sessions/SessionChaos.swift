@@ -16,6 +16,8 @@ struct SessionChaos {
   var tools: String?
   /// What the nodes run, if it isn't this very program.
   var program: String?
+  /// Whether the cluster is in PostgreSQL.
+  var hasStore: Bool = false
 
   /// Of one kind of fault.
   private struct Tally {
@@ -77,6 +79,10 @@ struct SessionChaos {
   mutating func run(_ random: inout SeededRandom) throws -> [String] {
     let isRoot = geteuid() == 0
     let network = isRoot ? try? ChaosNetwork(SessionChaosCluster.size + 1) : nil
+    wanted = wanted.filter { [hasStore] in hasStore ? !$0.needsDisk : !$0.needsStore }
+    guard !wanted.isEmpty else {
+      throw BenchError("faults of the database need --store, and those of disks exclude it")
+    }
     let kinds = wanted.filter {
       (network != nil || !$0.needsNetwork) && (isRoot || $0 != .disk)
         && (tools != nil || !$0.needsTools)
@@ -86,9 +92,10 @@ struct SessionChaos {
       print("left out: \(kind.rawValue)")
     }
     let cluster = try SessionChaosCluster(
-      machine, network: network, disks: isRoot,
+      machine, network: network, disks: isRoot && !hasStore,
       options: ["--log-engine", engine, "--snapshot-entries", "500"], program: program,
-      tools: tools)
+      tools: tools,
+      database: hasStore ? ChaosDatabase(nodes: SessionChaosCluster.size + 1) : nil)
     _ = try cluster.client.order("history \(sessions) \(max(1, sessions / 10)) 64", "going")
     let drawn: [ChaosFault] = ChaosFault.draw(faults, of: kinds, &random)
     var broken: [String] = []
@@ -154,7 +161,8 @@ struct SessionChaos {
   ) throws {
     let nodes = Array((0..<SessionChaosCluster.size).shuffled(using: &random))
     let pause = Double.random(in: kind.seconds, using: &random)
-    let losesLeader: Bool = Bool.random(using: &random) && [.slow, .far].contains(kind)
+    let losesLeader: Bool =
+      Bool.random(using: &random) && [.slow, .far, .failover, .terminated].contains(kind)
     var harms = [try SessionHarm(cluster, kind, nodes)]
     if kind == .two { harms.append(try SessionHarm(cluster, kind, Array(nodes[1...]))) }
     if losesLeader { harms.append(try SessionHarm(cluster, .killLeader, nodes)) }
@@ -164,10 +172,10 @@ struct SessionChaos {
     try harms[0].begin()
     let before = try Account(try cluster.client.order("progress", "progress"))
     _ = try cluster.client.order("read-count", "read")
-    harms[0].hold(seconds: pause)
+    try harms[0].hold(seconds: pause)
     for harm in harms.dropFirst() {
       try harm.begin()
-      harm.hold(seconds: pause)
+      try harm.hold(seconds: pause)
     }
     var tally: Tally = tallies[kind] ?? Tally()
     tally.directReads += Int(try cluster.client.order("read-count", "read")[1]) ?? 0

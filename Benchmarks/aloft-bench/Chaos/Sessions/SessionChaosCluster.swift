@@ -9,6 +9,7 @@ final class SessionChaosCluster {
   private let tools: String?
   private var slowDisks: [SlowDisk] = []
   let network: ChaosNetwork?
+  let database: ChaosDatabase?
   private let options: [String]
   /// What each node runs, where it isn't this very program.
   private var programs: [String?]
@@ -31,8 +32,9 @@ final class SessionChaosCluster {
   ///   - tools: the folder with the programs that make disks and the network slow.
   init(
     _ machine: Machine, network: ChaosNetwork?, disks: Bool, options: [String] = [],
-    program: String? = nil, tools: String? = nil
+    program: String? = nil, tools: String? = nil, database: ChaosDatabase? = nil
   ) throws {
+    self.database = database
     self.tools = tools
     self.machine = machine
     self.network = network
@@ -83,7 +85,8 @@ final class SessionChaosCluster {
       options += ["--listen", nodes[index].address]
     }
     if index == Self.size { options += ["--standby", "--weight", "0"] }
-    let disk: [String] = index < slowDisks.count ? slowDisks[index].prefix : []
+    let disk: [String] =
+      database?.prefix(index) ?? (index < slowDisks.count ? slowDisks[index].prefix : [])
     return try NodeProcess(
       .aloft, index: index, machine: machine, data: data.path,
       seed: seeds.isEmpty ? nil : seeds.joined(separator: ","), cpu: nil, options: options,
@@ -184,6 +187,7 @@ final class SessionChaosCluster {
       } catch {
         // Its disk was full, or it was harmed before it had begun.
         complaints[index] = "\(error)"
+        if database != nil { print("n\(index) is started again: \(error)") }
         try restart(index)
         return false
       }

@@ -18,10 +18,13 @@ final class SessionHarm {
     self.order = order
     places =
       switch fault {
-      case .killLeader, .disk, .rejectedLeader, .hungLeader: [try cluster.leader() ?? order[0]]
+      case .killLeader, .disk, .rejectedLeader, .hungLeader, .storelessLeader:
+        [try cluster.leader() ?? order[0]]
       case .halves: Array(order[0...1])
       case .all, .slow, .far, .throttled: order
-      case .kill, .stop, .lone, .apart, .deaf, .two, .rejected, .hung, .rolledBack, .replaced:
+      case .kill, .stop, .lone, .apart, .deaf, .two, .rejected, .hung, .rolledBack, .replaced,
+        .databaseCrash, .databasePause, .standbyAway, .failover, .terminated, .lateStatements,
+        .storeless:
         [order[0]]
       }
   }
@@ -71,11 +74,21 @@ final class SessionHarm {
     case .replaced:
       try cluster.waitForVoters()
       signal(SIGKILL)
+    case .databaseCrash, .databasePause, .standbyAway, .failover, .terminated, .lateStatements,
+      .storeless, .storelessLeader:
+      try cluster.database?.begin(fault, node: places[0])
     }
   }
 
   /// Lets it last.
-  func hold(seconds: Double) {
+  func hold(seconds: Double) throws {
+    if fault.needsStore {
+      for _ in 0...Int(seconds * 10) {
+        try cluster.database?.disturb(fault)
+        Thread.sleep(forTimeInterval: 0.1)
+      }
+      return
+    }
     guard fault == .throttled else { return Thread.sleep(forTimeInterval: seconds) }
     // Out of step: each runs for 20 ms while the others are stopped.
     signal(SIGSTOP)
@@ -123,6 +136,9 @@ final class SessionHarm {
       try rollBack(places[0])
       try cluster.replace(places[0])
     case .replaced: try cluster.replace(places[0])
+    case .databaseCrash, .databasePause, .standbyAway, .failover, .terminated, .lateStatements,
+      .storeless, .storelessLeader:
+      try cluster.database?.end(fault, node: places[0])
     }
   }
 }
