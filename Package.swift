@@ -233,17 +233,23 @@ let modules: [Target] = [
   module("AloftDistributed", ["Aloft", "AloftNode"]),
   // `Codable` values as JSON. Nothing else depends on these, for they load Foundation.
   module("AloftJSON", ["Aloft"]),
-  module("AloftMCP", ["Aloft", "AloftAtomics", "AloftHTTP", "AloftHTTPCodec"]),
+  // The tool server. The C libraries link the core alone, which is free of Foundation.
+  .target(
+    name: "AloftMCPCore", dependencies: ["Aloft", "AloftAtomics", "AloftHTTP", "AloftHTTPCodec"],
+    path: "Sources/AloftMCP", exclude: ["Foundation"], swiftSettings: strict),
+  .target(
+    name: "AloftMCP", dependencies: ["AloftMCPCore"], path: "Sources/AloftMCP/Foundation",
+    swiftSettings: strict),
   // The same server on a cluster, whose nodes take each other's tasks over.
-  module("AloftNodeMCP", ["AloftAtomics", "AloftMCP", "AloftNode"]),
+  module("AloftNodeMCP", ["AloftAtomics", "AloftMCPCore", "AloftNode"]),
   module("AloftNodeJSON", ["Aloft", "AloftJSON", "AloftNode", "AloftSessionClient"]),
   module(
     "AloftMCPC",
-    ["Aloft", "AloftAtomics", "AloftC", "AloftEngine", "AloftHTTP", "AloftMCP", "CAloft"]),
+    ["Aloft", "AloftAtomics", "AloftC", "AloftEngine", "AloftHTTP", "AloftMCPCore", "CAloft"]),
   module(
     "AloftNodeMCPC",
     [
-      "Aloft", "AloftC", "AloftMCP", "AloftMCPC", "AloftNode", "AloftNodeC", "AloftNodeMCP",
+      "Aloft", "AloftC", "AloftMCPC", "AloftMCPCore", "AloftNode", "AloftNodeC", "AloftNodeMCP",
       "CAloft",
     ]),
   // A node as a program of its own, and questions to it.
@@ -316,7 +322,7 @@ let probes: [Target] = [
   // What the official conformance suite of tool servers wants to be served.
   .executableTarget(
     name: "example-fixture", dependencies: ["Aloft", "AloftHTTP", "AloftMCP"],
-    path: "Tests/Support/example-fixture", swiftSettings: strict),
+    path: "Tests/Support/example-fixture", packageAccess: false, swiftSettings: strict),
   cModule("ModelFibers", in: "Tests/ModelFibers"),
   // Threads, locked state, seeded random numbers and free ports, for tests of all modules.
   .target(
@@ -464,7 +470,7 @@ let package = Package(
     // need Foundation.
     .library(name: "AloftJSON", targets: ["AloftJSON"]),
     .library(name: "AloftMCP", targets: ["AloftMCP"]),
-    .library(name: "AloftNodeMCP", targets: ["AloftNodeMCP"]),
+    .library(name: "AloftNodeMCP", targets: ["AloftNodeMCP", "AloftMCP"]),
     .library(name: "AloftNodeJSON", targets: ["AloftNodeJSON"]),
     .library(name: "AloftC", type: .dynamic, targets: ["AloftC"]),
     // All of AloftC and encryption; and with what a node needs, too. A program links one of the
@@ -507,5 +513,7 @@ if let targets = Context.environment["ALOFT_TARGETS"] {
     ).subtracting(needed)
   }
   package.targets.removeAll { !needed.contains($0.name) }
-  package.products.removeAll { !needed.contains($0.name) }
+  package.products.removeAll {
+    !needed.isSuperset(of: ($0 as? Product.Library)?.targets ?? [$0.name])
+  }
 }

@@ -35,6 +35,7 @@ public final class HTTPBody: AsyncSequence, @unchecked Sendable {
   // @unchecked: what changes is touched on the connection's event loop alone. The body of requests
   // that have none is shared, and never changes.
   private let exchange: HTTPExchange?
+  private let deferred: DeferredBody?
   private var buffer: [UInt8] = []
   private var hasEnded: Bool
   private var hasFailed = false
@@ -43,7 +44,8 @@ public final class HTTPBody: AsyncSequence, @unchecked Sendable {
 
   private static let bufferedMax = 64 << 10
 
-  init(_ exchange: HTTPExchange?) {
+  init(_ exchange: HTTPExchange?, _ deferred: DeferredBody? = nil) {
+    self.deferred = deferred
     self.exchange = exchange
     hasEnded = exchange == nil
   }
@@ -65,7 +67,7 @@ public final class HTTPBody: AsyncSequence, @unchecked Sendable {
 
   /// All of it, if it has arrived and needs no waiting, as most short ones.
   package func takeWhole(upTo max: Int) -> [UInt8]? {
-    guard let exchange else { return [] }
+    guard let exchange else { return deferred == nil ? [] : nil }
     guard exchange.eventLoop.isCurrent, hasEnded, buffer.count <= max, !Task.isCancelled else {
       return nil
     }
@@ -92,7 +94,7 @@ public final class HTTPBody: AsyncSequence, @unchecked Sendable {
   }
 
   private func next() async throws -> [UInt8]? {
-    guard let exchange else { return nil }
+    guard let exchange else { return try await deferred?.next() }
     // The request's task runs on the loop, and mostly behind the arrival of a short body.
     if exchange.eventLoop.isCurrent, !Task.isCancelled {
       if !buffer.isEmpty { return takeBuffer(exchange) }
@@ -107,7 +109,9 @@ public final class HTTPBody: AsyncSequence, @unchecked Sendable {
 
   /// Any thread: whether nothing can follow this request on its connection. The client may have
   /// gone, which shows only once something is written to it.
-  package var isLastRequest: Bool { isLast.load(ordering: .relaxed) }
+  package var isLastRequest: Bool {
+    deferred?.original?.isLastRequest ?? isLast.load(ordering: .relaxed)
+  }
 
   // MARK: On the loop
 

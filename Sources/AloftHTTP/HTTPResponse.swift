@@ -173,15 +173,20 @@ package protocol HTTPPushedBody: AnyObject, Sendable {
   func draining(_ exchange: HTTPExchange)
   /// Nobody is there any more.
   func closed()
+  /// In place of all these, on any thread, where the connection is another server's.
+  func write(to write: ([UInt8]) async throws -> Void) async throws
 }
 
 /// Where the body of a stream goes.
 public struct HTTPBodyWriter: Sendable {
-  let exchange: HTTPExchange
+  let exchange: HTTPExchange?
+  /// In place of an exchange.
+  var sink: (@Sendable ([UInt8]) async throws -> Void)?
 
   /// Writes a part, suspending while the client is slow.
   /// - Throws: `HTTPConnectionClosed` when nobody is there any more; `CancellationError`.
   public func write(_ bytes: [UInt8]) async throws {
+    guard let exchange else { return try await sink?(bytes) ?? () }
     let loop = exchange.eventLoop
     while true {
       try Task.checkCancellation()

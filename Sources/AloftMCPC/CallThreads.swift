@@ -1,5 +1,5 @@
 internal import AloftAtomics
-internal import AloftMCP
+internal import AloftMCPCore
 internal import Glibc
 internal import Synchronization
 

@@ -1,6 +1,6 @@
 internal import AloftC
 internal import AloftEngine
-internal import AloftMCP
+internal import AloftMCPCore
 public import CAloft
 
 // `aloft_mcp.h` is the manual of all of these.

@@ -1,6 +1,6 @@
 internal import AloftC
 internal import AloftEngine
-internal import AloftMCP
+internal import AloftMCPCore
 internal import CAloft
 internal import Synchronization
 

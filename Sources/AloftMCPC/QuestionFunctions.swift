@@ -1,7 +1,7 @@
 internal import AloftAtomics
 internal import AloftC
 internal import AloftEngine
-internal import AloftMCP
+internal import AloftMCPCore
 public import CAloft
 
 // `aloft_mcp.h` is the manual.

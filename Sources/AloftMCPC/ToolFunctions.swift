@@ -1,6 +1,6 @@
 internal import AloftC
 internal import AloftEngine
-internal import AloftMCP
+internal import AloftMCPCore
 public import CAloft
 
 // `aloft_mcp.h` is the manual of all of these.
@@ -23,7 +23,7 @@ public func aloft_tools_create(
     let instructions = unsafe try text(given.instructions, "instructions")
     var http = ToolServer.HTTPOptions()
     if flags != 0 { http.sessions = ToolServer.SessionOptions() }
-    let server = ToolServer(name, version: version, instructions: instructions)
+    let server = ToolServer(named: name, version: version, instructions: instructions)
     let handle = ToolsHandle(server, http, threadsMax: threads == 0 ? 64 : Int(threads))
     unsafe tools.pointee = handle.handOut()
   }

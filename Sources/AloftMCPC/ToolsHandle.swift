@@ -2,7 +2,7 @@ internal import Aloft
 internal import AloftC
 package import AloftEngine
 internal import AloftHTTP
-package import AloftMCP
+package import AloftMCPCore
 internal import CAloft
 internal import Synchronization
 

@@ -1,4 +1,4 @@
-internal import AloftMCP
+internal import AloftMCPCore
 
 /// The session of a client with a handshake, as the cluster keeps it: the messages by which any
 /// process can go on with it.

@@ -1,4 +1,4 @@
-package import AloftMCP
+package import AloftMCPCore
 package import AloftNode
 
 /// Keeps the sessions of clients with a handshake as sessions of a cluster.

@@ -1,4 +1,4 @@
-internal import AloftMCP
+internal import AloftMCPCore
 internal import AloftNode
 
 extension ClusterTasks: TaskKeeper {

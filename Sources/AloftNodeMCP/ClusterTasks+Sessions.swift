@@ -1,4 +1,4 @@
-internal import AloftMCP
+internal import AloftMCPCore
 internal import AloftNode
 
 /// Sessions of clients with a handshake. Their calls that last are tasks, whose events become the

@@ -1,5 +1,5 @@
 internal import AloftAtomics
-internal import AloftMCP
+internal import AloftMCPCore
 
 /// A task as its session's state keeps it: JSON, which later versions may add members to.
 struct TaskRecord: Sendable {

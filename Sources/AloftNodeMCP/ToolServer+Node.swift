@@ -1,4 +1,4 @@
-public import AloftMCP
+public import AloftMCPCore
 public import AloftNode
 
 extension ToolServer {

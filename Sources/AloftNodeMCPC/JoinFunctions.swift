@@ -1,6 +1,6 @@
 internal import Aloft
 internal import AloftC
-internal import AloftMCP
+internal import AloftMCPCore
 internal import AloftMCPC
 internal import AloftNode
 internal import AloftNodeC

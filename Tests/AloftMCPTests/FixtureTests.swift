@@ -1,7 +1,8 @@
 // The server that the conformance suite asks: each of its tools, resources and prompts answers as
 // its description says, to clients with a handshake and without one.
 import Aloft
-@testable import AloftMCP
+import AloftMCP
+@testable import AloftMCPCore
 import Foundation
 import TestSupport
 import Testing

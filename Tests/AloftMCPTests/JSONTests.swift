@@ -1,5 +1,6 @@
 // JSON is read as RFC 8259 has it, and what is written is read back the same.
-@testable import AloftMCP
+import AloftMCP
+@testable import AloftMCPCore
 import TestSupport
 import Testing
 

@@ -1,5 +1,6 @@
 // What clients hand back is what the server gave them, if it has a key.
-@testable import AloftMCP
+import AloftMCP
+@testable import AloftMCPCore
 import Testing
 
 @Suite struct RequestStateTests {

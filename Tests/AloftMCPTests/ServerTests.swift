@@ -1,5 +1,6 @@
 // Clients of both kinds, with a handshake and without, find and use what a server offers.
-@testable import AloftMCP
+import AloftMCP
+@testable import AloftMCPCore
 import Synchronization
 import Testing
 

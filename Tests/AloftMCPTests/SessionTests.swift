@@ -5,7 +5,8 @@ import Synchronization
 import Testing
 import ToolWeb
 
-@testable import AloftMCP
+import AloftMCP
+@testable import AloftMCPCore
 
 @Suite(.timeLimit(.minutes(2))) struct SessionTests {
   private func makeServer(_ gate: Gate = Gate()) -> ToolServer {

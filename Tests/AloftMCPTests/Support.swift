@@ -1,4 +1,5 @@
-@testable import AloftMCP
+import AloftMCP
+@testable import AloftMCPCore
 import Synchronization
 import TestSupport
 import Testing

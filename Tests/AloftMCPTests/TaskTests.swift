@@ -1,5 +1,6 @@
 // A call that is a task goes on without its client, which asks for its state from anywhere.
-@testable import AloftMCP
+import AloftMCP
+@testable import AloftMCPCore
 import TestSupport
 import Testing
 

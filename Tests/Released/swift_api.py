@@ -137,6 +137,9 @@ def serves(now, was):
 
 # Modules
 
+# Those that users know by the name of the module that exports them.
+PARTS = {"AloftMCPCore": "AloftMCP"}
+
 
 class API:
     """All that is public in some modules."""
@@ -162,7 +165,8 @@ class API:
         }
         for module, parts in graphs.items():
             symbols = [symbol for graph in parts for symbol in graph["symbols"]]
-            self.read(module, symbols, [r for graph in parts for r in graph["relationships"]])
+            relations = [r for graph in parts for r in graph["relationships"]]
+            self.read(PARTS.get(module, module), symbols, relations)
 
     def read(self, module, symbols, relations):
         required = {r["source"] for r in relations if r["kind"] == "requirementOf"}
@@ -232,6 +236,7 @@ def exported(checkout, module):
 
 def built_api(built, checkout, work):
     modules = [path.name for path in checkout.glob("Sources/Aloft*") if path.name[-1] != "C"]
+    modules += list(PARTS)
     modules = [name for name in modules if (built / f"Modules/{name}.swiftmodule").exists()]
     return API(modules, search_flags(built, checkout, work), work)
 

@@ -24,9 +24,21 @@ struct ImportTests {
     "AloftPostgres", "AloftText", "ArgumentParser", "CAloft",
   ])
 
+  private static let toolsForC: Set<String> = system.union([
+    "Aloft", "AloftAtomics", "AloftC", "AloftEngine", "AloftHTTP", "AloftMCPCore", "CAloft",
+  ])
+
+  /// What Swift programs get on top of the tool server's core, by folder.
+  private static let toolExtras: [String: Set<String>] = [
+    "AloftMCP/Foundation": ["AloftMCPCore", "FoundationEssentials", "Synchronization"],
+    "AloftMCPHTTPTypes": ["AloftHTTP", "AloftMCP", "HTTPTypes"],
+    "AloftMCPTelemetry": ["AloftMCP", "Logging", "Metrics", "Tracing"],
+  ]
+
   /// Tools on a cluster, for C.
   private static let clusterTools: Set<String> = [
-    "Aloft", "AloftC", "AloftMCP", "AloftMCPC", "AloftNode", "AloftNodeC", "AloftNodeMCP", "CAloft",
+    "Aloft", "AloftC", "AloftMCPC", "AloftMCPCore", "AloftNode", "AloftNodeC", "AloftNodeMCP",
+    "CAloft",
   ]
 
   /// Nil for a module without a floor.
@@ -50,7 +62,8 @@ struct ImportTests {
     case "AloftPostgres": system.union(["AloftMembership", "AloftSession"])
     case "AloftCluster":
       belowWings.union(system).union([
-        "AloftCertificates", "AloftPostgres", "AloftText", "AloftTLSSession", "CAloftFiles", "CAloftRaft",
+        "AloftCertificates", "AloftPostgres", "AloftText", "AloftTLSSession", "CAloftFiles",
+        "CAloftRaft",
         "COpenSSL",
       ])
     case "Aloft": belowWings.union(wings).union(system)
@@ -73,7 +86,7 @@ struct ImportTests {
       ["Aloft", "AloftFigures", "Logging", "Metrics", "ServiceLifecycle"]
     // Dispatch for the threads that tools run on.
     case "AloftMCP": system.union(http).union(["AloftAtomics", "Dispatch"])
-    case "AloftNodeMCP": system.union(["AloftAtomics", "AloftMCP", "AloftNode"])
+    case "AloftNodeMCP": system.union(["AloftAtomics", "AloftMCPCore", "AloftNode"])
     case "aloft-mcp": gateway
     // Foundation's coders are allowed in these alone, which nothing else imports.
     case "AloftJSON": ["Aloft", "FoundationEssentials"]
@@ -92,7 +105,7 @@ struct ImportTests {
     // CUV for the type alone: an application hands us its own `uv_loop_t`.
     case "AloftC": belowWings.union(wings).union(system).union(http).union(["CAloft", "CUV"])
     case "AloftTLSC": ["Aloft", "AloftC", "AloftEngine", "AloftTLS", "CAloft"]
-    case "AloftMCPC": tools.union(["AloftAtomics", "AloftC", "AloftEngine", "CAloft"])
+    case "AloftMCPC": toolsForC
     case "AloftNodeMCPC": clusterTools
     case "AloftDistributed": ["Aloft", "AloftNode", "Distributed", "Synchronization"]
     case "AloftNodeC":
@@ -104,7 +117,8 @@ struct ImportTests {
   static func forbidden(_ file: TextFile) -> [Offence] {
     let folders = file.path.split(separator: "/")
     guard folders.count > 2, folders[0] == "Sources" else { return [] }
-    guard let allowed = allowed(folders[1]) else {
+    let folder: String = folders.dropFirst().dropLast().joined(separator: "/")
+    guard let allowed = toolExtras[folder] ?? allowed(folders[1]) else {
       return [file.offence(line: 0, "\(folders[1]) has no floor; give it one in ImportTests")]
     }
     return file.lines.indices.compactMap { index in

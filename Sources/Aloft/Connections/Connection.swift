@@ -16,6 +16,9 @@ public struct Connection: Hashable, Sendable {
   @inline(__always)
   package init(_ id: ConnectionID) { self.id = id }
 
+  /// One that was never open.
+  package static let closed: Connection = Connection(ConnectionID(rawValue: .max))
+
   /// The 64 bits of the handle: node 8, loop 8, slot 20, generation 28.
   public var rawValue: UInt64 { id.rawValue }
 

@@ -7,11 +7,14 @@
 ///   @ToolArgument("Only orders since this day, as 2026-12-31") var since: String?
 /// }
 /// ```
+/// Its type is an ``ArgumentValue`` or `Decodable`.
 @propertyWrapper
-public struct Argument<Value: ArgumentValue>: Decodable, Sendable {
+public struct Argument<Value: Sendable>: Decodable, Sendable {
   @usableFromInline enum Content: Sendable {
-    case declared(about: String, fallback: Value?)
+    case declared(about: String, fallback: Value?, ArgumentRules<Value>)
     case given(Value)
+    /// See `KeyProbe`.
+    case probed(key: String)
   }
 
   // Tools' modules compile what follows for the types that they use: each call makes all arguments
@@ -19,19 +22,21 @@ public struct Argument<Value: ArgumentValue>: Decodable, Sendable {
   @usableFromInline let content: Content
 
   /// An argument that each call must have.
-  @inlinable public init(_ about: String) { content = .declared(about: about, fallback: nil) }
+  @inlinable public init(_ about: String) where Value: ArgumentValue {
+    content = .declared(about: about, fallback: nil, ArgumentRules([]))
+  }
 
   /// An argument that has a value when a call leaves it out.
-  @inlinable public init(wrappedValue: Value, _ about: String) {
-    content = .declared(about: about, fallback: wrappedValue)
+  @inlinable public init(wrappedValue: Value, _ about: String) where Value: ArgumentValue {
+    content = .declared(about: about, fallback: wrappedValue, ArgumentRules([]))
   }
 
   /// An argument that is nil when a call leaves it out.
-  @inlinable public init(_ about: String) where Value: ExpressibleByNilLiteral {
-    content = .declared(about: about, fallback: .some(nil))
+  @inlinable public init(_ about: String) where Value: ArgumentValue & ExpressibleByNilLiteral {
+    content = .declared(about: about, fallback: .some(nil), ArgumentRules([]))
   }
 
-  private init(given: Value) { content = .given(given) }
+  init(content: Content) { self.content = content }
 
   // The usual types have code of their own, because looking a type up at run time takes longer than
   // reading a value.
@@ -46,21 +51,34 @@ public struct Argument<Value: ArgumentValue>: Decodable, Sendable {
   @inline(never)
   private static func read(_ decoder: any Decoder) throws -> Argument {
     guard let call = ArgumentDecoder.of(decoder) else {
+      if let probe = decoder as? KeyProbe { return Argument(content: .probed(key: probe.key)) }
       throw ArgumentError("can be read from the call of a tool alone")
     }
     guard let declaration = call.declaration as? Declaration<Value> else {
       throw ArgumentError("is declared as another type")
     }
-    return Argument(given: try declaration.read(call.value))
+    do { return Argument(content: .given(try declaration.read(call.value))) } catch {
+      call.note(error)
+      throw error
+    }
   }
 
   /// The value of a call, or the one that stands for none.
   @inlinable public var wrappedValue: Value {
     switch content {
     case .given(let value): return value
-    case .declared(_, let fallback?): return fallback
-    case .declared: fatalError("an argument has a value during the call of its tool alone")
+    case .declared(_, let fallback?, _): return fallback
+    case .declared, .probed: return sample
     }
+  }
+
+  /// For an `init(from:)` that looks at its values while a schema is made.
+  @usableFromInline var sample: Value {
+    guard probedKey != nil || SchemaDefinitions.isActive,
+      let sample = Shape.of(Value.self).sample ?? enumerationCases(of: Value.self)?.first,
+      let value = sample as? Value
+    else { fatalError("an argument has a value during the call of its tool alone") }
+    return value
   }
 }
 
@@ -72,24 +90,62 @@ protocol DeclaredArgument: AnyObject, Sendable {
   var about: String { get }
   var isRequired: Bool { get }
   var schema: JSON { get }
+  /// Whether its default has to be evaluated for each call.
+  var mayVary: Bool { get }
   /// Throws if the value of a call doesn't fit; nil: it was left out.
   func check(_ value: JSONText?) throws(ArgumentError)
 }
 
 /// What a property says of an argument.
-final class Declaration<Value: ArgumentValue>: DeclaredArgument {
+final class Declaration<Value: Sendable>: DeclaredArgument {
   let about: String
   /// What stands for an argument that was left out; nil if none may be.
   private let fallback: Value?
+  private let rules: ArgumentRules<Value>
+  private let reading: ArgumentReading<Value>
+  /// Of its constraints.
+  private let validator: SchemaValidator?
 
-  init(about: String, fallback: Value?) {
+  /// - Parameter earlier: of the same property, whose patterns needn't be compiled again.
+  init(about: String, fallback: Value?, _ rules: ArgumentRules<Value>, like earlier: Declaration?) {
     self.about = about
     self.fallback = fallback
+    self.rules = rules
+    reading = earlier?.reading ?? rules.reading
+    if earlier != nil || rules.constraints.isEmpty {
+      validator = earlier?.validator
+    } else {
+      let keywords: JSON = JSON.object([]).setting(rules.constraints.flatMap(\.keywords))
+      do { validator = try SchemaValidator(keywords) } catch {
+        fatalError("the argument \"\(about)\": \(error)")
+      }
+    }
+  }
+
+  convenience init(about: String, fallback: Value?) where Value: ArgumentValue {
+    self.init(about: about, fallback: fallback, ArgumentRules([]), like: nil)
   }
 
   var isRequired: Bool { fallback == nil }
 
-  var schema: JSON { Value.schema.adding([(name: "description", value: .string(about))]) }
+  private var hasDefault: Bool { fallback.map { ($0 as? any AnyOptional)?.isNil != true } ?? false }
+  var mayVary: Bool { reading.mayVary && hasDefault }
+
+  var schema: JSON {
+    let own: JSON = reading.schema()
+    var more: [(name: String, value: JSON)] = [(name: "description", value: .string(about))]
+    // A time or an id is mostly made for the call.
+    let isVolatile: Bool = [#""format":"date-time""#, #""format":"uuid""#].contains {
+      own.text.firstRange(of: $0) != nil
+    }
+    // A type may be encoded in another form than it is read in.
+    if hasDefault, !isVolatile, let fallback, let json = Shape.json(of: fallback),
+      let text = try? JSONScanner.check(json.bytes), (try? reading.read(text)) != nil
+    {
+      more.append((name: "default", value: json))
+    }
+    return own.setting(more + rules.constraints.flatMap(\.keywords))
+  }
 
   func check(_ value: JSONText?) throws(ArgumentError) { _ = try read(value) }
 
@@ -97,7 +153,11 @@ final class Declaration<Value: ArgumentValue>: DeclaredArgument {
   @inline(__always)
   func read(_ value: JSONText?) throws(ArgumentError) -> Value {
     if let value {
-      do { return try Value(argument: value) } catch {
+      do {
+        let read: Value = try reading.read(value)
+        try validator?.check(value)
+        return read
+      } catch {
         // Many callers write null for what they leave out.
         guard value.kind == .null, fallback != nil else { throw error }
       }
@@ -108,13 +168,17 @@ final class Declaration<Value: ArgumentValue>: DeclaredArgument {
 }
 
 extension Argument: ArgumentProperty {
-  var declaration: (any DeclaredArgument)? {
-    guard case .declared(let about, let fallback) = content else { return nil }
-    return Declaration(about: about, fallback: fallback)
+  func declaration(like earlier: (any DeclaredArgument)?) -> (any DeclaredArgument)? {
+    guard case .declared(let about, let fallback, let rules) = content else { return nil }
+    return Declaration(
+      about: about, fallback: fallback, rules, like: earlier as? Declaration<Value>)
   }
+
+  var probedKey: String? { if case .probed(let key) = content { key } else { nil } }
 }
 
 /// A property that is an argument.
 protocol ArgumentProperty {
-  var declaration: (any DeclaredArgument)? { get }
+  func declaration(like earlier: (any DeclaredArgument)?) -> (any DeclaredArgument)?
+  var probedKey: String? { get }
 }

@@ -11,6 +11,8 @@ final class ArgumentDecoder: Decoder {
   private let given: [Range<Int>?]
   /// The argument that is being read.
   private var place = -1
+  /// Why an argument was refused, by its name.
+  private(set) var faults: [String: ArgumentError] = [:]
 
   var codingPath: [any CodingKey] { [] }
   var userInfo: [CodingUserInfoKey: Any] { [:] }
@@ -27,6 +29,8 @@ final class ArgumentDecoder: Decoder {
     // The same as a cast, which takes longer than all else that is done for an argument.
     return unsafe withUnsafePointer(to: decoder) { unsafe UnsafeRawPointer($0).load(as: self) }
   }
+
+  func note(_ fault: ArgumentError) { faults[arguments.all[place].name] = fault }
 
   var declaration: any DeclaredArgument { arguments.all[place].argument }
 

@@ -70,14 +70,21 @@ package struct ArgumentList: Sendable {
 
   /// Throws if the arguments of a call don't fit. The error names all that is wrong, so that a
   /// model can mend it in one step.
-  package func check(_ object: JSONText) throws(ArgumentError) {
+  /// - Parameter known: faults that have been found. To look for them again would double the time
+  ///   with each level of a recursive type.
+  package func check(
+    _ object: JSONText, known: [String: ArgumentError] = [:]
+  ) throws(ArgumentError) {
     guard object.kind == .object else { throw ArgumentError(expected: "an object", got: object) }
     var given = object.members
     var faults: [String] = []
     for (name, argument) in all {
       let places = given.indices.filter { given[$0].name == name }
       if places.count > 1 { faults.append("'\(name)' is given \(places.count) times") }
-      do { try argument.check(places.first.map { given[$0].value }) } catch {
+      do throws(ArgumentError) {
+        if let fault = known[name] { throw fault }
+        try argument.check(places.first.map { given[$0].value })
+      } catch {
         faults.append("'\(name)' \(error)" + (places.isEmpty ? ": \(argument.about)" : ""))
       }
       given.removeAll { $0.name == name }
@@ -101,6 +108,7 @@ private final class ChosenArgument: DeclaredArgument {
   let about: String
   let isRequired: Bool
   private let choices: [String]
+  var mayVary: Bool { false }
 
   init(about: String, isRequired: Bool, choices: [String]) {
     self.about = about

@@ -1,3 +1,5 @@
+internal import Synchronization
+
 /// What a tool is called with: a structure whose properties are all ``Argument``s. The schema that
 /// clients see comes from their types, and a call is checked against it before the tool runs.
 ///
@@ -12,38 +14,57 @@ public struct NoArguments: ToolArguments {
 }
 
 extension ToolArguments {
-  public static var schema: JSON { Signature(Self.self).schema }
+  public static var schema: JSON {
+    SchemaDefinitions.schema(of: Self.self) { Signature(Self.self).arguments.schema }
+  }
 
   public init(argument: JSONText) throws(ArgumentError) {
-    self = try Signature(Self.self).read(argument)
+    self = try Signature(Self.self, isForOneCall: true).read(argument)
   }
 }
+
+/// The first list of each type, for its names and its compiled patterns.
+private let knownLists: Mutex<[ObjectIdentifier: ArgumentList]> = Mutex([:])
 
 /// The arguments of a type by their names. A tool makes it once.
 struct Signature<Arguments: ToolArguments>: Sendable {
   let arguments: ArgumentList
+  private let mayVary: Bool
 
-  init(_: Arguments.Type) {
-    arguments = ArgumentList(
-      Mirror(reflecting: Arguments()).children.map { child in
-        guard let argument = (child.value as? any ArgumentProperty)?.declaration else {
+  /// - Parameter isForOneCall: its defaults are fresh, and the rest is taken from an earlier one.
+  init(_ type: Arguments.Type, isForOneCall: Bool = false) {
+    let earlier: ArgumentList? =
+      isForOneCall ? knownLists.withLock { $0[ObjectIdentifier(type)] } : nil
+    let children: [Mirror.Child] = Array(Mirror(reflecting: Arguments()).children)
+    // A wrapped property is stored under its name with an underscore before it.
+    let names: [String] =
+      earlier?.all.map(\.name)
+      ?? KeyProbe.keys(of: type, children.map { String(($0.label ?? "").dropFirst()) })
+    let list: ArgumentList = ArgumentList(
+      children.enumerated().map { index, child in
+        let property = child.value as? any ArgumentProperty
+        guard let argument = property?.declaration(like: earlier?.all[index].argument) else {
           fatalError("\(Arguments.self): declare '\(child.label ?? "")' with @Argument")
         }
-        // A wrapped property is stored under its name with an underscore before it.
-        return (String((child.label ?? "").dropFirst()), argument)
+        return (names[index], argument)
       })
+    if earlier == nil { knownLists.withLock { $0[ObjectIdentifier(type)] = list } }
+    arguments = list
+    mayVary = !isForOneCall && list.all.contains { $0.argument.mayVary }
   }
-
-  var schema: JSON { arguments.schema }
 
   /// Reads the arguments of a call.
   func read(_ object: JSONText) throws(ArgumentError) -> Arguments {
+    if mayVary { return try Signature(Arguments.self, isForOneCall: true).read(object) }
+    var used: ArgumentDecoder?
     do {
-      return try Arguments(from: ArgumentDecoder(arguments, object))
+      let decoder = try ArgumentDecoder(arguments, object)
+      used = decoder
+      return try Arguments(from: decoder)
     } catch {
       // The first fault may not be the only one, and a model is told of all.
-      try arguments.check(object)
-      throw ArgumentError("\(error)")
+      try arguments.check(object, known: used?.faults ?? [:])
+      throw ArgumentError(errorText(error))
     }
   }
 }

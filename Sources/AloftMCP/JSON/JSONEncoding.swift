@@ -1,7 +1,8 @@
 extension JSON {
-  /// The JSON of any value: what its `encode(to:)` says.
+  /// The JSON of any value: what its `encode(to:)` says, with dates in ISO 8601, `Data` in base64,
+  /// a `URL` as a string and a `Decimal` as a number.
   public init(_ value: some Encodable) throws {
-    self = try Self.encode(value, [])
+    self = try plain(value) ?? Self.encode(value, [])
   }
 
   fileprivate static func encode(_ value: some Encodable, _ path: [any CodingKey]) throws -> JSON {
@@ -20,6 +21,8 @@ private final class EncodingPlace {
   }
 
   var content: Content = .object([])
+  /// An object's members, once it has too many to search.
+  private var index: [String: EncodingPlace] = [:]
 
   init(_ value: JSON? = nil) {
     if let value { content = .value(value) }
@@ -40,12 +43,34 @@ private final class EncodingPlace {
     content = .array(places)
   }
 
-  func set(_ name: String, _ place: EncodingPlace) {
-    guard case .object(var members) = content else { return }
+  /// The member of a name, which is added unless it has been encoded before.
+  func member(_ name: String) -> EncodingPlace {
+    guard case .object(var members) = content else { return EncodingPlace() }
+    if let known = index.isEmpty ? members.first(where: { $0.name == name })?.place : index[name] {
+      return known
+    }
+    let place = EncodingPlace()
     content = .value(.null)
     members.append((name, place))
+    if members.count > 16 {
+      for one in members.dropFirst(index.count) { index[one.name] = one.place }
+    }
     content = .object(members)
+    return place
   }
+
+  /// Keeps the members that are there, as those of a superclass.
+  func beginObject() {
+    if case .object = content { return }
+    index = [:]
+    if case .value(.object(let members)) = content {
+      content = .object(members.map { (name: $0.name, place: EncodingPlace($0.value)) })
+    } else {
+      content = .object([])
+    }
+  }
+
+  var count: Int { if case .array(let places) = content { places.count } else { 0 } }
 }
 
 private struct TreeEncoder: Encoder {
@@ -54,12 +79,12 @@ private struct TreeEncoder: Encoder {
   var userInfo: [CodingUserInfoKey: Any] { [:] }
 
   func container<Key: CodingKey>(keyedBy: Key.Type) -> KeyedEncodingContainer<Key> {
-    place.content = .object([])
+    place.beginObject()
     return KeyedEncodingContainer(Members(place: place, codingPath: codingPath))
   }
 
   func unkeyedContainer() -> any UnkeyedEncodingContainer {
-    place.content = .array([])
+    if place.count == 0 { place.content = .array([]) }
     return Elements(place: place, codingPath: codingPath)
   }
 
@@ -69,15 +94,17 @@ private struct TreeEncoder: Encoder {
 }
 
 /// The values that JSON has a word for; all others describe themselves by these.
-private func plain(_ value: some Encodable) -> JSON? {
+private func plain<Value: Encodable>(_ value: Value) -> JSON? {
   switch value {
   case let value as JSON: value
   case let value as String: .string(value)
   case let value as Bool: .boolean(value)
   case let value as Double: .number(value)
-  case let value as Float: .number(Double(value))
-  case let value as any BinaryInteger: Int(exactly: value).map(JSON.integer) ?? .string("\(value)")
-  default: nil
+  // By its shortest digits: 0.1, not 0.10000000149011612.
+  case let value as Float: .number(Double("\(value)") ?? .nan)
+  case let value as any BinaryInteger:
+    Int(exactly: value).map(JSON.integer) ?? (try? JSONText(parsing: "\(value)")).map(JSON.text)
+  default: FoundationBridge.support?.coding(of: Value.self)?.write(value)
   }
 }
 
@@ -85,17 +112,23 @@ private struct Members<Key: CodingKey>: KeyedEncodingContainerProtocol {
   let place: EncodingPlace
   let codingPath: [any CodingKey]
 
-  mutating func encodeNil(forKey key: Key) { place.set(key.stringValue, EncodingPlace(.null)) }
+  mutating func encodeNil(forKey key: Key) { place.member(key.stringValue).content = .value(.null) }
 
   mutating func encode(_ value: some Encodable, forKey key: Key) throws {
     let encoded = try plain(value) ?? JSON.encode(value, codingPath + [key])
-    place.set(key.stringValue, EncodingPlace(encoded))
+    place.member(key.stringValue).content = .value(encoded)
+  }
+
+  mutating func encode(_ value: Int128, forKey key: Key) throws {
+    try encode(JSON(value), forKey: key)
+  }
+
+  mutating func encode(_ value: UInt128, forKey key: Key) throws {
+    try encode(JSON(value), forKey: key)
   }
 
   private func nested(_ key: any CodingKey) -> TreeEncoder {
-    let inner = EncodingPlace()
-    place.set(key.stringValue, inner)
-    return TreeEncoder(place: inner, codingPath: codingPath + [key])
+    TreeEncoder(place: place.member(key.stringValue), codingPath: codingPath + [key])
   }
 
   mutating func nestedContainer<NestedKey: CodingKey>(
@@ -122,7 +155,7 @@ private struct SuperKey: CodingKey {
 private struct Elements: UnkeyedEncodingContainer {
   let place: EncodingPlace
   let codingPath: [any CodingKey]
-  private(set) var count = 0
+  var count: Int { place.count }
 
   init(place: EncodingPlace, codingPath: [any CodingKey]) {
     self.place = place
@@ -131,7 +164,6 @@ private struct Elements: UnkeyedEncodingContainer {
 
   private mutating func add(_ inner: EncodingPlace) {
     place.append(inner)
-    count += 1
   }
 
   mutating func encodeNil() { add(EncodingPlace(.null)) }

@@ -1,12 +1,24 @@
 internal import Aloft
+internal import AloftAtomics
 internal import Dispatch
+internal import Glibc
 internal import Synchronization
 
-/// Runs tools off the event loops, on the threads that Swift's tasks have anyway.
+extension ToolServer {
+  /// How many threads the tools of this process may occupy; 128 by default. Beyond one for each
+  /// core they are started only while calls block, and further calls wait.
+  public static var threadsMax: Int {
+    get { CallExecutor.shared.threadsMax.load(ordering: .relaxed) }
+    set { CallExecutor.shared.threadsMax.store(max(newValue, 1), ordering: .relaxed) }
+  }
+}
+
+/// Runs tools on threads of their own, where they may block without holding up other tasks.
 ///
 /// To wake a thread costs more than a small tool does. So the calls that an event loop has read
 /// within a turn wake one together, which then takes them one by one. While it runs one and others
-/// wait, another thread is asked for.
+/// wait, another thread is asked for. Once each core has one, that is a spare, which joins in only
+/// if the queue stands still.
 final class CallExecutor: TaskExecutor {
   static let shared = CallExecutor()
 
@@ -14,12 +26,23 @@ final class CallExecutor: TaskExecutor {
     var jobs: [UnownedJob] = []
     /// The first one that no thread has taken.
     var next = 0
+    var takenCount: Int = 0
+    /// Threads that take jobs.
+    var runningCount: Int = 0
     /// A thread has been asked for, and hasn't begun.
     var isAwaited = false
+    var hasSpare: Bool = false
+    /// What threads without work wait for. The last one is woken, so that the others can end.
+    var idle: [DispatchSemaphore] = []
     /// The event loop that asks for one at the end of its turn. Others don't wait for it.
     var announcer: EventLoop?
   }
 
+  private static let stallMicroseconds: UInt32 = 1_000
+  private static let idleSeconds: Int = 10
+
+  let threadsMax: Atomic<Int> = Atomic(128)
+  private let coreCount: Int = max(sysconf(Int32(_SC_NPROCESSORS_ONLN)), 1)
   private let state = Mutex(State())
 
   func enqueue(_ job: consuming ExecutorJob) {
@@ -37,25 +60,75 @@ final class CallExecutor: TaskExecutor {
   }
 
   private func wake() {
-    let isNeeded = state.withLock { state in
+    let (isNeeded, idle) = state.withLock { state -> (Bool, DispatchSemaphore?) in
       state.announcer = nil
-      defer { state.isAwaited = true }
-      return !state.isAwaited
+      guard !state.isAwaited, state.runningCount < threadsMax.load(ordering: .relaxed),
+        state.runningCount < coreCount || !state.hasSpare
+      else { return (false, nil) }
+      state.isAwaited = true
+      return (true, state.idle.popLast())
     }
-    if isNeeded { DispatchQueue.global().async { self.run() } }
+    guard isNeeded else { return }
+    if let idle {
+      idle.signal()
+    } else if startThread({ self.serve() }) != 0 {
+      DispatchQueue.global().async { self.run() }
+    }
+  }
+
+  private func serve() {
+    // So that a tool that crashes leaves a backtrace.
+    var faults: sigset_t = sigset_t()
+    for fault in [SIGILL, SIGTRAP, SIGSEGV, SIGBUS, SIGFPE] { unsafe sigaddset(&faults, fault) }
+    unsafe pthread_sigmask(SIG_UNBLOCK, &faults, nil)
+    let signal: DispatchSemaphore = DispatchSemaphore(value: 0)
+    while true {
+      run()
+      state.withLock { $0.idle.append(signal) }
+      if signal.wait(timeout: .now() + .seconds(Self.idleSeconds)) == .success { continue }
+      let isUnwanted: Bool = state.withLock { state in
+        state.idle.firstIndex { $0 === signal }.map { state.idle.remove(at: $0) } != nil
+      }
+      if isUnwanted { return }
+      signal.wait()
+    }
+  }
+
+  /// Whether the thread that has been asked for is to take jobs. The spare waits here.
+  private func join() -> Bool {
+    var seen: Int?
+    while true {
+      let decision: Bool? = state.withLock { state in
+        if seen == nil { state.isAwaited = false } else { state.hasSpare = false }
+        guard state.next < state.jobs.count,
+          state.runningCount < threadsMax.load(ordering: .relaxed)
+        else { return false }
+        if state.runningCount < coreCount || seen == state.takenCount {
+          state.runningCount += 1
+          return true
+        }
+        if state.hasSpare { return false }
+        (state.hasSpare, seen) = (true, state.takenCount)
+        return nil
+      }
+      if let decision { return decision }
+      usleep(Self.stallMicroseconds)
+    }
   }
 
   private func run() {
-    state.withLock { $0.isAwaited = false }
+    guard join() else { return }
     while true {
       let (job, hasMore) = state.withLock { state -> (UnownedJob?, Bool) in
         guard state.next < state.jobs.count else {
           state.jobs.removeAll(keepingCapacity: state.jobs.count < 1_024)
           state.next = 0
+          state.runningCount -= 1
           return (nil, false)
         }
         let job = state.jobs[state.next]
         state.next += 1
+        state.takenCount &+= 1
         // So that the list stays short under a load that never ends.
         if state.next >= 256, state.next > state.jobs.count / 2 {
           state.jobs.removeFirst(state.next)

@@ -3,18 +3,19 @@ internal import Synchronization
 /// What a tool or a prompt asks its client, in the protocol's own words.
 ///
 /// Tools ask users by ``ToolCall/ask(_:for:)``. The other requests are deprecated since revision
-/// 2026-07-28, so there is no public function for them.
-package struct InputRequest: Sendable {
+/// 2026-07-28, and have no functions of their own.
+public struct InputRequest: Sendable {
   package let method: String
   package let params: JSON?
 
-  package init(_ method: String, _ params: JSON? = nil) {
+  /// A request "elicitation/create", "sampling/createMessage" or "roots/list".
+  public init(_ method: String, _ params: JSON? = nil) {
     self.method = method
     self.params = params
   }
 
   /// What a client says of itself that answers such a request.
-  package var capability: String {
+  public var capability: String {
     switch method {
     case "elicitation/create": "elicitation"
     case "sampling/createMessage": "sampling"
@@ -28,13 +29,13 @@ package struct InputRequest: Sendable {
 extension ToolCall {
   /// Ends the connection on which the call's client waits, if the client can come back for the
   /// answer: for calls that have nothing to say for a long time.
-  package func releaseConnection() {
+  public func releaseConnection() {
     guard client.isResumable, task == nil, let id = request.id else { return }
     client.send(.init(.pause, [], for: id.text))
   }
 
   /// What the client can do, as it says itself.
-  package var capabilities: JSONText? {
+  public var capabilities: JSONText? {
     request.isModern
       ? request.meta?[Request.prefix + "clientCapabilities"]
       : client.state.withLock { $0.capabilities }
@@ -46,7 +47,7 @@ extension ToolCall {
   /// ``ask(_:for:)``.
   /// - Returns: the answers by name. With a handshake there is none where the client had an error.
   /// - Throws: ``NobodyToAsk`` if the client can't answer all of them.
-  package func request(
+  public func request(
     _ all: [(name: String, request: InputRequest)]
   ) async throws -> [String: JSONText] {
     guard all.allSatisfy({ capabilities?[$0.request.capability] != nil }) else {
@@ -74,7 +75,7 @@ extension ToolCall {
   }
 
   /// Answers to the questions of earlier rounds, which the client hands back, and of the last one.
-  package func answers() throws(ProtocolError) -> [(name: String, value: JSONText)] {
+  public func answers() throws(ProtocolError) -> [(name: String, value: JSONText)] {
     var all: [(name: String, value: JSONText)] = []
     if let given = request.params?["requestState"] { all = try state.open(given).members }
     let last = request.params?["inputResponses"]?.members ?? []

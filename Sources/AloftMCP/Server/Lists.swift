@@ -25,117 +25,109 @@ extension ToolServer {
   func list(_ request: Request) throws(ProtocolError) -> JSON? {
     // One that is no text is no cursor.
     let cursor = request.params?["cursor"].flatMap { $0.kind == .null ? nil : $0.string ?? "" }
-    let (name, page): (String, (items: [JSON], next: String?)?) = lists.withLock { lists in
+    // Not under the lock: the program decides what a caller sees.
+    let (lists, caller) = (lists.withLock { $0 }, request.caller)
+    let (name, page): (String, (items: [JSON], next: String?)?) =
       switch request.method {
-      case "tools/list": ("tools", lists.tools.page(from: cursor))
-      case "resources/list": ("resources", lists.resources.page(from: cursor))
-      case "resources/templates/list": ("resourceTemplates", lists.templates.page(from: cursor))
-      case "prompts/list": ("prompts", lists.prompts.page(from: cursor))
+      case "tools/list": ("tools", lists.tools.page(from: cursor, for: caller))
+      case "resources/list": ("resources", lists.resources.page(from: cursor, for: caller))
+      case "resources/templates/list":
+        ("resourceTemplates", lists.templates.page(from: cursor, for: caller))
+      case "prompts/list": ("prompts", lists.prompts.page(from: cursor, for: caller))
       default: ("", nil)
       }
-    }
     if name.isEmpty { return nil }
     guard let page else {
       throw .invalidParams("'cursor' must be one that an earlier answer gave")
     }
-    return .members(
-      (name, .array(page.items)), ("nextCursor", page.next?.json),
-      ("ttlMs", request.isModern ? 0 : nil), ("cacheScope", request.isModern ? "private" : nil))
+    return request.page(name, page.items, page.next)
+  }
+}
+
+extension Request {
+  /// A result with a list, which nobody is to cache.
+  func page(_ name: String, _ items: [JSON], _ next: String? = nil) -> JSON {
+    .members(
+      (name, .array(items)), ("nextCursor", next?.json),
+      ("ttlMs", isModern ? 0 : nil), ("cacheScope", isModern ? "private" : nil))
   }
 }
 
 extension ToolClient {
+  /// Answers with what the program's code returns.
+  /// - Parameter failure: stands before the text of an error.
+  func serve(
+    _ request: Request, _ failure: String,
+    _ body: @escaping @Sendable (ToolCall) async throws -> JSON
+  ) throws(ProtocolError) {
+    let call = ToolCall(client: self, request: request)
+    try run(request) { [hooks = server.hooks] in
+      do { return .success(.init(result: try await body(call))) } catch {
+        hooks.report(error, of: call)
+        switch error {
+        case is ArgumentError: return .failure(.invalidParams("\(error)"))
+        case is ResourceNotFound: return .failure(.noResource(call.name, request))
+        case let error as ProtocolError: return .failure(error)
+        default:
+          if let question = call.question { return .success(question) }
+          return .failure(.init(code: -32603, message: "\(failure): \(errorText(error))"))
+        }
+      }
+    }
+  }
+
   func read(_ request: Request) throws(ProtocolError) {
     let uri = try request.string("uri")
-    let (resource, templates) = server.lists.withLock { lists in
-      (lists.resources[uri], lists.resources[uri] == nil ? lists.templates : nil)
-    }
-    let read: @Sendable () async throws -> ResourceContents
-    if let resource {
-      read = resource.read
-    } else {
-      let fitting = templates?.items.lazy.compactMap { template in
-        template.pattern.match(uri).map { (template, $0) }
-      }
-      guard let (template, values) = fitting?.first(where: { _ in true }) else {
-        // The code changed with the modern revision.
-        throw .init(
-          code: request.isModern ? -32602 : -32002, message: "there is no resource '\(uri)'",
-          data: ["uri": uri.json])
-      }
-      read = { try await template.read(uri, values) }
-    }
-    try run(request) {
-      do {
-        let contents = try await read()
-        return .success(
-          .init(
-            result: .members(
-              ("contents", [contents.json]), ("ttlMs", request.isModern ? 0 : nil),
-              ("cacheScope", request.isModern ? "private" : nil))))
-      } catch {
-        return .failure(.init(code: -32603, message: "'\(uri)' can't be read: \(error)"))
-      }
+    guard let resource = server.resource(at: uri) else { throw .noResource(uri, request) }
+    try serve(request, "'\(uri)' can't be read") { call in
+      request.page("contents", [try await resource.read(call).json])
     }
   }
 
   func prompt(_ request: Request) throws(ProtocolError) {
     let name = try request.string("name")
-    guard let prompt = server.lists.withLock({ $0.prompts[name] }) else {
-      throw .invalidParams("there is no prompt '\(name)'")
-    }
-    let call = ToolCall(client: self, request: request)
-    try run(request) {
-      do {
-        let messages = try await prompt.make(request.arguments, call)
-        return .success(
-          .init(
-            result: [
-              "description": prompt.about.json, "messages": .array(messages.map(\.json)),
-            ]))
-      } catch let error as ArgumentError {
-        return .failure(.invalidParams("\(error)"))
-      } catch let error as ProtocolError {
-        return .failure(error)
-      } catch {
-        if let question = call.question { return .success(question) }
-        return .failure(.init(code: -32603, message: "prompt '\(name)' failed: \(error)"))
-      }
+    guard let prompt = server.lists.withLock({ $0.prompts[name] }) else { throw .noPrompt(name) }
+    try serve(request, "prompt '\(name)' failed") { call in
+      let messages = try await prompt.make(request.arguments, call)
+      return ["description": prompt.about.json, "messages": .array(messages.map(\.json))]
     }
   }
 
-  /// Values of an argument that begin as the user has typed: those of enumerations.
+  /// Values of an argument that begin as the user has typed: those of enumerations, or the
+  /// program's own.
   func complete(_ request: Request) throws(ProtocolError) {
     guard let argument = request.params?["argument"], let name = argument["name"]?.string,
       let typed = argument["value"]?.string, let reference = request.params?["ref"]
     else { throw .invalidParams("'ref' and 'argument' with 'name' and 'value' are expected") }
-    var values: [String] = []
+    let options: ListingOptions?
     if reference["type"]?.string == "ref/prompt" {
       let wanted = reference["name"]?.string ?? ""
-      guard let prompt = server.lists.withLock({ $0.prompts[wanted] }) else {
-        throw .invalidParams("there is no prompt '\(wanted)'")
+      guard let prompt = server.lists.withLock({ $0.prompts[wanted] }),
+        prompt.options.admits(request.caller)
+      else { throw .noPrompt(wanted) }
+      if let choices = prompt.schema["properties"]?[name]?["enum"]?.elements {
+        let values: [String] = choices.map { $0.string ?? $0.text }.filter { $0.hasPrefix(typed) }
+        return answer(request, Self.completion(values))
       }
-      let found = prompt.arguments.first { $0.name == name }?.argument.schema
-      values = found?.choices.filter { $0.hasPrefix(typed) } ?? []
+      options = prompt.options
+    } else {
+      options = server.lists.withLock { $0.templates[reference["uri"]?.string ?? ""] }?.options
     }
-    let shown = values.prefix(100).map(JSON.string)
-    answer(
-      request,
-      [
-        "completion": [
-          "values": .array(shown), "total": .integer(values.count),
-          "hasMore": .boolean(values.count > shown.count),
-        ]
-      ])
+    guard let options, options.admits(request.caller), let complete = options.complete else {
+      return answer(request, Self.completion([]))
+    }
+    try serve(request, "'\(name)' can't be completed") { call in
+      Self.completion(try await complete(name, typed, call))
+    }
   }
-}
 
-extension JSON {
-  /// The values of an enumeration's schema.
-  fileprivate var choices: [String] {
-    guard case .object(let members) = self,
-      case .array(let all)? = members.first(where: { $0.name == "enum" })?.value
-    else { return [] }
-    return all.compactMap { if case .string(let value) = $0 { value } else { nil } }
+  private static func completion(_ values: [String]) -> JSON {
+    let shown = values.prefix(100).map(JSON.string)
+    return [
+      "completion": [
+        "values": .array(shown), "total": .integer(values.count),
+        "hasMore": .boolean(values.count > shown.count),
+      ]
+    ]
   }
 }

@@ -4,6 +4,7 @@ protocol Offer: Sendable {
   var key: String { get }
   /// As it is listed.
   var json: JSON { get }
+  var options: ListingOptions { get }
 }
 
 /// Offers in the order in which they were added. Finding, adding and removing one takes no longer
@@ -50,7 +51,9 @@ struct OfferList<Item: Offer>: Sendable {
   ///
   /// A cursor names the last offer that was listed, so that none is left out when others are added
   /// or removed meanwhile, and its place, for the case that it is the one that was removed.
-  func page(from cursor: String?, max: Int = 500) -> (items: [JSON], next: String?)? {
+  func page(
+    from cursor: String?, max: Int = 500, for caller: ToolServer.Caller? = nil
+  ) -> (items: [JSON], next: String?)? {
     var first = 0
     if let cursor {
       let parts = cursor.split(separator: " ", maxSplits: 1)
@@ -63,8 +66,15 @@ struct OfferList<Item: Offer>: Sendable {
       guard first <= all.count || parts.count == 2 else { return nil }
     }
     first = min(first, all.count)
-    let end = min(first + max, all.count)
-    let next = end < all.count ? "\(end) \(all[end - 1].item.key)" : nil
-    return (all[first..<end].map(\.item.json), next)
+    var shown: [Int] = []
+    var next: String?
+    for place in first..<all.count where all[place].item.options.admits(caller) {
+      if shown.count == max, let last = shown.last {
+        next = "\(last + 1) \(all[last].item.key)"
+        break
+      }
+      shown.append(place)
+    }
+    return (shown.map { all[$0].item.json }, next)
   }
 }

@@ -14,20 +14,22 @@ final class Tool: Offer {
   let ask: (@Sendable (ToolCall) async throws -> Void)?
   /// Arguments that clients over HTTP repeat in header fields.
   let mirrored: [MirroredArgument]
+  let options: ListingOptions
 
   init(
     name: String, about: String, schema: JSON, hints: ToolHints, task: TaskOptions?,
-    ask: (@Sendable (ToolCall) async throws -> Void)? = nil, mirrored: [MirroredArgument] = [],
+    options: ToolOptions, mirrored: [MirroredArgument] = [],
     prepare: @escaping @Sendable (JSONText) throws(ArgumentError) -> Run
   ) {
     self.name = name
     json =
       JSON.members(
         ("name", name.json), ("description", about.json), ("inputSchema", schema),
-        ("annotations", hints.json)
-      ).written
+        ("outputSchema", options.listedOutputSchema), ("annotations", hints.json)
+      ).adding(options.listing.members).written
     self.task = task
-    self.ask = ask
+    self.options = options.listing
+    ask = options.beforeTask
     self.mirrored = mirrored
     self.prepare = prepare
   }
@@ -38,7 +40,7 @@ final class Tool: Offer {
   static func outcome(of run: Run, _ call: ToolCall) async -> Result<JSON, ProtocolError> {
     do { return .success(try await run(call).json) } catch let error as ProtocolError {
       return .failure(error)
-    } catch { return .success(ToolResult.failure("\(error)").json) }
+    } catch { return .success(ToolResult.failure(errorText(error)).json) }
   }
 
   static func isNamed(_ byte: UInt8) -> Bool {
@@ -57,14 +59,15 @@ struct Resource: Offer {
   let name: String
   let about: String?
   let type: String?
-  let read: @Sendable () async throws -> ResourceContents
+  let options: ListingOptions
+  let read: @Sendable (ToolCall) async throws -> ResourceContents
 
   var key: String { uri }
 
   var json: JSON {
     .members(
       ("uri", uri.json), ("name", name.json), ("description", about?.json), ("mimeType", type?.json)
-    )
+    ).adding(options.members)
   }
 }
 
@@ -73,38 +76,58 @@ struct ResourceTemplate: Offer {
   let name: String
   let about: String?
   let type: String?
-  let read: @Sendable (String, [String: String]) async throws -> ResourceContents
+  let options: ListingOptions
+  let read: @Sendable (String, [String: String], ToolCall) async throws -> ResourceContents
 
   var key: String { pattern.text }
 
   var json: JSON {
     .members(
       ("uriTemplate", pattern.text.json), ("name", name.json), ("description", about?.json),
-      ("mimeType", type?.json))
+      ("mimeType", type?.json)
+    ).adding(options.members)
   }
 }
 
 struct Prompt: Offer {
   let name: String
   let about: String
-  let arguments: [(name: String, argument: any DeclaredArgument)]
+  let options: ListingOptions
+  /// Of its arguments.
+  let schema: JSONText
   /// The call is a way to the client that has asked for the prompt.
   let make: @Sendable (JSONText, ToolCall) async throws -> [PromptMessage]
+
+  init<Arguments>(
+    _ name: String, _ about: String, _ options: ListingOptions,
+    _ reader: ArgumentsReader<Arguments>,
+    _ make: @escaping @Sendable (Arguments, ToolCall) async throws -> [PromptMessage]
+  ) {
+    self.name = name
+    self.about = about
+    self.options = options
+    schema = (try? JSONScanner.check(reader.schema.bytes)) ?? .emptyObject
+    // Clients send strings alone, and an empty one for a field that the user has skipped.
+    let coercion = ArgumentCoercion(reader.schema, dropsUnknown: false, dropsEmpty: true)
+    self.make = { given, call in try await make(coercion.read(given, by: reader.read), call) }
+  }
 
   var key: String { name }
 
   var json: JSON {
-    let list = arguments.map { name, argument in
+    let required: [String] = schema["required"]?.elements.compactMap(\.string) ?? []
+    let list = (schema["properties"]?.members ?? []).map { name, argument in
       JSON.members(
-        ("name", name.json), ("description", argument.about.json),
-        ("required", .boolean(argument.isRequired)))
+        ("name", name.json), ("description", argument["description"].map(JSON.text)),
+        ("required", .boolean(required.contains(name))))
     }
     return .members(("name", name.json), ("description", about.json), ("arguments", .array(list)))
+      .adding(options.members)
   }
 }
 
 /// A message that a prompt puts into the conversation.
-public struct PromptMessage: Sendable {
+public struct PromptMessage: Sendable, Equatable {
   /// Whose message it is.
   public enum Role: String, Sendable {
     /// The user's.
@@ -133,71 +156,4 @@ public struct PromptMessage: Sendable {
   }
 
   var json: JSON { ["role": .string(role.rawValue), "content": content.json] }
-}
-
-/// A template of addresses with simple variables: RFC 6570, level 1.
-struct URITemplate: Sendable {
-  enum Part: Sendable, Equatable {
-    case text(String)
-    case variable(String)
-  }
-
-  let text: String
-  let parts: [Part]
-
-  init(_ text: String) {
-    self.text = text
-    var parts: [Part] = []
-    var rest = Substring(text)
-    while let open = rest.firstIndex(of: "{"), let close = rest[open...].firstIndex(of: "}") {
-      if open > rest.startIndex { parts.append(.text(String(rest[..<open]))) }
-      parts.append(.variable(String(rest[rest.index(after: open)..<close])))
-      rest = rest[rest.index(after: close)...]
-    }
-    if !rest.isEmpty { parts.append(.text(String(rest))) }
-    self.parts = parts
-  }
-
-  /// The variables' values in an address that fits. A value ends where the template's next text
-  /// begins, and has no slash.
-  func match(_ uri: String) -> [String: String]? {
-    var values: [String: String] = [:]
-    var rest = Substring(uri)
-    for (index, part) in parts.enumerated() {
-      switch part {
-      case .text(let text):
-        guard rest.hasPrefix(text) else { return nil }
-        rest = rest.dropFirst(text.count)
-      case .variable(let name):
-        var end = rest.firstIndex(of: "/") ?? rest.endIndex
-        if index + 1 < parts.count, case .text(let next) = parts[index + 1] {
-          guard
-            let found = rest[..<end].indices.first(where: { rest[$0...].hasPrefix(next) })
-              ?? (rest[end...].hasPrefix(next) ? end : nil)
-          else { return nil }
-          end = found
-        }
-        guard end > rest.startIndex, let value = Self.decode(rest[..<end]) else { return nil }
-        values[name] = value
-        rest = rest[end...]
-      }
-    }
-    return rest.isEmpty ? values : nil
-  }
-
-  private static func decode(_ text: Substring) -> String? {
-    var bytes: [UInt8] = []
-    var rest = text.utf8[...]
-    while let byte = rest.popFirst() {
-      guard byte == UInt8(ascii: "%") else {
-        bytes.append(byte)
-        continue
-      }
-      guard let high = rest.popFirst().flatMap(hexDigit),
-        let low = rest.popFirst().flatMap(hexDigit)
-      else { return nil }
-      bytes.append(high << 4 | low)
-    }
-    return String(validating: bytes, as: UTF8.self)
-  }
 }

@@ -1,3 +1,5 @@
+internal import Synchronization
+
 /// Revisions of the protocol, by the day of their text.
 package enum Revision {
   /// With a handshake, newest first.
@@ -24,6 +26,13 @@ package final class Request: Sendable {
   /// The revision that the request names itself, which the modern ones do.
   package let revision: String?
   package var isModern: Bool { revision != nil }
+
+  /// Whose token it came with. Each request of a session has its own.
+  var caller: ToolServer.Caller? {
+    get { admitted.withLock { $0 } }
+    set { admitted.withLock { $0 = newValue } }
+  }
+  private let admitted: Mutex<ToolServer.Caller?> = Mutex(nil)
 
   fileprivate init(_ message: JSONText, _ parts: MessageParts) throws(ProtocolError) {
     guard message.kind == .object else {
@@ -161,14 +170,19 @@ package enum IncomingMessage: Sendable {
 }
 
 /// An error of the protocol, as opposed to one of a tool, which is a result.
-package struct ProtocolError: Error {
-  package let code: Int
-  package let message: String
-  package var data: JSON?
+/// Thrown by a tool, a resource or a prompt, it becomes the JSON-RPC error of the request.
+public struct ProtocolError: Error {
+  /// JSON-RPC's code, as -32602 for invalid parameters.
+  public let code: Int
+  /// One sentence.
+  public let message: String
+  /// Details for programs.
+  public var data: JSON?
   /// That of the message which it is about, where the message is no request.
   var id: JSONText?
 
-  package init(code: Int, message: String, data: JSON? = nil) {
+  /// An error of these parts.
+  public init(code: Int, message: String, data: JSON? = nil) {
     self.code = code
     self.message = message
     self.data = data

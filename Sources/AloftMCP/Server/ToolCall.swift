@@ -35,7 +35,7 @@ public struct ToolCall: Sendable {
   }
 
   /// A modern client is asked by a result, and calls again with the answer.
-  package struct InputRequired: Error {}
+  public struct InputRequired: Error {}
 
   /// What a user has done with a question.
   package enum Reply: Sendable {
@@ -200,10 +200,11 @@ extension ToolClient {
   func call(_ request: Request) throws(ProtocolError) {
     let name = try request.string("name")
     guard let tool = server.lists.withLock({ $0.tools[name] }) else {
-      throw .invalidParams("there is no tool '\(name)': 'tools/list' has those that there are")
+      throw .noTool(name)
     }
     let run: Tool.Run
     do { run = try tool.prepare(request.arguments) } catch {
+      server.hooks.report(error, of: ToolCall(client: self, request: request))
       answer(request, ToolResult.failure("the arguments of '\(name)' don't fit: \(error)").json)
       return
     }
@@ -219,7 +220,7 @@ extension ToolClient {
       } catch let error as ProtocolError {
         return .failure(error)
       } catch {
-        return .success(call.question ?? .init(result: ToolResult.failure("\(error)").json))
+        return .success(call.question ?? .init(result: ToolResult.failure(errorText(error)).json))
       }
     }
   }

@@ -7,14 +7,6 @@ extension ToolServer {
   public func resourceChanged(_ uri: String) {
     audience.tell(.resource(uri))
   }
-
-  /// Whether clients can read this address.
-  func offers(_ uri: String) -> Bool {
-    lists.withLock { lists in
-      lists.resources[uri] != nil
-        || lists.templates.items.contains { $0.pattern.match(uri) != nil }
-    }
-  }
 }
 
 /// Changes of single resources.
@@ -30,9 +22,7 @@ extension ToolClient {
       state.withLock { _ = $0.watched.remove(uri) }
       return answer(request, [:])
     }
-    guard server.offers(uri) else {
-      throw .init(code: -32002, message: "there is no resource '\(uri)'", data: ["uri": uri.json])
-    }
+    guard server.resource(at: uri) != nil else { throw .noResource(uri, request) }
     let hasRoom = state.withLock { state in
       guard state.watched.count < Self.watchedMax || state.watched.contains(uri) else {
         return false
@@ -50,8 +40,11 @@ extension ToolClient {
   }
 
   /// Those of the addresses that a subscription can have.
-  func watchable(_ uris: [String]) -> Set<String> {
-    Set(uris.prefix(Self.watchedMax).filter(server.offers))
+  func watchable(_ uris: [String], for caller: ToolServer.Caller?) -> Set<String> {
+    Set(
+      uris.prefix(Self.watchedMax).filter {
+        server.resource(at: $0)?.options.admits(caller) == true
+      })
   }
 
   func resourceChanged(_ uri: String) {

@@ -107,10 +107,12 @@ package final class ToolClient: MessagePeer {
   }
 
   /// Takes a message as it arrived. Answers that need no tool are sent before this returns.
-  func receive(_ bytes: [UInt8]) {
+  func receive(_ bytes: [UInt8], from caller: ToolServer.Caller? = nil) {
     do throws(ProtocolError) {
       switch try IncomingMessage(bytes) {
-      case .request(let request): receive(request)
+      case .request(let request):
+        request.caller = caller
+        receive(request)
       case .answer(let message): takeAnswer(message)
       }
     } catch {
@@ -184,7 +186,13 @@ package final class ToolClient: MessagePeer {
     message += #"{"jsonrpc":"2.0","id":"#.utf8
     JSON.text(id).write(to: &message)
     message += #","result":"#.utf8
-    result.write(to: &message)
+    var meta: JSON = server.meta
+    if request.isModern, let (own, rest) = ToolResult.splittingMeta(result) {
+      meta = own.setting([(Request.prefix + "serverInfo", server.info)])
+      rest.write(to: &message)
+    } else {
+      result.write(to: &message)
+    }
     if request.isModern {
       // Into the result's object.
       message.removeLast()
@@ -192,7 +200,7 @@ package final class ToolClient: MessagePeer {
       message += #""resultType":"#.utf8
       type.json.write(to: &message)
       message += #","_meta":"#.utf8
-      server.meta.write(to: &message)
+      meta.write(to: &message)
       message.append(UInt8(ascii: "}"))
     }
     message.append(UInt8(ascii: "}"))
@@ -208,6 +216,7 @@ extension ToolClient {
         throw .invalidParams("'_meta' must have \(Request.prefix)clientCapabilities")
       }
     }
+    if let denial = server.denial(of: request) { throw denial.error }
     switch request.method {
     case "initialize" where !request.isModern: try initialise(request)
     case "server/discover": try discover(request)
@@ -220,6 +229,7 @@ extension ToolClient {
       state.withLock { $0.logLevel = level }
       answer(request, [:])
     case "tools/call": try call(request)
+    case "resources/list": try listResources(request)
     case "resources/read": try read(request)
     case "prompts/get": try prompt(request)
     case "completion/complete": try complete(request)
@@ -391,7 +401,8 @@ extension ToolClient {
       wanted["\($0.rawValue)ListChanged"]?.boolean == true
     }
     let ids = try listenedTasks(request, wanted)
-    let uris = watchable(wanted["resourceSubscriptions"]?.elements.compactMap(\.string) ?? [])
+    let uris = watchable(
+      wanted["resourceSubscriptions"]?.elements.compactMap(\.string) ?? [], for: request.caller)
     let subscription = Subscription(id: id.detached, lists: lists, uris: uris)
     if !ids.isEmpty, let keeper = server.keeper.withLock({ $0 }) {
       return follow(ids, keeper, subscription)

@@ -9,6 +9,8 @@ public struct ToolResult: Sendable {
   public var structured: JSON?
   /// Whether the call failed. The content then says why, for the model to try another way.
   public var isError: Bool
+  /// An object that is sent as `_meta`: for the client's program, and not for the model.
+  public var meta: JSON?
 
   /// A result of these parts.
   public init(_ content: [Content], structured: JSON? = nil, isError: Bool = false) {
@@ -27,15 +29,34 @@ public struct ToolResult: Sendable {
     if let text = value as? String { return ToolResult([.text(text)]) }
     let json = try JSON(value)
     // Clients before 2026 take an object alone.
-    let structured: JSON = if case .object = json { json } else { ["result": json] }
+    let structured: JSON =
+      switch json {
+      case .object: json
+      case .text(let text) where text.kind == .object: json
+      default: ["result": json]
+      }
     return ToolResult([.text(json.text)], structured: structured)
+  }
+
+  /// The `_meta` of a result's `json`, which has it first, and the other members.
+  static func splittingMeta(_ result: JSON) -> (meta: JSON, rest: JSON)? {
+    guard case .text(let text) = result, text.bytes[text.range].starts(with: #"{"_meta":"#.utf8),
+      case .object(let members) = result.adding([])
+    else { return nil }
+    return (members[0].value, .object(Array(members.dropFirst())))
   }
 
   var json: JSON {
     // Written at once: a tree of values costs more than most results.
     var out: [UInt8] = []
     out.reserveCapacity(128)
-    out += #"{"content":["#.utf8
+    if let meta {
+      out += #"{"_meta":"#.utf8
+      meta.write(to: &out)
+      out += #","content":["#.utf8
+    } else {
+      out += #"{"content":["#.utf8
+    }
     for (index, part) in content.enumerated() {
       if index > 0 { out.append(UInt8(ascii: ",")) }
       if case .text(let text) = part {
@@ -57,7 +78,7 @@ public struct ToolResult: Sendable {
 }
 
 /// A part of a result or of a prompt's message.
-public enum Content: Sendable {
+public enum Content: Sendable, Equatable {
   /// A text.
   case text(String)
   /// A picture, with its MIME type.
@@ -94,6 +115,8 @@ public struct ResourceContents: Sendable {
   public let uri: String
   /// Its MIME type, where it is known.
   public let type: String?
+  /// An object that is sent as `_meta`, as for the page of an MCP App.
+  public var meta: JSON?
   let body: Body
 
   /// A text.
@@ -116,6 +139,7 @@ public struct ResourceContents: Sendable {
       case .text(let text): ("text", text)
       case .bytes(let bytes): ("blob", Base64.encode(bytes))
       }
-    return .members(("uri", uri.json), ("mimeType", type?.json), (name, value.json))
+    return .members(
+      ("uri", uri.json), ("mimeType", type?.json), (name, value.json), ("_meta", meta))
   }
 }

@@ -21,6 +21,7 @@ public final class ToolServer: Sendable {
     var resources = OfferList<Resource>()
     var templates = OfferList<ResourceTemplate>()
     var prompts = OfferList<Prompt>()
+    var moreResources: (@Sendable (String?, ToolCall) async throws -> ResourcePage)?
   }
 
   /// The lists whose changes clients can ask for.
@@ -55,6 +56,7 @@ public final class ToolServer: Sendable {
   /// What says in the answers to modern clients which server it is.
   let meta: JSON
   let lists = Mutex(Lists())
+  let hooks: Hooks = Hooks()
   let audience = Audience()
   /// Whether any tool ever had some, for a quick look at each request.
   let hasMirroredArguments = Atomic(false)
@@ -66,15 +68,9 @@ public final class ToolServer: Sendable {
   /// Keeps tasks and sessions on a cluster, if there is one.
   let keeper = Mutex((any TaskKeeper & CallKeeper)?.none)
 
-  /// - Parameters:
-  ///   - name: what the server is called; clients show it, and tell servers apart by it.
-  ///   - version: the server's own version, as "1.2.0".
-  ///   - instructions: what a model should know before it uses the tools.
-  ///   - stateKey: a secret that all processes with these tools share. With revision 2026-07-28 a
-  ///     client hands back the answers to a tool's earlier questions, which the key protects from
-  ///     changes. Without one a client may change them, as it may answer what it likes.
-  public init(
-    _ name: String, version: String, instructions: String? = nil, stateKey: [UInt8]? = nil
+  /// The public initializer is in the module AloftMCP.
+  package init(
+    named name: String, version: String, instructions: String? = nil, stateKey: [UInt8]? = nil
   ) {
     self.name = name
     self.version = version
@@ -137,45 +133,7 @@ public final class ToolServer: Sendable {
     _ name: String, _ about: String, _ hints: ToolHints, _ task: TaskOptions?,
     _ run: @escaping @Sendable (Arguments, ToolCall) async throws -> ToolResult
   ) {
-    precondition(Self.isToolName(name), "\(Self.toolNames): '\(name)'")
-    let signature = Signature(Arguments.self)
-    let tool = Tool(
-      name: name, about: about, schema: signature.schema, hints: hints, task: task
-    ) {
-      given throws(ArgumentError) in
-      let arguments = try signature.read(given)
-      return { call in try await run(arguments, call) }
-    }
-    change(.tools) { $0.tools.put(tool) }
-  }
-
-  /// Adds a tool whose arguments are no type's.
-  ///
-  /// - Parameters:
-  ///   - name: one that ``isToolName(_:)`` accepts.
-  ///   - check: throws if the arguments of a call don't fit.
-  ///   - run: the tool, which gets the arguments as they were sent.
-  ///   - ask: asks the client before a call becomes a task, which gets the answers, too
-  ///     (``ToolCall/answers()``).
-  package func addTool(
-    _ name: String, _ about: String, schema: JSON, hints: ToolHints = ToolHints(),
-    task: TaskOptions? = nil,
-    check: @escaping @Sendable (JSONText) throws(ArgumentError) -> Void,
-    run: @escaping @Sendable (JSONText, ToolCall) async throws -> ToolResult,
-    ask: (@Sendable (ToolCall) async throws -> Void)? = nil
-  ) {
-    let mirrored =
-      (try? JSONScanner.check(schema.bytes)).map { MirroredArgument.all(in: $0) } ?? []
-    if !mirrored.isEmpty { hasMirroredArguments.store(true, ordering: .relaxed) }
-    let tool = Tool(
-      name: name, about: about, schema: schema, hints: hints, task: task, ask: ask,
-      mirrored: mirrored
-    ) {
-      given throws(ArgumentError) in
-      try check(given)
-      return { call in try await run(given, call) }
-    }
-    change(.tools) { $0.tools.put(tool) }
+    add(name, about, hints, task, ToolOptions(), ArgumentsReader(declared: Arguments.self), run)
   }
 
   package static let toolNames = "a tool's name has 1 to 128 letters, digits, '_', '-' and '.'"
@@ -189,7 +147,8 @@ public final class ToolServer: Sendable {
     change(.tools) { $0.tools.remove(name) }
   }
 
-  package func hasTool(_ name: String) -> Bool {
+  /// Whether there is a tool of this name.
+  public func hasTool(_ name: String) -> Bool {
     lists.withLock { $0.tools[name] != nil }
   }
 
@@ -203,8 +162,7 @@ public final class ToolServer: Sendable {
     _ uri: String, name: String, _ about: String? = nil, type: String? = nil,
     read: @escaping @Sendable () async throws -> ResourceContents
   ) {
-    let resource = Resource(uri: uri, name: name, about: about, type: type, read: read)
-    change(.resources) { $0.resources.put(resource) }
+    addResource(uri, name: name, about, type: type) { _ in try await read() }
   }
 
   /// Removes a resource.
@@ -213,21 +171,21 @@ public final class ToolServer: Sendable {
   }
 
   /// Whether there is a resource at this address, or a template of this text.
-  package func hasResource(_ uri: String) -> Bool {
+  public func hasResource(_ uri: String) -> Bool {
     lists.withLock { lists in
       lists.resources[uri] != nil || lists.templates[uri] != nil
     }
   }
 
-  /// Adds resources whose addresses follow a template, as `orders://{customer}/{year}` (RFC 6570,
-  /// level 1). `read` gets the address and the values of its variables, without percent encoding.
+  /// Adds resources whose addresses follow a template, as `orders://{customer}/{year}` (RFC 6570).
+  /// `read` gets the address and the values of its variables, without percent encoding.
   public func addResources(
     _ template: String, name: String, _ about: String? = nil, type: String? = nil,
     read: @escaping @Sendable (String, [String: String]) async throws -> ResourceContents
   ) {
-    let all = ResourceTemplate(
-      pattern: URITemplate(template), name: name, about: about, type: type, read: read)
-    change(.resources) { $0.templates.put(all) }
+    addResources(template, name: name, about, type: type) { uri, values, _ in
+      try await read(uri, values)
+    }
   }
 
   /// Removes the resources of a template.
@@ -241,10 +199,15 @@ public final class ToolServer: Sendable {
     _ name: String, _ about: String,
     make: @escaping @Sendable (Arguments) async throws -> [PromptMessage]
   ) {
-    let signature = Signature(Arguments.self)
-    let prompt = Prompt(name: name, about: about, arguments: signature.arguments.all) { given, _ in
-      try await make(try signature.read(given))
-    }
+    addPrompt(name, about) { (arguments: Arguments, _) in try await make(arguments) }
+  }
+
+  /// Adds a prompt that has options, needs the call, or whose arguments are any `Decodable` type.
+  public func addPrompt<Arguments: Decodable & Sendable>(
+    _ name: String, _ about: String, options: ListingOptions = ListingOptions(),
+    make: @escaping @Sendable (Arguments, ToolCall) async throws -> [PromptMessage]
+  ) {
+    let prompt = Prompt(name, about, options, ArgumentsReader<Arguments>(), make)
     change(.prompts) { $0.prompts.put(prompt) }
   }
 
@@ -253,14 +216,15 @@ public final class ToolServer: Sendable {
     _ name: String, _ about: String, arguments: ArgumentList,
     make: @escaping @Sendable (JSONText, ToolCall) async throws -> [PromptMessage]
   ) {
-    let prompt = Prompt(name: name, about: about, arguments: arguments.all) { given, call in
+    let reader = ArgumentsReader(arguments.schema) { given throws(ArgumentError) in
       try arguments.check(given)
-      return try await make(given, call)
     }
+    let prompt = Prompt(name, about, ListingOptions(), reader, make)
     change(.prompts) { $0.prompts.put(prompt) }
   }
 
-  package func hasPrompt(_ name: String) -> Bool {
+  /// Whether there is a prompt of this name.
+  public func hasPrompt(_ name: String) -> Bool {
     lists.withLock { $0.prompts[name] != nil }
   }
 
@@ -269,7 +233,7 @@ public final class ToolServer: Sendable {
     change(.prompts) { $0.prompts.remove(name) }
   }
 
-  private func change(_ list: List, _ body: (inout Lists) -> Void) {
+  func change(_ list: List, _ body: (inout Lists) -> Void) {
     lists.withLock { body(&$0) }
     audience.tell(.list(list))
   }

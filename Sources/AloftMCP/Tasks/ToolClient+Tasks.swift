@@ -46,7 +46,7 @@ extension ToolClient {
     try self.run(request) { [self] in
       do { try await ask?(call) } catch {
         if let error = error as? ProtocolError { return .failure(error) }
-        return .success(call.question ?? .init(result: ToolResult.failure("\(error)").json))
+        return .success(call.question ?? .init(result: ToolResult.failure(errorText(error)).json))
       }
       do throws(ProtocolError) {
         guard let keeper else { return .success(try begin(request, options, run)) }

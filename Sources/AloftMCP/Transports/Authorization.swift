@@ -43,13 +43,15 @@ extension ToolServer {
     let resource: String?
     let issuers: [String]
     let scopes: [String]
-    let check: @Sendable (_ token: String, HTTPRequest) async throws -> Access
+    /// With the token's scopes.
+    var check: @Sendable (_ token: String, HTTPRequest) async throws -> (Access, Set<String>)
 
     /// - Parameters:
     ///   - resource: the endpoint's address as clients know it, which tokens must be issued for.
     ///   - issuers: the servers that issue tokens, as "https://login.example.com".
     ///   - scopes: what clients should ask for, if they need no more.
-    ///   - check: looks at the token of each request.
+    ///   - check: looks at the token of each request, and may read its body. Its principals have
+    ///     no scopes: see ``bearer(resource:issuers:scopes:verify:)``.
     public init(
       resource: String, issuers: [String], scopes: [String] = [],
       check: @escaping @Sendable (_ token: String, HTTPRequest) async throws -> Access
@@ -57,24 +59,39 @@ extension ToolServer {
       self.resource = resource
       self.issuers = issuers
       self.scopes = scopes
-      self.check = check
+      self.check = { (try await check($0, $1), []) }
+    }
+
+    /// Admits clients whose token `verify` finds a caller for, and answers others with status 401.
+    /// The server compares the caller's scopes with those of each tool, resource and prompt.
+    public static func bearer(
+      resource: String, issuers: [String], scopes: [String] = [],
+      verify: @escaping @Sendable (_ token: String) async throws -> Caller?
+    ) -> Authorization {
+      var made = Authorization(resource: resource, issuers: issuers, scopes: scopes) { _, _ in
+        .refused
+      }
+      made.check = { token, _ in
+        try await verify(token).map { (.granted($0.principal), $0.scopes) } ?? (.refused, [])
+      }
+      return made
     }
 
     /// - Parameter tokens: principals by their tokens, which clients have been given.
     package init(tokens: [String: String]) {
       (resource, issuers, scopes) = (nil, [], [])
-      check = { token, _ in tokens[token].map { .granted($0) } ?? .refused }
+      check = { token, _ in (tokens[token].map { .granted($0) } ?? .refused, []) }
     }
   }
 }
 
 extension ToolServer.Authorization {
   enum Decision {
-    case principal(String)
+    case caller(ToolServer.Caller)
     case response(HTTPResponse)
   }
 
-  func decide(_ request: HTTPRequest) async throws -> Decision {
+  func decide(_ request: inout HTTPRequest, bytesMax: Int) async throws -> Decision {
     if let resource, request.method == .get, request.path.hasPrefix(Self.metadataPath) {
       return .response(
         HTTPResponse(.ok, ["content-type": "application/json"], body: document(resource).bytes))
@@ -82,13 +99,21 @@ extension ToolServer.Authorization {
     guard let token = Self.token(request.fields["authorization"]) else {
       return .response(challenge(.unauthorized, scopes: scopes))
     }
-    switch try await check(token, request) {
-    case .granted(let principal): return .principal(principal)
+    let (access, granted) = try await request.peeking(upTo: bytesMax) { try await check(token, $0) }
+    switch access {
+    case .granted(let principal): return .caller(ToolServer.Caller(principal, scopes: granted))
     case .refused:
       return .response(challenge(.unauthorized, error: "invalid_token", scopes: scopes))
     case .lacking(let scopes):
       return .response(challenge(.forbidden, error: "insufficient_scope", scopes: scopes))
     }
+  }
+
+  /// The response to a request that its caller may not make.
+  func refusal(_ denial: ToolServer.Denial, of call: Request) -> HTTPResponse {
+    denial.scopes.isEmpty
+      ? HTTPEndpoint.json(denial.error.answer(to: call.id), isModern: call.isModern)
+      : challenge(.forbidden, error: "insufficient_scope", scopes: denial.scopes)
   }
 
   /// The scheme's case doesn't matter (RFC 9110, 11.1).

@@ -22,7 +22,7 @@ private let signOfLife = Array(":\n\n".utf8)
 
 /// An answer that is a stream of events. It needs no task, so that a quiet one takes little memory.
 final class EventStream<Source: EventSource>: HTTPPushedBody, Wakeable, @unchecked Sendable {
-  // @unchecked: what changes is touched on the connection's event loop alone.
+  // @unchecked: what changes is touched on the connection's event loop alone, or in `write(to:)`.
   private var source: Source
   /// An event that found no room.
   private var unsent: [UInt8]?
@@ -55,6 +55,23 @@ final class EventStream<Source: EventSource>: HTTPPushedBody, Wakeable, @uncheck
   }
 
   func closed() { if !isOver { end() } }
+
+  func write(to write: ([UInt8]) async throws -> Void) async throws {
+    let news: Feed<Void> = Feed(keepsNewest: true)
+    source.begin { news.send(()) }
+    alive = Pulse.every(keepAlive) { [self] in
+      isSignDue.store(true, ordering: .releasing)
+      news.send(())
+    }
+    defer { end() }
+    // Some servers send the head only with the first part.
+    try await write(signOfLife)
+    repeat {
+      while let event = source.next() { try await write(event) }
+      if source.isOver { return }
+      if isSignDue.exchange(false, ordering: .acquiringAndReleasing) { try await write(signOfLife) }
+    } while await news.next() != nil
+  }
 
   private func begin(_ exchange: HTTPExchange) {
     self.exchange = exchange

@@ -67,7 +67,7 @@ extension ToolServer {
     let keeper = keeper.withLock { $0 }
     let callsMax = options.authorization?.callsMax
     return HTTPEndpoint(
-      options, sessions, keeper: keeper, calls: keeper, checkFields: checkFields
+      options, sessions, keeper: keeper, calls: keeper, checkFields: checkFields, server: self
     ) { isSession, principal, output in
       ToolClient(
         of: self, principal: principal, principalCallsMax: callsMax, isResumable: isSession,

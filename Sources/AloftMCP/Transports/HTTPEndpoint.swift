@@ -18,6 +18,8 @@ package final class HTTPEndpoint: Sendable {
   let makePeer: MakePeer
   /// Looks at what a request has in header fields beyond those that all have.
   private let checkFields: CheckFields?
+  /// Knows what a caller may ask for.
+  private let server: ToolServer?
 
   package typealias CheckFields = @Sendable (Request, HTTPFields) throws(ProtocolError) -> Void
 
@@ -29,10 +31,11 @@ package final class HTTPEndpoint: Sendable {
   package init(
     _ options: ToolServer.HTTPOptions, _ sessions: SessionTable,
     keeper: (any SessionKeeper)? = nil, calls: (any CallKeeper)? = nil, relay: Relay? = nil,
-    checkFields: CheckFields? = nil, makePeer: @escaping MakePeer
+    checkFields: CheckFields? = nil, server: ToolServer? = nil, makePeer: @escaping MakePeer
   ) {
     self.options = options
     self.checkFields = checkFields
+    self.server = server
     self.sessions = sessions
     self.keeper = keeper
     self.calls = calls
@@ -118,10 +121,12 @@ package final class HTTPEndpoint: Sendable {
   }
 
   private func admit(_ request: HTTPRequest) async throws -> HTTPResponse {
-    var principal: String?
+    var request = request
+    var caller: ToolServer.Caller?
+    var principal: String? { caller?.principal }
     if let authorization = options.authorization {
-      switch try await authorization.decide(request) {
-      case .principal(let name): principal = name
+      switch try await authorization.decide(&request, bytesMax: options.messageBytesMax) {
+      case .caller(let found): caller = found
       case .response(let response): return response
       }
     }
@@ -133,7 +138,7 @@ package final class HTTPEndpoint: Sendable {
       }
       guard request.method == .post else { return try await use(request, principal) }
       let body = try await request.body.collect(upTo: options.messageBytesMax)
-      return try await post(request, body, principal).response
+      return try await post(request, body, caller).response
     } catch let error as ProtocolError {
       // The sessions' keeper can't be reached.
       return .text("\(error.message)\n", .serviceUnavailable)
@@ -178,7 +183,10 @@ package final class HTTPEndpoint: Sendable {
   private static let noSession = HTTPResponse.text(
     "this session has ended: begin a new one with 'initialize'\n", .notFound)
 
-  private func post(_ request: HTTPRequest, _ body: [UInt8], _ principal: String?) -> Progress {
+  private func post(_ request: HTTPRequest, _ body: [UInt8], _ caller: ToolServer.Caller?)
+    -> Progress
+  {
+    let principal: String? = caller?.principal
     let headers = MirroredHeaders(request.fields)
     let message: IncomingMessage
     switch read(body, headers, request.fields) {
@@ -186,6 +194,13 @@ package final class HTTPEndpoint: Sendable {
       let status: HTTPStatus = Self.status(error.code, isModern: headers.isModern)
       return .answered(HTTPResponse(status, as: .json, body: error.message(to: error.id).bytes))
     case .success(let read): message = read
+    }
+    // Before a call or a subscription is stored, to be taken up without its token.
+    if let authorization = options.authorization, case .request(let call) = message {
+      call.caller = caller
+      if let denial = server?.denial(of: call) {
+        return .answered(authorization.refusal(denial, of: call))
+      }
     }
     if case .request(let call) = message,
       options.sessions == nil || call.isModern

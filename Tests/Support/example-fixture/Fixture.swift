@@ -8,8 +8,6 @@ import AloftMCP
 /// ```
 /// example-fixture 127.0.0.1:3000
 /// ```
-/// It shows no way to write a server, because it also uses parts of the protocol that AloftMCP has
-/// no public functions for.
 @main
 struct Fixture: AsyncProgram {
   static func run() async throws {
@@ -20,8 +18,8 @@ struct Fixture: AsyncProgram {
     addEvents(to: server)
     addQuestions(to: server)
     addRounds(to: server)
-    addSchemas(to: server)
-    addTasks(to: server)
+    try addSchemas(to: server)
+    try addTasks(to: server)
     addResources(to: server)
     addPrompts(to: server)
 

@@ -23,7 +23,7 @@ struct Name: ToolArguments {
   @ToolArgument("A name") var name: String
 }
 
-func addTasks(to server: ToolServer) {
+func addTasks(to server: ToolServer) throws {
   server.addTool("greet", "Answers at once") { (given: Greeting, _) in "Hello, \(given.name)!" }
   server.addTool("slow_compute", "Takes some seconds, unless it is cancelled", task: .init()) {
     (given: Computation, call) in
@@ -52,14 +52,13 @@ func addTasks(to server: ToolServer) {
   }
   // A client without a handshake is asked by a result before there is a task.
   let question = form("Who begins it?", ["name": ["type": "string"]], required: ["name"])
-  server.addTool(
+  var options = ToolOptions()
+  options.beforeTask = { call in _ = try await call.answer("user_name", question) }
+  try server.addTool(
     "test_tool_with_task", "Asks before it becomes a task",
-    schema: ["type": "object", "properties": [:]], task: .init()
-  ) { _ in
-  } run: { _, call in
+    schema: ["type": "object", "properties": [:]], task: .init(), options: options
+  ) { _, call in
     let answer = try call.answers().first { $0.name == "user_name" }?.value
     return ToolResult([.text("Done for \(answer?["content"]?["name"]?.string ?? "nobody")")])
-  } ask: { call in
-    _ = try await call.answer("user_name", question)
   }
 }

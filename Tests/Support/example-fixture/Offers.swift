@@ -12,6 +12,7 @@ struct Address: ToolArguments {
 }
 
 func addResources(to server: ToolServer) {
+  let start: ContinuousClock.Instant = .now
   server.addResource(
     "test://static-text", name: "static_text_resource", "A static text resource for testing",
     type: "text/plain"
@@ -27,7 +28,7 @@ func addResources(to server: ToolServer) {
     "test://watched-resource", name: "watched_resource",
     "A resource that can be subscribed to for updates", type: "text/plain"
   ) {
-    let text = "It is \(WallClock.text)"
+    let text = "The server has run for \(ContinuousClock.now - start)"
     return ResourceContents(uri: "test://watched-resource", text: text, type: "text/plain")
   }
   server.addResources(
@@ -69,9 +70,8 @@ func addPrompts(to server: ToolServer) {
   let question = form("What is the context?", ["context": ["type": "string"]])
   server.addPrompt(
     "test_input_required_result_prompt",
-    "Tests InputRequiredResult from prompts/get (SEP-2322 non-tool request)",
-    arguments: ArgumentList()
-  ) { _, call in
+    "Tests InputRequiredResult from prompts/get (SEP-2322 non-tool request)"
+  ) { (_: NoArguments, call) in
     let answer = try await call.answer("user_context", question)
     return [.user("The context is: \(answer?["content"]?["context"]?.string ?? "none")")]
   }

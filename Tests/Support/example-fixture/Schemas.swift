@@ -82,14 +82,12 @@ private let schema = """
   }
   """
 
-func addSchemas(to server: ToolServer) {
-  guard let schema = try? JSONScanner.check(Array(schema.utf8)) else { return }
-  server.addTool(
+func addSchemas(to server: ToolServer) throws {
+  let schema = try JSONText(parsing: schema)
+  try server.addTool(
     "json_schema_2020_12_tool", "Tests JSON Schema 2020-12 keyword preservation in tools/list",
     schema: .text(schema)
-  ) { given throws(ArgumentError) in
-    if given.kind != .object { throw ArgumentError("must be an object") }
-  } run: { given, _ in
+  ) { given, _ in
     ToolResult([.text("JSON Schema 2020-12 tool called with: \(given.text)")])
   }
 
@@ -97,14 +95,10 @@ func addSchemas(to server: ToolServer) {
     "type": "string", "description": "Mirrored into the Mcp-Param-Region header",
     "default": "<none>", "x-mcp-header": "Region",
   ]
-  server.addTool(
+  try server.addTool(
     "test_x_mcp_header", "Tests SEP-2243 Mcp-Param-* server-side validation",
     schema: ["type": "object", "properties": ["region": region]]
-  ) { given throws(ArgumentError) in
-    if let region = given["region"], region.kind != .string, region.kind != .null {
-      throw ArgumentError("'region' must be a string")
-    }
-  } run: { given, _ in
+  ) { given, _ in
     ToolResult([.text("region: \(given["region"]?.string ?? "<none>")")])
   }
 }

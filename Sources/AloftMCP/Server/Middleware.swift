@@ -1,0 +1,59 @@
+internal import Synchronization
+
+extension ToolServer {
+  /// Code around a tool. `next` runs the tool, and throws what that throws.
+  public typealias Middleware =
+    @Sendable (_ call: ToolCall, _ next: @Sendable () async throws -> ToolResult) async throws ->
+    ToolResult
+
+  /// Wraps each run of each tool, in the process where it runs. What is added first is outermost.
+  ///
+  /// ```swift
+  /// server.addMiddleware { call, next in
+  ///   do { return try await next() } catch is DatabaseError { return .failure("try again later") }
+  /// }
+  /// ```
+  /// `next` throws ``ToolCall/InputRequired`` when a question ends the run: that is no failure.
+  public func addMiddleware(_ middleware: @escaping Middleware) {
+    hooks.state.withLock { $0.middleware.append(middleware) }
+  }
+
+  /// Reports errors that tools, resources, prompts and completions throw, and arguments that don't
+  /// fit (``ArgumentError``); not cancellations. `report` runs on any thread, and must not block.
+  public func onError(_ report: @escaping @Sendable (ToolCall, any Error) -> Void) {
+    hooks.state.withLock { $0.reports.append(report) }
+  }
+}
+
+/// What a program has put around its server's calls.
+final class Hooks: Sendable {
+  struct State {
+    var middleware: [ToolServer.Middleware] = []
+    var reports: [@Sendable (ToolCall, any Error) -> Void] = []
+  }
+
+  let state: Mutex<State> = Mutex(State())
+
+  func report(_ error: any Error, of call: ToolCall) {
+    if error is CancellationError || error is ToolCall.InputRequired { return }
+    for report in state.withLock({ $0.reports }) { report(call, error) }
+  }
+
+  func wrap(_ tool: @escaping Tool.Run) -> Tool.Run {
+    let all: State = state.withLock { $0 }
+    var run: Tool.Run = tool
+    // Innermost, for the errors that middleware hides from clients, too.
+    if !all.reports.isEmpty {
+      run = { call in
+        do { return try await tool(call) } catch {
+          self.report(error, of: call)
+          throw error
+        }
+      }
+    }
+    for middleware in all.middleware.reversed() {
+      run = { [inner = run] call in try await middleware(call) { try await inner(call) } }
+    }
+    return run
+  }
+}
