@@ -385,7 +385,7 @@ let suites: [Target] = [
   suite("AloftPoolTests", ["AloftAtomics", "AloftPool", "Histories", "TestSupport"]),
   suite("AloftSupervisionTests", ["AloftSupervision"]),
   suite("AloftMembershipTests", ["AloftMembership", "AloftSim"]),
-  suite("AloftSessionTests", ["AloftMembership", "AloftSession", "AloftSim", "Histories"]),
+  suite("AloftSessionTests", ["AloftMembership", "AloftPostgres", "AloftSession", "AloftSim", "Histories", "TestSupport"]),
   suite("AloftRaftCoreTests", ["AloftMembership", "AloftRaft", "AloftSim"], searching),
   suite("AloftEngineTests", ["AloftAtomics", "AloftEngine", "AloftSim", "Histories"] + logic),
   suite(

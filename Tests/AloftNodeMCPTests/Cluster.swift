@@ -48,7 +48,7 @@ final class Cluster: Sendable {
         for name in names {
           try await eventually("\(name) knows that all vote") {
             let members = await cluster[name].node.status()?.members ?? []
-            return members.count { $0.isVoter && $0.slots > 0 } == names.count
+            return members.count { $0.isEstablished && $0.slots > 0 } == names.count
           }
         }
         try await body(cluster)
@@ -71,7 +71,7 @@ final class Cluster: Sendable {
     // Not so fast that a busy machine has one taken for dead.
     options.timing = .relaxed
     if let first = members.withLock({ $0.first }) { options.seeds = [await first.node.address] }
-    let node = try await runtime.join(options)
+    let node = try await runtime.join(options.forThisRun)
     let server = ToolServer("works", version: "1.0")
     addTools(server, name)
     await server.join(node)

@@ -2,6 +2,7 @@ import Aloft
 import AloftSession
 import Foundation
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import AloftCluster
@@ -210,7 +211,9 @@ struct SessionEndStories {
     }
   }
 
-  @Test("What was done before, maybe, is not said to be refused for what the node is")
+  @Test(
+    "What was done before, maybe, is not said to be refused for what the node is",
+    .enabled(if: testStore == nil, "needs a node that refuses replicated sessions"))
   func repeatedWrites() async throws {
     try await Self.withNode { node in
       _ = try await node.sessions.create(options: Self.durable)

@@ -12,7 +12,7 @@ struct SessionHandlerStories {
     try await withCluster(["a", "b", "c"], timing: .relaxed) { nodes, _ in
       for node in nodes {
         try await eventually("all vote, as far as \(node.node.name) knows") {
-          await node.node.status()?.members.filter { $0.isVoter && $0.slots > 0 }.count == 3
+          await node.node.status()?.members.filter { $0.isEstablished && $0.slots > 0 }.count == 3
         }
       }
       // Sessions are made where they are asked for. Some are older than the handlers.

@@ -1,5 +1,6 @@
 import Aloft
 import AloftNode
+import TestSupport
 import Testing
 
 /// Sessions of a real cluster: links, log and disks, in one process.
@@ -115,6 +116,7 @@ struct SessionStories {
 
   @Test(
     "On one node sessions are durable and survive its restart; replicated ones it refuses",
+    .enabled(if: testStore == nil),
     arguments: NodeOptions.LogEngine.available)
   func alone(engine: NodeOptions.LogEngine) async throws {
     let data = try DataDirectories()
@@ -293,7 +295,7 @@ func withVoters(
   try await withCluster(["a", "b", "c"], logEngine: logEngine) { nodes, data in
     for node in nodes {
       try await eventually("all vote, as far as \(node.node.name) knows") {
-        await node.node.status()?.members.filter { $0.isVoter && $0.slots > 5_000 }.count == 3
+        await node.node.status()?.members.filter { $0.isEstablished && $0.slots > 5_000 }.count == 3
       }
     }
     try await body(nodes, data)

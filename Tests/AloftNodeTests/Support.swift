@@ -25,10 +25,10 @@ final class TestNode: Sendable {
     var options = NodeOptions(name: name, keys: [key], data: data)
     options.seeds = seeds
     options.timing = timing
-    if let logEngine { options.logEngine = logEngine }
+    if let logEngine, testStore == nil { options.logEngine = logEngine }
     if let listen { options.listen = listen }
     do {
-      node = try await runtime.join(options, within: .seconds(20)) { [events] in events.add($0) }
+      node = try await runtime.join(options.forThisRun, within: .seconds(20)) { [events] in events.add($0) }
     } catch {
       await runtime.shutdown(within: .zero)
       throw error

@@ -38,7 +38,7 @@ final class ListenerNodes: @unchecked Sendable {
     if let first = nodes.first { options.seeds = [await first.address] }
     change(&options)
     do {
-      let node = try await runtime.join(options, within: .seconds(20))
+      let node = try await runtime.join(options.forThisRun, within: .seconds(20))
       runtimes.append(runtime)
       nodes.append(node)
       doors.append(try #require(await node.sessionAddress))
@@ -135,7 +135,7 @@ func withClientListeners(
     }
     for node in nodes.nodes {
       try await eventually("all vote, as far as \(node.name) knows") {
-        await node.status()?.members.filter(\.isVoter).count == 3
+        await node.status()?.members.filter(\.isEstablished).count == 3
       }
     }
     try await body(nodes)

@@ -1,0 +1,102 @@
+import AloftMembership
+package import AloftSession
+
+/// A model of the storage that owners share, with the rules of its SQL.
+package final class SimJournal: SessionJournal {
+  /// A rule that is left out, to show that tests notice.
+  package enum Fault: CaseIterable, Sendable {
+    case appendsAfterSeal
+    case opensInOldEpoch
+    case indexesByStream
+    case appendsTwice
+    case keepsOlderImage
+    case trimsLaterStreams
+  }
+
+  private struct Stream {
+    var slots: SlotSet
+    var index: UInt64
+    var number: UInt64 = 0
+    var isSealed: Bool = false
+    var entries: [JournalRow] = []
+  }
+
+  private let fault: Fault?
+  private var streams: [UInt64: Stream] = [:]
+  private var images: [Slot: [JournalRow]] = [:]
+  private var epoch: UInt64 = 0
+  private var lastIndex: UInt64 = 0
+
+  package init(fault: Fault? = nil) { self.fault = fault }
+
+  /// What an asynchronous standby has that gets nothing more.
+  package func replica() -> SimJournal {
+    let copy: SimJournal = SimJournal(fault: fault)
+    (copy.streams, copy.images, copy.epoch, copy.lastIndex) = (streams, images, epoch, lastIndex)
+    return copy
+  }
+
+  private func nextIndex() -> UInt64 {
+    lastIndex += 1
+    return lastIndex
+  }
+
+  private func hasLost(_ position: StreamPosition) -> Bool {
+    streams[position.stream].map { $0.number < position.number } ?? true
+  }
+
+  package func open(_ opening: StreamOpening) -> JournalOutcome {
+    epoch = max(epoch, opening.epoch.rawValue)
+    if opening.former.map(hasLost) == true { return .lost }
+    if let known: Stream = streams[opening.id] { return .stored(index: known.index) }
+    if epoch > opening.epoch.rawValue, fault != .opensInOldEpoch { return .refused }
+    for (id, stream) in streams where !stream.isSealed {
+      streams[id]?.isSealed =
+        id == opening.former?.stream || !stream.slots.intersection(opening.slots).isEmpty
+    }
+    let index: UInt64 = nextIndex()
+    if !opening.slots.isEmpty { streams[opening.id] = Stream(slots: opening.slots, index: index) }
+    return .stored(index: index)
+  }
+
+  package func append(_ entry: [UInt8], after position: StreamPosition) -> JournalOutcome {
+    guard var stream: Stream = streams[position.stream], !hasLost(position) else { return .lost }
+    if stream.number > position.number, fault != .appendsTwice {
+      return stream.number == position.number + 1 ? .stored(index: stream.index) : .lost
+    }
+    if stream.isSealed, fault != .appendsAfterSeal { return .refused }
+    stream.number = position.number + 1
+    stream.index = fault == .indexesByStream ? stream.index + 1 : nextIndex()
+    stream.entries.append(.entry(index: stream.index, entry))
+    streams[position.stream] = stream
+    return .stored(index: stream.index)
+  }
+
+  package func load(_ slots: SlotSet, _ take: (JournalRow) -> Bool) {
+    let entries: [JournalRow] = streams.sorted { $0.key < $1.key }.map(\.value)
+      .filter { !$0.entries.isEmpty && !$0.slots.intersection(slots).isEmpty }.flatMap(\.entries)
+    let stored: [JournalRow] = slots.slots.flatMap { images[$0] ?? [] }
+    _ = (stored + entries.sorted { $0.index < $1.index }).allSatisfy(take)
+  }
+
+  package func checkpoint(_ given: [SlotImage], at position: StreamPosition) -> JournalOutcome {
+    if hasLost(position) { return .lost }
+    for (slot, parts) in Dictionary(grouping: given, by: \.slot)
+    where images[slot]?.first?.index ?? 0 < position.index || fault == .keepsOlderImage {
+      images[slot] = parts.map { .image(slot, index: position.index, $0.bytes) }
+    }
+    return .stored(index: position.index)
+  }
+
+  package func trim(_ slots: SlotSet, at position: StreamPosition, isWhole: Bool) -> JournalOutcome
+  {
+    if hasLost(position) { return .lost }
+    if isWhole { streams[position.stream]?.entries.removeAll { $0.index <= position.index } }
+    for (id, stream) in streams where stream.isSealed && !stream.slots.isEmpty {
+      guard stream.index <= position.index || fault == .trimsLaterStreams else { continue }
+      streams[id]?.slots = stream.slots.subtracting(slots)
+      if streams[id]?.slots.isEmpty == true { streams[id]?.entries = [] }
+    }
+    return .stored(index: position.index)
+  }
+}

@@ -1,0 +1,1 @@
+../AloftNodeTests/NodeOptions+TestStore.swift
