@@ -1,6 +1,7 @@
 import Aloft
 import AloftNode
 import AloftSessionClient
+import TestSupport
 import Testing
 
 /// Clients of real clusters: sockets, links, log and disks, in one process.
@@ -59,7 +60,7 @@ struct ClientStories {
         #expect(read.state == [UInt8(number)])
         #expect(read.version == version)
       }
-      // What all nodes know is answered by each.
+      // What all nodes know is answered by each; with a store, only the owner knows it.
       let token = await clients[0].token
       for (at, client) in clients.enumerated() {
         let session = try await client.resume(made.id)
@@ -67,7 +68,7 @@ struct ClientStories {
           let before = await nodes.nodes[at].sessions.statistics()?.readsHere ?? 0
           let read = try? await session.read(.atLeast(token))
           let after = await nodes.nodes[at].sessions.statistics()?.readsHere ?? 0
-          return read?.state == [30] && after == before + 1
+          return read?.state == [30] && after == before + (testStore == nil ? 1 : 0)
         }
       }
       let user = try await nodes.nodes[0].sessions.principal("user")
