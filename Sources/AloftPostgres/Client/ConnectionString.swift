@@ -4,6 +4,7 @@ import Glibc
 package struct ConnectionString: Sendable, CustomStringConvertible {
   /// What is passed to libpq.
   let options: [String: String]
+  let hosts: HostList
   package let description: String
   private let allowsPlaintext: Bool
 
@@ -19,7 +20,8 @@ package struct ConnectionString: Sendable, CustomStringConvertible {
     let library: LibPQ = try unsafe LibPQ.shared.get()
     // libpq's own message quotes the string.
     guard !text.isEmpty, !text.utf8.contains(0), !Self.hasUnescapedPassword(text),
-      let given: [String: String] = unsafe library.take(options: library.conninfoParse(text, nil))
+      let given: [String: String] = unsafe library.take(options: library.conninfoParse(text, nil)),
+      case let all = unsafe library.completed(given), !Self.hasMisplacedPassword(all)
     else {
       throw PostgresError(
         "the store must be a connection string of libpq, postgresql://USER@HOST:PORT/DATABASE or "
@@ -27,18 +29,23 @@ package struct ConnectionString: Sendable, CustomStringConvertible {
           + "@ / % as %40 %2F %25. The given one isn't shown, because it may contain a password",
         isLasting: true)
     }
-    let inherited: [String: String] = unsafe library.take(options: library.conndefaults()) ?? [:]
-    var options: [String: String] = Self.defaults.filter { inherited[$0.key] == nil }
+    var options: [String: String] = Self.defaults.filter { all[$0.key] == nil }
     options.merge(given) { $1 }
-    options["target_session_attrs"] = "read-write"
+    options["target_session_attrs"] = "any"
     options["client_encoding"] = "UTF8"
-    (self.options, self.allowsPlaintext) = (options, allowsPlaintext)
-    // What a service has is known only when libpq connects.
-    let isService: Bool = given["service"] != nil
-    let all: [String: String] = isService ? given : inherited.merging(given) { $1 }
+    (self.options, self.allowsPlaintext, hosts) = (options, allowsPlaintext, HostList(all))
     description = ["service", "host", "hostaddr", "port", "dbname", "user"]
       .compactMap { key in all[key].map { "\(key)=\($0)" } }.joined(separator: " ")
-    if !isService { try checkEncryption(all) }
+    try checkEncryption(all)
+  }
+
+  /// After a wrong separator or an empty value, it is a part of something that libpq prints.
+  private static func hasMisplacedPassword(_ options: [String: String]) -> Bool {
+    options.contains { key, value in
+      if key == "port" { return !value.allSatisfy { $0.isNumber || $0 == "," || $0 == " " } }
+      if key.hasSuffix("password") || key.hasPrefix("oauth") { return false }
+      return value.lowercased().contains("password=") || value.contains("://")
+    }
   }
 
   /// libpq would take the rest of such a password for a host or a database, and print it.

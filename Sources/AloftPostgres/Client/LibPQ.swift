@@ -14,7 +14,6 @@ struct LibPQ: @unchecked Sendable {
   let connectdbParams: @convention(c) (Texts, Texts, Int32) -> Handle
   let pingParams: @convention(c) (Texts, Texts, Int32) -> Int32
   let conninfoParse: @convention(c) (Text, UnsafeMutableRawPointer?) -> Handle
-  let conndefaults: @convention(c) () -> Handle
   let conninfo: @convention(c) (Handle) -> Handle
   let conninfoFree: @convention(c) (Handle) -> Void
   let finish: @convention(c) (Handle) -> Void
@@ -58,7 +57,6 @@ struct LibPQ: @unchecked Sendable {
     unsafe connectdbParams = try find("connectdbParams")
     unsafe pingParams = try find("pingParams")
     unsafe conninfoParse = try find("conninfoParse")
-    unsafe conndefaults = try find("conndefaults")
     unsafe conninfo = try find("conninfo")
     unsafe conninfoFree = try find("conninfoFree")
     unsafe finish = try find("finish")
@@ -102,6 +100,24 @@ struct LibPQ: @unchecked Sendable {
       unsafe option += 7
     }
     return options
+  }
+
+  /// The options with what the service file and the environment add. libpq has no call for that, so
+  /// this makes a connection that an invalid value ends before it has begun.
+  func completed(_ given: [String: String]) -> [String: String] {
+    let invalid: [String: String] = given.merging(["target_session_attrs": "none"]) { $1 }
+    let handle: Handle = unsafe Self.withOptions(invalid) { unsafe connectdbParams($0, $1, 0) }
+    defer { unsafe finish(handle) }
+    return given.merging(unsafe take(options: conninfo(handle)) ?? [:]) { own, _ in own }
+  }
+
+  /// Passes the arrays of keywords and of values.
+  static func withOptions<Value>(_ options: [String: String], _ body: (Texts, Texts) -> Value)
+    -> Value
+  {
+    unsafe withPointers(to: options.keys.map { Array($0.utf8) }) { keys in
+      unsafe withPointers(to: options.values.map { Array($0.utf8) }) { unsafe body(keys, $0) }
+    }
   }
 
   /// Passes pointers to the values, each followed by a zero, and then a null pointer.

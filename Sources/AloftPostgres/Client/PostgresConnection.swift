@@ -13,6 +13,10 @@ final class PostgresConnection {
   private let target: ConnectionString
   private let library: LibPQ
   private var handle: OpaquePointer?
+  /// Its place in the list of hosts, once it is known to be a primary.
+  private var server: Int?
+  /// One on which commits have stalled is tried last: its standby may have been promoted.
+  private var stalledServer: Int?
   /// A warning during the present statement.
   private var warning: String?
   private let silenceMin: Duration
@@ -35,7 +39,10 @@ final class PostgresConnection {
   func close() {
     unsafe library.finish(handle)
     unsafe handle = nil
+    server = nil
   }
+
+  var isInTransaction: Bool { unsafe handle != nil && library.transactionStatus(handle) != 0 }
 
   // MARK: Statements
 
@@ -77,7 +84,7 @@ final class PostgresConnection {
 
   /// Runs `body` in a transaction, or in the one that is open.
   func transaction<Value>(_ mode: String = "", _ body: () throws -> Value) throws -> Value {
-    if unsafe handle != nil && library.transactionStatus(handle) != 0 { return try body() }
+    if isInTransaction { return try body() }
     do {
       try execute("begin \(mode)")
       let value: Value = try body()
@@ -111,8 +118,9 @@ final class PostgresConnection {
     silence = silenceMin
     if let warning, failure == nil { failure = PostgresError("the database warns: \(warning)") }
     guard let failure else { return }
-    // The next attempt looks for the primary again.
-    close()
+    if failure.state == "55P03" { stalledServer = server }
+    // The next attempt looks for the primary again, unless this one was merely rolled back.
+    if !["40001", "40P01", "53100", "57014"].contains(failure.state) { close() }
     throw failure
   }
 
@@ -149,7 +157,12 @@ final class PostgresConnection {
       fd: library.socket(handle), events: Int16(events), revents: 0)
     let deadline: ContinuousClock.Instant = .now + silence
     while unsafe poll(&socket, 1, 50) <= 0 {
+      if hasPrimaryMoved {
+        close()
+        throw PostgresError("another host has become the primary")
+      }
       guard isInterrupted.load(ordering: .relaxed) || .now >= deadline else { continue }
+      stalledServer = server
       close()
       defer { silence = min(silence * 2, silenceMin * 8) }
       throw PostgresError(
@@ -160,19 +173,88 @@ final class PostgresConnection {
 
   private func broken() -> PostgresError {
     defer { close() }
-    return unsafe PostgresError(LibPQ.string(library.errorMessage(handle)))
+    let message: String = unsafe LibPQ.string(library.errorMessage(handle))
+    if message.contains("timed out") || message.contains("No route") { stalledServer = server }
+    return PostgresError(message)
   }
 
   // MARK: Connecting
 
-  /// Whether a server is there that accepts connections, of whichever user.
-  var isServerUp: Bool { unsafe withOptions { unsafe library.pingParams($0, $1, 0) } == 0 }
+  private var hasPrimaryMoved: Bool {
+    server != nil && server != target.hosts.primary.load(ordering: .relaxed)
+  }
 
-  /// Only libpq's blocking call applies `connect_timeout` to each of several hosts.
-  func connect() throws(PostgresError) {
+  /// Servers, poolers and proxies close connections that are idle.
+  private var isStale: Bool {
+    guard server != nil, !isInTransaction else { return false }
+    var socket: pollfd = unsafe pollfd(
+      fd: library.socket(handle), events: Int16(POLLIN), revents: 0)
+    return unsafe hasPrimaryMoved || poll(&socket, 1, 0) > 0
+  }
+
+  /// - Parameter isStarting: whether a host's refusal of the login is a lasting error.
+  func connect(isStarting: Bool = false) throws(PostgresError) {
+    if isStale { close() }
     if unsafe handle != nil { return }
+    let hosts: HostList = target.hosts
+    let known: Int = hosts.primary.load(ordering: .relaxed)
+    let first: Int = stalledServer.take() == known ? known + 1 : known
+    var failures: [PostgresError] = []
+    for index in hosts.servers.indices.map({ ($0 + first) % hosts.servers.count }) {
+      let options: [String: String] = target.options.merging(hosts.servers[index]) { $1 }
+      do throws(PostgresError) {
+        if isStarting { try logIn(options) } else { try open(options) }
+        try checkPrimary(options)
+        server = index
+        return hosts.primary.store(index, ordering: .relaxed)
+      } catch {
+        close()
+        failures.append(error)
+      }
+    }
+    throw failures.first(where: \.isLasting)
+      ?? PostgresError(failures.map(\.description).sorted().joined(separator: "; "))
+  }
+
+  /// Asks the server itself, because a pooler reports what it has seen first.
+  private func checkPrimary(_ options: [String: String]) throws(PostgresError) {
+    let usual: Duration = silence
+    defer { silence = usual }
+    silence = .seconds(5)
+    if try row("select current_setting('transaction_read_only')")[0].text == "off" { return }
+    let place: String = ["host", "port"].compactMap { options[$0] }.joined(separator: ":")
+    throw PostgresError("the server \(place) is read-only, and a node needs the primary")
+  }
+
+  /// libpq has no codes for failed connections. A server that is up and refuses means it.
+  private func logIn(_ options: [String: String]) throws(PostgresError) {
+    if (try? open(options)) != nil { return }
+    // PQPING_OK, or PQPING_NO_ATTEMPT for invalid options.
+    let ping: Int32 = unsafe LibPQ.withOptions(options) { unsafe library.pingParams($0, $1, 0) }
+    do {
+      try open(options)
+    } catch {
+      let passing: [String] = [
+        "too many", "connection slots", "max_client_conn", "timeout", "the database system is",
+        "cannot connect to server", "server_login_retry", "read-only", "Connection refused",
+        "closed the connection", "terminating connection",
+      ]
+      // The ping fails, too, if TLS does.
+      let isOfTLS: Bool = ["certificate", "private key", "not support SSL", "alert unknown ca"]
+        .contains { error.description.contains($0) }
+      guard [0, 3].contains(ping) || isOfTLS, !error.isLasting,
+        !passing.contains(where: { error.description.contains($0) })
+      else { throw error }
+      throw PostgresError(
+        "\(error): check the user, password, database and certificates of the connection string",
+        isLasting: true)
+    }
+  }
+
+  /// Only libpq's blocking call applies `connect_timeout`.
+  private func open(_ options: [String: String]) throws(PostgresError) {
     if isInterrupted.load(ordering: .relaxed) { throw PostgresError("the node has stopped") }
-    unsafe handle = withOptions { unsafe library.connectdbParams($0, $1, 0) }
+    unsafe handle = LibPQ.withOptions(options) { unsafe library.connectdbParams($0, $1, 0) }
     guard unsafe library.status(handle) == 0, unsafe library.setnonblocking(handle, 1) == 0 else {
       throw broken()
     }
@@ -193,13 +275,5 @@ final class PostgresConnection {
   private func note(_ notice: OpaquePointer?) {
     guard unsafe library.field("V", of: notice) == "WARNING" else { return }
     warning = unsafe library.field("M", of: notice)
-  }
-
-  private func withOptions<Value>(_ body: (LibPQ.Texts, LibPQ.Texts) -> Value) -> Value {
-    unsafe LibPQ.withPointers(to: target.options.keys.map { Array($0.utf8) }) { keys in
-      unsafe LibPQ.withPointers(to: target.options.values.map { Array($0.utf8) }) { values in
-        unsafe body(keys, values)
-      }
-    }
   }
 }

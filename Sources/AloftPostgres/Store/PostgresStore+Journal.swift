@@ -19,7 +19,16 @@ extension PostgresStore: SessionJournal {
   }
 
   package func load(_ slots: SlotSet, _ take: (JournalRow) -> Bool) throws {
-    try call("load_slots", [.bits(slots.bytes)], columns: 3) { row in
+    var sql: String = "select * from \(schema.quoted).load_slots($1)"
+    var arguments: [PostgresValue] = [.bits(slots.bytes)]
+    // Except in a backup, a write follows the rows. A standby can't commit that, nor can a former
+    // primary that still runs, and either may lack entries.
+    if !connection.isInTransaction {
+      sql += " union all select null, null, null from \(schema.quoted).confirm($2)"
+      arguments.append(.bigint(mark))
+    }
+    try query(sql, arguments, columns: 3) { row in
+      if row[0].bytes.isEmpty { return true }
       guard let slot: UInt16 = UInt16(exactly: row[0].number) else {
         return take(.entry(index: row[1].number, row[2].bytes))
       }
@@ -33,18 +42,32 @@ extension PostgresStore: SessionJournal {
     let batches: [[SlotImage]] = Self.batches(images)
     func storeAll() throws -> JournalOutcome {
       for batch in batches
-      where try write("store_images", position.values + Self.values(batch)) == .lost {
+      where try writeAfterImages("store_images", position.values + Self.values(batch)) == .lost {
         return .lost
       }
       return .stored(index: position.index)
     }
-    return batches.count == 1 ? try storeAll() : try connection.transaction("", storeAll)
+    let outcome: JournalOutcome =
+      batches.count == 1 ? try storeAll() : try connection.transaction("", storeAll)
+    if outcome != .lost, let last = images.last { lastImage = (last.slot.rawValue, position.index) }
+    return outcome
   }
 
   package func trim(
     _ slots: SlotSet, at position: StreamPosition, isWhole: Bool
   ) throws -> JournalOutcome {
-    try write("trim_journal", position.values + [.bits(slots.bytes), .boolean(isWhole)])
+    try writeAfterImages("trim_journal", position.values + [.bits(slots.bytes), .boolean(isWhole)])
+  }
+
+  /// An asynchronous standby may have all entries, and lack the images that replace them. To trim
+  /// its journal would lose much more than its lag.
+  private func writeAfterImages(_ function: String, _ arguments: [PostgresValue]) throws
+    -> JournalOutcome
+  {
+    let outcome: JournalOutcome = try write(
+      function, arguments + [.bigint(lastImage.slot), .bigint(lastImage.index)])
+    if outcome == .lost { lastImage = (0, 0) }
+    return outcome
   }
 
   private func write(_ function: String, _ arguments: [PostgresValue]) throws -> JournalOutcome {

@@ -16,6 +16,10 @@ package final class PostgresStore: @unchecked Sendable {
   // @unchecked: one thread uses it at a time; others only call `interrupt`.
   let connection: PostgresConnection
   let schema: StoreSchema
+  /// Its key for `confirm`.
+  let mark: UInt64 = UInt64.random(in: 1...UInt64.max)
+  /// The image that it has stored last; index 0 for none. A database that has it has all before it.
+  var lastImage: (slot: UInt16, index: UInt64) = (0, 0)
 
   /// The first with `bit_count`.
   private static let serverVersionMin: UInt64 = 140_000
@@ -40,9 +44,16 @@ package final class PostgresStore: @unchecked Sendable {
     _ take: (PostgresConnection.Row) -> Bool
   ) throws(PostgresError) {
     let places: String = arguments.indices.map { "$\($0 + 1)" }.joined(separator: ", ")
+    try query(
+      "select * from \(schema.quoted).\(function)(\(places))", arguments, columns: columns, take)
+  }
+
+  func query(
+    _ sql: String, _ arguments: [PostgresValue], columns: Int,
+    _ take: (PostgresConnection.Row) -> Bool
+  ) throws(PostgresError) {
     do {
-      try connection.query(
-        "select * from \(schema.quoted).\(function)(\(places))", arguments, columns: columns, take)
+      try connection.query(sql, arguments, columns: columns, take)
     } catch {
       // No setting of the server frees the locks of a client that stops before its last message.
       if error.state == "55P03" { _ = try? connection.row("select \(schema.quoted).unblock()") }
@@ -50,7 +61,7 @@ package final class PostgresStore: @unchecked Sendable {
     }
   }
 
-  /// The same for one that returns a number.
+  /// Calls a function that returns a number.
   @discardableResult
   func call(_ function: String, _ arguments: [PostgresValue]) throws(PostgresError) -> UInt64 {
     var result: UInt64?
@@ -71,9 +82,11 @@ package final class PostgresStore: @unchecked Sendable {
 
   /// Checks the server, its settings and the role's rights, and makes the schema if it is missing.
   package func prepare() throws {
-    try logIn()
+    try connection.connect(isStarting: true)
     do {
       try connection.transaction {
+        try connection.execute(
+          "set local lock_timeout = '2s'; set local idle_in_transaction_session_timeout = '10s'")
         try create()
         try check()
       }
@@ -89,30 +102,7 @@ package final class PostgresStore: @unchecked Sendable {
     }
   }
 
-  /// libpq has no codes for failed connections. A server that is up and refuses means it.
-  func logIn() throws(PostgresError) {
-    do {
-      try connection.connect()
-    } catch {
-      guard !error.isLasting, connection.isServerUp else { throw error }
-      do {
-        try connection.connect()
-      } catch {
-        let passing: [String] = ["too many", "connection slots", "max_client_conn", "timeout"]
-        let isStandby: Bool =
-          error.description.contains("read-only") && !error.description.contains("FATAL")
-        if isStandby || passing.contains(where: { error.description.contains($0) }) { throw error }
-        throw PostgresError(
-          "\(error): check the user, password, database and certificates of the connection string",
-          isLasting: true)
-      }
-    }
-  }
-
-  private func create() throws(PostgresError) {
-    try connection.execute(
-      "set local lock_timeout = '2s'; set local idle_in_transaction_session_timeout = '10s'; "
-        + "select pg_advisory_xact_lock(\(Self.creationLock))")
+  private func create(isLocked: Bool = false) throws(PostgresError) {
     let found: PostgresConnection.Row = try connection.row(
       """
       select current_setting('server_version_num')::bigint,
@@ -124,8 +114,13 @@ package final class PostgresStore: @unchecked Sendable {
         "the store must be PostgreSQL 14 or later, not \(found[0].number / 10_000)", isLasting: true
       )
     }
+    guard found[2].number == 0 else { return }
+    guard isLocked else {
+      try connection.execute("select pg_advisory_xact_lock(\(Self.creationLock))")
+      return try create(isLocked: true)
+    }
     if found[1].number == 0 { try connection.execute("create schema \(schema.quoted)") }
-    if found[2].number == 0 { try connection.execute(schema.contents) }
+    try connection.execute(schema.contents)
   }
 
   private func check() throws(PostgresError) {

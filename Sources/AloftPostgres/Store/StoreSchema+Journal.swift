@@ -6,6 +6,11 @@ extension StoreSchema {
       return not exists (select from heads where stream = own and number >= n);
     end $$;
 
+    create function lacks_image(place bigint, at bigint) returns boolean \(plpgsql) as $$
+    begin
+      return at > 0 and not exists (select from images where slot = place and index >= at);
+    end $$;
+
     create function open_stream(
       own bigint, own_epoch bigint, wanted bit(16384), former bigint, n bigint
     ) returns bigint \(plpgsql) as $$
@@ -56,11 +61,12 @@ extension StoreSchema {
     end $$;
 
     create function store_images(
-      own bigint, n bigint, at bigint, slots bigint[], parts bigint[], contents bytea[]
+      own bigint, n bigint, at bigint, slots bigint[], parts bigint[], contents bytea[],
+      last_slot bigint, last_at bigint
     ) returns bigint \(plpgsql) as $$
     begin
       perform begin_write();
-      if has_lost(own, n) then return -1; end if;
+      if has_lost(own, n) or lacks_image(last_slot, last_at) then return -1; end if;
       -- A repetition may change nothing.
       perform confirm(own);
       return put_images(at, slots, parts, contents);
@@ -69,11 +75,12 @@ extension StoreSchema {
     -- A sealed stream keeps the slots that still need it. Its head stays for a week, for an owner
     -- that has yet to learn what became of its last entry.
     create function trim_journal(
-      own bigint, n bigint, at bigint, stored bit(16384), is_whole boolean
+      own bigint, n bigint, at bigint, stored bit(16384), is_whole boolean,
+      last_slot bigint, last_at bigint
     ) returns bigint \(plpgsql) as $$
     begin
       perform begin_write();
-      if has_lost(own, n) then return -1; end if;
+      if has_lost(own, n) or lacks_image(last_slot, last_at) then return -1; end if;
       if is_whole then delete from journal where stream = own and index <= at; end if;
       update streams set slots = slots & ~stored where id in (
         select id from streams join heads on stream = id

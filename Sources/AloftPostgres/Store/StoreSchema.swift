@@ -60,6 +60,11 @@ package struct StoreSchema: Sendable {
     ) with (vacuum_truncate = false, toast.vacuum_truncate = false);
     alter table journal alter entry set storage external;
     alter table images alter image set storage external;
+    -- Under a publication for all tables, those without a key can't be changed otherwise.
+    alter table cluster replica identity full;
+    alter table leader replica identity full;
+    alter table snapshot replica identity full;
+    alter table marks replica identity full;
     """
 
   private static let sharedFunctions: String = """
