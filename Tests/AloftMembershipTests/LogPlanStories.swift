@@ -162,15 +162,26 @@ struct LogPlanStories {
     for _ in 1..<nodes { layouts = layouts.flatMap { [$0 + "a", $0 + "b", $0 + "c"] } }
     for zones in layouts {
       let outcome = Self.settle(states, roles, zones: zones)
-      #expect(outcome.steps <= 4 && outcome.margin == voters / 2, "\(zones)")
+      let sizes: [Int] = Set(zones).map { zone in zones.count { $0 == zone } }.sorted()
+      let voters: Int = sizes.starts(with: [1, 1]) ? 3 : voters
+      #expect(outcome.steps <= 6 && outcome.margin == voters / 2, "\(zones)")
       var votes: [Character: Int] = [:]
       for (zone, role) in zip(zones, outcome.log) where role == "v" { votes[zone, default: 0] += 1 }
       #expect(votes.values.reduce(0, +) == voters, "\(zones)")
       let fullest: Int = votes.values.max() ?? 0
+      if sizes.count == 3 { #expect(2 * fullest < voters, "\(zones) \(outcome.log)") }
       for (zone, role) in zip(zones, outcome.log) where role == "s" {
         #expect(votes[zone, default: 0] + 1 >= fullest, "\(zones) \(outcome.log)")
       }
     }
+  }
+
+  @Test("Three voters that survive any zone become five when those do")
+  func fewer() {
+    #expect(Self.settle("uuuuu", "v----", zones: "aaabc").log == "vssvv")
+    #expect(Self.settle("uuuuuu", "vssvv-", zones: "aaabcb").log == "vvsvvv")
+    #expect(Self.settle("uuuuud", "vvsvvv", zones: "aaabcb").log == "vssvvp")
+    #expect(Self.settle("uuuuu", "vvvvv", zones: "bc").steps == 0)
   }
 
   @Test("No vote moves while a voter is silent, nor to a silent node")

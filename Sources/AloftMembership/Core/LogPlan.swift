@@ -8,7 +8,7 @@
 ///
 /// Two voters are never reduced to one while both may vote, because replicated sessions accept no
 /// write with one. When nothing else is to be done, votes move from full zones to emptier ones.
-struct LogPlan {
+package struct LogPlan {
   let members: [Member]
   let log: [LogMember]
   let leader: NodeID
@@ -34,12 +34,26 @@ struct LogPlan {
 
   /// Members that are down count as long as they have a vote, because they may return.
   private var target: Int {
-    let eligible = members.count { member in
+    let eligible = members.filter { member in
       member.mayVote || member.status == .down && role(member.id) == .voter
     }
-    let most = max(1, min(votersMax, eligible))
+    let most = max(1, Self.votersWanted(among: eligible, atMost: votersMax))
     if most == 2, voters.count >= 2 { return 2 }
     return most % 2 == 1 ? most : most - 1
+  }
+
+  /// As many voters as possible, unless fewer survive the loss of any zone, and more don't: in the
+  /// zones a a a b c, five voters end with a, and three don't.
+  package static func votersWanted(among members: [Member], atMost limit: Int) -> Int {
+    let most: Int = min(limit, members.count)
+    var sizes: [String: Int] = [:]
+    for member in members { sizes[member.description.zone, default: 0] += 1 }
+    // Nodes without a zone may be anywhere.
+    guard sizes[""] == nil else { return most }
+    let safe: Int? = stride(from: (most - 1) | 1, through: 3, by: -2).first { count in
+      sizes.values.reduce(0) { $0 + min($1, count / 2) } >= count
+    }
+    return safe ?? most
   }
 
   /// Members that could get a vote, best first: witnesses, whose purpose it is; then members of the

@@ -105,7 +105,7 @@ extension ClusterSim {
   /// Checks that at least as many living nodes may die as with the best choice of voters.
   func voterUnrest(_ leader: ClusterCore) -> String? {
     let able = leader.state.members.filter { $0.status == .up && $0.description.role != .standby }
-    let most = max(1, min(leader.options.votersMax, able.count))
+    let most = max(1, LogPlan.votersWanted(among: able, atMost: leader.options.votersMax))
     let voters = leader.logMembers.filter { $0.role == .voter }.map(\.id)
     let useful = voters.count { id in able.contains { $0.id == id } }
     let margin = useful - (voters.count / 2 + 1)
