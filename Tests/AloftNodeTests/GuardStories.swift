@@ -65,6 +65,50 @@ struct GuardStories {
     }
   }
 
+  @Test("Of three that leave at once, two are refused")
+  func together() async throws {
+    try await withVoters { nodes, _ in
+      let made: Session = try await nodes[0].node.sessions.create(state: [1])
+      for member in nodes {
+        try await eventually("all have it") { await member.node.resources()?.sessionBytes != 0 }
+      }
+      let text: String = try await nodes[0].node.sessions.text(of: made.id)
+      let leaves: [Task<Void, any Error>] = nodes.map(\.node).map { node in
+        Task { try await node.leave() }
+      }
+      var stayed: [Node] = []
+      for (member, leave) in zip(nodes, leaves) {
+        guard case .failure(let refusal) = await leave.result else { continue }
+        #expect("\(refusal)".contains("fewer than two voters"))
+        stayed.append(member.node)
+      }
+      try #require(stayed.count == 2)
+      try await #require(try await stayed[0].sessions.get(text)).append([2])
+    }
+  }
+
+  @Test("A single voter is ready unless it has replicated sessions")
+  func single() async throws {
+    try await withVoters { nodes, data in
+      let session: Session = try await nodes[0].node.sessions.create(state: [1])
+      _ = try await nodes[0].node.sessions.create(state: [1], options: Self.durable)
+      _ = try await nodes[0].node.backup(to: data["with"])
+      try await session.close()
+      _ = try await nodes[0].node.backup(to: data["without"])
+      for name in ["with", "without"] {
+        _ = try Node.restore(data[name], into: data["\(name)-data"])
+        let one = try await TestNode("x", seeds: [], data: data["\(name)-data"], timing: .relaxed)
+        // A request shows the core the sessions, without waiting for a tick.
+        _ = try await one.node.backup(to: data["again"])
+        try await eventually("its readiness is right") {
+          let reason: String? = await one.node.status()?.unreadiness
+          return name == "with" ? reason?.contains("one voter") == true : reason == nil
+        }
+        await one.end()
+      }
+    }
+  }
+
   @Test(
     "No cluster is founded above or below another node's data",
     arguments: [("top", "top/data"), ("top/data", "top")])

@@ -4,6 +4,7 @@ import AloftSession
 extension ClusterNode {
   /// Tells the core how far the log has come; called before each tick.
   func noteProgress() {
+    core.needsTwoVoters = sessions.store.hasReplicated
     guard let health: LogHealth = log?.health else { return }
     core.progress = LogProgress(
       stalledMs: UInt32(clamping: health.stalledMilliseconds),

@@ -338,7 +338,7 @@ package final class ClusterNode: @unchecked Sendable {
 
   /// Requests a change of the cluster; `answer` is called once.
   package func request(_ request: ClusterRequest, _ answer: @escaping (RequestOutcome) -> Void) {
-    if request == .leave, !isStopped, isNeededForWrites { return answer(.needed) }
+    core.needsTwoVoters = sessions.store.hasReplicated
     if isStopped { return answer(.unknown) }
     requestsMade += 1
     requests[requestsMade] = answer

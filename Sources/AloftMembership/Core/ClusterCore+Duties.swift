@@ -170,7 +170,7 @@ extension ClusterCore {
 
   /// A numbered proposal, unless the same one is under way.
   mutating func propose(_ proposal: ClusterProposal) {
-    guard !duties.isUnderWay(proposal) else { return }
+    guard !duties.isUnderWay(proposal), !holdsBack(proposal.command) else { return }
     act(.propose(proposal.bytes, token: duties.add(proposal)))
   }
 }

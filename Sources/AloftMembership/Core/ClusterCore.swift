@@ -74,6 +74,8 @@ package struct ClusterCore {
   /// Sessions by slot, or empty; a leader uses them to balance slots.
   package var slotLoads: [UInt32] = []
   package var progress: LogProgress = LogProgress()
+  /// There are sessions that accept no write with a single voter.
+  package var needsTwoVoters: Bool = false
 
   var phase = Phase.new
   var now: UInt64 = 0

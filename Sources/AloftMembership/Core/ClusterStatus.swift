@@ -3,6 +3,8 @@ package struct ClusterStatus: Hashable, Sendable {
   package var identity: NodeIdentity
   package var isMember: Bool
   package var isAccepting: Bool
+  /// There are sessions that accept no write with a single voter.
+  package var needsTwoVoters: Bool = false
   package var leader: NodeID?
   package var term: Term
   package var epoch: Epoch
@@ -36,6 +38,9 @@ package struct ClusterStatus: Hashable, Sendable {
     if voters.count < 2, members.count(where: \.mayVote) >= 3 {
       return "replicated sessions are refused until a second node has a vote"
     }
+    if voters.count < 2, needsTwoVoters {
+      return "replicated sessions accept no writes with one voter: add nodes until there are three"
+    }
     return nil
   }
 }
@@ -49,7 +54,8 @@ extension ClusterCore {
     for member in logMembers { roles[member.id] = member.role }
     let ailment: Ailment? = ailment(now: now)
     return ClusterStatus(
-      identity: identity, isMember: isMember, isAccepting: accepts(now: now), leader: leader,
+      identity: identity, isMember: isMember, isAccepting: accepts(now: now),
+      needsTwoVoters: needsTwoVoters, leader: leader,
       term: term, epoch: state.epoch, members: state.members, roles: roles,
       suspects: state.members.map(\.id).filter { detector.isSuspected($0) },
       slotCounts: state.slots.counts, ailment: ailment,

@@ -40,12 +40,31 @@ extension ClusterCore {
     continueLeaving()
   }
 
+  /// Whether fewer than two voters would be up without that member, while sessions need two.
+  private func isNeededForWrites(_ life: Incarnation) -> Bool {
+    needsTwoVoters && voters.count >= 2 && state[life]?.mayVote == true
+      && state.members.count(where: \.mayVote) < 3
+  }
+
+  /// A leader lets members leave one by one, because each has counted on the others' staying. One
+  /// that is held back asks again, or sees by then that it is needed.
+  func holdsBack(_ command: ClusterCommand) -> Bool {
+    guard needsTwoVoters, voters.count >= 2, case .leave(let life) = command else { return false }
+    return isNeededForWrites(life)
+      || duties.proposals.values.contains { if case .leave = $0.command { true } else { false } }
+  }
+
   /// Asks for the others' agreement, or reports that it is there.
   /// - Parameter pause: the time after which it asks again.
   mutating func continueLeaving(after pause: UInt64? = nil) {
     guard leaving.isWanted, isMember, let own = state[identity.incarnation] else { return }
     guard own.status == .up else {
       for token in leaving.takeTokens() { act(.answered(token: token, .done)) }
+      return
+    }
+    if isNeededForWrites(own.incarnation), !leaving.tokens.isEmpty {
+      for token in leaving.takeTokens() { act(.answered(token: token, .needed)) }
+      leaving = Leaving()
       return
     }
     if !leaving.isProposed(by: identity.incarnation) {

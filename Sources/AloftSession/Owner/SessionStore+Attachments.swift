@@ -107,7 +107,7 @@ extension SessionStore {
     records[number] = record
     link(number, was.id)
     records[number].flags = was.flags
-    if was.phase == .closed { tombstones += 1 }
+    if was.phase == .closed { tombstones += 1 } else { countOpen(number, 1) }
     joinPrincipal(number, other.principal(of: old))
     unsafe setBlock(number, name: other.nameBytes(old), state: other.stateBytes(old))
     var keys = unsafe ByteReader(other.keyBytes(old))

@@ -6,12 +6,12 @@ extension SessionStore {
   /// pages it shrinks with each session that is closed.
   package var countedBytes: Int { contentBytes &+ count &* Self.overheadBytes }
 
-  /// Whether any open session needs more than one voter. It may look at all sessions.
-  package var hasReplicated: Bool {
-    guard records.last > 0 else { return false }
-    return (1...records.last).contains { (number: UInt32) -> Bool in
-      records[number].isLinked && records[number].phase != .closed
-        && records[number].durability == .replicated
-    }
+  /// Whether any open session needs more than one voter.
+  package var hasReplicated: Bool { replicated > 0 }
+
+  /// Counts a session that begins or ceases to be open.
+  @inline(__always)
+  func countOpen(_ number: UInt32, _ change: Int) {
+    if records[number].durability == .replicated { replicated &+= change }
   }
 }

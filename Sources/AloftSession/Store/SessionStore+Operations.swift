@@ -141,6 +141,7 @@ extension SessionStore {
     }
     records[number].phase = body.options.phase
     records[number].durability = body.options.durability
+    countOpen(number, 1)
     records[number].idleMs = body.options.idleTimeoutMs
     records[number].deadline = body.deadline
     markTimeless(number)
@@ -258,6 +259,7 @@ extension SessionStore {
     records[number].phase = .closed
     if effect == .expired { records[number].flags |= SessionRecord.expired }
     tombstones += 1
+    countOpen(number, -1)
     unsafe setState(number, keeping: 0, UnsafeRawBufferPointer(start: nil, count: 0))
     if view.form == EntryForm.first || effect == .expired { freeOutbox(number) }
     watched.add(head.id)

@@ -199,7 +199,7 @@ extension SessionStore {
     link(number, id)
     records[number].flags |= mixed &>> 4 & SessionRecord.expired
     markTimeless(number)
-    if phase == .closed { tombstones += 1 }
+    if phase == .closed { tombstones += 1 } else { countOpen(number, 1) }
     joinPrincipal(number, principal)
     unsafe setBlock(number, name: name, state: state)
     for _ in 0..<keyCount {

@@ -46,6 +46,8 @@ package final class SessionStore {
   @safe @exclusivity(unchecked) package internal(set) var count = 0
   /// Bytes of the states, names and events of all sessions.
   @safe @exclusivity(unchecked) var contentBytes: Int = 0
+  /// The number of open sessions with that durability.
+  @safe @exclusivity(unchecked) var replicated: Int = 0
   /// The number of tombstones.
   @safe @exclusivity(unchecked) package internal(set) var tombstones = 0
   /// The number of malformed entries.
@@ -90,6 +92,7 @@ package final class SessionStore {
     (appliedIndex, other.appliedIndex) = (other.appliedIndex, appliedIndex)
     (count, other.count) = (other.count, count)
     (contentBytes, other.contentBytes) = (other.contentBytes, contentBytes)
+    (replicated, other.replicated) = (other.replicated, replicated)
     (tombstones, other.tombstones) = (other.tombstones, tombstones)
     cancelSnapshot()
     other.cancelSnapshot()
@@ -179,7 +182,7 @@ package final class SessionStore {
       slots.remove(Int(id.place), hash, number, &slabs)
     }
     count -= 1
-    if records[number].phase == .closed { tombstones -= 1 }
+    if records[number].phase == .closed { tombstones -= 1 } else { countOpen(number, -1) }
     freeParts(number)
     leavePrincipal(number)
     detachAll(number)
