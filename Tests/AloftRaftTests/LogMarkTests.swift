@@ -38,6 +38,23 @@ import Testing
     try world.finish()
   }
 
+  @Test("A copy gets out of date while the member runs, so a crash doesn't hide it")
+  func running() throws {
+    let world = try RaftWorld(engine: .aloft)
+    try world.start(1, bootstraps: true) { $0.renewalSeconds = 0 }
+    try write(world, 3)
+    func born() -> String? { memberLines(world.directory(1)).first { $0.hasPrefix("born") } }
+    let copied: String? = born()
+    for _ in 0..<600 where born() == copied {
+      try write(world, 1)
+      usleep(50_000)
+    }
+    #expect(born() != copied)
+    try world.stop(1)
+    #expect(try refusal(world) == nil)
+    try world.finish()
+  }
+
   @Test("A copy from the same run is refused, even in place", arguments: LogEngine.available)
   func sameRun(engine: LogEngine) throws {
     let world = try RaftWorld(engine: engine)

@@ -37,6 +37,8 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
   /// The last mark that was passed to the disk; nil until the member is open.
   private var mark: LogMark?
   private var markTimer: TimerID?
+  /// The mark with which the member's file was last created by ``renewIfDue()``, and when.
+  private var renewed: (mark: LogMark?, at: UInt64) = (nil, ClusterNode.now())
   /// The time in milliseconds by which the mark follows the log.
   private static let markDelay: UInt64 = 20
 
@@ -287,7 +289,19 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
   }
 
   /// Checks the free space from time to time, because others may use the disk, too.
+  /// A crash leaves no time to renew the member's file. So it is renewed as the log grows, and an
+  /// older copy that is then written over it names another creation time.
+  private func renewIfDue() {
+    let now: UInt64 = ClusterNode.now()
+    guard end == nil, room == .plenty, mark != renewed.mark,
+      now >= renewed.at + UInt64(options.renewalSeconds) * 1_000_000_000
+    else { return }
+    renewed = (mark, now)
+    disk?.renew()
+  }
+
   private func checkSpace() {
+    renewIfDue()
     disk?.look { [self] room in
       loop.executeUnrefused {
         self.note(room)

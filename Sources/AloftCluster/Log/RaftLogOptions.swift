@@ -52,6 +52,8 @@ package struct RaftLogOptions: Sendable {
   package var snapshotBytesMax: UInt64 = 1 << 30
   /// A larger state gets a file of its own. 0: if it is larger than libraft can read, 2 GiB.
   package var snapshotFileBytes: UInt64 = 0
+  /// How often Aloft's own engine creates the member's file again while the log grows.
+  package var renewalSeconds: UInt32 = 10
   /// Reserved disk space: with less than that, proposals get `busy`. 0: none.
   package var reserveBytes: UInt64 = 32 << 20
 
