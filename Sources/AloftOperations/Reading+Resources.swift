@@ -52,7 +52,7 @@ extension Reading {
         help: "How long the disk has been busy without finishing a write."),
       .level("log_disk_low", log.isLowOnSpace ? 1 : 0, "1 while the log's disk is nearly full."),
       .total(
-        "log_refused_for_disk", log.refusedForDisk, "Entries refused for lack of disk space."),
+        "log_refused_for_disk", log.refusedForDisk, "Writes refused for lack of disk space."),
     ]
     if let free: UInt64 = log.freeBytes {
       all.append(.level("log_disk_free_bytes", Int(clamping: free), "Free space for the log."))

@@ -15,7 +15,9 @@ package struct NodeResources: Sendable {
 
   /// On the node's loop.
   package init(_ node: ClusterNode) {
-    let health: LogHealth? = node.log?.health
+    var health: LogHealth? = node.log?.health
+    // Owners refuse most writes before these reach the log.
+    health?.refusedForDisk += node.sessions.owner.refusedForDisk
     var named: [String: UInt64] = [:]
     for member in node.core.state.members where member.status != .left {
       if let lag: UInt64 = health?.lags[member.id] { named[member.name] = lag }
