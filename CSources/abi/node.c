@@ -30,6 +30,7 @@ AT(aloft_node_options, expected_nodes, 160);
 AT(aloft_node_options, forget_after_ms, 164);
 AT(aloft_node_options, store, 168);
 AT(aloft_node_options, store_replicated, 176);
+AT(aloft_node_options, session_memory_mib, 180);
 SIZE(aloft_node_event, 56);
 AT(aloft_node_event, kind, 8);
 AT(aloft_node_event, incarnation, 16);

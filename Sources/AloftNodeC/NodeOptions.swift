@@ -87,6 +87,8 @@ package struct NodeOptionsGiven {
     if isOwnEngine { cluster.logEngine = .aloft }
     if unsafe given.weight != 0 { cluster.weight = unsafe try readWeight(given.weight) }
     if unsafe given.queue_max != 0 { cluster.queueMax = unsafe given.queue_max }
+    let memory: UInt32 = unsafe given.session_memory_mib
+    if memory != 0 { cluster.sessionMemoryMax = Int(memory) << 20 }
     let reserve = unsafe given.disk_reserve_bytes
     if reserve != 0 { cluster.diskReserve = reserve }
     let (clients, requests) = unsafe (given.principal_clients_max, given.principal_requests_max)

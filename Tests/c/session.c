@@ -96,8 +96,9 @@ static int run_node(const char *name, const char *seed) {
   options.seeds_count = *seed != '\0';
   options.timing = ALOFT_TIMING_RELAXED; // on a busy machine the others take the slow for dead
   options.join_timeout_ms = 60000;
-  options.log_engine = ALOFT_LOG_ALOFT; // node.c has the other one
+  options.log_engine = ALOFT_LOG_ALOFT; // node.c has the default
   options.session_listen = "127.0.0.1:0";
+  options.session_memory_mib = 1;
   options.principal_clients_max = CLIENTS;
   options.principal_requests_max = 64; // more of them wait
   OK(aloft_node_join(runtime, &options, NULL, NULL, &node));
@@ -517,6 +518,17 @@ static void test_failover(aloft_sessions *s, client *c) {
   EVENTUALLY(read_int(&watchers[1].ended) == ALOFT_ECLOSED);
 }
 
+// 17 such states fit into the nodes' mebibyte; an owner may not have seen the last few yet.
+static void test_memory(aloft_sessions *s) {
+  static char state[60000];
+  answer a;
+  int made = 0, status = 0;
+  for (; made < 40 && status == 0; made++) {
+    status = ASK(&a, aloft_session_create(s, NULL, state, sizeof state, NULL, answered, &a));
+  }
+  CHECK(status == ALOFT_EFULL && made > 10);
+}
+
 static int remove_entry(const char *path, const struct stat *status, int type, struct FTW *ftw) {
   (void)status;
   (void)type;
@@ -545,6 +557,7 @@ int main(int count, char **arguments) {
   test_token_ends(runtime);
   test_shares(runtime);
   test_failover(alice.sessions, &alice);
+  test_memory(alice.sessions);
   OK(aloft_sessions_destroy(alice.sessions));
   OK(aloft_sessions_destroy(NULL));
   OK(aloft_runtime_destroy(runtime));
