@@ -98,7 +98,7 @@ struct BackupStories {
       #expect(bytes > 40 * 100)
     }
     #expect(backup?.sessions == 40)
-    #expect(try Node.restore(files["backup"], into: files["x"], logEngine: engine) == backup)
+    #expect(try Node.restore(files["backup"], into: files["x"]) == backup)
     #expect(throws: NodeFailure.self) { try Node.restore(files["backup"], into: files["x"]) }
     let nodes = try await start(["x", "y", "z"], files, engine)
     #expect(nodes[0].node.isFounder)

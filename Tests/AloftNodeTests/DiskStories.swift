@@ -9,6 +9,14 @@ import Testing
 /// What a node's disk and directory decide.
 @Suite(.serialized, .timeLimit(.minutes(5)))
 struct DiskStories {
+  @Test("A new cluster has Aloft's own engine")
+  func standard() async throws {
+    let data: DataDirectories = try DataDirectories()
+    try await TestNode("a", seeds: [], data: data["a"], timing: .relaxed, logEngine: nil).end()
+    #expect(NodeOptions.LogEngine(ofLogIn: data["a"] + "/log") == .aloft)
+    withExtendedLifetime(data) {}
+  }
+
   @Test("A new node takes the engine of its cluster", arguments: NodeOptions.LogEngine.available)
   func engine(engine: NodeOptions.LogEngine) async throws {
     try await withCluster(["a"], logEngine: engine) { nodes, data in
@@ -46,6 +54,7 @@ struct DiskStories {
     let session: Session = try #require(try await node.sessions.get(text))
     let refusal = await #expect(throws: (any Error).self) { try await session.append([2]) }
     #expect(refusal.map { "\($0)" }?.contains("nearly full") == true)
+    #expect(await node.resources()?.log?.refusedForDisk ?? 0 > 0)
     _ = try await node.backup(to: data["backup"])
     try await session.close()
     await node.shutdown()

@@ -146,10 +146,12 @@ struct ProcessStories {
     _ = try a.ask("status")
   }
 
-  @Test("A node that was stopped has its log converted, and goes on as who it was")
-  func converted() throws {
+  @Test(
+    "A node that was stopped has its log converted, and goes on as who it was",
+    arguments: NodeOptions.LogEngine.available.map(\.rawValue))
+  func converted(engine: String) throws {
     let files = try NodeFiles()
-    var a = try NodeProgram("a", files, seeds: [])
+    var a = try NodeProgram("a", files, seeds: [], ["--log-engine", engine])
     let members = try a.ask("members")
     a.kill(SIGTERM)
     let process = Process()

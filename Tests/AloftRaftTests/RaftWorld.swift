@@ -39,7 +39,10 @@ final class RaftWorld: @unchecked Sendable {
 
   var loop: EventLoop { group.loops[0] }
 
-  init(seed: UInt64 = 1, engine: LogEngine = .standard) throws {
+  /// Tests that name no engine are about libraft and its shim, where that is built.
+  static let usual: LogEngine = LogEngine.available.contains(.libraft) ? .libraft : .aloft
+
+  init(seed: UInt64 = 1, engine: LogEngine = RaftWorld.usual) throws {
     random = SeededRandom(seed: seed)
     self.engine = engine
     var options = LoopGroupOptions()

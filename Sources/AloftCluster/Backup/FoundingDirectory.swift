@@ -1,5 +1,6 @@
 import AloftMembership
 import AloftSession
+import CAloftFiles
 import Glibc
 
 /// A new data directory with a state, with which its node founds a new cluster.
@@ -31,7 +32,11 @@ final class FoundingDirectory {
   private static let gatheredBytes = 1 << 20
   private static let unfinished = NodeStore.unfinishedFolder
   /// The names of everything that is ever put into a directory.
-  private static let names = ["log", "identity", "identity.new", "restored", "restored.new"]
+  private static let names = [
+    "log", spare, "identity", "identity.new", "restored", "restored.new",
+  ]
+  /// The same log in libraft's format, until the first start shows which engine is wanted.
+  private static let spare: String = "log.spare"
   private var folder: String { "\(path)/\(Self.unfinished)" }
   private var log: String { "\(folder)/log" }
 
@@ -128,7 +133,19 @@ final class FoundingDirectory {
     } catch {
       throw NodeError(error.message)
     }
+    if LogEngine.available.contains(.libraft) {
+      unsafe rename(LogConversion.former(log), "\(path)/\(Self.spare)")
+    }
     FileBytes.remove(LogConversion.former(log))
+  }
+
+  /// Called before a founder opens its log. A node whose options name libraft gets the log in that
+  /// format, so whoever restores needn't know those options.
+  static func settleEngine(_ engine: LogEngine, in path: String) {
+    let (log, spare): (String, String) = ("\(path)/log", "\(path)/\(Self.spare)")
+    // If this fails, the engine refuses the other one's log with the reason.
+    if LogEngine(ofLogIn: spare) == engine, unsafe aloft__file_exchange(spare, log) != 0 { return }
+    FileBytes.remove(spare)
   }
 
   deinit {

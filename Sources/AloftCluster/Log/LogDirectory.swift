@@ -121,7 +121,8 @@ final class LogDirectory: @unchecked Sendable {
     let file = unsafe openat(descriptor, MemberFile.name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW)
     defer { if file >= 0 { _ = Glibc.close(file) } }
     guard file >= 0, MemberFile(file).engine == .libraft else { return }
-    let others = LogEngine.standard == .libraft ? "choose libraft (--log-engine libraft), or " : ""
+    let others =
+      LogEngine.available.contains(.libraft) ? "choose libraft (--log-engine libraft), or " : ""
     throw RaftLogError(
       errno: EINVAL,
       message: "\(path) holds a log of the engine libraft, and this node is to keep its log with "

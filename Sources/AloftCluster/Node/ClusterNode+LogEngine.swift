@@ -6,6 +6,9 @@ import Glibc
 extension ClusterNode {
   /// Opens the log. If nothing here decides its engine, the leader's first message does.
   func openLog(_ logOptions: RaftLogOptions) {
+    if logOptions.bootstraps, core.isRestored {
+      FoundingDirectory.settleEngine(options.logEngineInUse, in: options.data)
+    }
     let hasDirectory: Bool = unsafe access(logOptions.directory, F_OK) == 0
     var file = stat()
     let hasFile: Bool = unsafe stat("\(logOptions.directory)/\(MemberFile.name)", &file) == 0

@@ -171,12 +171,12 @@ public struct NodeOptions: Sendable {
     /// Aloft's own.
     case aloft
 
-    /// libraft where Aloft was built with it, otherwise Aloft's own.
-    public static let standard: LogEngine = available[0]
+    /// The engine of a new cluster: Aloft's own, on every system.
+    public static let standard: LogEngine = .aloft
 
     /// Those that Aloft was built with, the usual one first.
     public static let available: [LogEngine] =
-      aloft__raft_is_built() ? [.libraft, .aloft] : [.aloft]
+      aloft__raft_is_built() ? [.aloft, .libraft] : [.aloft]
   }
 
   /// Certificates and a key as PEM texts. Both sides of a link present a certificate that one of

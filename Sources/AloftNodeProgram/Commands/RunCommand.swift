@@ -51,7 +51,7 @@ struct RunCommand: AsyncParsableCommand {
   @Option(
     help: """
       libraft or aloft: the engine that keeps the log, the same on all nodes. Default: that of the \
-      data directory, or of the cluster that the node joins.
+      data directory, or of the cluster that the node joins; aloft for a new cluster.
       """)
   var logEngine: String?
   @Option(help: "The control socket's path, for the other commands. By default one is chosen.")
