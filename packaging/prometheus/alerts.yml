@@ -1,5 +1,5 @@
-# Alert rules for Aloft's nodes. OPERATING.md explains the figures. Add a rule for `up` of the
-# job that scrapes them: a node that doesn't answer has no figures.
+# Alert rules for Aloft's nodes. OPERATING.md explains the metrics. Add a rule for `up` of the
+# job that scrapes them: a node that doesn't answer has no metrics.
 groups:
   - name: aloft
     rules:
@@ -88,7 +88,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            The {{ $labels.certificate }} certificate of {{ $labels.instance }} ends in 14 days.
+            The {{ $labels.certificate }} certificate of {{ $labels.instance }} has less than 14
+            days left.
       - alert: AloftConnectionsRefused
         expr: increase(aloft_connections_refused_total[5m]) > 0
         for: 5m
