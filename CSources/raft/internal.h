@@ -162,6 +162,7 @@ struct pace {
   uint64_t round_trip_ms;
   unsigned terms;         // begun since a leader was last established
   uint64_t followed_term; // whose leader the follower's timer is set for
+  unsigned silence_ms;    // and from which time
   unsigned appends;       // under way
   bool is_timed;          // a write has ended in this turn of the loop
 };
@@ -323,6 +324,7 @@ struct aloft__raft {
   _Atomic(uint64_t) counts[sizeof(aloft__raft_statistics) / sizeof(uint64_t)];
   _Atomic(int64_t) faults[ALOFT__RAFT_FAULTS]; // -1: none; else so many go well first
   struct health health;
+  _Atomic(uint32_t) tolerated_ms;
   _Atomic(bool) appends_held;
   _Atomic(bool) snapshots_held;
   _Atomic(uint32_t) guards_removed;

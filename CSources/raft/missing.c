@@ -52,5 +52,6 @@ NEVER_CALLED(snapshot)
 NEVER_CALLED(snapshot_image)
 NEVER_CALLED(stop)
 NEVER_CALLED(take)
+NEVER_CALLED(tolerate)
 NEVER_CALLED(transfer)
 #endif

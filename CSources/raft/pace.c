@@ -22,10 +22,17 @@ enum {
 static uint64_t least(uint64_t a, uint64_t b) { return a < b ? a : b; }
 static uint64_t most(uint64_t a, uint64_t b) { return a > b ? a : b; }
 
+static unsigned silence_ms(const aloft__raft *r) {
+  return (unsigned)most(r->options.election_ms, atomic_load(&r->tolerated_ms));
+}
+
+void aloft__raft_tolerate(aloft__raft *r, uint32_t ms) { atomic_store(&r->tolerated_ms, ms); }
+
 // A voter writes the term, and then its vote.
 static void set_timeout(aloft__raft *r) {
   uint64_t doublings = least(most(r->pace.terms, 1) - 1, DOUBLINGS_MAX);
   uint64_t needed = 3 * least(GET(r, sync_us) / 1000, SAMPLE_MAX_MS) + 2 * r->pace.round_trip_ms;
+  if (r->leading_term != 0) { needed = most(needed, silence_ms(r)); }
   unsigned timeout = (unsigned)most((uint64_t)r->options.election_ms << doublings, needed);
   raft_set_election_timeout(&r->raft, timeout);
   // A lost message is sent again after an election time-out; after twice that time, the member that
@@ -92,8 +99,9 @@ void aloft__raft_pace_after(aloft__raft *r) {
   }
   bool follows =
       raft_state(&r->raft) == RAFT_FOLLOWER && r->raft.follower_state.current_leader.id != 0;
-  if (follows && r->pace.followed_term != r->term) {
-    set_follower_timer(r, r->options.election_ms);
+  if (follows && (r->pace.followed_term != r->term || r->pace.silence_ms != silence_ms(r))) {
+    r->pace.silence_ms = silence_ms(r);
+    set_follower_timer(r, r->pace.silence_ms);
   }
   r->pace.followed_term = follows ? r->term : 0;
 }

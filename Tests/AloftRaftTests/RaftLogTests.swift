@@ -391,6 +391,23 @@ import Testing
     #expect(isReplaced)
   }
 
+  @Test("A silence that is tolerated starts no election", arguments: LogEngine.available)
+  func tolerated(engine: LogEngine) throws {
+    let world = try RaftWorld(engine: engine)
+    try world.form(3)
+    try expectAgreement(world, [])
+    try world.on { for member in world.members.values { member.log?.tolerate(silenceMs: 600_000) } }
+    #expect(try world.commits { $0.propose([1], token: $1) })
+    try expectAgreement(world, [[1]])
+    let old: UInt8 = try world.whoLeads().node
+    try world.on { world.isolate(old) }
+    let hasChanged: Bool = try world.until(seconds: 1) {
+      world.members.values.contains { $0.isSelf != ($0.node == old) }
+    }
+    #expect(!hasChanged)
+    try world.finish()
+  }
+
   private func replacesDeadLeader(_ engine: LogEngine) throws -> Bool {
     let world = try RaftWorld(engine: engine)
     try world.form(3) { $0.timing = .steady }

@@ -166,6 +166,8 @@ typedef struct aloft__raft_health {
   uint8_t last_node;       // the greatest number that has a lag
 } aloft__raft_health;
 void aloft__raft_read_health(const aloft__raft *raft, aloft__raft_health *out);
+// Any thread. A leader and its followers wait this long for each other, if that is more than usual.
+void aloft__raft_tolerate(aloft__raft *raft, uint32_t silence_ms);
 // On a leader, the entries that a member had yet to confirm at the last tick; otherwise -1.
 int64_t aloft__raft_lag(const aloft__raft *raft, uint8_t node);
 

@@ -186,6 +186,10 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
     awaitTurnEnd()
   }
 
+  package func tolerate(silenceMs: UInt32) {
+    member?.tolerate(silence: UInt64(silenceMs) * 1_000_000)
+  }
+
   package var health: LogHealth {
     var health: LogHealth = syncs.health(now: ClusterNode.now())
     (health.freeBytes, health.isLowOnSpace) = (disk?.freeBytes, room != .plenty)

@@ -28,6 +28,14 @@ package protocol NodeLog: ReplicatedLog {
 
   var statistics: RaftLogStatistics { get }
   var health: LogHealth { get }
+  /// A leader and its followers wait this long for each other, if the configured time is shorter:
+  /// processes that pause would otherwise hold one election after the other.
+  func tolerate(silenceMs: UInt32)
+}
+
+extension NodeLog {
+  /// For a log whose members hold no elections among themselves.
+  package func tolerate(silenceMs: UInt32) {}
 }
 
 /// A snapshot that is passed piece by piece, each copied once. So no step takes long, however large

@@ -153,6 +153,10 @@ package final class RaftLog: NodeLog, @unchecked Sendable {
     return RaftLogStatistics(numbers)
   }
 
+  package func tolerate(silenceMs: UInt32) {
+    if let raft = unsafe raft { unsafe aloft__raft_tolerate(raft, silenceMs) }
+  }
+
   package var health: LogHealth {
     var health = LogHealth()
     guard let raft = unsafe raft else { return health }

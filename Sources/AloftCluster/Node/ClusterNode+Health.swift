@@ -6,6 +6,8 @@ extension ClusterNode {
   func noteProgress() {
     core.needsTwoVoters = sessions.store.hasReplicated
     guard let health: LogHealth = log?.health else { return }
+    // The lease has grown with the pauses that this node has measured.
+    log?.tolerate(silenceMs: (core.state[core.identity.id]?.description.leaseMs ?? 0) / 2)
     core.progress = LogProgress(
       stalledMs: UInt32(clamping: health.stalledMilliseconds),
       applied: max(sessions.store.appliedIndex, core.state.appliedIndex))

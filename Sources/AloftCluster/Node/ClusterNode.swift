@@ -1,5 +1,6 @@
 package import AloftEngine
 package import AloftMembership
+import AloftSession
 import Glibc
 
 /// One node of a cluster: its logic (`ClusterCore`), its links and its log, on one event loop, the

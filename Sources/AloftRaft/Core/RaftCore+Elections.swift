@@ -34,7 +34,7 @@ extension RaftCore {
       return mayStand ? campaign(isTrial: true) : loseLeader()
     }
     let isFollowed = members.isMajority {
-      $0 == id || now < max(answer(of: $0) + 2 * pace.election, ledAt + 2 * timeout)
+      $0 == id || now < max(answer(of: $0) + 2 * silenceMax, ledAt + 2 * timeout)
     }
     if !isFollowed, !faults.has(.leadsAlone) { return follow(term: term) }
     if let successor, now >= successor.until { self.successor = nil }
@@ -195,7 +195,7 @@ extension RaftCore {
     }
     if term > self.term || role != .follower { follow(term: term) }
     heardAt = now
-    resetElection()
+    resetElection(silenceMax)
     if leader != node {
       leader = node
       times.settled()

@@ -80,6 +80,9 @@ package struct RaftCore: Sendable {
   var votes: [NodeID] = []
   var ballots: [NodeID] = []
   var times = ElectionTimes()
+  /// See ``RaftMember/tolerate(silence:)``.
+  var toleratedSilence: UInt64 = 0
+  var silenceMax: UInt64 { max(pace.election, toleratedSilence) }
   /// The last entry that was known to be committed before this start.
   var agreedBefore: UInt64 = 0
   var peers: [Peer] = []

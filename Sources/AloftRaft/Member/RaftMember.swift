@@ -74,6 +74,9 @@ package struct RaftMember: Sendable {
       batch: journal.lastStored, agreed: max(min(core.committed, core.stored), core.agreedBefore))
   }
 
+  /// A leader and its followers wait this long for each other, if the configured time is shorter.
+  package mutating func tolerate(silence: UInt64) { core.toleratedSilence = silence }
+
   private mutating func open(now: UInt64) {
     guard let found = recovery else { return }
     recovery = nil
