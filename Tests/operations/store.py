@@ -1,0 +1,72 @@
+"""Nodes on real PostgreSQL servers. Each scenario has its own network, processes and /run."""
+
+import argparse
+import os
+import subprocess
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import store_faults
+import store_settings
+from harness import ROOT
+from store_cluster import Cluster
+
+SCENARIOS = {each.__name__: each for each in store_faults.ALL + store_settings.ALL}
+APART = ["unshare", "--net", "--ipc", "--pid", "--fork", "--kill-child", "--mount-proc"]
+
+
+def run_inside(name, options):
+    cluster = Cluster(options.programs, options.long)
+    try:
+        SCENARIOS[name](cluster)
+        cluster.check_alive()
+        cluster.check_logs()
+    except BaseException:
+        cluster.show_logs()
+        raise
+
+
+def run_apart(name, options):
+    words = [sys.executable, "-B", __file__, "--inside", "--programs", options.programs, name]
+    began = time.monotonic()
+    # A shell is the first process, which has to reap the children of killed servers.
+    result = subprocess.run(
+        [*APART, "bash", "-c", '"$@" 2>&1; exit', "-", *words, *["--long"] * options.long],
+        stdout=subprocess.PIPE,
+        text=True,
+        env={key: value for key, value in os.environ.items() if not key.startswith("PG")},
+    )
+    verdict = "FAILED" if result.returncode else "ok"
+    print(
+        f"{verdict} {name}, {time.monotonic() - began:.0f} s\n{result.stdout}", end="", flush=True
+    )
+    return result.returncode == 0
+
+
+def main():
+    parser = argparse.ArgumentParser(prog="script/check store", description=__doc__)
+    parser.add_argument("--long", action="store_true", help="20 failovers, and 1,000 nodes")
+    parser.add_argument("--programs", type=Path, default=ROOT / ".build/release")
+    parser.add_argument("--jobs", type=int, default=3, help="scenarios at a time")
+    parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
+    parser.add_argument("scenarios", nargs="*", default=list(SCENARIOS), help=", ".join(SCENARIOS))
+    options = parser.parse_args()
+    options.programs = options.programs.resolve()
+    if not set(options.scenarios) <= set(SCENARIOS):
+        parser.error(f"the scenarios are {', '.join(SCENARIOS)}")
+    if not (options.programs / "aloft-node").exists():
+        parser.error(f"{options.programs} has no aloft-node; 'swift build -c release' makes it")
+    if os.geteuid() != 0:
+        parser.error("namespaces and the servers' user need root")
+    if options.inside and os.getppid() == 1:
+        return run_inside(options.scenarios[0], options)
+    with ThreadPoolExecutor(options.jobs) as pool:
+        return int(
+            False in list(pool.map(lambda name: run_apart(name, options), options.scenarios))
+        )
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,143 @@
+"""PostgreSQL and pgbouncer for store.py. They end with the scenario's namespaces."""
+
+import contextlib
+import os
+import shutil
+import signal
+import subprocess
+from pathlib import Path
+from urllib.parse import quote
+
+from harness import PATIENCE_S, Wrong, until
+
+FOLDER = Path("/run/store")
+# No output may have the secret, which is on both sides of what a URL has to escape.
+SECRET = "s3cret"
+PASSWORD = f"{SECRET}@/ %{SECRET}"
+NOBODY = {"user": "nobody", "group": "nogroup", "extra_groups": []}
+
+
+def run(*words, **options):
+    result = subprocess.run(words, capture_output=True, text=True, timeout=PATIENCE_S, **options)
+    if result.returncode:
+        raise Wrong(f"{words}: {result.stderr}")
+    return result.stdout.strip()
+
+
+def spawn(name, *words, **options):
+    with open(FOLDER / f"{name}.log", "ab") as log:
+        return subprocess.Popen(words, stdout=log, stderr=log, **options)
+
+
+def private_file(name, text):
+    path = FOLDER / name
+    path.touch(0o600)
+    path.write_text(text)
+    return path
+
+
+def program(name):
+    if folder := os.environ.get("ALOFT_POSTGRES_BIN"):
+        return Path(folder) / name
+    if found := sorted(Path("/usr/lib/postgresql").glob("*/bin/initdb")):
+        return found[-1].with_name(name)
+    raise Wrong("PostgreSQL is missing: run script/bootstrap --with-postgres")
+
+
+def url(*servers, user="aloft", password=PASSWORD, database="aloft"):
+    hosts = ",".join(f"{server.host}:{server.port}" for server in servers)
+    return f"postgresql://{user}:{quote(password, safe='')}@{hosts}/{database}"
+
+
+class Server:
+    """With the database and the plain role aloft; or, given a primary, as its standby."""
+
+    def __init__(self, number=0, primary=None):
+        self.number, self.host, self.port = number, f"10.78.0.{250 + number}", 5432 + number
+        self.data = FOLDER / f"postgres{number}"
+        self.login = ["-h", FOLDER, "-p", str(self.port), "-U", "admin"]
+        run("ip", "address", "replace", f"{self.host}/32", "dev", "hub")
+        shutil.rmtree(self.data, ignore_errors=True)
+        if primary:
+            run(program("pg_basebackup"), *primary.login, "-D", self.data, "-Rcfast", **NOBODY)
+            self.start()
+            return
+        run(program("initdb"), self.data, "-Uadmin", "-EUTF8", "--no-locale", **NOBODY)
+        (self.data / "pg_hba.conf").write_text(
+            "local all,replication all trust\nhost all all all scram-sha-256\n"
+        )
+        self.start()
+        self.sql(
+            f"create role aloft login password '{PASSWORD}'; create database aloft owner aloft",
+            "postgres",
+        )
+
+    def start(self):
+        words = ["-D", self.data, "-h", self.host, "-p", str(self.port), "-k", FOLDER]
+        words += ["--cluster_name=standby", "--dynamic_shared_memory_type=mmap"]
+        words += ["--wal_keep_size=128MB", "--wal_retrieve_retry_interval=100ms"]
+        self.process = spawn(self.data.name, program("postgres"), *words, **NOBODY)
+        ready = [program("pg_isready"), "-qdpostgres", *self.login]
+        until("the server accepts", lambda: subprocess.call(ready) == 0)
+
+    def psql(self, database="aloft"):
+        return [program("psql"), "-XAtq", "-vON_ERROR_STOP=1", *self.login, database]
+
+    def sql(self, text, database="aloft"):
+        return run(*self.psql(database), input=text)
+
+    def set(self, name, value):
+        self.sql(f"alter system set {name} = '{value}'; select pg_reload_conf()")
+        until(f"{name} is {value}", lambda: self.sql(f"show {name}") == value)
+
+    def backends(self, value="pid", where="usename = 'aloft'"):
+        return self.sql(f"select {value} from pg_stat_activity where {where}").split()
+
+    def add_standby(self, number, is_synchronous=True):
+        standby = Server(number, self)
+        self.set("synchronous_standby_names", "standby" if is_synchronous else "")
+        state = "select state from pg_stat_replication"
+        until("the standby streams", lambda: set(self.sql(state).split()) == {"streaming"})
+        return standby
+
+    def hold_replication(self):
+        for pid in self.backends(where="backend_type = 'walsender'"):
+            os.kill(int(pid), signal.SIGSTOP)
+
+    def promote(self):
+        self.sql("select pg_promote()")
+
+    def kill(self):
+        self.process.send_signal(signal.SIGSTOP)
+        children = []
+        for status in Path("/proc").glob("[0-9]*/status"):
+            with contextlib.suppress(OSError):
+                if f"PPid:\t{self.process.pid}\n" in status.read_text():
+                    os.kill(int(status.parent.name), signal.SIGKILL)
+                    children.append(status)
+        self.process.kill()
+        self.process.wait()
+        until("the server is gone", lambda: not any(map(os.path.exists, children)))
+
+    def vanish(self):
+        """As in a power cut: nobody is told."""
+        run("ip", "address", "del", f"{self.host}/32", "dev", "hub")
+        self.kill()
+
+
+class Bouncer:
+    """pgbouncer in transaction mode."""
+
+    def __init__(self, server):
+        self.host, self.port = server.host, server.port + 1000
+        (FOLDER / "users").write_text(f'"aloft" "{PASSWORD}"\n')
+        settings = FOLDER / f"pgbouncer{server.number}.ini"
+        settings.write_text(
+            f"[databases]\naloft = host={server.host} port={server.port}\n[pgbouncer]\n"
+            f"listen_addr = {self.host}\nlisten_port = {self.port}\nunix_socket_dir =\n"
+            "auth_type = scram-sha-256\nauth_file = users\npool_mode = transaction\n"
+            "server_round_robin = 1\n"
+        )
+        spawn(settings.stem, "/usr/sbin/pgbouncer", settings, **NOBODY)
+        ask = [program("psql"), "-Xc", "select", url(self)]
+        until("pgbouncer serves", lambda: subprocess.run(ask, capture_output=True).returncode == 0)
