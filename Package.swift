@@ -385,7 +385,9 @@ let suites: [Target] = [
   suite("AloftPoolTests", ["AloftAtomics", "AloftPool", "Histories", "TestSupport"]),
   suite("AloftSupervisionTests", ["AloftSupervision"]),
   suite("AloftMembershipTests", ["AloftMembership", "AloftSim"]),
-  suite("AloftSessionTests", ["AloftMembership", "AloftPostgres", "AloftSession", "AloftSim", "Histories", "TestSupport"]),
+  suite(
+    "AloftSessionTests",
+    ["AloftMembership", "AloftPostgres", "AloftSession", "AloftSim", "Histories", "TestSupport"]),
   suite("AloftRaftCoreTests", ["AloftMembership", "AloftRaft", "AloftSim"], searching),
   suite("AloftEngineTests", ["AloftAtomics", "AloftEngine", "AloftSim", "Histories"] + logic),
   suite(

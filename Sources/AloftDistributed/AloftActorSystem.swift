@@ -24,7 +24,7 @@ import Synchronization
 /// ```
 /// **Calls** of an actor on another node are carried out there, at most once. A call is cancelled
 /// when the caller's task is cancelled or the time limit is over (`Options.callLimit`,
-/// ``withCallLimit``), and at once when the link to the node ends, because its process died or the
+/// `withCallLimit`), and at once when the link to the node ends, because its process died or the
 /// cluster declared it dead. The caller then gets an ``AloftActorError``. An error that the actor
 /// throws reaches the caller unchanged if it is `Codable`.
 ///

@@ -16,7 +16,7 @@ extension ToolServer {
   ///   - durability: what an acknowledged task survives. `replicated` needs three nodes that may
   ///     vote; `durable` is for a node by itself, whose tasks survive its restart.
   ///   - otherSessions: serves the cluster's sessions that aren't this server's, in place of
-  ///     ``Sessions/serve(_:)``, of which a node has one.
+  ///     `Sessions.serve(_:)`, of which a node has one.
   public func join(
     _ node: Node, durability: SessionDurability = .replicated,
     otherSessions: (any SessionHandler)? = nil

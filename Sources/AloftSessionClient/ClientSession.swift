@@ -4,7 +4,7 @@ public import AloftSession
 
 /// A session of a ``SessionClient``, identified by its ID, whichever node serves it.
 ///
-/// **Threads**: any. Calls suspend for the client's patience at most, and throw ``SessionFailure``.
+/// **Threads**: any. Calls suspend for the client's patience at most, and throw `SessionFailure`.
 public struct ClientSession: ClusterSession {
   /// Its ID, as a text of 32 characters that can't be guessed or forged. With it, the session's
   /// principal can use the session from any client.
@@ -76,7 +76,7 @@ public struct ClientSession: ClusterSession {
   ///
   /// Events that aren't consumed are kept in memory. The outbox's limits bound them as long as
   /// events are acknowledged only by the code that consumes them.
-  /// - Throws: ``SessionFailure``; so does the sequence: `closed` or `unknown` when the session has
+  /// - Throws: `SessionFailure`; so does the sequence: `closed` or `unknown` when the session has
   ///   ended, `notAccepting` when the client has.
   public func subscribe(
     from number: UInt64 = 0

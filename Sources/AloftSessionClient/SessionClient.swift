@@ -24,7 +24,7 @@ import Synchronization
 /// ```
 /// Requests that were not answered when a connection is lost are repeated at the next node, with
 /// the same key, so a write takes effect once. A request that isn't answered in time throws
-/// ``SessionFailure``: `notAccepting` if it was certainly not done, `uncertain` if it may have
+/// `SessionFailure`: `notAccepting` if it was certainly not done, `uncertain` if it may have
 /// been.
 ///
 /// A session to which several clients write at the same time should keep more keys
@@ -68,7 +68,7 @@ public final class SessionClient: Sendable {
   /// - Parameters:
   ///   - loop: the event loop of its connection; by default the runtime's next in turn.
   ///   - limit: the time-out.
-  /// - Throws: ``SessionFailure``: `denied` when the cluster refuses the token, `notAccepting` when
+  /// - Throws: `SessionFailure`: `denied` when the cluster refuses the token, `notAccepting` when
   ///   no node accepted it in time, `invalid` for invalid options.
   public static func connect(
     _ runtime: Runtime, _ options: SessionClientOptions, on loop: Aloft.EventLoop? = nil,
@@ -187,7 +187,7 @@ public final class SessionClient: Sendable {
   ///   - idleTimeout: it ends when no client was attached and it wasn't used for this long, up to
   ///     49 days; nil for never.
   ///   - options: all other options, such as its durability and limits.
-  /// - Throws: ``SessionFailure``; `exists` if the name is taken, `invalid` for an option that
+  /// - Throws: `SessionFailure`; `exists` if the name is taken, `invalid` for an option that
   ///   isn't possible.
   public func create(
     state: [UInt8] = [], name: String? = nil, idleTimeout: Duration? = nil,
@@ -205,7 +205,7 @@ public final class SessionClient: Sendable {
   ///
   /// `state`, `idleTimeout` and `options` are those of
   /// ``create(state:name:idleTimeout:options:)``, and apply to a new session only.
-  /// - Throws: ``SessionFailure``; `forbidden` if the session belongs to another principal,
+  /// - Throws: `SessionFailure`; `forbidden` if the session belongs to another principal,
   ///   `invalid` for an empty name or an option that isn't possible.
   public func open(
     named name: String, state: [UInt8] = [], idleTimeout: Duration? = nil,
@@ -217,7 +217,7 @@ public final class SessionClient: Sendable {
   }
 
   /// The session with this ID, which may have been created elsewhere.
-  /// - Throws: ``SessionFailure``: `unknown` when there is none, or the ID is invalid; `closed`;
+  /// - Throws: `SessionFailure`: `unknown` when there is none, or the ID is invalid; `closed`;
   ///   `forbidden` when it belongs to another principal.
   public func resume(_ id: String) async throws -> ClientSession {
     let session = session(id)

@@ -5,7 +5,7 @@ import CAloftRaft
 import Glibc
 import Testing
 
-/// What libraft 0.15 gets wrong, one by one, and what guards against it. docs/RAFT.md has the list.
+/// What libraft 0.15 gets wrong, one by one, and what guards against it. RAFT.md has the list.
 @Suite(.serialized, .libraft) struct RaftFaultTests {
   @Test(
     "(c, f) The first failed write ends a member with a reason; the others go on; it can return",

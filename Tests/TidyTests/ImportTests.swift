@@ -66,6 +66,12 @@ struct ImportTests {
         "CAloftRaft",
         "COpenSSL",
       ])
+    default: allowedAtRim(module)
+    }
+  }
+
+  private static func allowedAtRim(_ module: Substring) -> Set<String>? {
+    switch module {
     case "Aloft": belowWings.union(wings).union(system)
     case "AloftHTTP": system.union(["Aloft", "AloftAtomics", "AloftHTTPCodec"])
     case "AloftDeflate": system.union(["AloftHTTP", "AloftHTTPCodec", "CZlib"])

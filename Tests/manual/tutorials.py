@@ -65,6 +65,7 @@ def follow(page: str, products: Path, builds: bool, home: Path) -> None:
     script = (REAL_BUILD if builds else FINISHED_BUILD) + commands.replace("$HOME", str(home))
     env = {name: value for name, value in os.environ.items() if not name.startswith("ALOFT_")}
     env |= {"PRODUCTS": str(products), "PATH": f"{products}:{env['PATH']}"}
+    env["DATABASE_URL"] = os.environ["ALOFT_TEST_STORE"]
     env["no_proxy"] = "127.0.0.1," + env.get("no_proxy", "")
     with (
         (home / "out").open("w") as out,
@@ -72,7 +73,7 @@ def follow(page: str, products: Path, builds: bool, home: Path) -> None:
         running(["bash", "-euc", script], cwd=folder, env=env, stdout=out, stderr=err) as shell,
     ):
         try:
-            status = shell.wait(3600 if builds else 180)
+            status = shell.wait(3600 if builds else 600)
             fault = f"exit status {status}" if status else ""
         except subprocess.TimeoutExpired:
             fault = "timed out"

@@ -3,7 +3,7 @@ import AloftRaft
 import Glibc
 
 /// The contents of the libraft engine's files, for code that reads or writes them while no node
-/// uses them: see "The data directory" in docs/RAFT.md. Numbers are little-endian.
+/// uses them: see "The data directory" in docs/internals/RAFT.md. Numbers are little-endian.
 enum LibraftFiles {
   /// The form of files, and of the file that names the log's member.
   private static let form: UInt64 = 1

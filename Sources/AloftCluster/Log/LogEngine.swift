@@ -25,8 +25,8 @@ extension NodeOptions.LogEngine {
     }
   }
 
-  /// Opens a log in a directory of its own: a ``RaftLog`` (docs/RAFT.md), or a ``MemberLog``
-  /// (docs/ENGINE.md), whose engine the simulator runs, too.
+  /// Opens a log in a directory of its own: a ``RaftLog`` (RAFT.md), or a ``MemberLog``
+  /// (ENGINE.md), whose engine the simulator runs, too.
   package func open(
     _ options: RaftLogOptions, on loop: EventLoop, client: any ReplicatedLogClient
   ) throws(RaftLogError) -> any NodeLog {

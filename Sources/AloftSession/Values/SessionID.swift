@@ -2,7 +2,7 @@ public import AloftMembership
 
 /// A session's ID: 128 bits that can't be guessed, and that say where the session is kept.
 ///
-/// Outside of a cluster it is used as the text that ``SessionKeys`` makes, with a tag that requires
+/// Outside of a cluster it is used as the text that `SessionKeys` makes, with a tag that requires
 /// the cluster's secret. So a forged ID is detected without a look-up.
 public struct SessionID: Hashable, Sendable {
   /// The upper 64 bits.
@@ -15,7 +15,7 @@ public struct SessionID: Hashable, Sendable {
   private static let localBit: UInt16 = 0x4000
 
   /// A session of this slot. The bits must come from a source that can't be guessed, or from
-  /// ``SessionKeys``.
+  /// `SessionKeys`.
   public init(high: UInt64, low: UInt64, slot: Slot) {
     (self.high, self.low) = (high, low)
     place = slot.rawValue & (Self.localBit - 1)
@@ -47,7 +47,7 @@ public struct SessionID: Hashable, Sendable {
   package var isLocal: Bool { place & Self.localBit != 0 }
 }
 
-/// The user to whom a session belongs: 128 bits that ``SessionKeys`` derives from a name. Other
+/// The user to whom a session belongs: 128 bits that `SessionKeys` derives from a name. Other
 /// principals can't use the session.
 public struct Principal: Hashable, Sendable {
   /// The upper 64 bits.
