@@ -28,7 +28,8 @@ struct ChatCluster: AsyncProgram {
     options.listen = SocketAddress(host, ports[2])
     options.seeds = number == 1 ? [] : [SocketAddress(hosts[0], ports[2])]
     let runtime = try Runtime()
-    let sessions = try await runtime.join(options, onEvent: report).sessions
+    let node: Node = try await runtime.join(options, onEvent: report)
+    let sessions: Sessions = node.sessions
     await sessions.serve(Doorman(sessions: sessions))
     var connections = ConnectionOptions()
     let certificate: String? = unsafe getenv("CHAT_CERTIFICATE").map { unsafe String(cString: $0) }
@@ -49,7 +50,9 @@ struct ChatCluster: AsyncProgram {
     let listener: Listener = try await runtime.listen(
       on: .init(host, ports[1]), options: connections, handler: server)
     print("\(http)://\(listener.address)/")
-    while true { try await Task.sleep(for: .seconds(3_600)) }
+    await ShutdownSignal.wait()
+    await node.shutdown()
+    await runtime.shutdown(within: .seconds(5))
   }
 
   @Sendable static func report(_ event: Node.Event) {
