@@ -323,6 +323,8 @@ let probes: [Target] = [
   .executableTarget(
     name: "example-fixture", dependencies: ["Aloft", "AloftHTTP", "AloftMCP"],
     path: "Tests/Support/example-fixture", packageAccess: false, swiftSettings: strict),
+  probe(
+    "tool-probe", in: "ToolProbe", ["Aloft", "AloftHTTP", "AloftMCP", "AloftNode", "AloftNodeMCP"]),
   cModule("ModelFibers", in: "Tests/ModelFibers"),
   // Threads, locked state, seeded random numbers and free ports, for tests of all modules.
   .target(
@@ -435,8 +437,8 @@ let suites: [Target] = [
   suite(
     "AloftNodeMCPTests",
     [
-      "Aloft", "AloftHTTP", "AloftMCP", "AloftNode", "AloftNodeMCP", "example-films", "TestSupport",
-      "ToolWeb",
+      "Aloft", "AloftHTTP", "AloftMCP", "AloftNode", "AloftNodeMCP", "AloftSim", "example-films",
+      "TestSupport", "tool-probe", "ToolWeb",
     ]),
   suite(
     "AloftJSONTests", ["Aloft", "AloftJSON", "AloftNode", "AloftNodeJSON", "AloftSessionClient"]),

@@ -27,6 +27,8 @@ package enum CallKind {
   package static let application: UInt8 = 0
   /// Calls of distributed actors.
   package static let actor: UInt8 = 1
+  /// Calls between tool servers.
+  package static let tools: UInt8 = 2
 }
 
 extension Node {
@@ -45,6 +47,11 @@ extension Node {
     cancelled: @escaping @Sendable (IncomingCall.Key) -> Void
   ) {
     calls.setActorHandler(handler, cancelled: cancelled)
+  }
+
+  /// The same for calls between tool servers.
+  package func onToolCall(_ handler: @escaping @Sendable (IncomingCall, RawSpan) -> Void) {
+    calls.setToolHandler(handler)
   }
 
   /// Answers a call from any thread. Each call is answered once, so the number of calls under way

@@ -21,6 +21,7 @@ final class NodeCalls: CallTaker, @unchecked Sendable {
   private let given = Mutex<Handler?>(nil)
   /// The handlers for calls of distributed actors, and for cancelled ones.
   private let actors = Mutex<(called: Handler, cancelled: @Sendable (Key) -> Void)?>(nil)
+  private let tools = Mutex<Handler?>(nil)
   private var places: UnsafeMutablePointer<Place>
   private var capacity: UInt32 = 64
   /// The number of places that were ever used, and the first free one of them.
@@ -201,6 +202,11 @@ final class NodeCalls: CallTaker, @unchecked Sendable {
     actors.withLock { $0 = (Handler(body: handler), cancelled) }
   }
 
+  /// Any thread. The same for calls between tool servers.
+  func setToolHandler(_ handler: @escaping Node.CallHandler) {
+    tools.withLock { $0 = Handler(body: handler) }
+  }
+
   override func called(_ call: IncomingCall, from: UInt8, _ bytes: UnsafeRawBufferPointer) {
     guard call.kind == CallKind.application else { return unsafe calledOther(call, from, bytes) }
     if unsafe handler.pointee == nil { takeHandler() }
@@ -212,6 +218,9 @@ final class NodeCalls: CallTaker, @unchecked Sendable {
   @inline(never)
   private func calledOther(_ call: IncomingCall, _ from: UInt8, _ bytes: UnsafeRawBufferPointer) {
     let outer = Node.IncomingCall(call, from: from, self)
+    if call.kind == CallKind.tools, let handler: Handler = tools.withLock({ $0 }) {
+      return unsafe handler.body(outer, bytes.bytes)
+    }
     guard call.kind == CallKind.actor, let handler = actors.withLock({ $0?.called }) else {
       return outer.refuse(code: 1)
     }

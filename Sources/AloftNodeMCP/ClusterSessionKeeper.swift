@@ -23,10 +23,10 @@ extension ClusterSessionKeeper {
 
   /// As this node knows it: that needs neither the log nor another node, and counts as use.
   func client(
-    _ id: String, _ principal: String?
+    _ id: String, _ principal: String?, _ consistency: Session.Consistency = .atLeast(0)
   ) async throws -> (session: Session, record: ClientRecord, version: UInt64)? {
     let found = try await node.sessions.read(
-      id, principal: try await owner(principal), .atLeast(0))
+      id, principal: try await owner(principal), consistency)
     guard let found, let record = ClientRecord(found.contents.state) else { return nil }
     return (found.session, record, found.contents.version)
   }

@@ -2,6 +2,9 @@ internal import AloftMCPCore
 internal import AloftNode
 
 extension ClusterTasks: TaskKeeper {
+  /// Messages that wait for a client that doesn't read; older ones are dropped.
+  static let backlogMax: Int = 4_096
+
   func begin(
     _ call: Request, _ options: TaskOptions, of principal: String?
   ) async throws(ProtocolError) -> TaskView {
@@ -11,14 +14,29 @@ extension ClusterTasks: TaskKeeper {
     }
   }
 
-  /// Makes a task's session, which its owner then has run.
+  /// Makes a task's session, and has its call run: here, unless this node is draining.
   func create(_ record: TaskRecord, named name: String?) async throws -> Session {
+    var record: TaskRecord = record
+    if let status: Node.Status = await node.status(),
+      status.members.contains(where: { $0.node == status.node && !$0.isDraining })
+    {
+      record.runs.runner = NodeIncarnation(status)
+    }
+    let state: [UInt8] = record.bytes
+    // A run adds its name and times.
+    guard state.count <= TaskRecord.bytesMax - 128 else {
+      throw ProtocolError.invalidParams(
+        "a call of '\(record.toolName)' may have at most 1 MiB, not \(state.count) bytes: send "
+          + "less, or a reference to the data")
+    }
     // The limits are the largest that there are: what isn't used costs nothing.
     let options = SessionOptions(
       durability: durability, lifetimeMs: UInt64(record.lifetimeMs), stateMax: 1 << 20,
-      outboxEventsMax: 1_024, outboxBytesMax: 256 << 10, keysMax: 16)
-    return try await node.sessions.create(
-      state: record.bytes, name: name, principal: owner(record.principal), options: options)
+      outboxEventsMax: 1_024, outboxBytesMax: 1 << 20, keysMax: 16)
+    let session: Session = try await node.sessions.create(
+      state: state, name: name, principal: owner(record.principal), options: options)
+    runs.attend(to: session)
+    return session
   }
 
   func task(_ id: String, of principal: String?) async throws(ProtocolError) -> TaskView? {
@@ -46,7 +64,8 @@ extension ClusterTasks: TaskKeeper {
   ) async throws(ProtocolError) -> AsyncStream<TaskView>? {
     try await asking {
       guard let (session, contents, first) = try await find(id, principal) else { return nil }
-      let (stream, feed) = AsyncStream.makeStream(of: TaskView.self)
+      let (stream, feed) = AsyncStream.makeStream(
+        of: TaskView.self, bufferingPolicy: .bufferingNewest(Self.backlogMax))
       feed.yield(first)
       guard first.outcome == nil else {
         feed.finish()
@@ -58,6 +77,11 @@ extension ClusterTasks: TaskKeeper {
         var view = first
         for try await bytes in events.map(\.bytes) {
           guard let event = TaskEvent(bytes) else { continue }
+          for step in event.earlier where step.kind == .step {
+            (view.message, view.updated) = (step.message, step.time)
+            if view.questions.isEmpty { feed.yield(view) }
+          }
+          if event.kind == .log { continue }
           // A step after a question says that it was answered.
           if event.kind != .step || !view.questions.isEmpty {
             guard let record = TaskRecord(try await session.read().state) else { return }
@@ -97,6 +121,8 @@ extension ClusterTasks: TaskKeeper {
       return nil
     }
     let last = try await session.lastEvent(before: contents.nextEvent)
+    // All tool servers that knew it may have ended, while a node without one serves it.
+    if last?.kind != .end, !peers.areAllServers { runs.attend(to: session, contents) }
     return (session, contents, record.view(id, last))
   }
 
@@ -107,13 +133,17 @@ extension ClusterTasks: TaskKeeper {
     try await asking {
       guard let session = try await find(id, principal)?.session else { return false }
       do {
-        try await session.update { state in
+        let (record, _) = try await session.update { state in
           guard var record = TaskRecord(state), record.outcome == nil else {
             throw TaskRun.IsOver()
           }
           body(&record)
           state = record.bytes
+          return record
         }
+        // Its runner, which may be this node, acts at once.
+        runs.attend(to: session)
+        Task { await peers.ask(record.runs.runner.node, ["attend": [record.summary(id).json]]) }
       } catch is TaskRun.IsOver {}
       return true
     }

@@ -13,7 +13,7 @@ extension ClusterTasks: CallKeeper, ClusterSessionKeeper {
   }
 
   func beginCall(
-    _ call: Request, in session: String, of principal: String?
+    _ call: Request, in session: String, logLevel: LogLevel?, of principal: String?
   ) async throws(ProtocolError) -> String? {
     guard let options = server?.taskOptions(for: call), !options.isRequired, let id = call.id
     else { return nil }
@@ -22,13 +22,14 @@ extension ClusterTasks: CallKeeper, ClusterSessionKeeper {
       var record = try TaskRecord(call, options, of: principal)
       let client = JSON.members(
         ("id", .text(id)), ("session", session.json),
-        ("token", call.progressToken.map(JSON.text)),
+        ("level", logLevel?.rawValue.json), ("token", call.progressToken.map(JSON.text)),
         ("capabilities", handshake?.params?["capabilities"].map(JSON.text)))
       record.client = try JSONScanner.check(client.bytes)
       do {
         return try await create(record, named: Self.name(id, in: session)).text
-      } catch let failure as SessionFailure where failure.code == .exists {
-        throw ProtocolError.invalidRequest("id \(id.text) is in use")
+      } catch let failure as SessionFailure where [.exists, .invalid].contains(failure.code) {
+        // The id was used before, or is too long for a name. Who tracks the task finds it.
+        return try await create(record, named: nil).text
       }
     }
   }
@@ -43,26 +44,18 @@ extension ClusterTasks: CallKeeper, ClusterSessionKeeper {
     if let id { _ = try await cancel(id, of: principal) }
   }
 
-  /// Cancels a call when its client has ended its session, which doesn't expire before the call
-  /// has ended.
-  func watch(_ session: String, of principal: String?, for run: TaskRun) {
-    run.keep(
-      Task { [weak run] in
-        while run?.isOver == false {
-          do {
-            let owner = try await owner(principal)
-            if let found = try await node.sessions.read(session, principal: owner) {
-              for try await _ in try await found.session.subscribe() {}
-              return
-            }
-            run?.cancel()
-            return
-          } catch is CancellationError { return } catch {
-            // The session is gone, as the next attempt finds, or out of reach for now.
-            try? await Task.sleep(for: .milliseconds(100))
-          }
-        }
-      })
+  func latestSession(_ id: String, of principal: String?) async throws(ProtocolError)
+    -> KeptSession?
+  {
+    // Tools that answer at once work without a quorum.
+    guard await node.status()?.isAccepting == true else {
+      return try await session(id, of: principal)
+    }
+    return try await asking {
+      try await client(id, principal, .linearizable).map {
+        KeptSession($0.record.messages, version: $0.version)
+      }
+    }
   }
 
   func takeAnswer(_ answer: JSONText, of principal: String?) async throws(ProtocolError) {
@@ -77,15 +70,16 @@ extension ClusterTasks: CallKeeper, ClusterSessionKeeper {
   }
 
   func messages(
-    of call: String, after event: Int, of principal: String?
+    of call: String, after event: Int, part: Int, of principal: String?
   ) async throws(ProtocolError) -> AsyncStream<KeptMessage>? {
     try await asking {
       guard let (session, contents, _) = try await find(call, principal),
         let client = TaskRecord(contents.state)?.client
       else { return nil }
-      let (stream, feed) = AsyncStream.makeStream(of: KeptMessage.self)
-      let last = try await session.lastEvent(before: contents.nextEvent)
-      if last?.kind == .end, UInt64(event) + 1 >= contents.nextEvent {
+      let (stream, feed) = AsyncStream.makeStream(
+        of: KeptMessage.self, bufferingPolicy: .bufferingNewest(Self.backlogMax))
+      let last = try await session.lastEvent(before: min(UInt64(event) + 1, contents.nextEvent))
+      if last?.kind == .end, UInt64(event) >= contents.firstEvent {
         // The client has it all.
         feed.finish()
         return stream
@@ -94,11 +88,17 @@ extension ClusterTasks: CallKeeper, ClusterSessionKeeper {
       let work = Task {
         defer { feed.finish() }
         for try await published in events {
-          guard let event = TaskEvent(published.bytes) else { continue }
-          if let message = try await message(event, call, client, session) {
-            feed.yield(KeptMessage(event: Int(published.number), message))
+          guard let last = TaskEvent(published.bytes) else { continue }
+          let number: Int = Int(published.number)
+          let all: [TaskEvent] = last.earlier + [last]
+          for (index, one) in all.enumerated().dropFirst(number - 1 == event ? part : 0) {
+            guard let message = try await message(one, call, client, session) else { continue }
+            let isLast: Bool = index == all.count - 1
+            feed.yield(
+              KeptMessage(
+                event: isLast ? number : number - 1, part: isLast ? 0 : index + 1, message))
           }
-          if event.kind == .end { return }
+          if last.kind == .end { return }
         }
       }
       feed.onTermination = { _ in work.cancel() }
@@ -115,8 +115,12 @@ extension ClusterTasks: CallKeeper, ClusterSessionKeeper {
       guard let token = client["token"], let progress = event.progress else { return nil }
       let params = JSON.members(
         ("progressToken", .text(token)), ("progress", .number(progress)),
-        ("total", event.total.map(JSON.number)), ("message", event.message?.json))
+        ("total", event.total.map(JSON.number)),
+        ("message", event.isUnnamed ? .none : event.message?.json))
       return ["jsonrpc": "2.0", "method": "notifications/progress", "params": params]
+    case .log:
+      let params = JSON.members(("level", event.level?.json), ("data", event.text?.json))
+      return ["jsonrpc": "2.0", "method": "notifications/message", "params": params]
     case .questions:
       let record = TaskRecord(try await session.read().state)
       guard let name = event.question,

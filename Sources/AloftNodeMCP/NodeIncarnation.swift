@@ -1,7 +1,7 @@
 package import AloftNode
 
 /// One life of a node, in which it runs calls or a session's process.
-package struct NodeIncarnation: Sendable, Equatable {
+package struct NodeIncarnation: Sendable, Hashable {
   package var node = 0
   var incarnation = 0
 
@@ -15,6 +15,13 @@ package struct NodeIncarnation: Sendable, Equatable {
 }
 
 extension NodeIncarnation {
+  /// Those that the cluster counts as running.
+  static func living(in status: Node.Status) -> Set<NodeIncarnation> {
+    Set(
+      status.members.filter { $0.state == .up || $0.state == .leaving }
+        .map { NodeIncarnation(node: $0.node, incarnation: Int(clamping: $0.incarnation)) })
+  }
+
   /// That of the node whose status this is.
   package init(_ status: Node.Status) {
     self.init(node: status.node, incarnation: Int(clamping: status.incarnation))

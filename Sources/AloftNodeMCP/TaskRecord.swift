@@ -1,10 +1,14 @@
 internal import AloftAtomics
 internal import AloftMCPCore
 
-/// A task as its session's state keeps it: JSON, which later versions may add members to.
+/// A task as its session's state keeps it: JSON, which later versions may add members to. Earlier
+/// versions drop those when they write it.
 struct TaskRecord: Sendable {
   /// How the states of tasks begin, as opposed to those of other sessions.
   private static let mark = Array(#"{"aloft-mcp-task":1,"#.utf8)
+
+  /// The largest state of a session.
+  static let bytesMax: Int = 1 << 20
 
   static func isTask(_ state: [UInt8]) -> Bool { state.starts(with: mark) }
 
@@ -18,12 +22,9 @@ struct TaskRecord: Sendable {
   var updated: String
   var lifetimeMs: Int
   var pollMs: Int
-  /// How often the call was begun, and which run counts: one that finds another name here has been
-  /// replaced.
-  var runs = 0
-  var run = ""
-  var runner = NodeIncarnation()
-  /// Milliseconds that earlier runs have taken.
+  var limitMs: Int?
+  var runs: RunRecord = RunRecord()
+  /// Milliseconds that earlier runs have taken, by which version 0.1 applies the time limit.
   var spentMs = 0
   /// What the tool has saved, and how many questions it had asked by then.
   var saved: JSONText?
@@ -31,6 +32,9 @@ struct TaskRecord: Sendable {
   /// Forms without an answer, and the answers to others, by the question's name.
   var questions: [(name: String, value: JSONText)] = []
   var answers: [(name: String, value: JSONText)] = []
+  /// What was asked since the last save, and the greatest number of a question.
+  var digests: [(name: String, digest: String)] = []
+  var asked: Int = 0
   var outcome: TaskView.Outcome?
 
   init(_ call: Request, _ options: TaskOptions, of principal: String?) throws {
@@ -39,6 +43,7 @@ struct TaskRecord: Sendable {
     created = WallClock.text
     updated = created
     lifetimeMs = Int(options.lifetime.milliseconds)
+    limitMs = Int(options.timeLimit.clampedToClock.milliseconds)
     pollMs = Int(clamping: options.pollInterval.milliseconds)
   }
 
@@ -53,15 +58,21 @@ struct TaskRecord: Sendable {
     client = members["client"]
     (created, updated) = (text("created"), text("updated"))
     (lifetimeMs, pollMs) = (number("lifetimeMs"), number("pollMs"))
-    (runs, run) = (number("runs"), text("run"))
-    runner = NodeIncarnation(node: number("node"), incarnation: number("incarnation"))
+    limitMs = members["limitMs"]?.integer
+    runs = RunRecord(
+      count: number("runs"), name: text("run"),
+      runner: NodeIncarnation(node: number("node"), incarnation: number("incarnation")),
+      isResumable: members["resumable"]?.boolean, losses: number("losses"),
+      lostAge: number("lostAgeMs"), begun: number("begunMs"))
+    asked = number("asked")
+    digests = members["digests"]?.members.map { ($0.name, $0.value.string ?? "") } ?? []
     spentMs = number("spentMs")
     saved = members["saved"]
     askedBefore = number("askedBefore")
     questions = members["questions"]?.members ?? []
     answers = members["answers"]?.members ?? []
     if let result = members["result"] {
-      outcome = .completed(.text(result))
+      outcome = .completed(StoredResult.expand(result))
     } else if let error = members["error"] {
       outcome = .failed(.text(error))
     } else if members["cancelled"] != nil {
@@ -75,7 +86,7 @@ struct TaskRecord: Sendable {
     }
     let end: (String, JSON?) =
       switch outcome {
-      case .completed(let result): ("result", result)
+      case .completed(let result): ("result", StoredResult.compact(result))
       case .failed(let error): ("error", error)
       case .cancelled: ("cancelled", true)
       case nil: ("", nil)
@@ -84,8 +95,12 @@ struct TaskRecord: Sendable {
       ("aloft-mcp-task", 1), ("call", call.map(JSON.text)), ("principal", principal?.json),
       ("client", client.map(JSON.text)),
       ("created", created.json), ("updated", updated.json), ("lifetimeMs", .integer(lifetimeMs)),
-      ("pollMs", .integer(pollMs)), ("runs", .integer(runs)), ("run", run.json),
-      ("node", .integer(runner.node)), ("incarnation", .integer(runner.incarnation)),
+      ("pollMs", .integer(pollMs)), ("runs", .integer(runs.count)), ("run", runs.name.json),
+      ("node", .integer(runs.runner.node)), ("incarnation", .integer(runs.runner.incarnation)),
+      ("limitMs", limitMs.map(JSON.integer)), ("resumable", runs.isResumable.map(JSON.boolean)),
+      ("losses", .integer(runs.losses)), ("lostAgeMs", .integer(runs.lostAge)),
+      ("begunMs", .integer(runs.begun)), ("asked", .integer(asked)),
+      ("digests", .object(digests.map { (name: $0.name, value: $0.digest.json) })),
       ("spentMs", .integer(spentMs)), ("saved", saved.map(JSON.text)),
       ("askedBefore", .integer(askedBefore)), ("questions", object(questions)),
       ("answers", object(answers)), end
@@ -97,7 +112,34 @@ struct TaskRecord: Sendable {
     guard self.outcome == nil else { return }
     self.outcome = outcome
     updated = WallClock.text
-    (call, saved, questions, answers) = (nil, nil, [], [])
+    (call, saved, questions, answers, digests) = (nil, nil, [], [], [])
+  }
+
+  mutating func fail(_ reason: String) { end(.failed(["code": -32603, "message": reason.json])) }
+
+  var request: Request? {
+    guard let call, case .request(let request) = try? IncomingMessage(call.json.bytes) else {
+      return nil
+    }
+    return request
+  }
+
+  var toolName: String { call?["params"]?["name"]?.string ?? "" }
+
+  /// - Parameter tool: this node's options, for a record without a limit.
+  func timeLimitMs(_ tool: TaskOptions?) -> Int {
+    limitMs ?? tool.map { Int($0.timeLimit.clampedToClock.milliseconds) } ?? lifetimeMs
+  }
+
+  /// The end of its time limit, in milliseconds since 1970.
+  func deadline(_ tool: TaskOptions?) -> Int {
+    // Version 0.1 counts only the time of runs.
+    let start: Int? = limitMs == nil ? nil : WallClock.milliseconds(created)
+    return (start ?? WallClock.milliseconds - spentMs) + timeLimitMs(tool)
+  }
+
+  func summary(_ id: String) -> ToolServer.RunningTask {
+    .init(id: id, tool: toolName, principal: principal, createdAt: created, runs: runs.count)
   }
 
   /// The task as its client sees it.
@@ -110,60 +152,6 @@ struct TaskRecord: Sendable {
     view.questions = questions.map { (name: $0.name, value: .text($0.value)) }
     view.outcome = outcome
     return view
-  }
-}
-
-/// What a task's session publishes, for those who follow the task.
-struct TaskEvent: Sendable, Equatable {
-  enum Kind: String, Sendable {
-    /// The tool has reported progress.
-    case step
-    /// Questions were asked or answered: the record says which are open.
-    case questions
-    /// A question isn't asked any more.
-    case withdrawal
-    /// The record says how it has ended. Nothing follows.
-    case end
-  }
-
-  /// Longer messages are cut: they are for a line on a screen.
-  private static let messageMax = 1_000
-
-  var kind: Kind
-  /// The greatest value that was reported so far.
-  var progress: Double?
-  /// What the progress is measured by, if the tool knows it.
-  var total: Double?
-  var message: String?
-  /// The question that was asked or withdrawn.
-  var question: String?
-  var time = WallClock.text
-
-  init(_ kind: Kind, progress: Double? = nil, message: String? = nil) {
-    self.kind = kind
-    self.progress = progress
-    self.message = message.map { String($0.prefix(Self.messageMax)) }
-  }
-
-  init?(_ bytes: [UInt8]) {
-    guard let event = try? JSONScanner.check(bytes), let kind = event["kind"]?.string else {
-      return nil
-    }
-    // A kind of a later version changes nothing that this one knows of.
-    self.kind = Kind(rawValue: kind) ?? .questions
-    progress = event["progress"]?.number
-    total = event["total"]?.number
-    question = event["question"]?.string
-    message = event["message"]?.string
-    time = event["time"]?.string ?? ""
-  }
-
-  var bytes: [UInt8] {
-    JSON.members(
-      ("kind", kind.rawValue.json), ("progress", progress.map(JSON.number)),
-      ("total", total.map(JSON.number)), ("question", question?.json),
-      ("message", message?.json), ("time", time.json)
-    ).bytes
   }
 }
 

@@ -12,9 +12,10 @@ final class TaskRun: LastingCall {
   }
 
   private enum Order {
-    case event(TaskEvent)
-    case save(JSONText, askedBefore: Int, CheckedContinuation<Void, any Error>)
-    case ask(name: String, JSONText)
+    /// Steps and log messages, which are published together.
+    case events([TaskEvent], bytes: Int)
+    case save(JSONText, askedBefore: Int, open: Set<String>, CheckedContinuation<Void, any Error>)
+    case ask(name: String, JSONText, asked: Int)
     case withdraw(name: String)
     case end(TaskView.Outcome)
   }
@@ -23,14 +24,15 @@ final class TaskRun: LastingCall {
     var orders: [Order] = []
     var isWriting = false
     var isOver = false
-    /// Another node would go on with it.
-    var isResumable = false
+    var options: TaskOptions?
+    /// The tool has begun, and not returned.
+    var isWorking: Bool = false
+    /// The outcome is known, and only has to be written.
+    var isEnding: Bool = false
     var progress = -Double.infinity
     var message: String?
     var saved: JSONText?
-    var asked = 0
-    /// Of this run and those before it.
-    var forms: [String: String] = [:]
+    var questions: TaskQuestions
     var answers: [String: JSONText] = [:]
     var waiting: [String: CheckedContinuation<JSONText?, Never>] = [:]
     var work: Task<Void, Never>?
@@ -46,56 +48,87 @@ final class TaskRun: LastingCall {
       defer { isWriting = true }
       return !isWriting
     }
+
+    /// Adds an event to those that wait. Returns an order if it needs one of its own.
+    mutating func queue(_ event: TaskEvent) -> Order? {
+      let size: Int = event.bytes.count
+      guard case .events(var events, let bytes) = orders.last else {
+        return .events([event], bytes: size)
+      }
+      let isStep: Bool = event.kind == .step && events.last?.kind == .step
+      let hasRoom: Bool = bytes + size <= TaskRun.batchBytesMax
+      if !hasRoom {
+        if orders.count < (isStep ? TaskRun.stepBatchesMax : TaskRun.batchesMax) {
+          return .events([event], bytes: size)
+        }
+        guard isStep else { return nil }
+      }
+      orders.removeLast()
+      if !hasRoom { events.removeLast() }
+      events.append(event)
+      return .events(events, bytes: hasRoom ? bytes + size : bytes)
+    }
   }
 
-  /// Progress that waits to be written. When there is more, the newest takes the last one's place.
-  private static let ordersMax = 1_000
+  private static let batchBytesMax: Int = 32 << 10
+  /// With this many writes waiting the newest step takes the last one's place, so that a result
+  /// isn't held up; with the greater number log messages are dropped.
+  private static let stepBatchesMax: Int = 8
+  private static let batchesMax: Int = 128
+  /// Longer log messages are cut.
+  private static let logBytesMax: Int = 64 << 10
 
   let session: Session
+  let id: String
+  let number: Int
   private let name: String
+  /// Nil for a client without a session, which has no log.
+  private let logLevel: LogLevel?
   private let spentBefore: Int
   private let begun = ContinuousClock.now
-  private let isHere: @Sendable () async -> Bool
+  private let phaseChanged: @Sendable () -> Void
   private let state: Mutex<State>
 
   /// - Parameters:
   ///   - record: the task, with this run's name in it.
   ///   - last: the latest event of earlier runs.
-  ///   - isHere: whether this life of the node goes on.
   init(
-    _ session: Session, _ record: TaskRecord, _ version: UInt64, _ last: TaskEvent?,
-    isHere: @escaping @Sendable () async -> Bool
+    _ session: Session, _ id: String, _ record: TaskRecord, _ version: UInt64, _ last: TaskEvent?,
+    phaseChanged: @escaping @Sendable () -> Void
   ) {
     self.session = session
-    self.isHere = isHere
-    name = record.run
+    self.id = id
+    self.phaseChanged = phaseChanged
+    (name, number) = (record.runs.name, record.runs.count)
+    logLevel = record.client.map { $0["level"]?.string.flatMap(LogLevel.init) ?? .info }
     spentBefore = record.spentMs
-    var state = State(version: version)
+    var state = State(questions: TaskQuestions(record), version: version)
     state.progress = last?.progress ?? -.infinity
     state.message = last?.message
     state.saved = record.saved
-    state.asked = record.askedBefore
-    for (name, form) in record.questions { state.forms[name] = form.text }
     for (name, answer) in record.answers { state.answers[name] = answer }
     self.state = Mutex(state)
   }
 
   /// Runs the tool until it ends, or has taken its time.
-  func begin(_ call: ToolServer.KeptCall) {
+  /// - Parameter deadline: milliseconds since 1970.
+  func begin(_ call: ToolServer.KeptCall, deadline: Int) {
     let limit = call.options.timeLimit
-    let timer = Task { [weak self, spentBefore] in
-      try await Task.sleep(for: limit.clampedToClock - .milliseconds(spentBefore))
-      self?.fail("the call took longer than \(limit)")
+    state.withLock { state in
+      if state.isOver { return }
+      (state.options, state.isWorking) = (call.options, true)
+      state.timer = Task { [weak self] in
+        try await Task.sleep(
+          for: Duration.milliseconds(deadline - WallClock.milliseconds).clampedToClock)
+        self?.fail("the call took longer than \(limit)")
+      }
+      state.work = Task { returned(await call.run()) }
     }
-    let work = Task { add(.end(await call.run())) }
-    let isOver = state.withLock { state in
-      state.isResumable = call.options.isResumable
-      if !state.isOver { (state.work, state.timer) = (work, timer) }
-      return state.isOver
-    }
-    guard isOver else { return }
-    work.cancel()
-    timer.cancel()
+  }
+
+  private func returned(_ outcome: TaskView.Outcome) {
+    state.withLock { ($0.isWorking, $0.work) = (false, nil) }
+    if isOver { phaseChanged() } else { end(outcome) }
   }
 
   /// Something that ends with the run.
@@ -108,11 +141,21 @@ final class TaskRun: LastingCall {
   }
 
   /// Ends the call at its client's request.
-  func cancel() { add(.end(.cancelled)) }
+  func cancel() { end(.cancelled) }
 
-  func fail(_ reason: String) {
-    add(.end(.failed(["code": -32603, "message": reason.json])))
+  func fail(_ reason: String) { end(.failed(["code": -32603, "message": reason.json])) }
+
+  /// The first end counts. The tool is cancelled at once, however long the write takes.
+  private func end(_ outcome: TaskView.Outcome) {
+    let work: Task<Void, Never>? = change { state in
+      defer { state.isEnding = true }
+      return (state.work, state.isEnding ? nil : .end(outcome))
+    }
+    work?.cancel()
   }
+
+  /// Its lease is over. An outcome is still written, unless another run has begun by then.
+  func expire() { if !state.withLock({ $0.isEnding || $0.isOver }) { stop() } }
 
   /// Ends the run here. What waits for the client gets nothing.
   func stop() {
@@ -127,20 +170,22 @@ final class TaskRun: LastingCall {
     before.timer?.cancel()
     before.watch?.cancel()
     for question in before.waiting.values { question.resume(returning: nil) }
+    if !before.isOver { phaseChanged() }
   }
 
   var isOver: Bool { state.withLock { $0.isOver } }
-  var isLast: Bool { state.withLock { !$0.isOver && !$0.isResumable } }
+  var isLast: Bool { state.withLock { !$0.isOver && $0.options?.isResumable != true } }
+  /// Of the tool, while the run counts.
+  var options: TaskOptions? { state.withLock { $0.isOver ? nil : $0.options } }
+  var phase: RunCore.Local {
+    state.withLock { !$0.isOver ? .running : $0.isWorking ? .stopping : .idle }
+  }
 
-  /// Takes in what clients have changed.
-  func look(_ contents: Session.Contents) {
-    // Reports may overtake each other.
-    guard contents.version >= state.withLock({ $0.version }) else { return }
-    guard let record = TaskRecord(contents.state), record.run == name, record.outcome == nil else {
-      return stop()
-    }
+  /// Takes in what clients have changed. The record is not older than the run.
+  func look(_ record: TaskRecord, _ version: UInt64) {
+    guard record.runs.name == name, record.outcome == nil else { return stop() }
     let answered = state.withLock { state in
-      state.version = max(state.version, contents.version)
+      state.version = max(state.version, version)
       var answered: [(CheckedContinuation<JSONText?, Never>, JSONText)] = []
       for (name, answer) in record.answers {
         state.answers[name] = answer
@@ -153,67 +198,55 @@ final class TaskRun: LastingCall {
     for (question, answer) in answered { question.resume(returning: answer) }
   }
 
-  /// The same for a task that another node serves, by this node's copy of it. Ends the run with its
-  /// node's life.
-  func look() async {
-    do { look(try await session.read(.atLeast(0))) } catch let failure as SessionFailure
-      where failure.isPassing
-    {
-      if await !isHere() { stop() }
-    } catch { stop() }
-  }
-
   // MARK: What the tool says
 
   func report(_ value: Double, of total: Double?, _ message: String?) {
-    let message = message ?? ToolCall.share(value, of: total)
-    let isNews = state.withLock { state in
+    var event = TaskEvent(
+      .step, progress: value, message: message ?? ToolCall.share(value, of: total))
+    (event.total, event.isUnnamed) = (total, message == nil)
+    change { state in
       // A later run repeats what was reported before it began.
-      guard value > state.progress, !state.isOver else { return false }
-      (state.progress, state.message) = (value, message)
-      if state.orders.count >= Self.ordersMax, case .event = state.orders.last {
-        state.orders.removeLast()
-      }
-      return true
+      guard value > state.progress, !state.isOver else { return ((), nil) }
+      (state.progress, state.message) = (value, event.message)
+      return ((), state.queue(event))
     }
-    guard isNews else { return }
-    var event = TaskEvent(.step, progress: value, message: message)
-    event.total = total
-    add(.event(event))
+  }
+
+  func log(_ level: LogLevel, _ message: String) {
+    guard let logLevel, level >= logLevel else { return }
+    var event: TaskEvent = event(.log)
+    event.level = level.rawValue
+    event.text = String(decoding: message.utf8.prefix(Self.logBytesMax), as: UTF8.self)
+    change { state in ((), state.isOver ? nil : state.queue(event)) }
   }
 
   var saved: JSONText? { state.withLock { $0.saved } }
 
   func save(_ value: JSONText) async throws {
-    let asked = state.withLock { $0.asked }
+    let (withdrawn, asked, open) = state.withLock {
+      ($0.questions.save(), $0.questions.count, Set($0.waiting.keys))
+    }
+    for name in withdrawn { add(.withdraw(name: name)) }
     try await withCheckedThrowingContinuation { reply in
-      add(.save(value, askedBefore: asked, reply))
+      add(.save(value, askedBefore: asked, open: open, reply))
     }
     state.withLock { $0.saved = value }
   }
 
   func ask(_ form: JSON) async -> JSONText? {
     guard let form = try? JSONScanner.check(form.bytes) else { return nil }
-    let (name, answer) = state.withLock { state in
-      // A later run asks again what was asked after the last save. What is answered isn't asked
-      // twice, unless the tool asks something else now.
-      var name = ""
-      repeat {
-        state.asked += 1
-        name = "question\(state.asked)"
-      } while state.forms[name] != nil && state.forms[name] != form.text
-      state.forms[name] = form.text
-      return (name, state.answers[name])
-    }
-    if let answer { return answer }
+    let digest: String = form.digest
+    let (name, withdrawn) = state.withLock { $0.questions.name(for: digest) }
+    for name in withdrawn { add(.withdraw(name: name)) }
     return await withTaskCancellationHandler {
-      await withCheckedContinuation { continuation in
-        let isOver = change { state in
-          if state.isOver || Task.isCancelled { return (true, nil) }
+      await withCheckedContinuation { (continuation: CheckedContinuation<JSONText?, Never>) in
+        let known: JSONText?? = change { state in
+          if state.isOver || Task.isCancelled { return (.some(nil), nil) }
+          if let answer: JSONText = state.answers[name] { return (answer, nil) }
           state.waiting[name] = continuation
-          return (false, .ask(name: name, form))
+          return (.none, .ask(name: name, form, asked: state.questions.count))
         }
-        if isOver { continuation.resume(returning: nil) }
+        if let known { continuation.resume(returning: known) }
       }
     } onCancel: {
       let question = change { state in
@@ -246,8 +279,12 @@ final class TaskRun: LastingCall {
       state.isWriting = !state.orders.isEmpty
       return state.orders.isEmpty ? nil : state.orders.removeFirst()
     }) {
-      do { try await write(order) } catch is IsOver { stop() } catch {
-        // The session is gone: its time is over.
+      do { try await write(order) } catch let failure as SessionFailure where failure.code == .limit
+      {
+        try? await change { $0.fail("the call's state can't be kept: \(failure)") }
+        stop()
+      } catch {
+        // Another run counts, or the session's time is over.
         stop()
       }
     }
@@ -255,10 +292,17 @@ final class TaskRun: LastingCall {
 
   private func write(_ order: Order) async throws {
     switch order {
-    case .event(let event): try await publish(event)
-    case .save(let value, let askedBefore, let reply):
+    case .events(var events, _):
+      var last: TaskEvent = events.removeLast()
+      last.earlier = events
+      try await publish(last)
+    case .save(let value, let askedBefore, let open, let reply):
       do {
-        try await change { ($0.saved, $0.askedBefore) = (value, askedBefore) }
+        try await change { record in
+          if record.runs.losses > 0, record.saved?.digest != value.digest { record.runs.advance() }
+          (record.saved, record.askedBefore) = (value, askedBefore)
+          record.digests.removeAll { !open.contains($0.name) }
+        }
         reply.resume()
       } catch let failure as SessionFailure where failure.code == .limit {
         reply.resume(throwing: failure)
@@ -266,11 +310,14 @@ final class TaskRun: LastingCall {
         reply.resume(throwing: error)
         throw error
       }
-    case .ask(let name, let form):
+    case .ask(let name, let form, let asked):
       try await change { record in
-        if !record.questions.contains(where: { $0.name == name }) {
-          record.questions.append((name: name, value: form))
+        record.asked = max(record.asked, asked)
+        guard !(record.questions + record.answers).contains(where: { $0.name == name }) else {
+          return
         }
+        record.questions.append((name: name, value: form))
+        record.digests.append((name: name, digest: form.digest))
       }
       var event = event(.questions)
       event.question = name
@@ -285,7 +332,7 @@ final class TaskRun: LastingCall {
         where failure.code == .limit
       {
         let reason = "the result can't be kept for its client: \(failure)"
-        try await change { $0.end(.failed(["code": -32603, "message": reason.json])) }
+        try await change { $0.fail(reason) }
       }
       stop()
     }
@@ -302,7 +349,7 @@ final class TaskRun: LastingCall {
   private func change(_ body: (inout TaskRecord) -> Void) async throws {
     let version = try await persist { [session, name, spentBefore, begun] in
       try await session.update { state in
-        guard var record = TaskRecord(state), record.run == name, record.outcome == nil else {
+        guard var record = TaskRecord(state), record.runs.name == name, record.outcome == nil else {
           throw IsOver()
         }
         body(&record)
@@ -325,7 +372,9 @@ final class TaskRun: LastingCall {
           try await session.publish(event.bytes, expected: state.withLock { $0.version })
           return true
         } catch let failure as SessionFailure where failure.code == .conflict {
-          look(try await session.read())
+          let contents: Session.Contents = try await session.read()
+          guard let record = TaskRecord(contents.state) else { throw IsOver() }
+          look(record, contents.version)
           if isOver { throw IsOver() }
           return false
         } catch let failure as SessionFailure where failure.code == .limit {
@@ -341,11 +390,11 @@ final class TaskRun: LastingCall {
     }
   }
 
-  /// Repeats what the cluster can't do for now, as long as this life of the node goes on.
+  /// Repeats what the cluster can't do for now, as long as the run counts.
   private func persist<Value>(_ body: () async throws -> Value) async throws -> Value {
     while true {
+      if isOver { throw IsOver() }
       do { return try await body() } catch let failure as SessionFailure where failure.isPassing {
-        guard await isHere(), !isOver else { throw IsOver() }
         try await Task.sleep(for: .milliseconds(20))
       }
     }
@@ -359,25 +408,5 @@ extension SessionFailure {
     case .busy, .notAccepting, .uncertain, .conflict, .behind, .weaker: true
     default: false
     }
-  }
-}
-
-extension Session {
-  /// The newest event of a task.
-  func lastEvent(before next: UInt64? = nil) async throws -> TaskEvent? {
-    var next = next
-    if next == nil { next = try await read().nextEvent }
-    guard let next, next > 1 else { return nil }
-    return try await events(from: next - 1, max: 1).events.first.flatMap(TaskEvent.init)
-  }
-
-  /// Makes room in the outbox: clients that haven't read the older half by now go on with the rest.
-  /// Returns false if there is nothing to drop.
-  func dropOlderEvents() async throws -> Bool {
-    let contents = try await read()
-    guard contents.nextEvent > contents.firstEvent else { return false }
-    let middle = contents.firstEvent + (contents.nextEvent - contents.firstEvent) / 2
-    try await acknowledge(through: middle)
-    return true
   }
 }

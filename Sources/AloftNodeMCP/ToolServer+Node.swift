@@ -2,7 +2,7 @@ public import AloftMCPCore
 public import AloftNode
 
 extension ToolServer {
-  /// Keeps this server's tasks and sessions on the node's cluster: each node with the same tools
+  /// Keeps this server's tasks and sessions on the node's cluster: each node with a tool server
   /// answers for each of them, and when a node ends, another one takes over the calls that it ran.
   ///
   /// ```swift
@@ -23,6 +23,8 @@ extension ToolServer {
   ) async {
     let tasks = ClusterTasks(of: self, node, durability, otherSessions)
     keepTasksAndSessions(with: tasks)
+    tasks.answerPeers()
+    tasks.runs.start()
     await node.sessions.serve(tasks)
   }
 }

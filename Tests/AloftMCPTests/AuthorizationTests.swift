@@ -31,6 +31,8 @@ import ToolWeb
       }
     }
     options.authorization?.callsMax = callsMax
+    // A client that has gone shows at the next comment.
+    if callsMax != nil { options.keepAlive = .milliseconds(200) }
     options.authorization?.sessionsMax = sessionsMax
     try await Runtime.with { clients in
       try await Runtime.with { [options] runtime in

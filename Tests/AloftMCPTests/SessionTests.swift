@@ -1,11 +1,11 @@
 // A session over HTTP hears of changes, asks its user, and goes on when a connection is lost.
 import Aloft
 import AloftHTTP
+import AloftMCP
 import Synchronization
 import Testing
 import ToolWeb
 
-import AloftMCP
 @testable import AloftMCPCore
 
 @Suite(.timeLimit(.minutes(2))) struct SessionTests {
@@ -215,6 +215,23 @@ import AloftMCP
       _ = try await web.ask("POST", Web.fields(id), cancel)
       #expect(try await !calls[2].all().contains("result"))
     }
+  }
+
+  @Test("A request whose id is in use keeps its caller")
+  func callerOfAlias() throws {
+    final class Peer: MessagePeer {
+      let callers: Mutex<[String?]> = Mutex([])
+      func receive(_ request: Request) { callers.withLock { $0.append(request.caller?.principal) } }
+      func takeAnswer(_ message: JSONText) {}
+      func close() {}
+    }
+    let (session, peer) = (HTTPSession(id: "", "ada", .init(), isShared: false), Peer())
+    session.begin(peer)
+    if case .request(let request) = try IncomingMessage(Request.json(id: 1, "ping", nil).bytes) {
+      request.caller = ToolServer.Caller("ada", scopes: [])
+      for _ in 0..<2 { _ = session.open(request) }
+    }
+    #expect(peer.callers.withLock { $0 } == ["ada", "ada"])
   }
 
   @Test("A burst of log messages arrives whole, and an error has status 200")

@@ -18,6 +18,9 @@ final class Cluster: Sendable {
     let web: Web
   }
 
+  /// The name of a node whose server doesn't join.
+  static let withoutTools: String = "bare"
+
   private let members = Mutex<[Member]>([])
   private let clients: Runtime
   private let folder: URL
@@ -74,7 +77,7 @@ final class Cluster: Sendable {
     let node = try await runtime.join(options.forThisRun)
     let server = ToolServer("works", version: "1.0")
     addTools(server, name)
-    await server.join(node)
+    if name != Self.withoutTools { await server.join(node) }
     let handler = HTTPServer { try await server.respond(to: $0, options: http) }
     let listener = try await runtime.listen(on: .init("127.0.0.1", 0), handler: handler)
     let web = Web(runtime: clients, address: listener.address)

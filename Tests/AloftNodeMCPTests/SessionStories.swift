@@ -30,25 +30,10 @@ import ToolWeb
     try await serving(gates) { cluster in
       let (a, b, c) = (cluster["a"].web, cluster["b"].web, cluster["c"].web)
       let session = try await b.begin()
-      // A call runs where the cluster puts it. One is wanted that runs where its client is.
-      var (number, found) = (0, Web.Answer?.none)
-      while found == nil {
-        number += 1
-        let stream = try await b.call(
-          number, "tools/call", #""name":"steps","_meta":{"progressToken":"t"}"#, session: session)
-        try await stream.read(until: "step 2 at")
-        if stream.text.contains("step 2 at b") {
-          found = stream
-        } else {
-          let cancel =
-            #"{"jsonrpc":"2.0","method":"notifications/cancelled","#
-            + #""params":{"requestId":\#(number)}}"#
-          _ = try await a.ask("POST", Web.fields(session), cancel)
-          // A cancelled request has no answer: its stream ends without one.
-          #expect(try await !stream.all().contains(#""result""#))
-        }
-      }
-      let lost = try #require(found)
+      let number = 1
+      let lost = try await b.call(
+        number, "tools/call", #""name":"steps","_meta":{"progressToken":"t"}"#, session: session)
+      try await lost.read(until: "step 2 at b")
       let before = events(lost.text)
       #expect(before.first?.id.hasSuffix(".0") == true && before.first?.data.first == "\n")
       let last = try #require(before.last)
@@ -171,7 +156,8 @@ import ToolWeb
       let refused = try await ada.call(2, "tools/call", #""name":"once""#, session: session).all()
       #expect(refused.contains(full) && refused.contains(#""id":2"#), "\(refused)")
       #expect(try await bo.modern("tools/call", #""name":"now""#).all().contains("at once"))
-      _ = try await cluster["b"].web.of("ada").modern("tasks/cancel", #""taskId":"\#(task)""#).all()
+      #expect(try await ada.task(task).contains("working"))
+      _ = try await ada.modern("tasks/cancel", #""taskId":"\#(task)""#).all()
       try await eventually("the task has left") {
         try await ada.modern("tools/call", #""name":"now""#).all().contains("at once")
       }

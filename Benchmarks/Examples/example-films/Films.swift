@@ -47,7 +47,10 @@ struct Films: AsyncProgram {
     let http = HTTPServer { [web] in try await server.respond(to: $0, options: web) }
     let listener = try await runtime.listen(on: .init("127.0.0.1", ports[0]), handler: http)
     print("\(words[0]) serves agents at http://\(listener.address)/mcp")
-    while true { try await Task.sleep(for: .seconds(3_600)) }
+    await ShutdownSignal.wait()
+    await server.finishTasks(within: .seconds(10))
+    await node.shutdown()
+    await runtime.shutdown(within: .seconds(10))
   }
 
   static func addTools(to server: ToolServer, of node: String) {

@@ -20,6 +20,10 @@ final class Audience: Sendable {
     /// What the task still has to tell.
     var changes: Set<Change> = []
     var isTelling = false
+    /// Tells the other processes, and what they haven't been told yet.
+    var relay: (@Sendable (JSON) -> Void)?
+    var unrelayed: Set<Change> = []
+    var isRelaying: Bool = false
   }
 
   /// Clients that are told in one go.
@@ -46,7 +50,48 @@ final class Audience: Sendable {
     }
   }
 
+  /// Has changes reach the clients of other processes, too.
+  func relay(by send: @escaping @Sendable (JSON) -> Void) { state.withLock { $0.relay = send } }
+
   func tell(_ change: Change) {
+    tellHere(change)
+    let isFirst: Bool = state.withLock { state in
+      guard state.relay != nil else { return false }
+      state.unrelayed.insert(change)
+      defer { state.isRelaying = true }
+      return !state.isRelaying
+    }
+    if isFirst {
+      Task.detached { while self.relayChanges() { try await Task.sleep(for: .milliseconds(20)) } }
+    }
+  }
+
+  /// Returns false if there were none.
+  private func relayChanges() -> Bool {
+    let (changes, relay) = state.withLock { state in
+      defer { state.unrelayed = [] }
+      state.isRelaying = !state.unrelayed.isEmpty
+      return (state.unrelayed, state.relay)
+    }
+    let all: [JSON] = changes.map { change in
+      switch change {
+      case .list(let list): ["list": list.rawValue.json]
+      case .resource(let uri): ["uri": uri.json]
+      }
+    }
+    if !all.isEmpty { relay?(["changes": .array(all)]) }
+    return !all.isEmpty
+  }
+
+  /// Takes the changes of another process.
+  func receive(_ changes: JSONText) {
+    for change in changes.elements {
+      if let uri: String = change["uri"]?.string { tellHere(.resource(uri)) }
+      if let list = change["list"]?.string.flatMap(ToolServer.List.init) { tellHere(.list(list)) }
+    }
+  }
+
+  private func tellHere(_ change: Change) {
     let (first, isFirstChange) = state.withLock { state in
       let first = Self.clients(in: state, from: 0)
       guard state.places.count > Self.stepMax else { return (first, false) }

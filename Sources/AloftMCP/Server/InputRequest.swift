@@ -23,6 +23,15 @@ public struct InputRequest: Sendable {
     }
   }
 
+  /// Whether a client with these capabilities can answer it.
+  func isOffered(by capabilities: JSONText?) -> Bool {
+    guard let offer: JSONText = capabilities?[capability], offer.kind != .null else { return false }
+    guard capability == "elicitation" else { return true }
+    if params?["mode"]?.text == #""url""# { return offer["url"] != nil }
+    // A client that names no mode has forms.
+    return offer["form"] != nil || offer["url"] == nil
+  }
+
   var json: JSON { .members(("method", method.json), ("params", params)) }
 }
 
@@ -50,22 +59,20 @@ extension ToolCall {
   public func request(
     _ all: [(name: String, request: InputRequest)]
   ) async throws -> [String: JSONText] {
-    guard all.allSatisfy({ capabilities?[$0.request.capability] != nil }) else {
+    guard all.allSatisfy({ $0.request.isOffered(by: capabilities) }) else {
       throw NobodyToAsk()
     }
-    guard request.isModern else {
-      return await withTaskGroup(of: (String, JSONText?).self) { group in
-        for (name, one) in all {
-          group.addTask {
-            (name, await client.ask(one.params ?? [:], by: one.method, for: request.id))
-          }
-        }
-        return await group.reduce(into: [:]) { $0[$1.0] = $1.1 }
-      }
+    guard request.isModern else { return try await wait(for: all) }
+    let rounds: Rounds = try rounds()
+    let known = Dictionary(rounds.answers.map { ($0.name, $0.value) }) { first, _ in first }
+    let open = all.filter { name, request in
+      known[name] == nil || rounds.asked.map { $0[name] != request.json.digest } ?? false
     }
-    let known = Dictionary(try answers().map { ($0.name, $0.value) }) { first, _ in first }
-    let open = all.filter { known[$0.name] == nil }
     guard open.isEmpty else {
+      if task != nil {
+        let kept = known.filter { one in !open.contains { $0.name == one.key } }
+        return try await wait(for: open).merging(kept) { new, _ in new }
+      }
       let requests = JSON.object(open.map { (name: $0.name, value: $0.request.json) })
       // A tool that goes on regardless asks the next one when it is called again.
       progress.questions.withLock { $0.open = $0.open ?? requests }
@@ -74,25 +81,90 @@ extension ToolCall {
     return known
   }
 
-  /// Answers to the questions of earlier rounds, which the client hands back, and of the last one.
-  public func answers() throws(ProtocolError) -> [(name: String, value: JSONText)] {
-    var all: [(name: String, value: JSONText)] = []
-    if let given = request.params?["requestState"] { all = try state.open(given).members }
+  /// Asks while the tool goes on. A task carries elicitations only.
+  private func wait(
+    for all: [(name: String, request: InputRequest)]
+  ) async throws -> [String: JSONText] {
+    guard task == nil || all.allSatisfy({ $0.request.capability == "elicitation" }) else {
+      throw NobodyToAsk()
+    }
+    return await withTaskGroup(of: (String, JSONText?).self) { group in
+      for (name, one) in all {
+        group.addTask {
+          if let task { return (name, await task.ask(one.params ?? [:])) }
+          return (name, await client.ask(one.params ?? [:], by: one.method, for: request.id))
+        }
+      }
+      return await group.reduce(into: [:]) { $0[$1.0] = $1.1 }
+    }
+  }
+
+  /// Asks for a form by a result. Its name follows from the form and the arguments, and not from the
+  /// order of the questions, which may differ from run to run.
+  func request(form: JSON) async throws -> JSONText? {
+    let digest: String = JSON.array([form, .text(request.arguments)]).digest
+    let (number, repetition): (Int, Int) = progress.questions.withLock { questions in
+      questions.asked.append(digest)
+      return (questions.asked.count, questions.asked.count { $0 == digest })
+    }
+    // A program that knows the tool may answer by number with its first call, unasked.
+    if request.params?["requestState"] == nil,
+      let given = try answers().first(where: { $0.name == "question\(number)" })
+    {
+      return given.value
+    }
+    let name: String = "question-\(digest)-\(repetition)"
+    return try await request([(name, InputRequest("elicitation/create", form))])[name]
+  }
+
+  /// What the client has answered so far.
+  private struct Rounds {
+    /// The digest of what each name has asked; nil if the client hands back no state.
+    var asked: [String: String]?
+    var answers: [(name: String, value: JSONText)] = []
+  }
+
+  private func rounds() throws(ProtocolError) -> Rounds {
     let last = request.params?["inputResponses"]?.members ?? []
     if let wrong = last.first(where: { $0.value.kind != .object }) {
       throw .invalidParams("'\(wrong.name)' of 'inputResponses' must be an object")
     }
-    return all + last.filter { one in !all.contains { $0.name == one.name } }
+    guard let given: JSONText = request.params?["requestState"] else {
+      return Rounds(answers: last)
+    }
+    let kept: JSONText = try state.open(given)
+    // Also the state of an earlier version, which doesn't say what was asked.
+    guard kept["arguments"]?.string == request.arguments.digest else { return Rounds(asked: [:]) }
+    var asked: [String: String] = [:]
+    for (name, digest) in kept["asked"]?.members ?? [] { asked[name] = digest.string }
+    var seen: Set<String> = []
+    let all = (kept["answers"]?.members ?? []) + last
+    return Rounds(
+      asked: asked, answers: all.filter { asked[$0.name] != nil && seen.insert($0.name).inserted })
+  }
+
+  /// Answers to the questions of earlier rounds, which the client hands back, and of the last one.
+  public func answers() throws(ProtocolError) -> [(name: String, value: JSONText)] {
+    try rounds().answers
   }
 
   /// The result that asks the open question, if there is one.
   var question: ToolClient.Answer? {
-    guard let open = progress.questions.withLock({ $0.open }), let answers = try? answers() else {
-      return nil
+    guard case .object(let open)? = progress.questions.withLock({ $0.open }),
+      let rounds: Rounds = try? rounds()
+    else { return nil }
+    var asked: [String: String] = rounds.asked ?? [:]
+    for (name, request) in open { asked[name] = request.digest }
+    let answers = rounds.answers.filter { one in
+      asked[one.name] != nil && !open.contains { $0.name == one.name }
     }
-    let known = JSON.object(answers.map { (name: $0.name, value: .text($0.value)) })
+    let kept: JSON = [
+      "arguments": request.arguments.digest.json,
+      "asked": .object(asked.sorted { $0.key < $1.key }.map { ($0.key, $0.value.json) }),
+      "answers": .object(answers.map { ($0.name, .text($0.value)) }),
+    ]
     return .init(
-      result: ["inputRequests": open, "requestState": state.seal(known).json],
+      result: ["inputRequests": .object(open), "requestState": state.seal(kept).json],
       type: "input_required")
   }
 

@@ -48,8 +48,8 @@ public struct ToolCall: Sendable {
 
   final class Progress: Sendable {
     let last = Mutex(-Double.infinity)
-    /// What this call has asked, and the request for what it doesn't know yet.
-    let questions = Mutex((count: 0, open: JSON?.none))
+    /// The digests of what this call has asked, and the request for what it doesn't know yet.
+    let questions = Mutex((asked: [String](), open: JSON?.none))
     let saved = Mutex(JSONText?.none)
   }
 
@@ -61,6 +61,14 @@ public struct ToolCall: Sendable {
 
   /// Whose call it is: the name that ``ToolServer/Authorization`` has found; nil without one.
   public var principal: String? { client.principal }
+
+  /// The id of the call's task, the same in all its runs: an idempotency key for the tool's own
+  /// writes. Nil for a call that is no task.
+  public var taskID: String? { task?.id }
+
+  /// Counts the runs of the call from 1: a fencing token, by which a database can refuse the writes
+  /// of a run that was replaced.
+  public var runNumber: Int { task?.number ?? 1 }
 
   /// Tells the client how far the call is, if it wants to know. Values that don't grow are left
   /// out.
@@ -87,8 +95,7 @@ public struct ToolCall: Sendable {
 
   /// Writes into the client's log, if the client wants messages of this level.
   public func log(_ level: LogLevel, _ message: String) {
-    // Nobody is there whose log it would be.
-    if task != nil { return }
+    if let task { return task.log(level, message) }
     let least =
       request.isModern
       ? request.meta?[Request.prefix + "logLevel"]?.string.flatMap(LogLevel.init(rawValue:))
@@ -104,9 +111,12 @@ public struct ToolCall: Sendable {
   ///
   /// With revision 2026-07-28 the client gets the question as a result, and then calls the tool
   /// again from its beginning, where this returns the answer. So ask before anything is changed.
+  /// An answer counts only for the same text and form, in a call with the same arguments; any
+  /// other question is asked anew.
   ///
   /// - Returns: the answer, or nil if the user doesn't want to give one.
-  /// - Throws: ``NobodyToAsk`` if the client has no such form.
+  /// - Throws: ``NobodyToAsk`` if the client has no such form; ``ArgumentError`` for a type with
+  ///   nested objects or free lists, which forms can't have.
   public func ask<Answer: ToolArguments>(
     _ question: String, for _: Answer.Type = Answer.self
   ) async throws -> Answer? {
@@ -119,18 +129,16 @@ public struct ToolCall: Sendable {
   /// Asks the client's user by a form that is no type's. Like all questions it is withdrawn when
   /// the task is cancelled.
   package func ask(_ question: String, schema: JSON) async throws -> Reply {
-    guard capabilities?["elicitation"] != nil else { throw NobodyToAsk() }
-    let form: JSON = ["message": question.json, "requestedSchema": schema.flat]
+    let form: JSON = ["message": question.json, "requestedSchema": try Form.schema(schema)]
+    guard InputRequest("elicitation/create", form).isOffered(by: capabilities) else {
+      throw NobodyToAsk()
+    }
     let answer: JSONText?
     if let task {
       answer = await task.ask(form)
       try Task.checkCancellation()
     } else if request.isModern {
-      let name = progress.questions.withLock { questions in
-        questions.count += 1
-        return "question\(questions.count)"
-      }
-      answer = try await request([(name, InputRequest("elicitation/create", form))])[name]
+      answer = try await request(form: form)
     } else {
       answer = await client.ask(form, for: request.id)
       try Task.checkCancellation()
@@ -187,12 +195,6 @@ extension JSON {
     let all = JSON.object(entered.map { (name: $0.name, value: .text($0.value)) })
     return try JSONScanner.check(all.bytes)
   }
-
-  /// The schema of a form, which knows nothing of additional members.
-  fileprivate var flat: JSON {
-    guard case .object(let members) = self else { return self }
-    return .object(members.filter { $0.name != "additionalProperties" })
-  }
 }
 
 extension ToolClient {
@@ -203,7 +205,7 @@ extension ToolClient {
       throw .noTool(name)
     }
     let run: Tool.Run
-    do { run = try tool.prepare(request.arguments) } catch {
+    do { run = server.tasks.limits.limit(try tool.prepare(request.arguments), of: tool) } catch {
       server.hooks.report(error, of: ToolCall(client: self, request: request))
       answer(request, ToolResult.failure("the arguments of '\(name)' don't fit: \(error)").json)
       return
@@ -230,7 +232,10 @@ extension ToolClient {
   func ask(
     _ params: JSON, by method: String = "elicitation/create", for id: JSONText?
   ) async -> JSONText? {
+    let isShared: Bool = isResumable && server.keeper.withLock { $0 != nil }
     let number = state.withLock { state in
+      // Other processes ask in the same session. The numbers stay exact as doubles.
+      if isShared, state.questionsAsked == 0 { state.questionsAsked = .random(in: 1..<1 << 49) }
       state.questionsAsked += 1
       return state.questionsAsked
     }

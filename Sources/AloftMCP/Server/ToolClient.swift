@@ -315,15 +315,17 @@ extension ToolClient {
 
   /// Runs `body` in a task that the client can cancel, and sends what it returns, unless it has
   /// been cancelled.
+  /// - Parameter isCounted: it counts for the principal's limit of calls.
   func run(
-    _ request: Request, _ body: @escaping @Sendable () async -> Result<Answer, ProtocolError>
+    _ request: Request, isCounted: Bool = true,
+    _ body: @escaping @Sendable () async -> Result<Answer, ProtocolError>
   ) throws(ProtocolError) {
     guard let id = request.id else { throw .invalidRequest("'id' is missing") }
     let key = id.text
     let call = RunningCall()
-    try enter()
+    if isCounted { try enter() }
     var isBegun = false
-    defer { if !isBegun { leave() } }
+    defer { if !isBegun, isCounted { leave() } }
     let refusal: ProtocolError? = state.withLock { state in
       if state.isClosed { return nil }
       if state.calls[key] != nil { return .invalidRequest("id \(key) is in use") }
@@ -340,7 +342,7 @@ extension ToolClient {
     // Not under the lock, which the task needs, too: it may run at once.
     call.begin {
       let result = await body()
-      if case .success(let answer) = result, answer.goesOn {} else { self.leave() }
+      if case .success(let answer) = result, answer.goesOn {} else if isCounted { self.leave() }
       guard self.end(call, key) else { return }
       switch result {
       case .success(let answer): self.answer(request, answer.result, type: answer.type)

@@ -95,6 +95,15 @@ final class HTTPSession: Sendable {
     state.withLock { $0.readerCount == 0 && $0.streams.isEmpty ? $0.lastUse : nil }
   }
 
+  /// Counts as an open connection until the result is called.
+  func hold() -> @Sendable () -> Void {
+    state.withLock { $0.readerCount += 1 }
+    return { self.state.withLock { ($0.readerCount, $0.lastUse) = ($0.readerCount - 1, .now) } }
+  }
+
+  /// Its client listens at another process from now on.
+  func stopListening() { state.withLock { $0.logs[0]?.reader }?.news.finish() }
+
   /// Takes a message of the peer.
   func send(_ message: ToolMessage) {
     state.withLock { state in
@@ -155,7 +164,7 @@ final class HTTPSession: Sendable {
       return attach(state.streamCount, after: 0, &state)
     }
     if let alias {
-      peer?.receive(id: alias, request.method, request.params.map(JSON.text))
+      peer?.receive(id: alias, request.method, request.params.map(JSON.text), of: request.caller)
     } else {
       peer?.receive(request)
     }
@@ -285,9 +294,11 @@ final class HTTPSession: Sendable {
 
 extension MessagePeer {
   /// Takes a request, or without an id a notification, that is made on the client's behalf.
-  func receive(id: JSON?, _ method: String, _ params: JSON?) {
+  func receive(id: JSON?, _ method: String, _ params: JSON?, of caller: ToolServer.Caller? = nil) {
     let message: JSON = Request.json(id: id, method, params)
-    if case .request(let request) = try? IncomingMessage(message.bytes) { receive(request) }
+    guard case .request(let request) = try? IncomingMessage(message.bytes) else { return }
+    request.caller = caller
+    receive(request)
   }
 }
 

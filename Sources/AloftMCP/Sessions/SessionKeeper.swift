@@ -31,15 +31,15 @@ package struct KeptSession: Sendable {
 }
 
 /// Keeps the sessions' calls that last, too.
-package protocol CallKeeper: SessionKeeper {
+package protocol CallKeeper: SessionKeeper, TaskKeeper {
   /// Keeps a call and has it run, if its tool's calls may last. Returns the call's id; nil if they
   /// may not, or the arguments don't fit.
   func beginCall(
-    _ call: Request, in session: String, of principal: String?
+    _ call: Request, in session: String, logLevel: LogLevel?, of principal: String?
   ) async throws(ProtocolError) -> String?
   /// What the client of a call gets, from behind an event on; nil if there is no such call.
   func messages(
-    of call: String, after event: Int, of principal: String?
+    of call: String, after event: Int, part: Int, of principal: String?
   ) async throws(ProtocolError) -> AsyncStream<KeptMessage>?
   /// Cancels the call of a request, if it is one that lasts.
   func cancelCall(
@@ -47,16 +47,28 @@ package protocol CallKeeper: SessionKeeper {
   ) async throws(ProtocolError)
   /// Takes the answer to a question of a call that lasts. Other answers have no effect.
   func takeAnswer(_ answer: JSONText, of principal: String?) async throws(ProtocolError)
+  /// A session with all that any process has acknowledged.
+  func latestSession(_ id: String, of principal: String?) async throws(ProtocolError)
+    -> KeptSession?
+  /// The calls of a session that this process tracks, with the JSON of their requests' ids.
+  func calls(in session: String) -> [(id: String, request: String)]
+  /// The other processes' ``ToolServer/reply(toPeer:)``, but for `null`. Waits for seconds at most.
+  func askPeers(_ message: JSON) async -> [JSONText]
+  /// The same without waiting, for a message that may come late, or twice.
+  func tellPeers(_ message: JSON)
 }
 
 /// A message of a call that lasts.
 package struct KeptMessage: Sendable {
-  /// Counts the events of the call from 1.
+  /// With this message the client has the call's events up to this one, which count from 1, and
+  /// `part` messages of the next.
   package let event: Int
+  package let part: Int
   /// A notification, a question, or the answer, which is the last one.
   package let message: JSON
 
-  package init(event: Int, _ message: JSON) {
+  package init(event: Int, part: Int, _ message: JSON) {
+    self.part = part
     self.event = event
     self.message = message
   }

@@ -1,5 +1,11 @@
 /// A call that goes on without its client, as its tool sees it, wherever it is kept.
 package protocol LastingCall: AnyObject, Sendable {
+  /// The task's id.
+  var id: String { get }
+  /// Counts the runs of the call from 1.
+  var number: Int { get }
+  /// Writes into the log of a client that has one.
+  func log(_ level: LogLevel, _ message: String)
   /// Says how far the call is, for those who ask.
   func report(_ value: Double, of total: Double?, _ message: String?)
   /// Waits until the client has an answer of its user. Returns nil when the call ends before, or
@@ -30,6 +36,8 @@ package protocol TaskKeeper: Sendable {
   ) async throws(ProtocolError) -> AsyncStream<TaskView>?
   /// Returns when the call of a task has ended, or this process can't learn of that any more.
   func waitForEnd(of id: String, of principal: String?) async
+  /// The tasks of all processes that haven't ended.
+  func runningTasks() async -> [ToolServer.RunningTask]
   /// Calls that this process runs, and that nobody would go on with.
   var lastRunsCount: Int { get }
 }

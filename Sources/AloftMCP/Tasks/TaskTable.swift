@@ -10,6 +10,7 @@ final class TaskTable: Sendable {
   /// Each holds a result, or a call under way.
   static let countMax = 100_000
 
+  let limits: RunLimits = RunLimits()
   private let state = Mutex(State())
 
   /// A principal finds its own tasks only.
@@ -22,9 +23,13 @@ final class TaskTable: Sendable {
   /// Tasks whose call is under way.
   var runningCount: Int { state.withLock { $0.tasks.values.count(where: \.isRunning) } }
 
+  var running: [ToolServer.RunningTask] {
+    state.withLock { $0.tasks.values.filter(\.isRunning) }.map(\.summary)
+  }
+
   /// Returns nil if there are as many tasks as may be.
-  func begin(_ options: TaskOptions, _ principal: String?) -> ToolTask? {
-    let task = ToolTask(id: UnguessableID.make(), principal, options)
+  func begin(_ tool: String, _ options: TaskOptions, _ principal: String?) -> ToolTask? {
+    let task = ToolTask(id: UnguessableID.make(), tool, principal, options)
     let (isFull, isFirst) = state.withLock { state in
       if state.tasks.count >= Self.countMax { return (true, false) }
       state.tasks[task.id] = task

@@ -61,7 +61,7 @@ extension ToolClient {
   private func begin(
     _ request: Request, _ options: TaskOptions, _ run: @escaping Tool.Run
   ) throws(ProtocolError) -> Answer {
-    guard let task = server.tasks.begin(options, principal) else {
+    guard let task = server.tasks.begin(try request.string("name"), options, principal) else {
       throw .init(
         code: -32603, message: "\(TaskTable.countMax) tasks are kept: try again later")
     }
@@ -84,7 +84,7 @@ extension ToolClient {
   private func answer(
     _ request: Request, _ body: @escaping @Sendable () async throws(ProtocolError) -> Answer
   ) throws(ProtocolError) {
-    try run(request) {
+    try run(request, isCounted: false) {
       do throws(ProtocolError) { return .success(try await body()) } catch {
         return .failure(error)
       }
@@ -173,6 +173,7 @@ extension ToolClient {
   func taskChanged(_ task: TaskView, _ id: JSONText) {
     guard state.withLock({ $0.subscriptions.contains { $0.id.text == id.text } }) else { return }
     let members = task.members() + [(name: "_meta", value: Self.meta(id))]
-    notify("notifications/tasks", .object(members), for: id)
+    let isProgress: Bool = task.outcome == nil && task.questions.isEmpty
+    notify("notifications/tasks", .object(members), for: id, as: isProgress ? .report : .event)
   }
 }

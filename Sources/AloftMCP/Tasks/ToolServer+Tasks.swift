@@ -13,6 +13,7 @@ extension ToolServer {
   /// Keeps tasks and sessions elsewhere than in the memory of this process.
   package func keepTasksAndSessions(with keeper: any TaskKeeper & CallKeeper) {
     self.keeper.withLock { $0 = keeper }
+    audience.relay { keeper.tellPeers($0) }
   }
 
   /// Waits until the calls of tasks that end with this process have ended, so that a shutdown loses
@@ -49,7 +50,7 @@ extension ToolServer {
       throw .invalidParams("there is no tool '\(name)' any more whose calls may last")
     }
     let run: Tool.Run
-    do { run = try tool.prepare(request.arguments) } catch {
+    do { run = tasks.limits.limit(try tool.prepare(request.arguments), of: tool) } catch {
       throw .invalidParams("the arguments of '\(name)' don't fit any more: \(error)")
     }
     // Nobody hears it: what the call says goes through `call`.

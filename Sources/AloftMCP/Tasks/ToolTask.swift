@@ -37,14 +37,17 @@ final class ToolTask: LastingCall {
   }
 
   let id: String
+  let number: Int = 1
+  private let tool: String
   let principal: String?
   let options: TaskOptions
   private let created = WallClock.now
   private let began = ContinuousClock.now
   private let state: Mutex<State>
 
-  init(id: String, _ principal: String?, _ options: TaskOptions) {
+  init(id: String, _ tool: String, _ principal: String?, _ options: TaskOptions) {
     self.id = id
+    self.tool = tool
     self.principal = principal
     self.options = options
     state = Mutex(
@@ -109,6 +112,13 @@ final class ToolTask: LastingCall {
       return true
     }
     if isNews { changed() }
+  }
+
+  /// The client of a task has no log.
+  func log(_ level: LogLevel, _ message: String) {}
+
+  var summary: ToolServer.RunningTask {
+    .init(id: id, tool: tool, principal: principal, createdAt: WallClock.text(created), runs: 1)
   }
 
   // MARK: Listeners

@@ -1,22 +1,31 @@
+internal import AloftAtomics
 internal import AloftHTTP
+internal import Synchronization
 
 /// Sessions and calls that other processes find, too.
 extension HTTPEndpoint {
-  /// An event of a call that lasts, as its client names it: "CALL.17".
+  /// An event of a call that lasts, as its client names it: "CALL.17", or "CALL.17.3" for the
+  /// third message of the event behind that.
   struct KeptEvent {
     let call: String
     let number: Int
+    let part: Int
 
-    init(call: String, number: Int) {
+    init(call: String, number: Int, part: Int = 0) {
       self.call = call
       self.number = number
+      self.part = part
     }
 
     init?(_ id: String) {
       let parts = id.split(separator: ".", omittingEmptySubsequences: false)
-      guard parts.count == 2, let number = Int(parts[1]), number >= 0 else { return nil }
-      self.init(call: String(parts[0]), number: number)
+      guard 2...3 ~= parts.count, let number = Int(parts[1]), number >= 0,
+        let part: Int = parts.count == 3 ? Int(parts[2]) : 0, part >= 0
+      else { return nil }
+      self.init(call: String(parts[0]), number: number, part: part)
     }
+
+    var id: String { part == 0 ? "\(call).\(number)" : "\(call).\(number).\(part)" }
   }
 
   /// Tells a peer what the client has told another process. The ids are new, so that the answers
@@ -32,7 +41,12 @@ extension HTTPEndpoint {
   func session(_ id: String, _ principal: String?) async throws -> HTTPSession? {
     let known = sessions[id, principal]
     guard let keeper, let limits = options.sessions else { return known }
-    guard let kept = try await keeper.session(id, of: principal) else {
+    // A process that has the session is told of its changes.
+    let kept: KeptSession? =
+      if known == nil, let calls { try await calls.latestSession(id, of: principal) } else {
+        try await keeper.session(id, of: principal)
+      }
+    guard let kept else {
       // It was ended elsewhere.
       if known != nil { sessions.end(id) }
       return nil
@@ -61,11 +75,61 @@ extension HTTPEndpoint {
     defer { if !isAdopted { new.close() } }
     let (session, evicted) = try sessions.adopt(new, limits, principalMax: principalMax)
     isAdopted = session === new
-    // If this fails, the session ends by its idle time-out.
-    if let evicted, calls == nil {
-      try? await keeper?.endSession(evicted.id, of: evicted.principal)
-    }
+    if let evicted { await end(evicted: evicted) }
     return session
+  }
+
+  /// Ends a session that has given way here, unless its client has used another process since.
+  private func end(evicted session: HTTPSession) async {
+    if let calls {
+      let idle: Duration = .now - (session.idleSince ?? .now)
+      let question: JSON = SessionNotice.isUsed.message(session, .integer(Int(idle.milliseconds)))
+      guard calls.calls(in: session.id).isEmpty, await calls.askPeers(question).isEmpty else {
+        return
+      }
+    }
+    // If this fails, the session ends by its idle time-out.
+    try? await end(session)
+  }
+
+  /// Ends a session at all processes.
+  func end(_ session: HTTPSession) async throws(ProtocolError) {
+    sessions.end(session.id)
+    try await keeper?.endSession(session.id, of: session.principal)
+    await notify(.end, session)
+  }
+
+  /// Returns when the other processes have acted on a notice, so that later requests find it done.
+  func notify(_ notice: SessionNotice, _ session: HTTPSession, _ value: JSON = .null) async {
+    _ = await calls?.askPeers(notice.message(session, value))
+  }
+
+  /// Cancels the requests with an id, wherever they run.
+  func cancel(_ id: JSONText, _ params: JSONText, in session: HTTPSession) async throws {
+    session.cancel(params)
+    guard let calls else { return }
+    await notify(.cancel, session, .text(params))
+    for call in calls.calls(in: session.id) where call.request == id.text {
+      _ = try await calls.cancel(call.id, of: session.principal)
+    }
+    try await calls.cancelCall(of: id, in: session.id, of: session.principal)
+  }
+
+  /// The rest of a request's stream that another process has; nil if none has it.
+  func relayEvents(after id: String, of session: HTTPSession) async -> HTTPResponse? {
+    guard let calls,
+      let first = await calls.askPeers(SessionNotice.events.message(session, id.json)).first
+    else { return nil }
+    return .endless(fields: Self.streamFields) { body in
+      let release: @Sendable () -> Void = session.hold()
+      defer { release() }
+      var reply: JSONText? = first
+      while let text: String = reply?["text"]?.string, let id: JSONText = reply?["id"] {
+        try await body.write(text.isEmpty ? ":\n\n" : text)
+        if reply?["isLast"]?.boolean == true { return }
+        reply = await calls.askPeers(SessionNotice.events.message(session, .text(id))).first
+      }
+    }
   }
 
   /// Has the keeper run a call that lasts. Returns nil for one that doesn't.
@@ -77,10 +141,14 @@ extension HTTPEndpoint {
     do throws(ProtocolError) { try client?.enter() } catch {
       return Self.json(inSession: error.answer(to: call.id))
     }
+    let release: @Sendable () -> Void = session.hold()
+    defer { release() }
     var begun: String?
     defer { if begun == nil { client?.leave() } }
     do throws(ProtocolError) {
-      begun = try await keeper.beginCall(call, in: session.id, of: session.principal)
+      begun = try await keeper.beginCall(
+        call, in: session.id, logLevel: client?.state.withLock { $0.logLevel },
+        of: session.principal)
     } catch {
       // The cluster is out of reach, so another node may do better.
       if error.code == -32603 { throw error }
@@ -89,41 +157,41 @@ extension HTTPEndpoint {
     guard let kept = begun else { return nil }
     client?.leave(after: kept)
     let event = KeptEvent(call: kept, number: 0)
-    return try await stream(event, of: session.principal, isPrimed: isPrimed)
+    return try await stream(event, in: session.id, of: session.principal, isPrimed: isPrimed)
   }
 
   /// What the client of a call that lasts gets from behind an event on. A shutdown doesn't wait for
   /// it, because the client goes on at another process.
   func stream(
-    _ event: KeptEvent, of principal: String?, isPrimed: Bool
+    _ event: KeptEvent, in session: String, of principal: String?, isPrimed: Bool
   ) async throws(ProtocolError) -> HTTPResponse {
-    let found = try await calls?.messages(of: event.call, after: event.number, of: principal)
+    let found = try await calls?.messages(
+      of: event.call, after: event.number, part: event.part, of: principal)
     guard let messages = found else {
       return .text("the call '\(event.call)' is unknown, or its time is over\n", .badRequest)
     }
     let keepAlive = options.keepAlive
-    return .endless(fields: Self.streamFields) { body in
-      let (parts, output) = AsyncStream.makeStream(of: KeptMessage?.self)
-      let alive = Pulse.every(keepAlive) { output.yield(nil) }
+    return .endless(fields: Self.streamFields) { [sessions] body in
+      let release: (@Sendable () -> Void)? = sessions[session, principal]?.hold()
+      defer { release?() }
+      let parts = Feed<[UInt8]>()
+      let alive = Pulse.every(keepAlive) { parts.send(Array(":\n\n".utf8), droppableBytes: 3) }
       let work = Task {
-        for await message in messages { output.yield(message) }
-        output.finish()
+        for await one in messages {
+          let id: String = KeptEvent(call: event.call, number: one.event, part: one.part).id
+          let bytes: [UInt8] = Self.event(one.message.bytes, id: "id: \(id)\n")
+          parts.send(bytes, droppableBytes: one.message["id"] == nil ? bytes.count : 0)
+        }
+        parts.finish()
       }
       defer {
         alive.cancel()
         work.cancel()
       }
       if isPrimed {
-        try await body.write("id: \(event.call).\(event.number)\n\(Self.retry)data: \n\n")
+        try await body.write("id: \(event.id)\n\(Self.retry)data: \n\n")
       }
-      for await part in parts {
-        guard let part else {
-          try await body.write(":\n\n")
-          continue
-        }
-        let id = "id: \(event.call).\(part.event)\n"
-        try await body.write(Self.event(part.message.bytes, id: id))
-      }
+      while let part: [UInt8] = await parts.next() { try await body.write(part) }
     }
   }
 }

@@ -160,19 +160,20 @@ package final class HTTPEndpoint: Sendable {
     }
     let last = request.fields["last-event-id"]
     if calls != nil, request.method == .get, let event = last.flatMap(KeptEvent.init) {
-      return try await stream(event, of: principal, isPrimed: false)
+      return try await stream(event, in: id, of: principal, isPrimed: false)
     }
     guard let session = try await session(id, principal) else { return Self.noSession }
     if request.method == .delete {
-      sessions.end(id)
-      try await keeper?.endSession(id, of: principal)
+      try await end(session)
       return HTTPResponse(.ok)
     }
     guard let reader = last.map(session.resume(after:)) ?? session.listen() else {
+      if let last, let rest = await relayEvents(after: last, of: session) { return rest }
       return .text("the events after '\(last ?? "")' are gone\n", .badRequest)
     }
     // A request's stream that is resumed ends with the answer.
     guard reader.stream == 0 else { return stream(reader, of: session, isPrimed: false) }
+    await notify(.listening, session)
     let release = await keeper?.attach(to: session.id, of: session.principal)
     let events = StreamedSession(reader, of: session, release: release)
     return .pushed(
@@ -243,6 +244,10 @@ package final class HTTPEndpoint: Sendable {
       guard let session = try await session(id, principal) else { return Self.noSession }
       if case .answer(let answer) = message {
         session.peer?.takeAnswer(answer)
+        // Questions of calls that last have a string as their id.
+        if answer["id"]?.integer != nil {
+          calls?.tellPeers(SessionNotice.answer.message(session, .text(answer)))
+        }
         try await calls?.takeAnswer(answer, of: principal)
       }
       return HTTPResponse(.accepted)
@@ -263,8 +268,7 @@ package final class HTTPEndpoint: Sendable {
       if call.method == "notifications/cancelled", let params = call.params,
         let id = params["requestId"]
       {
-        session.cancel(params)
-        try await calls?.cancelCall(of: id, in: session.id, of: principal)
+        try await cancel(id, params, in: session)
       } else {
         session.peer?.receive(call)
       }
@@ -277,6 +281,7 @@ package final class HTTPEndpoint: Sendable {
       let version = try await keeper?.remember(call, in: session.id, of: principal)
     {
       session.advance(to: version, isWhole: false)
+      await notify(.setting, session, call.json)
     }
     return try await answer(call, in: session, isPrimed: isPrimed)
   }

@@ -59,7 +59,7 @@ extension ClusterCore {
 
   /// How long a member goes on accepting requests after its last lease. If it hasn't said so, the
   /// longest lease of all settings is assumed.
-  func lease(of member: Member?) -> UInt64 {
+  package func lease(of member: Member?) -> UInt64 {
     guard let member, member.description.leaseMs > 0 else {
       return max(options.lease, ClusterOptions.leaseMax)
     }

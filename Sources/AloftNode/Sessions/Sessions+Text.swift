@@ -2,6 +2,11 @@ internal import AloftCluster
 internal import AloftSession
 
 extension Sessions {
+  /// The session whose ID has this text, without checking that it exists.
+  package func session(_ text: String, principal: Principal) async -> Session? {
+    (await here(\.keys) ?? nil)?.id(text: text).map { session($0, principal: principal) }
+  }
+
   /// The session whose ID has this text, and its contents, by one request. Nil when there is none,
   /// or it belongs to another principal.
   package func read(
