@@ -189,7 +189,8 @@ extension HTTPEndpoint {
         work.cancel()
       }
       if isPrimed {
-        try await body.write("id: \(event.id)\n\(Self.retry)data: \n\n")
+        // A shutdown may have cancelled this task already, and without the id the call is lost.
+        try await Task { try await body.write("id: \(event.id)\n\(Self.retry)data: \n\n") }.value
       }
       while let part: [UInt8] = await parts.next() { try await body.write(part) }
     }
