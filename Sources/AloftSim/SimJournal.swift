@@ -14,7 +14,7 @@ package final class SimJournal: SessionJournal {
   }
 
   private struct Stream {
-    var slots: SlotSet
+    var slots: SlotMask
     var index: UInt64
     var number: UInt64 = 0
     var isSealed: Bool = false
@@ -72,7 +72,7 @@ package final class SimJournal: SessionJournal {
     return .stored(index: stream.index)
   }
 
-  package func load(_ slots: SlotSet, _ take: (JournalRow) -> Bool) {
+  package func load(_ slots: SlotMask, _ take: (JournalRow) -> Bool) {
     let entries: [JournalRow] = streams.sorted { $0.key < $1.key }.map(\.value)
       .filter { !$0.entries.isEmpty && !$0.slots.intersection(slots).isEmpty }.flatMap(\.entries)
     let stored: [JournalRow] = slots.slots.flatMap { images[$0] ?? [] }
@@ -88,7 +88,7 @@ package final class SimJournal: SessionJournal {
     return .stored(index: position.index)
   }
 
-  package func trim(_ slots: SlotSet, at position: StreamPosition, isWhole: Bool) -> JournalOutcome
+  package func trim(_ slots: SlotMask, at position: StreamPosition, isWhole: Bool) -> JournalOutcome
   {
     if hasLost(position) { return .lost }
     if isWhole { streams[position.stream]?.entries.removeAll { $0.index <= position.index } }

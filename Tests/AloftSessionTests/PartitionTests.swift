@@ -129,7 +129,7 @@ struct PartitionTests {
       var rows: [[UInt8]] = [image, entry]
       rows[round % 2][random.below(rows[round % 2].count)] ^= UInt8(1 + random.below(255))
       let store: SessionStore = SessionStore(limits: SessionWorld.limits)
-      var loader: SlotLoader = SlotLoader(SlotSet([slot]))
+      var loader: SlotLoader = SlotLoader(SlotMask([slot]))
       do {
         try loader.take(.image(slot, index: 1, rows[0]), into: store)
         try loader.take(.entry(index: 2, rows[1]), into: store)

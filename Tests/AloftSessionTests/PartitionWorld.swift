@@ -151,12 +151,12 @@ final class PartitionWorld {
   /// What a node without any memory would find, and the number of entries that it would read.
   func stored() throws -> (store: SessionStore, entries: Int) {
     var rows: [JournalRow] = []
-    try journal.load(SlotSet(Self.slots)) { row in
+    try journal.load(SlotMask(Self.slots)) { row in
       rows.append(row)
       return true
     }
     let store: SessionStore = SessionStore(limits: SessionWorld.limits)
-    var loader: SlotLoader = SlotLoader(SlotSet(Self.slots))
+    var loader: SlotLoader = SlotLoader(SlotMask(Self.slots))
     for row in rows { try loader.take(row, into: store) }
     return (store, rows.count { if case .entry = $0 { true } else { false } })
   }

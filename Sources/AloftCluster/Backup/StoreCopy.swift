@@ -56,7 +56,7 @@ final class StoreCopy: Sendable {
         let width: Int = max(1, Slot.count / Int(1 + bytes / Self.rangeBytes))
         for first in stride(from: 0, to: Slot.count, by: width) {
           let range: Range<UInt16> = UInt16(first)..<UInt16(min(first + width, Slot.count))
-          sessions += try copy(SlotSet(range.map { Slot(rawValue: $0) }))
+          sessions += try copy(SlotMask(range.map { Slot(rawValue: $0) }))
         }
       }
       let last: [UInt8] = SessionStore.lastPiece(sessions: sessions)
@@ -67,7 +67,7 @@ final class StoreCopy: Sendable {
   }
 
   /// Returns the number of sessions.
-  private func copy(_ slots: SlotSet) throws -> UInt64 {
+  private func copy(_ slots: SlotMask) throws -> UInt64 {
     let sessions: SessionStore = SessionStore()
     var loader: SlotLoader = SlotLoader(slots)
     var damaged: UInt64?

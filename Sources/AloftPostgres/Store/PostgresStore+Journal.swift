@@ -18,7 +18,7 @@ extension PostgresStore: SessionJournal {
     try write("append", [.bigint(position.stream), .bigint(position.number), .bytes(entry)])
   }
 
-  package func load(_ slots: SlotSet, _ take: (JournalRow) -> Bool) throws {
+  package func load(_ slots: SlotMask, _ take: (JournalRow) -> Bool) throws {
     var sql: String = "select * from \(schema.quoted).load_slots($1)"
     var arguments: [PostgresValue] = [.bits(slots.bytes)]
     // Except in a backup, a write follows the rows. A standby can't commit that, nor can a former
@@ -54,7 +54,7 @@ extension PostgresStore: SessionJournal {
   }
 
   package func trim(
-    _ slots: SlotSet, at position: StreamPosition, isWhole: Bool
+    _ slots: SlotMask, at position: StreamPosition, isWhole: Bool
   ) throws -> JournalOutcome {
     try writeAfterImages("trim_journal", position.values + [.bits(slots.bytes), .boolean(isWhole)])
   }

@@ -41,9 +41,9 @@ struct OwnedSlots {
 
   /// The node has only its own slots in memory, and a ``Partition`` has to load them first.
   var isPartitioned: Bool = false
-  var loaded: SlotSet = SlotSet()
+  var loaded: SlotMask = SlotMask()
   /// Slots that were loaded and then lost, and whether any came or went; the partition resets both.
-  var released: SlotSet = SlotSet()
+  var released: SlotMask = SlotMask()
   var haveChanged: Bool = false
 
   @inline(__always)

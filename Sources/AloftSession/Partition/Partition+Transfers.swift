@@ -64,7 +64,7 @@ extension Partition {
       owner.slots.wait(now: now, own: owner.identity.incarnation) != nil
     else { return nil }
     let absent: [Slot] = stream.slots.subtracting(owner.slots.loaded).slots
-    let slots: SlotSet = SlotSet(absent.prefix(loadSlotsMax))
+    let slots: SlotMask = SlotMask(absent.prefix(loadSlotsMax))
     loader = SlotLoader(slots)
     return .load(slots)
   }

@@ -18,14 +18,14 @@ package final class Partition {
   }
 
   struct Stream {
-    let slots: SlotSet
+    let slots: SlotMask
     let openedAt: UInt64
     var position: StreamPosition
   }
 
   /// Images that are stored, after which the journal is trimmed up to `position`.
   struct Pass {
-    let slots: SlotSet
+    let slots: SlotMask
     let position: StreamPosition
     /// Those that haven't been looked at yet.
     var rest: [Slot]
@@ -52,7 +52,7 @@ package final class Partition {
   var transfer: JournalCall?
   var transferAt: UInt64 = 0
   /// Slots in memory that differ from their images.
-  var dirty: SlotSet = SlotSet()
+  var dirty: SlotMask = SlotMask()
   /// Of the entries since the last pass began.
   var journalBytes: Int = 0
   var pass: Pass?
@@ -109,7 +109,7 @@ package final class Partition {
       needsStream = false
       write = .open(
         StreamOpening(
-          id: random.next() | 1, epoch: owner.epoch, slots: SlotSet(owner.slots.owned),
+          id: random.next() | 1, epoch: owner.epoch, slots: SlotMask(owner.slots.owned),
           former: stream?.position))
     } else if let position: StreamPosition = stream?.position, let entry = owner.firstEntry {
       write = .append(entry, after: position)
@@ -157,8 +157,8 @@ package final class Partition {
   /// Only while no entry is in flight: one with operations on these slots may yet be stored.
   private func releaseSlots() {
     guard !owner.slots.released.isEmpty, let stream else { return }
-    let slots: SlotSet = owner.slots.released
-    owner.slots.released = SlotSet()
+    let slots: SlotMask = owner.slots.released
+    owner.slots.released = SlotMask()
     owner.dropOperations(on: slots)
     handovers.append(Pass(slots: slots, position: stream.position, rest: slots.slots))
   }

@@ -13,13 +13,13 @@ package protocol SessionJournal {
   func append(_ entry: [UInt8], after position: StreamPosition) throws -> JournalOutcome
   /// Passes the slots' images, then by index the entries of all streams that are needed for them,
   /// as of one moment. Ends early when `take` returns false.
-  func load(_ slots: SlotSet, _ take: (JournalRow) -> Bool) throws
+  func load(_ slots: SlotMask, _ take: (JournalRow) -> Bool) throws
   /// Replaces images that have a lower index.
   func checkpoint(_ images: [SlotImage], at position: StreamPosition) throws -> JournalOutcome
   /// Notes that the images of these slots have all operations up to a position, and deletes sealed
   /// streams that no slot needs any more.
   /// - Parameter isWhole: the stream has nothing of other slots, so its entries go, too.
-  func trim(_ slots: SlotSet, at position: StreamPosition, isWhole: Bool) throws -> JournalOutcome
+  func trim(_ slots: SlotMask, at position: StreamPosition, isWhole: Bool) throws -> JournalOutcome
 }
 
 /// How far a stream has come.
@@ -36,7 +36,7 @@ package struct StreamOpening: Hashable, Sendable {
   package let id: UInt64
   /// The state of the cluster in which its owner has these slots.
   package let epoch: Epoch
-  package let slots: SlotSet
+  package let slots: SlotMask
   package let former: StreamPosition?
 }
 
@@ -78,9 +78,9 @@ package enum JournalRow: Hashable, Sendable {
 package enum JournalCall: Hashable, Sendable {
   case open(StreamOpening)
   case append([UInt8], after: StreamPosition)
-  case load(SlotSet)
+  case load(SlotMask)
   case checkpoint([SlotImage], at: StreamPosition)
-  case trim(SlotSet, at: StreamPosition, isWhole: Bool)
+  case trim(SlotMask, at: StreamPosition, isWhole: Bool)
 
   /// - Parameter take: gets the rows of a load.
   package func perform(

@@ -9,7 +9,7 @@ extension SessionOwner {
   }
 
   /// Applies that entry, and adds its slots to `changed`. The journal was the fence.
-  func firstEntryStored(at index: UInt64, changed: inout SlotSet) {
+  func firstEntryStored(at index: UInt64, changed: inout SlotMask) {
     let entry: OwnEntry = entries.removeFirst()
     var position: Int = 0
     try? SessionEntry.forEachOperation(in: entry.bytes, index: index) { view, version in
@@ -22,7 +22,7 @@ extension SessionOwner {
   }
 
   /// Refuses the operations on these slots; the others keep their order. None may be in flight.
-  func dropOperations(on lost: SlotSet) {
+  func dropOperations(on lost: SlotMask) {
     closeEntry()
     let waiting: [OwnEntry] = entries
     entries = []

@@ -2,13 +2,13 @@ package import AloftMembership
 
 /// Rebuilds slots in a store that has nothing of them, from the rows of a load.
 package struct SlotLoader {
-  package let slots: SlotSet
+  package let slots: SlotMask
   /// Those with operations in the journal. They need new images even if theirs have them all: an
   /// image can be read before a standby has it, and be gone after a failover.
-  private(set) var journaled: SlotSet = SlotSet()
+  private(set) var journaled: SlotMask = SlotMask()
   private var imageIndexes: [UInt64] = Array(repeating: 0, count: Slot.count)
 
-  package init(_ slots: SlotSet) { self.slots = slots }
+  package init(_ slots: SlotMask) { self.slots = slots }
 
   package mutating func take(_ row: JournalRow, into store: SessionStore) throws(MalformedBytes) {
     switch row {

@@ -1,7 +1,7 @@
 package import AloftMembership
 
 /// A set of slots, one bit each.
-package struct SlotSet: Hashable, Sendable {
+package struct SlotMask: Hashable, Sendable {
   /// The lowest slot of a word is its highest bit, as in SQL's bit strings.
   private var words: [UInt64] = Array(repeating: 0, count: Slot.count / 64)
   package private(set) var count: Int = 0
@@ -36,12 +36,12 @@ package struct SlotSet: Hashable, Sendable {
     return true
   }
 
-  package func intersection(_ other: SlotSet) -> SlotSet { combined(other) { $0 & $1 } }
+  package func intersection(_ other: SlotMask) -> SlotMask { combined(other) { $0 & $1 } }
 
-  package func subtracting(_ other: SlotSet) -> SlotSet { combined(other) { $0 & ~$1 } }
+  package func subtracting(_ other: SlotMask) -> SlotMask { combined(other) { $0 & ~$1 } }
 
-  private func combined(_ other: SlotSet, _ combine: (UInt64, UInt64) -> UInt64) -> SlotSet {
-    var result: SlotSet = SlotSet()
+  private func combined(_ other: SlotMask, _ combine: (UInt64, UInt64) -> UInt64) -> SlotMask {
+    var result: SlotMask = SlotMask()
     for place in words.indices {
       result.words[place] = combine(words[place], other.words[place])
       result.count += result.words[place].nonzeroBitCount
