@@ -50,6 +50,7 @@ let logic: [Dependency] = loopLogic + ["AloftMembership", "AloftSession"]
 let argumentParser: Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
 let configuration: Dependency = .product(name: "Configuration", package: "swift-configuration")
 let histogram: Dependency = .product(name: "Histogram", package: "hdrhistogram-swift")
+let httpTypes: Dependency = .product(name: "HTTPTypes", package: "swift-http-types")
 let inMemoryTracing: Dependency = .product(
   name: "InMemoryTracing", package: "swift-distributed-tracing")
 let instrumentation: Dependency = .product(
@@ -240,6 +241,8 @@ let modules: [Target] = [
   .target(
     name: "AloftMCP", dependencies: ["AloftMCPCore"], path: "Sources/AloftMCP/Foundation",
     swiftSettings: strict),
+  module("AloftMCPHTTPTypes", ["AloftHTTP", "AloftMCP", httpTypes]),
+  module("AloftMCPTelemetry", ["AloftMCP", logging, metrics, tracing]),
   // The same server on a cluster, whose nodes take each other's tasks over.
   module("AloftNodeMCP", ["AloftAtomics", "AloftMCPCore", "AloftNode"]),
   module("AloftNodeJSON", ["Aloft", "AloftJSON", "AloftNode", "AloftSessionClient"]),
@@ -325,6 +328,7 @@ let probes: [Target] = [
     path: "Tests/Support/example-fixture", packageAccess: false, swiftSettings: strict),
   probe(
     "tool-probe", in: "ToolProbe", ["Aloft", "AloftHTTP", "AloftMCP", "AloftNode", "AloftNodeMCP"]),
+  .systemLibrary(name: "CTutorialSQLite", path: "Tests/Support/CSQLite"),
   cModule("ModelFibers", in: "Tests/ModelFibers"),
   // Threads, locked state, seeded random numbers and free ports, for tests of all modules.
   .target(
@@ -434,6 +438,14 @@ let suites: [Target] = [
       "Aloft", "AloftHTTP", "AloftMCP", "aloft-mcp", "example-calculator", "example-fixture",
       "TestSupport", "ToolWeb", argumentParser,
     ]),
+  // Tools as their authors write them: with nothing but the public API.
+  .testTarget(
+    name: "ToolAuthorTests",
+    dependencies: [
+      "AloftMCP", "AloftMCPHTTPTypes", "AloftMCPTelemetry", "CTutorialSQLite", httpTypes,
+      inMemoryTracing, logging, metricsTestKit,
+      .product(name: "InMemoryLogging", package: "swift-log"),
+    ], packageAccess: false, swiftSettings: tested),
   suite(
     "AloftNodeMCPTests",
     [
@@ -470,10 +482,14 @@ let package = Package(
     .library(name: "AloftConfiguration", targets: ["AloftConfiguration"]),
     .library(name: "AloftTracing", targets: ["AloftTracing"]),
     .library(name: "AloftDistributed", targets: ["AloftDistributed"]),
-    // `Codable` values as JSON, for messages and connections; and for clusters, too. These alone
+    // `Codable` values as JSON, for messages and connections; and for clusters, too. These
     // need Foundation.
     .library(name: "AloftJSON", targets: ["AloftJSON"]),
     .library(name: "AloftMCP", targets: ["AloftMCP"]),
+    // A tool server as a route of another web framework, by swift-http-types.
+    .library(name: "AloftMCPHTTPTypes", targets: ["AloftMCPHTTPTypes"]),
+    // Its calls in swift-log, swift-metrics and swift-distributed-tracing.
+    .library(name: "AloftMCPTelemetry", targets: ["AloftMCPTelemetry"]),
     .library(name: "AloftNodeMCP", targets: ["AloftNodeMCP", "AloftMCP"]),
     .library(name: "AloftNodeJSON", targets: ["AloftNodeJSON"]),
     .library(name: "AloftC", type: .dynamic, targets: ["AloftC"]),
@@ -495,6 +511,7 @@ let package = Package(
     .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", from: "0.2.0"),
     .package(url: "https://github.com/apple/swift-configuration", from: "1.4.0", traits: []),
     .package(url: "https://github.com/apple/swift-distributed-tracing", from: "1.7.0"),
+    .package(url: "https://github.com/apple/swift-http-types", from: "1.0.0"),
     .package(url: "https://github.com/apple/swift-log", from: "1.6.0"),
     .package(url: "https://github.com/apple/swift-metrics", from: "2.5.0"),
     .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.6.0"),

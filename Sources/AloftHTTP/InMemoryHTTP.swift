@@ -74,7 +74,7 @@ extension HTTPResponse {
   /// The body, unless it is a stream or a WebSocket.
   public var bytes: [UInt8]? { if case .bytes = content { body } else { nil } }
 
-  /// Hands the body to `write`, part by part, in place of a connection. Call it once. A stream waits
+  /// Hands the body to `write`, part by part, not to a connection. Call it once. A stream waits
   /// for each write, and is cancelled when that throws or the task is cancelled.
   /// - Throws: what `write` or the stream throws; an `HTTPError` for a WebSocket.
   public func writeBody(_ write: ([UInt8]) async throws -> Void) async throws {

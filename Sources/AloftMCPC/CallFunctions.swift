@@ -103,7 +103,28 @@ public func aloft_tool_principal(_ call: aloft_tool_call) -> UnsafePointer<CChar
   }
 }
 
+@c @implementation
+public func aloft_tool_task_id(_ call: aloft_tool_call) -> UnsafePointer<CChar>! {
+  do throws(AloftError) { return unsafe try OpenCall.of(call).taskID() } catch {
+    _ = error.report()
+    return nil
+  }
+}
+
+@c @implementation
+public func aloft_tool_run_number(_ call: aloft_tool_call) -> Int64 {
+  do throws(AloftError) { return Int64(try OpenCall.of(call).toolCall().runNumber) } catch {
+    _ = error.report()
+    return 0
+  }
+}
+
 // MARK: The result
+
+@c @implementation
+public func aloft_tool_not_found(_ call: aloft_tool_call) -> Int32 {
+  with(call) { call in try call.endWithoutResource() }
+}
 
 @c @implementation
 public func aloft_tool_set_speaker(_ call: aloft_tool_call, _ speaker: UInt32) -> Int32 {

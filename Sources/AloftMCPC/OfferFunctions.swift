@@ -19,23 +19,25 @@ public func aloft_tools_add_resource(
     let type = unsafe try text(given.type, "type")
     let functions = unsafe try readFunctions(
       given.on_read, "on_read", given.on_cancel, given.context)
-    let contents: @Sendable (String, [String: String]) async throws -> ResourceContents = {
-      [threads = handle.threads] uri, variables in
+    typealias Read = @Sendable (String, [String: String], ToolCall) async throws -> ResourceContents
+    let contents: Read = { [threads = handle.threads] uri, variables, call in
       // A variable of this name would be asked for in vain otherwise.
       let arguments = variables.merging(["uri": uri]) { variable, _ in variable }
       let object = JSON.object(arguments.map { (name: $0.key, value: .string($0.value)) })
       let answer = try await OpenCall.run(
-        functions, try JSONScanner.check(object.bytes), for: .resource(uri, type: type),
+        functions, try JSONScanner.check(object.bytes), for: .resource(uri, type: type, call),
         on: threads)
       guard case .resource(let found)? = answer.parts.first?.content else {
-        throw OpenCall.Failure(description: "it was given no contents")
+        throw ResourceNotFound()
       }
       return found
     }
     if try isTemplate(uri) {
       handle.server.addResources(uri, name: name, about, type: type, read: contents)
     } else {
-      handle.server.addResource(uri, name: name, about, type: type) { try await contents(uri, [:]) }
+      handle.server.addResource(uri, name: name, about, type: type) { call in
+        try await contents(uri, [:], call)
+      }
     }
   }
 }
@@ -68,21 +70,14 @@ public func aloft_tools_resource_changed(
 
 /// An address has no braces (RFC 3986), so they are those of a template's variables.
 private func isTemplate(_ uri: String) throws(AloftError) -> Bool {
-  let parts = uri.split(separator: "{", omittingEmptySubsequences: false)
-  let areVariables = parts.dropFirst().allSatisfy { part in
-    guard let end = part.firstIndex(of: "}") else { return false }
-    let name = part[..<end]
-    return !name.isEmpty && !part[part.index(after: end)...].contains("}")
-      && name.allSatisfy { $0.isLetter || $0.isNumber || $0 == "_" }
-  }
-  guard !uri.isEmpty, areVariables, !parts[0].contains("}") else {
+  guard !uri.isEmpty, URITemplate(uri).isValid else {
     throw AloftError(
       ALOFT_EINVAL,
       "uri must be an address, or a template with variables such as {name}, not "
         + "'\(uri.prefix(200))'"
     )
   }
-  return parts.count > 1
+  return uri.contains("{")
 }
 
 // MARK: Prompts
@@ -99,8 +94,8 @@ public func aloft_tools_add_prompt(
       given.on_get, "on_get", given.on_cancel, given.context)
     let arguments = unsafe try readArguments(given.arguments)
     handle.server.addPrompt(name, about, arguments: arguments) {
-      [threads = handle.threads] given, _ in
-      try await OpenCall.run(functions, given, for: .prompt, on: threads).parts
+      [threads = handle.threads] given, call in
+      try await OpenCall.run(functions, given, for: .prompt(call), on: threads).parts
     }
   }
 }

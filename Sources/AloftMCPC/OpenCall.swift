@@ -22,8 +22,8 @@ final class OpenCall: BlockingCall, @unchecked Sendable {
   enum Purpose: Sendable {
     case tool(ToolCall)
     /// To read the resource of this address and type.
-    case resource(String, type: String?)
-    case prompt
+    case resource(String, type: String?, ToolCall)
+    case prompt(ToolCall)
   }
 
   /// What a call has said: parts of a result, messages of a prompt, or a resource.
@@ -166,7 +166,7 @@ final class OpenCall: BlockingCall, @unchecked Sendable {
 
   /// Ends the call with what was added to it.
   func answer(_ text: String?) throws(AloftError) {
-    if case .resource(let uri, let type) = purpose {
+    if case .resource(let uri, let type, _) = purpose {
       guard let text else { throw AloftError.null("text") }
       return end(with: ResourceContents(uri: uri, text: text, type: type))
     }
@@ -182,7 +182,7 @@ final class OpenCall: BlockingCall, @unchecked Sendable {
   }
 
   func answer(_ bytes: [UInt8]) throws(AloftError) {
-    guard case .resource(let uri, let type) = purpose else {
+    guard case .resource(let uri, let type, _) = purpose else {
       throw AloftError(
         ALOFT_EINVAL, "only a resource is answered by bytes: see aloft_tool_add_resource_bytes")
     }
@@ -191,6 +191,14 @@ final class OpenCall: BlockingCall, @unchecked Sendable {
 
   private func end(with resource: ResourceContents) {
     end(.success(Answer(parts: [PromptMessage(.user, .resource(resource))])))
+  }
+
+  /// Ends the reading of a resource without contents.
+  func endWithoutResource() throws(AloftError) {
+    guard case .resource = purpose else {
+      throw AloftError(ALOFT_EINVAL, "only a resource can be missing: use aloft_tool_fail")
+    }
+    end(.success(Answer()))
   }
 
   func fail(_ reason: String) { end(.failure(Failure(description: reason))) }
@@ -249,8 +257,16 @@ final class OpenCall: BlockingCall, @unchecked Sendable {
 
   /// Whose call it is.
   func principal() throws(AloftError) -> UnsafePointer<CChar>? {
-    guard let name = try toolCall().principal else { return nil }
-    return unsafe UnsafePointer(keep(name, as: "\0principal").baseAddress)
+    switch purpose {
+    case .tool(let call), .resource(_, _, let call), .prompt(let call):
+      guard let name = call.principal else { return nil }
+      return unsafe UnsafePointer(keep(name, as: "\0principal").baseAddress)
+    }
+  }
+
+  func taskID() throws(AloftError) -> UnsafePointer<CChar>? {
+    guard let id = try toolCall().taskID else { return nil }
+    return unsafe UnsafePointer(keep(id, as: "\0task").baseAddress)
   }
 
   /// The same memory each time, until the call ends. A name from C has no NUL, so that keys differ.

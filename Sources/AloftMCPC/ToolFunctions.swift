@@ -33,6 +33,21 @@ public func aloft_tools_create(
 public func aloft_tools_add(
   _ tools: OpaquePointer!, _ tool: UnsafePointer<aloft_tool>!
 ) -> Int32 {
+  unsafe addTool(tools, tool, nil)
+}
+
+@c @implementation
+public func aloft_tools_add_with_options(
+  _ tools: OpaquePointer!, _ tool: UnsafePointer<aloft_tool>!,
+  _ options: UnsafePointer<aloft_tool_options>!
+) -> Int32 {
+  unsafe addTool(tools, tool, options)
+}
+
+private func addTool(
+  _ tools: OpaquePointer?, _ tool: UnsafePointer<aloft_tool>?,
+  _ more: UnsafePointer<aloft_tool_options>?
+) -> Int32 {
   unsafe ToolsHandle.with(tools) { handle in
     let given = unsafe try read(required: tool, "tool", or: aloft_tool())
     let name = unsafe try givenText(given.name, "name")
@@ -41,15 +56,21 @@ public func aloft_tools_add(
     }
     let about = unsafe try givenText(given.about, "about")
     let flags = unsafe given.flags
-    let (hints, task) = try readFlags(flags)
+    var (hints, task) = try readFlags(flags)
+    let options: ToolOptions = unsafe try readToolOptions(more, &task)
     let functions = unsafe try readFunctions(
       given.on_call, "on_call", given.on_cancel, given.context)
     let (schema, arguments) = unsafe try readArguments(given)
-    handle.server.addTool(name, about, schema: schema, hints: hints, task: task) {
+    // The server corrects only what it has refused, and with an own schema it refuses nothing.
+    let drops: Bool = options.ignoresUnknownArguments
+    let coercion: ArgumentCoercion? =
+      arguments == nil ? ArgumentCoercion(schema, dropsUnknown: drops, dropsEmpty: drops) : nil
+    handle.server.addTool(name, about, schema: schema, hints: hints, task: task, options: options) {
       given throws(ArgumentError) in
       if let arguments { return try arguments.check(given) }
       if given.kind != .object { throw ArgumentError("must be an object") }
-    } run: { [threads = handle.threads] arguments, call in
+    } run: { [threads = handle.threads] given, call in
+      let arguments: JSONText = coercion?.coerce(given) ?? given
       let answer = try await OpenCall.run(functions, arguments, for: .tool(call), on: threads)
       return ToolResult(answer.parts.map(\.content), structured: answer.structured)
     }
@@ -119,7 +140,7 @@ func readFunctions(
   return unsafe OpenCall.Functions(onCall: onCall, onCancel: onCancel, context: context)
 }
 
-private func checkFlags(
+func checkFlags(
   _ flags: UInt32, _ known: Int, _ names: StaticString
 ) throws(AloftError) {
   guard Int(flags) & ~known == 0 else {

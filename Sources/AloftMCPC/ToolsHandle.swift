@@ -72,7 +72,10 @@ package final class ToolsHandle: OpaqueObject, Sendable {
     }
   }
 
-  func listen(on address: SocketAddress) throws {
+  func listen(
+    on address: SocketAddress, _ connections: ConnectionOptions = ConnectionOptions(),
+    adjust: (inout ToolServer.HTTPOptions) throws -> Void = { _ in }
+  ) throws {
     let options = listening.withLock { listening -> ToolServer.HTTPOptions? in
       guard case .no(let options) = listening else { return nil }
       listening = .beginning
@@ -80,8 +83,10 @@ package final class ToolsHandle: OpaqueObject, Sendable {
     }
     guard let options else { throw AloftError(ALOFT_EBUSY, "the server listens already") }
     do {
+      var adjusted: ToolServer.HTTPOptions = options
+      try adjust(&adjusted)
       let runtime = try Runtime()
-      let http = HTTPServer { [server] request in
+      let http = HTTPServer { [server, options = adjusted] request in
         let isDocument =
           options.authorization != nil
           && request.path.hasPrefix(ToolServer.Authorization.metadataPath)
@@ -90,7 +95,9 @@ package final class ToolsHandle: OpaqueObject, Sendable {
         }
         return try await server.respond(to: request, options: options)
       }
-      let listener = try waitFor { try await runtime.listen(on: address, handler: http) }
+      let listener = try waitFor {
+        try await runtime.listen(on: address, options: connections, handler: http)
+      }
       listening.withLock { $0 = .at(listener.address, runtime) }
     } catch {
       listening.withLock { $0 = .no(options) }

@@ -84,19 +84,21 @@ struct ProgramTests {
 
   @Test(
     "A server of tools does what aloft_mcp.h says, and so do its tokens and questions",
-    arguments: ["tools", "tools_users"], Workbench.compilers)
+    arguments: ["tools", "tools_options", "tools_users"], Workbench.compilers)
   func tools(name: String, compiler: Workbench.Compiler) throws {
     let source = Workbench.root.appendingPathComponent("Tests/c/\(name).c")
     let program = try Workbench.make(source, with: compiler, library: Workbench.toolLibrary)
     #expect(try Workbench.run(program.path, []).contains("\(name): ok"))
   }
 
-  @Test("A call is taken over when its node ends, as aloft_node_mcp.h says")
-  func toolsOnNodes() throws {
-    let source = Workbench.root.appendingPathComponent("Tests/c/tools_node.c")
+  @Test(
+    "A call is taken over when its node ends, and that library serves HTTPS",
+    arguments: ["tools_node", "tools_tls"])
+  func toolsOnNodes(name: String) throws {
+    let source = Workbench.root.appendingPathComponent("Tests/c/\(name).c")
     let program = try Workbench.make(
       source, with: Workbench.compilers[0], library: Workbench.toolNodeLibrary)
-    #expect(try Workbench.run(program.path, []).contains("tools_node: ok"))
+    #expect(try Workbench.run(program.path, []).contains("\(name): ok"))
   }
 
   @Test("What the example stores on three nodes is there after kill -9 of one")

@@ -94,7 +94,7 @@ import ToolWeb
       [#""progress":0.0,"total":100.0"#, #""progress":50.0"#, #""progress":100.0"#]
     ),
     ("test_error_handling", "", [#""isError":true"#, "intentionally returns an error"]),
-    ("json_schema_2020_12_tool", #"{"name":"Ada"}"#, ["Ada"]),
+    ("json_schema_2020_12_tool", #"{"name":"Ada","email":"ada@example.com"}"#, ["Ada"]),
     ("greet", #"{"name":"Ada"}"#, ["Hello, Ada!"]),
   ]
 

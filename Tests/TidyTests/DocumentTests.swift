@@ -74,6 +74,8 @@ struct DocumentTests {
       ("docs/start/EXAMPLES.md", "Benchmarks/Examples/example-workers/Workers.swift"),
       ("docs/start/EXAMPLES.md", "Benchmarks/Examples/example-session/Notes.swift"),
       ("docs/start/EXAMPLES.md", "Benchmarks/Examples/example-tally-c/tally.c"),
+      ("docs/guides/MCP-TUTORIAL.md", "Tests/ToolAuthorTests/Tutorial/OrderService.swift"),
+      ("docs/guides/MCP-TUTORIAL.md", "Tests/ToolAuthorTests/Tutorial/OrderTests.swift"),
       ("docs/guides/MCP.md", "Benchmarks/Examples/example-tools/Orders.swift"),
       ("docs/guides/MCP.md", "Benchmarks/Examples/example-tools-c/calculator.c"),
     ])

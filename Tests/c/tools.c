@@ -213,7 +213,7 @@ static void test_resources(void) {
   aloft_resource dots = {sizeof dots, "dots://{name", "dots", "All.", NULL, on_read, NULL, &server};
   EXPECT(ALOFT_EINVAL, aloft_tools_add_resource(tools, &dots));
   CHECK(strstr(aloft_last_error_message(), "dots://{name'") != NULL);
-  dots.uri = "dots://{+name}";
+  dots.uri = "dots://{=name}";
   EXPECT(ALOFT_EINVAL, aloft_tools_add_resource(tools, &dots));
   dots.uri = "dots://{name}/size";
   OK(aloft_tools_add_resource(tools, &dots));

@@ -52,7 +52,11 @@ public final class ToolServer: Sendable {
   let name: String
   let version: String
   let instructions: String?
-  let stateKey: [UInt8]?
+  package var stateKey: [UInt8]? {
+    get { key.withLock { $0 } }
+    set { key.withLock { $0 = newValue } }
+  }
+  private let key: Mutex<[UInt8]?>
   /// What says in the answers to modern clients which server it is.
   let meta: JSON
   let lists = Mutex(Lists())
@@ -75,7 +79,7 @@ public final class ToolServer: Sendable {
     self.name = name
     self.version = version
     self.instructions = instructions
-    self.stateKey = stateKey
+    key = Mutex(stateKey)
     let info: JSON = ["name": name.json, "version": version.json]
     meta = JSON.object([(name: Request.prefix + "serverInfo", value: info)]).written
   }
