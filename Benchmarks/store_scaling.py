@@ -107,7 +107,9 @@ def curves(bench: str, sessions: int) -> None:
             cluster.write("creates", sessions, WRITERS)
             before, writes = cluster.costs(), 4 * sessions
             rate = cluster.write("updates", writes, WRITERS)
-            own, server, wal = ((b - a) / writes for a, b in zip(before, cluster.costs(), strict=True))
+            own, server, wal = (
+                (b - a) / writes for a, b in zip(before, cluster.costs(), strict=True)
+            )
             memory = max(b - a for a, b in zip(empty, cluster.resident_mb(), strict=True))
             print(f"{count:5} {memory:16.0f} {rate:9.0f} {own * 1e6:9.1f}", end="")
             print(f"{server * 1e6:13.1f} {wal:10.0f}", flush=True)

@@ -28,7 +28,9 @@ final class TestNode: Sendable {
     if let logEngine, testStore == nil { options.logEngine = logEngine }
     if let listen { options.listen = listen }
     do {
-      node = try await runtime.join(options.forThisRun, within: .seconds(20)) { [events] in events.add($0) }
+      node = try await runtime.join(options.forThisRun, within: .seconds(20)) { [events] in
+        events.add($0)
+      }
     } catch {
       await runtime.shutdown(within: .zero)
       throw error

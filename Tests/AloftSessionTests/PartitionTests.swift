@@ -17,7 +17,8 @@ struct PartitionTests {
     return store
   }
 
-  @Test("1,000 take-overs from owners that go on writing lose and double nothing", arguments: 1...10)
+  @Test(
+    "1,000 take-overs from owners that go on writing lose and double nothing", arguments: 1...10)
   func takeovers(seed: Int) throws {
     let world: PartitionWorld = try PartitionWorld(makeJournal(), seed: UInt64(seed))
     try world.run(takeovers: 100)

@@ -1,7 +1,7 @@
 // One member of a replicated log, kept by libraft on a thread of its own.
 //
 // The owner, called home below, is one thread: it passes requests in and takes events out, and
-// never waits for the disk. The shim corrects the faults of libraft 0.15 (docs/RAFT.md lists each
+// never waits for the disk. The shim corrects the faults of libraft 0.15 (RAFT.md lists each
 // fault and its guard), so nothing else may call libraft. Every function must be called by home
 // unless its comment says otherwise. Results are 0 or a negative errno value.
 #ifndef ALOFT_RAFT_H

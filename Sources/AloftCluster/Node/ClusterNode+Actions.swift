@@ -70,7 +70,8 @@ extension ClusterNode {
     links.setCluster(identity.cluster)
     // What they have sent before was dropped: this makes them send it again at once.
     for peer in links.linkedPeers where !peer.isForeign { nameCluster(to: peer) }
-    var logOptions = RaftLogOptions(node: identity.id, directory: NodeStore.logDirectory(in: options.data))
+    var logOptions = RaftLogOptions(
+      node: identity.id, directory: NodeStore.logDirectory(in: options.data))
     logOptions.bootstraps = isFounder
     // A node that was killed before its cluster's first entry may have no log yet.
     logOptions.returns = isReturning && identity.incarnation.rawValue != 0

@@ -121,8 +121,8 @@ final class StoreLog: NodeLog, @unchecked Sendable {
       try $0.skipIndexes(beyond: known)
     } done: { [self] _ in
       end(
-        "the store has lost changes of the cluster that it had acknowledged, as after the promotion "
-          + "of an asynchronous standby or a restore: start the node again to serve what is left")
+        "the store has lost changes of the cluster that it had acknowledged, as after a restore "
+          + "or the promotion of an asynchronous standby: start the node again")
     }
   }
 

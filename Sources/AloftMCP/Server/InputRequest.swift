@@ -99,7 +99,7 @@ extension ToolCall {
     }
   }
 
-  /// Asks for a form by a result. Its name follows from the form and the arguments, and not from the
+  /// Asks for a form by a result. Its name follows from the form and the arguments, not from the
   /// order of the questions, which may differ from run to run.
   func request(form: JSON) async throws -> JSONText? {
     let digest: String = JSON.array([form, .text(request.arguments)]).digest

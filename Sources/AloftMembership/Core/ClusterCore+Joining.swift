@@ -50,7 +50,8 @@ extension ClusterCore {
   /// The last incarnation that this node can prove by its data: the stored one, or the one that its
   /// own log has for its number. No other node can have rejoined under that.
   var formerLife: NodeIdentity {
-    guard !hasStore, let own = state[identity.id], own.name == description.name, own.status != .left,
+    guard !hasStore, let own = state[identity.id], own.name == description.name,
+      own.status != .left,
       own.incarnation > identity.incarnation
     else { return identity }
     return NodeIdentity(cluster: identity.cluster, id: own.id, incarnation: own.incarnation)

@@ -42,7 +42,8 @@ struct RunCommand: AsyncParsableCommand {
   var store: String?
   @Flag(help: "Declares that the provider replicates the store's disk, in place of a standby.")
   var storeReplicated = false
-  @Option(help: "The cluster's name; with a store, that of its schema. Default: aloft.") var cluster: String?
+  @Option(help: "The cluster's name; with a store, that of its schema. Default: aloft.")
+  var cluster: String?
   @Option(help: "Nodes that may fail together have the same zone.") var zone: String?
   @Option(
     help: "Its share of the slots, relative to the others'. Default: 100.") var weight: String?

@@ -5,7 +5,8 @@ extension StoreSchema {
     -- as its previous index, if the log doesn't reach back that far.
     create type reading as (
       term bigint, beats bigint, last bigint, holder bigint, node bigint, peers bigint,
-      address text, is_replicated boolean, clock bigint, index bigint, previous bigint, bytes bytea);
+      address text, is_replicated boolean, clock bigint,
+      index bigint, previous bigint, bytes bytea);
 
     create function follow(own bigint, known_term bigint, known bigint)
     returns setof reading \(plpgsql) as $$
