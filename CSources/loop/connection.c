@@ -140,6 +140,7 @@ static ssize_t send_pieces(int descriptor, struct iovec *pieces, size_t count) {
   do {
     sent = count == 1 ? send(descriptor, pieces->iov_base, pieces->iov_len, MSG_NOSIGNAL)
                       : sendmsg(descriptor, &message, MSG_NOSIGNAL);
+    if (sent < 0 && errno == ENOTSOCK) sent = writev(descriptor, pieces, (int)count); // a pipe
   } while (sent < 0 && errno == EINTR);
   if (sent >= 0) return sent;
   return errno == EAGAIN || errno == ENOBUFS ? 0 : -errno;
@@ -192,6 +193,7 @@ static void on_readable(aloft__loop *loop, connection *c) {
   ssize_t got;
   do {
     got = recv(descriptor_of(c), into, loop->options.read_bytes, 0);
+    if (got < 0 && errno == ENOTSOCK) got = read(descriptor_of(c), into, loop->options.read_bytes);
   } while (got < 0 && errno == EINTR);
   if (got > 0) {
     aloft__event *event = event_add(loop, ALOFT__EVENT_DATA, c->slot);

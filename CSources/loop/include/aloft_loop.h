@@ -182,6 +182,15 @@ int32_t aloft__process_pid(const aloft__process *process);
 // Once for each process, after EXITED or instead of it: one that still runs is killed and reaped.
 void aloft__process_free(aloft__process *process);
 
+// A pipe that is closed on exec. Returns 0 or a negative errno value, as the next two do.
+int aloft__pipe(int ends[2]);
+// Has the kernel kill a process group when an end of this pipe is closed, as by the caller's death.
+int aloft__kill_group_on_close(int read_end, int write_end, int32_t group);
+// Makes this process the parent of its descendants' orphans.
+int aloft__adopt_orphans(void);
+// A child that has exited and is left unreaped, or 0.
+int32_t aloft__exited_child(void);
+
 // Any thread.
 int aloft__thread_start(void (*entry)(void *), void *argument, uv_thread_t *thread);
 int aloft__thread_join(uv_thread_t *thread);
