@@ -1,6 +1,6 @@
 import Foundation
 
-/// A PostgreSQL server, which listens on a Unix-domain socket in a folder and ends with the bench.
+/// A PostgreSQL server on a Unix-domain socket in a folder. It ends with the bench.
 final class PostgresServer {
   let port: Int
   private let folder: String
