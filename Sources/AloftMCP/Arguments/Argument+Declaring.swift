@@ -55,7 +55,7 @@ private enum DecodingReader<Value: Decodable & Sendable>: ArgumentReader {
   }
 }
 
-extension Argument where Value: ArgumentValue {
+extension ToolArgument where Value: ArgumentValue {
   /// An argument with constraints. It is required unless its type is optional.
   public init(_ about: String, _ first: ArgumentConstraint, _ more: ArgumentConstraint...) {
     content = .declared(about: about, fallback: Self.omitted, ArgumentRules([first] + more))
@@ -70,7 +70,7 @@ extension Argument where Value: ArgumentValue {
   }
 }
 
-extension Argument where Value: Decodable {
+extension ToolArgument where Value: Decodable {
   /// An argument of any `Decodable` type. It is required unless its type is optional.
   @_disfavoredOverload
   public init(_ about: String, _ constraints: ArgumentConstraint...) {
@@ -84,9 +84,9 @@ extension Argument where Value: Decodable {
   }
 }
 
-extension Argument {
+extension ToolArgument {
   /// A value for the memberwise initializer, as in tests: `Search(customer: .value("Ada"))`.
-  public static func value(_ value: Value) -> Argument { Argument(content: .given(value)) }
+  public static func value(_ value: Value) -> ToolArgument { ToolArgument(content: .given(value)) }
 
   /// The `nil` of an optional type.
   private static var omitted: Value? {

@@ -9,7 +9,7 @@
 /// ```
 /// Its type is an ``ArgumentValue`` or `Decodable`.
 @propertyWrapper
-public struct Argument<Value: Sendable>: Decodable, Sendable {
+public struct ToolArgument<Value: Sendable>: Decodable, Sendable {
   @usableFromInline enum Content: Sendable {
     case declared(about: String, fallback: Value?, ArgumentRules<Value>)
     case given(Value)
@@ -49,15 +49,15 @@ public struct Argument<Value: Sendable>: Decodable, Sendable {
   public init(from decoder: any Decoder) throws { self = try Self.read(decoder) }
 
   @inline(never)
-  private static func read(_ decoder: any Decoder) throws -> Argument {
+  private static func read(_ decoder: any Decoder) throws -> ToolArgument {
     guard let call = ArgumentDecoder.of(decoder) else {
-      if let probe = decoder as? KeyProbe { return Argument(content: .probed(key: probe.key)) }
+      if let probe = decoder as? KeyProbe { return ToolArgument(content: .probed(key: probe.key)) }
       throw ArgumentError("can be read from the call of a tool alone")
     }
     guard let declaration = call.declaration as? Declaration<Value> else {
       throw ArgumentError("is declared as another type")
     }
-    do { return Argument(content: .given(try declaration.read(call.value))) } catch {
+    do { return ToolArgument(content: .given(try declaration.read(call.value))) } catch {
       call.note(error)
       throw error
     }
@@ -82,8 +82,8 @@ public struct Argument<Value: Sendable>: Decodable, Sendable {
   }
 }
 
-/// ``Argument`` under a name that ArgumentParser doesn't have, too.
-public typealias ToolArgument = Argument
+/// ``ToolArgument`` for ``ArgumentValue``s, under a name that ArgumentParser has, too.
+public typealias Argument<Value: ArgumentValue> = ToolArgument<Value>
 
 /// What is said of an argument, of whatever type.
 protocol DeclaredArgument: AnyObject, Sendable {
@@ -167,7 +167,7 @@ final class Declaration<Value: Sendable>: DeclaredArgument {
   }
 }
 
-extension Argument: ArgumentProperty {
+extension ToolArgument: ArgumentProperty {
   func declaration(like earlier: (any DeclaredArgument)?) -> (any DeclaredArgument)? {
     guard case .declared(let about, let fallback, let rules) = content else { return nil }
     return Declaration(

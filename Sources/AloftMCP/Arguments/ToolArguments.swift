@@ -1,6 +1,6 @@
 internal import Synchronization
 
-/// What a tool is called with: a structure whose properties are all ``Argument``s. The schema that
+/// What a tool is called with: a structure whose properties are ``ToolArgument``s. The schema that
 /// clients see comes from their types, and a call is checked against it before the tool runs.
 ///
 /// Such a type can be an argument of another one, too.

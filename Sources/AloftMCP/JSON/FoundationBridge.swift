@@ -10,6 +10,14 @@ package protocol FoundationSupport: SendableMetatype {
 package enum FoundationBridge {
   static let support: (any FoundationSupport.Type)? =
     (FoundationBridge.self as Any.Type) as? any FoundationSupport.Type
+
+  /// Set for what a call saves. That keeps the forms of the types' own conformances, which lose no
+  /// precision, and which stored tasks have.
+  static let isSaving: TaskLocal<Bool> = TaskLocal(wrappedValue: false)
+
+  static func coding(of type: Any.Type) -> ValueCoding? {
+    support?.coding(of: type).flatMap { isSaving.get() ? nil : $0 }
+  }
 }
 
 /// The JSON form of a type whose `Codable` conformance has another one.

@@ -68,7 +68,7 @@ private struct TextDecoder: Decoder, SingleValueDecodingContainer {
   }
 
   private func build<Value: Decodable>() throws -> Value {
-    if let coding = FoundationBridge.support?.coding(of: Value.self) {
+    if let coding = FoundationBridge.coding(of: Value.self) {
       return try expect(coding.expected, coding.read(text))
     }
     if let type = Value.self as? any FixedWidthInteger.Type { return try integer(type) }

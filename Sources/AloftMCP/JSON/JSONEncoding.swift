@@ -104,7 +104,7 @@ private func plain<Value: Encodable>(_ value: Value) -> JSON? {
   case let value as Float: .number(Double("\(value)") ?? .nan)
   case let value as any BinaryInteger:
     Int(exactly: value).map(JSON.integer) ?? (try? JSONText(parsing: "\(value)")).map(JSON.text)
-  default: FoundationBridge.support?.coding(of: Value.self)?.write(value)
+  default: FoundationBridge.coding(of: Value.self)?.write(value)
   }
 }
 

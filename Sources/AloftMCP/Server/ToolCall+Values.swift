@@ -42,7 +42,7 @@ extension ToolCall {
   /// - Throws: ``ArgumentError`` if it is of another type, as after a change of the tool.
   @_disfavoredOverload
   public func saved<Value: Decodable>(_: Value.Type = Value.self) throws -> Value? {
-    try saved(JSONText.self)?.decode(Value.self)
+    try FoundationBridge.isSaving.withValue(true) { try saved(JSONText.self)?.decode(Value.self) }
   }
 
   /// Asks the client's user by a form that is made of a flat `Decodable` type.

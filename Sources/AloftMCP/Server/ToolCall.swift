@@ -162,14 +162,17 @@ public struct ToolCall: Sendable {
   /// Only a task on a cluster runs more than once: see ``TaskOptions/isResumable``.
   /// - Throws: ``ArgumentError`` if it is of another type, as after a change of the tool.
   public func saved<Value: ArgumentValue>(_: Value.Type = Value.self) throws -> Value? {
-    try (task.map(\.saved) ?? progress.saved.withLock { $0 }).map { try Value(argument: $0) }
+    try FoundationBridge.isSaving.withValue(true) {
+      try (task.map(\.saved) ?? progress.saved.withLock { $0 }).map { try Value(argument: $0) }
+    }
   }
 
   /// Keeps a value for the next run of the same call, if its node ends. Returns when it can't be
   /// lost any more, and with it all that was reported before.
   /// - Throws: an error if the call has ended, or the value is too large.
   public func save(_ value: some Encodable) async throws {
-    let text = try JSONScanner.check(JSON(value).bytes)
+    let json: JSON = try FoundationBridge.isSaving.withValue(true) { try JSON(value) }
+    let text = try JSONScanner.check(json.bytes)
     if let task { return try await task.save(text) }
     progress.saved.withLock { $0 = text }
   }
