@@ -268,7 +268,7 @@ let modules: [Target] = [
     "aloft-mcp",
     [
       "Aloft", "AloftHTTP", "AloftMCP", "AloftNode", "AloftNodeMCP", "AloftNodeProgram",
-      "AloftText", "AloftTLS", argumentParser, unixSignals,
+      "AloftFigures", "AloftText", "AloftTLS", "CAloftLoop", argumentParser, unixSignals,
     ]),
 ]
 
@@ -436,7 +436,7 @@ let suites: [Target] = [
     "AloftMCPTests",
     [
       "Aloft", "AloftHTTP", "AloftMCP", "aloft-mcp", "example-calculator", "example-fixture",
-      "TestSupport", "ToolWeb", argumentParser,
+      "AloftAtomics", "AloftText", "TestSupport", "ToolWeb", argumentParser,
     ]),
   // Tools as their authors write them: with nothing but the public API.
   .testTarget(

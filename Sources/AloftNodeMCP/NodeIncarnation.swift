@@ -3,7 +3,7 @@ package import AloftNode
 /// One life of a node, in which it runs calls or a session's process.
 package struct NodeIncarnation: Sendable, Hashable {
   package var node = 0
-  var incarnation = 0
+  package var incarnation = 0
 
   /// Whether the cluster counts it as running.
   package func isAlive(in status: Node.Status) -> Bool {

@@ -5,9 +5,9 @@ import Synchronization
 /// Lines for standard output or standard error. Writing one never waits, because a separate thread
 /// writes them. While the reader is stuck, lines wait up to a limit; further ones are dropped and
 /// counted, and the count is logged as soon as lines can be written again.
-final class Output: Sendable {
-  static let standard = Output(1)
-  static let error = Output(2)
+package final class Output: Sendable {
+  package static let standard = Output(1)
+  package static let error = Output(2)
 
   /// Some thousand lines: if more are waiting, the reader has probably ended.
   private static let waitingMax = 1 << 20
@@ -36,7 +36,7 @@ final class Output: Sendable {
   }
 
   /// Any thread.
-  func say(_ line: String) {
+  package func say(_ line: String) {
     let bytes = Array((line + "\n").utf8)
     state.withLock { state in
       if state.waitingBytes + bytes.count > Self.waitingMax {
@@ -50,7 +50,7 @@ final class Output: Sendable {
   }
 
   /// The number of dropped lines.
-  var lost: Int { state.withLock { $0.lost } }
+  package var lost: Int { state.withLock { $0.lost } }
 
   /// The number since the last call.
   func takeLost() -> Int {
@@ -62,7 +62,7 @@ final class Output: Sendable {
 
   /// Waits until everything is written, up to a time limit. If there is one, a reader that takes
   /// nothing gets a fifth of a second.
-  func flush(milliseconds limit: Int = .max) {
+  package func flush(milliseconds limit: Int = .max) {
     var (left, patience) = (limit, min(limit, 200))
     while left > 0, patience > 0, !state.withLock({ $0.waiting.isEmpty && !$0.isWriting }) {
       usleep(1_000)

@@ -1,3 +1,4 @@
+import AloftNodeProgram
 import Glibc
 
 /// What is wrong, as a sentence for the user of the command.
@@ -13,6 +14,6 @@ struct Complaint: Error, Hashable, CustomStringConvertible {
 
 /// Writes a line to standard error, where the server's own lines go, too.
 func say(_ text: String) {
-  let line = Array("aloft-mcp: \(text)\n".utf8)
-  _ = unsafe line.withUnsafeBytes { unsafe write(STDERR_FILENO, $0.baseAddress, $0.count) }
+  let line = String(text.unicodeScalars.map { $0.value < 0x20 ? " " : Character($0) })
+  Output.error.say("aloft-mcp: \(line)")
 }

@@ -8,21 +8,31 @@ import ArgumentParser
 struct AloftMCPCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "aloft-mcp",
-    abstract: "Serves tools over HTTP that a program offers on standard input and output.",
+    abstract: "Serves tools over HTTP that programs offer on standard input and output.",
     discussion: """
-      The program speaks the Model Context Protocol. Each session has a process of its own, which \
+      The programs are stdio MCP servers. Each session has a process of its own, which \
       is started again when it ends, without its client noticing. Clients without a session share \
       other processes. SIGTERM and SIGINT end the gateway when the calls under way are answered.
       """,
     version: "aloft-mcp \(aloftVersion)")
 
   @Option(help: "The server's command, as a line for the shell: \"python server.py\".")
-  var command: String
+  var command: String?
+  @Option(
+    help: """
+      Serves all servers of this file of Claude Desktop, VS Code or Cursor, each at PATH/NAME and \
+      all at PATH. SIGHUP reads it again.
+      """)
+  var config: String?
+  @Flag(help: "Checks the files, says which servers they describe, and exits.") var check = false
   @Option(help: "IP:PORT to listen on; with port 0 the system chooses it.")
   var listen = "127.0.0.1:8080"
   @Option(help: "The endpoint's path.") var path = "/mcp"
   @Flag(help: "All sessions and tokens share processes: for servers that keep nothing of a client.")
   var share = false
+  @Flag(
+    help: "Offers revision 2026-07-28 also for older servers: for clients that can't fall back.")
+  var translate = false
   @Option(help: "Processes that are shared, 1 to 100.") var processes = 1
   @Option(help: "Processes that run already and wait for a session, 0 to 100.") var spares = 1
   @Option(help: "Most sessions at a time.") var sessions = 100
@@ -33,10 +43,22 @@ struct AloftMCPCommand: AsyncParsableCommand {
   @Option(help: "How long calls may still take when the gateway is ended.") var drain = "10s"
   @Option(
     help: """
+      How long /health fails after SIGTERM before the listener closes. Without it that is 2s if \
+      /health was requested in the last minute, and else no time.
+      """)
+  var drainDelay: String?
+  @Option(help: "The largest message of a client.") var requestMax = "4MiB"
+  @Option(help: "The largest message of a server.") var responseMax = "64MiB"
+  @Option(help: "Writes a line of JSON for each call to standard output; summary with --config.")
+  var callLog: CallLog?
+  @Option(
+    help: """
       Admits only clients with a bearer token of this file: a line for each client, with its \
-      name, a space and the token.
+      name, a space and the token. SIGHUP reads it again.
       """)
   var tokenFile: String?
+  @Option(help: "A file with each principal's servers, tools, environment and rate limit.")
+  var policy: String?
   @Option(help: "Most sessions of one client of the token file.") var clientSessions: Int?
   @Option(help: "A web page's origin that may call, such as https://example.com; repeatable.")
   var origin: [String] = []
@@ -50,6 +72,10 @@ struct AloftMCPCommand: AsyncParsableCommand {
       `aloft-node run --config`.
       """)
   var node: String?
+  @Option(
+    help: "Keeps sessions in a cluster of gateways on PostgreSQL: postgresql://HOST/DATABASE.")
+  var store: String?
+  @Option(help: "The file with the cluster's key, for --store or --node.") var keyFile: String?
 
   func validate() throws {
     for (name, value, range) in [
@@ -62,13 +88,25 @@ struct AloftMCPCommand: AsyncParsableCommand {
     for (name, text) in [("idle", idle), ("silence", silence), ("start", start), ("drain", drain)] {
       _ = try duration(text, name)
     }
-    guard clientSessions ?? 1 > 0, clientSessions == nil || tokenFile != nil else {
+    guard clientSessions ?? 1 > 0, clientSessions == nil || hasPrincipals else {
       throw ValidationError("--client-sessions must be at least 1, and needs --token-file")
     }
     guard privateKey == nil || certificate != nil else {
       throw ValidationError("--private-key needs --certificate")
     }
-    guard !command.allSatisfy(\.isWhitespace) else {
+    _ = try (delay, size(requestMax, "request-max"), size(responseMax, "response-max"))
+    _ = try origin.map(Self.normalized)
+    guard keyFile == nil || isNode else {
+      throw ValidationError("--key-file needs --store or --node")
+    }
+    guard policy == nil || hasPrincipals else {
+      throw ValidationError("--policy needs --token-file, which says who the principals are")
+    }
+    guard (command == nil) != (config == nil) else {
+      throw ValidationError(
+        "give either --command, for one server, or --config, for a file of them")
+    }
+    guard command?.allSatisfy(\.isWhitespace) != true else {
       throw ValidationError("--command is empty: give the line that starts the server")
     }
     guard path.hasPrefix("/"), !Routes.reserved.contains(path) else {
@@ -82,27 +120,74 @@ struct AloftMCPCommand: AsyncParsableCommand {
 
   func run() async throws {
     guard let address = SocketAddress(text: listen) else { return }
-    Descriptors.prepare()
-    // A session has two for its process, and some connections.
-    _ = Descriptors.raise(to: 1_024 + 8 * sessions)
-    let http = try http
+    let sources = Configuration.Sources(
+      command: command, servers: config, tokens: tokenFile, policy: policy)
+    let files = try Configuration(sources)
     let tls = try certificate.map { try CertificateFiles($0, key: privateKey) }
-    let node = try node.map { try EmbeddedNode(config: $0) }
-    // Not that of the requests, which end before the processes that answer them.
-    let servers = try Runtime()
-    let launcher = Launcher(
-      command, spares: share ? 0 : spares, below: try await servers.supervise())
-    let gateway = Gateway(launcher, http, limits: try limits, isShared: share)
+    if check {
+      let isValid = files.check { config == nil ? path : "\(Routes.trimmed(path))/\($0)" }
+      throw isValid ? ExitCode.success : ExitCode.failure
+    }
+    Descriptors.prepare()
+    // A process takes six, and a session some connections.
+    _ = Descriptors.raise(to: 4_096 + 16 * sessions * max(files.servers.servers.count, 4))
+    // Their threads start now, before the servers can have used up the limit of processes.
+    let outputs: [Output] = calls == .none ? [.error] : [.error, .standard]
+    defer { for output in outputs { output.flush(milliseconds: 2_000) } }
+    let node = isNode ? try EmbeddedNode(config: node, store: store, keyFile: keyFile) : nil
+    let (web, servers) = (try Runtime(), try Runtime())
+    let launcher = try await Launcher(
+      on: web.nextEventLoop(), supervisingOn: servers,
+      lineBytesMax: size(responseMax, "response-max"))
+    let gateway = Gateway(launcher, try options)
     let service = Service(
-      gateway: gateway, web: try Runtime(), servers: servers, address: address, path: path,
-      tls: tls, node: node)
-    try await service.run(processes: processes, drain: duration(drain, "drain"))
+      gateway: gateway, http: try http(gateway.team), sources: sources, web: web, servers: servers,
+      address: address, path: path, tls: tls, node: node)
+    try await service.run(files, delay: delay, drain: duration(drain, "drain"))
   }
 
-  private var limits: Gateway.Limits {
+  private var calls: CallLog { callLog ?? (config == nil ? CallLog.none : .summary) }
+  private var isNode: Bool {
+    node != nil || store != nil || ServerDefinition.inherited["ALOFT_NODE_STORE"]?.isEmpty == false
+  }
+  private var hasPrincipals: Bool { tokenFile != nil }
+
+  private var options: Gateway.Options {
     get throws {
-      try Gateway.Limits(start: duration(start, "start"), silence: duration(silence, "silence"))
+      let idle = try duration(idle, "idle")
+      let limits = try LinkCore.Limits(
+        start: duration(start, "start"), silence: duration(silence, "silence"), question: idle)
+      return Gateway.Options(
+        limits: limits, idle: idle, sessions: sessions, processes: processes, spares: spares,
+        isShared: share, translates: translate, isMerged: config != nil, callLog: calls)
     }
+  }
+
+  private var delay: Duration? {
+    get throws {
+      try drainDelay.map {
+        Written.duration($0, unit: .seconds(1)) == .zero ? .zero : try duration($0, "drain-delay")
+      }
+    }
+  }
+
+  private func size(_ text: String, _ name: String) throws -> Int {
+    guard let bytes = Written.bytes(text), (1 << 10)...(512 << 20) ~= bytes else {
+      throw ValidationError("--\(name) must be a size from 1KiB to 512MiB, not '\(text)'")
+    }
+    return bytes
+  }
+
+  /// An origin as browsers send it.
+  private static func normalized(_ origin: String) throws -> String {
+    if origin == "null" { return origin }
+    let parts = Routes.trimmed(origin.lowercased()).split(separator: "://")
+    guard parts.count == 2, parts[1].allSatisfy({ $0.isASCII && !"/*?#@, ".contains($0) }) else {
+      throw ValidationError(
+        "--origin must be one scheme and host, such as https://example.com, not '\(origin)'")
+    }
+    let port: String = ["http": ":80", "https": ":443"][parts[0]] ?? ""
+    return "\(parts[0])://\(parts[1].dropLast(parts[1].hasSuffix(port) ? port.count : 0))"
   }
 
   /// A time as `aloft-node` takes it: in seconds, unless it has a unit.
@@ -116,19 +201,18 @@ struct AloftMCPCommand: AsyncParsableCommand {
     return duration
   }
 
-  private var http: ToolServer.HTTPOptions {
-    get throws {
-      var options = ToolServer.HTTPOptions()
-      options.origins = Set(origin)
-      if let tokenFile {
-        options.authorization = .init(tokens: try Tokens.read(tokenFile))
-        options.authorization?.sessionsMax = clientSessions
-      }
-      var limits = ToolServer.SessionOptions()
-      limits.countMax = sessions
-      limits.idleTimeout = try duration(idle, "idle")
-      options.sessions = limits
-      return options
+  private func http(_ team: Team) throws -> ToolServer.HTTPOptions {
+    var options = ToolServer.HTTPOptions()
+    options.origins = Set(try origin.map(Self.normalized))
+    options.messageBytesMax = try size(requestMax, "request-max")
+    if hasPrincipals {
+      options.authorization = .init(principal: team.principal)
+      options.authorization?.sessionsMax = clientSessions
     }
+    var limits = ToolServer.SessionOptions()
+    limits.countMax = sessions
+    limits.idleTimeout = try duration(idle, "idle")
+    options.sessions = limits
+    return options
   }
 }

@@ -1,3 +1,4 @@
+import AloftFigures
 import AloftHTTP
 import AloftMCP
 
@@ -5,34 +6,70 @@ import AloftMCP
 struct Routes: Sendable {
   private let gateway: Gateway
   private let cluster: GatewayCluster?
-  private let endpoint: HTTPEndpoint
+  private let endpoints: Endpoints
   private let path: String
 
   /// Paths that the endpoint can't have.
   static let reserved: [String] = ["/health", "/metrics", "/status"]
 
-  init(_ gateway: Gateway, _ cluster: GatewayCluster?, path: String) {
+  init(_ gateway: Gateway, _ cluster: GatewayCluster?, _ endpoints: Endpoints, path: String) {
     self.gateway = gateway
     self.cluster = cluster
-    self.path = path
-    endpoint = cluster?.endpoint ?? gateway.endpoint()
+    self.endpoints = endpoints
+    self.path = Self.trimmed(path)
+  }
+
+  /// Without a slash at its end.
+  static func trimmed(_ path: String) -> String {
+    path.utf8.last == UInt8(ascii: "/") ? String(path.dropLast()) : path
   }
 
   func respond(to request: HTTPRequest) async throws -> HTTPResponse {
-    switch request.path {
-    case path: return try await endpoint.respond(to: request)
+    switch Self.trimmed(request.path) {
+    case path: return try await endpoints[endpoints.mainTarget].respond(to: request)
     case "/health":
+      gateway.lastHealthCheck = gateway.now
       guard let problem = await cluster?.problem ?? gateway.problem else { return .text("ok\n") }
       return .text("\(problem)\n", .serviceUnavailable)
     case "/metrics":
-      let text = gateway.metrics.map(\.exposition).joined()
+      var exposition = Exposition()
+      exposition.add(gateway.readings)
       return HTTPResponse(
-        .ok, ["content-type": "text/plain; version=0.0.4; charset=utf-8"], body: Array(text.utf8))
-    case "/status":
-      let rows = await cluster?.rows() ?? [["this one"] + StatusPage.cells(of: gateway)]
-      return .html(StatusPage.html(gateway.metrics, rows))
-    default:
-      throw HTTPError(.notFound, "there are \(([path] + Self.reserved).joined(separator: ", "))")
+        .ok, ["content-type": Exposition.contentType], body: Array(exposition.text.utf8))
+    case "/status": return await status(request)
+    case let other:
+      let name = String(other.dropFirst(path.count + 1))
+      if gateway.options.isMerged, other.hasPrefix(path + "/"), gateway.servers[name] != nil {
+        return try await endpoints[name].respond(to: request)
+      }
+      let own = [path.isEmpty ? "/" : path] + (gateway.options.isMerged ? ["\(path)/SERVER"] : [])
+      throw HTTPError(.notFound, "there are \((own + Self.reserved).joined(separator: ", "))")
     }
+  }
+
+  private func status(_ request: HTTPRequest) async -> HTTPResponse {
+    let isAdmin: Bool = await isAdmin(request)
+    guard isAdmin || request.query != "details" else {
+      var response = HTTPResponse.text(
+        "this needs the token of a principal with \"admin\": true in --policy\n", .unauthorized)
+      response.fields.add("www-authenticate", #"Basic realm="aloft-mcp""#)
+      return response
+    }
+    let rows = await cluster?.rows() ?? [["this one"] + StatusPage.cells(of: gateway)]
+    var response = HTTPResponse.html(StatusPage.html(gateway, rows, showsDetails: isAdmin))
+    response.fields.add("cache-control", "no-store")
+    return response
+  }
+
+  /// Without tokens everybody is. A browser sends the token as a password.
+  private func isAdmin(_ request: HTTPRequest) async -> Bool {
+    if endpoints.http.authorization == nil { return true }
+    let words: [Substring] = request.fields["authorization"]?.split(separator: " ") ?? []
+    guard words.count == 2 else { return false }
+    var token: Substring = words[1]
+    if words[0].lowercased() == "basic" {
+      token = MirroredHeaders.decode("=?base64?\(token)?=").drop { $0 != ":" }.dropFirst()
+    }
+    return await gateway.team.rules(of: gateway.team.principal(of: String(token)))?.isAdmin == true
   }
 }

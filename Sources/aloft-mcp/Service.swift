@@ -1,16 +1,24 @@
 import Aloft
 import AloftHTTP
+import AloftMCP
 import AloftNode
 import AloftNodeProgram
 import AloftTLS
+import Glibc
 import UnixSignals
 
 /// A gateway from its start to its end.
 struct Service: Sendable {
+  /// How long the servers that are ready wait for the others before the listener opens.
+  private static let stragglerTime: Duration = .seconds(10)
+  private static let pause: Duration = .milliseconds(10)
+
   let gateway: Gateway
-  /// Has the clients' connections.
+  let http: ToolServer.HTTPOptions
+  let sources: Configuration.Sources
+  /// Has the gateway's loop.
   let web: Runtime
-  /// Has the processes.
+  /// Has the supervisor, and outlives `web`.
   let servers: Runtime
   let address: SocketAddress
   let path: String
@@ -18,7 +26,9 @@ struct Service: Sendable {
   let node: EmbeddedNode?
 
   /// Runs until a signal ends it, or its node has ended.
-  func run(processes: Int, drain: Duration) async throws {
+  func run(_ files: Configuration, delay: Duration?, drain: Duration) async throws {
+    // As under nohup.
+    let ignoresHangUp: Bool = signal(SIGHUP, SIG_IGN) != nil
     let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint, .sighup)
     // The node once it has joined; the stream ends with it.
     let (members, member) = AsyncStream.makeStream(of: Node.self)
@@ -30,42 +40,100 @@ struct Service: Sendable {
     }
     let exit = TunnelExit(on: servers)
     let outcome = await withThrowingTaskGroup(of: Void.self) { group in
-      group.addTask { await follow(signals) }
       group.addTask {
-        try await gateway.start(processes: processes)
+        let last = await follow(signals, ignoresHangUp: ignoresHangUp)
+        try await leave(after: last == .sigterm ? delay : .zero)
+      }
+      group.addTask {
+        try await start(files)
         if node == nil { try await listen(nil) }
-        for await node in members { try await listen(GatewayCluster(gateway, node, exit, on: web)) }
+        for await node in members { try await listen(GatewayCluster(gateway, http, node, exit)) }
       }
       defer { group.cancelAll() }
       return await group.nextResult()
     }
-    let end = ContinuousClock.now + drain
-    await web.shutdown(within: drain)
-    await exit.drain(until: end)
-    gateway.close()
-    await gateway.launcher.wait()
-    await servers.shutdown(within: Launcher.patience)
+    await shutDown(exit, within: drain)
     // A node's data tolerates any end, and the reason for this one must not get lost.
     try outcome?.get()
     node?.stop()
     try await life?.value
   }
 
-  /// Returns at a signal to end. Without files to read again SIGHUP is one.
-  private func follow(_ signals: UnixSignalsSequence) async {
-    for await signal in signals {
-      guard signal == .sighup, tls != nil || node != nil else { return }
-      tls?.reload()
-      node?.reload()
+  /// Returns when the servers have been probed.
+  /// - Throws: if none of them starts.
+  private func start(_ files: Configuration) async throws {
+    try await gateway.loop.run { try gateway.apply(files) }
+    while try await !gateway.loop.run(hasStarted) { try await Task.sleep(for: Self.pause) }
+  }
+
+  private func hasStarted() throws -> Bool {
+    let all: [Upstream] = gateway.sortedServers
+    let isSettled: Bool = all.allSatisfy { $0.profile != nil || $0.problem != nil }
+    if all.contains(where: { $0.profile != nil }) {
+      return isSettled || gateway.now > Self.stragglerTime
     }
+    guard isSettled else { return false }
+    let merged: String? = sources.servers.map { "\($0) has no server that can be started" }
+    throw Complaint(merged ?? all.first?.problem ?? "")
   }
 
   private func listen(_ cluster: GatewayCluster?) async throws {
-    let routes = Routes(gateway, cluster, path: path)
+    let endpoints =
+      try await cluster?.open(on: web) ?? Endpoints(gateway, http, keeper: nil, cluster: nil)
+    let routes = Routes(gateway, cluster, endpoints, path: path)
     var options = ConnectionOptions()
     options.security = tls.map { .tls($0.server) }
-    let server = HTTPServer { try await routes.respond(to: $0) }
+    let server = HTTPServer(endpoints.serverOptions) { try await routes.respond(to: $0) }
     let listener = try await web.listen(on: address, options: options, handler: server)
     say("serving on \(tls == nil ? "http" : "https")://\(listener.address)\(path)")
+  }
+
+  /// Returns a signal to end. Without files to read again SIGHUP is one.
+  private func follow(_ signals: UnixSignalsSequence, ignoresHangUp: Bool) async -> UnixSignal? {
+    let reloads: Bool = sources.hasFiles || tls != nil || node != nil
+    for await signal in signals {
+      guard signal == .sighup, reloads || ignoresHangUp else {
+        say("shutting down after \(signal)")
+        return signal
+      }
+      tls?.reload()
+      node?.reload()
+      guard sources.hasFiles else { continue }
+      do {
+        let files = try Configuration(sources)
+        try await gateway.loop.run { try gateway.apply(files) }
+        say("the configuration has been read again")
+      } catch {
+        gateway.onLoop { gateway.report("the former configuration stays: \(error)", of: "reload") }
+      }
+    }
+    return nil
+  }
+
+  /// Fails `/health` and goes on serving, until a balancer has noticed.
+  private func leave(after delay: Duration?) async throws {
+    let isWatched: Bool = try await gateway.loop.run {
+      gateway.isLeaving = true
+      return gateway.lastHealthCheck.map { gateway.now - $0 < .seconds(60) } ?? false
+    }
+    try await Task.sleep(for: delay ?? (isWatched ? .seconds(2) : .zero))
+  }
+
+  private func shutDown(_ exit: TunnelExit, within drain: Duration) async {
+    let end = ContinuousClock.now + drain
+    // For the responses to calls that are cut off.
+    let lastWords: Duration = .seconds(1)
+    async let closed: Void = web.shutdown(within: drain + lastWords)
+    let isBusy: @Sendable () -> Bool = {
+      web.statistics.open > gateway.launcher.pipeCount || !exit.isEmpty
+    }
+    repeat {
+      try? await Task.sleep(for: Self.pause)
+    } while (try? await gateway.loop.run(isBusy)) == true && .now < end
+    gateway.loop.executeSurely { gateway.close() }
+    await closed
+    await exit.drain(until: end + lastWords)
+    await gateway.launcher.wait()
+    await servers.shutdown(within: Launcher.patience)
   }
 }

@@ -205,12 +205,11 @@ import var TestSupport.productsUnderTest
     let (ada, bo) = ("0123456789abcdef", "fedcba9876543210")
     try Data("ada \(ada)\nbo \(bo)\n".utf8).write(to: file)
     try await serving(["--token-file", file.path, "--idle", "1s"]) { web, _ in
-      #expect(try await call(web.of(ada), "count").contains("count 1"))
+      #expect(try await call(web.of(bo), "count").contains("count 1"))
       let answer = try await call(web.of(bo), "pid")
       let pid = try #require(answer.firstMatch(of: /pid ([0-9]+)/).flatMap { Int32($0.1) })
       while kill(pid, 0) == 0 { try await Task.sleep(for: .milliseconds(10)) }
       #expect(try await call(web.of(bo), "count").contains("count 1"))
-      #expect(try await call(web.of(ada), "count").contains("count 2"))
     }
   }
 

@@ -17,7 +17,7 @@ struct ImportTests {
 
   private static let gateway: Set<String> = tools.union([
     "AloftNode", "AloftNodeMCP", "AloftNodeProgram", "AloftText", "AloftTLS", "ArgumentParser",
-    "UnixSignals",
+    "AloftFigures", "CAloftLoop", "UnixSignals",
   ])
   private static let nodeProgram: Set<String> = system.union([
     "Aloft", "AloftAtomics", "AloftCluster", "AloftMembership", "AloftNode", "AloftOperations",

@@ -108,9 +108,10 @@ async def main():
             await asyncio.sleep(0.05)
             await moved(client, home, "SIGKILL")
             try:
-                check(False, f"a lost call has the result '{await call}'")
+                said = await call
             except MCPError as error:
-                print(f"the call that was under way: {error}")
+                said = str(error)
+            check("may have done its work" in said, f"a lost call ends with '{said}'")
 
 
 run(main, limit=300)

@@ -6,6 +6,9 @@ package struct JSONScanner {
   let bytes: [UInt8]
   var position = 0
   let end: Int
+  private var depthLimit: Int = depthMax
+  /// For each level beyond 64, the bit that it has pushed out of `kinds`.
+  private var outerKinds: [UInt64] = []
 
   init(_ bytes: [UInt8]) {
     self.bytes = bytes
@@ -14,21 +17,29 @@ package struct JSONScanner {
 
   /// The one value that the whole text is.
   package static func check(_ bytes: [UInt8]) throws(JSONFault) -> JSONText {
-    try check(bytes, from: 0)
+    try check(bytes, from: 0, depthMax)
   }
 
   /// The same for a message of another program. Some begin what they send with a byte order mark
   /// (RFC 8259, 8.1), as .NET does, and some write half a character.
   package static func checkMessage(_ bytes: [UInt8]) throws(JSONFault) -> JSONText {
+    try checkMessage(bytes, depthMax: depthMax)
+  }
+
+  /// The same with another limit, for a message that nobody reads by recursion.
+  package static func checkMessage(_ bytes: [UInt8], depthMax: Int) throws(JSONFault) -> JSONText {
     let start = bytes.starts(with: [0xEF, 0xBB, 0xBF]) ? 3 : 0
-    do { return try check(bytes, from: start) } catch {
+    do { return try check(bytes, from: start, depthMax) } catch {
       guard let mended = replacingHalfPairs(in: bytes) else { throw error }
-      return try check(mended, from: start)
+      return try check(mended, from: start, depthMax)
     }
   }
 
-  private static func check(_ bytes: [UInt8], from start: Int) throws(JSONFault) -> JSONText {
+  private static func check(
+    _ bytes: [UInt8], from start: Int, _ depthLimit: Int
+  ) throws(JSONFault) -> JSONText {
     var scanner = JSONScanner(bytes)
+    scanner.depthLimit = depthLimit
     scanner.position = start
     scanner.skipSpace()
     let value = try scanner.value()
@@ -81,6 +92,7 @@ package struct JSONScanner {
         }
         depth -= 1
         kinds >>= 1
+        if depth >= 64 { kinds |= outerKinds.removeLast() }
         if depth == 0 { return JSONText(bytes: bytes, range: first..<position) }
       }
       if depth == 0 { return JSONText(bytes: bytes, range: first..<position) }
@@ -97,13 +109,14 @@ package struct JSONScanner {
       position += 1
       try string()
     case UInt8(ascii: "{"), UInt8(ascii: "["):
-      guard depth < Self.depthMax else {
-        throw fault("values may be nested \(Self.depthMax) deep at most")
+      guard depth < depthLimit else {
+        throw fault("values may be nested \(depthLimit) deep at most")
       }
       position += 1
       skipSpace()
       let isObject = byte == UInt8(ascii: "{")
       if take(isObject ? "}" : "]") { return false }
+      if depth >= 64 { outerKinds.append(kinds & 1 << 63) }
       depth += 1
       kinds = kinds << 1 | (isObject ? 1 : 0)
       if isObject { try key() }
@@ -238,8 +251,8 @@ func hexDigit(_ byte: UInt8) -> UInt8? {
 
 /// Why a text is not JSON, and at which byte that shows.
 package struct JSONFault: Error, CustomStringConvertible {
-  let reason: String
-  let position: Int
+  package let reason: String
+  package let position: Int
 
   package var description: String { "byte \(position + 1): \(reason)" }
 }

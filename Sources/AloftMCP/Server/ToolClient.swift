@@ -20,6 +20,8 @@ package struct ToolMessage: Sendable {
   package let kind: Kind
   /// The JSON of the id of the request that the message belongs to, if it belongs to one.
   package let request: String?
+  /// A question that any call of its session may wait for: it goes to a stream that is being read.
+  package var needsConnection: Bool = false
 
   package init(_ kind: Kind, _ bytes: [UInt8], for request: String?) {
     self.bytes = bytes

@@ -25,6 +25,8 @@ final class HTTPSession: Sendable {
     /// The version of the kept session that the peer knows.
     var version: UInt64 = 0
     var isClosed = false
+    /// Messages that need a connection, while there is none.
+    var held: [ToolMessage] = []
   }
 
   /// A connection's place in a stream.
@@ -36,6 +38,8 @@ final class HTTPSession: Sendable {
     let news: Feed<Void>
     /// The last event that its client has.
     var position: Int
+    /// What follows the ids of its events: see ``LostCall``.
+    var tag: String = ""
   }
 
   /// An answered request's events are kept for a client that may come back, for this many requests
@@ -124,7 +128,12 @@ final class HTTPSession: Sendable {
         dropAnswered(&state)
       } else {
         // What belongs to no request goes to whoever listens.
-        let stream = message.request.flatMap { state.streams[$0] } ?? 0
+        var stream = message.request.flatMap { state.streams[$0] } ?? 0
+        if message.needsConnection, state.logs[stream]?.reader == nil {
+          let read = (state.streams.values + [0]).first { state.logs[$0]?.reader != nil }
+          if read == nil, state.held.count < Self.answeredMax { return state.held.append(message) }
+          stream = read ?? stream
+        }
         state.logs[stream]?.append(message, bytesMax: bytesMax)
       }
     }
@@ -161,7 +170,9 @@ final class HTTPSession: Sendable {
       state.streamCount += 1
       state.streams[alias?.text ?? id.text] = state.streamCount
       state.logs[state.streamCount] = EventLog()
-      return attach(state.streamCount, after: 0, &state)
+      var reader = attach(state.streamCount, after: 0, &state)
+      if !mark.isEmpty { reader.tag = LostCall.tag(for: id.text) }
+      return reader
     }
     if let alias {
       peer?.receive(id: alias, request.method, request.params.map(JSON.text), of: request.caller)
@@ -182,14 +193,16 @@ final class HTTPSession: Sendable {
   func resume(after event: String) -> Reader? {
     // A client that listened at another process listens here from now on.
     guard event.hasPrefix(mark) else { return event.contains("-0-") ? listen() : nil }
-    let parts = event.dropFirst(mark.count).split(separator: "-", omittingEmptySubsequences: false)
-      .map { Int($0) }
+    let place = event.dropFirst(mark.count).prefix { $0 != LostCall.separator }
+    let parts = place.split(separator: "-", omittingEmptySubsequences: false).map { Int($0) }
     guard parts.count == 2, let stream = parts[0], let number = parts[1], number >= 0 else {
       return nil
     }
     return state.withLock { state in
       guard !state.isClosed, let log = state.logs[stream], number <= log.last else { return nil }
-      return attach(stream, after: number, &state)
+      var reader = attach(stream, after: number, &state)
+      reader.tag = String(event[place.endIndex...])
+      return reader
     }
   }
 
@@ -201,6 +214,10 @@ final class HTTPSession: Sendable {
     state.readersEver += 1
     state.lastUse = .now
     state.logs[stream]?.reader = (state.readersEver, news)
+    while !state.held.isEmpty, state.logs[stream]?.isFinished == false {
+      let message = state.held.removeFirst()
+      state.logs[stream]?.append(message, bytesMax: bytesMax)
+    }
     return Reader(stream: stream, number: state.readersEver, news: news, position: number)
   }
 

@@ -77,10 +77,10 @@ extension ToolServer {
       return made
     }
 
-    /// - Parameter tokens: principals by their tokens, which clients have been given.
-    package init(tokens: [String: String]) {
+    /// - Parameter principal: finds the owner of a token that a client has been given.
+    package init(principal: @escaping @Sendable (String) async -> String?) {
       (resource, issuers, scopes) = (nil, [], [])
-      check = { token, _ in (tokens[token].map { .granted($0) } ?? .refused, []) }
+      check = { token, _ in (await principal(token).map { .granted($0) } ?? .refused, []) }
     }
   }
 }

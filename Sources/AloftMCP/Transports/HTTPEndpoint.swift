@@ -15,6 +15,7 @@ package final class HTTPEndpoint: Sendable {
   let keeper: (any SessionKeeper)?
   let calls: (any CallKeeper)?
   private let relay: Relay?
+  private let intercept: Intercept?
   let makePeer: MakePeer
   /// Looks at what a request has in header fields beyond those that all have.
   private let checkFields: CheckFields?
@@ -28,10 +29,16 @@ package final class HTTPEndpoint: Sendable {
   package typealias Relay =
     @Sendable (HTTPRequest, _ session: String, _ principal: String?) async throws -> HTTPResponse?
 
+  /// Sees the body of each admitted POST that isn't relayed. Returns nil for the usual response.
+  package typealias Intercept =
+    @Sendable (HTTPEndpoint, HTTPRequest, [UInt8], _ principal: String?) async throws ->
+    HTTPResponse?
+
   package init(
     _ options: ToolServer.HTTPOptions, _ sessions: SessionTable,
     keeper: (any SessionKeeper)? = nil, calls: (any CallKeeper)? = nil, relay: Relay? = nil,
-    checkFields: CheckFields? = nil, server: ToolServer? = nil, makePeer: @escaping MakePeer
+    intercept: Intercept? = nil, checkFields: CheckFields? = nil, server: ToolServer? = nil,
+    makePeer: @escaping MakePeer
   ) {
     self.options = options
     self.checkFields = checkFields
@@ -40,6 +47,7 @@ package final class HTTPEndpoint: Sendable {
     self.keeper = keeper
     self.calls = calls
     self.relay = relay
+    self.intercept = intercept
     self.makePeer = makePeer
   }
 
@@ -48,7 +56,7 @@ package final class HTTPEndpoint: Sendable {
   static let retry = "retry: 250\n"
   /// A session's call that isn't answered within this time gets a stream, so that its client can
   /// continue it after its connection was lost. Quicker answers are cheaper as JSON.
-  private static let streamAfter = Duration.seconds(1)
+  static let streamAfter = Duration.seconds(1)
 
   /// How far a request gets without waiting.
   enum Progress {
@@ -78,7 +86,7 @@ package final class HTTPEndpoint: Sendable {
     let origin = request.fields["origin"]
     if let refusal = refuse(request, origin) { return .answered(refusal) }
     if let origin { return .waiting { try await self.respond(to: request, ofPageFrom: origin) } }
-    guard options.authorization == nil, keeper == nil, request.method == .post,
+    guard options.authorization == nil, keeper == nil, intercept == nil, request.method == .post,
       let body = request.body.takeWhole(upTo: options.messageBytesMax)
     else { return .waiting { try await self.admit(request) } }
     return post(request, body, nil)
@@ -138,6 +146,7 @@ package final class HTTPEndpoint: Sendable {
       }
       guard request.method == .post else { return try await use(request, principal) }
       let body = try await request.body.collect(upTo: options.messageBytesMax)
+      if let response = try await intercept?(self, request, body, principal) { return response }
       return try await post(request, body, caller).response
     } catch let error as ProtocolError {
       // The sessions' keeper can't be reached.
@@ -169,6 +178,7 @@ package final class HTTPEndpoint: Sendable {
     }
     guard let reader = last.map(session.resume(after:)) ?? session.listen() else {
       if let last, let rest = await relayEvents(after: last, of: session) { return rest }
+      if calls == nil, let response = last.flatMap(LostCall.response) { return response }
       return .text("the events after '\(last ?? "")' are gone\n", .badRequest)
     }
     // A request's stream that is resumed ends with the answer.
@@ -181,7 +191,7 @@ package final class HTTPEndpoint: Sendable {
   }
 
   /// Clients then begin a new session.
-  private static let noSession = HTTPResponse.text(
+  static let noSession = HTTPResponse.text(
     "this session has ended: begin a new one with 'initialize'\n", .notFound)
 
   private func post(_ request: HTTPRequest, _ body: [UInt8], _ caller: ToolServer.Caller?)
@@ -354,12 +364,12 @@ package final class HTTPEndpoint: Sendable {
         session.detach(reader)
       }
       if isPrimed {
-        try await body.write("id: \(session.mark)\(reader.stream)-0\n\(Self.retry)data: \n\n")
+        try await body.write("\(session.idLine(reader, 0))\(Self.retry)data: \n\n")
       }
       while true {
         let (events, isLast) = session.next(&reader, isPrimed: isPrimed)
         for event in events {
-          let id = "id: \(session.mark)\(reader.stream)-\(event.number)\n"
+          let id = session.idLine(reader, event.number)
           try await body.write(Self.event(event.message.bytes, id: id))
         }
         session.sent(reader)
@@ -422,11 +432,11 @@ package final class HTTPEndpoint: Sendable {
 
   // MARK: Parts
 
-  static let streamFields: HTTPFields = [
+  package static let streamFields: HTTPFields = [
     "content-type": "text/event-stream", "cache-control": "no-store", "x-accel-buffering": "no",
   ]
 
-  static func event(_ message: [UInt8], id: String = "") -> [UInt8] {
+  package static func event(_ message: [UInt8], id: String = "") -> [UInt8] {
     Array("\(id)event: message\ndata: ".utf8) + message + Array("\n\n".utf8)
   }
 

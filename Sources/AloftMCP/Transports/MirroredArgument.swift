@@ -1,15 +1,15 @@
-internal import AloftHTTP
+package import AloftHTTP
 internal import Synchronization
 
 /// An argument that clients over HTTP repeat in a header field, for proxies that choose by it: its
 /// schema has the member `x-mcp-header`.
-struct MirroredArgument: Sendable {
-  let field: String
+package struct MirroredArgument: Sendable {
+  package let field: String
   /// The names that lead to it from the arguments' object on.
   let path: [String]
 
   /// All that a tool's schema declares, at any depth of objects.
-  static func all(in schema: JSONText, at path: [String] = []) -> [MirroredArgument] {
+  package static func all(in schema: JSONText, at path: [String] = []) -> [MirroredArgument] {
     (schema["properties"]?.members ?? []).flatMap { name, value in
       let name = path + [name]
       let own = value["x-mcp-header"]?.string.map {
@@ -20,7 +20,7 @@ struct MirroredArgument: Sendable {
   }
 
   /// A proxy may have decided by the field, so it must say what the message says.
-  func check(_ arguments: JSONText?, _ fields: HTTPFields) throws(ProtocolError) {
+  package func check(_ arguments: JSONText?, _ fields: HTTPFields) throws(ProtocolError) {
     var value = arguments
     for name in path { value = value?[name] }
     if value?.kind == .null { value = nil }

@@ -1,7 +1,7 @@
 internal import AloftHTTP
 
 /// Header fields that repeat what the message says, for proxies that don't read it.
-struct MirroredHeaders {
+package struct MirroredHeaders {
   let revision: String?
   private let fields: HTTPFields
 
@@ -48,7 +48,7 @@ struct MirroredHeaders {
 
   /// Texts that don't fit a header field come as `=?base64?...?=`. Wrong ones stay as they are, and
   /// so differ from what the message says.
-  static func decode(_ value: String) -> String {
+  package static func decode(_ value: String) -> String {
     guard value.hasPrefix("=?base64?"), value.hasSuffix("?="), value.utf8.count >= 11 else {
       return value
     }

@@ -3,14 +3,13 @@ import AloftHTTP
 import AloftMCP
 import AloftNode
 import AloftNodeMCP
-import Synchronization
 
 /// Gateways that answer for each other's sessions.
 ///
 /// A session has one process, at its home: the gateway where it began. The others relay its
 /// requests there. When the home is gone, the next gateway that is asked becomes the home, and
 /// starts a process with the handshake and the settings that the cluster has kept.
-final class GatewayCluster: Sendable {
+final class GatewayCluster: LoopBound, @unchecked Sendable {
   private struct Keeper: ClusterSessionKeeper {
     let node: Node
     /// The same as `replicated` with three nodes, and possible with one.
@@ -27,30 +26,69 @@ final class GatewayCluster: Sendable {
   private let node: Node
   private let keeper: Keeper
   private let exit: TunnelExit
+  /// For requests that other gateways relay.
+  private let endpoints: Endpoints
+  private var homes: HomeCache
 
-  init(_ gateway: Gateway, _ node: Node, _ exit: TunnelExit, on web: Runtime) async throws {
+  init(_ gateway: Gateway, _ http: ToolServer.HTTPOptions, _ node: Node, _ exit: TunnelExit) {
     self.gateway = gateway
     self.node = node
     keeper = Keeper(node: node)
     self.exit = exit
-    try await exit.listen(on: web, gateway.endpoint(keeper: keeper))
-    node.onCall { [self] call, bytes in
-      let bytes = unsafe bytes.withUnsafeBytes { unsafe Array($0) }
-      Task { node.answer(call, await reply(to: bytes)) }
-    }
+    endpoints = Endpoints(gateway, http, keeper: keeper, cluster: nil)
+    homes = HomeCache(idle: gateway.options.idle)
   }
 
-  /// For clients.
-  var endpoint: HTTPEndpoint { gateway.endpoint(keeper: keeper, relay: relay) }
+  /// Begins to take other gateways' requests, and returns the endpoints for clients.
+  func open(on web: Runtime) async throws -> Endpoints {
+    let number: Int = await node.status()?.node ?? 0
+    try await gateway.loop.run { self.gateway.nodeNumber = number }
+    let server = HTTPServer(endpoints.serverOptions) { [endpoints] request in
+      let name = String(request.path.dropFirst())
+      return try await endpoints[name.isEmpty ? endpoints.mainTarget : name].respond(to: request)
+    }
+    try await exit.listen(on: web, server)
+    node.onCall { [self] call, bytes in
+      let bytes = unsafe bytes.withUnsafeBytes { unsafe Array($0) }
+      // Asked here, on the node's loop, it costs no change of threads.
+      let incarnation: Int? = node.acceptingIncarnation
+      Task(executorPreference: gateway.loop.executor) { [self] in
+        // Sessions move away before the listener closes, which would break a tunnel that opens.
+        let kind = bytes.first.flatMap(TunnelExit.Call.init)
+        if gateway.isLeaving, kind == .open || kind == .call {
+          return node.answer(call, [TunnelExit.Reply.declined.rawValue])
+        }
+        node.answer(call, await reply(to: bytes, as: incarnation))
+      }
+    }
+    return Endpoints(gateway, endpoints.http, keeper: keeper, cluster: self)
+  }
 
   /// Why sessions can't be served; nil while they can.
   var problem: String? {
     get async { await node.status()?.isAccepting == true ? nil : "no majority is in reach" }
   }
 
-  private func reply(to call: [UInt8]) async -> [UInt8] {
-    guard call == [TunnelExit.Call.status.rawValue] else { return await exit.reply(to: call) }
-    return JSON.array(StatusPage.cells(of: gateway).map(JSON.string)).bytes
+  private func isHere(_ number: Int, _ incarnation: Int) async -> Bool {
+    guard number == gateway.nodeNumber else { return false }
+    return (try? await node.eventLoop.run { self.node.acceptingIncarnation }) == incarnation
+  }
+
+  private func reply(to bytes: [UInt8], as incarnation: Int? = nil) async -> [UInt8] {
+    switch bytes.first.flatMap(TunnelExit.Call.init) {
+    case .status:
+      let cells = try? await gateway.loop.run { StatusPage.cells(of: self.gateway) }
+      return JSON.array((cells ?? ["it is being shut down"]).map(JSON.string)).bytes
+    case .call:
+      // A session leaves its home only when that is declared dead, or is being shut down.
+      guard let relayed = RelayedCall(bytes.dropFirst(1 + TunnelExit.idBytes)),
+        relayed.incarnation == incarnation,
+        let call = endpoints[endpoints.mainTarget].call(
+          relayed.body, in: relayed.session, of: relayed.principal, revision: relayed.revision)
+      else { return [TunnelExit.Reply.declined.rawValue] }
+      return await exit.reply(to: call, id: Array(bytes[1...TunnelExit.idBytes]))
+    default: return await exit.reply(to: bytes)
+    }
   }
 
   private func call(
@@ -79,40 +117,68 @@ final class GatewayCluster: Sendable {
 // MARK: Relaying
 
 extension GatewayCluster {
-  private func relay(
-    _ request: HTTPRequest, _ session: String, _ principal: String?
+  /// Has the session's home respond. Returns nil, with the body unread, if that is this gateway.
+  func relay(
+    _ request: HTTPRequest, _ session: String, _ principal: String?, at target: String?
   ) async throws -> HTTPResponse? {
-    guard [.get, .post, .delete].contains(request.method),
-      var home = try await keeper.home(of: session, principal)
-    else { return nil }
-    // Without its lease it may have been declared dead, and have a process that is outdated.
-    if let status = await node.status(), status.isAccepting, NodeIncarnation(status) == home {
-      return nil
+    guard [.get, .post, .delete].contains(request.method) else { return nil }
+    let cached: NodeIncarnation? = homes.home(of: session, now: gateway.now)
+    if cached == nil {
+      guard let home = try await keeper.home(of: session, principal) else { return nil }
+      // Without its lease it may have been declared dead, and have a process that is outdated.
+      if await isHere(home.node, home.incarnation) { return nil }
+      if home.node != gateway.nodeNumber { homes.keep(home, of: session, now: gateway.now) }
     }
-    let body = try await request.body.collect(upTo: gateway.http.messageBytesMax)
+    let body = try await request.body.collect(upTo: endpoints.http.messageBytesMax)
+    var isRepeated = false
+    if request.method == .post, let home = cached ?? homes.home(of: session, now: gateway.now) {
+      let call = RelayedCall(
+        incarnation: home.incarnation, session: session, principal: principal,
+        revision: request.fields["mcp-protocol-version"], body: body)
+      do {
+        if let response = try await tunnel(to: home.node, request, body).respond(to: call) {
+          return response
+        }
+      } catch Tunnel.Failure.broken {
+        homes.forget(session)
+        if let failure = failure(of: body, at: target, isRepeated: false) { return failure }
+        isRepeated = true
+      } catch Tunnel.Failure.unreached {}
+      homes.forget(session)
+    }
+    return try await relay(request, body, session, principal, at: target, isRepeated: isRepeated)
+  }
+
+  /// The general way, which finds the session a new home if need be.
+  private func relay(
+    _ request: HTTPRequest, _ body: [UInt8], _ session: String, _ principal: String?,
+    at target: String?, isRepeated: Bool
+  ) async throws -> HTTPResponse {
+    var known = try await keeper.home(of: session, principal)
     var end = ContinuousClock.now + Self.patience
-    var (hasDeclined, isRepeated) = (false, false)
+    var isRepeated = isRepeated
     while ContinuousClock.now < end, let status = await node.status() {
       guard status.isAccepting else {
         try await Task.sleep(for: Self.pause)
         continue
       }
       let here = NodeIncarnation(status)
-      if hasDeclined || !home.isAlive(in: status) {
-        // For a session that has ended, this gateway's endpoint says so.
-        home = try await keeper.move(session, principal, from: home, to: here) ?? here
-        hasDeclined = false
+      if let former = known,
+        homes.isLeaving(former, now: gateway.now) || !former.isAlive(in: status)
+      {
+        known = try await keeper.move(session, principal, from: former, to: here)
       }
-      let tunnel = Tunnel { [self, home] in
-        try await call(home.node, from: here.node, $0, within: TunnelExit.silenceMax)
-      }
-      do { return try await tunnel.respond(to: request, body) } catch Tunnel.Failure.declined {
+      // For a session that has ended, this gateway's endpoint says so.
+      let home = known ?? here
+      do {
+        return try await tunnel(to: home.node, request, body).respond(to: request, body, at: target)
+      } catch Tunnel.Failure.declined {
         if home == here { return .text("the gateway is being shut down\n", .serviceUnavailable) }
-        hasDeclined = true
+        homes.declined(by: home, now: gateway.now)
         continue
       } catch Tunnel.Failure.unreached {
       } catch Tunnel.Failure.broken {
-        if let failure = failure(of: body, isRepeated: isRepeated) { return failure }
+        if let failure = failure(of: body, at: target, isRepeated: isRepeated) { return failure }
         if !isRepeated { end = .now + Self.patience }
         isRepeated = true
       }
@@ -121,17 +187,49 @@ extension GatewayCluster {
     return .text("the session's gateway, or a majority, is out of reach\n", .serviceUnavailable)
   }
 
+  /// Takes a stateless request to the gateway that has issued its task or its request state.
+  /// Returns nil if that is this one, or is gone.
+  func follow(_ request: HTTPRequest, _ body: [UInt8], at target: String?) async throws
+    -> HTTPResponse?
+  {
+    guard body.contains(UInt8(ascii: "~")), let call = Self.request(in: body), call.isModern,
+      let issuer = Affinity(params: call.params.map(JSON.text))?.node, issuer != gateway.nodeNumber
+    else { return nil }
+    do {
+      return try await tunnel(to: issuer, request, body).respond(to: request, body, at: target)
+    } catch let error as Tunnel.Failure {
+      return error == .broken ? failure(of: body, at: target, isRepeated: false) : nil
+    }
+  }
+
+  private func tunnel(to target: Int, _ request: HTTPRequest, _ body: [UInt8]) -> Tunnel {
+    Tunnel { [self, here = gateway.nodeNumber] in
+      try await call(target, from: here, $0, within: TunnelExit.silenceMax)
+    } lost: { [self] in
+      Self.request(in: body).flatMap(lost)
+        ?? request.fields["last-event-id"].flatMap(LostCall.message)
+    }
+  }
+
+  private static func request(in body: [UInt8]) -> Request? {
+    guard case .request(let request) = try? IncomingMessage(body) else { return nil }
+    return request.id == nil ? nil : request
+  }
+
   /// The answer to a message that the home may have got before it ended; nil to send it again.
-  private func failure(of message: [UInt8], isRepeated: Bool) -> HTTPResponse? {
-    guard case .request(let request) = try? IncomingMessage(message), let id = request.id else {
+  private func failure(of body: [UInt8], at target: String?, isRepeated: Bool) -> HTTPResponse? {
+    if HTTPEndpoint.isBatch(body) { return .text("\(LostCall.reason)\n", HTTPStatus(502)) }
+    guard let request = Self.request(in: body) else { return nil }
+    let (server, tool) = gateway.destination(of: request, at: target)
+    if !isRepeated, (server?.catalog ?? Catalog()).retry(request.method, tool: tool) != .never {
+      gateway.metrics.repeated += 1
       return nil
     }
-    if !isRepeated, request.method == "ping" || gateway.isRepeatable(request) {
-      gateway.figures.repeated.add(1, ordering: .relaxed)
-      return nil
-    }
-    gateway.figures.lost.add(1, ordering: .relaxed)
-    let reason = "its gateway ended meanwhile. It may have done its work or a part of it."
-    return HTTPEndpoint.json(Forwarding.failure(of: request, id, reason), isModern: false)
+    return lost(request).map { HTTPEndpoint.json($0, isModern: false) }
+  }
+
+  private func lost(_ request: Request) -> ToolMessage? {
+    gateway.onLoop { self.gateway.metrics.lost += 1 }
+    return Call.Outcome.lost("its gateway ended meanwhile. \(LinkCore.doubt)").response(to: request)
   }
 }

@@ -15,6 +15,8 @@ final class TunnelExit: Sendable {
     case close
     /// The reply is a JSON array of the status page's cells.
     case status
+    /// With a ``RelayedCall`` behind the id. Earlier versions reply `broken`.
+    case call
   }
 
   /// The first byte of a reply.
@@ -25,16 +27,25 @@ final class TunnelExit: Sendable {
     case broken
     /// The gateway is being shut down, and hasn't taken the request.
     case declined
+    /// To `call`: its response follows, as JSON.
+    case response
+    /// The same, to be read in parts.
+    case longResponse
+  }
+
+  private enum Source {
+    case connection(AsyncConnection)
+    case call(SessionCall)
   }
 
   private struct Entry {
-    let connection: AsyncConnection
+    let source: Source
     var lastUse = ContinuousClock.now
   }
 
   /// Answers have a sign of life every 15 s. A tunnel that is silent for longer is given up.
   static let silenceMax = Duration.seconds(60)
-  private static let idBytes = UnguessableID.make().utf8.count
+  static let idBytes = UnguessableID.make().utf8.count
 
   private let runtime: Runtime
   /// Other users of this machine can reach it, too, and need a token as at the public address.
@@ -44,8 +55,7 @@ final class TunnelExit: Sendable {
   /// - Parameter runtime: outlives the listener's, because a shutdown ends reading.
   init(on runtime: Runtime) { self.runtime = runtime }
 
-  func listen(on web: Runtime, _ endpoint: HTTPEndpoint) async throws {
-    let server = HTTPServer { try await endpoint.respond(to: $0) }
+  func listen(on web: Runtime, _ server: HTTPServer) async throws {
     _ = try await web.listen(on: address, handler: server)
     Task { [weak self] in
       while self != nil {
@@ -55,9 +65,23 @@ final class TunnelExit: Sendable {
     }
   }
 
+  var isEmpty: Bool { tunnels.withLock { $0.isEmpty } }
+
+  /// The response, if it comes soon and alone; or else the first part of a stream of events.
+  func reply(to call: SessionCall, id: [UInt8]) async -> [UInt8] {
+    tunnels.withLock { $0[id] = Entry(source: .call(call)) }
+    guard let response = await call.quickResponse() else { return await read(id) }
+    guard response.bytes.count <= SessionCall.partBytesMax else {
+      call.putBack(response)
+      return [Reply.longResponse.rawValue]
+    }
+    await close(id)
+    return [Reply.response.rawValue] + response.bytes
+  }
+
   /// Waits until the last answers have been fetched.
   func drain(until end: ContinuousClock.Instant) async {
-    while !tunnels.withLock({ $0.isEmpty }), ContinuousClock.now < end {
+    while !isEmpty, ContinuousClock.now < end {
       try? await Task.sleep(for: .milliseconds(10))
     }
   }
@@ -69,7 +93,7 @@ final class TunnelExit: Sendable {
       do {
         let connection = try await runtime.connect(to: address)
         try await connection.write(Array(call.dropFirst(1 + Self.idBytes)))
-        tunnels.withLock { $0[id] = Entry(connection: connection) }
+        tunnels.withLock { $0[id] = Entry(source: .connection(connection)) }
       } catch { return [Reply.declined.rawValue] }
       return await read(id)
     case .read: return await read(id)
@@ -80,21 +104,29 @@ final class TunnelExit: Sendable {
   }
 
   private func read(_ id: [UInt8]) async -> [UInt8] {
-    let connection = tunnels.withLock { tunnels in
+    let source = tunnels.withLock { tunnels in
       tunnels[id]?.lastUse = .now
-      return tunnels[id]?.connection
+      return tunnels[id]?.source
     }
-    guard let connection else { return [Reply.broken.rawValue] }
+    guard let source else { return [Reply.broken.rawValue] }
     var last = Reply.end
-    do {
-      for try await part in connection.messages { return [Reply.part.rawValue] + part }
-    } catch { last = .broken }
+    switch source {
+    case .call(let call): if let part = await call.next() { return [Reply.part.rawValue] + part }
+    case .connection(let connection):
+      do {
+        for try await part in connection.messages { return [Reply.part.rawValue] + part }
+      } catch { last = .broken }
+    }
     await close(id)
     return [last.rawValue]
   }
 
   private func close(_ id: [UInt8]) async {
-    await tunnels.withLock { $0.removeValue(forKey: id) }?.connection.reset()
+    switch tunnels.withLock({ $0.removeValue(forKey: id) })?.source {
+    case .connection(let connection): await connection.reset()
+    case .call(let call): call.stop()
+    case nil: break
+    }
   }
 
   /// Those of a gateway that has died.

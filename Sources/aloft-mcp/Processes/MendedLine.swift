@@ -7,10 +7,10 @@ enum MendedLine {
   /// Reads a message, with null in place of numbers that are infinite or none, and bytes that are
   /// no UTF-8 as Windows-1252. What stands before it on the line is left out.
   static func read(_ line: [UInt8]) throws(JSONFault) -> JSONText {
-    do { return try JSONScanner.checkMessage(line) } catch {
+    do { return try check(line) } catch {
       let message = message(in: line)
-      if let whole = try? JSONScanner.checkMessage(message) { return whole }
-      guard let mended = try? JSONScanner.checkMessage(finite(encoded(message))) else {
+      if let whole = try? check(message) { return whole }
+      guard let mended = try? check(finite(encoded(message))) else {
         throw error
       }
       return mended
@@ -23,16 +23,24 @@ enum MendedLine {
     return start == 0 ? line : Array(line[start...])
   }
 
-  /// The number of the request that a broken line seems to answer.
-  static func request(in line: [UInt8]) -> Int? {
-    let name = Array(#""id""#.utf8)
-    let line = message(in: line)
-    guard line.first == UInt8(ascii: "{"), let place = line.firstRange(of: name) else { return nil }
-    let rest = line[place.upperBound...].drop { $0 == UInt8(ascii: " ") }
-    guard rest.first == UInt8(ascii: ":") else { return nil }
-    let digits = rest.dropFirst().drop { $0 == UInt8(ascii: " ") }
-      .prefix { 0x30...0x39 ~= $0 }
+  /// The number of the request that a line which can't be read seems to answer. Its id stands
+  /// before the result, or after it; one within the result is somebody's data.
+  static func request(head: [UInt8], tail: [UInt8]) -> Int? {
+    let (open, close) = (UInt8(ascii: "{"), UInt8(ascii: "}"))
+    let head = message(in: head).prefix(200).filter { $0 > 0x20 }
+    guard head.first == open else { return nil }
+    let before = head.dropFirst().prefix { $0 != open }
+    let after = tail.suffix(200).filter { $0 > 0x20 }.split(separator: close).last ?? []
+    let outer = Array(before + (tail.last { $0 > 0x20 } == close ? after : []))
+    func find(_ name: String) -> Range<Int>? { outer.firstRange(of: "\"\(name)\":".utf8) }
+    guard find("result") ?? find("error") != nil, let id = find("id") else { return nil }
+    let digits = outer[id.upperBound...].drop { $0 == 0x22 }.prefix { 0x30...0x39 ~= $0 }
     return Int(String(decoding: digits, as: UTF8.self))
+  }
+
+  /// Results are passed on unread, so they may be deeper than arguments.
+  private static func check(_ line: [UInt8]) throws(JSONFault) -> JSONText {
+    try JSONScanner.checkMessage(line, depthMax: 10_000)
   }
 
   private static func finite(_ line: [UInt8]) -> [UInt8] {

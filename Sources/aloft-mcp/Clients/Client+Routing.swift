@@ -1,0 +1,100 @@
+import AloftMCP
+
+/// The way of a call to one server: the policy, the records, and the choice of a process.
+extension Client {
+  func maySee(_ server: Upstream) -> Bool {
+    gateway.team.rules(of: principal)?.allows(server: server.name) ?? true
+  }
+
+  func server(_ name: String) throws(ProtocolError) -> Upstream {
+    guard let server = gateway.servers[name], maySee(server) else {
+      throw .invalidParams("there is no server '\(name)' for this client")
+    }
+    return server
+  }
+
+  /// At the merged endpoint a server without `initialize` is reached by translation.
+  func ownsProcess(of server: Upstream) -> Bool {
+    isSession && !gateway.options.isShared && (target != nil || server.profile?.isLegacy == true)
+  }
+
+  /// Whether a `server/discover` for a legacy server is refused, so that its client falls back to a
+  /// session, where it can be asked questions. A request that describes no client is a script's.
+  func shouldFallBack(_ call: Call) -> Bool {
+    guard !gateway.options.isShared, !gateway.options.translates else { return false }
+    let meta: JSONText? = call.request?.meta
+    return meta?[Meta.clientInfo] != nil || meta?[Meta.capabilities]?.members.isEmpty == false
+  }
+
+  func send(_ call: Call, to server: Upstream) {
+    let tool: String? = call.method == "tools/call" ? call.params?["name"]?.asString : nil
+    call.principal = principal
+    call.retry = server.catalog.retry(call.method, tool: tool)
+    let refusal: Team.Refusal? = gateway.team.admit(call, tool, server.name, now: gateway.now)
+    record(call, tool, server, refusal)
+    if let refusal { return call.finish(refusal.outcome) }
+    guard let profile = server.profile else {
+      return call.finish(.lost(server.problem ?? "the server is still starting: try again"))
+    }
+    if call.method.hasSuffix("/list") {
+      call.mapResult { [self] result in
+        server.catalog.learn(result)
+        return gateway.team.filter(result, of: server.name, for: principal)
+      }
+    }
+    if ownsProcess(of: server) { return sendToOwnProcess(call, server) }
+    do throws(ProtocolError) {
+      if try answersItself(call, profile) { return }
+    } catch { return call.finish(.init(error)) }
+    guard let pool = server.pool(of: principal) else {
+      return call.finish(.lost("more principals than --sessions have calls: try again later"))
+    }
+    if isSession { pool.watchLists() }
+    pool.send(call)
+  }
+
+  private func record(_ call: Call, _ tool: String?, _ server: Upstream, _ refusal: Team.Refusal?) {
+    switch call.method {
+    case "initialize", "ping", "server/discover", "subscriptions/listen": return
+    default: break
+    }
+    let began: Duration = gateway.now
+    if refusal == nil { gateway.metrics.calls += 1 }
+    call.mapOutcome { [gateway, principal, method = call.method, request = call.request] outcome in
+      let record = CallRecord(
+        principal: principal, server: server.name, method: method, tool: tool,
+        status: refusal?.status ?? CallRecord.Status(outcome), duration: gateway.now - began)
+      gateway.metrics.count(record, isListed: tool.flatMap { server.catalog.tools[$0] } != nil)
+      gateway.options.callLog.write(record, request)
+      return outcome
+    }
+  }
+
+  /// Answers what a shared process can't be asked. Returns false for all else.
+  private func answersItself(_ call: Call, _ profile: Probe.Profile) throws(ProtocolError) -> Bool {
+    if call.isModern, profile.isModern { return false }
+    if call.method == "server/discover", shouldFallBack(call) { throw .noMethod(call.method) }
+    if let revision = call.request?.revision, !Revision.modern.contains(revision) {
+      throw .unsupported(revision)
+    }
+    var greeting: JSON { profile.greeting.editing("capabilities", Translation.shared) }
+    switch (call.method, call.isModern) {
+    case ("ping", false): call.finish(.result([:]))
+    case ("initialize", false):
+      call.finish(.result(Translation.initialized(greeting, for: call.params)))
+    case ("server/discover", true): call.finish(.result(Translation.discovered(greeting)))
+    case ("server/discover", false): throw .invalidParams("'_meta' must have \(Meta.version)")
+    case ("subscriptions/listen", true):
+      guard let wanted = call.request?.params?["notifications"], wanted.kind == .object else {
+        throw .invalidParams("'notifications' must be an object")
+      }
+      let names: [String] = Translation.lists.map { "\($0)ListChanged" }
+      call.acknowledge(.object(names.filter { wanted[$0]?.boolean == true }.map { ($0, true) }))
+    case ("initialize", _), ("ping", _), ("subscriptions/listen", _), ("logging/setLevel", _),
+      ("resources/subscribe", _), ("resources/unsubscribe", _):
+      throw .noMethod(call.method)
+    default: return false
+    }
+    return true
+  }
+}

@@ -1,0 +1,71 @@
+import AloftMCP
+
+/// The processes that a session has to itself, and their questions to its client.
+extension Client {
+  func sendToOwnProcess(_ call: Call, _ server: Upstream) {
+    if let link = links.last(where: { $0.server === server && $0.takesCalls }) {
+      return link.send(call)
+    }
+    guard let handshake, !isClosed else {
+      return call.finish(.init(.invalidRequest("a session begins with 'initialize'")))
+    }
+    let link = ServerLink(server, of: principal, handshake: handshake)
+    link.onMessage = { [self] in received($1, from: $0) }
+    link.onListChange = { [self] in listChanged($0) }
+    link.onLoss = { [self] link in
+      let void: [Int] = questions.filter { $0.value.link === link }.keys.sorted()
+      for number in void { withdraw(number, reason: "the server has been started again") }
+    }
+    link.settings = { [self] in
+      settings.values.filter { setting in
+        guard target == nil, let uri = setting.params?["uri"]?.string else { return true }
+        return server.catalog.has(resource: uri)
+      }
+    }
+    links = links.filter { $0.core.phase != .closed } + [link]
+    guard call.method == "initialize" else { return link.send(call) }
+    link.onGreeting = call.finish
+    link.begin()
+  }
+
+  func answerQuestion(_ response: JSONText) {
+    guard let number = response["id"]?.integer, let question = settle(number) else { return }
+    question.link.write(
+      .members(
+        ("jsonrpc", "2.0"), ("id", .text(question.id)),
+        ("result", response["result"].map(JSON.text)), ("error", response["error"].map(JSON.text))))
+  }
+
+  private func received(_ message: JSONText, from link: ServerLink) {
+    let method: String = message["method"]?.string ?? ""
+    if let id = message["id"], id.kind != .null {
+      lastQuestion += 1
+      questions[lastQuestion] = (link, id)
+      link.questionsChanged(areOpen: true)
+      emit(JSON.text(message).with("id", .integer(lastQuestion)), for: latestCall(of: link))
+    } else if method == "notifications/cancelled" {
+      let id: String? = message["params"]?["requestId"]?.text
+      let found = questions.first { $0.value.link === link && $0.value.id.text == id }
+      if let found { withdraw(found.key, reason: message["params"]?["reason"]?.string) }
+    } else {
+      emit(.text(message), for: Self.isSignal(method) ? nil : latestCall(of: link))
+    }
+  }
+
+  /// What a server says belongs to its latest call, as far as anybody can know.
+  private func latestCall(of link: ServerLink) -> String? {
+    link.calls.max { $0.key < $1.key }?.value.request?.id?.text
+  }
+
+  private func settle(_ number: Int) -> (link: ServerLink, id: JSONText)? {
+    guard let question = questions.removeValue(forKey: number) else { return nil }
+    question.link.questionsChanged(areOpen: questions.values.contains { $0.link === question.link })
+    return question
+  }
+
+  private func withdraw(_ number: Int, reason: String?) {
+    guard let question = settle(number) else { return }
+    let params: JSON = .members(("requestId", .integer(number)), ("reason", reason?.json))
+    emit(.notification("notifications/cancelled", params), for: latestCall(of: question.link))
+  }
+}

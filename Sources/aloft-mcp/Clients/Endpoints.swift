@@ -1,0 +1,62 @@
+import AloftHTTP
+import AloftMCP
+
+/// The MCP endpoints of a gateway, by their server's name. The merged one has none.
+final class Endpoints: LoopBound, @unchecked Sendable {
+  let http: ToolServer.HTTPOptions
+  private let gateway: Gateway
+  private let keeper: (any SessionKeeper)?
+  private let cluster: GatewayCluster?
+  private var made: [String?: HTTPEndpoint] = [:]
+
+  /// With a cluster, they relay what belongs to another gateway.
+  init(
+    _ gateway: Gateway, _ http: ToolServer.HTTPOptions, keeper: (any SessionKeeper)?,
+    cluster: GatewayCluster?
+  ) {
+    self.gateway = gateway
+    self.http = http
+    self.keeper = keeper
+    self.cluster = cluster
+  }
+
+  /// The server at `--path` itself.
+  var mainTarget: String? { gateway.options.isMerged ? nil : ServerDefinition.soleName }
+
+  var serverOptions: HTTPServer.Options {
+    var options = HTTPServer.Options()
+    options.bodyBytesMax = max(options.bodyBytesMax, http.messageBytesMax)
+    return options
+  }
+
+  subscript(target: String?) -> HTTPEndpoint {
+    if let known = made[target] { return known }
+    let endpoint: HTTPEndpoint = make(target)
+    if target.map({ gateway.servers[$0] != nil }) ?? true { made[target] = endpoint }
+    return endpoint
+  }
+
+  private func make(_ target: String?) -> HTTPEndpoint {
+    var relay: HTTPEndpoint.Relay?
+    if let cluster { relay = { try await cluster.relay($0, $1, $2, at: target) } }
+    let intercept: HTTPEndpoint.Intercept = { [cluster] endpoint, request, body, principal in
+      HTTPEndpoint.isBatch(body)
+        ? try await endpoint.respond(toBatch: body, of: request, principal)
+        : try await cluster?.follow(request, body, at: target)
+    }
+    // A stdio server sees no headers, and a proxy may have decided by them.
+    let check: HTTPEndpoint.CheckFields = { [gateway] request, fields throws(ProtocolError) in
+      guard request.isModern,
+        case (let server?, let tool?) = gateway.destination(of: request, at: target)
+      else { return }
+      for one in server.catalog.tools[tool]?.mirrored ?? [] where fields[one.field] != nil {
+        try one.check(request.arguments, fields)
+      }
+    }
+    return HTTPEndpoint(
+      http, gateway.sessions, keeper: keeper, relay: relay, intercept: intercept, checkFields: check
+    ) { [gateway] isSession, principal, output in
+      Client(gateway, at: target, principal: principal, isSession: isSession, output: output)
+    }
+  }
+}

@@ -1,0 +1,68 @@
+import Aloft
+import Glibc
+
+/// How a server's processes are started.
+struct ServerDefinition: Equatable, Sendable {
+  /// In paths, tool names, metrics and policies.
+  let name: String
+  /// The program and its arguments.
+  let words: [String]
+  /// What it adds to the gateway's environment.
+  var environment: [String: String] = [:]
+  var directory: String?
+
+  /// That of the server of `--command`.
+  static let soleName: String = "default"
+
+  /// The gateway's own environment.
+  static let inherited: [String: String] = {
+    var all: [String: String] = [:]
+    var next = unsafe environ
+    while let variable = unsafe next.pointee {
+      let entry: String.UTF8View = unsafe String(cString: variable).utf8
+      let name = entry.prefix { $0 != UInt8(ascii: "=") }
+      all[String(decoding: name, as: UTF8.self)] = String(
+        decoding: entry.dropFirst(name.count + 1), as: UTF8.self)
+      unsafe next += 1
+    }
+    return all
+  }()
+
+  /// An entry's name in the characters that tool names may have, and without the separator.
+  static func name(for entry: String) -> String {
+    entry.split { !($0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-")) }.joined(
+      separator: "_")
+  }
+
+  /// Checks the directory, and looks the program up as a shell would.
+  func program(adding more: [String: String]) throws(Complaint) -> ProcessProgram {
+    var all: [String: String] = Self.inherited
+    // The node's options have the cluster's key, and the password of its store.
+    for name in all.keys where name.hasPrefix("ALOFT_NODE_") || name == Orphans.variable {
+      all[name] = nil
+    }
+    all.merge(environment.merging(more) { $1 }) { $1 }
+    if let directory, unsafe access(directory + "/.", X_OK) != 0 {
+      throw Complaint("its directory '\(directory)' can't be used: \(Complaint.reason(errno))")
+    }
+    let command: String = words[0]
+    let folders = (all["PATH"] ?? "/usr/local/bin:/usr/bin:/bin").split(separator: ":")
+    let candidates: [String] =
+      command.contains("/") ? [command] : folders.map { "\($0)/\(command)" }
+    guard let path = candidates.first(where: isExecutable) else {
+      let hint: String = command.contains(" ") ? "; arguments belong in \"args\"" : ""
+      throw Complaint("its command '\(command)' was not found, or is not executable\(hint)")
+    }
+    var program = ProcessProgram(path, arguments: Array(words.dropFirst()))
+    program.environment = all.map { "\($0.key)=\($0.value)" }
+    program.directory = directory
+    return program
+  }
+
+  private func isExecutable(_ path: String) -> Bool {
+    let whole: String = path.hasPrefix("/") ? path : "\(directory ?? ".")/\(path)"
+    var status = stat()
+    return unsafe stat(whole, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
+      && access(whole, X_OK) == 0
+  }
+}

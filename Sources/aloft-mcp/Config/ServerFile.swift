@@ -1,0 +1,80 @@
+import AloftMCP
+
+/// The servers in a file of Claude Desktop, Claude Code, VS Code or Cursor.
+struct ServerFile: Sendable {
+  /// An entry that can't be served.
+  struct Refusal: Sendable {
+    let name: String
+    let reason: String
+  }
+
+  private(set) var servers: [ServerDefinition] = []
+  private(set) var refused: [Refusal] = []
+
+  /// A single server, given as a line for the shell.
+  init(command: String) {
+    servers = [
+      ServerDefinition(name: ServerDefinition.soleName, words: ["/bin/sh", "-c", command])
+    ]
+  }
+
+  init(_ file: JSONText, from path: String, _ variables: Variables) throws(Complaint) {
+    // VS Code's settings.json has it all within "mcp".
+    let top: JSONText = file["mcp"]?["servers"] == nil ? file : file["mcp"] ?? file
+    let lists: [JSONText] = [top["mcpServers"], top["servers"]].compactMap { $0 }
+    guard !lists.isEmpty, lists.allSatisfy({ $0.kind == .object }) else {
+      throw Complaint("\(path) must have an object \"mcpServers\" or \"servers\"")
+    }
+    var variables: Variables = variables
+    for input in top["inputs"]?.elements ?? [] {
+      if let id = input["id"]?.string { variables.inputs[id] = input["default"]?.string }
+    }
+    let entries: [(name: String, value: JSONText)] = lists.flatMap(\.members)
+    // Of two entries with one name the editors take the last.
+    let last = Dictionary(zip(entries.map(\.name), entries.indices)) { $1 }
+    for (index, (title, entry)) in entries.enumerated() where last[title] == index {
+      if entry["disabled"]?.boolean == true || entry["enabled"]?.boolean == false { continue }
+      do throws(Complaint) { servers.append(try definition(title, entry, variables)) } catch {
+        refused.append(Refusal(name: title, reason: error.description))
+      }
+    }
+  }
+
+  private func definition(
+    _ title: String, _ entry: JSONText, _ variables: Variables
+  ) throws(Complaint) -> ServerDefinition {
+    func member(_ name: String) -> JSONText? {
+      entry[name].flatMap { $0.kind == .null || $0.string == "" ? nil : $0 }
+    }
+    guard let command = member("command") else {
+      let isRemote: Bool = ["url", "serverUrl", "httpUrl"].contains { entry[$0] != nil }
+      throw Complaint(
+        isRemote
+          ? "it has a remote \"url\", and the gateway runs only stdio servers: connect to it directly"
+          : "it must be an object with a \"command\"")
+    }
+    let name: String = ServerDefinition.name(for: title)
+    guard !name.isEmpty else { throw Complaint("its name needs an ASCII letter or digit") }
+    guard !servers.contains(where: { $0.name == name }) else {
+      throw Complaint("an earlier entry is served as '\(name)' already: rename one")
+    }
+    guard member("args")?.kind ?? .array == .array else {
+      throw Complaint("\"args\" must be an array")
+    }
+    let program: String = try variables.text(command, "\"command\"")
+    var words: [String] = [program.hasPrefix("~/") ? variables.path(program) : program]
+    for word in member("args")?.elements ?? [] {
+      words.append(try variables.text(word, "each of \"args\""))
+    }
+    var server = ServerDefinition(name: name, words: words, directory: variables.workspace)
+    if let folder = member("cwd") {
+      server.directory = variables.path(try variables.text(folder, "\"cwd\""))
+    }
+    if let file = member("envFile") {
+      let path: String = variables.path(try variables.text(file, "\"envFile\""))
+      server.environment = try EnvironmentFile.read(CommentedJSON.text(at: path), from: path)
+    }
+    server.environment.merge(try variables.table(entry["env"])) { $1 }
+    return server
+  }
+}

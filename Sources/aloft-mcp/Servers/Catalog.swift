@@ -1,0 +1,56 @@
+import AloftMCP
+
+/// What a server's lists have said about its tools and resources.
+struct Catalog {
+  struct Tool {
+    let isRepeatable: Bool
+    let mirrored: [MirroredArgument]
+  }
+
+  /// Of each kind. Others work all the same.
+  private static let entriesMax: Int = 10_000
+
+  private(set) var tools: [String: Tool] = [:]
+  private var uris: Set<String> = []
+  /// How the URIs of its templates begin.
+  private var prefixes: Set<String> = []
+
+  /// Takes the result of any list.
+  mutating func learn(_ result: JSON) {
+    for tool in result["tools"]?.asElements ?? [] {
+      guard let name = tool["name"]?.asString, tools.count < Self.entriesMax || tools[name] != nil
+      else { continue }
+      let hints: JSON? = tool["annotations"]
+      // Checked again, because it is read by recursion.
+      let schema: JSONText? = tool["inputSchema"].flatMap { try? JSONScanner.check($0.bytes) }
+      tools[name] = Tool(
+        isRepeatable: ["readOnlyHint", "idempotentHint"].contains { hints?[$0]?.isTrue == true },
+        mirrored: schema.map { MirroredArgument.all(in: $0) } ?? [])
+    }
+    for resource in result["resources"]?.asElements ?? [] where uris.count < Self.entriesMax {
+      if let uri = resource["uri"]?.asString { uris.insert(uri) }
+    }
+    for entry in result["resourceTemplates"]?.asElements ?? [] {
+      guard let template = entry["uriTemplate"]?.asString, prefixes.count < Self.entriesMax else {
+        continue
+      }
+      prefixes.insert(String(template.prefix { $0 != "{" }))
+    }
+  }
+
+  func has(resource uri: String) -> Bool {
+    uris.contains(uri) || prefixes.contains(where: uri.hasPrefix)
+  }
+
+  /// Whether a request does no harm when the server gets it twice.
+  func retry(_ method: String, tool: String?) -> LinkCore.Retry {
+    switch method {
+    case "tools/call": tool.flatMap { tools[$0] }?.isRepeatable == true ? .once : .never
+    case "subscriptions/listen": .always
+    case "ping", "server/discover", "resources/read", "prompts/get", "completion/complete",
+      "logging/setLevel", "resources/subscribe", "resources/unsubscribe", "tasks/get":
+      .once
+    default: method.hasSuffix("/list") ? .once : .never
+    }
+  }
+}

@@ -1,0 +1,281 @@
+import AloftMCP
+
+/// A connection to a server that outlives its processes. It carries out what ``LinkCore`` decides.
+final class ServerLink: LoopBound, @unchecked Sendable {
+  /// Tasks whose progress is passed on. Beyond it the oldest one's is dropped.
+  private static let tasksMax: Int = 1_000
+
+  let server: Upstream
+  let principal: String?
+  /// What the principal's policy adds to the process's environment.
+  let environment: [String: String]
+  /// The parameters of `initialize`; nil for a modern process.
+  private let handshake: JSON?
+  /// Gets the outcome of the first handshake. If that is a failure, the link closes.
+  var onGreeting: ((Call.Outcome) -> Void)?
+  /// Gets the server's requests, and notifications that name no call.
+  var onMessage: ((ServerLink, JSONText) -> Void)?
+  /// A process is gone, and its requests need no response.
+  var onLoss: ((ServerLink) -> Void)?
+  /// A new process is ready, and this list of it may differ from its predecessor's.
+  var onListChange: ((String) -> Void)?
+  /// Requests that each process gets after its handshake.
+  var settings: (() -> [Request])?
+  /// Its process serves no client.
+  var isProbe: Bool = false
+
+  private(set) var core: LinkCore
+  /// The current process, or the last one of a closed link.
+  private(set) var process: ServerProcess?
+  /// By their ids at the server, which are their progress tokens, too.
+  private(set) var calls: [Int: Call] = [:]
+  private(set) var lastUse: Duration
+  private var tasks: [Int: Call] = [:]
+  private var acknowledged: Set<Int> = []
+  private var lastNumber: Int = 0
+  private var handshakeNumber: Int = 0
+  private var wasReady: Bool = false
+  private var isActing: Bool = false
+
+  init(_ server: Upstream, of principal: String?, handshake: JSON?, limits: LinkCore.Limits? = nil)
+  {
+    self.server = server
+    self.principal = principal
+    self.handshake = handshake
+    environment = server.environment(of: principal)
+    core = LinkCore(limits ?? server.gateway.options.limits)
+    lastUse = server.gateway.now
+    server.gateway.links[ObjectIdentifier(self)] = self
+  }
+
+  var isModern: Bool { handshake == nil }
+  var takesCalls: Bool { core.phase != .closed && !core.isRetiring }
+  private var now: Duration { server.gateway.now }
+
+  func begin() { update { $0.demand(now: now) } }
+  func tick(now: Duration) { update { $0.tick(now: now) } }
+  func retire() { update { $0.retire() } }
+  func close(_ reason: String = "its session has ended") { update { $0.close(reason) } }
+  func questionsChanged(areOpen: Bool) {
+    update { $0.questionsChanged(areOpen: areOpen, now: now) }
+  }
+
+  /// Sends a request, now or when there is a process.
+  func send(_ call: Call) {
+    if process?.isStuck == true { return call.finish(.lost("the server doesn't read its input")) }
+    let number: Int = nextNumber()
+    calls[number] = call
+    call.onCancel = { [self] in
+      update { $0.cancel(number, now: now) }
+      _ = remove(number)
+    }
+    update { $0.call(number, call.retry, now: now) }
+  }
+
+  /// Sends a notification or a response. It is dropped if there is no process.
+  func write(_ message: JSON) { if process?.isStuck == false { process?.write(message) } }
+
+  private func nextNumber() -> Int {
+    lastNumber += 1
+    return lastNumber
+  }
+
+  private func remove(_ number: Int) -> Call? {
+    lastUse = now
+    acknowledged.remove(number)
+    return calls.removeValue(forKey: number)
+  }
+
+  private func request(_ number: Int, _ method: String, _ params: JSON?) {
+    process?.write(Request.json(id: .integer(number), method, params))
+  }
+}
+
+// MARK: Actions
+
+extension ServerLink {
+  private func update(_ event: (inout LinkCore) -> Void) {
+    event(&core)
+    guard !isActing else { return }
+    isActing = true
+    while let action = core.nextAction() { perform(action) }
+    isActing = false
+  }
+
+  private func perform(_ action: LinkCore.Action) {
+    switch action {
+    case .start: start()
+    case .send(let number, let isRetry):
+      guard let call = calls[number] else { return }
+      if isRetry, !call.isSubscription { server.gateway.metrics.repeated += 1 }
+      let hasToken: Bool = call.request?.progressToken != nil
+      let params = hasToken ? call.params?.withMeta("progressToken", .integer(number)) : call.params
+      request(number, call.method, params)
+    case .cancel(let number):
+      let reason: JSON? = calls[number]?.cancelReason?.json
+      let params: JSON = .members(("requestId", .integer(number)), ("reason", reason))
+      write(.notification("notifications/cancelled", params))
+    case .fail(let number, let reason):
+      guard let call = remove(number) else { return }
+      let isOrderly: Bool = call.isSubscription && core.phase == .closed
+      if isOrderly, core.isRetiring { for list in Translation.lists { call.listChanged(list) } }
+      call.finish(isOrderly ? .result(call.tagged(["resultType": "complete"])) : .lost(reason))
+    case .ping: if isModern { discover(nextNumber()) } else { request(nextNumber(), "ping", nil) }
+    case .discard(let reason):
+      process.take()?.finish(grace: .zero)
+      tasks = [:]
+      if !isProbe { server.processFailed(reason) }
+      onLoss?(self)
+    case .giveUp(let reason):
+      if !isProbe { server.checkHealth() }
+      if onGreeting != nil { refuse(.lost(reason)) }
+    case .close:
+      process?.finish(grace: isProbe ? .milliseconds(500) : Launcher.patience)
+      server.gateway.links[ObjectIdentifier(self)] = nil
+      onGreeting.take()?(.lost("the server has been stopped"))
+      onLoss.take()?(self)
+      (onMessage, onListChange, settings, tasks) = (nil, nil, nil, [:])
+    }
+  }
+
+  private func start() {
+    guard core.phase == .starting else { return }
+    do throws(Complaint) { process = try server.takeProcess(adding: environment) } catch {
+      return update { $0.failed(error.description, isFinal: true, now: now) }
+    }
+    process?.onEnd = { [self] reason in update { $0.failed(reason, now: now) } }
+    process?.read { [self] in received($0) }
+    handshakeNumber = nextNumber()
+    if isModern { return discover(handshakeNumber) }
+    request(handshakeNumber, "initialize", handshake)
+  }
+
+  private func discover(_ number: Int) {
+    request(number, "server/discover", Translation.modern(params: nil))
+  }
+
+  private func refuse(_ outcome: Call.Outcome) {
+    let onGreeting = onGreeting.take()
+    close()
+    onGreeting?(outcome)
+  }
+
+  private func greeted(_ outcome: Call.Outcome) {
+    guard let result = outcome.result else {
+      if onGreeting != nil { return refuse(outcome) }
+      let detail: String = if case .error(let error) = outcome { ": \(error.text)" } else { "" }
+      // The program may have been replaced by one of another revision.
+      server.checkHealth()
+      return update { $0.failed("it has refused its handshake\(detail)", now: now) }
+    }
+    if !isModern { write(.notification("notifications/initialized")) }
+    for setting in settings?() ?? [] {
+      request(nextNumber(), setting.method, setting.params.map(JSON.text))
+    }
+    update { $0.greeted(now: now) }
+    if !isProbe { server.processIsReady() }
+    for list in Translation.lists where wasReady && result["capabilities"]?[list] != nil {
+      onListChange?(list)
+      for number in acknowledged { calls[number]?.listChanged(list) }
+    }
+    wasReady = true
+    onGreeting.take()?(outcome)
+  }
+}
+
+// MARK: From the server
+
+extension ServerLink {
+  private func received(_ line: LineSplitter.Line) {
+    switch line {
+    case .overlong(let head, let tail):
+      let limit: Int = server.gateway.launcher.lineBytesMax
+      let size: String = limit % (1 << 20) == 0 ? "\(limit >> 20) MiB" : "\(limit) bytes"
+      let reason = "the server's message has more than \(size), the limit of --response-max"
+      server.report(reason)
+      if let number = MendedLine.request(head: head, tail: tail) { end(number, .lost(reason)) }
+    case .whole(let bytes):
+      do throws(JSONFault) {
+        if try received(MendedLine.read(bytes)) { return }
+      } catch {
+        // No other response will come.
+        if let number = MendedLine.request(head: bytes, tail: bytes) {
+          end(number, .lost("the server's answer can't be read: \(error)"))
+        }
+      }
+      let text = String(decoding: bytes.prefix(200), as: UTF8.self)
+      say("\(server.label) has written a line that is no message: \(text)")
+    }
+  }
+
+  /// Returns false for JSON that is no message.
+  private func received(_ message: JSONText) -> Bool {
+    let id: JSONText? = message["id"]
+    let isMarked: Bool = message["jsonrpc"] != nil
+    if let method = message["method"]?.string {
+      guard isMarked || method.contains("/") else { return false }
+      if method == "ping", let id {
+        write(["jsonrpc": "2.0", "id": .text(id), "result": [:]])
+      } else if id != nil || !deliver(method, message) {
+        onMessage?(self, message)
+      }
+      return true
+    }
+    // Some servers respond with the number as a string, or leave `jsonrpc` out.
+    guard let number = Self.number(id),
+      isMarked
+        || message.members.count == 2 && (message["result"] ?? message["error"])?.kind == .object
+    else { return false }
+    end(number, Call.Outcome(response: message) ?? .lost("the server's response has no result"))
+    return true
+  }
+
+  private static func number(_ id: JSONText?) -> Int? {
+    id?.integer ?? id?.string.flatMap { Int($0) }
+  }
+
+  private func end(_ number: Int, _ outcome: Call.Outcome) {
+    if number == handshakeNumber, core.phase == .starting { return greeted(outcome) }
+    var isAwaited: Bool = false
+    update { isAwaited = $0.responded(to: number, now: now) }
+    guard isAwaited, let call = remove(number) else { return }
+    if !isModern, call.request?.progressToken != nil, outcome.result?["task"] != nil {
+      if tasks.count >= Self.tasksMax, let oldest = tasks.keys.min() { tasks[oldest] = nil }
+      tasks[number] = call
+    }
+    if call.isSubscription, let result = outcome.result {
+      return call.finish(.result(call.tagged(result)))
+    }
+    call.finish(outcome)
+  }
+
+  /// Passes a notification to the call that it names. Returns false if it names none.
+  private func deliver(_ method: String, _ message: JSONText) -> Bool {
+    let params: JSONText? = message["params"]
+    if method == "notifications/progress" {
+      if let number = Self.number(params?["progressToken"]) { progressed(number, .text(message)) }
+    } else if let number = Self.number(params?["_meta"]?[Meta.subscription]) {
+      guard let call = calls[number] else { return true }
+      // After a restart the client has its acknowledgement already.
+      if method == Call.acknowledgement, !acknowledged.insert(number).inserted { return true }
+      call.emit(JSON.text(message).editing("params", call.tagged))
+    } else if isModern, method == "notifications/cancelled" {
+      guard let number = Self.number(params?["requestId"]), calls[number]?.isSubscription == true
+      else { return true }
+      end(number, .result(["resultType": "complete"]))
+    } else {
+      return false
+    }
+    return true
+  }
+
+  private func progressed(_ number: Int, _ message: JSON) {
+    guard let call = calls[number] ?? tasks[number], let token = call.request?.progressToken else {
+      return
+    }
+    let waiting: [Int] =
+      call.isFinished ? calls.filter { $0.value.method == "tasks/result" }.map(\.key) : [number]
+    for number in waiting { update { $0.progressed(number, now: now) } }
+    call.emit(message.editing("params") { $0.with("progressToken", .text(token)) })
+  }
+}

@@ -1,0 +1,106 @@
+import AloftMCP
+
+/// What each principal may do, as the file of `--policy` says.
+struct Policy: Equatable, Sendable {
+  struct Rules: Equatable, Sendable {
+    /// Patterns of names, in which `*` stands for any text.
+    var servers: [String] = ["*"]
+    var allow: [String] = ["*"]
+    var deny: [String] = []
+    /// Variables by a server's name, or `*` for all servers.
+    var environments: [String: [String: String]] = [:]
+    var rate: RateLimit?
+    /// It may see the details of the status page.
+    var isAdmin: Bool = false
+
+    func allows(server: String) -> Bool { servers.contains { Policy.matches($0, server) } }
+
+    /// A pattern is `TOOL` for the tools of any server, or `SERVER__TOOL`.
+    func allows(tool: String, of server: String) -> Bool {
+      func fits(_ pattern: String) -> Bool {
+        let parts = MergedCall.split(pattern) ?? ("*", pattern)
+        return Policy.matches(parts.server, server) && Policy.matches(parts.name, tool)
+      }
+      // A tool's own name may have the separator in it.
+      return allow.contains(where: fits) && !deny.contains { fits($0) || Policy.matches($0, tool) }
+    }
+
+    func environment(for server: String) -> [String: String] {
+      (environments["*"] ?? [:]).merging(environments[server] ?? [:]) { $1 }
+    }
+  }
+
+  private var principals: [String: Rules] = [:]
+
+  /// Its own entry, or else that of `*`. Without either it may do nothing.
+  func rules(of principal: String) -> Rules {
+    principals[principal] ?? principals["*"] ?? Rules(servers: [], allow: [])
+  }
+
+  /// Refuses what it doesn't know, because a misspelt rule would allow too much.
+  init(_ file: JSONText, from path: String) throws(Complaint) {
+    guard let all = file["principals"], all.kind == .object, file.members.count == 1 else {
+      throw Complaint("\(path) must have an object \"principals\", and nothing else")
+    }
+    for (name, entry) in all.members {
+      do throws(Complaint) {
+        guard principals[name] == nil else { throw Complaint("it is there twice") }
+        principals[name] = try Self.rules(entry)
+      } catch { throw Complaint("\(path), principal '\(name)': \(error)") }
+    }
+  }
+
+  private static func rules(_ entry: JSONText) throws(Complaint) -> Rules {
+    guard entry.kind == .object, Set(entry.members.map(\.name)).count == entry.members.count else {
+      throw Complaint("it must be an object that has each rule once")
+    }
+    var rules = Rules()
+    for (name, value) in entry.members {
+      switch name {
+      case "servers": rules.servers = try patterns(value, name)
+      case "allow": rules.allow = try patterns(value, name)
+      case "deny": rules.deny = try patterns(value, name)
+      case "env":
+        guard value.kind == .object, value.members.allSatisfy({ $0.value.kind == .object }) else {
+          throw Complaint(#""env" must have an object for each server: {"git": {"NAME": "x"}}"#)
+        }
+        for (server, all) in value.members {
+          rules.environments[server] = try Variables.literal.table(all)
+        }
+      case "rate":
+        guard let rate = value.string.flatMap(RateLimit.init) else {
+          throw Complaint(#""rate" must be calls per time, such as "60/min", not \#(value.text)"#)
+        }
+        rules.rate = rate
+      case "admin":
+        guard let flag = value.boolean else { throw Complaint("\"admin\" must be true or false") }
+        rules.isAdmin = flag
+      default:
+        throw Complaint("\"\(name)\" is no rule: there are servers, allow, deny, env, rate, admin")
+      }
+    }
+    return rules
+  }
+
+  private static func patterns(_ value: JSONText, _ name: String) throws(Complaint) -> [String] {
+    guard value.kind == .array, value.elements.allSatisfy({ $0.kind == .string }) else {
+      throw Complaint("\"\(name)\" must be an array of strings")
+    }
+    return value.elements.compactMap(\.string)
+  }
+
+  static func matches(_ pattern: String, _ name: String) -> Bool {
+    let parts = Array(pattern.utf8).split(separator: 0x2A, omittingEmptySubsequences: false)
+    var rest: ArraySlice<UInt8> = Array(name.utf8)[...]
+    guard parts.count > 1, let first = parts.first, let last = parts.last else {
+      return rest.elementsEqual(pattern.utf8)
+    }
+    guard rest.starts(with: first) else { return false }
+    rest.removeFirst(first.count)
+    for part in parts.dropFirst().dropLast() where !part.isEmpty {
+      guard let place = rest.firstRange(of: part) else { return false }
+      rest = rest[place.upperBound...]
+    }
+    return rest.suffix(last.count) == last
+  }
+}
