@@ -71,7 +71,9 @@ extension Client {
   }
 
   /// Answers what a shared process can't be asked. Returns false for all else.
-  private func answersItself(_ call: Call, _ profile: Probe.Profile) throws(ProtocolError) -> Bool {
+  private func answersItself(_ call: Call, _ profile: ServerProbe.Profile) throws(ProtocolError)
+    -> Bool
+  {
     if call.isModern, profile.isModern { return false }
     if call.method == "server/discover", shouldFallBack(call) { throw .noMethod(call.method) }
     if let revision = call.request?.revision, !Revision.modern.contains(revision) {

@@ -50,7 +50,7 @@ struct ServerFile: Sendable {
       let isRemote: Bool = ["url", "serverUrl", "httpUrl"].contains { entry[$0] != nil }
       throw Complaint(
         isRemote
-          ? "it has a remote \"url\", and the gateway runs only stdio servers: connect to it directly"
+          ? "it has a remote \"url\", and only stdio servers are served: connect to it directly"
           : "it must be an object with a \"command\"")
     }
     let name: String = ServerDefinition.name(for: title)

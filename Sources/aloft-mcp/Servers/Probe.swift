@@ -4,7 +4,7 @@ import AloftMCP
 ///
 /// `initialize` and `server/discover` each get a process, one after the other: servers keep the era
 /// of their first request, old ones crash on an unknown one, and some hold a lock.
-final class Probe {
+final class ServerProbe {
   struct Profile {
     /// In the form of a result of `initialize`.
     let greeting: JSON

@@ -9,12 +9,12 @@ final class Upstream: LoopBound, @unchecked Sendable {
   let definition: ServerDefinition
   var catalog = Catalog()
   /// Nil until a probe has succeeded.
-  private(set) var profile: Probe.Profile?
+  private(set) var profile: ServerProbe.Profile?
   /// Why it doesn't start; nil if it does, or hasn't been tried yet.
   private(set) var problem: String?
   private(set) var spares: [ServerProcess] = []
   private var pools: [String?: ProcessPool] = [:]
-  private var probe: Probe?
+  private var probe: ServerProbe?
   private var probeAt: Duration? = .zero
   private var probePause: Duration = .milliseconds(500)
   private var isRetired: Bool = false
@@ -46,7 +46,7 @@ final class Upstream: LoopBound, @unchecked Sendable {
   func tick(now: Duration) {
     if let due = probeAt, due <= now, !isRetired {
       probeAt = nil
-      probe = Probe(self)
+      probe = ServerProbe(self)
     }
     if let result = probe?.advance() { probed(result) }
     for (principal, pool) in pools where principal != nil || !gateway.options.isShared {
@@ -65,11 +65,11 @@ final class Upstream: LoopBound, @unchecked Sendable {
     probeAt = gateway.now + probePause
   }
 
-  private func probed(_ result: Result<Probe.Profile, Complaint>) {
+  private func probed(_ result: Result<ServerProbe.Profile, Complaint>) {
     probe = nil
     switch result {
     case .success(let found):
-      let former: Probe.Profile? = profile
+      let former: ServerProbe.Profile? = profile
       (profile, problem) = (found, nil)
       if former?.isModern != found.isModern { for pool in pools.values { pool.retire() } }
       if former == nil { gateway.serverIsReady(self) }

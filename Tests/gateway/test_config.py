@@ -1,0 +1,91 @@
+"""Files of servers, the merged endpoint, and reloads."""
+
+import json
+
+from harness import MODERN, Case, entry, is_running, until
+
+
+class Files(Case):
+    def test_an_editors_file_in_any_encoding(self):
+        words = ["Büro (1)", "*", "it's $5; a&b", "", "//", "/*"]
+        server = entry("legacy", *words, "${workspaceFolder}", "${UNSET_HERE:-low}", PORT=5)
+        text = json.dumps(server | {"envFile": "my.env"}, ensure_ascii=False)
+        text = '{ // "a comment\n"servers": {"com.example/a b": ' + text + ", /* , */ },\n}"
+        for encoding, end in [("utf-8-sig", "\r\n"), ("utf-16", "\r\n"), ("utf-16-be", "\r")]:
+            self.write("my.env", f'# c{end}export A="x{end}y" # d{end}B=a=b # e', encoding)
+            path = self.write(".vscode/mcp.json", text.replace("\n", end), encoding)
+            seen = (
+                self.gateway("--config", path).client(path="/mcp/com_example_a_b").call("context")
+            )
+            self.assertEqual(seen["argv"], ["legacy", *words, str(self.folder), "low"])
+            self.assertEqual([seen["env"][n] for n in ["A", "B", "PORT"]], ["x\ny", "a=b", "5"])
+
+    def test_a_bad_entry_is_named_and_stops_no_other(self):
+        bad = {
+            "remote": ({"url": "http://127.0.0.1:1/mcp"}, "remote"),
+            "missing": ({"command": "no-such-program"}, "not found"),
+            "folder": (entry() | {"cwd": "D:\\tools"}, "D:.tools"),
+            "variable": (entry(KEY="${UNSET_HERE}"), "UNSET_HERE"),
+            "input": (entry(KEY="${input:my-key}"), "ALOFT_INPUT_MY_KEY"),
+            "args": (entry() | {"args": "-v"}, "array"),
+            "number": (7, "object"),
+        }
+        good = {"good": entry("legacy"), "off": entry("legacy") | {"disabled": True}}
+        options = self.config(**good, **{name: server for name, (server, _) in bad.items()})
+        status, report = self.check(*options)
+        gateway = self.gateway(*options)
+        self.assertEqual(status, 1)
+        for name, (_, reason) in bad.items():
+            self.assertRegex(report, f"{name}: .*{reason}")
+            self.assertRegex(gateway.log.read_text(), f"{name}: .*{reason}")
+        self.assertEqual({name.split("__")[0] for name in gateway.client().tools()}, {"good"})
+        self.assertEqual(self.check(*self.config(**good)), (0, "good: ok, at /mcp/good\n"))
+        cut = self.write("cut.json", '{\n"servers": {')
+        self.assertIn("cut.json, line 2: the text ends too early", self.check("--config", cut)[1])
+
+
+class Merged(Case):
+    def test_each_client_reaches_each_server(self):
+        servers = {"old": entry("legacy", NAME="old"), "new": entry("modern", NAME="new")}
+        gateway = self.gateway(*self.config(**servers))
+        for client in [gateway.client(MODERN), gateway.client()]:
+            for name in servers:
+                self.assertIn(f"{name}__change", client.tools())
+                self.assertEqual(client.call(f"{name}__context")["env"]["NAME"], name)
+                found = client.send("resources/read", uri=f"note://{name}").first()
+                self.assertEqual(found["result"]["contents"][0]["text"], name)
+            self.assertIn("SERVER__NAME", client.call("pid"))
+            self.assertIn("no server 'other'", client.call("other__pid"))
+        call = client.begin("old__ask")
+        client.answer(call.first("elicitation/create"), action="accept")
+        self.assertEqual(call.value(), {"action": "accept"})
+
+    def test_a_subscriber_hears_of_each_server(self):
+        options = self.config(old=entry("legacy"), new=entry("modern", "serial"))
+        client = self.gateway(*options).client(MODERN)
+        stream = client.send("subscriptions/listen", notifications={"toolsListChanged": True})
+        stream.first("notifications/subscriptions/acknowledged")
+        for name in ["old", "new"]:
+            client.call(f"{name}__change")
+            self.assertEqual(next(stream.messages())["method"], "notifications/tools/list_changed")
+
+    def test_a_reload_drops_no_call(self):
+        first, second = entry("legacy", NAME="first"), entry("legacy", NAME="second")
+        gateway = self.gateway(*self.config(same=first, changed=first, removed=first))
+        client, stateless = gateway.client(), gateway.client(MODERN)
+        pids = [client.call(f"{name}__pid") for name in ["same", "changed", "removed"]]
+        calls = [
+            c.waiting(f"{n}__wait") for c in [client, stateless] for n in ["changed", "removed"]
+        ]
+        self.config(same=first, changed=second, added=second)
+        gateway.reload()
+        client.request("GET").first("notifications/tools/list_changed")
+        until("the change", lambda: client.call("changed__context")["env"]["NAME"] == "second")
+        until("the new server", lambda: "added__pid" in client.tools())
+        self.assertNotIn("removed__pid", client.tools())
+        self.write("go", "")
+        self.assertEqual([call.value() for call in calls], ["first"] * 4)
+        until("the former processes' end", lambda: not any(map(is_running, pids[1:])))
+        self.write("mcp.json", "{")
+        gateway.reload()
+        self.assertEqual(client.call("same__pid"), pids[0])
