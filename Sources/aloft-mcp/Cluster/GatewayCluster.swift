@@ -66,7 +66,16 @@ final class GatewayCluster: LoopBound, @unchecked Sendable {
 
   /// Why sessions can't be served; nil while they can.
   var problem: String? {
-    get async { await node.status()?.isAccepting == true ? nil : "no majority is in reach" }
+    get async {
+      // A lease that lapses for a moment, as in an election, must not empty a balancer's pool.
+      let end = ContinuousClock.now + .milliseconds(750)
+      while await node.status()?.isAccepting != true {
+        guard .now < end, (try? await Task.sleep(for: Self.pause)) != nil else {
+          return "no majority is in reach"
+        }
+      }
+      return nil
+    }
   }
 
   private func isHere(_ number: Int, _ incarnation: Int) async -> Bool {
