@@ -6,6 +6,7 @@ import ArgumentParser
 package struct EmbeddedNode: Sendable {
   private let signals = Signals()
   private let process: NodeProcess
+  private let leavesAtStop: Bool
 
   /// Reads and checks the options.
   package init(config: String?, store: String? = nil, keyFile: String? = nil) throws {
@@ -17,6 +18,7 @@ package struct EmbeddedNode: Sendable {
         "leave-at-stop is for `aloft-node run`: remove it, and use `aloft-node "
           + "leave` or forget-after")
     }
+    leavesAtStop = options.leavesAtStop
     process = try NodeProcess(options, signals)
   }
 
@@ -31,8 +33,9 @@ package struct EmbeddedNode: Sendable {
   package func reload() { signals.reload() }
 
   /// The program's last step: the process ends if the node takes more than a second for it.
+  /// On a store the node first leaves its cluster.
   package func stop() {
     process.limitTimeToStop()
-    signals.stop()
+    if leavesAtStop { signals.leave() } else { signals.stop() }
   }
 }

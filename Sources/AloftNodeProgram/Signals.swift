@@ -62,6 +62,8 @@ final class Signals: Sendable {
   /// own, and doesn't return.
   func onLate(_ body: @escaping @Sendable () -> Void) { whenLate.withLock { $0 = body } }
 
+  func leave() { continuation.yield(.leave) }
+
   func reload() { continuation.yield(.reload) }
 
   /// Any thread; idempotent.
