@@ -13,6 +13,8 @@ from mcp import types
 from mcp.client.streamable_http import streamable_http_client
 
 PROTOCOL_ERROR = getattr(mcp, "MCPError", None) or mcp.McpError
+# Otherwise the speed at which a server starts would choose the revision.
+mcp.client.session.DISCOVER_TIMEOUT_SECONDS = 120
 
 
 def plain(value):
