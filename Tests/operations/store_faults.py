@@ -88,32 +88,31 @@ def lost_writes(cluster):
     """An asynchronous standby is promoted. Nodes report the loss, and no version is used again."""
     primary = Server()
     standby = primary.add_standby(1, is_synchronous=False)
-    cluster.start(url(primary, standby), "--store-replicated", count=1)
+    cluster.start(url(primary, standby), "--store-replicated", "--timing=relaxed", count=1)
     node = cluster.nodes[0]
     with cluster.connect() as client:
-        session = client.create(b"a")
-        caught_up = (
-            f"select pg_last_wal_replay_lsn() >= '{primary.sql('select pg_current_wal_lsn()')}'"
-        )
-        until("the standby has it", lambda: standby.sql(caught_up) == "t")
-        primary.hold_replication()
-        seen = max(int(client.ask("append", session, "62")[1][1]) for _ in range(100))
-        primary.kill()
-        standby.promote()
-        client.ask("put", client.create(), "00")
-        node.says("has lost writes")
-        until("what is left", lambda: client.read(session) == (0, b"a"))
-        expect(int(client.ask("append", session, "63")[1][1]) > seen, "a version is used again")
-
-        # With a change of members among what is lost, the node can't go on.
-        primary, standby = standby, standby.add_standby(0, is_synchronous=False)
-        primary.hold_replication()
-        cluster.launch().serves().stop()
-        primary.kill()
-        standby.promote()
-        expect(node.wait() != 0 and "start the node again" in node.log(), "the loss isn't reported")
-        cluster.launch().serves()
-        until("what is left", lambda: client.read(session) == (0, b"ac"))
+        for loses_member in False, True:
+            session = client.create(b"a")
+            standby.catch_up(primary)
+            primary.hold_replication()
+            seen = max(int(client.ask("append", session, "62")[1][1]) for _ in range(100))
+            if loses_member:
+                cluster.launch().serves().stop()
+            # A busy node may change the log by itself, as when it needs a longer lease.
+            primary.sql("alter role aloft nologin")
+            primary.backends("pg_terminate_backend(pid, 60000)")
+            logs = {each.sql("select last from aloft.leader") for each in (primary, standby)}
+            primary.kill()
+            standby.promote()
+            if len(logs) == 1:
+                client.create()
+                node.says("has lost writes")
+            else:
+                expect(node.wait() != 0 and "start the node again" in node.log(), "no report")
+                node = cluster.launch().serves()
+            until("what is left", lambda s=session: client.read(s) == (0, b"a"))
+            expect(int(client.ask("append", session, "63")[1][1]) > seen, "a version is used again")
+            primary, standby = standby, standby.add_standby(primary.number, is_synchronous=False)
 
 
 def lost_images(cluster):

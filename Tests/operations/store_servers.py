@@ -100,6 +100,11 @@ class Server:
         until("the standby streams", lambda: set(self.sql(state).split()) == {"streaming"})
         return standby
 
+    def catch_up(self, primary):
+        position = primary.sql("select pg_current_wal_lsn()")
+        question = f"select pg_last_wal_replay_lsn() >= '{position}'"
+        until("the standby has caught up", lambda: self.sql(question) == "t")
+
     def hold_replication(self):
         for pid in self.backends(where="backend_type = 'walsender'"):
             os.kill(int(pid), signal.SIGSTOP)
