@@ -77,6 +77,20 @@ struct AloftMCPCommand: AsyncParsableCommand {
   var store: String?
   @Option(help: "The file with the cluster's key, for --store or --node.") var keyFile: String?
 
+  /// The parser quotes stray arguments, such as the parts of a connection string without quotes.
+  static func main() async {
+    do { _ = try await asyncParseAsRoot() } catch {
+      let text: String = message(for: error).lowercased()
+      if text.contains("unexpected argument"), text.contains("password") || text.contains("://") {
+        let reason: String =
+          "an unexpected argument isn't shown, because it may contain a password: write the "
+          + "values of --store and --command in quotation marks"
+        Self.exit(withError: ValidationError(reason))
+      }
+    }
+    await Self.main(nil)
+  }
+
   func validate() throws {
     for (name, value, range) in [
       ("processes", processes, 1...100), ("spares", spares, 0...100),

@@ -72,6 +72,13 @@ class Team(Case):
         for labels in ['tool="echo",status="ok"', 'tool="(unlisted)",status="denied"']:
             self.assertIn(f'aloft_mcp_tool_calls_total{{server="a",{labels}}} 1\n', metrics)
 
+    def test_a_stray_password_is_not_shown(self):
+        for words in [["--store", "host=db", "password=hunter2"], ["postgresql://a:hunter2@db"]]:
+            status, text = self.check(*command(), *words)
+            self.assertNotIn("hunter2", text)
+            self.assertIn("quotation marks", text)
+            self.assertEqual(status, 64)
+
     def test_only_admins_see_details(self):
         gateway = self.team()
         for name in ["ada", "bo", "nobody"]:
