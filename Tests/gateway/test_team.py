@@ -79,6 +79,11 @@ class Team(Case):
             self.assertIn("quotation marks", text)
             self.assertEqual(status, 64)
 
+    def test_arguments_within_a_command_are_not_shown(self):
+        gateway = self.gateway(*self.config(a=entry("legacy"), b={"command": "nil --key hunter2"}))
+        self.assertIn("'nil ...' was not found", gateway.client().call("b__pid"))
+        self.assertNotIn("hunter2", gateway.log.read_text())
+
     def test_only_admins_see_details(self):
         gateway = self.team()
         for name in ["ada", "bo", "nobody"]:

@@ -51,7 +51,10 @@ struct ServerDefinition: Equatable, Sendable {
       command.contains("/") ? [command] : folders.map { "\($0)/\(command)" }
     guard let path = candidates.first(where: isExecutable) else {
       let hint: String = command.contains(" ") ? "; arguments belong in \"args\"" : ""
-      throw Complaint("its command '\(command)' was not found, or is not executable\(hint)")
+      // Clients get this text, and arguments may be secret.
+      let first: String = String(command.prefix(while: { $0 != " " }))
+      let shown: String = hint.isEmpty ? command : "\(first) ..."
+      throw Complaint("its command '\(shown)' was not found, or is not executable\(hint)")
     }
     var program = ProcessProgram(path, arguments: Array(words.dropFirst()))
     program.environment = all.map { "\($0.key)=\($0.value)" }
