@@ -84,6 +84,12 @@ class Team(Case):
         self.assertIn("'nil ...' was not found", gateway.client().call("b__pid"))
         self.assertNotIn("hunter2", gateway.log.read_text())
 
+    def test_an_input_reaches_only_its_server(self):
+        servers = self.config(a=entry("legacy", KEY="${input:key}"), b=entry("legacy"))
+        client = self.gateway(*servers, before=["env", "ALOFT_INPUT_KEY=hunter2"]).client()
+        self.assertEqual(client.call("a__context")["env"]["KEY"], "hunter2")
+        self.assertIsNone(client.call("b__context")["env"].get("ALOFT_INPUT_KEY"))
+
     def test_only_admins_see_details(self):
         gateway = self.team()
         for name in ["ada", "bo", "nobody"]:

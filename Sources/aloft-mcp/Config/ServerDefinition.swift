@@ -41,6 +41,8 @@ struct ServerDefinition: Equatable, Sendable {
     for name in all.keys where name.hasPrefix("ALOFT_NODE_") || name == Orphans.variable {
       all[name] = nil
     }
+    // An input is the secret of the entries that name it.
+    for name in all.keys where name.hasPrefix("ALOFT_INPUT_") { all[name] = nil }
     all.merge(environment.merging(more) { $1 }) { $1 }
     if let directory, unsafe access(directory + "/.", X_OK) != 0 {
       throw Complaint("its directory '\(directory)' can't be used: \(Complaint.reason(errno))")
