@@ -1,8 +1,9 @@
 """What passes between clients and servers of both eras."""
 
 import json
+import signal
 
-from harness import META, MODERN, Case, command
+from harness import META, MODERN, Case, command, until
 
 CHANGED = "notifications/tools/list_changed"
 
@@ -111,3 +112,17 @@ class Cluster(Case):
         self.assertEqual(resumed["id"], 2)
         self.assertIn("may have done its work", resumed["error"]["message"])
         self.assertIsInstance(client.call("pid"), int)
+
+    def test_a_former_home_does_not_evict_a_session_that_has_moved(self):
+        other, home = self.cluster(*command("legacy"), "--sessions", "1")
+        client = home.client()
+        client.port = other.port
+        home.process.send_signal(signal.SIGSTOP)
+        until("the move", lambda: '"result"' in client.send("ping").text)
+        home.process.send_signal(signal.SIGCONT)
+        until("the return", lambda: home.get("/health").status == 200)
+        self.assertIn("result", home.client().greeting)
+        # A setting is a write, which no outdated copy of the session can answer.
+        self.assertEqual(client.send("logging/setLevel", level="info").status, 200)
+        self.assertEqual(client.request("DELETE").status, 200)
+        until("the end", lambda: client.send("ping").status == 404)

@@ -10,12 +10,30 @@ import AloftNodeMCP
 /// requests there. When the home is gone, the next gateway that is asked becomes the home, and
 /// starts a process with the handshake and the settings that the cluster has kept.
 final class GatewayCluster: LoopBound, @unchecked Sendable {
-  private struct Keeper: ClusterSessionKeeper {
+  private struct BaseKeeper: ClusterSessionKeeper {
     let node: Node
     /// The same as `replicated` with three nodes, and possible with one.
     let durability = SessionDurability.durable
 
     func newHome() async -> NodeIncarnation? { await node.status().map(NodeIncarnation.init) }
+  }
+
+  /// Leaves the end of a session to its home. A gateway that was declared dead has outdated copies
+  /// of sessions that go on elsewhere, and those are the first that it evicts.
+  private struct Keeper: ClusterSessionKeeper {
+    let node: Node
+
+    private var base: BaseKeeper { BaseKeeper(node: node) }
+    var durability: SessionDurability { base.durability }
+
+    func newHome() async -> NodeIncarnation? { await base.newHome() }
+
+    func endSession(_ id: String, of principal: String?) async throws(ProtocolError) {
+      let found: NodeIncarnation? = try await base.home(of: id, principal)
+      let status: Node.Status? = await node.status()
+      if let found, let status, found.node != status.node, found.isAlive(in: status) { return }
+      try await base.endSession(id, of: principal)
+    }
   }
 
   /// How long a request waits for a home that is neither in reach nor declared dead.
