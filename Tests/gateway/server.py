@@ -3,6 +3,7 @@
 Its arguments: `legacy` and `modern` are the eras that it speaks. `silent` ignores what it doesn't
 know, and `brittle` crashes on it. `serial` takes one call at a time, `stubborn` outlives its input,
 and `exclusive` locks a file. It doesn't start while there is a file named `broken`.
+`endless` gives its last page of tools a cursor, too.
 """
 
 import fcntl
@@ -93,6 +94,8 @@ def result(number, method, params, is_modern):
             names, more = (
                 (TOOLS[2:], {}) if "cursor" in params else (TOOLS[:2], {"nextCursor": "2"})
             )
+            if "endless" in sys.argv:
+                more.setdefault("nextCursor", "")
             return {"tools": [{"name": name, "inputSchema": SCHEMA} for name in names], **more}
         case "resources/read" if params["uri"] == f"note://{NAME}":
             return {"contents": [{"uri": params["uri"], "text": NAME}]}

@@ -20,6 +20,11 @@ class Files(Case):
             self.assertEqual(seen["argv"], ["legacy", *words, str(self.folder), "low"])
             self.assertEqual([seen["env"][n] for n in ["A", "B", "PORT"]], ["x\ny", "a=b", "5"])
 
+    def test_a_repeated_page_ends_a_merged_list(self):
+        gateway = self.gateway(*self.config(a=entry("legacy", "endless")))
+        self.assertEqual(gateway.client().tools().count("a__exit"), 1)
+        self.assertIn("aloft_mcp_calls_total 3\n", gateway.get("/metrics").text)
+
     def test_a_bad_entry_is_named_and_stops_no_other(self):
         bad = {
             "remote": ({"url": "http://127.0.0.1:1/mcp"}, "remote"),

@@ -151,6 +151,9 @@ final class MergedCall {
   private func list(_ member: String, of capability: String) {
     let servers: [Upstream] = servers(with: capability)
     var entries: [[JSON]] = servers.map { _ in [] }
+    // Some servers give their last page a cursor that leads back to an earlier one.
+    var cursors: [Set<String>] = Array(repeating: [], count: servers.count)
+    var listed: [Set<String>] = Array(repeating: [], count: servers.count)
     var waiting: Int = servers.count + 1
     // One slow server must not make the client give up on all.
     let limit: Duration = client.gateway.options.limits.start / 2
@@ -166,11 +169,14 @@ final class MergedCall {
     func read(_ index: Int, from cursor: JSON?, page: Int) {
       ask(servers[index], (call.params ?? [:]).with("cursor", cursor)) { outcome in
         let prefix: String = servers[index].name + Self.separator
-        entries[index] += (outcome.result?[member]?.asElements ?? []).map { entry in
+        let all: [JSON] = outcome.result?[member]?.asElements ?? []
+        let fresh: [JSON] = all.filter { listed[index].insert($0.text).inserted }
+        entries[index] += fresh.map { entry in
           entry.editing("name") { .string(prefix + ($0.asString ?? "")) }
         }
         guard let next = outcome.result?["nextCursor"], next.asString != nil, page < Self.pagesMax
         else { return done() }
+        if !cursors[index].insert(next.text).inserted, fresh.isEmpty { return done() }
         read(index, from: next, page: page + 1)
       }
     }
