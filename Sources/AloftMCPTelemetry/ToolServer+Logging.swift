@@ -6,7 +6,7 @@ extension ToolServer {
   /// result. Thrown errors are logged as errors; a client's mistakes as notices.
   public func logCalls(to logger: Logger, level: Logger.Level = .info) {
     addMiddleware { call, next in
-      try await CallOutcome.observe(next) { outcome, duration in
+      try await ToolCallOutcome.observe(next) { outcome, duration in
         var metadata: Logger.Metadata = call.metadata
         metadata["outcome"] = .string(outcome.rawValue)
         metadata["duration_ms"] = .stringConvertible(Int(duration / .milliseconds(1)))

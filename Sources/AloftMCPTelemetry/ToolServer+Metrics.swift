@@ -11,7 +11,7 @@ extension ToolServer {
       let inFlight: Meter = Meter(
         label: "aloft_tool_calls_in_flight", dimensions: tool, factory: factory)
       inFlight.increment()
-      return try await CallOutcome.observe(next) { outcome, duration in
+      return try await ToolCallOutcome.observe(next) { outcome, duration in
         inFlight.decrement()
         Counter(
           label: "aloft_tool_calls_total", dimensions: tool + [("outcome", outcome.rawValue)],

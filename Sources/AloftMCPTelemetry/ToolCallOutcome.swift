@@ -1,7 +1,7 @@
 internal import AloftMCP
 
 /// How a run of a tool has ended, in the words of logs, metrics and spans.
-enum CallOutcome: String {
+enum ToolCallOutcome: String {
   case ok
   case error
   case cancelled
@@ -9,10 +9,10 @@ enum CallOutcome: String {
 
   /// Runs a tool, and tells `ended` how that went and how long it took.
   static func observe(
-    _ run: () async throws -> ToolResult, ended: (CallOutcome, Duration) -> Void
+    _ run: () async throws -> ToolResult, ended: (ToolCallOutcome, Duration) -> Void
   ) async rethrows -> ToolResult {
     let start: ContinuousClock.Instant = .now
-    var outcome: CallOutcome = .error
+    var outcome: ToolCallOutcome = .error
     defer { ended(outcome, .now - start) }
     do {
       let result: ToolResult = try await run()
