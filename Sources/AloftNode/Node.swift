@@ -133,7 +133,8 @@ public final class Node: Sendable {
     guard let failure else { return }
     let trouble = failure == late ? await onLoop { $0.joiningTrouble } : nil
     await shutdown()
-    if failure == cancelled { throw CancellationError() }
+    // The wait has a handler of its own, which may come first.
+    if failure == cancelled || failure == late && Task.isCancelled { throw CancellationError() }
     throw NodeFailure(trouble.map { "\(failure): \($0)" } ?? failure)
   }
 
