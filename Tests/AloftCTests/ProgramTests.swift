@@ -130,7 +130,7 @@ struct ProgramTests {
     server.standardOutput = output
     try server.run()
     let line = String(decoding: output.fileHandleForReading.availableData, as: UTF8.self)
-    let port = try #require(line.split(separator: " ").compactMap { Int($0) }.first)
+    let port = try #require(Int(line.filter { $0.isNumber }))
     let talk = "exec 3<>/dev/tcp/127.0.0.1/\(port); echo hello >&3; head -n 1 <&3"
     #expect(try Workbench.run("bash", ["-c", talk]) == "hello\n")
     server.terminate()

@@ -126,7 +126,7 @@ struct BackupFileTests {
     for (number, secret) in secrets.enumerated() {
       let data = folder + "/data-\(number)"
       try Data(Self.backup(secret: secret)).write(to: URL(fileURLWithPath: file))
-      _ = try Restoring.restore(file, into: data)
+      _ = try Restoring.restore(file, into: data, engine: .libraft)
       var found: [UInt8]?
       _ = try StoredLog(data + "/log").replay(
         restore: { _, bytes in
