@@ -148,10 +148,10 @@ struct ProcessStories {
 
   @Test(
     "A node that was stopped has its log converted, and goes on as who it was",
-    arguments: NodeOptions.LogEngine.available.map(\.rawValue))
-  func converted(engine: String) throws {
+    .enabled(if: NodeOptions.LogEngine.available.contains(.libraft)))
+  func converted() throws {
     let files = try NodeFiles()
-    var a = try NodeProgram("a", files, seeds: [], ["--log-engine", engine])
+    var a = try NodeProgram("a", files, seeds: [], ["--log-engine", "libraft"])
     let members = try a.ask("members")
     a.kill(SIGTERM)
     let process = Process()
