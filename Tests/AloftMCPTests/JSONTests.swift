@@ -147,7 +147,7 @@ import Testing
         try all.encode(["k": 1.5], forKey: .second)
       }
     }
-    let far = "\"18446744073709551615\""
+    let far = "18446744073709551615"
     #expect(
       try JSON(Outer()).text
         == #"{"first":["a",{"list":[1,null],"far":\#(far)}],"second":{"k":1.5}}"#
