@@ -22,10 +22,14 @@ private final class NodeFiles {
 
   /// The arguments of a gateway. The first one founds the cluster.
   func arguments(_ index: Int, more: String = "") throws -> [String] {
+    let data: String = "\(folder)/\(index)"
+    let storage: String =
+      testStore.map { "store = \($0)\r\ncluster = \(testSchema(data: data))" }
+      ?? "data = \(data)\r\n\(index == 0 ? "found = yes" : "seeds = 127.0.0.1:\(ports[0])")"
     let lines = [
-      "name = <n\(index)>", "data = \(folder)/\(index)", "key-file = \(folder)/key",
+      "name = <n\(index)>", storage, "key-file = \(folder)/key",
       "control = \(folder)/\(index).sock", "listen = 127.0.0.1:\(ports[index])", "timing = relaxed",
-      index == 0 ? "found = yes" : "seeds = 127.0.0.1:\(ports[0])", more,
+      more,
     ]
     let path = "\(folder)/\(index).conf"
     try lines.joined(separator: "\r\n").write(toFile: path, atomically: true, encoding: .utf8)
