@@ -14,7 +14,9 @@ extension ToolCall {
       preconditionFailure("a message with a method is a request")
     }
     self.init(client: ToolClient(of: server, principal: principal) { _ in }, request: request)
-    let text: JSONText? = try saved.map { try JSONScanner.check(JSON($0).bytes) }
+    let text: JSONText? = try FoundationBridge.isSaving.withValue(true) {
+      try saved.map { try JSONScanner.check(JSON($0).bytes) }
+    }
     progress.saved.withLock { $0 = text }
   }
 
