@@ -1,6 +1,7 @@
 // Where and when a call runs, on real nodes.
 import Aloft
 import AloftMCP
+import TestSupport
 import Testing
 import ToolWeb
 
@@ -71,7 +72,8 @@ import ToolWeb
       await cluster.end("b")
       try await answer(3, "Pay 1000?", "Bern")
       try await web.task(id, until: "Oslo to Bern")
-      await cluster.end("c")
+      // With a store one node is enough, and keeps its lease until it stops.
+      await cluster.end(testStore == nil ? "c" : "a")
       try await eventually("the tool is cancelled") { gates.isCancelled("Bern") }
     }
   }

@@ -161,7 +161,8 @@ struct ClientStories {
       let made = client.session(id)
       await nodes.end(0)
       await nodes.end(1)
-      // One of three is no majority.
+      // One of three is no majority, but a store needs none.
+      if testStore != nil { await nodes.end(2) }
       let code = await failure { try await made.append([2]) }
       #expect(code == .uncertain || code == .notAccepting)
       await client.close()
