@@ -47,8 +47,17 @@ public struct NodeOptions: Sendable {
   /// The data directory, with the log and the node's identity. Created if missing; used by one node
   /// at a time.
   public var data: String
+  /// A libpq connection string, as a URL or as keywords; nil for the embedded log.
+  ///
+  /// With a store the cluster is in the schema that has the name ``cluster``, and the first node
+  /// creates it. Each node holds only the sessions that it serves, and any number of nodes may die.
+  /// ``data`` and ``seeds`` must be empty. libpq is loaded when the node joins.
+  public var store: String? {
+    get { hiddenStore?() }
+    set { hiddenStore = newValue.map { text in { @Sendable in text } } }
+  }
   /// In a closure, so that printed options show no password.
-  var hiddenStore: (@Sendable () -> String)?
+  private var hiddenStore: (@Sendable () -> String)?
   /// Declares that the provider replicates the ``store``'s disk, which SQL can't see. Without that,
   /// sessions of durability `replicated` need a synchronous standby.
   public var isStoreReplicated: Bool = false

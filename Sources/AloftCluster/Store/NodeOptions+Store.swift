@@ -18,16 +18,6 @@ extension NodeOptions {
     self.store = store
   }
 
-  /// A libpq connection string, as a URL or as keywords; nil for the embedded log.
-  ///
-  /// With a store the cluster is in the schema that has the name ``cluster``, and the first node
-  /// creates it. Each node holds only the sessions that it serves, and any number of nodes may die.
-  /// ``data`` and ``seeds`` must be empty. libpq is loaded when the node joins.
-  public var store: String? {
-    get { hiddenStore?() }
-    set { hiddenStore = newValue.map { text in { @Sendable in text } } }
-  }
-
   /// The checked store; nil without one.
   package func storeLocation() throws(NodeError) -> StoreLocation? {
     guard let store else {

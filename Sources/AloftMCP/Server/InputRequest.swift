@@ -2,7 +2,7 @@ internal import Synchronization
 
 /// What a tool or a prompt asks its client, in the protocol's own words.
 ///
-/// Tools ask users by ``ToolCall/ask(_:for:)``. The other requests are deprecated since revision
+/// Tools ask users by `ToolCall.ask(_:for:)`. The other requests are deprecated since revision
 /// 2026-07-28, and have no functions of their own.
 public struct InputRequest: Sendable {
   package let method: String
@@ -53,7 +53,7 @@ extension ToolCall {
   /// Asks several things at the same time, which have names.
   ///
   /// With revision 2026-07-28 the function that calls this begins again with the answers, as with
-  /// ``ask(_:for:)``.
+  /// `ask(_:for:)`.
   /// - Returns: the answers by name. With a handshake there is none where the client had an error.
   /// - Throws: ``NobodyToAsk`` if the client can't answer all of them.
   public func request(

@@ -10,7 +10,7 @@ public struct TaskOptions: Sendable {
   /// call. Otherwise they are answered as by any other tool.
   public var isRequired = false
   /// On a cluster: another node runs a call again whose node has ended. The tool goes on from what
-  /// it has saved (``ToolCall/saved(_:)``), so it must do no harm if the work since then is done
+  /// it has saved (`ToolCall.saved(_:)`), so it must do no harm if the work since then is done
   /// twice. Otherwise such a call has failed, with a sentence that says why.
   public var isResumable = false
   /// On a cluster: a resumable call has failed once this many of its runs were lost with their node
