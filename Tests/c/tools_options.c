@@ -9,6 +9,7 @@
 
 static aloft_tools *tools;
 static latch has_ended = LATCH_INIT(1);
+static latch may_end = LATCH_INIT(1);
 static char task_id[128];
 
 static void on_count(aloft_tool_call call, void *context) {
@@ -22,6 +23,7 @@ static void on_wait(aloft_tool_call call, void *context) {
   (void)context;
   CHECK(aloft_tool_run_number(call) == 1);
   snprintf(task_id, sizeof task_id, "%s", aloft_tool_task_id(call));
+  latch_wait(&may_end); // a task that has ended has another lifetime
   OK(aloft_tool_answer(call, "done"));
   CHECK(aloft_tool_run_number(call) == 0);
   latch_down(&has_ended);
@@ -86,6 +88,7 @@ static void test_tools(void) {
   receive(send_request("tools/call", "\"name\":\"t\""));
   expect("-32021");
   receive(send_request("tools/call", "\"name\":\"t\"," MODERN));
+  latch_down(&may_end);
   latch_wait(&has_ended);
   expect(task_id);
   expect(":123");
