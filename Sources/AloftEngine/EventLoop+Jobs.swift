@@ -107,8 +107,8 @@ extension EventLoop {
     }
     let result =
       // What runs late on a loop's own thread is nobody's lane.
-      if let from = EventLoop.current, from !== self, from.position < siblings.count,
-        siblings[from.position] === from
+      if let from = EventLoop.current, from !== self, from.family == family,
+        from.position < siblings.count, siblings[from.position] === from
       {
         push(word, from: from, unrefused: unrefused)
       } else {

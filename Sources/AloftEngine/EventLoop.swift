@@ -56,6 +56,8 @@ package final class EventLoop: @unchecked Sendable {
   package var onHandlerFailed: ((MailboxID, any Error) -> Void)?
   /// All loops of the runtime, this one included; set before any of them starts.
   package private(set) var siblings: [EventLoop] = []
+  /// The same for all siblings. Unlike their list it never changes, so any thread may read it.
+  private(set) var family: ObjectIdentifier?
   /// Jobs that found the inbox full: rare, unbounded, and in order among themselves.
   let overflow = OverflowStack()
   /// Connections that have missed a broadcast, because the inbox was full.
@@ -134,6 +136,7 @@ package final class EventLoop: @unchecked Sendable {
 
   package func setSiblings(_ loops: [EventLoop]) {
     siblings = loops
+    family = loops.first.map { ObjectIdentifier($0) }
     for loop in loops where loop !== self { unsafe hot.pointee.mail.outboxes.add(loop) }
   }
 
