@@ -256,9 +256,9 @@ let modules: [Target] = [
       "CAloft",
     ]),
   // A node as a program of its own, and questions to it.
-  program("aloft-node", ["AloftNodeProgram"]),
+  program("aloft-node", ["NodeCommands"]),
   module(
-    "AloftNodeProgram",
+    "NodeCommands",
     [
       "Aloft", "AloftAtomics", "AloftCluster", "AloftMembership", "AloftNode", "AloftOperations",
       "AloftPostgres", "AloftText", "CAloft", argumentParser,
@@ -267,7 +267,7 @@ let modules: [Target] = [
   program(
     "aloft-mcp",
     [
-      "Aloft", "AloftHTTP", "AloftMCP", "AloftNode", "AloftNodeMCP", "AloftNodeProgram",
+      "Aloft", "AloftHTTP", "AloftMCP", "AloftNode", "AloftNodeMCP", "NodeCommands",
       "AloftFigures", "AloftText", "AloftTLS", "CAloftLoop", argumentParser, unixSignals,
     ]),
 ]

@@ -1,5 +1,5 @@
-import AloftNodeProgram
 import Glibc
+import NodeCommands
 
 /// What is wrong, as a sentence for the user of the command.
 struct Complaint: Error, Hashable, CustomStringConvertible {

@@ -1,8 +1,8 @@
 import Aloft
 import AloftMCP
-import AloftNodeProgram
 import AloftText
 import ArgumentParser
+import NodeCommands
 
 @main
 struct AloftMCPCommand: AsyncParsableCommand {

@@ -2,9 +2,9 @@ import Aloft
 import AloftHTTP
 import AloftMCP
 import AloftNode
-import AloftNodeProgram
 import AloftTLS
 import Glibc
+import NodeCommands
 import UnixSignals
 
 /// A gateway from its start to its end.

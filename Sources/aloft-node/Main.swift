@@ -1,4 +1,4 @@
-import AloftNodeProgram
+import NodeCommands
 
 @main
 enum Main {

@@ -16,7 +16,7 @@ struct ImportTests {
   private static let tools = system.union(["Aloft", "AloftHTTP", "AloftMCP"])
 
   private static let gateway: Set<String> = tools.union([
-    "AloftNode", "AloftNodeMCP", "AloftNodeProgram", "AloftText", "AloftTLS", "ArgumentParser",
+    "AloftNode", "AloftNodeMCP", "NodeCommands", "AloftText", "AloftTLS", "ArgumentParser",
     "AloftFigures", "CAloftLoop", "UnixSignals",
   ])
   private static let nodeProgram: Set<String> = system.union([
@@ -102,8 +102,8 @@ struct ImportTests {
         "Aloft", "AloftNode", "AloftOperations", "AloftRuntimeService", "Logging", "Metrics",
         "ServiceLifecycle",
       ]
-    case "aloft-node": ["AloftNodeProgram"]
-    case "AloftNodeProgram": nodeProgram
+    case "aloft-node": ["NodeCommands"]
+    case "NodeCommands": nodeProgram
     case "AloftNode":
       belowWings.union(["AloftCluster"]).union(system).union(["Aloft", "AloftText"])
     case "AloftSessionClient":

@@ -1,7 +1,7 @@
 import AloftFigures
 import AloftMCP
-import AloftNodeProgram
 import ArgumentParser
+import NodeCommands
 
 /// A call that has ended.
 struct CallRecord {

@@ -1,6 +1,6 @@
 import AloftFigures
 import AloftMCP
-import AloftNodeProgram
+import NodeCommands
 
 /// The counters of a gateway.
 struct Metrics {

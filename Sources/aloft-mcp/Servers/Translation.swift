@@ -1,5 +1,5 @@
 import AloftMCP
-import AloftNodeProgram
+import NodeCommands
 
 /// The specification's names in `_meta`.
 enum Meta {
