@@ -30,10 +30,4 @@ extension ToolCall {
   }
 }
 
-/// Text of a client can neither begin a line of the log nor flood it.
-private func oneLine(_ text: String) -> Logger.MetadataValue {
-  let escaped: [String] = text.unicodeScalars.prefix(1_000).map {
-    $0.properties.generalCategory == .control ? $0.escaped(asASCII: true) : String($0)
-  }
-  return .string(escaped.joined())
-}
+private func oneLine(_ text: String) -> Logger.MetadataValue { .string(escapedForLog(text)) }
