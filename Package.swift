@@ -41,6 +41,12 @@ let linksLibraft = Context.environment["ALOFT_LIBRAFT"] != "0"
 let libraft: [Dependency] = linksLibraft ? ["CRaft"] : []
 let libraftC = strictC + (linksLibraft ? [] : [.define("ALOFT_WITHOUT_LIBRAFT")])
 
+// The gateway verifies JWTs with jwt-kit, which takes minutes to compile. ALOFT_JWT=0 leaves it
+// out, as script/parts/build-debug does.
+let linksJWTKit = Context.environment["ALOFT_JWT"] != "0"
+let jwtKit: [Dependency] = linksJWTKit ? [.product(name: "JWTKit", package: "jwt-kit")] : []
+let jwtKitSwift = strict + (linksJWTKit ? [] : [.define("ALOFT_WITHOUT_JWT")])
+
 // Programs without a cluster neither build nor link the logic of clusters.
 let loopLogic: [Dependency] = [
   "AloftQueue", "AloftRegistry", "AloftPool", "AloftSupervision",
@@ -75,8 +81,8 @@ func module(_ name: String, _ needs: [Dependency] = [], _ settings: [SwiftSettin
 }
 
 @MainActor
-func program(_ name: String, _ needs: [Dependency]) -> Target {
-  .executableTarget(name: name, dependencies: needs, swiftSettings: strict)
+func program(_ name: String, _ needs: [Dependency], _ settings: [SwiftSetting] = strict) -> Target {
+  .executableTarget(name: name, dependencies: needs, swiftSettings: settings)
 }
 
 @MainActor
@@ -269,7 +275,7 @@ let modules: [Target] = [
     [
       "Aloft", "AloftHTTP", "AloftMCP", "AloftNode", "AloftNodeMCP", "NodeCommands",
       "AloftFigures", "AloftText", "AloftTLS", "CAloftLoop", argumentParser, unixSignals,
-    ]),
+    ] + jwtKit, jwtKitSwift),
 ]
 
 // MARK: Benchmarks
@@ -502,7 +508,8 @@ let package = Package(
     // All of AloftNodeC and AloftMCPC, and tools on a cluster.
     .library(name: "AloftNodeMCPC", type: .dynamic, targets: ["AloftNodeMCPC"]),
     .executable(name: "aloft-node", targets: ["aloft-node"]),
-    .executable(name: "aloft-mcp", targets: ["aloft-mcp"]),
+    // aloft-mcp is an implicit product: were it listed, all who depend on this package would fetch
+    // jwt-kit and what that needs.
     .executable(name: "aloft-bench", targets: ["aloft-bench"]),
     .executable(name: "aloft-sim", targets: ["aloft-sim"]),
   ],
@@ -515,6 +522,7 @@ let package = Package(
     .package(url: "https://github.com/apple/swift-log", from: "1.6.0"),
     .package(url: "https://github.com/apple/swift-metrics", from: "2.5.0"),
     .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.6.0"),
+    .package(url: "https://github.com/vapor/jwt-kit", from: "5.7.1"),
   ],
   targets: modules + bench + examples + probes + suites
 )
