@@ -77,19 +77,19 @@ final class Gateway: LoopBound, @unchecked Sendable {
   func apply(_ configuration: Configuration) throws {
     guard !isClosed else { return }
     let former: Policy? = team.policy
-    let revoked: Set<String> = team.apply(configuration)
+    let loss: Credentials.Loss = team.apply(configuration)
     applyServers(configuration.servers)
     for link in links.values {
       guard let principal = link.principal else { continue }
       let isAllowed: Bool = team.rules(of: principal)?.allows(server: link.server.name) ?? true
       let isCurrent: Bool = link.environment == link.server.environment(of: principal)
-      if !isAllowed || !isCurrent || revoked.contains(principal) { link.retire() }
+      if !isAllowed || !isCurrent || loss.principals.contains(principal) { link.retire() }
     }
     for client in listeners.values {
       guard let principal = client.principal else { continue }
       let hasChanged: Bool = former?.rules(of: principal) != team.rules(of: principal)
       if hasChanged { client.listChanged("tools") }
-      if hasChanged || revoked.contains(principal) { client.endSubscriptions() }
+      if hasChanged || loss.concerns(principal) { client.endSubscriptions() }
     }
     if timer == nil {
       timer = try loop.schedule(after: .zero, repeating: .milliseconds(100)) { self.tick() }

@@ -57,9 +57,10 @@ struct AloftMCPCommand: AsyncParsableCommand {
       name, a space and the token. SIGHUP reads it again.
       """)
   var tokenFile: String?
+  @OptionGroup var jwt: JWTOptions
   @Option(help: "A file with each principal's servers, tools, environment and rate limit.")
   var policy: String?
-  @Option(help: "Most sessions of one client of the token file.") var clientSessions: Int?
+  @Option(help: "Most sessions of one principal.") var clientSessions: Int?
   @Option(help: "A web page's origin that may call, such as https://example.com; repeatable.")
   var origin: [String] = []
   @Option(help: "Serves HTTPS with this certificate and its chain, PEM. SIGHUP reads it again.")
@@ -103,7 +104,8 @@ struct AloftMCPCommand: AsyncParsableCommand {
       _ = try duration(text, name)
     }
     guard clientSessions ?? 1 > 0, clientSessions == nil || hasPrincipals else {
-      throw ValidationError("--client-sessions must be at least 1, and needs --token-file")
+      throw ValidationError(
+        "--client-sessions must be at least 1, and needs --token-file or --jwks")
     }
     guard privateKey == nil || certificate != nil else {
       throw ValidationError("--private-key needs --certificate")
@@ -114,7 +116,8 @@ struct AloftMCPCommand: AsyncParsableCommand {
       throw ValidationError("--key-file needs --store or --node")
     }
     guard policy == nil || hasPrincipals else {
-      throw ValidationError("--policy needs --token-file, which says who the principals are")
+      throw ValidationError(
+        "--policy needs --token-file or --jwks, which say who the principals are")
     }
     guard (command == nil) != (config == nil) else {
       throw ValidationError(
@@ -135,8 +138,8 @@ struct AloftMCPCommand: AsyncParsableCommand {
   func run() async throws {
     guard let address = SocketAddress(text: listen) else { return }
     let sources = Configuration.Sources(
-      command: command, servers: config, tokens: tokenFile, policy: policy)
-    let files = try Configuration(sources)
+      command: command, servers: config, tokens: tokenFile, policy: policy, jwt: jwt.rules)
+    let files = try await Configuration(sources)
     let tls = try certificate.map { try CertificateFiles($0, key: privateKey) }
     if check {
       let isValid = files.check { config == nil ? path : "\(Routes.trimmed(path))/\($0)" }
@@ -155,8 +158,9 @@ struct AloftMCPCommand: AsyncParsableCommand {
       lineBytesMax: size(responseMax, "response-max"))
     let gateway = Gateway(launcher, try options)
     let service = Service(
-      gateway: gateway, http: try http(gateway.team), sources: sources, web: web, servers: servers,
-      address: address, path: path, tls: tls, node: node)
+      gateway: gateway, http: try http(gateway.team.credentials), sources: sources, web: web,
+      servers: servers,
+      address: address, path: path, isDiscoverable: jwt.resource != nil, tls: tls, node: node)
     try await service.run(files, delay: delay, drain: duration(drain, "drain"))
   }
 
@@ -164,7 +168,7 @@ struct AloftMCPCommand: AsyncParsableCommand {
   private var isNode: Bool {
     node != nil || store != nil || ServerDefinition.inherited["ALOFT_NODE_STORE"]?.isEmpty == false
   }
-  private var hasPrincipals: Bool { tokenFile != nil }
+  private var hasPrincipals: Bool { tokenFile != nil || jwt.jwks != nil }
 
   private var options: Gateway.Options {
     get throws {
@@ -215,14 +219,18 @@ struct AloftMCPCommand: AsyncParsableCommand {
     return duration
   }
 
-  private func http(_ team: Team) throws -> ToolServer.HTTPOptions {
+  private func http(_ credentials: Credentials) throws -> ToolServer.HTTPOptions {
     var options = ToolServer.HTTPOptions()
     options.origins = Set(try origin.map(Self.normalized))
     options.messageBytesMax = try size(requestMax, "request-max")
-    if hasPrincipals {
-      options.authorization = .init(principal: team.principal)
-      options.authorization?.sessionsMax = clientSessions
+    if let resource = jwt.resource, let issuer = jwt.jwtIssuer {
+      options.authorization = .init(resource: resource, issuers: [issuer]) { token, _ in
+        await credentials.principal(of: token).map { .granted($0) } ?? .refused
+      }
+    } else if hasPrincipals {
+      options.authorization = .init(principal: credentials.principal)
     }
+    options.authorization?.sessionsMax = clientSessions
     var limits = ToolServer.SessionOptions()
     limits.countMax = sessions
     limits.idleTimeout = try duration(idle, "idle")

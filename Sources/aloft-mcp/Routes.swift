@@ -8,11 +8,16 @@ struct Routes: Sendable {
   private let cluster: GatewayCluster?
   private let endpoints: Endpoints
   private let path: String
+  private let isDiscoverable: Bool
 
   /// Paths that the endpoint can't have.
   static let reserved: [String] = ["/health", "/metrics", "/status"]
 
-  init(_ gateway: Gateway, _ cluster: GatewayCluster?, _ endpoints: Endpoints, path: String) {
+  init(
+    _ gateway: Gateway, _ cluster: GatewayCluster?, _ endpoints: Endpoints, path: String,
+    isDiscoverable: Bool
+  ) {
+    self.isDiscoverable = isDiscoverable
     self.gateway = gateway
     self.cluster = cluster
     self.endpoints = endpoints
@@ -38,6 +43,11 @@ struct Routes: Sendable {
         .ok, ["content-type": Exposition.contentType], body: Array(exposition.text.utf8))
     case "/status": return await status(request)
     case let other:
+      if isDiscoverable, request.method == .get,
+        other.hasPrefix(ToolServer.Authorization.metadataPath)
+      {
+        return try await endpoints[endpoints.mainTarget].respond(to: request)
+      }
       let name = String(other.dropFirst(path.count + 1))
       if gateway.options.isMerged, other.hasPrefix(path + "/"), gateway.servers[name] != nil {
         return try await endpoints[name].respond(to: request)
@@ -68,8 +78,9 @@ struct Routes: Sendable {
     guard words.count == 2 else { return false }
     var token: Substring = words[1]
     if words[0].lowercased() == "basic" {
-      token = MirroredHeaders.decode("=?base64?\(token)?=").drop { $0 != ":" }.dropFirst()
+      token = (String(base64: token) ?? "").drop { $0 != ":" }.dropFirst()
     }
-    return await gateway.team.rules(of: gateway.team.principal(of: String(token)))?.isAdmin == true
+    let principal: String? = await gateway.team.credentials.principal(of: String(token))
+    return gateway.team.rules(of: principal)?.isAdmin == true
   }
 }

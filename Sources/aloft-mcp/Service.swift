@@ -22,6 +22,8 @@ struct Service: Sendable {
   let servers: Runtime
   let address: SocketAddress
   let path: String
+  /// It tells clients where to get a token.
+  let isDiscoverable: Bool
   let tls: CertificateFiles?
   let node: EmbeddedNode?
 
@@ -80,7 +82,7 @@ struct Service: Sendable {
   private func listen(_ cluster: GatewayCluster?) async throws {
     let endpoints =
       try await cluster?.open(on: web) ?? Endpoints(gateway, http, keeper: nil, cluster: nil)
-    let routes = Routes(gateway, cluster, endpoints, path: path)
+    let routes = Routes(gateway, cluster, endpoints, path: path, isDiscoverable: isDiscoverable)
     var options = ConnectionOptions()
     options.security = tls.map { .tls($0.server) }
     let server = HTTPServer(endpoints.serverOptions) { try await routes.respond(to: $0) }
@@ -100,7 +102,7 @@ struct Service: Sendable {
       node?.reload()
       guard sources.hasFiles else { continue }
       do {
-        let files = try Configuration(sources)
+        let files = try await Configuration(sources)
         try await gateway.loop.run { try gateway.apply(files) }
         say("the configuration has been read again")
       } catch {

@@ -17,7 +17,7 @@ struct ImportTests {
 
   private static let gateway: Set<String> = tools.union([
     "AloftNode", "AloftNodeMCP", "NodeCommands", "AloftText", "AloftTLS", "ArgumentParser",
-    "AloftFigures", "CAloftLoop", "UnixSignals",
+    "AloftFigures", "CAloftLoop", "UnixSignals", "JWTKit",
   ])
   private static let nodeProgram: Set<String> = system.union([
     "Aloft", "AloftAtomics", "AloftCluster", "AloftMembership", "AloftNode", "AloftOperations",

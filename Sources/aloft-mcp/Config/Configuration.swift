@@ -7,16 +7,18 @@ struct Configuration: Sendable {
     var servers: String?
     var tokens: String?
     var policy: String?
+    var jwt: JWTVerifier.Rules?
 
-    var hasFiles: Bool { [servers, tokens, policy].contains { $0 != nil } }
+    var hasFiles: Bool { [servers, tokens, policy, jwt?.keySet].contains { $0 != nil } }
   }
 
   let servers: ServerFile
   /// Principals by their tokens.
   let tokens: [String: String]
   let policy: Policy?
+  private(set) var verifier: JWTVerifier?
 
-  init(_ sources: Sources) throws {
+  init(_ sources: Sources) async throws {
     if let path = sources.servers {
       let variables = Variables(
         environment: ServerDefinition.inherited, workspace: Variables.workspace(of: path))
@@ -24,8 +26,12 @@ struct Configuration: Sendable {
     } else {
       servers = ServerFile(command: sources.command ?? "")
     }
-    tokens = try sources.tokens.map(Tokens.read) ?? [:]
+    tokens = try sources.tokens.map { try Tokens.read($0, besideJWTs: sources.jwt != nil) } ?? [:]
     policy = try sources.policy.map { try Policy(Self.json(at: $0), from: $0) }
+    if let rules = sources.jwt {
+      verifier = try await JWTVerifier(
+        rules, KeySet(Self.json(at: rules.keySet), from: rules.keySet))
+    }
   }
 
   private static func json(at path: String) throws -> JSONText {

@@ -49,7 +49,7 @@ extension Gateway {
   }
 
   var readings: [Reading] {
-    var all: [Reading] = totals
+    var all: [Reading] = totals + team.credentials.readings
     all.append(.total("mcp_sessions_evicted", metrics.evicted, "Idle sessions that gave way."))
     for server in sortedServers {
       let labels: [(String, String)] = [("server", server.name)]

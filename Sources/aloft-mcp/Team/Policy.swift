@@ -32,9 +32,13 @@ struct Policy: Equatable, Sendable {
 
   private var principals: [String: Rules] = [:]
 
-  /// Its own entry, or else that of `*`. Without either it may do nothing.
+  /// Its own entry, or else that of `jwt:*` for a JWT's, or else that of `*`. Without any it may do
+  /// nothing.
   func rules(of principal: String) -> Rules {
-    principals[principal] ?? principals["*"] ?? Rules(servers: [], allow: [])
+    if let own = principals[principal] { return own }
+    let isOfJWT: Bool = principal.hasPrefix(JWTVerifier.prefix)
+    let common: Rules? = isOfJWT ? principals[JWTVerifier.prefix + "*"] : nil
+    return common ?? principals["*"] ?? Rules(servers: [], allow: [])
   }
 
   /// Refuses what it doesn't know, because a misspelt rule would allow too much.

@@ -1,5 +1,4 @@
 import AloftMCP
-import Synchronization
 
 /// Who the clients are, and what they may do.
 final class Team: LoopBound, @unchecked Sendable {
@@ -8,24 +7,19 @@ final class Team: LoopBound, @unchecked Sendable {
     let outcome: Call.Outcome
   }
 
-  private let tokens = Mutex<[String: String]>([:])
+  let credentials = Credentials()
   private(set) var policy: Policy?
   /// When each principal's bucket is full again.
   private var buckets: [String: Duration] = [:]
+  /// Full buckets are dropped at this number, because JWTs can name any number of principals.
+  private var bucketsMax: Int = 1_000
 
-  var tokenCount: Int { tokens.withLock { $0.count } }
-
-  /// Any thread.
-  func principal(of token: String) async -> String? { tokens.withLock { $0[token] } }
-
-  /// Returns the principals that have lost their last token.
-  func apply(_ configuration: Configuration) -> Set<String> {
+  func apply(_ configuration: Configuration) -> Credentials.Loss {
     buckets = buckets.filter {
       rules(of: $0.key)?.rate == configuration.policy?.rules(of: $0.key).rate
     }
     policy = configuration.policy
-    let former: [String: String] = tokens.withLock { exchange(&$0, with: configuration.tokens) }
-    return Set(former.values).subtracting(configuration.tokens.values)
+    return credentials.apply(configuration)
   }
 
   /// Nil without a policy, and for the gateway itself.
@@ -40,6 +34,10 @@ final class Team: LoopBound, @unchecked Sendable {
     guard let tool, names == 1, !tool.utf8.contains(0), rules.allows(tool: tool, of: server) else {
       let reason = "the tool '\(tool ?? "")' is not allowed for '\(principal)'"
       return Refusal(status: .denied, outcome: .init(.invalidParams(reason)))
+    }
+    if buckets.count >= bucketsMax {
+      buckets = buckets.filter { $0.value > now }
+      bucketsMax = max(bucketsMax, 2 * buckets.count)
     }
     guard let rate = rules.rate, let wait = rate.take(&buckets[principal, default: now], now: now)
     else { return nil }

@@ -7,7 +7,7 @@ enum Tokens {
   static let lengthMin = 16
 
   /// - Returns: names by their tokens.
-  static func read(_ path: String) throws -> [String: String] {
+  static func read(_ path: String, besideJWTs: Bool) throws -> [String: String] {
     let bytes: [UInt8]
     do { bytes = try TextFile.bytes(path) } catch {
       throw ValidationError("--token-file: \(error)")
@@ -22,6 +22,10 @@ enum Tokens {
       }
       let words = (line.text ?? "").split(whereSeparator: \.isWhitespace).map(String.init)
       guard words.count == 2 else { throw fault("must be a client's name, a space and its token") }
+      guard !besideJWTs || !words[0].hasPrefix(JWTVerifier.prefix) else {
+        throw fault(
+          "has a name that begins with '\(JWTVerifier.prefix)', as only those of JWTs may")
+      }
       guard words[1].utf8.count >= lengthMin, words[1].utf8.allSatisfy(isOfTokens) else {
         throw fault(
           "has a token that isn't \(lengthMin) or more letters, digits and characters of -._~+/=")
