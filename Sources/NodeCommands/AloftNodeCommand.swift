@@ -38,15 +38,6 @@ struct AloftNodeCommand: AsyncParsableCommand {
     end(ExitCode.success)
   }
 
-  /// The parser quotes stray arguments, such as the parts of a connection string without quotes.
-  private static func withoutPassword(_ message: String) -> String {
-    let text: String = message.lowercased()
-    guard text.contains("unexpected argument"), text.contains("password") || text.contains("://")
-    else { return message }
-    return "an unexpected argument isn't shown, because it may contain a password: write a "
-      + "connection string in quotation marks after --store"
-  }
-
   /// Ends the process with a sentence about the error. Requested help goes to standard output.
   private static func end(_ error: any Error) -> Never {
     let code = exitCode(for: error)
@@ -54,7 +45,8 @@ struct AloftNodeCommand: AsyncParsableCommand {
       let text = fullMessage(for: error)
       if !text.isEmpty { Output.standard.say(text) }
     } else if !(error is ExitCode) {
-      Output.error.say("Error: \(withoutPassword(message(for: error)))")
+      let text: String = message(for: error)
+      Output.error.say("Error: \(withoutPassword(text) ?? text)")
       // If the options are invalid, says where they are listed.
       if code == .validationFailure, !(error is UserError) {
         let word = CommandLine.arguments.dropFirst().first { !$0.hasPrefix("-") }

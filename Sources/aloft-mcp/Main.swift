@@ -78,18 +78,13 @@ struct AloftMCPCommand: AsyncParsableCommand {
   var store: String?
   @Option(help: "The file with the cluster's key, for --store or --node.") var keyFile: String?
 
-  /// The parser quotes stray arguments, such as the parts of a connection string without quotes.
   static func main() async {
-    do { _ = try await asyncParseAsRoot() } catch {
-      let text: String = message(for: error).lowercased()
-      if text.contains("unexpected argument"), text.contains("password") || text.contains("://") {
-        let reason: String =
-          "an unexpected argument isn't shown, because it may contain a password: write the "
-          + "values of --store and --command in quotation marks"
-        Self.exit(withError: ValidationError(reason))
-      }
+    do {
+      var command: any ParsableCommand = try await asyncParseAsRoot()
+      if let gateway = command as? Self { try await gateway.run() } else { try command.run() }
+    } catch {
+      exit(withError: withoutPassword(message(for: error)).map(ValidationError.init) ?? error)
     }
-    await Self.main(nil)
   }
 
   func validate() throws {
