@@ -38,6 +38,12 @@ extension HTTPRequest {
     return value
   }
 
+  /// The same request with other header fields.
+  package func with(fields: HTTPFields) -> HTTPRequest {
+    let head = HTTPRequestHead(method: method, target: head.target, fields: fields)
+    return HTTPRequest(head: head, body: body, connection: connection, peer: peer)
+  }
+
   private func with(_ body: DeferredBody) -> HTTPRequest {
     HTTPRequest(head: head, body: HTTPBody(nil, body), connection: connection, peer: peer)
   }

@@ -50,7 +50,7 @@ struct Routes: Sendable {
       }
       let name = String(other.dropFirst(path.count + 1))
       if gateway.options.isMerged, other.hasPrefix(path + "/"), gateway.servers[name] != nil {
-        return try await endpoints[name].respond(to: request)
+        return try await endpoints.respond(to: request, at: name)
       }
       let own = [path.isEmpty ? "/" : path] + (gateway.options.isMerged ? ["\(path)/SERVER"] : [])
       throw HTTPError(.notFound, "there are \((own + Self.reserved).joined(separator: ", "))")

@@ -1,5 +1,6 @@
 """Files of servers, the merged endpoint, and reloads."""
 
+import itertools
 import json
 
 from harness import MODERN, Case, entry, is_running, until
@@ -64,6 +65,21 @@ class Merged(Case):
         call = client.begin("old__ask")
         client.answer(call.first("elicitation/create"), action="accept")
         self.assertEqual(call.value(), {"action": "accept"})
+
+    def test_a_session_works_only_at_its_path(self):
+        options = self.config(a=entry("legacy", NAME="a"), b=entry("legacy"))
+        alone, (other, home) = self.gateway(*options), self.cluster(*options)
+        paths = ["/mcp", "/mcp/a", "/mcp/b"]
+        for (first, then), own in itertools.product([(alone, alone), (home, other)], paths[:2]):
+            client = first.client(path=own)
+            client.port = then.port
+            for client.path in set(paths) - {own}:
+                statuses = [client.request(method).status for method in ["GET", "DELETE"]]
+                self.assertEqual([client.send("ping").status, *statuses], [404] * 3)
+            client.path = own
+            tool = "a__context" if own == "/mcp" else "context"
+            self.assertEqual(client.call(tool)["env"]["NAME"], "a")
+            self.assertEqual(client.request("DELETE").status, 200)
 
     def test_a_subscriber_hears_of_each_server(self):
         options = self.config(old=entry("legacy"), new=entry("modern", "serial"))
