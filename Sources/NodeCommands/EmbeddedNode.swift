@@ -7,6 +7,8 @@ package struct EmbeddedNode: Sendable {
   private let signals = Signals()
   private let process: NodeProcess
   private let leavesAtStop: Bool
+  /// Whether its cluster is kept in PostgreSQL.
+  package let usesStore: Bool
 
   /// Reads and checks the options.
   package init(config: String?, store: String? = nil, keyFile: String? = nil) throws {
@@ -19,6 +21,7 @@ package struct EmbeddedNode: Sendable {
           + "leave` or forget-after")
     }
     leavesAtStop = options.leavesAtStop
+    usesStore = options.node.store != nil
     process = try NodeProcess(options, signals)
   }
 

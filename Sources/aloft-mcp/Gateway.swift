@@ -16,6 +16,8 @@ final class Gateway: LoopBound, @unchecked Sendable {
     /// The servers are those of a file, and the main endpoint merges them.
     var isMerged: Bool = false
     var callLog: CallLog = .none
+    /// The gateway's variables that no server inherits.
+    var withheld: Set<String> = []
   }
 
   struct Failure {

@@ -151,7 +151,9 @@ struct AloftMCPCommand: AsyncParsableCommand {
     let launcher = try await Launcher(
       on: web.nextEventLoop(), supervisingOn: servers,
       lineBytesMax: size(responseMax, "response-max"))
-    let gateway = Gateway(launcher, try options)
+    var options: Gateway.Options = try options
+    if node?.usesStore == true { options.withheld = ServerDefinition.variables(ofStore: store) }
+    let gateway = Gateway(launcher, options)
     let service = Service(
       gateway: gateway, http: try http(gateway.team.credentials), sources: sources, web: web,
       servers: servers,

@@ -15,7 +15,7 @@ import uuid
 from concurrent.futures import ThreadPoolExecutor
 
 from films import free_ports
-from harness import HERE, LIMIT, Case, Client, command, process_fields, until
+from harness import HERE, LIMIT, Case, Client, command, entry, process_fields, until
 
 IS_FULL = bool(os.environ.get("FULL_SIZE"))
 STORE = os.environ.get("ALOFT_TEST_STORE")
@@ -74,19 +74,24 @@ class Load:
 
 @unittest.skipUnless(STORE, "run it with script/parts/with-postgres")
 class Balancers(Case):
-    def start(self, port):
+    def setUp(self):
+        super().setUp()
+        self.name = f"g{uuid.uuid4().hex[:8]}"
+        self.write("key", "the key of the gateways in this test")
+
+    def node(self):
         node = f"cluster = {self.name}\nlisten = 127.0.0.1:{free_ports(1)[0]}\n"
         node += f"control = {uuid.uuid4().hex[:8]}.sock\n"
-        options = ["--store", STORE, "--key-file", "key", "--node", self.write("node.conf", node)]
-        gateway = self.gateway(*command("legacy", "serial"), *options, port=port)
+        return ["--store", STORE, "--key-file", "key", "--node", self.write("node.conf", node)]
+
+    def start(self, port):
+        gateway = self.gateway(*command("legacy", "serial"), *self.node(), port=port)
         until("its health", lambda: gateway.get("/health").status == 200)
         # The pause that the guide asks for, in which the balancer takes it back.
         time.sleep(1)
         return gateway
 
     def replace_all(self, balancer, words):
-        self.name = f"g{uuid.uuid4().hex[:8]}"
-        self.write("key", "the key of the gateways in this test")
         front, *ports = free_ports(4)
         gateways = [self.start(port) for port in ports]
         text = re.search(f"### {balancer}\n\n```\n(.*?)```", GUIDE.read_text(), re.S)[1]
@@ -116,6 +121,16 @@ class Balancers(Case):
             times.append(longest)
         if IS_FULL:
             self.assertLess(max(times), 3)
+
+    def test_servers_do_not_inherit_the_stores_secrets(self):
+        secrets = {"PGPASSWORD": "hunter2", "PGPASSFILE": "passwords", "DATABASE_URL": STORE}
+        before = ["env", "PGVECTOR_URL=x", *(f"{name}={value}" for name, value in secrets.items())]
+        servers = self.config(a=entry("legacy"), b=entry("legacy", PGPASSWORD="${PGPASSWORD}"))
+        for options, expected in [(self.node(), [set(), {"PGPASSWORD"}]), ([], [set(secrets)] * 2)]:
+            client = self.gateway(*servers, *options, before=before).client()
+            seen = [set(client.call(f"{name}__context")["env"]) for name in "ab"]
+            self.assertEqual([names & set(secrets) for names in seen], expected)
+            self.assertIn("PGVECTOR_URL", seen[0])
 
     def test_haproxy(self):
         self.replace_all("HAProxy", ["/usr/sbin/haproxy", "-db", "-f"])

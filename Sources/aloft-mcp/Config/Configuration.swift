@@ -44,7 +44,7 @@ struct Configuration: Sendable {
     var refused: [ServerFile.Refusal] = servers.refused
     for server in servers.servers {
       do throws(Complaint) {
-        _ = try server.program(adding: [:])
+        _ = try server.program(adding: [:], without: [])
         print("\(server.name): ok, at \(path(server.name))")
       } catch { refused.append(.init(name: server.name, reason: error.description)) }
     }

@@ -34,9 +34,23 @@ struct ServerDefinition: Equatable, Sendable {
       separator: "_")
   }
 
+  /// The variables that lead to a gateway's store: those of libpq, and any with this value.
+  static func variables(ofStore connection: String?) -> Set<String> {
+    // The names of libpq have no underscore, unlike those of other programs that begin so.
+    let own = inherited.filter { name, value in
+      name.hasPrefix("PG") && !name.contains("_") || value == connection
+    }
+    return Set(own.keys)
+  }
+
   /// Checks the directory, and looks the program up as a shell would.
-  func program(adding more: [String: String]) throws(Complaint) -> ProcessProgram {
-    var all: [String: String] = Self.inherited
+  /// - Parameters:
+  ///   - more: variables that it gets beside its own.
+  ///   - withheld: those of the gateway that it doesn't inherit.
+  func program(adding more: [String: String], without withheld: Set<String>) throws(Complaint)
+    -> ProcessProgram
+  {
+    var all: [String: String] = Self.inherited.filter { !withheld.contains($0.key) }
     // The node's options have the cluster's key, and the password of its store.
     for name in all.keys where name.hasPrefix("ALOFT_NODE_") || name == Orphans.variable {
       all[name] = nil

@@ -102,12 +102,18 @@ final class Upstream: LoopBound, @unchecked Sendable {
   func takeProcess(adding environment: [String: String]) throws(Complaint) -> ServerProcess {
     guard !gateway.isClosed else { throw Complaint("the gateway is being shut down") }
     if environment.isEmpty, !spares.isEmpty { return spares.removeFirst() }
-    return try ServerProcess(definition.program(adding: environment), gateway.launcher)
+    return try startProcess(adding: environment)
+  }
+
+  private func startProcess(adding environment: [String: String]) throws(Complaint) -> ServerProcess
+  {
+    try ServerProcess(
+      definition.program(adding: environment, without: gateway.options.withheld), gateway.launcher)
   }
 
   private func refill() {
     while !isRetired, !gateway.options.isShared, spares.count < gateway.options.spares,
-      let spare = try? ServerProcess(definition.program(adding: [:]), gateway.launcher)
+      let spare = try? startProcess(adding: [:])
     {
       spares.append(spare)
       spare.onEnd = { [self] _ in
