@@ -71,6 +71,11 @@ def call(number, params, is_modern):
         case "spawn":
             quiet = {"stdin": subprocess.DEVNULL, "stdout": subprocess.DEVNULL}
             return text(subprocess.Popen(**given, **quiet).pid)
+        case "task":
+            send(method="notifications/tasks/status", params={"taskId": "1"})
+            return {"resultType": "task", "taskId": "1"} if is_modern else {"task": {"taskId": "1"}}
+        case "log":
+            send(method="notifications/message", params={"level": "info", "data": given["text"]})
         case "change":
             for subscription in subscriptions if is_modern else [{}]:
                 send(method="notifications/tools/list_changed", params=subscription)
@@ -101,6 +106,8 @@ def result(number, method, params, is_modern):
             return {"contents": [{"uri": params["uri"], "text": NAME}]}
         case "tools/call":
             return call(number, params, is_modern)
+        case "tasks/get" if params["taskId"] == "1":
+            return {"taskId": "1", "statusMessage": NAME}
         case "ping" | "logging/setLevel":
             return {}
     raise LookupError

@@ -3,7 +3,7 @@
 import itertools
 import json
 
-from harness import MODERN, Case, entry, is_running, until
+from harness import META, MODERN, Case, entry, is_running, until
 
 
 class Files(Case):
@@ -80,6 +80,25 @@ class Merged(Case):
             tool = "a__context" if own == "/mcp" else "context"
             self.assertEqual(client.call(tool)["env"]["NAME"], "a")
             self.assertEqual(client.request("DELETE").status, 200)
+
+    def test_servers_with_the_same_task_id(self):
+        servers = {name: entry("legacy", "modern", NAME=name) for name in "ab"}
+        gateway = self.gateway(*self.config(**servers), "--processes", "2")
+        for client in [gateway.client(), gateway.client(MODERN)]:
+            ids = {}
+            for name in servers:
+                response = client.begin(f"{name}__task")
+                status = response.first("notifications/tasks/status")["params"]
+                result = response.first()["result"]
+                ids[name] = result.get("task", result)["taskId"]
+                self.assertEqual(status, {"taskId": ids[name]})
+            for name, task in ids.items():
+                found = client.send("tasks/get", taskId=task).first()["result"]
+                self.assertEqual([found["taskId"], found["statusMessage"]], [task, name])
+            self.assertIn("ID@SERVER", client.send("tasks/get", taskId="1").value())
+        related = {META + "related-task": {"taskId": "1@b"}}
+        seen = gateway.client().send("tools/call", name="b__echo", _meta=related).value()
+        self.assertEqual(seen["_meta"], {META + "related-task": {"taskId": "1"}})
 
     def test_a_subscriber_hears_of_each_server(self):
         options = self.config(old=entry("legacy"), new=entry("modern", "serial"))

@@ -26,6 +26,9 @@ extension Client {
     return meta?[Meta.clientInfo] != nil || meta?[Meta.capabilities]?.members.isEmpty == false
   }
 
+  /// Nil at a server's own endpoint.
+  func taskNames(of server: Upstream) -> TaskNames? { target == nil ? TaskNames(of: server) : nil }
+
   func send(_ call: Call, to server: Upstream) {
     let tool: String? = call.method == "tools/call" ? call.params?["name"]?.asString : nil
     call.principal = principal
@@ -36,6 +39,7 @@ extension Client {
     guard let profile = server.profile else {
       return call.finish(.lost(server.problem ?? "the server is still starting: try again"))
     }
+    taskNames(of: server)?.apply(to: call)
     if call.method.hasSuffix("/list") {
       call.mapResult { [self] result in
         server.catalog.learn(result)

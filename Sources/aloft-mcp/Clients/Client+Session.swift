@@ -30,25 +30,34 @@ extension Client {
 
   func answerQuestion(_ response: JSONText) {
     guard let number = response["id"]?.integer, let question = settle(number) else { return }
+    // A task in the result is the client's own, but the one that it relates to is the server's.
+    let result: JSON? = response["result"].map { result in
+      JSON.text(result).editing("_meta") { meta in
+        taskNames(of: question.link.server)?.forServer(["_meta": meta])["_meta"] ?? meta
+      }
+    }
     question.link.write(
       .members(
-        ("jsonrpc", "2.0"), ("id", .text(question.id)),
-        ("result", response["result"].map(JSON.text)), ("error", response["error"].map(JSON.text))))
+        ("jsonrpc", "2.0"), ("id", .text(question.id)), ("result", result),
+        ("error", response["error"].map(JSON.text))))
   }
 
   private func received(_ message: JSONText, from link: ServerLink) {
     let method: String = message["method"]?.string ?? ""
+    // A server's requests of `tasks/` are about its client's tasks.
+    let names: TaskNames? = method.hasPrefix("tasks/") ? nil : taskNames(of: link.server)
+    let named: JSON = JSON.text(message).editing("params") { names?.forClient($0) ?? $0 }
     if let id = message["id"], id.kind != .null {
       lastQuestion += 1
       questions[lastQuestion] = (link, id)
       link.questionsChanged(areOpen: true)
-      emit(JSON.text(message).with("id", .integer(lastQuestion)), for: latestCall(of: link))
+      emit(named.with("id", .integer(lastQuestion)), for: latestCall(of: link))
     } else if method == "notifications/cancelled" {
       let id: String? = message["params"]?["requestId"]?.text
       let found = questions.first { $0.value.link === link && $0.value.id.text == id }
       if let found { withdraw(found.key, reason: message["params"]?["reason"]?.string) }
     } else {
-      emit(.text(message), for: Self.isSignal(method) ? nil : latestCall(of: link))
+      emit(named, for: Self.isSignal(method) ? nil : latestCall(of: link))
     }
   }
 

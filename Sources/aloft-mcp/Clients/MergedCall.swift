@@ -2,7 +2,7 @@ import Aloft
 import AloftMCP
 
 /// A call at the endpoint that offers all servers as one. Tools and prompts are named
-/// `SERVER__NAME`; resources keep their URIs, because results refer to them.
+/// `SERVER__NAME`, and tasks as ``TaskNames`` says; resources keep their URIs, because results refer to them.
 final class MergedCall {
   static let separator: String = "__"
   private static let pagesMax: Int = 1_000
@@ -45,7 +45,12 @@ final class MergedCall {
     case "resources/read", "resources/subscribe", "resources/unsubscribe":
       tryEach(owners(of: call.params?["uri"])[...])
     case "tasks/get", "tasks/result", "tasks/update", "tasks/cancel":
-      tryEach(servers(with: call.isModern ? "extensions" : "tasks")[...])
+      let id: JSON? = call.params?["taskId"]
+      guard let name = id?.asString.flatMap(TaskNames.server) else {
+        throw .invalidParams(
+          "'taskId' must be ID@SERVER, as it was given, not \(id?.text ?? "null")")
+      }
+      client.send(call, to: try client.server(name))
     case "initialize" where !call.isModern:
       call.finish(.result(Translation.initialized(greeting, for: call.params)))
     case "ping" where !call.isModern: call.finish(.result([:]))
