@@ -44,6 +44,15 @@ class Team(Case):
         self.assertIn("rate limit of 2/h", gateway.client(MODERN, token("cy")).call("a__pid"))
         self.assertNotIn("KEY", ada.call("b__context")["env"])
 
+    def test_a_shared_process_logs_to_no_other_principal(self):
+        gateway = self.gateway(*command("modern"), *self.tokens("ada", "bo"), "--share")
+        ada, bo = (gateway.client(MODERN, token(name)) for name in ["ada", "bo"])
+        message = ada.begin("log", text="of ada").first("notifications/message")
+        self.assertEqual(message["params"]["data"], "of ada")
+        # The gateway can't tell this from a message about the call before.
+        methods = [m.get("method") for m in bo.begin("log", text="of ada, late").messages()]
+        self.assertEqual(methods, [None])
+
     def test_a_reload_of_tokens_and_policy(self):
         gateway = self.team()
         ada, cy = (gateway.client(bearer=token(name)) for name in ["ada", "cy"])

@@ -10,6 +10,9 @@ final class ProcessPool {
   /// The gateway's own subscriptions, by the index of their link.
   private var watches: [Int: Call] = [:]
 
+  /// Those whose calls it has had; two stand for any more.
+  private var principals: Set<String?> = []
+
   init(_ server: Upstream, of owner: String?) {
     self.server = server
     self.owner = owner
@@ -37,6 +40,7 @@ final class ProcessPool {
   }
 
   func send(_ call: Call) {
+    if principals.count < 2 { principals.insert(call.principal) }
     if isModern, !call.isModern { Translation.upgrade(call) }
     if !isModern, call.isModern {
       Translation.downgrade(call, serverInfo: server.profile?.greeting["serverInfo"])
@@ -79,9 +83,9 @@ final class ProcessPool {
     // It has been told that nobody can be asked.
     if let id = message["id"] { return link.write(ProtocolError.noMethod(method).message(to: id)) }
     if method.hasSuffix("/list_changed") { return notified(method) }
-    // The message doesn't name its call, and must not reach another principal.
+    // The message doesn't name its call. That may be another principal's, and have ended long ago.
+    guard principals.count == 1 else { return }
     let calls: [Int: Call] = link.calls.filter { !$0.value.isSubscription }
-    guard Set(calls.values.map(\.principal)).count == 1 else { return }
     let asking: [Int: Call] = calls.filter { $0.value.request?.meta?[Meta.logLevel] != nil }
     let candidates: [Int: Call] =
       asking.isEmpty && isModern ? calls.filter(\.value.isModern) : asking
