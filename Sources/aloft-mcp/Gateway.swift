@@ -7,6 +7,8 @@ final class Gateway: LoopBound, @unchecked Sendable {
     var limits = LinkCore.Limits()
     var idle: Duration = .seconds(3_600)
     var sessions: Int = 100
+    var calls: Int = 10_000
+    var clientCalls: Int = 1_000
     var processes: Int = 1
     var spares: Int = 1
     /// Sessions and principals have no processes of their own.
@@ -34,6 +36,7 @@ final class Gateway: LoopBound, @unchecked Sendable {
   let team = Team()
   private let began: ContinuousClock.Instant = .now
   var metrics = Metrics()
+  var callLimit: CallLimit
   /// Its number in a cluster, or 0.
   var nodeNumber: Int = 0
   /// All that aren't closed.
@@ -55,6 +58,7 @@ final class Gateway: LoopBound, @unchecked Sendable {
   init(_ launcher: Launcher, _ options: Options) {
     self.launcher = launcher
     self.options = options
+    callLimit = CallLimit(countMax: options.calls, principalMax: options.clientCalls)
     sessions = SessionTable { [self] _ in onLoop { self.sessionEvicted() } }
   }
 

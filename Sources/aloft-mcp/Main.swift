@@ -36,6 +36,7 @@ struct AloftMCPCommand: AsyncParsableCommand {
   @Option(help: "Processes that are shared, 1 to 100.") var processes = 1
   @Option(help: "Processes that run already and wait for a session, 0 to 100.") var spares = 1
   @Option(help: "Most sessions at a time.") var sessions = 100
+  @Option(help: "Most calls in flight.") var calls = 10_000
   @Option(help: "A session ends when it has not been used for this time.") var idle = "1h"
   @Option(help: "A call fails when the server has said nothing about it for this time.")
   var silence = "15m"
@@ -61,6 +62,7 @@ struct AloftMCPCommand: AsyncParsableCommand {
   @Option(help: "A file with each principal's servers, tools, environment and rate limit.")
   var policy: String?
   @Option(help: "Most sessions of one principal.") var clientSessions: Int?
+  @Option(help: "Most calls in flight of one principal.") var clientCalls = 1_000
   @Option(help: "A web page's origin that may call, such as https://example.com; repeatable.")
   var origin: [String] = []
   @Option(help: "Serves HTTPS with this certificate and its chain, PEM. SIGHUP reads it again.")
@@ -90,7 +92,8 @@ struct AloftMCPCommand: AsyncParsableCommand {
   func validate() throws {
     for (name, value, range) in [
       ("processes", processes, 1...100), ("spares", spares, 0...100),
-      ("sessions", sessions, 1...10_000),
+      ("sessions", sessions, 1...10_000), ("calls", calls, 1...1_000_000),
+      ("client-calls", clientCalls, 1...1_000_000),
     ] where !range.contains(value) {
       throw ValidationError(
         "--\(name) must be between \(range.lowerBound) and \(range.upperBound), not \(value)")
@@ -144,7 +147,7 @@ struct AloftMCPCommand: AsyncParsableCommand {
     // A process takes six, and a session some connections.
     _ = Descriptors.raise(to: 4_096 + 16 * sessions * max(files.servers.servers.count, 4))
     // Their threads start now, before the servers can have used up the limit of processes.
-    let outputs: [Output] = calls == .none ? [.error] : [.error, .standard]
+    let outputs: [Output] = log == .none ? [.error] : [.error, .standard]
     defer { for output in outputs { output.flush(milliseconds: 2_000) } }
     let node = isNode ? try EmbeddedNode(config: node, store: store, keyFile: keyFile) : nil
     let (web, servers) = (try Runtime(), try Runtime())
@@ -161,7 +164,7 @@ struct AloftMCPCommand: AsyncParsableCommand {
     try await service.run(files, delay: delay, drain: duration(drain, "drain"))
   }
 
-  private var calls: CallLog { callLog ?? (config == nil ? CallLog.none : .summary) }
+  private var log: CallLog { callLog ?? (config == nil ? CallLog.none : .summary) }
   private var isNode: Bool {
     node != nil || store != nil || ServerDefinition.inherited["ALOFT_NODE_STORE"]?.isEmpty == false
   }
@@ -173,8 +176,9 @@ struct AloftMCPCommand: AsyncParsableCommand {
       let limits = try LinkCore.Limits(
         start: duration(start, "start"), silence: duration(silence, "silence"), question: idle)
       return Gateway.Options(
-        limits: limits, idle: idle, sessions: sessions, processes: processes, spares: spares,
-        isShared: share, translates: translate, isMerged: config != nil, callLog: calls)
+        limits: limits, idle: idle, sessions: sessions, calls: calls, clientCalls: clientCalls,
+        processes: processes, spares: spares, isShared: share, translates: translate,
+        isMerged: config != nil, callLog: log)
     }
   }
 

@@ -53,6 +53,25 @@ class Team(Case):
         methods = [m.get("method") for m in bo.begin("log", text="of ada, late").messages()]
         self.assertEqual(methods, [None])
 
+    def test_calls_in_flight_are_limited(self):
+        options = ["--calls", "3", "--client-calls", "2", "--call-log", "summary"]
+        gateway = self.gateway(*command("legacy"), *self.tokens("ada", "bo"), *options)
+        ada, bo = gateway.client(bearer=token("ada")), gateway.client(MODERN, token("bo"))
+        ada.waiting().connection.close()
+        calls = [ada.waiting()]
+        self.assertIn("'ada' has 2 calls in flight", ada.call("pid"))
+        calls.append(bo.waiting())
+        self.assertIn("3 calls are in flight", bo.call("pid"))
+        self.assertIn("aloft_mcp_calls_refused_total 2\n", gateway.get("/metrics").text)
+        until("the lines", lambda: gateway.log.read_text().count('"limited"') == 2)
+        ada.post(
+            {"jsonrpc": "2.0", "method": "notifications/cancelled", "params": {"requestId": 2}}
+        )
+        self.assertIsInstance(ada.call("pid"), int)
+        self.write("go", "")
+        self.assertEqual([call.value() for call in calls], ["sample"] * 2)
+        self.assertEqual({type(c.call("pid")) for c in [ada, bo] * 4}, {int})
+
     def test_a_reload_of_tokens_and_policy(self):
         gateway = self.team()
         ada, cy = (gateway.client(bearer=token(name)) for name in ["ada", "cy"])

@@ -57,6 +57,23 @@ extension Client {
     pool.send(call)
   }
 
+  /// Counts a call until it ends. At a limit it fails the call, and returns false.
+  func count(_ call: Call, _ request: Request) -> Bool {
+    guard let reason = gateway.callLimit.begin(of: principal) else {
+      call.mapOutcome { [gateway, principal] outcome in
+        gateway.callLimit.end(of: principal)
+        return outcome
+      }
+      return true
+    }
+    gateway.metrics.refused += 1
+    if case (let server?, let tool) = gateway.destination(of: request, at: target) {
+      record(call, tool, server, Team.Refusal(status: .limited, outcome: .lost(reason)))
+    }
+    call.finish(.lost(reason))
+    return false
+  }
+
   private func record(_ call: Call, _ tool: String?, _ server: Upstream, _ refusal: Team.Refusal?) {
     switch call.method {
     case "initialize", "ping", "server/discover", "subscriptions/listen": return

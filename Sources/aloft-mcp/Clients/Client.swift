@@ -74,6 +74,8 @@ final class Client: MessagePeer, LoopBound, @unchecked Sendable {
       handshake = params
     }
     if isHandshake || call.isSubscription { gateway.listeners[ObjectIdentifier(self)] = self }
+    // Sessions and connections, which these last as long as, have limits of their own.
+    if !isHandshake, isSession || !call.isSubscription, !count(call, request) { return }
     do throws(ProtocolError) {
       if let target { try send(call, to: server(target)) } else { try MergedCall(call, self).run() }
     } catch { call.finish(.init(error)) }

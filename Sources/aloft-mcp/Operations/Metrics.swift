@@ -14,6 +14,7 @@ struct Metrics {
   var lost: UInt64 = 0
   var repeated: UInt64 = 0
   var evicted: UInt64 = 0
+  var refused: UInt64 = 0
   /// By server.
   var restarts: [String: UInt64] = [:]
   private(set) var tools: [Series: (count: UInt64, time: Duration)] = [:]
@@ -51,6 +52,8 @@ extension Gateway {
   var readings: [Reading] {
     var all: [Reading] = totals + team.credentials.readings
     all.append(.total("mcp_sessions_evicted", metrics.evicted, "Idle sessions that gave way."))
+    all.append(
+      .total("mcp_calls_refused", metrics.refused, "Requests beyond those allowed in flight."))
     for server in sortedServers {
       let labels: [(String, String)] = [("server", server.name)]
       let isUp: Bool = server.profile != nil && server.problem == nil
