@@ -14,7 +14,9 @@ package struct EmbeddedNode: Sendable {
   package init(config: String?, store: String? = nil, keyFile: String? = nil) throws {
     let given: [(String, String?)] = [("config", config), ("store", store), ("key-file", keyFile)]
     let arguments: [String] = given.compactMap { name, value in value.map { "--\(name)=\($0)" } }
-    let options = try RunCommand.parse(arguments).checked().resolved()
+    // The node shares its processors with the program's children. While those start it is paused
+    // for longer than the standard lease, and a node that is declared dead loses its calls.
+    let options = try RunCommand.parse(arguments).checked(timingOnStore: .relaxed).resolved()
     guard !options.leavesAtStop || options.node.store != nil else {
       throw UserError(
         "leave-at-stop is for `aloft-node run`: remove it, and use `aloft-node "

@@ -88,10 +88,13 @@ struct RunCommand: AsyncParsableCommand {
   // MARK: Options
 
   /// - Throws: ``UserError`` for an invalid option, with its name.
-  func checked() throws -> RunOptions {
+  func checked(timingOnStore: NodeOptions.Timing? = nil) throws -> RunOptions {
     let settings = try Settings(file: config)
     let secrets = try self.secrets(settings)
-    let options = try nodeOptions(settings, secrets)
+    var options = try nodeOptions(settings, secrets)
+    if let timingOnStore, options.store != nil, timing == nil, settings["timing"] == nil {
+      options.timing = timingOnStore
+    }
     try secrets.check()
     _ = try telling { () throws(NodeError) in try options.storeLocation() }
     let loops: Int = try number(self.loops ?? settings["loops"] ?? "1", "loops", 1...256)
