@@ -39,6 +39,8 @@ final class Gateway: LoopBound, @unchecked Sendable {
   var callLimit: CallLimit
   /// Its number in a cluster, or 0.
   var nodeNumber: Int = 0
+  /// Nil until it has joined one.
+  var cluster: GatewayCluster?
   /// All that aren't closed.
   var links: [ObjectIdentifier: ServerLink] = [:]
   /// Clients that can be told of changed lists.

@@ -114,10 +114,12 @@ struct Service: Sendable {
 
   /// Fails `/health` and goes on serving, until a balancer has noticed.
   private func leave(after delay: Duration?) async throws {
-    let isWatched: Bool = try await gateway.loop.run {
+    let (isWatched, cluster): (Bool, GatewayCluster?) = try await gateway.loop.run {
       gateway.isLeaving = true
-      return gateway.lastHealthCheck.map { gateway.now - $0 < .seconds(60) } ?? false
+      let isWatched = gateway.lastHealthCheck.map { gateway.now - $0 < .seconds(60) } ?? false
+      return (isWatched, gateway.cluster)
     }
+    await cluster?.announceLeaving()
     try await Task.sleep(for: delay ?? (isWatched ? .seconds(2) : .zero))
   }
 

@@ -113,6 +113,19 @@ class Cluster(Case):
         self.assertIn("may have done its work", resumed["error"]["message"])
         self.assertIsInstance(client.call("pid"), int)
 
+    def test_no_call_is_relayed_to_a_gateway_that_leaves(self):
+        other, home = self.cluster(*command("legacy"), "--drain-delay", "5min")
+        client = home.client()
+        client.port = other.port
+        first = client.call("pid")
+        home.process.terminate()
+        until("the notice", lambda: "gets no further request" in other.log.read_text())
+        # It can decline nothing, as in the last moment of its link.
+        home.process.send_signal(signal.SIGSTOP)
+        second = client.call("pid")
+        self.assertIsInstance(second, int)
+        self.assertNotEqual(second, first)
+
     def test_a_former_home_does_not_evict_a_session_that_has_moved(self):
         other, home = self.cluster(*command("legacy"), "--sessions", "1")
         client = home.client()

@@ -60,7 +60,7 @@ final class GatewayCluster: LoopBound, @unchecked Sendable {
   /// Begins to take other gateways' requests, and returns the endpoints for clients.
   func open(on web: Runtime) async throws -> Endpoints {
     let number: Int = await node.status()?.node ?? 0
-    try await gateway.loop.run { self.gateway.nodeNumber = number }
+    try await gateway.loop.run { (self.gateway.nodeNumber, self.gateway.cluster) = (number, self) }
     let server = HTTPServer(endpoints.serverOptions) { [endpoints] request in
       let name = String(request.path.dropFirst())
       return try await endpoints[name.isEmpty ? endpoints.mainTarget : name].respond(to: request)
@@ -106,6 +106,15 @@ final class GatewayCluster: LoopBound, @unchecked Sendable {
     case .status:
       let cells = try? await gateway.loop.run { StatusPage.cells(of: self.gateway) }
       return JSON.array((cells ?? ["it is being shut down"]).map(JSON.string)).bytes
+    case .leaving:
+      let numbers = try? JSONScanner.check(Array(bytes.dropFirst())).elements.compactMap(\.integer)
+      guard let numbers, numbers.count == 2 else { return [TunnelExit.Reply.broken.rawValue] }
+      guard let status = await node.status() else { return [TunnelExit.Reply.broken.rawValue] }
+      var home = NodeIncarnation(status)
+      (home.node, home.incarnation) = (numbers[0], numbers[1])
+      homes.declined(by: home, now: gateway.now)
+      say("the gateway of node \(home.node) is being shut down, and gets no further request")
+      return [TunnelExit.Reply.end.rawValue]
     case .call:
       // A session leaves its home only when that is declared dead, or is being shut down.
       guard let relayed = RelayedCall(bytes.dropFirst(1 + TunnelExit.idBytes)),
@@ -122,6 +131,20 @@ final class GatewayCluster: LoopBound, @unchecked Sendable {
     _ target: Int, from here: Int, _ bytes: [UInt8], within limit: Duration
   ) async throws -> [UInt8] {
     target == here ? await reply(to: bytes) : try await node.call(target, bytes, within: limit)
+  }
+
+  /// Tells the others to relay nothing more. One that has had no request declined would find out
+  /// only by the end of the link, and a call that meets that counts as lost.
+  func announceLeaving() async {
+    guard let status = await node.status() else { return }
+    let here = NodeIncarnation(status)
+    let numbers: JSON = [.integer(here.node), .integer(here.incarnation)]
+    let message: [UInt8] = [TunnelExit.Call.leaving.rawValue] + numbers.bytes
+    await withDiscardingTaskGroup { group in
+      for member in status.members where member.node != here.node && member.state == .up {
+        group.addTask { _ = try? await self.node.call(member.node, message, within: .seconds(2)) }
+      }
+    }
   }
 
   /// Those of the status page.

@@ -8,7 +8,7 @@ struct HomeCache {
   private let lifetime: Duration
   private var homes: [String: NodeIncarnation] = [:]
   private var clearAt: Duration = .zero
-  /// By node: gateways that have declined a request. A call that met the end of their link would
+  /// By node: gateways that are being shut down. A call that met the end of their link would
   /// count as lost, so they aren't asked again.
   private var leaving: [Int: (home: NodeIncarnation, until: Duration)] = [:]
 

@@ -7,7 +7,7 @@ import Synchronization
 /// process, so it is served, held up and drained as any other. The other gateway fetches the answer
 /// part by part, and so no faster than its client reads.
 final class TunnelExit: Sendable {
-  /// The first byte of a call between gateways. The id of a tunnel follows, except for `status`.
+  /// The first byte of a call between gateways. For a tunnel, its id follows.
   enum Call: UInt8 {
     /// With a request behind the id; the reply is that of a first `read`.
     case open
@@ -17,6 +17,8 @@ final class TunnelExit: Sendable {
     case status
     /// With a ``RelayedCall`` behind the id. Earlier versions reply `broken`.
     case call
+    /// The sender is being shut down. Its node and its incarnation follow, as a JSON array.
+    case leaving
   }
 
   /// The first byte of a reply.
