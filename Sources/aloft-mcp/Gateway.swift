@@ -130,7 +130,10 @@ final class Gateway: LoopBound, @unchecked Sendable {
       successors[server.name] = nil
       servers.updateValue(server, forKey: server.name)?.retire()
     }
-    if options.isMerged { say("\(server.label) is ready") }
+    if options.isMerged {
+      say("\(server.label) is ready")
+      MergedCall.overlongNames(of: server).map(server.report)
+    }
     announce(server)
   }
 

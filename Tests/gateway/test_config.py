@@ -100,6 +100,14 @@ class Merged(Case):
         seen = gateway.client().send("tools/call", name="b__echo", _meta=related).value()
         self.assertEqual(seen["_meta"], {META + "related-task": {"taskId": "1"}})
 
+    def test_a_prefix_that_makes_a_name_too_long_is_reported(self):
+        fits, overlong = "a" * 55, "b" * 56
+        gateway = self.gateway(*self.config(**{name: entry("legacy") for name in [fits, overlong]}))
+        warning = f"'{overlong}__context' has more than 64 characters"
+        until("the warning", lambda: warning in gateway.log.read_text())
+        self.assertEqual(gateway.log.read_text().count("more than 64"), 1)
+        self.assertIn("argv", gateway.client().call(f"{overlong}__context"))
+
     def test_a_subscriber_hears_of_each_server(self):
         options = self.config(old=entry("legacy"), new=entry("modern", "serial"))
         client = self.gateway(*options).client(MODERN)

@@ -6,6 +6,8 @@ import AloftMCP
 final class MergedCall {
   static let separator: String = "__"
   private static let pagesMax: Int = 1_000
+  /// The limit of Claude Desktop, among others.
+  private static let nameBytesMax: Int = 64
 
   private let call: Call
   private let client: Client
@@ -19,6 +21,18 @@ final class MergedCall {
   static func split(_ name: String) -> (server: String, name: String)? {
     name.firstRange(of: separator).map {
       (String(name[..<$0.lowerBound]), String(name[$0.upperBound...]))
+    }
+  }
+
+  /// A warning if the prefix makes a tool's name too long. Some clients then refuse the whole list.
+  static func overlongNames(of server: Upstream) -> String? {
+    let room: Int = nameBytesMax - server.name.utf8.count - separator.utf8.count
+    let names = server.catalog.tools.keys.filter {
+      $0.utf8.count > room && $0.utf8.count <= nameBytesMax
+    }
+    return names.min().map { name in
+      "'\(server.name)\(separator)\(name)' has more than \(nameBytesMax) characters, which some "
+        + "clients refuse: give the entry a shorter name, or use the server's own path"
     }
   }
 
