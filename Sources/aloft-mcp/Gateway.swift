@@ -85,7 +85,7 @@ final class Gateway: LoopBound, @unchecked Sendable {
   func apply(_ configuration: Configuration) throws {
     guard !isClosed else { return }
     let former: Policy? = team.policy
-    let loss: Credentials.Loss = team.apply(configuration)
+    let loss: BearerTokens.Loss = team.apply(configuration)
     applyServers(configuration.servers)
     for link in links.values {
       guard let principal = link.principal else { continue }

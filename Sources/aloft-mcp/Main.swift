@@ -158,7 +158,7 @@ struct AloftMCPCommand: AsyncParsableCommand {
     if node?.usesStore == true { options.withheld = ServerDefinition.variables(ofStore: store) }
     let gateway = Gateway(launcher, options)
     let service = Service(
-      gateway: gateway, http: try http(gateway.team.credentials), sources: sources, web: web,
+      gateway: gateway, http: try http(gateway.team.tokens), sources: sources, web: web,
       servers: servers,
       address: address, path: path, isDiscoverable: jwt.resource != nil, tls: tls, node: node)
     try await service.run(files, delay: delay, drain: duration(drain, "drain"))
@@ -220,16 +220,16 @@ struct AloftMCPCommand: AsyncParsableCommand {
     return duration
   }
 
-  private func http(_ credentials: Credentials) throws -> ToolServer.HTTPOptions {
+  private func http(_ tokens: BearerTokens) throws -> ToolServer.HTTPOptions {
     var options = ToolServer.HTTPOptions()
     options.origins = Set(try origin.map(Self.normalized))
     options.messageBytesMax = try size(requestMax, "request-max")
     if let resource = jwt.resource, let issuer = jwt.jwtIssuer {
       options.authorization = .init(resource: resource, issuers: [issuer]) { token, _ in
-        await credentials.principal(of: token).map { .granted($0) } ?? .refused
+        await tokens.principal(of: token).map { .granted($0) } ?? .refused
       }
     } else if hasPrincipals {
-      options.authorization = .init(principal: credentials.principal)
+      options.authorization = .init(principal: tokens.principal)
     }
     options.authorization?.sessionsMax = clientSessions
     var limits = ToolServer.SessionOptions()

@@ -80,7 +80,7 @@ struct Routes: Sendable {
     if words[0].lowercased() == "basic" {
       token = (String(base64: token) ?? "").drop { $0 != ":" }.dropFirst()
     }
-    let principal: String? = await gateway.team.credentials.principal(of: String(token))
+    let principal: String? = await gateway.team.tokens.principal(of: String(token))
     return gateway.team.rules(of: principal)?.isAdmin == true
   }
 }

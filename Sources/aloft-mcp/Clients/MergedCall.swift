@@ -2,7 +2,8 @@ import Aloft
 import AloftMCP
 
 /// A call at the endpoint that offers all servers as one. Tools and prompts are named
-/// `SERVER__NAME`, and tasks as ``TaskNames`` says; resources keep their URIs, because results refer to them.
+/// `SERVER__NAME`, and tasks as ``TaskNames`` says; resources keep their URIs, because results
+/// refer to them.
 final class MergedCall {
   static let separator: String = "__"
   private static let pagesMax: Int = 1_000

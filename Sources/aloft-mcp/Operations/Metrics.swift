@@ -50,7 +50,7 @@ extension Gateway {
   }
 
   var readings: [Reading] {
-    var all: [Reading] = totals + team.credentials.readings
+    var all: [Reading] = totals + team.tokens.readings
     all.append(.total("mcp_sessions_evicted", metrics.evicted, "Idle sessions that gave way."))
     all.append(
       .total("mcp_calls_refused", metrics.refused, "Requests beyond those allowed in flight."))

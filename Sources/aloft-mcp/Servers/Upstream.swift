@@ -129,7 +129,7 @@ final class Upstream: LoopBound, @unchecked Sendable {
     let owner: String? = isCommon ? nil : principal
     if let known = pools[owner], known.takesCalls { return known }
     pools.removeValue(forKey: owner)?.retire()
-    if pools.count >= max(gateway.options.sessions, gateway.team.credentials.tokenCount + 1) {
+    if pools.count >= max(gateway.options.sessions, gateway.team.tokens.tokenCount + 1) {
       let idle = pools.compactMap { owner, pool in pool.idleSince.map { (owner, $0) } }
       guard let (oldest, _) = idle.min(by: { $0.1 < $1.1 }) else { return nil }
       pools.removeValue(forKey: oldest)?.retire()

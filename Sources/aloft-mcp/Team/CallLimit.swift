@@ -1,5 +1,5 @@
-/// Counts the requests in flight. A session's go on when their connection has ended, so the limit of
-/// connections doesn't bound them.
+/// Counts the requests in flight. A session's go on when their connection has ended, so the limit
+/// of connections doesn't bound them.
 struct CallLimit {
   private let countMax: Int
   private let principalMax: Int

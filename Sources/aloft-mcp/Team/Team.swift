@@ -7,19 +7,19 @@ final class Team: LoopBound, @unchecked Sendable {
     let outcome: Call.Outcome
   }
 
-  let credentials = Credentials()
+  let tokens = BearerTokens()
   private(set) var policy: Policy?
   /// When each principal's bucket is full again.
   private var buckets: [String: Duration] = [:]
   /// Full buckets are dropped at this number, because JWTs can name any number of principals.
   private var bucketsMax: Int = 1_000
 
-  func apply(_ configuration: Configuration) -> Credentials.Loss {
+  func apply(_ configuration: Configuration) -> BearerTokens.Loss {
     buckets = buckets.filter {
       rules(of: $0.key)?.rate == configuration.policy?.rules(of: $0.key).rate
     }
     policy = configuration.policy
-    return credentials.apply(configuration)
+    return tokens.apply(configuration)
   }
 
   /// Nil without a policy, and for the gateway itself.

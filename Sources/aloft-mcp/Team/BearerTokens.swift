@@ -2,7 +2,7 @@ import AloftFigures
 import Synchronization
 
 /// Finds the principal of a bearer token, on any thread: in the token file, or else in a JWT.
-final class Credentials: Sendable {
+final class BearerTokens: Sendable {
   private struct State {
     var tokens: [String: String] = [:]
     var verifier: JWTVerifier?
