@@ -45,6 +45,27 @@ import Testing
     #expect(isSeen)
   }
 
+  private func behindFirewall(_ seed: UInt64, trustsRefusals: Bool) -> RunWorld {
+    let world = RunWorld(seed: seed)
+    world.trustsRefusals = trustsRefusals
+    world.calls = [.init(work: 9_000, saveInterval: 50)]
+    world.rejectRunner(milliseconds: 5_000)
+    world.run()
+    return world
+  }
+
+  @Test("Behind a firewall that refuses connections a run ends before the next one begins")
+  func firewall() {
+    for seed in Self.seeds {
+      let world: RunWorld = behindFirewall(seed, trustsRefusals: false)
+      #expect(world.violation == nil && world.calls[0].starts == 2, "seed \(seed)")
+    }
+    let isSeen: Bool = (1...4).contains { (seed: UInt64) in
+      behindFirewall(seed, trustsRefusals: true).violation?.contains("twice") == true
+    }
+    #expect(isSeen, "a node that trusts refusals is seen")
+  }
+
   @Test("A call that always crashes fails alone, with one node down at a time")
   func crashing() {
     for seed in Self.seeds {

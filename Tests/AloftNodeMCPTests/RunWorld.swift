@@ -43,6 +43,8 @@ final class RunWorld {
   var calls: [Call] = []
   /// A seeded fault: runners don't cancel their tools.
   var ignoresLeases: Bool = false
+  /// Another one: a port that refuses connections is taken for proof of its process's end.
+  var trustsRefusals: Bool = false
   private(set) var violation: String?
   private(set) var crashes: Int = 0
   /// The most processes that were down at a time.
@@ -68,22 +70,33 @@ final class RunWorld {
   func run(faultsFor faulty: Int = 0) {
     let start: Int = now
     while violation == nil, !calls.allSatisfy(\.isOver) {
-      if now >= healAt { sim.cuts = [] }
+      if now >= healAt { (sim.cuts, sim.rejects) = ([], []) }
       if now < start + faulty, random.below(30) == 0 { fault() }
-      if !sim.pass(UInt64(Self.tick) * 1_000_000) { violation = sim.result.violation }
-      for node in sim.nodes.shuffled(using: &random) { step(node) }
-      downMax = max(downMax, sim.nodes.count { !$0.isUp })
-      // A process that is stopped can't cancel anything.
-      let awake: [Process] = sim.nodes.filter(isAwake).compactMap { processes[$0.number] }
-      for index in calls.indices where awake.count(where: { $0.runs[index] != nil }) > 1 {
-        violation = "call \(index) runs twice at the same time"
-      }
+      advance()
       if now > start + faulty + 180_000 { violation = "calls hang: \(calls.filter { !$0.isOver })" }
+    }
+  }
+
+  private func advance() {
+    if !sim.pass(UInt64(Self.tick) * 1_000_000) { violation = sim.result.violation }
+    for node in sim.nodes.shuffled(using: &random) { step(node) }
+    downMax = max(downMax, sim.nodes.count { !$0.isUp })
+    // A process that is stopped can't cancel anything.
+    let awake: [Process] = sim.nodes.filter(isAwake).compactMap { processes[$0.number] }
+    for index in calls.indices where awake.count(where: { $0.runs[index] != nil }) > 1 {
+      violation = "call \(index) runs twice at the same time"
     }
   }
 
   func pause(_ number: Int, milliseconds: Int) {
     sim.nodes[number].pausedUntil = sim.now + UInt64(milliseconds) * 1_000_000
+  }
+
+  /// Puts the node that runs the first call behind a firewall that refuses connections.
+  func rejectRunner(milliseconds: Int) {
+    while calls[0].saved == 0, violation == nil { advance() }
+    for node in sim.nodes where processes[node.number]?.runs[0] != nil { sim.reject(node) }
+    healAt = now + milliseconds
   }
 
   private func isAwake(_ node: SimNode) -> Bool { node.isUp && node.pausedUntil <= sim.now }
@@ -126,14 +139,21 @@ final class RunWorld {
       knownThrough: Int(cluster.state.appliedIndex),
       leaseLength: Int(cluster.state.members.map(cluster.lease(of:)).max() ?? 0) / 1_000_000)
     process.core.observe(membership, now: now)
-    for runner in process.core.doubtful(now: now) where sim.cuts.isEmpty {
-      if !processes.values.contains(where: { $0.core.isOwn(runner) }) {
-        process.core.processEnded(runner)
-      }
-    }
+    for runner in process.core.doubtful(now: now) { probe(runner, from: node, process) }
     for index in calls.indices.shuffled(using: &random) where node.isUp {
       work(index, node, process)
       if node.isUp, !calls[index].isOver { decide(index, node, process) }
+    }
+  }
+
+  private func probe(_ runner: NodeIncarnation, from node: SimNode, _ process: Process) {
+    if let other: Int = processes.first(where: { $0.value.core.isOwn(runner) })?.key {
+      guard sim.rejects.contains(node.number << 8 | other) else { return }
+      if trustsRefusals { process.core.processEnded(runner) }
+      process.core.portRefused(runner)
+    } else if sim.cuts.isEmpty {
+      let isRestarted: Bool = sim.nodes.allSatisfy(\.isUp)
+      if isRestarted { process.core.processEnded(runner) } else { process.core.portRefused(runner) }
     }
   }
 

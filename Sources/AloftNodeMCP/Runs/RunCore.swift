@@ -88,6 +88,8 @@ struct RunCore: Sendable {
   /// Runners that are down, with the time and the log position at which that was first seen.
   private var down: [NodeIncarnation: (since: Int, position: Int)] = [:]
   private var ended: Set<NodeIncarnation> = []
+  /// Runners whose port refuses connections: ended, or behind a firewall.
+  private var refusing: Set<NodeIncarnation> = []
   /// Runs of this node whose call has lost runs before, by name.
   private var suspects: [String: (since: Int, probation: Int, isLast: Bool)] = [:]
 
@@ -100,6 +102,10 @@ struct RunCore: Sendable {
 
   /// The process of a node has ended, so nobody has to wait for its runs.
   mutating func processEnded(_ node: NodeIncarnation) { ended.insert(node) }
+
+  /// A node's port refuses connections. That is no proof of its end, because firewalls refuse too:
+  /// it is enough to fail a call, but not to begin one again.
+  mutating func portRefused(_ node: NodeIncarnation) { refusing.insert(node) }
 
   /// This node is about to claim a run.
   mutating func reserve(_ runs: RunRecord, _ tool: Tool, now: Int) {
@@ -122,7 +128,7 @@ struct RunCore: Sendable {
 
   /// Runners that are waited for, because their process may live.
   func doubtful(now: Int) -> [NodeIncarnation] {
-    down.filter { !ended.contains($0.key) && now < $0.value.since + fence(isResumable: false) }
+    down.filter { !seemsEnded($0.key) && now < $0.value.since + fence(isResumable: false) }
       .map(\.key)
   }
 
@@ -159,7 +165,7 @@ struct RunCore: Sendable {
       let isBack: Bool = membership.living.contains {
         $0.node == runs.runner.node || $0.incarnation > loss.position
       }
-      let mayBeFatal: Bool = next.losses > 1 || !task.hasProgressed && ended.contains(runs.runner)
+      let mayBeFatal: Bool = next.losses > 1 || !task.hasProgressed && seemsEnded(runs.runner)
       if mayBeFatal, !isBack, now < loss.since + Self.pause(losses: next.losses) { return .wait }
     }
     if waited < Self.preference {
@@ -196,6 +202,10 @@ struct RunCore: Sendable {
     node.incarnation <= membership.knownThrough && !membership.living.contains(node)
   }
 
+  private func seemsEnded(_ node: NodeIncarnation) -> Bool {
+    ended.contains(node) || refusing.contains(node)
+  }
+
   private func fence(isResumable: Bool) -> Int {
     membership.leaseLength + Self.grace(isResumable: isResumable) + Self.margin
   }
@@ -206,7 +216,8 @@ struct RunCore: Sendable {
     guard isDown(runner) else { return false }
     let loss = down[runner] ?? (since: now, position: membership.knownThrough)
     down[runner] = loss
-    return ended.contains(runner) || now >= loss.since + fence(isResumable: isResumable)
+    if isResumable ? ended.contains(runner) : seemsEnded(runner) { return true }
+    return now >= loss.since + fence(isResumable: isResumable)
   }
 
   /// A call's last run shares its node with no other suspect, so that it isn't blamed for them.

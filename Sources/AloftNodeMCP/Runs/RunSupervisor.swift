@@ -159,14 +159,15 @@ final class RunSupervisor: Sendable {
   /// Finds out whether the process of a runner that is down has ended.
   private func probe(_ runner: NodeIncarnation) async {
     var hasEnded: Bool = state.withLock { $0.core.membership.here.node == runner.node }
-    if !hasEnded { hasEnded = await node.refusesConnections(runner.node) }
-    if !hasEnded {
+    let refuses: Bool = hasEnded ? false : await node.refusesConnections(runner.node)
+    if !hasEnded, !refuses {
       let question: JSON = ["wasIncarnation": .integer(runner.incarnation)]
       hasEnded = await peers.ask(runner.node, question)?.boolean == false
     }
-    if !hasEnded { try? await Task.sleep(for: .milliseconds(250)) }
+    if !hasEnded, !refuses { try? await Task.sleep(for: .milliseconds(250)) }
     state.withLock { state in
       if hasEnded { state.core.processEnded(runner) }
+      if refuses { state.core.portRefused(runner) }
       state.probed.remove(runner)
     }
   }
