@@ -10,6 +10,7 @@ struct ResourceTests {
     ("a:{id}{?tag,n}{&m}", "a:7?m=1&tag=x/y", "id=7 m=1 tag=x/y"), ("a:{id}{?tag}", "a:7", "id=7"),
     ("a:{/x,y}{.type}{#part}", "a:/1/2.csv#top", "part=top type=csv x=1 y=2"),
     ("a:{/all*}{;v}", "a:/1/2;v=3", "all=1/2 v=3"), ("a:{id}", "a:1/2", "none"),
+    ("a://all{?tag}", "a://all", ""),
   ])
   func templates(template: String, uri: String, expected: String) async throws {
     pair.server.addResources(template, name: "") { uri, values in
@@ -47,6 +48,39 @@ struct ResourceTests {
         "ref": ["type": "ref/resource", "uri": "a:{id}"], "argument": ["name": "id", "value": "x"],
       ])
     #expect(completed["completion"]?["values"]?.text == #"["xid"]"#)
+  }
+
+  @Test(arguments: [
+    ("f:///secret", false), ("f:///%73ecret", false), ("f:///secret?v=1", false),
+    ("f:///a/../secret", false), ("f:///.%2Fsecret/", false), ("f:////secret#top", false),
+    ("f:///my%20%6eotes", false), ("f:///log?x=1&v=%32", false), ("f:///staff/ada", false),
+    ("f:///%73taff%2Fada", false), ("g:open/..%2Fshut", false), ("g:shut", false),
+    ("f:///secrets", true), ("f:///log?v=1", true), ("f:///staff", true), ("g:open/a", true),
+  ])
+  func templatesKeepOthersRestrictions(uri: String, isPublic: Bool) async throws {
+    let scoped = ListingOptions(scopes: ["read"])
+    let hidden = ListingOptions(isVisible: { $0.principal == "ada" })
+    for (template, options) in [
+      ("f:///{+path}{?v}", ListingOptions()), ("f:///staff/{name}", scoped),
+      ("g:open/{name}", ListingOptions()), ("g:{+path}", scoped),
+    ] {
+      pair.server.addResources(template, name: "", options: options) { uri, _, _ in
+        ResourceContents(uri: uri, text: "")
+      }
+    }
+    for (uri, options) in [
+      ("f:///secret", scoped), ("f:///my%20notes", hidden), ("f:///log?v=2", scoped),
+      ("f:///secrets", scoped),
+    ] {
+      pair.server.addResource(uri, name: "", options: options) { _ in .init(uri: uri, text: "") }
+    }
+    pair.server.removeResource("f:///secrets")
+    let ada = InMemoryClient(of: pair.server, as: .init("ada", scopes: ["read"]))
+    let bo = InMemoryClient(of: pair.server, as: .init("bo"))
+    #expect(try await ada.read(uri).uri == uri)
+    #expect(await ((try? bo.read(uri)) != nil) == isPublic)
+    #expect(
+      await ((try? bo.request("resources/subscribe", ["uri": .string(uri)])) != nil) == isPublic)
   }
 
   @Test func callersSeeWhatTheyMayUse() async throws {

@@ -111,6 +111,15 @@ public struct ListingOptions: Sendable {
     return all
   }
 
+  var isRestricted: Bool { !scopes.isEmpty || isVisible != nil }
+
+  /// Admits only the callers that the other options admit, too.
+  mutating func restrict(by other: ListingOptions) {
+    scopes.formUnion(other.scopes)
+    guard let theirs = other.isVisible else { return }
+    isVisible = { [own = isVisible] in own?($0) != false && theirs($0) }
+  }
+
   func admits(_ caller: ToolServer.Caller?) -> Bool {
     caller.map { scopes.isSubset(of: $0.scopes) && isVisible?($0) != false } ?? true
   }

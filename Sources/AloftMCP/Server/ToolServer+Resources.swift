@@ -39,7 +39,11 @@ extension ToolServer {
   ) {
     let resource: Resource = Resource(
       uri: uri, name: name, about: about, type: type, options: options, read: read)
-    change(.resources) { $0.resources.put(resource) }
+    let path: String? = options.isRestricted ? ResourceAddress(uri).path : nil
+    change(.resources) { lists in
+      lists.resources.put(resource)
+      if let path { lists.restricted[path, default: []].insert(uri) }
+    }
   }
 
   /// Adds a template that has options, or needs the call. `read` may throw ``ResourceNotFound``.
@@ -68,15 +72,44 @@ extension ToolServer {
 
   /// The resource at an address, or that of the first template that fits.
   func resource(at uri: String) -> Resource? {
-    let (resource, templates) = lists.withLock { ($0.resources[uri], $0.templates) }
-    if let resource { return resource }
-    for template in templates.items {
+    let lists: Lists = lists.withLock { $0 }
+    if let resource = lists.resources[uri] { return resource }
+    for template in lists.templates.items {
       guard let values = template.pattern.match(uri) else { continue }
-      return Resource(uri: uri, name: "", about: nil, type: nil, options: template.options) {
+      let options: ListingOptions = lists.options(of: uri, servedBy: template)
+      return Resource(uri: uri, name: "", about: nil, type: nil, options: options) {
         try await template.read(uri, values, $0)
       }
     }
     return nil
+  }
+}
+
+extension ToolServer.Lists {
+  /// A template's options, and the restrictions of the resources and templates whose data it may
+  /// serve at this address. A later template that is less specific has none of that data.
+  fileprivate func options(of uri: String, servedBy server: ResourceTemplate) -> ListingOptions {
+    var options: ListingOptions = server.options
+    if restricted.isEmpty, !templates.items.contains(where: \.options.isRestricted) {
+      return options
+    }
+    let address = ResourceAddress(uri)
+    for other in restricted[address.path] ?? [] where address.names(ResourceAddress(other)) {
+      if let resource = resources[other] { options.restrict(by: resource.options) }
+    }
+    var isLater: Bool = false
+    for other in templates.items {
+      if other.key == server.key {
+        isLater = true
+      } else if other.options.isRestricted,
+        !isLater || other.pattern.literalCount >= server.pattern.literalCount
+          || !address.fits(server.pattern),
+        other.pattern.match(uri) != nil || address.fits(other.pattern)
+      {
+        options.restrict(by: other.options)
+      }
+    }
+    return options
   }
 }
 

@@ -19,6 +19,8 @@ public final class ToolServer: Sendable {
   struct Lists {
     var tools = OfferList<Tool>()
     var resources = OfferList<Resource>()
+    /// The URIs of those that not all callers may use, by their ``ResourceAddress/path``.
+    var restricted: [String: Set<String>] = [:]
     var templates = OfferList<ResourceTemplate>()
     var prompts = OfferList<Prompt>()
     var moreResources: (@Sendable (String?, ToolCall) async throws -> ResourcePage)?
@@ -171,7 +173,12 @@ public final class ToolServer: Sendable {
 
   /// Removes a resource.
   public func removeResource(_ uri: String) {
-    change(.resources) { $0.resources.remove(uri) }
+    let path: String = ResourceAddress(uri).path
+    change(.resources) { lists in
+      lists.resources.remove(uri)
+      lists.restricted[path]?.remove(uri)
+      if lists.restricted[path]?.isEmpty == true { lists.restricted[path] = nil }
+    }
   }
 
   /// Whether there is a resource at this address, or a template of this text.

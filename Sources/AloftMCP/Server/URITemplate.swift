@@ -28,6 +28,13 @@ package struct URITemplate: Sendable {
     addText(rest)
   }
 
+  /// The bytes outside of its expressions: the more, the more specific it is.
+  var literalCount: Int {
+    parts.reduce(0) { count, part in
+      if case .text(let text) = part { count + text.count } else { count }
+    }
+  }
+
   private mutating func addText(_ text: Substring) {
     if text.contains("{") || text.contains("}") { isValid = false }
     if !text.isEmpty { parts.append(.text(Array(text.utf8))) }
