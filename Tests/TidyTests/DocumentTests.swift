@@ -78,6 +78,8 @@ struct DocumentTests {
       ("docs/guides/MCP-TUTORIAL.md", "Tests/ToolAuthorTests/Tutorial/OrderTests.swift"),
       ("docs/guides/MCP.md", "Benchmarks/Examples/example-tools/Orders.swift"),
       ("docs/guides/MCP.md", "Benchmarks/Examples/example-tools-c/calculator.c"),
+      ("docs/guides/MCP.md", hummingbirdTools + "Router+Tools.swift"),
+      ("docs/guides/MCP.md", hummingbirdTools + "AccessToken.swift"),
     ])
   func examples(document: String, path: String) throws {
     let example = try Checkout.current.text(path).text
@@ -172,3 +174,6 @@ struct DocumentTests {
     #expect(Self.broken(text) { $0 == "docs/B.md" }.map(\.what) == ["../D.md leads nowhere"])
   }
 }
+
+private let hummingbirdTools: String =
+  "Benchmarks/Examples/example-hummingbird-tools/Sources/example-hummingbird-tools/"
