@@ -1,7 +1,7 @@
 import Foundation
 
-/// Typed calls of a tool over HTTP, beside the official Python server in turn, and what sessions
-/// and listening clients cost in memory.
+/// Typed calls of a tool over HTTP, in turn with the official Python server and with our own plain
+/// responses, and what sessions and listening clients cost in memory.
 struct ToolsScenario: Scenario {
   static let id = "12-tools"
   static let title = "Tools for agents"
@@ -12,6 +12,12 @@ struct ToolsScenario: Scenario {
     let ours = try ToolRig(.aloft, context)
     defer { ours.stop() }
     var contenders = [Contender(name: "aloft") { try ours.call(for: milliseconds) }]
+    let handler = try ToolRig(.plain(.http), context)
+    defer { handler.stop() }
+    let tasks = try ToolRig(.plain(.httpTasks), context)
+    defer { tasks.stop() }
+    contenders.append(Contender(name: "plain-http") { try handler.call(for: milliseconds) })
+    contenders.append(Contender(name: "async-http") { try tasks.call(for: milliseconds) })
     let official = ToolRig.official(context)
     defer { official?.stop() }
     if let official {
@@ -46,6 +52,7 @@ struct ToolsScenario: Scenario {
 
 let toolRows: [Expectation] = [
   .init(scenario: ToolsScenario.id, figure: "ratio_to_mcp_python", bar: .atLeast(20)),
+  .init(scenario: ToolsScenario.id, figure: "ratio_to_plain_http", bar: .atLeast(0.6)),
   .init(scenario: ToolsScenario.id, figure: "session_bytes", bar: .atMost(1_536)),
   // With its session, if it has one.
   .init(scenario: ToolsScenario.id, figure: "stream_bytes", bar: .atMost(4_096)),
@@ -57,10 +64,14 @@ private final class ToolRig {
     case aloft
     /// By an interpreter that has the package `mcp`.
     case python(String)
+    /// A server of scenario 13-door, with that scenario's requests in place of calls.
+    case plain(RoleDoor.Service)
   }
 
   private let server: Child
   private let port: UInt16
+  /// As in `door_load.c`.
+  private var order: String = "tools"
   /// Begins sessions and listens.
   private let load: Child
   private var calls: FixedLoad?
@@ -77,6 +88,12 @@ private final class ToolRig {
         arguments: ["role-tools", "--max-connections", "\(connectionsMax)"],
         cpu: machine.serverCore)
       port = try server.readPort()
+    case .plain(let service):
+      server = try Child(
+        path: machine.executable, arguments: ["role-door", service.rawValue],
+        cpu: machine.serverCore)
+      port = try server.readPort()
+      order = "http"
     case .python(let interpreter):
       port = try LoopbackPort.free()
       server = try Child(
@@ -105,11 +122,15 @@ private final class ToolRig {
 
   /// 64 clients, each of which sends one call after the other.
   func call(for milliseconds: Int) throws -> [Line] {
-    if let calls { return try calls.run(milliseconds: milliseconds, against: server) }
-    let calls = try FixedLoad(machine)
-    self.calls = calls
-    _ = try calls.obey("tools \(port) 64")
-    return try calls.run(milliseconds: milliseconds, against: server)
+    let load: FixedLoad = try calls ?? FixedLoad(machine)
+    if calls == nil {
+      calls = load
+      _ = try load.obey("\(order) \(port) 64")
+    }
+    // Rates are compared by their name.
+    return try load.run(milliseconds: milliseconds, against: server).map { line in
+      line.name == "answers_per_s" ? ("calls_per_s", line.value, line.unit) : line
+    }
   }
 
   func measure(_ order: String) throws -> [Line] {
