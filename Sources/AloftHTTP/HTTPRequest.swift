@@ -172,15 +172,24 @@ final class TaskHandler: HTTPHandler {
     }
     let request = HTTPRequest(
       head: head, body: body, connection: exchange.connection, peer: exchange.peer)
-    exchange.core.run(exchange.number) { [respond] in
+    guard exchange.core.isCurrent(exchange.number) else { return }
+    // Not by `run`, whose closure would be wrapped in two more.
+    let task = Task(executorPreference: exchange.eventLoop.executor) { [respond] in
       do {
-        exchange.respond(try await respond(request))
-      } catch let error as HTTPError {
-        exchange.respond(HTTPResponse(error))
+        _ = exchange.respond(try await respond(request))
       } catch {
-        exchange.core.failed(exchange.number, error)
+        Self.fail(exchange, error)
       }
     }
+    exchange.core.exchange.task = task
+  }
+
+  @inline(never)
+  private static func fail(_ exchange: HTTPExchange, _ error: any Error) {
+    guard let error = error as? HTTPError else {
+      return exchange.core.failed(exchange.number, error)
+    }
+    exchange.respond(HTTPResponse(error))
   }
 
   func receivedBody(_ exchange: HTTPExchange, _ bytes: RawSpan) {

@@ -11,7 +11,8 @@ public struct HTTPResponse: Sendable {
     case stream(
       length: Int?, isEndless: Bool, @Sendable (HTTPBodyWriter) async throws -> Void)
     case pushed(any HTTPPushedBody)
-    case webSocket(WebSocketOptions, @Sendable (AsyncWebSocket) async throws -> Void)
+    // Its options would make each response, and each frame that holds one, twice as large.
+    indirect case webSocket(WebSocketOptions, @Sendable (AsyncWebSocket) async throws -> Void)
   }
 
   /// What became of the request.

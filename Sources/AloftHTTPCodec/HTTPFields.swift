@@ -110,9 +110,21 @@ public struct HTTPFields: Sendable {
 
   private func has(_ mark: Mark, _ name: String) -> Bool { equal(Range(mark.name), name) }
 
+  @inline(__always)
   private func equal(_ range: Range<Int>, _ text: String) -> Bool {
     guard range.count == text.utf8.count else { return false }
-    return zip(bytes[range], text.utf8).allSatisfy { $0.lowercased == $1.lowercased }
+    return isEqualIgnoringCase(range, text)
+  }
+
+  private func isEqualIgnoringCase(_ range: Range<Int>, _ text: String) -> Bool {
+    var text: String = text
+    return text.withUTF8 { text in
+      let (own, other) = unsafe (bytes.span.extracting(range), text.span)
+      for index in own.indices where own[index] != other[index] {
+        if own[index].lowercased != other[index].lowercased { return false }
+      }
+      return true
+    }
   }
 
   func text(_ range: Range<UInt32>) -> String { text(Range(range)) }

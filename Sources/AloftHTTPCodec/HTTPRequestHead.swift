@@ -117,13 +117,20 @@ extension HTTPRequestHead {
   private static let beyondASCII: HTTPError = HTTPError(
     .badRequest, "bytes beyond ASCII in a target must be percent-encoded, as in caf%C3%A9")
 
-  /// The most frequent one without a look at a text.
+  /// The most frequent ones without a look at a text.
   private static func method(_ bytes: RawSpan, _ range: Range<Int>) -> HTTPMethod {
     if range.count == 3, bytes.byte(range.lowerBound) == UInt8(ascii: "G"),
       bytes.byte(range.lowerBound + 1) == UInt8(ascii: "E"),
       bytes.byte(range.lowerBound + 2) == UInt8(ascii: "T")
     {
       return .get
+    }
+    if range.count == 4, bytes.byte(range.lowerBound) == UInt8(ascii: "P"),
+      bytes.byte(range.lowerBound + 1) == UInt8(ascii: "O"),
+      bytes.byte(range.lowerBound + 2) == UInt8(ascii: "S"),
+      bytes.byte(range.lowerBound + 3) == UInt8(ascii: "T")
+    {
+      return .post
     }
     return unsafe bytes.extracting(range).withUnsafeBytes {
       HTTPMethod(unsafe String(decoding: $0, as: UTF8.self))

@@ -12,7 +12,12 @@ extension RawSpan {
   /// The first place from `start` on whose byte is no part of a token; the end if there is none.
   func endOfToken(from start: Int) -> Int {
     var at = start
-    while at < byteCount, byte(at).isToken { at += 1 }
+    while at < byteCount {
+      let byte: UInt8 = byte(at)
+      // Most are letters.
+      guard (byte | 0x20) &- 0x61 < 26 || byte.isToken else { break }
+      at += 1
+    }
     return at
   }
 

@@ -62,6 +62,17 @@ import Testing
     try await notes.wait(for: 1)
   }
 
+  @Test func droppedResponseCancelsTheCall() async throws {
+    let notes: Notes = Notes()
+    server.addTool("t", "") { (_: NoArguments, call) -> Void in
+      defer { notes.add("ended") }
+      call.report(1)
+      try await Task.sleep(for: .seconds(3_600))
+    }
+    #expect(try await send("tools/call").contentLength == nil)
+    try await notes.wait(for: 1)
+  }
+
   @Test mutating func sessionHearsOfChanges() async throws {
     options.sessions = .init()
     let session: HTTPField? = try await handshake()

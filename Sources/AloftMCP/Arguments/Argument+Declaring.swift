@@ -1,19 +1,26 @@
 /// How an argument is read, and what it has to meet.
 @usableFromInline
-struct ArgumentRules<Value: Sendable>: Sendable {
-  // Types and no closures: each call declares its arguments anew, which must not allocate.
+@safe struct ArgumentRules<Value: Sendable>: Sendable {
+  // No closure that captures anything: each call declares its arguments anew, which must not
+  // allocate.
   @usableFromInline let constraints: [ArgumentConstraint]
   @usableFromInline let reader: any ArgumentReader.Type
+  @usableFromInline let direct: DirectReader.Read?
 
   @inlinable
   init(_ constraints: [ArgumentConstraint]) where Value: ArgumentValue {
     self.constraints = constraints
     reader = ValueReader<Value>.self
+    unsafe direct = { text, place throws(ArgumentError) in
+      let argument = ToolArgument<Value>(content: .given(try Value(argument: text)))
+      unsafe place.initializeMemory(as: ToolArgument<Value>.self, to: argument)
+    }
   }
 
   init(decoding constraints: [ArgumentConstraint]) where Value: Decodable {
     self.constraints = constraints
     reader = DecodingReader<Value>.self
+    unsafe direct = nil
   }
 
   var reading: ArgumentReading<Value> {

@@ -36,7 +36,7 @@ public struct ToolArgument<Value: Sendable>: Decodable, Sendable {
     content = .declared(about: about, fallback: .some(nil), ArgumentRules([]))
   }
 
-  init(content: Content) { self.content = content }
+  @inlinable init(content: Content) { self.content = content }
 
   // The usual types have code of their own, because looking a type up at run time takes longer than
   // reading a value.
@@ -92,6 +92,8 @@ protocol DeclaredArgument: AnyObject, Sendable {
   var schema: JSON { get }
   /// Whether its default has to be evaluated for each call.
   var mayVary: Bool { get }
+  /// Nil if a value has to be checked, too.
+  var direct: DirectReader? { get }
   /// Throws if the value of a call doesn't fit; nil: it was left out.
   func check(_ value: JSONText?) throws(ArgumentError)
 }
@@ -127,6 +129,11 @@ final class Declaration<Value: Sendable>: DeclaredArgument {
   }
 
   var isRequired: Bool { fallback == nil }
+
+  var direct: DirectReader? {
+    guard validator == nil, let read = unsafe rules.direct else { return nil }
+    return unsafe DirectReader(ToolArgument<Value>.self, read)
+  }
 
   private var hasDefault: Bool { fallback.map { ($0 as? any AnyOptional)?.isNil != true } ?? false }
   var mayVary: Bool { reading.mayVary && hasDefault }

@@ -10,7 +10,7 @@ final class ArgumentDecoder: Decoder {
   /// Where the call has the value of each.
   private let given: [Range<Int>?]
   /// The argument that is being read.
-  private var place = -1
+  @safe @exclusivity(unchecked) private var place = -1
   /// Why an argument was refused, by its name.
   private(set) var faults: [String: ArgumentError] = [:]
 
@@ -47,6 +47,18 @@ final class ArgumentDecoder: Decoder {
     return place >= 0
   }
 
+  /// Reads the argument that ``find(_:)`` has gone to.
+  @inline(__always)
+  private func read<Value: Decodable>() throws -> Value {
+    guard let direct = arguments.direct[place], direct.type == Value.self, let value,
+      value.kind != .null
+    else { return try Value(from: self) }
+    do { return try direct.value(of: value) } catch let error as ArgumentError {
+      note(error)
+      throw error
+    }
+  }
+
   func container<Key: CodingKey>(keyedBy: Key.Type) -> KeyedDecodingContainer<Key> {
     KeyedDecodingContainer(Members(decoder: self))
   }
@@ -71,7 +83,7 @@ final class ArgumentDecoder: Decoder {
     func decode<Value: Decodable>(_: Value.Type, forKey key: Key) throws -> Value {
       let name = key.stringValue
       guard decoder.find(name) else { throw NotAnArgument(name: name) }
-      return try Value(from: decoder)
+      return try decoder.read()
     }
 
     func nestedContainer<Nested: CodingKey>(

@@ -3,20 +3,24 @@ package struct ArgumentList: Sendable {
   private(set) var all: [(name: String, argument: any DeclaredArgument)]
   /// Their names as they stand in most calls.
   private var names: [[UInt8]]
+  /// What reads each without a further look at its declaration, where that is possible.
+  private(set) var direct: [DirectReader?]
 
   /// Unknown arguments that an error names. With all it would be many times as long as its call.
   private static let unknownMax = 10
 
   init(_ all: [(name: String, argument: any DeclaredArgument)]) {
     self.all = all
-    names = all.map { Array($0.name.utf8) }
+    names = all.map { JSON.spelling(of: $0.name) }
+    direct = all.map(\.argument.direct)
   }
 
   package init() { self.init([]) }
 
   private mutating func add(_ name: String, _ argument: any DeclaredArgument) {
     all.append((name, argument))
-    names.append(Array(name.utf8))
+    names.append(JSON.spelling(of: name))
+    direct.append(argument.direct)
   }
 
   /// Declares one more. An optional one may be left out of a call.
@@ -51,7 +55,10 @@ package struct ArgumentList: Sendable {
   /// Where a call has the value of each argument.
   /// - Throws: if one is there twice, or one that isn't declared.
   func find(in object: JSONText) throws(ArgumentError) -> [Range<Int>?] {
-    var found = [Range<Int>?](repeating: nil, count: all.count)
+    // `init(repeating:count:)` would look its type up at run time.
+    var found: [Range<Int>?] = []
+    found.reserveCapacity(all.count)
+    for _ in all.indices { found.append(nil) }
     var next = 0
     var isFitting = object.kind == .object
     object.visitMembers { name, value in
@@ -109,6 +116,7 @@ private final class ChosenArgument: DeclaredArgument {
   let isRequired: Bool
   private let choices: [String]
   var mayVary: Bool { false }
+  var direct: DirectReader? { nil }
 
   init(about: String, isRequired: Bool, choices: [String]) {
     self.about = about

@@ -16,6 +16,7 @@ public struct ArgumentError: Error, Sendable, CustomStringConvertible {
   /// An error with that sentence's end.
   public init(_ description: String) { self.description = description }
 
+  @usableFromInline
   init(expected: String, got value: JSONText) {
     let text = value.text
     let shown = text.count > 60 ? "\(text.prefix(60))..." : text
@@ -73,6 +74,7 @@ extension JSONText: ArgumentValue {
 extension Optional: ArgumentValue where Wrapped: ArgumentValue {
   public static var schema: JSON { Wrapped.schema }
 
+  @inlinable
   public init(argument: JSONText) throws(ArgumentError) {
     self = argument.kind == .null ? nil : try Wrapped(argument: argument)
   }
@@ -81,12 +83,16 @@ extension Optional: ArgumentValue where Wrapped: ArgumentValue {
 extension Array: ArgumentValue where Element: ArgumentValue {
   public static var schema: JSON { ["type": "array", "items": Element.schema] }
 
+  @inlinable
   public init(argument: JSONText) throws(ArgumentError) {
     guard argument.kind == .array else { throw ArgumentError(expected: "a list", got: argument) }
     self = []
-    for (index, element) in argument.elements.enumerated() {
+    var place: Int = 0
+    while let element = argument.element(after: &place) {
+      // Most lists are short, and would grow three times.
+      if isEmpty { reserveCapacity(4) }
       do { append(try Element(argument: element)) } catch {
-        throw ArgumentError("has an element, number \(index + 1), that \(error)")
+        throw ArgumentError("has an element, number \(count + 1), that \(error)")
       }
     }
   }

@@ -1,11 +1,33 @@
+internal import Glibc
+
 /// Steps over JSON that has been checked, without reading what is in it.
 extension RawSpan {
+  @inline(__always)
   func byte(_ index: Int) -> UInt8 { unsafe unsafeLoad(fromByteOffset: index, as: UInt8.self) }
 
+  @inline(__always)
   func isEqual(_ range: Range<Int>, _ name: [UInt8]) -> Bool {
-    guard range.count == name.count else { return false }
-    for index in name.indices where byte(range.lowerBound + index) != name[index] { return false }
-    return true
+    unsafe name.withUnsafeBytes { unsafe isEqual(range, to: $0) }
+  }
+
+  @inline(__always)
+  func isEqual(_ range: Range<Int>, _ word: StaticString) -> Bool {
+    unsafe isEqual(range, to: .init(start: word.utf8Start, count: word.utf8CodeUnitCount))
+  }
+
+  @inline(__always)
+  private func isEqual(_ range: Range<Int>, to other: UnsafeRawBufferPointer) -> Bool {
+    guard range.count == other.count else { return false }
+    precondition(range.lowerBound >= 0 && range.upperBound <= byteCount)
+    return unsafe withUnsafeBytes { text in
+      guard let text = text.baseAddress, let bytes = other.baseAddress else { return true }
+      return unsafe memcmp(text + range.lowerBound, bytes, other.count) == 0
+    }
+  }
+
+  /// Whether a string's text is ASCII without escapes.
+  func isPlain(_ range: Range<Int>) -> Bool {
+    endOfPlainText(from: range.lowerBound, before: range.upperBound) == range.upperBound
   }
 
   /// A whole number of up to 18 digits; nil for all others.
@@ -82,20 +104,29 @@ extension RawSpan {
   /// Where the string ends whose text begins at `start`: at its last quote.
   @inline(__always)
   func endOfString(from start: Int, before end: Int) -> Int {
-    var at = endOfPlainText(from: start, before: end)
-    while at < end, byte(at) != 0x22 {
-      at = byte(at) == 0x5C ? at + 2 : endOfMultibyteText(from: at, before: end)
-      at = endOfPlainText(from: at, before: end)
+    precondition(start >= 0 && end <= byteCount)
+    return unsafe withUnsafeBytes { text in
+      guard let base = text.baseAddress else { return end }
+      var from: Int = start
+      while from < end, let found = unsafe memchr(base + from, 0x22, end &- from) {
+        let quote: Int = unsafe base.distance(to: UnsafeRawPointer(found))
+        // It is escaped if an odd number of backslashes stands before it.
+        var first: Int = quote
+        while first > from, unsafe text[first &- 1] == 0x5C { first &-= 1 }
+        if (quote &- first) & 1 == 0 { return quote }
+        from = quote &+ 1
+      }
+      return end
     }
-    return Swift.min(at, end)
   }
 
   /// Where the value ends that begins at `start`.
   func endOfValue(from start: Int, before end: Int) -> Int {
+    precondition(start >= 0 && end <= byteCount)
     var at = start
     var depth = 0
     while at < end {
-      switch byte(at) {
+      switch unsafe unsafeLoad(fromUncheckedByteOffset: at, as: UInt8.self) {
       case UInt8(ascii: "\""):
         at = endOfString(from: at + 1, before: end)
         if depth == 0 { return Swift.min(at + 1, end) }
@@ -115,6 +146,7 @@ extension RawSpan {
   }
 
   /// The next byte from `start` on that is neither space nor `separator`.
+  @inline(__always)
   func nextPart(from start: Int, before end: Int, behind separator: UInt8) -> Int {
     var at = start
     while at < end, byte(at) <= 0x20 || byte(at) == separator { at += 1 }

@@ -78,6 +78,13 @@ public enum JSON: Sendable {
     }
   }
 
+  /// What this module writes between the quotes of a string.
+  static func spelling(of text: String) -> [UInt8] {
+    var out: [UInt8] = []
+    write(text, to: &out)
+    return Array(out.dropFirst().dropLast())
+  }
+
   static func write(_ text: String, to out: inout [UInt8]) {
     out.append(UInt8(ascii: "\""))
     var text = text

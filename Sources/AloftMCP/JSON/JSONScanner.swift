@@ -42,49 +42,71 @@ package struct JSONScanner {
     scanner.depthLimit = depthLimit
     scanner.position = start
     scanner.skipSpace()
-    let value = try scanner.value()
-    scanner.skipSpace()
-    guard scanner.position == scanner.end else { throw scanner.fault("only space may follow") }
-    return value
+    let value: Range<Int> = try scanner.skipValue()
+    try scanner.finish()
+    return JSONText(bytes: bytes, range: value)
   }
 
+  mutating func finish() throws(JSONFault) {
+    skipSpace()
+    guard position == end else { throw fault("only space may follow") }
+  }
+
+  /// Enters an object. Returns the name of its first member, at whose value the position is then.
+  mutating func firstName() throws(JSONFault) -> Range<Int>? {
+    position += 1
+    skipSpace()
+    return take("}") ? nil : try key()
+  }
+
+  /// The same behind a member's value; nil at the object's end.
+  mutating func nextName() throws(JSONFault) -> Range<Int>? {
+    skipSpace()
+    if take("}") { return nil }
+    guard take(",") else { throw fault("a comma or } is expected") }
+    skipSpace()
+    return try key()
+  }
+
+  @inline(never)
   func fault(_ reason: String) -> JSONFault {
     JSONFault(reason: position < end ? reason : "the text ends too early", position: position)
   }
 
-  var next: UInt8? { position < end ? bytes[position] : nil }
+  @inline(__always)
+  var next: UInt8? { position < end ? unsafe bytes.span[unchecked: position] : nil }
 
   @inline(__always)
   mutating func skipSpace() {
-    while position < end {
-      switch bytes[position] {
-      case 0x20, 0x0A, 0x0D, 0x09: position += 1
-      default: return
-      }
+    while let byte = next, byte <= 0x20,
+      byte == 0x20 || byte == 0x0A || byte == 0x0D || byte == 0x09
+    {
+      position &+= 1
     }
   }
 
   @inline(__always)
   mutating func take(_ character: Unicode.Scalar) -> Bool {
-    guard position < end, bytes[position] == UInt8(ascii: character) else { return false }
-    position += 1
+    guard next == UInt8(truncatingIfNeeded: character.value) else { return false }
+    position &+= 1
     return true
   }
 
   /// Any value, without recursion. The position is at its first byte, and then behind its last.
-  mutating func value() throws(JSONFault) -> JSONText {
+  /// - Parameter outer: the levels around it.
+  mutating func skipValue(within outer: Int = 0) throws(JSONFault) -> Range<Int> {
     let first = position
     // One bit a level: 1 for an object.
     var kinds: UInt64 = 0
     var depth = 0
     while true {
-      if try open(&kinds, &depth) { continue }
+      if try open(&kinds, &depth, outer) { continue }
       while depth > 0 {
         skipSpace()
         let isObject = kinds & 1 == 1
         if take(",") {
           skipSpace()
-          if isObject { try key() }
+          if isObject { _ = try key() }
           break
         }
         guard take(isObject ? "}" : "]") else {
@@ -93,23 +115,24 @@ package struct JSONScanner {
         depth -= 1
         kinds >>= 1
         if depth >= 64 { kinds |= outerKinds.removeLast() }
-        if depth == 0 { return JSONText(bytes: bytes, range: first..<position) }
       }
-      if depth == 0 { return JSONText(bytes: bytes, range: first..<position) }
+      if depth == 0 { return first..<position }
     }
   }
 
   /// Takes a value that has no parts, or the beginning of one that has. Returns whether a part of
   /// it comes next.
   @inline(__always)
-  private mutating func open(_ kinds: inout UInt64, _ depth: inout Int) throws(JSONFault) -> Bool {
+  private mutating func open(_ kinds: inout UInt64, _ depth: inout Int, _ outer: Int)
+    throws(JSONFault) -> Bool
+  {
     guard let byte = next else { throw fault("a value is expected") }
     switch byte {
     case UInt8(ascii: "\""):
       position += 1
       try string()
     case UInt8(ascii: "{"), UInt8(ascii: "["):
-      guard depth < depthLimit else {
+      guard depth + outer < depthLimit else {
         throw fault("values may be nested \(depthLimit) deep at most")
       }
       position += 1
@@ -119,7 +142,7 @@ package struct JSONScanner {
       if depth >= 64 { outerKinds.append(kinds & 1 << 63) }
       depth += 1
       kinds = kinds << 1 | (isObject ? 1 : 0)
-      if isObject { try key() }
+      if isObject { _ = try key() }
       return true
     case UInt8(ascii: "t"): try word("true")
     case UInt8(ascii: "f"): try word("false")
@@ -131,12 +154,15 @@ package struct JSONScanner {
 
   /// A member's name, up to its value.
   @inline(__always)
-  private mutating func key() throws(JSONFault) {
+  private mutating func key() throws(JSONFault) -> Range<Int> {
     guard take("\"") else { throw fault("a name in quotes is expected") }
+    let start: Int = position
     try string()
+    let name: Range<Int> = start..<position - 1
     skipSpace()
     guard take(":") else { throw fault("a colon is expected") }
     skipSpace()
+    return name
   }
 
   private mutating func word(_ word: StaticString) throws(JSONFault) {
@@ -169,8 +195,7 @@ extension JSONScanner {
   private mutating func string() throws(JSONFault) {
     while true {
       position = unsafe bytes.span.bytes.endOfPlainText(from: position, before: end)
-      guard position < end else { break }
-      let byte = bytes[position]
+      guard let byte = next else { break }
       switch byte {
       case UInt8(ascii: "\""):
         position += 1

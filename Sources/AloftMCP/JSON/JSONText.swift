@@ -1,3 +1,5 @@
+internal import Glibc
+
 /// A JSON value as it was sent. Its parts are read when they are asked for.
 public struct JSONText: Sendable {
   /// The kinds of JSON values.
@@ -80,17 +82,24 @@ public struct JSONText: Sendable {
 
   /// The elements of an array.
   public var elements: [JSONText] {
-    guard kind == .array else { return [] }
     var found: [JSONText] = []
+    var place: Int = 0
+    while let element = element(after: &place) { found.append(element) }
+    return found
+  }
+
+  /// An array's next element.
+  /// - Parameter place: 0 for the first one; it is moved behind the element.
+  @usableFromInline
+  func element(after place: inout Int) -> JSONText? {
+    guard kind == .array else { return nil }
     let last = range.upperBound - 1
     let text = unsafe bytes.span.bytes
-    var at = text.nextPart(from: range.lowerBound + 1, before: last, behind: UInt8(ascii: ","))
-    while at < last {
-      let end = text.endOfValue(from: at, before: last)
-      found.append(JSONText(bytes: bytes, range: at..<end))
-      at = text.nextPart(from: end, before: last, behind: UInt8(ascii: ","))
-    }
-    return found
+    let start: Int = text.nextPart(
+      from: max(place, range.lowerBound + 1), before: last, behind: UInt8(ascii: ","))
+    guard start < last else { return nil }
+    place = text.endOfValue(from: start, before: last)
+    return JSONText(bytes: bytes, range: start..<place)
   }
 
   /// An object's first member of a name.
@@ -121,36 +130,34 @@ public struct JSONText: Sendable {
 
   /// Which of these names a member has, whose own stands at `range`. Looks at the one at `first`
   /// before the others.
+  /// - Parameter names: as ``JSON/spelling(of:)`` makes them.
   func index(of range: Range<Int>, in names: [[UInt8]], first: Int = 0) -> Int? {
     let text = unsafe bytes.span.bytes
-    if isPlain(range) {
-      if first < names.count, text.isEqual(range, names[first]) { return first }
-      for place in names.indices where text.isEqual(range, names[place]) { return place }
-      return nil
-    }
-    let name = Array(unescape(range).utf8)
-    return names.firstIndex(of: name)
+    if first < names.count, text.isEqual(range, names[first]) { return first }
+    for place in names.indices where text.isEqual(range, names[place]) { return place }
+    return names.firstIndex(of: JSON.spelling(of: unescape(range)))
   }
 
   private func isName(_ range: Range<Int>, _ name: String) -> Bool {
-    guard isPlain(range) else { return unescape(range) == name }
+    guard unsafe bytes.span.bytes.isPlain(range) else { return unescape(range) == name }
     return range.count == name.utf8.count && bytes[range].elementsEqual(name.utf8)
-  }
-
-  /// Whether a string's text is ASCII without escapes.
-  private func isPlain(_ range: Range<Int>) -> Bool {
-    unsafe bytes.span.bytes.endOfPlainText(from: range.lowerBound, before: range.upperBound)
-      == range.upperBound
   }
 
   /// The text of a string, without its quotes.
   func unescape(_ range: Range<Int>) -> String {
-    let raw = bytes[range]
-    guard !isPlain(range), raw.contains(UInt8(ascii: "\\")) else {
-      return String(decoding: raw, as: UTF8.self)
+    let plain: String? = unsafe bytes.withUnsafeBufferPointer { all in
+      let text = unsafe UnsafeBufferPointer(rebasing: all[range])
+      guard let start = text.baseAddress else { return "" }
+      return unsafe memchr(start, 0x5C, text.count) == nil
+        ? String(decoding: text, as: UTF8.self) : nil
     }
+    return plain ?? replacingEscapes(bytes[range])
+  }
+
+  @inline(never)
+  private func replacingEscapes(_ raw: ArraySlice<UInt8>) -> String {
     var text: [UInt8] = []
-    text.reserveCapacity(range.count)
+    text.reserveCapacity(raw.count)
     var rest = raw
     while let slash = rest.firstIndex(of: UInt8(ascii: "\\")) {
       text += rest[..<slash]

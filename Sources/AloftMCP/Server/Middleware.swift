@@ -15,13 +15,13 @@ extension ToolServer {
   /// ```
   /// `next` throws ``ToolCall/InputRequired`` when a question ends the run: that is no failure.
   public func addMiddleware(_ middleware: @escaping Middleware) {
-    hooks.state.withLock { $0.middleware.append(middleware) }
+    hooks.change { $0.middleware.append(middleware) }
   }
 
   /// Reports errors that tools, resources, prompts and completions throw, and arguments that don't
   /// fit (``ArgumentError``); not cancellations. `report` runs on any thread, and must not block.
   public func onError(_ report: @escaping @Sendable (ToolCall, any Error) -> Void) {
-    hooks.state.withLock { $0.reports.append(report) }
+    hooks.change { $0.reports.append(report) }
   }
 }
 
@@ -32,7 +32,14 @@ final class Hooks: Sendable {
     var reports: [@Sendable (ToolCall, any Error) -> Void] = []
   }
 
-  let state: Mutex<State> = Mutex(State())
+  private let state: Mutex<State> = Mutex(State())
+  /// Spares the calls of most servers the lock.
+  private let isUsed: Atomic<Bool> = Atomic(false)
+
+  func change(_ body: (inout State) -> Void) {
+    state.withLock { body(&$0) }
+    isUsed.store(true, ordering: .releasing)
+  }
 
   func report(_ error: any Error, of call: ToolCall) {
     if error is CancellationError || error is ToolCall.InputRequired { return }
@@ -40,6 +47,7 @@ final class Hooks: Sendable {
   }
 
   func wrap(_ tool: @escaping Tool.Run) -> Tool.Run {
+    guard isUsed.load(ordering: .acquiring) else { return tool }
     let all: State = state.withLock { $0 }
     var run: Tool.Run = tool
     // Innermost, for the errors that middleware hides from clients, too.

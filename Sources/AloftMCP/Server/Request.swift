@@ -18,7 +18,6 @@ package final class Request: Sendable {
   package let method: String
   package let params: JSONText?
   package let meta: JSONText?
-  private static let parameters = ["name", "arguments", "_meta"].map { Array($0.utf8) }
   /// The parameters that a call has.
   private let name: JSONText?
   private let given: JSONText?
@@ -34,42 +33,30 @@ package final class Request: Sendable {
   }
   private let admitted: Mutex<ToolServer.Caller?> = Mutex(nil)
 
-  fileprivate init(_ message: JSONText, _ parts: MessageParts) throws(ProtocolError) {
-    guard message.kind == .object else {
+  fileprivate init(_ parts: MessageParts) throws(ProtocolError) {
+    guard parts[parts.whole]?.kind == .object else {
       throw .invalidRequest("a message is one object; batches are not supported")
     }
     if let name = parts.repeated { throw .invalidRequest("'\(name)' is there twice") }
-    guard parts.version?.string == "2.0" else {
+    guard parts.value(parts.version, is: "2.0") else {
       throw .invalidRequest("'jsonrpc' must be \"2.0\"")
     }
-    id = parts.id
+    id = parts[parts.id]
     guard id == nil || id?.kind == .string || id?.integer != nil else {
       throw .invalidRequest("'id' must be a string or a whole number")
     }
-    guard let method = parts.method?.string else {
+    let isCall: Bool = parts.value(parts.method, is: "tools/call")
+    guard let method = isCall ? "tools/call" : parts[parts.method]?.string else {
       throw .invalidRequest("'method' must be a string")
     }
     self.method = method
     // Some clients write null for what they leave out.
-    params = parts.params.flatMap { $0.kind == .null ? nil : $0 }
+    params = parts[parts.params].flatMap { $0.kind == .null ? nil : $0 }
     guard params == nil || params?.kind == .object else {
       throw .invalidParams("'params' must be an object")
     }
-    var (meta, name, given): (JSONText?, JSONText?, JSONText?)
-    if let params {
-      params.visitMembers { key, value in
-        let value = JSONText(bytes: params.bytes, range: value)
-        switch params.index(of: key, in: Self.parameters) {
-        case 0: name = name ?? value
-        case 1: given = given ?? value
-        case 2: meta = meta ?? value
-        default: break
-        }
-        return true
-      }
-    }
-    (self.meta, self.name, self.given) = (meta, name, given)
-    revision = meta?[Self.prefix + "protocolVersion"]?.string
+    (meta, name, given) = (parts[parts.meta], parts[parts.name], parts[parts.arguments])
+    revision = meta?["io.modelcontextprotocol/protocolVersion"]?.string
   }
 
   /// Those of a tool or a prompt.
@@ -107,42 +94,6 @@ package final class Request: Sendable {
   }
 }
 
-/// The members of a message, found in one walk.
-private struct MessageParts {
-  private(set) var version: JSONText?
-  private(set) var id: JSONText?
-  private(set) var method: JSONText?
-  private(set) var params: JSONText?
-  /// A member that is there twice.
-  private(set) var repeated: String?
-
-  init(_ message: JSONText) {
-    var others: Set<String> = []
-    message.visitMembers { name, value in
-      let value = JSONText(bytes: message.bytes, range: value)
-      let isRepeated: Bool
-      switch message.index(of: name, in: Self.names) {
-      case 0: isRepeated = !Self.keep(value, in: &version)
-      case 1: isRepeated = !Self.keep(value, in: &id)
-      case 2: isRepeated = !Self.keep(value, in: &method)
-      case 3: isRepeated = !Self.keep(value, in: &params)
-      default: isRepeated = !others.insert(message.unescape(name)).inserted
-      }
-      if isRepeated, repeated == nil { repeated = message.unescape(name) }
-      return true
-    }
-  }
-
-  /// False if there is one already, which stays.
-  private static func keep(_ value: JSONText, in part: inout JSONText?) -> Bool {
-    guard part == nil else { return false }
-    part = value
-    return true
-  }
-
-  private static let names = ["jsonrpc", "id", "method", "params"].map { Array($0.utf8) }
-}
-
 /// What a client sends.
 package enum IncomingMessage: Sendable {
   /// A request or a notification.
@@ -152,18 +103,17 @@ package enum IncomingMessage: Sendable {
 
   /// - Throws: what is wrong with it, with the message's id if it has one.
   package init(_ bytes: [UInt8]) throws(ProtocolError) {
-    let message: JSONText
-    do { message = try JSONScanner.checkMessage(bytes) } catch {
+    let parts: MessageParts
+    do { parts = try MessageParts(bytes) } catch {
       throw .init(code: -32700, message: "this is not JSON: \(error)")
     }
-    let parts = MessageParts(message)
     if parts.method == nil, parts.id != nil {
-      self = .answer(message)
+      self = .answer(JSONText(bytes: parts.bytes, range: parts.whole))
       return
     }
-    do { self = .request(try Request(message, parts)) } catch {
+    do { self = .request(try Request(parts)) } catch {
       var error = error
-      error.id = parts.id
+      error.id = parts[parts.id]
       throw error
     }
   }

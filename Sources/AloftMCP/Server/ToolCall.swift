@@ -46,16 +46,9 @@ public struct ToolCall: Sendable {
     case dismissed
   }
 
-  final class Progress: Sendable {
-    let last = Mutex(-Double.infinity)
-    /// The digests of what this call has asked, and the request for what it doesn't know yet.
-    let questions = Mutex((asked: [String](), open: JSON?.none))
-    let saved = Mutex(JSONText?.none)
-  }
-
   let client: ToolClient
   let request: Request
-  let progress = Progress()
+  var progress = RunningCall()
   /// Set if the call goes on without its client.
   var task: (any LastingCall)?
 
@@ -217,16 +210,32 @@ extension ToolClient {
       if request.knowsTasks { return try beginTask(request, options, run, after: tool.ask) }
       if options.isRequired { throw .tasksNeeded }
     }
-    let call = ToolCall(client: self, request: request)
-    try self.run(request) {
+    let running = RunningCall()
+    guard let key: String = try admit(running, for: request, isCounted: true) else { return }
+    let task = Task(executorPreference: CallExecutor.shared) {
+      let call = ToolCall(client: self, request: request, progress: running)
       do {
-        let result = try await run(call)
-        return .success(call.question ?? .init(result: result.json))
-      } catch let error as ProtocolError {
-        return .failure(error)
+        self.finish(call, key, .success(try await run(call)))
       } catch {
-        return .success(call.question ?? .init(result: ToolResult.failure(errorText(error)).json))
+        self.finish(call, key, .failure(error))
       }
+    }
+    running.run(in: task)
+  }
+
+  /// Not a part of the call's task, whose frame would then need memory of its own.
+  @inline(never)
+  private func finish(_ call: ToolCall, _ key: String, _ outcome: Result<ToolResult, any Error>) {
+    leave()
+    guard end(call.progress, key) else { return }
+    defer { answered() }
+    if case .failure(let error as ProtocolError) = outcome { return answer(call.request.id, error) }
+    if let question: Answer = call.question {
+      return answer(call.request, question.result, type: question.type)
+    }
+    switch outcome {
+    case .success(let result): answer(call.request, key, with: result)
+    case .failure(let error): answer(call.request, key, with: .failure(errorText(error)))
     }
   }
 

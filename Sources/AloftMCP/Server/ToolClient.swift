@@ -1,3 +1,4 @@
+internal import AloftHTTPCodec
 internal import Synchronization
 
 /// What a server sends: one JSON text without line ends.
@@ -143,8 +144,12 @@ package final class ToolClient: MessagePeer {
 
   /// Ends all calls. Nothing is sent any more.
   package func close() {
-    let (calls, questions) = state.withLock { state in
+    let isIdle: Bool = state.withLock { state in
       state.isClosed = true
+      return state.calls.count == 0 && state.questions.isEmpty
+    }
+    if isIdle { return }
+    let (calls, questions) = state.withLock { state in
       defer {
         state.calls = RunningCalls()
         state.questions = [:]
@@ -183,11 +188,7 @@ package final class ToolClient: MessagePeer {
   /// Answers a request. Modern results say that they are whole, and of which server.
   func answer(_ request: Request, _ result: JSON, type: String = "complete") {
     guard let id = request.id else { return }
-    var message: [UInt8] = []
-    message.reserveCapacity(256)
-    message += #"{"jsonrpc":"2.0","id":"#.utf8
-    JSON.text(id).write(to: &message)
-    message += #","result":"#.utf8
+    var message: [UInt8] = Self.beginAnswer(to: id, resultBytes: 0)
     var meta: JSON = server.meta
     if request.isModern, let (own, rest) = ToolResult.splittingMeta(result) {
       meta = own.setting([(Request.prefix + "serverInfo", server.info)])
@@ -195,18 +196,40 @@ package final class ToolClient: MessagePeer {
     } else {
       result.write(to: &message)
     }
-    if request.isModern {
-      // Into the result's object.
-      message.removeLast()
-      if message.last != UInt8(ascii: "{") { message.append(UInt8(ascii: ",")) }
-      message += #""resultType":"#.utf8
-      type.json.write(to: &message)
-      message += #","_meta":"#.utf8
-      meta.write(to: &message)
-      message.append(UInt8(ascii: "}"))
-    }
+    if request.isModern { Self.append(type, meta, to: &message) }
     message.append(UInt8(ascii: "}"))
     send(.init(.answer(error: nil), message, for: id.text))
+  }
+
+  /// The same for a tool's result, which is written straight into the message.
+  /// - Parameter key: the JSON of the request's id.
+  func answer(_ request: Request, _ key: String, with result: ToolResult) {
+    guard case .none = result.meta, let id = request.id else { return answer(request, result.json) }
+    var message: [UInt8] = Self.beginAnswer(to: id, resultBytes: result.textBytes)
+    result.write(to: &message)
+    if request.isModern { Self.append("complete", server.meta, to: &message) }
+    message.append(UInt8(ascii: "}"))
+    send(.init(.answer(error: nil), message, for: key))
+  }
+
+  private static func beginAnswer(to id: JSONText, resultBytes: Int) -> [UInt8] {
+    var message: [UInt8] = []
+    message.reserveCapacity(256 + resultBytes)
+    message.append(#"{"jsonrpc":"2.0","id":"#)
+    unsafe message.append(id.bytes.span.bytes, id.range)
+    message.append(#","result":"#)
+    return message
+  }
+
+  /// Adds the members of modern results to the object that the message ends with.
+  private static func append(_ type: String, _ meta: JSON, to message: inout [UInt8]) {
+    message.removeLast()
+    if message.last != UInt8(ascii: "{") { message.append(UInt8(ascii: ",")) }
+    message.append(#""resultType":"#)
+    JSON.write(type, to: &message)
+    message.append(#","_meta":"#)
+    meta.write(to: &message)
+    message.append(UInt8(ascii: "}"))
   }
 }
 
@@ -214,12 +237,13 @@ extension ToolClient {
   private func handle(_ request: Request) throws(ProtocolError) {
     if let revision = request.revision {
       guard Revision.modern.contains(revision) else { throw .unsupported(revision) }
-      guard request.meta?[Request.prefix + "clientCapabilities"]?.kind == .object else {
+      guard request.meta?["io.modelcontextprotocol/clientCapabilities"]?.kind == .object else {
         throw .invalidParams("'_meta' must have \(Request.prefix)clientCapabilities")
       }
     }
     if let denial = server.denial(of: request) { throw denial.error }
     switch request.method {
+    case "tools/call": try call(request)
     case "initialize" where !request.isModern: try initialise(request)
     case "server/discover": try discover(request)
     case "ping" where !request.isModern: answer(request, [:])
@@ -230,7 +254,6 @@ extension ToolClient {
       }
       state.withLock { $0.logLevel = level }
       answer(request, [:])
-    case "tools/call": try call(request)
     case "resources/list": try listResources(request)
     case "resources/read": try read(request)
     case "prompts/get": try prompt(request)
@@ -322,9 +345,25 @@ extension ToolClient {
     _ request: Request, isCounted: Bool = true,
     _ body: @escaping @Sendable () async -> Result<Answer, ProtocolError>
   ) throws(ProtocolError) {
-    guard let id = request.id else { throw .invalidRequest("'id' is missing") }
-    let key = id.text
     let call = RunningCall()
+    guard let key: String = try admit(call, for: request, isCounted: isCounted) else { return }
+    call.begin {
+      let result = await body()
+      if case .success(let answer) = result, answer.goesOn {} else if isCounted { self.leave() }
+      guard self.end(call, key) else { return }
+      switch result {
+      case .success(let answer): self.answer(request, answer.result, type: answer.type)
+      case .failure(let error): self.answer(request.id, error)
+      }
+      self.answered()
+    }
+  }
+
+  /// Notes a call that is about to begin. Returns the JSON of its id; nil if the client is gone.
+  func admit(_ call: RunningCall, for request: Request, isCounted: Bool) throws(ProtocolError)
+    -> String?
+  {
+    guard let key = request.id?.text else { throw .invalidRequest("'id' is missing") }
     if isCounted { try enter() }
     var isBegun = false
     defer { if !isBegun, isCounted { leave() } }
@@ -340,22 +379,14 @@ extension ToolClient {
       return nil
     }
     if let refusal { throw refusal }
-    guard isBegun else { return }
-    // Not under the lock, which the task needs, too: it may run at once.
-    call.begin {
-      let result = await body()
-      if case .success(let answer) = result, answer.goesOn {} else if isCounted { self.leave() }
-      guard self.end(call, key) else { return }
-      switch result {
-      case .success(let answer): self.answer(request, answer.result, type: answer.type)
-      case .failure(let error): self.answer(id, error)
-      }
-      self.state.withLock { $0.answeringCount -= 1 }
-    }
+    return isBegun ? key : nil
   }
 
+  /// Follows the answer to a call that ``end(_:_:)`` has ended.
+  func answered() { state.withLock { $0.answeringCount -= 1 } }
+
   /// False if the call has been cancelled. Another one may have its id by now.
-  private func end(_ call: RunningCall, _ key: String) -> Bool {
+  func end(_ call: RunningCall, _ key: String) -> Bool {
     state.withLock { state in
       guard state.calls[key] === call else { return false }
       state.calls.remove(key)

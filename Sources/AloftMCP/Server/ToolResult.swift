@@ -46,34 +46,45 @@ public struct ToolResult: Sendable {
     return (members[0].value, .object(Array(members.dropFirst())))
   }
 
-  var json: JSON {
-    // Written at once: a tree of values costs more than most results.
-    var out: [UInt8] = []
-    out.reserveCapacity(128)
-    if let meta {
-      out += #"{"_meta":"#.utf8
-      meta.write(to: &out)
-      out += #","content":["#.utf8
-    } else {
-      out += #"{"content":["#.utf8
+  /// The size of its texts, without escapes.
+  var textBytes: Int {
+    content.reduce(0) { size, part in
+      if case .text(let text) = part { size + text.utf8.count } else { size }
     }
-    for (index, part) in content.enumerated() {
+  }
+
+  var json: JSON {
+    var out: [UInt8] = []
+    out.reserveCapacity(128 + textBytes)
+    write(to: &out)
+    return .text(JSONText(bytes: out, range: 0..<out.count))
+  }
+
+  /// Without a tree of values, which costs more than most results.
+  func write(to out: inout [UInt8]) {
+    if let meta {
+      out.append(#"{"_meta":"#)
+      meta.write(to: &out)
+      out.append(#","content":["#)
+    } else {
+      out.append(#"{"content":["#)
+    }
+    for index in content.indices {
       if index > 0 { out.append(UInt8(ascii: ",")) }
-      if case .text(let text) = part {
-        out += #"{"type":"text","text":"#.utf8
+      if case .text(let text) = content[index] {
+        out.append(#"{"type":"text","text":"#)
         JSON.write(text, to: &out)
         out.append(UInt8(ascii: "}"))
       } else {
-        part.json.write(to: &out)
+        content[index].json.write(to: &out)
       }
     }
     out.append(UInt8(ascii: "]"))
     if let structured {
-      out += #","structuredContent":"#.utf8
+      out.append(#","structuredContent":"#)
       structured.write(to: &out)
     }
-    out += (isError ? #","isError":true}"# : #","isError":false}"#).utf8
-    return .text(JSONText(bytes: out, range: 0..<out.count))
+    out.append(isError ? #","isError":true}"# : #","isError":false}"#)
   }
 }
 

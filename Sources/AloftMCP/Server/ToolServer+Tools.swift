@@ -17,8 +17,7 @@ extension ToolServer {
     run: @escaping @Sendable (Arguments, ToolCall) async throws -> Result
   ) {
     let wraps: Bool = options.wrapsResult
-    add(name, about, hints, task, options, ArgumentsReader<Arguments>()) { arguments, call in
-      let value: Result = try await run(arguments, call)
+    add(name, about, hints, task, options, ArgumentsReader<Arguments>(), run) { value in
       var result: ToolResult = try ToolResult.of(value)
       if wraps { result.structured = ["result": try JSON(value)] }
       return result
@@ -32,7 +31,7 @@ extension ToolServer {
     options: ToolOptions = ToolOptions(),
     run: @escaping @Sendable (Arguments, ToolCall) async throws -> ToolResult
   ) {
-    add(name, about, hints, task, options, ArgumentsReader<Arguments>(), run)
+    add(name, about, hints, task, options, ArgumentsReader<Arguments>(), run) { $0 }
   }
 
   /// The same for a tool that returns nothing. Its result has no content.
@@ -42,10 +41,7 @@ extension ToolServer {
     options: ToolOptions = ToolOptions(),
     run: @escaping @Sendable (Arguments, ToolCall) async throws -> Void
   ) {
-    add(name, about, hints, task, options, ArgumentsReader<Arguments>()) { arguments, call in
-      try await run(arguments, call)
-      return ToolResult([])
-    }
+    add(name, about, hints, task, options, ArgumentsReader<Arguments>(), run) { ToolResult([]) }
   }
 
   /// Adds a tool from a JSON Schema (2020-12) that is known at run time. `run` gets arguments that
@@ -75,13 +71,15 @@ extension ToolServer {
     check: @escaping @Sendable (JSONText) throws(ArgumentError) -> Void,
     run: @escaping @Sendable (JSONText, ToolCall) async throws -> ToolResult
   ) {
-    add(name, about, hints, task, options, ArgumentsReader(schema, check: check), run)
+    add(name, about, hints, task, options, ArgumentsReader(schema, check: check), run) { $0 }
   }
 
-  func add<Arguments>(
+  /// - Parameter result: makes the result of what `run` returns.
+  func add<Arguments, Value>(
     _ name: String, _ about: String, _ hints: ToolHints, _ task: TaskOptions?,
     _ options: ToolOptions, _ reader: ArgumentsReader<Arguments>,
-    _ run: @escaping @Sendable (Arguments, ToolCall) async throws -> ToolResult
+    _ run: @escaping @Sendable (Arguments, ToolCall) async throws -> Value,
+    result: @escaping @Sendable (Value) throws -> ToolResult
   ) {
     precondition(Self.isToolName(name), "\(Self.toolNames): '\(name)'")
     let mirrored: [MirroredArgument] =
@@ -94,7 +92,7 @@ extension ToolServer {
       mirrored: mirrored
     ) { [hooks] given throws(ArgumentError) in
       let arguments: Arguments = try coercion.read(given, by: reader.read)
-      let wrapped: Tool.Run = hooks.wrap { call in try await run(arguments, call) }
+      let wrapped: Tool.Run = hooks.wrap { call in try result(await run(arguments, call)) }
       if task == nil { return wrapped }
       // Whoever keeps the task begins it on threads that mustn't be blocked.
       return { call in

@@ -100,9 +100,7 @@ public final class ToolServer: Sendable {
     _ name: String, _ about: String, hints: ToolHints = ToolHints(),
     run: @escaping @Sendable (Arguments, ToolCall) async throws -> Result
   ) {
-    addTool(name, about, hints: hints) { (arguments: Arguments, call: ToolCall) -> ToolResult in
-      try ToolResult.of(try await run(arguments, call))
-    }
+    add(name, about, hints, nil, run) { try ToolResult.of($0) }
   }
 
   /// Adds a tool that makes its result by itself: with pictures, resources or several parts.
@@ -110,7 +108,7 @@ public final class ToolServer: Sendable {
     _ name: String, _ about: String, hints: ToolHints = ToolHints(),
     run: @escaping @Sendable (Arguments, ToolCall) async throws -> ToolResult
   ) {
-    add(name, about, hints, nil, run)
+    add(name, about, hints, nil, run) { $0 }
   }
 
   /// Adds a tool whose calls may last: for clients that know tasks (an extension of revision
@@ -122,9 +120,7 @@ public final class ToolServer: Sendable {
     _ name: String, _ about: String, hints: ToolHints = ToolHints(), task: TaskOptions,
     run: @escaping @Sendable (Arguments, ToolCall) async throws -> Result
   ) {
-    add(name, about, hints, task) { (arguments: Arguments, call: ToolCall) -> ToolResult in
-      try ToolResult.of(try await run(arguments, call))
-    }
+    add(name, about, hints, task, run) { try ToolResult.of($0) }
   }
 
   /// Adds a tool whose calls may last, and that makes its result by itself.
@@ -132,14 +128,16 @@ public final class ToolServer: Sendable {
     _ name: String, _ about: String, hints: ToolHints = ToolHints(), task: TaskOptions,
     run: @escaping @Sendable (Arguments, ToolCall) async throws -> ToolResult
   ) {
-    add(name, about, hints, task, run)
+    add(name, about, hints, task, run) { $0 }
   }
 
-  private func add<Arguments: ToolArguments>(
+  private func add<Arguments: ToolArguments, Value>(
     _ name: String, _ about: String, _ hints: ToolHints, _ task: TaskOptions?,
-    _ run: @escaping @Sendable (Arguments, ToolCall) async throws -> ToolResult
+    _ run: @escaping @Sendable (Arguments, ToolCall) async throws -> Value,
+    result: @escaping @Sendable (Value) throws -> ToolResult
   ) {
-    add(name, about, hints, task, ToolOptions(), ArgumentsReader(declared: Arguments.self), run)
+    let reader = ArgumentsReader(declared: Arguments.self)
+    add(name, about, hints, task, ToolOptions(), reader, run, result: result)
   }
 
   package static let toolNames = "a tool's name has 1 to 128 letters, digits, '_', '-' and '.'"

@@ -57,21 +57,29 @@ extension ToolServer {
   public func respond(
     to request: HTTPRequest, options: HTTPOptions = HTTPOptions()
   ) async throws -> HTTPResponse {
-    try await endpoint(options).begin(request).response
+    try await begin(request, options).response()
   }
 
   @inline(never)
+  private func begin(_ request: HTTPRequest, _ options: HTTPOptions) -> HTTPEndpoint.Progress {
+    endpoint(options).begin(request)
+  }
+
   private func endpoint(_ options: HTTPOptions) -> HTTPEndpoint {
     // Most servers have no tool that wants it.
     let checkFields = hasMirroredArguments.load(ordering: .relaxed) ? checkArguments : nil
     let keeper = keeper.withLock { $0 }
-    let callsMax = options.authorization?.callsMax
-    return HTTPEndpoint(
-      options, sessions, keeper: keeper, calls: keeper, checkFields: checkFields, server: self
-    ) { isSession, principal, output in
-      ToolClient(
-        of: self, principal: principal, principalCallsMax: callsMax, isResumable: isSession,
-        output: output)
+    // A closure that captures one object alone needs no memory of its own.
+    var makePeer: HTTPEndpoint.MakePeer = {
+      ToolClient(of: self, principal: $1, isResumable: $0, output: $2)
     }
+    if let most: Int = options.authorization?.callsMax {
+      makePeer = {
+        ToolClient(of: self, principal: $1, principalCallsMax: most, isResumable: $0, output: $2)
+      }
+    }
+    return HTTPEndpoint(
+      options, sessions, keeper: keeper, calls: keeper, checkFields: checkFields, server: self,
+      makePeer: makePeer)
   }
 }

@@ -60,30 +60,29 @@ package final class HTTPEndpoint: Sendable {
 
   /// How far a request gets without waiting.
   enum Progress {
-    case answered(HTTPResponse)
+    // Indirect, because a large value makes the frames of asynchronous functions large.
+    indirect case answered(HTTPResponse)
     case running(SingleRequest)
     case waiting(() async throws -> HTTPResponse)
 
     @inline(__always)
-    var response: HTTPResponse {
-      get async throws {
-        switch self {
-        case .answered(let response): response
-        case .running(let request): try await request.response()
-        case .waiting(let rest): try await rest()
-        }
+    nonisolated(nonsending) func response() async throws -> HTTPResponse {
+      switch self {
+      case .answered(let response): response
+      case .running(let request): try await request.response()
+      case .waiting(let rest): try await rest()
       }
     }
   }
 
   package func respond(to request: HTTPRequest) async throws -> HTTPResponse {
-    try await begin(request).response
+    try await begin(request).response()
   }
 
   /// Not `async`: each function that waits costs a call an allocation and two locks.
   @inline(never)
   func begin(_ request: HTTPRequest) -> Progress {
-    let origin = request.fields["origin"]
+    let origin = request.head.fields["origin"]
     if let refusal = refuse(request, origin) { return .answered(refusal) }
     if let origin { return .waiting { try await self.respond(to: request, ofPageFrom: origin) } }
     guard options.authorization == nil, keeper == nil, intercept == nil, request.method == .post,
@@ -147,7 +146,7 @@ package final class HTTPEndpoint: Sendable {
       guard request.method == .post else { return try await use(request, principal) }
       let body = try await request.body.collect(upTo: options.messageBytesMax)
       if let response = try await intercept?(self, request, body, principal) { return response }
-      return try await post(request, body, caller).response
+      return try await post(request, body, caller).response()
     } catch let error as ProtocolError {
       // The sessions' keeper can't be reached.
       return .text("\(error.message)\n", .serviceUnavailable)
@@ -198,9 +197,9 @@ package final class HTTPEndpoint: Sendable {
     -> Progress
   {
     let principal: String? = caller?.principal
-    let headers = MirroredHeaders(request.fields)
+    let headers = MirroredHeaders(request.head.fields)
     let message: IncomingMessage
-    switch read(body, headers, request.fields) {
+    switch read(body, headers, request.head.fields) {
     case .failure(let error):
       let status: HTTPStatus = Self.status(error.code, isModern: headers.isModern)
       return .answered(HTTPResponse(status, as: .json, body: error.message(to: error.id).bytes))
@@ -215,7 +214,7 @@ package final class HTTPEndpoint: Sendable {
     }
     if case .request(let call) = message,
       options.sessions == nil || call.isModern
-        || call.method != "initialize" && request.fields["mcp-session-id"] == nil
+        || call.method != "initialize" && request.head.fields["mcp-session-id"] == nil
     {
       return answer(call, of: request, principal, isModern: headers.isModern)
     }
@@ -271,7 +270,7 @@ package final class HTTPEndpoint: Sendable {
       } catch let full as SessionTable.Full { return full.response }
     }
     guard let id = request.fields["mcp-session-id"] else {
-      return try await answer(call, of: request, principal, isModern: false).response
+      return try await answer(call, of: request, principal, isModern: false).response()
     }
     guard let session = try await session(id, principal) else { return Self.noSession }
     guard call.id != nil else {
@@ -390,8 +389,8 @@ package final class HTTPEndpoint: Sendable {
     if request.method == "subscriptions/listen", let id = request.id {
       return .waiting { try await self.listen(request, id, principal, isModern: isModern) }
     }
-    let messages = Feed<ToolMessage?>()
-    let peer = makePeer(false, principal) { messages.send($0, droppableBytes: $0.droppableBytes) }
+    let output = SingleRequest.Output()
+    let peer = makePeer(false, principal) { output.send($0) }
     peer.receive(request)
     guard request.id != nil else {
       peer.close()
@@ -400,8 +399,8 @@ package final class HTTPEndpoint: Sendable {
     // That a client has gone shows once something is sent to it.
     let alive = Pulse.every(
       options.keepAlive, orWhile: { [body = http.body] in body.isLastRequest }
-    ) { messages.send(nil) }
-    return .running(SingleRequest(messages: messages, peer: peer, alive: alive, isModern: isModern))
+    ) { output.send(nil) }
+    return .running(SingleRequest(output: output, peer: peer, alive: alive, isModern: isModern))
   }
 
   /// Answers a request to hear of changes by a stream, which lasts until the client goes.
@@ -495,5 +494,5 @@ extension SessionTable.Full {
 
 extension ToolMessage {
   /// Its size, if a client that is far behind can do without it; otherwise 0.
-  fileprivate var droppableBytes: Int { kind == .report ? bytes.count : 0 }
+  var droppableBytes: Int { kind == .report ? bytes.count : 0 }
 }
