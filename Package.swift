@@ -353,7 +353,8 @@ let probes: [Target] = [
   // What operations cost in instructions: script/measure instructions.
   cModule("InstructionMarks", in: "Tests/Support/InstructionMarks"),
   probe(
-    "instruction-probe", in: "InstructionProbe", ["Aloft", "AloftAtomics", "InstructionMarks"]),
+    "instruction-probe", in: "InstructionProbe",
+    ["Aloft", "AloftAtomics", "AloftHTTP", "AloftMCP", "InstructionMarks"]),
   // A server for other people's clients, and a client of their servers: script/check clients.
   probe("web-probe", in: "WebProbe", ["Aloft", "AloftDeflate", "AloftHTTP", "AloftTLS"]),
   // A runtime with more and more event loops: script/measure loops.

@@ -31,8 +31,9 @@ struct InstructionProbe {
     case "hop": try await MailboxHops.run()
     case "lease": try await PoolLeases.run()
     case "message": try await ServedMessages.run()
+    case "tool": try await ToolCalls.run()
     default:
-      print("usage: instruction-probe look-up | order | hop | lease | message")
+      print("usage: instruction-probe look-up | order | hop | lease | message | tool")
       exit(64)
     }
   }

@@ -7,9 +7,15 @@
 #include <valgrind/callgrind.h>
 #else // nobody can count here
 #define CALLGRIND_TOGGLE_COLLECT
+#define CALLGRIND_START_INSTRUMENTATION
+#define CALLGRIND_STOP_INSTRUMENTATION
 #endif
 
 // Turns counting on for the calling thread, or off again.
 static inline void instruction_marks_toggle(void) { CALLGRIND_TOGGLE_COLLECT; }
+
+// The same for all threads, with --instr-atstart=no.
+static inline void instruction_marks_start_all(void) { CALLGRIND_START_INSTRUMENTATION; }
+static inline void instruction_marks_stop_all(void) { CALLGRIND_STOP_INSTRUMENTATION; }
 
 #endif
