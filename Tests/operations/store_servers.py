@@ -110,7 +110,9 @@ class Server:
             os.kill(int(pid), signal.SIGSTOP)
 
     def promote(self):
-        self.sql("select pg_promote()")
+        # A call that waits holds a snapshot, which the end of the recovery may cancel.
+        self.sql("select pg_promote(wait => false)")
+        until("the promotion", lambda: self.sql("select pg_is_in_recovery()") == "f")
 
     def kill(self):
         self.process.send_signal(signal.SIGSTOP)

@@ -66,7 +66,7 @@ final class ChaosDatabase {
     case .failover:
       primary.crash()
       swap(&primary, &standby)
-      try primary.query("select pg_promote()")
+      try primary.promote()
       try replaceStandby()
     case .storeless, .storelessLeader: try connect(node)
     default: break

@@ -56,6 +56,9 @@ final class PostgresServer {
     }
   }
 
+  /// Not by `pg_promote()`, whose snapshot the end of the recovery may cancel.
+  func promote() throws { try run("pg_ctl", ["promote", "-D", data, "-t", "110"]) }
+
   /// Kills its processes. Only the postmaster gets the time to free the shared memory.
   func crash() {
     postmaster?.signal(SIGSTOP)
