@@ -41,10 +41,19 @@ let linksLibraft = Context.environment["ALOFT_LIBRAFT"] != "0"
 let libraft: [Dependency] = linksLibraft ? ["CRaft"] : []
 let libraftC = strictC + (linksLibraft ? [] : [.define("ALOFT_WITHOUT_LIBRAFT")])
 
+// A package that depends on this one with `traits: []` fetches none of the packages behind this
+// trait. There is only one, because SwiftPM passes several to the compiler in an order that changes
+// with each run, and then compiles everything again.
+let integrations: Trait = Trait(
+  name: "Integrations", description: "Configuration, metrics, tracing, HTTP types and JWTs")
+@MainActor func integration(_ name: String, of package: String) -> Dependency {
+  .product(name: name, package: package, condition: .when(traits: [integrations.name]))
+}
+
 // The gateway verifies JWTs with jwt-kit, which takes minutes to compile. ALOFT_JWT=0 leaves it
 // out, as script/parts/build-debug does.
 let linksJWTKit = Context.environment["ALOFT_JWT"] != "0"
-let jwtKit: [Dependency] = linksJWTKit ? [.product(name: "JWTKit", package: "jwt-kit")] : []
+let jwtKit: [Dependency] = linksJWTKit ? [integration("JWTKit", of: "jwt-kit")] : []
 let jwtKitSwift = strict + (linksJWTKit ? [] : [.define("ALOFT_WITHOUT_JWT")])
 
 // Programs without a cluster neither build nor link the logic of clusters.
@@ -54,21 +63,19 @@ let loopLogic: [Dependency] = [
 let logic: [Dependency] = loopLogic + ["AloftMembership", "AloftSession"]
 
 let argumentParser: Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
-let configuration: Dependency = .product(name: "Configuration", package: "swift-configuration")
+let configuration = integration("Configuration", of: "swift-configuration")
 let histogram: Dependency = .product(name: "Histogram", package: "hdrhistogram-swift")
-let httpTypes: Dependency = .product(name: "HTTPTypes", package: "swift-http-types")
-let inMemoryTracing: Dependency = .product(
-  name: "InMemoryTracing", package: "swift-distributed-tracing")
-let instrumentation: Dependency = .product(
-  name: "Instrumentation", package: "swift-distributed-tracing")
+let httpTypes = integration("HTTPTypes", of: "swift-http-types")
+let inMemoryTracing = integration("InMemoryTracing", of: "swift-distributed-tracing")
+let instrumentation = integration("Instrumentation", of: "swift-distributed-tracing")
 let logging: Dependency = .product(name: "Logging", package: "swift-log")
-let metrics: Dependency = .product(name: "Metrics", package: "swift-metrics")
-let metricsTestKit: Dependency = .product(name: "MetricsTestKit", package: "swift-metrics")
+let metrics = integration("Metrics", of: "swift-metrics")
+let metricsTestKit = integration("MetricsTestKit", of: "swift-metrics")
 let serviceLifecycle: Dependency = .product(
   name: "ServiceLifecycle", package: "swift-service-lifecycle")
 let serviceLifecycleTestKit: Dependency = .product(
   name: "ServiceLifecycleTestKit", package: "swift-service-lifecycle")
-let tracing: Dependency = .product(name: "Tracing", package: "swift-distributed-tracing")
+let tracing = integration("Tracing", of: "swift-distributed-tracing")
 let unixSignals: Dependency = .product(name: "UnixSignals", package: "swift-service-lifecycle")
 
 // MARK: Kinds of target
@@ -509,11 +516,11 @@ let package = Package(
     // All of AloftNodeC and AloftMCPC, and tools on a cluster.
     .library(name: "AloftNodeMCPC", type: .dynamic, targets: ["AloftNodeMCPC"]),
     .executable(name: "aloft-node", targets: ["aloft-node"]),
-    // aloft-mcp is an implicit product: were it listed, all who depend on this package would fetch
-    // jwt-kit and what that needs.
+    .executable(name: "aloft-mcp", targets: ["aloft-mcp"]),
     .executable(name: "aloft-bench", targets: ["aloft-bench"]),
     .executable(name: "aloft-sim", targets: ["aloft-sim"]),
   ],
+  traits: [integrations, .default(enabledTraits: [integrations.name])],
   dependencies: [
     .package(url: "https://github.com/apple/swift-argument-parser", from: "1.5.0"),
     .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", from: "0.2.0"),

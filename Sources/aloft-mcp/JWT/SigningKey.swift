@@ -1,6 +1,6 @@
 import AloftMCP
 
-#if !ALOFT_WITHOUT_JWT
+#if Integrations && !ALOFT_WITHOUT_JWT
   import JWTKit
 #endif
 
@@ -25,9 +25,11 @@ struct SigningKey: Sendable {
   /// Its members that matter, as JSON.
   let text: String
 
-  #if ALOFT_WITHOUT_JWT
+  #if !Integrations || ALOFT_WITHOUT_JWT
     init(id: String?, algorithm: String, members: JSON) async throws(Complaint) {
-      throw Complaint("this aloft-mcp was built with ALOFT_JWT=0: build it again without that")
+      throw Complaint(
+        "this aloft-mcp was built without JWTs: build it again with the trait Integrations, and "
+          + "without ALOFT_JWT=0")
     }
 
     func claims(of token: String) async -> SignedClaims? { nil }
@@ -51,7 +53,7 @@ struct SigningKey: Sendable {
   #endif
 }
 
-#if !ALOFT_WITHOUT_JWT
+#if Integrations && !ALOFT_WITHOUT_JWT
   private struct Payload: JWTPayload {
     private struct Name: CodingKey {
       let stringValue: String
