@@ -172,7 +172,7 @@ let modules: [Target] = [
   module("AloftMembership", ["AloftAtomics"]),
   module("AloftSession", ["AloftAtomics", "AloftMembership"]),
   // Raft and its storage, as it runs in nodes and in the simulator.
-  module("AloftRaft", ["AloftMembership"], simulated),
+  module("AloftRaft", ["AloftMembership", "CAloftIntrinsics"], simulated),
   // HTTP/1.1 and WebSocket, as bytes in and events out.
   module("AloftHTTPCodec"),
 

@@ -196,4 +196,17 @@ import Testing
     #expect(Checksum.of([UInt8](repeating: 0, count: 32)) == 0x8A91_36AA)
     #expect(Checksum.of([UInt8](repeating: 0xFF, count: 32)) == 0x62A8_AB43)
   }
+
+  @Test("Processors with and without the instruction have the same sums")
+  func portableSums() {
+    let bytes: [UInt8] = (0..<80).map { UInt8(truncatingIfNeeded: $0 &* 151 &+ 7) }
+    bytes.withUnsafeBytes { all in
+      for start in 0..<9 {
+        for end in start...all.count {
+          let part = UnsafeRawBufferPointer(rebasing: all[start..<end])
+          #expect(Checksum.of(part, after: 0xA5) == Checksum.byTables(part, after: 0xA5))
+        }
+      }
+    }
+  }
 }

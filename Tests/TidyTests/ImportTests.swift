@@ -51,7 +51,7 @@ struct ImportTests {
     // Sessions are owned by what the membership says owns their slots.
     case "AloftSession": ["AloftAtomics", "AloftMembership"]
     // Members, their roles and what becomes of proposals are the membership's words.
-    case "AloftRaft": ["AloftMembership"]
+    case "AloftRaft": ["AloftMembership", "CAloftIntrinsics"]
     // No C, no clock, no socket, no random source, and not each other.
     case let name where logic.contains(String(name)): ["AloftAtomics", "Synchronization"]
     case "AloftEngine": belowEngine.union(system)

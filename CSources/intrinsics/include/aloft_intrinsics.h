@@ -1,9 +1,10 @@
 // What the hot path needs and Swift lacks: prefetches, thread-local variables, vector loads of
-// shared memory, hints for ThreadSanitizer.
+// shared memory, CRC instructions, hints for ThreadSanitizer.
 #ifndef ALOFT_INTRINSICS_H
 #define ALOFT_INTRINSICS_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 // Addresses of what the calling thread works with; 0 for none.
@@ -45,6 +46,10 @@ static inline void aloft__prefetch_for_writing(uintptr_t address) {
   __builtin_prefetch((const void *)address, 1);
 #endif
 }
+
+// Continues the CRC-32C `sum` over the bytes. Returns false, and leaves it as it is, on a processor
+// that has no instruction for it.
+bool aloft__crc32c(uint32_t *sum, const void *bytes, size_t count);
 
 #ifdef __x86_64__
 // Bit n is set if the low half of word n is `value`, for six words. Other threads may write them:

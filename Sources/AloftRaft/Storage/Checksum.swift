@@ -1,4 +1,6 @@
-/// CRC-32C (Castagnoli), as in RFC 3720, eight bytes at a time (Kounavis and Berry, 2005).
+import CAloftIntrinsics
+
+/// CRC-32C (Castagnoli), as in RFC 3720.
 package enum Checksum {
   /// Eight tables of 256 entries: the second has the effect of a byte one place further on, and so
   /// on.
@@ -23,6 +25,13 @@ package enum Checksum {
 
   /// - Parameter sum: the checksum of the preceding bytes.
   package static func of(_ bytes: UnsafeRawBufferPointer, after sum: UInt32 = 0) -> UInt32 {
+    var sum: UInt32 = sum
+    if unsafe aloft__crc32c(&sum, bytes.baseAddress, bytes.count) { return sum }
+    return unsafe byTables(bytes, after: sum)
+  }
+
+  /// For processors without the instruction: eight bytes at a time (Kounavis and Berry, 2005).
+  package static func byTables(_ bytes: UnsafeRawBufferPointer, after sum: UInt32) -> UInt32 {
     unsafe tables.withUnsafeBufferPointer { tables in
       var value = ~sum
       var at = 0
