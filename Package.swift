@@ -378,7 +378,8 @@ let probes: [Target] = [
     "log-writer", in: "LogWriter", ["AloftCluster", "AloftEngine", "AloftMembership", "AloftUV"]),
   // What sessions cost on a core of their own: script/measure sessions.
   probe(
-    "session-probe", in: "SessionProbe", ["AloftMembership", "AloftSession", "InstructionMarks"]),
+    "session-probe", in: "SessionProbe",
+    ["Aloft", "AloftMembership", "AloftNode", "AloftSession", "InstructionMarks"]),
   probe("robust-helper", in: "RobustHelper", ["Aloft"]),
   // What earlier releases promised: a program against their Swift API, which sees of the modules
   // what another package sees; one against their C headers; and their data directories.

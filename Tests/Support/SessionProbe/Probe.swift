@@ -36,6 +36,10 @@ struct Probe {
   }
 
   static func main() {
+    let words: [String] = Array(CommandLine.arguments.dropFirst())
+    if words.count == 2, words[0].hasSuffix("writes") {
+      NodeWrites.main(in: words[1], isCounted: words[0] == "counted-writes")
+    }
     let before = rss()
     var world = World()
     world.creates()
