@@ -38,6 +38,18 @@ import Testing
     try world.finish()
   }
 
+  @Test("A member whose directory is deleted or emptied ends", arguments: [false, true])
+  func deleted(isThere: Bool) throws {
+    let world: RaftWorld = try RaftWorld(engine: .aloft)
+    let one = try world.start(1, bootstraps: true)
+    try write(world, 3)
+    removeTree(world.directory(1))
+    if isThere { try #require(mkdir(world.directory(1), 0o700) == 0) }
+    try #require(world.until { one.ended != nil && one.log == nil })
+    #expect(try world.on { one.ended }?.contains("was deleted") == true)
+    try world.finish()
+  }
+
   @Test("A copy gets out of date while the member runs, so a crash doesn't hide it")
   func running() throws {
     let world = try RaftWorld(engine: .aloft)

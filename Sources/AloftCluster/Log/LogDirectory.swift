@@ -56,6 +56,13 @@ final class LogDirectory: @unchecked Sendable {
     (lock, descriptor) = (-1, -1)
   }
 
+  /// Or emptied. Open files can still be written and synced then, but no restart would find them.
+  var isDeleted: Bool {
+    var status: stat = stat()
+    return unsafe fstat(lock, &status) == 0 && status.st_nlink == 0
+      && access("\(path)/\(MemberFile.name)", F_OK) != 0 && errno == ENOENT
+  }
+
   private func refusal(_ what: String, _ remedy: String) -> RaftLogError {
     let status = errno
     let reason = unsafe String(cString: strerror(status))

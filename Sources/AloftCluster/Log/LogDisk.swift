@@ -74,8 +74,8 @@ final class LogDisk: Sendable {
     }
   }
 
-  func look(_ told: @escaping @Sendable (DiskRoom) -> Void) {
-    log.run { [self] in told(room.look()) }
+  func look(_ told: @escaping @Sendable (DiskRoom, _ deleted: String?) -> Void) {
+    log.run { [self] in told(room.look(), directory.isDeleted ? directory.path : nil) }
   }
 
   /// Writes the member's file again; see ``LogDirectory``.

@@ -306,9 +306,14 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
 
   private func checkSpace() {
     renewIfDue()
-    disk?.look { [self] room in
+    disk?.look { [self] room, deleted in
       loop.executeUnrefused {
         self.note(room)
+        if let deleted, self.end == nil {
+          self.member?.end(
+            "\(deleted) was deleted while the node ran: start it again, and it gets the log from "
+              + "the other members. If there are none, restore a backup.")
+        }
         self.carryOut()
       }
     }
