@@ -46,6 +46,17 @@ class Eras(Case):
 
 
 class Messages(Case):
+    def test_an_event_has_no_line_ends_of_unicode(self):
+        text = "\u2028a\\\u2029\x85\u2028\xc5\u2027\u2128\u3028\u2029"
+        result = {"jsonrpc": "2.0", "id": "$ID", "result": {"text": text}}
+        progress = {"method": "notifications/message", "params": {"level": "info", "data": text}}
+        lines = [json.dumps(m, ensure_ascii=False) for m in [{"jsonrpc": "2.0"} | progress, result]]
+        client = self.gateway(*command("legacy")).client()
+        response = client.begin("print", line="\n".join(lines).replace('"$ID"', "$ID"))
+        lines = response.raw.read().decode().splitlines()
+        events = [json.loads(line[6:]) for line in lines if line.startswith("data: {")]
+        self.assertEqual([events[0]["params"]["data"], events[1]["result"]["text"]], [text] * 2)
+
     def test_odd_responses(self):
         client = self.gateway(*command("legacy"), "--response-max", "8KiB").client(path="/mcp/")
         deep = '{"a":[' * 150 + "1" + "]}" * 150

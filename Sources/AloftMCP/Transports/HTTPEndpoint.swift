@@ -436,7 +436,27 @@ package final class HTTPEndpoint: Sendable {
   ]
 
   package static func event(_ message: [UInt8], id: String = "") -> [UInt8] {
-    Array("\(id)event: message\ndata: ".utf8) + message + Array("\n\n".utf8)
+    Array("\(id)event: message\ndata: ".utf8) + escapingLineEnds(message) + Array("\n\n".utf8)
+  }
+
+  /// JSON without raw U+0085, U+2028 and U+2029. Some clients end an event's line there, and then
+  /// wait for ever for the message.
+  private static func escapingLineEnds(_ json: [UInt8]) -> [UInt8] {
+    var escaped: [UInt8] = []
+    var start: Int = 0
+    for last in json.indices where json[last] >= 0x85 && last >= 2 {
+      let found: (bytes: Int, escape: String)
+      switch (json[last - 2], json[last - 1], json[last]) {
+      case (_, 0xC2, 0x85): found = (2, #"\u0085"#)
+      case (0xE2, 0x80, 0xA8): found = (3, #"\u2028"#)
+      case (0xE2, 0x80, 0xA9): found = (3, #"\u2029"#)
+      default: continue
+      }
+      escaped += json[start..<last + 1 - found.bytes]
+      escaped += found.escape.utf8
+      start = last + 1
+    }
+    return start == 0 ? json : escaped + json[start...]
   }
 
   package static func json(_ message: ToolMessage, isModern: Bool) -> HTTPResponse {
