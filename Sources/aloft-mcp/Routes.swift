@@ -43,7 +43,8 @@ struct Routes: Sendable {
         .ok, ["content-type": Exposition.contentType], body: Array(exposition.text.utf8))
     case "/status": return await status(request)
     case let other:
-      if isDiscoverable, request.method == .get,
+      // A browser asks with OPTIONS first, because clients send their revision in a field.
+      if isDiscoverable, request.method == .get || request.method == .options,
         other.hasPrefix(ToolServer.Authorization.metadataPath)
       {
         return try await endpoints[endpoints.mainTarget].respond(to: request)

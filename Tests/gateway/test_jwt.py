@@ -9,7 +9,7 @@ import time
 import jwt
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
-from harness import MODERN, Case, command, token, until
+from harness import MODERN, Case, Response, command, token, until
 
 ISSUER, AUDIENCE = "https://login.example", "https://tools.example/mcp"
 RSA, OTHER = (rsa.generate_private_key(65537, 2048) for _ in range(2))
@@ -133,6 +133,28 @@ class JWTs(Case):
         gateway = self.start("--jwt-audience", "api://tools")
         self.assertEqual(gateway.get("/mcp").headers["www-authenticate"], "Bearer")
         self.assertEqual(gateway.get(path).status, 404)
+
+    def test_a_web_page_can_discover_the_issuer(self):
+        port = self.start("--origin", "https://app.example").port
+        path = "/.well-known/oauth-protected-resource/mcp"
+        asks = {
+            "access-control-request-method": "GET",
+            "access-control-request-headers": "mcp-protocol-version",
+        }
+        for origin, status in [("https://app.example", 204), ("https://other.example", 403)]:
+            response = Response(port, "OPTIONS", path, headers=asks | {"origin": origin})
+            self.assertEqual(response.status, status)
+            allowed = response.headers["access-control-allow-origin"]
+            self.assertEqual(allowed, origin if status == 204 else None)
+
+    def test_eddsa_has_two_names(self):
+        names, claims = ["EdDSA", "Ed25519"], signed().split(".")[1]
+        texts = [f"{encoded(json.dumps({'alg': name}).encode())}.{claims}" for name in names]
+        tokens = [f"{text}.{encoded(KEYS['EdDSA'].sign(text.encode()))}" for text in texts]
+        for name in names:
+            keys = self.keys(public("RS256"), public("EdDSA") | {"alg": name})
+            self.served = self.gateway(*command("modern"), *keys)
+            self.assertEqual([self.status(one) for one in [*tokens, signed()]], [200] * 3)
 
     def test_principals_have_their_own_policy_and_processes(self):
         rules = {name: {"env": {"*": {"WHO": name}}} for name in ["ada", "jwt:Kim", "jwt:*", "*"]}

@@ -40,7 +40,7 @@ struct KeySet: Sendable {
       throw Complaint("it is a secret key, and the file must have public keys only")
     }
     let kind: String = type == "RSA" ? type : "\(type) \(entry["crv"]?.string ?? "")"
-    let given: String? = entry["alg"]?.string
+    let given: String? = algorithm(of: entry)
     guard entry["use"]?.string ?? "sig" == "sig", let possible = algorithms[kind],
       entry["key_ops"]?.elements.contains(where: { $0.string == "verify" }) ?? true,
       !["RSA-OAEP", "RSA1_5", "ECDH-ES"].contains(where: (given ?? "").hasPrefix)
@@ -61,9 +61,14 @@ struct KeySet: Sendable {
     return try await SigningKey(id: entry["kid"]?.string, algorithm: algorithm, members: members)
   }
 
+  /// That of a key or of a token's header. "Ed25519" is the newer name of EdDSA with that curve.
+  private static func algorithm(of object: JSONText) -> String? {
+    object["alg"]?.string.map { $0 == "Ed25519" ? "EdDSA" : $0 }
+  }
+
   /// Those that may have signed a token with this header.
   func keys(for header: JSONText) -> [SigningKey] {
-    let (id, algorithm): (JSONText?, String?) = (header["kid"], header["alg"]?.string)
+    let (id, algorithm): (JSONText?, String?) = (header["kid"], Self.algorithm(of: header))
     return keys.filter { $0.algorithm == algorithm && (id == nil || $0.id == id?.string) }
   }
 
