@@ -2,7 +2,7 @@
 %% names in a table of ETS, and workers under a supervisor.
 %%
 %% Says `ready` and answers each line with `did`, then names of figures and their values:
-%%   queue RECEIVERS PRODUCERS MESSAGES
+%%   queue RECEIVERS PRODUCERS MESSAGES N  with N above 1, in lists of up to N messages
 %%   names COUNT                           a process for each name
 %%   lookups COUNT                         by two processes, so many each
 %%   routed MESSAGES                       looked up by name and sent, by two processes
@@ -29,8 +29,8 @@ loop(State) ->
             loop(Next)
     end.
 
-order("queue", [Receivers, Producers, Messages], State) ->
-    {queue(Receivers, Producers, Messages), State};
+order("queue", [Receivers, Producers, Messages, Slice], State) ->
+    {queue(Receivers, Producers, Messages, Slice), State};
 order("names", [Count], State) -> names(Count, State);
 order("restarts", [Workers, Killed, Rounds], State) ->
     {ok, Supervisor} = supervisor:start_link(?MODULE, {supervisor, self()}),
@@ -67,7 +67,7 @@ both(Body) ->
 
 %% Messages: sender, number, and bytes that make it as large as Aloft's of 64.
 
-queue(Receivers, Producers, Messages) ->
+queue(Receivers, Producers, Messages, Slice) ->
     Self = self(),
     Each = Messages div Producers div Receivers,
     Wanted = Each * Producers,
@@ -75,17 +75,21 @@ queue(Receivers, Producers, Messages) ->
                || _ <- lists:seq(1, Receivers)],
     Pad = binary:copy(<<0>>, 40),
     Start = now_ns(),
-    [spawn_link(fun() -> produce(Producer, 0, Each, Targets, Pad) end)
+    [spawn_link(fun() -> produce(Producer, 0, Each, Targets, Pad, Slice) end)
      || Producer <- lists:seq(1, Producers)],
     Wrong = lists:sum([receive {received, Count} -> Count end || _ <- Targets]),
     Taken = now_ns() - Start,
     [{"msgs_per_s", Wanted * Receivers * 1000000000 div Taken}, {"lost", 0},
      {"out_of_order", Wrong}].
 
-produce(_, Each, Each, _, _) -> ok;
-produce(Producer, Number, Each, Targets, Pad) ->
+produce(_, Each, Each, _, _, _) -> ok;
+produce(Producer, Number, Each, Targets, Pad, 1) ->
     send(Targets, {Producer, Number, Pad}),
-    produce(Producer, Number + 1, Each, Targets, Pad).
+    produce(Producer, Number + 1, Each, Targets, Pad, 1);
+produce(Producer, Number, Each, Targets, Pad, Slice) ->
+    Next = min(Each, Number + Slice),
+    send(Targets, [{Producer, N, Pad} || N <- lists:seq(Number, Next - 1)]),
+    produce(Producer, Next, Each, Targets, Pad, Slice).
 
 send([], _) -> ok;
 send([Target | Rest], Message) ->
@@ -95,6 +99,9 @@ send([Target | Rest], Message) ->
 receiver(Main, 0, _, Wrong) -> Main ! {received, Wrong};
 receiver(Main, Left, Expected, Wrong) ->
     receive
+        [{Producer, _, _} | _] = List ->
+            {Next, Bad} = check(List, maps:get(Producer, Expected, 0), Wrong),
+            receiver(Main, Left - length(List), Expected#{Producer => Next}, Bad);
         {Producer, Number, _} ->
             case Expected of
                 #{Producer := Number} ->
@@ -106,6 +113,11 @@ receiver(Main, Left, Expected, Wrong) ->
                     receiver(Main, Left - 1, Expected#{Producer => Number + 1}, Wrong + First)
             end
     end.
+
+%% The number that is expected behind a list, and how many were out of order so far.
+check([], Next, Wrong) -> {Next, Wrong};
+check([{_, Next, _} | Rest], Next, Wrong) -> check(Rest, Next + 1, Wrong);
+check([{_, Number, _} | Rest], _, Wrong) -> check(Rest, Number + 1, Wrong + 1).
 
 %% Workers.
 

@@ -3,7 +3,8 @@
 //
 // Says `ready` and answers each line with `did`, then names of figures and their values:
 //
-//	queue RECEIVERS PRODUCERS MESSAGES    a channel and a goroutine for each receiver
+//	queue RECEIVERS PRODUCERS MESSAGES N  a channel and a goroutine for each receiver; with N above
+//	                                      1 the channels carry slices of up to N messages
 //	pool POOLS SIZE CALLERS CYCLES STREAK a channel that holds a pool's free resources; a caller
 //	                                      that never waits takes STREAK from one pool in a row
 //	names COUNT                           a channel and a goroutine for each name
@@ -126,6 +127,86 @@ func queue(receivers, producers, messages int) string {
 	}
 	return fmt.Sprintf("msgs_per_s %.0f lost %d out_of_order %d%s",
 		perSecond(handled, taken), each*producers-handled, wrong, percentiles(all))
+}
+
+// The same with slices, which a producer fills for each receiver and the receivers recycle.
+func queueInSlices(receivers, producers, messages, length int) string {
+	spare := sync.Pool{New: func() any {
+		slice := make([]message, 0, length)
+		return &slice
+	}}
+	channels := make([]chan *[]message, receivers)
+	for index := range channels {
+		channels[index] = make(chan *[]message, 16384/length/receivers+1)
+	}
+	each := messages / producers
+	times := make([][]int64, receivers)
+	var handled, disorders int64
+	var receiving sync.WaitGroup
+	for index := range channels {
+		receiving.Add(1)
+		go func(index int) {
+			defer receiving.Done()
+			expected := make([]uint64, producers)
+			count, wrong := 0, 0
+			for slice := range channels[index] {
+				for place := range *slice {
+					message := &(*slice)[place]
+					if message.receiver != uint64(index) || message.number != expected[message.sender] {
+						wrong++
+					}
+					expected[message.sender] = message.number + 1
+					if message.sentAt != 0 {
+						times[index] = append(times[index], now()-message.sentAt)
+					}
+				}
+				count += len(*slice)
+				*slice = (*slice)[:0]
+				spare.Put(slice)
+			}
+			atomic.AddInt64(&handled, int64(count))
+			atomic.AddInt64(&disorders, int64(wrong))
+		}(index)
+	}
+	start := now()
+	inParallel(producers, func(producer int) {
+		numbers := make([]uint64, receivers)
+		slices := make([]*[]message, receivers)
+		to := producer % receivers
+		for sent := 0; sent < each; sent++ {
+			one := message{sender: uint64(producer), receiver: uint64(to), number: numbers[to]}
+			if sent%timedOneIn == 0 {
+				one.sentAt = now()
+			}
+			if slices[to] == nil {
+				slices[to] = spare.Get().(*[]message)
+			}
+			if *slices[to] = append(*slices[to], one); len(*slices[to]) == length {
+				channels[to] <- slices[to]
+				slices[to] = nil
+			}
+			numbers[to]++
+			if to++; to == receivers {
+				to = 0
+			}
+		}
+		for to, slice := range slices {
+			if slice != nil {
+				channels[to] <- slice
+			}
+		}
+	})
+	for _, channel := range channels {
+		close(channel)
+	}
+	receiving.Wait()
+	taken := now() - start
+	var all []int64
+	for _, own := range times {
+		all = append(all, own...)
+	}
+	return fmt.Sprintf("msgs_per_s %.0f lost %d out_of_order %d%s",
+		perSecond(int(handled), taken), each*producers-int(handled), disorders, percentiles(all))
 }
 
 type resource struct{ uses uint64 }
@@ -288,7 +369,11 @@ func main() {
 		answer := ""
 		switch words[0] {
 		case "queue":
-			answer = queue(numbers[0], numbers[1], numbers[2])
+			if numbers[3] > 1 {
+				answer = queueInSlices(numbers[0], numbers[1], numbers[2], numbers[3])
+			} else {
+				answer = queue(numbers[0], numbers[1], numbers[2])
+			}
 		case "pool":
 			answer = pool(numbers[0], numbers[1], numbers[2], numbers[3], numbers[4])
 		case "names":

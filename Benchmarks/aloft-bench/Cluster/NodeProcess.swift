@@ -30,9 +30,14 @@ enum NodeKind: String, CaseIterable {
         + (seed.map { ["--seed", $0] } ?? [])
     case .zeromq: return []
     case .otp:
+      // Its distribution gathers writes, as our links do, only with these.
+      let sockets =
+        "[{delay_send,true},{nodelay,true},{buffer,65536},{sndbuf,65536},{recbuf,65536}]"
       return [
         "-noshell", "-pa", machine.peers, "-start_epmd", "false", "-erl_epmd_port", "7370",
         "-kernel", "inet_dist_use_interface", "{127,0,9,\(index + 1)}",
+        "-kernel", "inet_dist_connect_options", sockets,
+        "-kernel", "inet_dist_listen_options", sockets,
         // Its warnings about a killed node would be taken for answers.
         "-kernel", "logger_level", "error",
         "-name", "n\(index)@127.0.9.\(index + 1)", "-setcookie", "bench", "-run", "erlang_node",

@@ -70,6 +70,14 @@ enum PoolBench {
     }
   }
 
+  /// In a task: `cycles` calls of `withLease`. The answer is a sum over the resources.
+  @inline(never)
+  static func withLeases(_ pool: ResourcePool, cycles: Int) async throws -> Int {
+    var sum = 0
+    for _ in 0..<cycles { sum &+= try await pool.withLease { $0.number } }
+    return sum
+  }
+
   /// Nanoseconds a cycle on one owner loop, on one foreign thread, or on two at a time.
   enum Kind { case ownLoop, oneThread, twoThreads }
 

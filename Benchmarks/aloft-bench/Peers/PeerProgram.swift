@@ -10,6 +10,8 @@ enum PeerKind: String, CaseIterable {
   case redis
   case etcd
   case mutex = "floor-mutex"
+  /// No peer: Aloft itself, as a C program uses it.
+  case aloftC = "aloft-c"
 
   static let redisServer = "/usr/bin/redis-server"
   static let etcdServer = "/usr/bin/etcd"
@@ -33,6 +35,7 @@ enum PeerKind: String, CaseIterable {
     case .redis: ("\(built)/redis-writers", [], Self.redisServer)
     case .etcd: ("\(built)/etcd-writers", [], Self.etcdServer)
     case .mutex: program("mutex-pool")
+    case .aloftC: program("aloft-c")
     }
   }
 }
@@ -90,6 +93,7 @@ final class PeerProgram {
 
   private static func unit(of name: String) -> String {
     if name.hasSuffix("_per_s") { return "1/s" }
+    if name.hasSuffix("_ns") { return "ns" }
     return name.hasSuffix("_us") ? "us" : name.hasSuffix("_ms") ? "ms" : "1"
   }
 }

@@ -2,12 +2,17 @@ import Aloft
 import Glibc
 import Synchronization
 
+/// How a call is given its names: hashed in advance, as strings, or many hashed ones at a time.
+enum NameForm: String, CaseIterable { case hashed, string, batch }
+
 /// A mailbox for each name, on two event loops in turn, and the names themselves, of 24 bytes.
 final class RegistryRig: Sendable {
   let runtime: Runtime
   let registry: Registry
   let loops: [EventLoop]
   let names: [Registry.Name]
+  /// Each loop has strings of its own: they count references.
+  let strings: [[String]]
   let mailboxes: [Mailbox]
   let receivers: [RoutedReceiver]
 
@@ -20,6 +25,7 @@ final class RegistryRig: Sendable {
     registry = runtime.registry
     loops = runtime.eventLoops
     names = try (0..<count).map { try Registry.Name(Self.name($0)) }
+    strings = (0..<2).map { _ in (0..<count).map { Self.name($0) } }
     let receivers = (0..<2).map { _ in RoutedReceiver(mailboxes: count) }
     self.receivers = receivers
     let loops = self.loops

@@ -12,7 +12,8 @@ final class RoutedSender: @unchecked Sendable {
 
   private let rig: RegistryRig
   private let loop: EventLoop
-  private let isBatched: Bool
+  private let form: NameForm
+  private let strings: [String]
   private var left: Int
   private var steps: Steps
   private var sequence: UInt64 = 0
@@ -25,9 +26,10 @@ final class RoutedSender: @unchecked Sendable {
   /// All senders, this one included.
   var all: [RoutedSender] = []
 
-  init(_ rig: RegistryRig, _ position: Int, messages: Int, isBatched: Bool) {
+  init(_ rig: RegistryRig, _ position: Int, messages: Int, _ form: NameForm) {
     self.rig = rig
-    self.isBatched = isBatched
+    self.form = form
+    strings = rig.strings[position]
     loop = rig.loops[position]
     left = messages
     steps = Steps(seed: UInt64(position) + 1)
@@ -43,7 +45,18 @@ final class RoutedSender: @unchecked Sendable {
       - rig.receivers.reduce(0) { $0 + $1.handled.pointee.load(ordering: .acquiring) }
     let count = min(Self.burst, left, Self.window - underWay)
     if count > 0 {
-      if isBatched { sendBatches(count) } else { sendSingly(count) }
+      let registry = rig.registry
+      switch form {
+      case .hashed:
+        rig.names.withUnsafeBufferPointer { names in
+          sendSingly(count) { registry.send($0, to: names[$1]) }
+        }
+      case .string:
+        strings.withUnsafeBufferPointer { names in
+          sendSingly(count) { registry.send($0, to: names[$1]) }
+        }
+      case .batch: sendBatches(count)
+      }
       left -= count
       sent.pointee.add(count, ordering: .releasing)
     }
@@ -58,20 +71,17 @@ final class RoutedSender: @unchecked Sendable {
       sentAt: sequence % UInt64(timedOneIn) == 0 ? registryClock() : 0)
   }
 
-  private func sendSingly(_ count: Int) {
-    let registry = rig.registry
+  @inline(__always)
+  private func sendSingly(_ count: Int, _ send: (RawSpan, _ target: Int) -> Registry.SendResult) {
+    let names = strings.count
     var (steps, sequence, sum) = (steps, sequence, sum)
     defer { (self.steps, self.sequence, self.sum) = (steps, sequence, sum) }
-    rig.names.withUnsafeBufferPointer { names in
-      for _ in 0..<count {
-        let target = steps.next(below: names.count)
-        sequence &+= 1
-        var payload = Self.payload(for: target, sequence)
-        let result = withUnsafeBytes(of: &payload) {
-          registry.send($0.bytes, to: names[target])
-        }
-        if result == .accepted { sum &+= sequence } else { refused += 1 }
-      }
+    for _ in 0..<count {
+      let target = steps.next(below: names)
+      sequence &+= 1
+      var payload = Self.payload(for: target, sequence)
+      let result = withUnsafeBytes(of: &payload) { send($0.bytes, target) }
+      if result == .accepted { sum &+= sequence } else { refused += 1 }
     }
   }
 

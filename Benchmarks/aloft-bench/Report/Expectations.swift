@@ -17,6 +17,9 @@ private let clusterRows: [Expectation] = [
 ]
 
 private let poolRows: [Expectation] = [
+  .init(scenario: "2-pool", config: "call=withLease", figure: "ratio_to_go", bar: .atLeast(2)),
+  .init(
+    scenario: "2-pool", config: "call=aloft_pool_lease", figure: "ratio_to_go", bar: .atLeast(2)),
   .init(
     scenario: "2-pool", config: "owner-loops", figure: "ratio_to_go", bar: .atLeast(4)),
   .init(
@@ -37,6 +40,7 @@ private let registryRows: [Expectation] = [
   .init(scenario: "3-registry", figure: "ratio_to_liburcu", bar: .atLeast(1.2)),
   .init(
     scenario: "3-registry", config: "senders=2", figure: "ratio_to_go", bar: .atLeast(4)),
+  .init(scenario: "3-registry", figure: "ratio_to_go", bar: .atLeast(2)),
   .init(scenario: "3-registry", figure: "lost", bar: .exactly(0)),
   .init(scenario: "3-registry", figure: "bytes_per_name", bar: .atMost(64)),
 ]
@@ -102,6 +106,7 @@ private let echoRows: [Expectation] = [
 ]
 
 private let timerRows: [Expectation] = [
+  .init(scenario: "timers", figure: "ratio_to_libuv", bar: .atLeast(5)),
   .init(scenario: "timers", figure: "timers", bar: .atLeast(20)),
   .init(scenario: "timers", figure: "start_x", bar: .atLeast(20)),
   .init(scenario: "timers", figure: "cancel_x", bar: .atLeast(20)),

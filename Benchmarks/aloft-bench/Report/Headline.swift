@@ -20,23 +20,50 @@ struct Headline {
       scenario: "4-queue", config: "producers=2 on-loops", figure: "msgs_per_s",
       text: "messages to 100 mailboxes in the process, from event loops"),
     Headline(
-      scenario: "4-queue", config: "producers=2 on-threads batch=256", figure: "msgs_per_s",
+      scenario: "4-queue", config: "producers=2 on-threads batch=1", figure: "msgs_per_s",
       text: "the same from two other threads"),
+    Headline(
+      scenario: "4-queue", config: "producers=2 on-threads batch=256", figure: "msgs_per_s",
+      text: "the same by the fast path: a MailboxSender"),
+    Headline(
+      scenario: "2-pool", config: "callers=64 call=withLease foreign-tasks", figure: "cycles_per_s",
+      text: "leases and returns of pooled objects, by withLease"),
+    Headline(
+      scenario: "2-pool", config: "callers=64 call=withLease loops=2", figure: "cycles_per_s",
+      text: "the same in tasks on event loops"),
+    Headline(
+      scenario: "2-pool", config: "callers=2 call=aloft_pool_lease", figure: "cycles_per_s",
+      text: "the same in C"),
     Headline(
       scenario: "2-pool", config: "callers=64 owner-loops", figure: "cycles_per_s",
-      text: "leases and returns of pooled objects, on event loops"),
+      text: "the same by the fast path: pool.local.tryLease"),
     Headline(
-      scenario: "2-pool", config: "callers=64 foreign-threads", figure: "cycles_per_s",
-      text: "the same from two other threads"),
+      scenario: "2-pool", config: "callers=5000 foreign-tasks", figure: "p99_us",
+      text: "waiting for one of 2,048 objects among 5,000 tasks, p99"),
     Headline(
       scenario: "2-pool", config: "callers=5000 callbacks", figure: "p99_us",
-      text: "waiting for one of 2,048 objects among 5,000 callers, p99"),
+      text: "the same by the fast path: callbacks on event loops"),
+    Headline(
+      scenario: "3-registry", config: "names=1000 by=string", figure: "lookups_per_s",
+      text: "look-ups among 1,000 names, by string"),
+    Headline(
+      scenario: "3-registry", config: "names=1000 by=bytes", figure: "lookups_per_s",
+      text: "the same in C"),
     Headline(
       scenario: "3-registry", config: "names=1000", figure: "lookups_per_s",
-      text: "look-ups among 1,000 names"),
+      text: "the same by the fast path: names hashed in advance"),
     Headline(
-      scenario: "3-registry", config: "names=1000 senders=2", figure: "routed_per_s",
+      scenario: "3-registry", config: "names=1000 senders=2 by=string", figure: "routed_per_s",
       text: "messages by name to 1,000 mailboxes"),
+    Headline(
+      scenario: "3-registry", config: "names=1000 senders=2 by=bytes", figure: "routed_per_s",
+      text: "the same in C"),
+    Headline(
+      scenario: "timers", config: "call=schedule", figure: "lives_per_s",
+      text: "timers started, put off, and cancelled or fired"),
+    Headline(
+      scenario: "timers", config: "call=aloft_timer_start", figure: "lives_per_s",
+      text: "the same in C"),
     Headline(
       scenario: "8-internode", config: "bytes=64 senders=1", figure: "msgs_per_s",
       text: "messages of 64 bytes from one process to three"),

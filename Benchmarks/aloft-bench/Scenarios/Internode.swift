@@ -114,7 +114,7 @@ private final class NodeGroup {
 
   func flood(bytes: Int, _ context: RunContext) throws -> [Line] {
     // Less than a second of each.
-    let whole = kind == .otp ? 30_000 : bytes == 64 ? 1_000_000 : 200_000
+    let whole = kind == .otp ? 100_000 : bytes == 64 ? 1_000_000 : 200_000
     let count = context.size(whole, quick: whole / 20)
     for node in nodes.dropFirst() { _ = try node.order("expect \(count)", "ok") }
     let sent = try nodes[0].order("flood \(count) \(bytes)", "sent")

@@ -8,7 +8,8 @@ import Synchronization
 /// A caller is a task, or an object that is called back, that leases, gives up its turn with the
 /// lease in hand when there are more callers than resources, so that others have to wait, and
 /// returns. With few callers nobody waits: then a caller is a plain loop, and what is measured is
-/// the pool and nothing else.
+/// the pool and nothing else. Configs with `call=` use that call, as the examples do; `owner-loops`
+/// and `foreign-threads` are the fast paths `pool.local.tryLease` and `pool.tryLease`.
 struct PoolScenario: Scenario {
   static let id = "2-pool"
   static let title = "Connection pooling"
@@ -24,7 +25,13 @@ struct PoolScenario: Scenario {
   }
 
   func run(_ context: RunContext) throws -> [Figure] {
-    var parts = [1, 2, 64, 1_000, 5_000].flatMap { callers in
+    let c = PeerProgram.start([.aloftC], context)
+    var parts = [1, 64].flatMap { callers in
+      [Part.withLease(callers, onLoops: true), .withLease(callers, onLoops: false)]
+    }
+    // A caller in C is a loop.
+    parts += c.flatMap { _ in [Part.inC(1), .inC(2)] }
+    parts += [1, 2, 64, 1_000, 5_000].flatMap { callers in
       [Part.ownerLoops(callers), .foreignThreads(callers)]
     }
     parts += [.callbacks(5_000), .tcp]
@@ -33,6 +40,8 @@ struct PoolScenario: Scenario {
       context.progress.step("\(Self.id) \(part.config)")
       let ours = Contender(name: "aloft") {
         switch part {
+        case .withLease(let callers, let onLoops): try tasks(callers, onLoops: onLoops, context)
+        case .inC(let callers): try c[0].measure(Self.order(callers, part, context))
         case .ownerLoops(let callers): try owners(callers, context)
         case .foreignThreads(let callers): try foreigners(callers, context)
         case .callbacks(let callers): try waiting(callers, .callbacks, context)
@@ -51,17 +60,23 @@ struct PoolScenario: Scenario {
     _ peers: [PeerProgram], _ part: Part, _ context: RunContext
   ) -> [Contender] {
     guard let callers = part.callers else { return [] }
-    let cycles =
-      callers > 64
-      ? Self.waitingCycles(context) : context.size(4_000_000, quick: 400_000)
     return peers.filter { $0.kind != .mutex || callers <= 64 }.map { peer in
-      Contender(name: peer.kind.rawValue) {
-        try peer.measure("pool \(Self.pools) \(Self.size) \(callers) \(cycles) \(part.streak)")
-      }
+      Contender(name: peer.kind.rawValue) { try peer.measure(Self.order(callers, part, context)) }
     }
   }
 
+  private static func order(_ callers: Int, _ part: Part, _ context: RunContext) -> String {
+    let cycles = callers > 64 ? waitingCycles(context) : idleCycles(context)
+    return "pool \(pools) \(size) \(callers) \(cycles) \(part.streak)"
+  }
+
+  private static func idleCycles(_ context: RunContext) -> Int {
+    context.size(4_000_000, quick: 400_000)
+  }
+
   private enum Part {
+    case withLease(Int, onLoops: Bool)
+    case inC(Int)
     case ownerLoops(Int)
     case foreignThreads(Int)
     case callbacks(Int)
@@ -70,15 +85,25 @@ struct PoolScenario: Scenario {
     var callers: Int? {
       switch self {
       case .ownerLoops(let callers), .foreignThreads(let callers), .callbacks(let callers): callers
+      case .withLease(let callers, _), .inC(let callers): callers
       case .tcp: nil
       }
     }
 
     /// Leases from one pool before a caller that never waits turns to the next one.
-    var streak: Int { if case .foreignThreads = self { PoolScenario.slice } else { 1 } }
+    var streak: Int {
+      switch self {
+      case .withLease, .inC, .foreignThreads: PoolScenario.slice
+      case .ownerLoops, .callbacks, .tcp: 1
+      }
+    }
 
     var config: String {
       switch self {
+      case .withLease(let callers, let onLoops):
+        "pools=128 size=16 callers=\(callers) call=withLease "
+          + (onLoops ? "loops=2" : "foreign-tasks")
+      case .inC(let callers): "pools=128 size=16 callers=\(callers) call=aloft_pool_lease"
       case .ownerLoops(let callers):
         "pools=128 size=16 callers=\(callers) \(callers > 64 ? "waiting" : "owner-loops") loops=2"
       case .foreignThreads(let callers):
@@ -92,6 +117,31 @@ struct PoolScenario: Scenario {
   }
 
   // MARK: Where nobody waits
+
+  /// A task for each caller, on the loops or on Swift's own threads.
+  private func tasks(_ callers: Int, onLoops: Bool, _ context: RunContext) throws -> [Line] {
+    let runtime = try Runtime(.init(eventLoops: 2, connectionsMax: 64))
+    let pools = try PoolBench.pools(runtime, count: Self.pools, size: Self.size)
+    let slices = Self.idleCycles(context) / callers / Self.slice
+    let begin = PoolBench.now()
+    try PoolBench.waiting {
+      try await withThrowingTaskGroup { group in
+        for caller in 0..<callers {
+          let loop = runtime.eventLoops[caller % 2]
+          group.addTask(executorPreference: onLoops ? loop.executor : nil) {
+            for slice in caller..<caller + slices {
+              _ = try await PoolBench.withLeases(pools[slice % pools.count], cycles: Self.slice)
+            }
+          }
+        }
+        try await group.waitForAll()
+      }
+    }
+    let seconds = (PoolBench.now() - begin) / 1e9
+    let lines = try account(pools, cycles: callers * slices * Self.slice, seconds: seconds)
+    try PoolBench.waiting { await runtime.shutdown(within: .zero) }
+    return lines
+  }
 
   /// Callers take turns on their loop, a slice of 1,000 cycles each, as threads would on a core.
   private func owners(_ callers: Int, _ context: RunContext) throws -> [Line] {

@@ -13,6 +13,9 @@ struct QueueScenario: Scenario {
     /// 0: on the event loops. Else threads of their own, which gather so many messages at a time.
     var batch: Int
 
+    /// Messages that a peer sends at a time: many where loops or senders gather ours.
+    var slice: Int { batch == 0 ? 64 : batch }
+
     func config(_ shape: QueueShape) -> String {
       "receivers=\(shape.receivers) producers=\(producers) "
         + (batch == 0 ? "on-loops batch=1" : "on-threads batch=\(batch)")
@@ -42,9 +45,9 @@ struct QueueScenario: Scenario {
       }
       let others = peers.map { peer in
         // Some tenths of a second of each.
-        let messages = shape.messages / (peer.kind == .otp ? 20 : 4)
+        let messages = shape.messages / (peer.kind == .otp ? 20 : 4) * (part.slice > 1 ? 4 : 1)
         return Contender(name: peer.kind.rawValue) { [shape] in
-          try peer.measure("queue \(shape.receivers) \(shape.producers) \(messages)")
+          try peer.measure("queue \(shape.receivers) \(shape.producers) \(messages) \(part.slice)")
         }
       }
       return try Turns.figures(

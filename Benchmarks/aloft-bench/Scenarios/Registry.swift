@@ -12,7 +12,7 @@ struct RegistryScenario: Scenario {
 
   func run(_ context: RunContext) throws -> [Figure] {
     let sizes = context.size([1_000, 100_000, 1_000_000], quick: [1_000, 100_000])
-    let peers = PeerProgram.start([.liburcu, .go, .otp], context)
+    let peers = PeerProgram.start([.liburcu, .go, .otp, .aloftC], context)
     let figures = try measureEach(sizes, name: { "names=\($0)" }) {
       try RegistryPart(context, names: $0, peers).figures()
     }
@@ -68,6 +68,16 @@ private struct RegistryPart {
       [Contender(name: "aloft", measure: ours)] + others)
   }
 
+  /// Those that hash a name at each call.
+  private var hashingPeers: [PeerProgram] { peers.filter { $0.kind == .go || $0.kind == .otp } }
+
+  /// The same order to Aloft in C, where that is built, and to the peers that hash at each call.
+  private func inC(_ more: String, ours: String, theirs: String) throws -> [Figure] {
+    try peers.filter { $0.kind == .aloftC }.flatMap { c in
+      try inTurn(more, beside: hashingPeers, theirs) { try c.measure(ours) }
+    }
+  }
+
   func figures() throws -> [Figure] {
     context.progress.step("\(RegistryScenario.id) names=\(names)")
     let rig = try RegistryRig(names: names)
@@ -77,10 +87,8 @@ private struct RegistryPart {
     var figures = try registrations(rig)
     context.progress.detail("look-ups")
     figures += try lookups(rig)
-    for isBatched in [false, true] {
-      context.progress.detail(isBatched ? "routed in batches" : "routed")
-      figures += try routed(rig, isBatched: isBatched)
-    }
+    context.progress.detail("routed")
+    figures += try routed(rig)
     context.progress.detail("acknowledged")
     return try figures + acknowledged(rig)
   }
@@ -123,18 +131,15 @@ private struct RegistryPart {
 
   // MARK: Look-ups
 
-  private enum Form: String, CaseIterable { case hashed, string, batch }
-
   private func lookups(_ rig: RegistryRig) throws -> [Figure] {
     let count = context.size(names > 1_000 ? 1_500_000 : 3_000_000, quick: 150_000)
-    // Each loop has strings of its own: they count references.
-    let strings = (0..<2).map { _ in (0..<names).map { RegistryRig.name($0) } }
-    return try Form.allCases.flatMap { form in
-      // The plain form is the one that others have too.
-      let isPlain = form == .hashed
-      return try inTurn(
-        isPlain ? "" : "by=\(form)", beside: isPlain ? peers : [], "lookups \(count / 3)"
-      ) {
+    let strings = rig.strings
+    let order = "lookups \(count / 3)"
+    let figures = try NameForm.allCases.flatMap { form in
+      // Names are hashed in advance on both sides, or on neither.
+      let others =
+        form == .string ? hashingPeers : peers.filter { form == .hashed && $0.kind == .liburcu }
+      return try inTurn(form == .hashed ? "" : "by=\(form)", beside: others, order) {
         let outcomes = try onEach(rig.loops) { position in
           let start = registryClock()
           let found = Self.lookUp(rig, strings[position], form, count, seed: UInt64(position) + 7)
@@ -147,10 +152,12 @@ private struct RegistryPart {
         return [("lookups_per_s", rate, "1/s")]
       }
     }
+    return try figures
+      + inC("by=bytes call=aloft_registry_look_up", ours: "lookups \(count)", theirs: order)
   }
 
   private static func lookUp(
-    _ rig: RegistryRig, _ strings: [String], _ form: Form, _ count: Int, seed: UInt64
+    _ rig: RegistryRig, _ strings: [String], _ form: NameForm, _ count: Int, seed: UInt64
   ) -> Int {
     let registry = rig.registry
     var steps = Steps(seed: seed)
@@ -185,23 +192,29 @@ private struct RegistryPart {
 
   // MARK: Messages
 
-  private func routed(_ rig: RegistryRig, isBatched: Bool) throws -> [Figure] {
+  private func routed(_ rig: RegistryRig) throws -> [Figure] {
     let messages = context.size(5_000_000, quick: 500_000)
-    let others = isBatched ? [] : peers.filter { $0.kind != .liburcu }
-    return try inTurn(
-      "bytes=\(RoutedPayload.bytes) senders=2" + (isBatched ? " by=batch" : ""), beside: others,
-      "routed \(messages / 20)"
-    ) {
-      try Self.route(messages, rig, isBatched: isBatched)
+    let shape = "bytes=\(RoutedPayload.bytes) senders=2"
+    let order = "routed \(messages / 20)"
+    let figures = try NameForm.allCases.flatMap { form in
+      try inTurn(
+        shape + (form == .hashed ? "" : " by=\(form)"), beside: form == .string ? hashingPeers : [],
+        order
+      ) {
+        try Self.route(messages, rig, form)
+      }
     }
+    return try figures
+      + inC(
+        shape + " by=bytes call=aloft_registry_send_bytes", ours: "routed \(messages / 2)",
+        theirs: order)
   }
 
-  private static func route(
-    _ messages: Int, _ rig: RegistryRig, isBatched: Bool
-  ) throws -> [Line] {
+  private static func route(_ messages: Int, _ rig: RegistryRig, _ form: NameForm) throws -> [Line]
+  {
     for receiver in rig.receivers { receiver.reset() }
     let senders = (0..<2).map {
-      RoutedSender(rig, $0, messages: messages / 2, isBatched: isBatched)
+      RoutedSender(rig, $0, messages: messages / 2, form)
     }
     for sender in senders { sender.all = senders }
     let start = registryClock()
