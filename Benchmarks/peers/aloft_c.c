@@ -70,7 +70,8 @@ static lane lanes[LOOPS];
 
 // Runs `task`, which ends with `finish`, on so many loops at once; nanoseconds.
 static uint64_t on_loops(unsigned loops, uint64_t each, aloft_task task) {
-  for (unsigned i = 0; i < LOOPS; i++) lanes[i] = (lane){.index = i, .left = each, .order = {i + 7}};
+  for (unsigned i = 0; i < LOOPS; i++)
+    lanes[i] = (lane){.index = i, .left = each, .order = {i + 7}};
   uint64_t begin = peer_now();
   for (unsigned i = 0; i < loops; i++) must(aloft_execute(runtime, i, task, &lanes[i]));
   await_finished(loops);
