@@ -401,8 +401,8 @@ final class SessionHistory: NodePart, @unchecked Sendable {
       let isGone = failure == nil || failure?.code == .unknown || failure?.code == .closed
       guard isGone else {
         _ = outcome(version, failure)
-        sets[place].isEnding = false
-        return goOn(failure)
+        // An uncertain close may have happened, and a read would then count it as missing.
+        return later(after: .milliseconds(10)) { self.close(place, id) }
       }
       counts.acknowledged += 1
       counts.ended += 1
