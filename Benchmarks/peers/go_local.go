@@ -67,38 +67,73 @@ type message struct {
 	rest                     [4]uint64
 }
 
+// What one receiver has seen.
+type tally struct {
+	receiver     uint64
+	expected     []uint64
+	times        []int64
+	count, wrong int
+	_            [128]byte // keeps the receivers off each other's cache lines
+}
+
+func (seen *tally) take(messages []message) {
+	for place := range messages {
+		message := &messages[place]
+		if message.receiver != seen.receiver || message.number != seen.expected[message.sender] {
+			seen.wrong++
+		}
+		seen.expected[message.sender] = message.number + 1
+		if message.sentAt != 0 {
+			seen.times = append(seen.times, now()-message.sentAt)
+		}
+	}
+	seen.count += len(messages)
+}
+
+// exchange runs a goroutine for each channel and for each producer, and gives the figures.
+func exchange[Item any](channels []chan Item, producers, messages int,
+	receive func(chan Item, *tally), produce func(producer, each int)) string {
+	each := messages / producers
+	tallies := make([]tally, len(channels))
+	var receiving sync.WaitGroup
+	for index := range channels {
+		receiving.Add(1)
+		go func(index int) {
+			defer receiving.Done()
+			tallies[index] = tally{receiver: uint64(index), expected: make([]uint64, producers)}
+			receive(channels[index], &tallies[index])
+		}(index)
+	}
+	start := now()
+	inParallel(producers, func(producer int) { produce(producer, each) })
+	for _, channel := range channels {
+		close(channel)
+	}
+	receiving.Wait()
+	taken := now() - start
+	var all []int64
+	handled, wrong := 0, 0
+	for _, seen := range tallies {
+		all = append(all, seen.times...)
+		handled += seen.count
+		wrong += seen.wrong
+	}
+	return fmt.Sprintf("msgs_per_s %.0f lost %d out_of_order %d%s",
+		perSecond(handled, taken), each*producers-handled, wrong, percentiles(all))
+}
+
 func queue(receivers, producers, messages int) string {
 	channels := make([]chan message, receivers)
 	// As many may be under way as to Aloft's mailboxes: 8,192 for each of two cores.
 	for index := range channels {
 		channels[index] = make(chan message, 16384/receivers+1)
 	}
-	each := messages / producers
-	times := make([][]int64, receivers)
-	disorders := make([]int, receivers)
-	counts := make([]int, receivers)
-	var receiving sync.WaitGroup
-	for index := range channels {
-		receiving.Add(1)
-		go func(index int) {
-			defer receiving.Done()
-			expected := make([]uint64, producers)
-			count, wrong := 0, 0
-			for message := range channels[index] {
-				if message.receiver != uint64(index) || message.number != expected[message.sender] {
-					wrong++
-				}
-				expected[message.sender] = message.number + 1
-				if message.sentAt != 0 {
-					times[index] = append(times[index], now()-message.sentAt)
-				}
-				count++
-			}
-			counts[index], disorders[index] = count, wrong
-		}(index)
-	}
-	start := now()
-	inParallel(producers, func(producer int) {
+	return exchange(channels, producers, messages, func(channel chan message, seen *tally) {
+		var one [1]message
+		for one[0] = range channel {
+			seen.take(one[:])
+		}
+	}, func(producer, each int) {
 		numbers := make([]uint64, receivers)
 		to := producer % receivers
 		for sent := 0; sent < each; sent++ {
@@ -113,20 +148,6 @@ func queue(receivers, producers, messages int) string {
 			}
 		}
 	})
-	for _, channel := range channels {
-		close(channel)
-	}
-	receiving.Wait()
-	taken := now() - start
-	var all []int64
-	handled, wrong := 0, 0
-	for index := range channels {
-		all = append(all, times[index]...)
-		handled += counts[index]
-		wrong += disorders[index]
-	}
-	return fmt.Sprintf("msgs_per_s %.0f lost %d out_of_order %d%s",
-		perSecond(handled, taken), each*producers-handled, wrong, percentiles(all))
 }
 
 // The same with slices, which a producer fills for each receiver and the receivers recycle.
@@ -139,37 +160,13 @@ func queueInSlices(receivers, producers, messages, length int) string {
 	for index := range channels {
 		channels[index] = make(chan *[]message, 16384/length/receivers+1)
 	}
-	each := messages / producers
-	times := make([][]int64, receivers)
-	var handled, disorders int64
-	var receiving sync.WaitGroup
-	for index := range channels {
-		receiving.Add(1)
-		go func(index int) {
-			defer receiving.Done()
-			expected := make([]uint64, producers)
-			count, wrong := 0, 0
-			for slice := range channels[index] {
-				for place := range *slice {
-					message := &(*slice)[place]
-					if message.receiver != uint64(index) || message.number != expected[message.sender] {
-						wrong++
-					}
-					expected[message.sender] = message.number + 1
-					if message.sentAt != 0 {
-						times[index] = append(times[index], now()-message.sentAt)
-					}
-				}
-				count += len(*slice)
-				*slice = (*slice)[:0]
-				spare.Put(slice)
-			}
-			atomic.AddInt64(&handled, int64(count))
-			atomic.AddInt64(&disorders, int64(wrong))
-		}(index)
-	}
-	start := now()
-	inParallel(producers, func(producer int) {
+	return exchange(channels, producers, messages, func(channel chan *[]message, seen *tally) {
+		for slice := range channel {
+			seen.take(*slice)
+			*slice = (*slice)[:0]
+			spare.Put(slice)
+		}
+	}, func(producer, each int) {
 		numbers := make([]uint64, receivers)
 		slices := make([]*[]message, receivers)
 		to := producer % receivers
@@ -196,17 +193,6 @@ func queueInSlices(receivers, producers, messages, length int) string {
 			}
 		}
 	})
-	for _, channel := range channels {
-		close(channel)
-	}
-	receiving.Wait()
-	taken := now() - start
-	var all []int64
-	for _, own := range times {
-		all = append(all, own...)
-	}
-	return fmt.Sprintf("msgs_per_s %.0f lost %d out_of_order %d%s",
-		perSecond(int(handled), taken), each*producers-int(handled), disorders, percentiles(all))
 }
 
 type resource struct{ uses uint64 }
