@@ -167,12 +167,6 @@ private struct WheelSide: ~Copyable {
   /// After all that churn; of the wheel itself, without its owners' table.
   var bytesPerTimer: Double { Double(wheel.bytesTouched) / Double(wheel.timersMax) }
 
-  private static func now() -> UInt64 {
-    var time = timespec()
-    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
-    return UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
-  }
-
   /// Runs `body` for each of them and gives the nanoseconds that it took. Every call must succeed.
   @inline(__always)
   private mutating func timed(
@@ -182,13 +176,13 @@ private struct WheelSide: ~Copyable {
     which.withUnsafeBufferPointer { which in
       timeouts.withUnsafeBufferPointer { timeouts in
         var failed = 0
-        let begin = Self.now()
+        let begin = threadNanoseconds()
         let tick = wheel.now
         for place in 0..<which.count {
           let timeout = place < timeouts.count ? UInt64(timeouts[place]) : 0
           if !body(&wheel, Int(which[place]), tick &+ timeout) { failed += 1 }
         }
-        let taken = Self.now() - begin
+        let taken = threadNanoseconds() - begin
         precondition(failed == 0)
         return taken
       }
@@ -221,12 +215,12 @@ private struct WheelSide: ~Copyable {
   }
 
   mutating func expire(after ticks: UInt64, fired: inout UInt64) -> UInt64 {
-    let begin = Self.now()
+    let begin = threadNanoseconds()
     wheel.advance(to: wheel.now + ticks)
     var count: UInt64 = 0
     while wheel.popDue() != nil { count &+= 1 }
     fired = count
-    return Self.now() - begin
+    return threadNanoseconds() - begin
   }
 }
 

@@ -37,7 +37,7 @@ struct TimerLives {
       let times: Times = try live { (operation: Operation, which: [UInt32], timeouts: [UInt32]) in
         try Self.timed(operation, which, timeouts, &timers, loop, expiry)
       }
-      expiry.began = Self.threadTime()
+      expiry.began = threadNanoseconds()
       return times
     }[0]
     times.expire = try expiry.taken.wait()
@@ -74,7 +74,7 @@ struct TimerLives {
 
     func fired() {
       left -= 1
-      if left == 0 { taken.set(.success(TimerLives.threadTime() - began)) }
+      if left == 0 { taken.set(.success(threadNanoseconds() - began)) }
     }
   }
 
@@ -83,7 +83,7 @@ struct TimerLives {
     _ loop: EventLoop, _ expiry: Expiry
   ) throws -> UInt64 {
     var missing: Int = 0
-    let begin: UInt64 = threadTime()
+    let begin: UInt64 = threadNanoseconds()
     for place in which.indices {
       let timer: Int = Int(which[place])
       switch operation {
@@ -95,7 +95,7 @@ struct TimerLives {
         if timers[timer]?.cancel() != true { missing += 1 }
       }
     }
-    let taken: UInt64 = threadTime() - begin
+    let taken: UInt64 = threadNanoseconds() - begin
     guard missing == 0 else { throw BenchError("\(missing) timers were not running") }
     return taken
   }
@@ -141,11 +141,5 @@ struct TimerLives {
       ("cancel_ns", each(times.cancel), "ns"), ("rearm_ns", each(times.rearm), "ns"),
       ("expire_ns", each(times.expire), "ns"),
     ]
-  }
-
-  private static func threadTime() -> UInt64 {
-    var time: timespec = timespec()
-    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
-    return UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
   }
 }

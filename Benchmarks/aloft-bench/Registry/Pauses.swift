@@ -11,12 +11,12 @@ struct Pauses {
   private var switched = 0
   private(set) var ownLongest: UInt64 = 0
   private var ownAbove = 0
-  private var ownBefore = Self.threadClock()
+  private var ownBefore = threadNanoseconds()
   private var switchesBefore = Self.switches()
 
   /// `longest`: of those since the last call, or since this was made.
   mutating func add(_ pause: UInt64) {
-    let (own, switches) = (Self.threadClock(), Self.switches())
+    let (own, switches) = (threadNanoseconds(), Self.switches())
     let ran = min(pause, own - ownBefore)
     longest = Swift.max(longest, pause)
     ownLongest = Swift.max(ownLongest, ran)
@@ -36,12 +36,6 @@ struct Pauses {
       Line(name: prefix + "max_running_pause_us", value: Double(ownLongest) / 1e3, unit: "us"),
       Line(name: prefix + "running_pauses_above_1ms", value: Double(ownAbove), unit: "pauses"),
     ]
-  }
-
-  private static func threadClock() -> UInt64 {
-    var time = timespec()
-    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
-    return UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
   }
 
   /// How often the calling thread has lost its core to another.
