@@ -14,6 +14,9 @@ struct Stress: ParsableCommand {
 
   @Option(help: "Scenarios by number or name, such as 5,10 or micro-inbox.")
   var only: String?
+  @Option(
+    help: "Of scenarios 2, 3 and 11, only the parts with one of these words: kill=leader,tls.")
+  var parts: String?
   @Flag(help: "Every scenario at least ten times smaller: about a minute. None begins after five.")
   var quick = false
   @Option(help: "How often to run each scenario: the report gives median and spread.")
@@ -44,6 +47,7 @@ struct Stress: ParsableCommand {
     let run = StressRun(
       quick: quick, server: server, machine: machine, draws: html != nil, writer: writer)
     run.areChosen = only != nil
+    run.partWords = parts.map { Set($0.split(separator: ",")) }
     for number in 1...runs {
       for scenario in listed {
         // On a machine so slow the rest tells no more, and somebody waits.

@@ -5,6 +5,7 @@ final class StressRun {
   private let quick: Bool
   /// The scenarios were asked for by name.
   var areChosen = false
+  var partWords: Set<Substring>?
   private let server: ServerKind
   private let machine: Machine
   private let draws: Bool
@@ -42,7 +43,7 @@ final class StressRun {
     let charts = draws && !isShared ? Charts() : nil
     let context = RunContext(
       quick: quick, isChosen: areChosen, run: run, server: server, machine: machine,
-      progress: progress, charts: charts)
+      progress: progress, charts: charts, partWords: partWords)
     let before = ProcessorTime.now()
     let hogs = isShared ? try Hogs(machine) : nil
     var measured: [Figure] = []

@@ -11,12 +11,12 @@ struct EndToEndScenario: Scenario {
 
   func run(_ context: RunContext) throws -> [Figure] {
     let returning = EncryptedReturn(context)
-    let parts = EndToEndShape.allCases.map { shape in
-      (name: shape.rawValue, measure: { try measure(shape, context) })
+    var parts = EndToEndShape.allCases.map { shape in
+      (name: "kill=\(shape.rawValue)", measure: { try measure(shape, context) })
     }
-    return try measureEach(
-      parts + [(name: returning.config, measure: { try returning.measure() })], name: { $0.name }
-    ) { try $0.measure() }
+    parts.append((name: returning.config, measure: { try returning.measure() }))
+    parts = try context.chosen(parts, name: \.name)
+    return try measureEach(parts, name: \.name) { try $0.measure() }
   }
 
   private func measure(_ shape: EndToEndShape, _ context: RunContext) throws -> [Figure] {

@@ -35,6 +35,7 @@ struct PoolScenario: Scenario {
       [Part.ownerLoops(callers), .foreignThreads(callers)]
     }
     parts += [.callbacks(5_000), .tcp]
+    parts = try context.chosen(parts, name: \.config)
     let peers = PeerProgram.start([.go, .mutex], context)
     return try measureEach(parts, name: { $0.config }) { part in
       context.progress.step("\(Self.id) \(part.config)")
@@ -128,10 +129,16 @@ struct PoolScenario: Scenario {
       try await withThrowingTaskGroup { group in
         for caller in 0..<callers {
           let loop = runtime.eventLoops[caller % 2]
-          group.addTask(executorPreference: onLoops ? loop.executor : nil) {
+          let work: @Sendable () async throws -> Void = {
             for slice in caller..<caller + slices {
               _ = try await PoolBench.withLeases(pools[slice % pools.count], cycles: Self.slice)
             }
+          }
+          // Even a preference of nil makes Swift take the task's lock at each asynchronous call.
+          if onLoops {
+            group.addTask(executorPreference: loop.executor, operation: work)
+          } else {
+            group.addTask(operation: work)
           }
         }
         try await group.waitForAll()

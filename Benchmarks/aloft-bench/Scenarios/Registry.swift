@@ -11,12 +11,13 @@ struct RegistryScenario: Scenario {
   static let runsShared = true
 
   func run(_ context: RunContext) throws -> [Figure] {
-    let sizes = context.size([1_000, 100_000, 1_000_000], quick: [1_000, 100_000])
+    let all: [Int] = context.size([1_000, 100_000, 1_000_000], quick: [1_000, 100_000])
+    let sizes: [Int] = try context.chosen(all) { "names=\($0)" }
     let peers = PeerProgram.start([.liburcu, .go, .otp, .aloftC], context)
     let figures = try measureEach(sizes, name: { "names=\($0)" }) {
       try RegistryPart(context, names: $0, peers).figures()
     }
-    return try figures + growth(context)
+    return try context.partWords == nil ? figures + growth(context) : figures
   }
 
   private func growth(_ context: RunContext) throws -> [Figure] {

@@ -78,6 +78,18 @@ struct RunContext {
   var progress: Progress
   /// For what is to be drawn; nil when nobody will look.
   var charts: Charts?
+  /// Those of `--parts`.
+  var partWords: Set<Substring>?
+
+  /// The parts whose names have one of `partWords`; all without those.
+  func chosen<Part>(_ parts: [Part], name: (Part) -> String) throws -> [Part] {
+    guard let partWords else { return parts }
+    let found: [Part] = parts.filter { !partWords.isDisjoint(with: name($0).split(separator: " ")) }
+    guard found.isEmpty else { return found }
+    throw BenchError(
+      "no part has a word of --parts \(partWords.sorted().joined(separator: ",")): choose from "
+        + parts.map(name).joined(separator: "; "))
+  }
 
   /// A whole quick run has no time for peers that take seconds to start or to give up.
   var hasTimeForSlowPeers: Bool { !quick || isChosen }
