@@ -18,6 +18,7 @@ extension OpaqueObject {
   }
 
   /// The same without counting a reference.
+  @inline(__always)
   package static func unretained(
     _ pointer: OpaquePointer?
   ) throws(AloftError) -> Unmanaged<Self> {
@@ -36,6 +37,13 @@ extension OpaqueObject {
     _ pointer: OpaquePointer?, _ body: (Self) throws -> Int
   ) -> Code {
     returning { unsafe try body(of(pointer)) }
+  }
+
+  /// As `ask`, without counting a reference, for which all threads would share one cache line.
+  /// `body` must call no code of the application, which could destroy the object.
+  @inline(__always)
+  static func askUnretained(_ pointer: OpaquePointer?, _ body: (Self) throws -> Int) -> Int32 {
+    returning { unsafe try unretained(pointer)._withUnsafeGuaranteedRef(body) }
   }
 
   package var pointer: OpaquePointer {

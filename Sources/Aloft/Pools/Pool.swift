@@ -25,10 +25,15 @@ internal import AloftUV
 /// runtime shuts down if `close` has to communicate with the upstream. **Opening, closing and
 /// checking** happen in tasks on the event loop that is the pool's home, one of the runtime's in
 /// turn. They may suspend, but must not block.
+@safe
 public final class Pool<Resource: Sendable>: Sendable {
   @usableFromInline let store: PoolStore<Resource>
   let opener: PoolOpener<Resource>
   private let holders: LeaseHolders?
+  /// `store`, for `withLease` to count no reference to it.
+  @usableFromInline let unretainedStore: Unmanaged<PoolStore<Resource>>
+  /// There are `holders`.
+  @usableFromInline let notesHolders: Bool
   /// In nanoseconds; 0 for no limit.
   private let waitMax: UInt64
 
@@ -66,6 +71,8 @@ public final class Pool<Resource: Sendable>: Sendable {
     store = try PoolStore(on: runtime.group.nextLoop(), options, handler: opener)
     waitMax = try PoolOptions.nanoseconds(options.waitMax, "waitMax")
     holders = LeaseHolders(store, size: options.size + options.overflow)
+    unsafe unretainedStore = .passUnretained(store)
+    notesHolders = holders != nil
     opener.attach(store)
     store.home.start()
   }
@@ -82,18 +89,25 @@ public final class Pool<Resource: Sendable>: Sendable {
   ///   the calling task itself holds all resources by calls of this method (detected in pools of up
   ///   to 8 resources; in larger ones the task waits until `timedOut`); `CancellationError` when
   ///   the task is cancelled while it waits; errors of `body`.
-  @inlinable
+  @inlinable @inline(__always)
   public nonisolated(nonsending) func withLease<Value>(
     waitMax: Duration? = nil,
     _ body: nonisolated(nonsending) (Resource) async throws -> Value
   ) async throws -> Value {
-    let taken = store.tryTake(store.position())
+    let store: Unmanaged<PoolStore<Resource>> = unsafe unretainedStore
+    let taken: UInt64 = unsafe store._withUnsafeGuaranteedRef { $0.tryTake($0.position()) }
     let (lease, resource) =
-      taken != 0 ? (taken, store.resource(of: taken)) : try await wait(waitMax)
-    noteHolder(of: lease)
+      taken != 0
+      ? unsafe (taken, store._withUnsafeGuaranteedRef { $0.resource(of: taken) })
+      : try await wait(waitMax)
+    if notesHolders { noteHolder(of: lease) }
     do {
       let value = try await body(resource)
-      end(held: lease, isSound: true)
+      if notesHolders {
+        end(held: lease, isSound: true)
+      } else {
+        _ = unsafe store._withUnsafeGuaranteedRef { $0.keep(lease) || $0.giveBack(lease) }
+      }
       return value
     } catch {
       end(held: lease, isSound: false)

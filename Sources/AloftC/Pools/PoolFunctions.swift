@@ -90,15 +90,19 @@ public func aloft_pool_lease(
   _ pool: OpaquePointer!, _ timeout_ms: UInt32, _ leased: aloft_leased!,
   _ context: UnsafeMutableRawPointer!
 ) -> Int32 {
-  unsafe CPool.with(pool) { pool in
+  completing {
+    let store: Unmanaged<CPool> = unsafe try CPool.unretained(pool)
     guard let leased = unsafe leased else { throw AloftError.null("leased") }
-    if unsafe pool.leaseIdle(leased, context) { return }
+    if unsafe store._withUnsafeGuaranteedRef({ unsafe $0.leaseIdle(leased, context) }) { return }
+    let pool: CPool = unsafe store.takeUnretainedValue()
     pool.home.wait(unsafe LeasedCall(pool, leased, context), timeout: waitMax(timeout_ms))
   }
 }
 
 extension PoolStore where Resource == CResource {
-  /// Calls `leased` with an idle resource; false if there is none.
+  /// Calls `leased` with an idle resource; false if there is none. The pool isn't touched after
+  /// that call, which may destroy it.
+  @inline(__always)
   fileprivate func leaseIdle(_ leased: aloft_leased, _ context: UnsafeMutableRawPointer?) -> Bool {
     let taken = tryTake(position())
     guard taken != 0 else { return false }
@@ -143,7 +147,12 @@ public func aloft_pool_lease_cancel(_ pool: OpaquePointer!, _ wait: aloft_lease_
 public func aloft_pool_return(
   _ pool: OpaquePointer!, _ lease: aloft_lease, _ state: UInt32
 ) -> Int32 {
-  unsafe CPool.with(pool) { pool in
+  if state == ALOFT_LEASE_SOUND, let store: Unmanaged<CPool> = unsafe try? CPool.unretained(pool),
+    unsafe store._withUnsafeGuaranteedRef({ $0.keep(lease.id) })
+  {
+    return Int32(ALOFT_OK)
+  }
+  return unsafe CPool.with(pool) { pool in
     let ending: LeaseEnding
     switch Int(state) {
     case ALOFT_LEASE_SOUND: ending = .sound

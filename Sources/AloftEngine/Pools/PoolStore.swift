@@ -23,7 +23,9 @@ public final class PoolStore<Resource>: @unchecked Sendable {
   public let startMask: Int
   /// The pool takes leases back after some time.
   public let takesBack: Bool
-  package let slots: Int
+  /// The addresses of the pool's loops, which its home owns.
+  @usableFromInline let loops: UnsafeBufferPointer<UInt>
+  @usableFromInline package let slots: Int
   package let home: PoolCoordinator
   /// Leases that the pool has taken back, less those that were returned too late. While there are
   /// any the store retains itself, because their holders will come back to it.
@@ -39,6 +41,7 @@ public final class PoolStore<Resource>: @unchecked Sendable {
       on: loop, limits: limits, slots: slots,
       share: options.kept(loops: max(1, loop.siblings.count)), handler: handler)
     core = home.table.core
+    unsafe loops = UnsafeBufferPointer(start: home.addresses, count: home.loops.count)
     tag = LeaseHandle(pool: home.number, slot: 0, generation: 0).rawValue
     startMask = (1 << (Int.bitWidth - 1 - slots.leadingZeroBitCount)) - 1
     takesBack = limits.leaseMax > 0
@@ -55,10 +58,10 @@ public final class PoolStore<Resource>: @unchecked Sendable {
 
   /// The calling thread's place among the pool's loops; -1 elsewhere.
   @inlinable @inline(__always)
-  public func position() -> Int { ThreadLocal.eventLoop == 0 ? -1 : loopPosition() }
-
-  @usableFromInline
-  func loopPosition() -> Int { home.position }
+  public func position() -> Int {
+    let current: UInt = ThreadLocal.eventLoop
+    return unsafe current == 0 ? -1 : loops.firstIndex(of: current) ?? -1
+  }
 
   /// The slot at which the calling thread begins to look, so that threads rarely compete for one:
   /// their stacks are 8 MiB apart, one after the other.
@@ -126,6 +129,18 @@ public final class PoolStore<Resource>: @unchecked Sendable {
       return step < 0 && count == 0
     }
     if isLast { unsafe Unmanaged.passUnretained(self).release() }
+  }
+
+  /// Ends a lease that the calling loop has lent out of its own, if it can keep the resource.
+  /// Otherwise false, and nothing is done. `lease` may be any number.
+  @inlinable @inline(__always)
+  public func keep(_ lease: UInt64) -> Bool {
+    let position: Int = position()
+    let handle: LeaseHandle = LeaseHandle(rawValue: lease)
+    guard position >= 0, handle.pool == LeaseHandle(rawValue: tag).pool, handle.slot < slots
+    else { return false }
+    let slice: LeaseSliceCore<HardwareMemory> = core.slice(of: position)
+    return slice.keep(slice.own(handle))
   }
 
   /// The usual end of a lease. False when there is no such lease.
