@@ -13,6 +13,10 @@ package final class RuntimeHandle: OpaqueObject, @unchecked Sendable {
   package let loops: [EventLoop]
   let listeners: Listeners
   package let names: Names
+  /// That of `names`.
+  let looker: NameLooker
+  /// The addresses of `loops`, for calls that count no reference.
+  private let addresses: UnsafeMutableBufferPointer<UInt>
   /// Nil for an attached runtime.
   private let group: LoopGroup?
   private let isShutDown = Atomic<Bool>(false)
@@ -27,9 +31,14 @@ package final class RuntimeHandle: OpaqueObject, @unchecked Sendable {
   ) {
     self.loops = loops
     self.names = names
+    looker = names.looker
+    unsafe addresses = .allocate(capacity: loops.count)
+    _ = unsafe addresses.initialize(from: loops.map { UInt(bitPattern: ObjectIdentifier($0)) })
     self.group = group
     listeners = Listeners(loops, options)
   }
+
+  deinit { unsafe addresses.deallocate() }
 
   convenience init(_ options: LoopGroupOptions) throws(AloftError) {
     try Self.checkProcess()
@@ -51,25 +60,35 @@ package final class RuntimeHandle: OpaqueObject, @unchecked Sendable {
 
   package static var parameter: StaticString { "runtime" }
 
+  @inline(__always)
   package static func checkProcess() throws(AloftError) { if Fork.isChild { throw .forked } }
 
   // MARK: Threads
 
   /// The loop whose thread this is, if it is one of ours.
-  var here: EventLoop? {
-    guard let current = EventLoop.current, current.position < loops.count,
-      loops[current.position] === current
+  var here: EventLoop? { unsafe unretainedHere?.takeUnretainedValue() }
+
+  @inline(__always)
+  private var unretainedHere: Unmanaged<EventLoop>? {
+    let address: UInt = ThreadLocal.eventLoop
+    guard let current = unsafe UnsafeRawPointer(bitPattern: address),
+      unsafe addresses.contains(address)
     else { return nil }
-    return current
+    return unsafe .fromOpaque(current)
   }
 
   func onLoop() throws(AloftError) -> EventLoop {
-    guard let loop = here else {
+    unsafe try onLoopUnretained().takeUnretainedValue()
+  }
+
+  @inline(__always)
+  func onLoopUnretained() throws(AloftError) -> Unmanaged<EventLoop> {
+    guard let loop: Unmanaged<EventLoop> = unsafe unretainedHere else {
       throw AloftError(
         ALOFT_EWRONGTHREAD,
         "the calling thread is no event loop of this runtime: use aloft_execute")
     }
-    return loop
+    return unsafe loop
   }
 
   package func loop(at index: UInt32) throws(AloftError) -> EventLoop { try loops.at(index) }

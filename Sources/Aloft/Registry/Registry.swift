@@ -50,7 +50,9 @@ public struct Registry: Sendable {
   /// Counts no reference and allocates nothing.
   @inline(__always)
   public func lookUp(_ name: String) -> Target? {
-    unsafe name.utf8.span.withUnsafeBytes { unsafe find($0) }
+    // Unlike `span`, this calls nothing in the standard library. It succeeds for all Swift strings.
+    unsafe name.utf8.withContiguousStorageIfAvailable { unsafe find(UnsafeRawBufferPointer($0)) }
+      ?? nil
   }
 
   /// Looks up a name that is a literal in the program's text.

@@ -10,12 +10,10 @@ public import CAloft
 public func aloft_registry_look_up(
   _ runtime: OpaquePointer!, _ key: aloft_key, _ target: UnsafeMutablePointer<aloft_target>!
 ) -> Int32 {
-  unsafe RuntimeHandle.ask(runtime) { runtime in
+  unsafe RuntimeHandle.askUnretained(runtime) { runtime in
     guard let target = unsafe target else { throw AloftError.null("target") }
     // That nobody has a name is a matter of course: no message is made.
-    guard let found = runtime.names.find(unsafe try runtime.names.read(key)) else {
-      return ALOFT_ENONAME
-    }
+    guard let found = unsafe try runtime.find(key) else { return ALOFT_ENONAME }
     unsafe target.pointee = aloft_target(found)
     return ALOFT_OK
   }
@@ -117,7 +115,7 @@ public func aloft_registry_send(
 ) -> Int32 {
   unsafe RuntimeHandle.ask(runtime) { runtime in
     let (block, rank) = (unsafe try MessageBlock.of(message), try readPriority(priority))
-    let target = runtime.names.find(unsafe try runtime.names.read(key))
+    let target = unsafe try runtime.find(key)
     return runtime.names.send(block, toAny: target, priority: rank).code
   }
 }
@@ -129,9 +127,7 @@ public func aloft_registry_send_bytes(
 ) -> Int32 {
   unsafe RuntimeHandle.ask(runtime) { runtime in
     let (bytes, rank) = (unsafe try readBytes(data, length), try readPriority(priority))
-    guard let target = runtime.names.find(unsafe try runtime.names.read(key)) else {
-      return ALOFT_ENONAME
-    }
+    guard let target = unsafe try runtime.find(key) else { return ALOFT_ENONAME }
     return unsafe runtime.names.send(copying: bytes, to: target, priority: rank).code
   }
 }

@@ -43,6 +43,24 @@ extension Names {
   }
 }
 
+extension RuntimeHandle {
+  /// The target of a caller's key. For a name that nobody watches it counts no reference.
+  @inline(__always)
+  func find(_ key: aloft_key) throws(AloftError) -> Target? {
+    if let name: UnsafeRawBufferPointer = unsafe try key.checked() {
+      guard let word: UInt64 = unsafe looker.find(looker.key(name)) else { return nil }
+      let target: Target = Target(word: word)
+      if target.kind != .record { return target }
+    }
+    return unsafe try findSlowly(key)
+  }
+
+  @inline(never)
+  private func findSlowly(_ key: aloft_key) throws(AloftError) -> Target? {
+    names.find(unsafe try names.read(key))
+  }
+}
+
 extension aloft_target {
   init(_ target: Target?) {
     let kind =

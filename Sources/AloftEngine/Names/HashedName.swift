@@ -5,7 +5,7 @@ public import AloftRegistry
 /// a string. It is good for the names of all runtimes of the process.
 public struct HashedName: Hashable, Sendable, CustomStringConvertible {
   /// A name's length in bytes.
-  package static var lengths: ClosedRange<Int> { 1...255 }
+  @inlinable package static var lengths: ClosedRange<Int> { 1...255 }
 
   /// Most names are short: the bytes are here, and an array of names is one piece of memory. First,
   /// so that a name's address is its bytes'.
