@@ -7,14 +7,15 @@ public func aloft_timer_start(
   _ runtime: OpaquePointer!, _ delay_ms: UInt64, _ period_ms: UInt32, _ fired: aloft_timer_fired!,
   _ context: UnsafeMutableRawPointer!, _ timer: UnsafeMutablePointer<aloft_timer>!
 ) -> Int32 {
-  unsafe RuntimeHandle.with(runtime) { runtime in
-    let loop = try runtime.onLoop()
-    guard let fired = unsafe fired else { throw AloftError.null("fired") }
-    guard loop.isRunning else { throw AloftError.runtimeClosed }
-    let started = try loop.startUserTimer(afterMilliseconds: delay_ms, period: period_ms) {
-      unsafe fired(context)
+  unsafe RuntimeHandle.askUnretained(runtime) { runtime in
+    unsafe try runtime.onLoopUnretained()._withUnsafeGuaranteedRef { loop in
+      guard let fired = unsafe fired else { throw AloftError.null("fired") }
+      guard loop.isRunning else { throw AloftError.runtimeClosed }
+      let started: TimerID = unsafe try loop.startUserTimer(
+        afterMilliseconds: delay_ms, period: period_ms, calling: .function(fired, context))
+      unsafe timer?.pointee = aloft_timer(id: started.rawValue)
+      return ALOFT_OK
     }
-    unsafe timer?.pointee = aloft_timer(id: started.rawValue)
   }
 }
 
@@ -31,19 +32,27 @@ public func aloft_timer_cancel(_ runtime: OpaquePointer!, _ timer: aloft_timer) 
 }
 
 /// Runs `body` on the timer's own loop; `body` returns false if the timer doesn't exist.
+@inline(__always)
 private func onLoop(
   of timer: aloft_timer, _ runtime: OpaquePointer?, _ body: (EventLoop, TimerID) -> Bool
 ) -> Int32 {
-  unsafe RuntimeHandle.with(runtime) { runtime in
-    let loop = try runtime.onLoop()
+  unsafe RuntimeHandle.askUnretained(runtime) { runtime in
     let id = TimerID(rawValue: timer.id)
-    if timer.id != 0, id.loop != loop.number,
-      runtime.loops.contains(where: { $0.number == id.loop })
-    {
-      throw AloftError.otherLoop("timer")
+    let isFound: Bool = unsafe try runtime.onLoopUnretained()._withUnsafeGuaranteedRef {
+      body($0, id)
     }
-    guard body(loop, id) else {
-      throw AloftError(ALOFT_ENOENT, "the timer has fired, was cancelled, or never existed")
-    }
+    guard isFound else { throw missing(id, runtime) }
+    return ALOFT_OK
   }
+}
+
+/// Why the calling loop has no such timer.
+@inline(never)
+private func missing(_ id: TimerID, _ runtime: RuntimeHandle) -> AloftError {
+  if id.rawValue != 0, id.loop != runtime.here?.number,
+    runtime.loops.contains(where: { $0.number == id.loop })
+  {
+    return AloftError.otherLoop("timer")
+  }
+  return AloftError(ALOFT_ENOENT, "the timer has fired, was cancelled, or never existed")
 }

@@ -81,8 +81,11 @@ struct CounterStories {
   @Test("The timers of a loop's successor begin behind the most used one of that loop")
   func timerGenerations() throws {
     var timers = UserTimers(firstGeneration: .max - 2)
-    _ = timers.insert(period: 0) {}
-    for _ in 0..<10 { timers.remove(try #require(timers.insert(period: 0) {})) }
+    _ = timers.insert(period: 0, action: .closure {})
+    for _ in 0..<10 {
+      let index: UInt32? = timers.insert(period: 0, action: .closure {})
+      _ = timers.remove(try #require(index))
+    }
     #expect(timers.unusedGeneration == 8)
   }
 

@@ -9,6 +9,12 @@ extension EventLoop {
   package func startUserTimer(
     afterMilliseconds delay: UInt64, period: UInt32 = 0, _ action: @escaping () -> Void
   ) throws(AloftError) -> TimerID {
+    try startUserTimer(afterMilliseconds: delay, period: period, calling: .closure(action))
+  }
+
+  package func startUserTimer(
+    afterMilliseconds delay: UInt64, period: UInt32, calling action: consuming TimerAction
+  ) throws(AloftError) -> TimerID {
     preconditionOnLoop()
     guard unsafe hot.pointee.timers.usersCount < options.timersMax,
       let timer = startTimer(delay, period, isUsers: true, action)
@@ -28,18 +34,19 @@ extension EventLoop {
     afterMilliseconds delay: UInt64, period: UInt32 = 0, _ action: @escaping () -> Void
   ) -> TimerID? {
     let own = unsafe hot.pointee.timers.count - hot.pointee.timers.usersCount
-    return own < Self.ownTimersMax ? startTimer(delay, period, isUsers: false, action) : nil
+    guard own < Self.ownTimersMax else { return nil }
+    return startTimer(delay, period, isUsers: false, .closure(action))
   }
 
   /// Calls `action` in the next tick, by one of the `reservedTimersMax` that nobody else can take.
   func startReservedTimer(_ action: @escaping () -> Void) {
-    let timer = startTimer(1, 0, isUsers: false, action)
+    let timer = startTimer(1, 0, isUsers: false, .closure(action))
     precondition(timer != nil, "the wheel has room for the loop's reserved timers")
   }
 
   @inline(__always)
   private func startTimer(
-    _ delay: UInt64, _ period: UInt32, isUsers: Bool, _ action: @escaping () -> Void
+    _ delay: UInt64, _ period: UInt32, isUsers: Bool, _ action: consuming TimerAction
   ) -> TimerID? {
     let index = unsafe hot.pointee.timers.insert(period: period, isUsers: isUsers, action: action)
     guard let index else {
@@ -48,7 +55,7 @@ extension EventLoop {
     let payload = UserTimers.payloadBit | index
     let due = tick(after: delay)
     guard let node = unsafe hot.pointee.wheel.start(at: due, payload: payload) else {
-      unsafe hot.pointee.timers.remove(index)
+      _ = unsafe hot.pointee.timers.remove(index)
       return nil
     }
     unsafe hot.pointee.timers.entries[Int(index)].node = node.rawValue
@@ -69,9 +76,11 @@ extension EventLoop {
   /// Moves a running timer; false when it has fired, was cancelled, or never was.
   package func rearmTimer(_ id: TimerID, afterMilliseconds delay: UInt64) -> Bool {
     preconditionOnLoop()
+    // The entry arrives while the clock is read.
+    unsafe hot.pointee.timers.prefetch(id.index)
+    let due = tick(after: delay)
     guard id.loop == number, let index = unsafe hot.pointee.timers.find(id) else { return false }
     let node = unsafe TimerIndex(rawValue: hot.pointee.timers.entries[Int(index)].node)
-    let due = tick(after: delay)
     unsafe hot.pointee.timers.entries[Int(index)].due = due
     workCame()
     return unsafe hot.pointee.wheel.rearm(node, payload: UserTimers.payloadBit | index, to: due)
@@ -83,7 +92,7 @@ extension EventLoop {
     guard id.loop == number, let index = unsafe hot.pointee.timers.find(id) else { return false }
     let node = unsafe TimerIndex(rawValue: hot.pointee.timers.entries[Int(index)].node)
     unsafe hot.pointee.wheel.cancel(node, payload: UserTimers.payloadBit | index)
-    unsafe hot.pointee.timers.remove(index)
+    _ = unsafe hot.pointee.timers.remove(index)
     return true
   }
 
@@ -124,20 +133,22 @@ extension EventLoop {
   }
 
   private func fireUserTimer(_ index: UInt32) {
-    let entry = unsafe hot.pointee.timers.entries[Int(index)]
-    guard let action = entry.action else { return }
+    let entry = unsafe hot.pointee.timers.entries + Int(index)
+    guard unsafe entry.pointee.isRunning else { return }
     statistics.timersFired.add(1)
-    if entry.period == 0 {
-      unsafe hot.pointee.timers.remove(index)
+    let action: TimerAction?
+    if unsafe entry.pointee.period == 0 {
+      action = unsafe hot.pointee.timers.remove(index)
     } else {
-      let next = due(behind: entry)
+      action = unsafe entry.pointee.action
+      let next = unsafe due(behind: entry.pointee)
       let node = unsafe hot.pointee.wheel.start(at: next, payload: UserTimers.payloadBit | index)
       // The node just given back is free, so one is there.
       unsafe hot.pointee.timers.entries[Int(index)].node = node!.rawValue
       unsafe hot.pointee.timers.entries[Int(index)].due = next
       if unsafe next <= hot.pointee.tick { unsafe hot.pointee.hasLateTimers = true }
     }
-    action()
+    action?.call()
   }
 
   /// Counted from when it was due, not from when it fired: no loop is awake at the very tick, and

@@ -16,7 +16,24 @@ package struct TimerID: Hashable, Sendable {
   var generation: UInt32 { UInt32(truncatingIfNeeded: rawValue) }
 }
 
+/// What a timer calls.
+@safe
+package enum TimerAction {
+  case closure(() -> Void)
+  /// A C function and its argument, for which a closure would have to be allocated.
+  case function(@convention(c) (UnsafeMutableRawPointer?) -> Void, UnsafeMutableRawPointer?)
+
+  @inline(__always)
+  func call() {
+    switch self {
+    case .closure(let closure): closure()
+    case .function(let function, let context): unsafe function(context)
+    }
+  }
+}
+
 /// The user's timers of one loop: what to call, and the node in the wheel.
+@safe
 struct UserTimers: ~Copyable {
   /// Payloads of the wheel: this bit marks a user's timer, the rest is its index here.
   static let payloadBit: UInt32 = 1 << 31
@@ -24,79 +41,113 @@ struct UserTimers: ~Copyable {
   static let timersMax = 1 << 24
 
   struct Entry {
+    /// Its node in the wheel; of a free entry, the next free one.
     var node: UInt32 = 0
     var generation: UInt32
-    /// Milliseconds between firings; 0 for once.
-    var period: UInt32 = 0
     /// The tick at which it is to fire next.
     var due: UInt64 = 0
-    var nextFree: UInt32 = 0
+    /// Milliseconds between firings; 0 for once.
+    var period: UInt32 = 0
+    var isRunning = false
     /// It counts towards the application's limit.
     var isUsers = false
-    var action: (() -> Void)?
+    var action: TimerAction?
   }
 
-  /// Index 0 is not used: a `nextFree` of 0 means none.
-  var entries: [Entry]
+  /// Index 0 is not used: a `free` of 0 means none. An `insert` may move them.
+  private(set) var entries: UnsafeMutablePointer<Entry>
+  private var used: Int = 1
+  private var capacity: Int = 16
   private let firstGeneration: UInt32
-  var free: UInt32 = 0
+  private var free: UInt32 = 0
   private(set) var count = 0
   private(set) var usersCount = 0
 
   init(firstGeneration: UInt32) {
     self.firstGeneration = firstGeneration
-    entries = [Entry(generation: firstGeneration)]
+    unsafe entries = .allocate(capacity: capacity)
+    unsafe entries.initialize(to: Entry(generation: firstGeneration))
+  }
+
+  deinit {
+    unsafe entries.deinitialize(count: used)
+    unsafe entries.deallocate()
   }
 
   /// The first generation after all that any entry has had.
   var unusedGeneration: UInt32 {
-    firstGeneration &+ entries.reduce(0) { max($0, $1.generation &- firstGeneration) } &+ 1
+    let most: UInt32 = (0..<used).reduce(0) {
+      unsafe max($0, entries[$1].generation &- firstGeneration)
+    }
+    return firstGeneration &+ most &+ 1
   }
 
+  @inline(__always)
   mutating func insert(
-    period: UInt32, isUsers: Bool = false, action: @escaping () -> Void
+    period: UInt32, isUsers: Bool = false, action: consuming TimerAction
   ) -> UInt32? {
-    var index = free
-    if index != 0 {
-      free = entries[Int(index)].nextFree
-    } else {
-      guard entries.count < Self.timersMax else { return nil }
-      index = UInt32(entries.count)
-      entries.append(Entry(generation: firstGeneration))
-    }
-    entries[Int(index)].period = period
-    entries[Int(index)].action = action
-    entries[Int(index)].isUsers = isUsers
+    if free == 0, !addFreeEntry() { return nil }
+    let index: UInt32 = free
+    let entry: UnsafeMutablePointer<Entry> = unsafe entries + Int(index)
+    free = unsafe entry.pointee.node
+    prefetch(free)
+    unsafe entry.pointee.period = period
+    unsafe entry.pointee.action = action
+    unsafe entry.pointee.isRunning = true
+    unsafe entry.pointee.isUsers = isUsers
     if isUsers { usersCount += 1 }
     count += 1
     return index
   }
 
-  mutating func remove(_ index: UInt32) {
-    entries[Int(index)].action = nil
-    entries[Int(index)].generation &+= 1
-    entries[Int(index)].node = 0
-    entries[Int(index)].nextFree = free
+  private mutating func addFreeEntry() -> Bool {
+    guard used < Self.timersMax else { return false }
+    if used == capacity {
+      capacity *= 2
+      let larger: UnsafeMutablePointer<Entry> = .allocate(capacity: capacity)
+      unsafe larger.moveInitialize(from: entries, count: used)
+      unsafe entries.deallocate()
+      unsafe entries = larger
+    }
+    unsafe (entries + used).initialize(to: Entry(generation: firstGeneration))
+    free = UInt32(used)
+    used += 1
+    return true
+  }
+
+  /// Returns the action, to be released after this call: what it keeps may use timers as it ends.
+  @inline(__always)
+  mutating func remove(_ index: UInt32) -> TimerAction? {
+    let entry: UnsafeMutablePointer<Entry> = unsafe entries + Int(index)
+    unsafe entry.pointee.generation &+= 1
+    unsafe entry.pointee.isRunning = false
+    unsafe entry.pointee.node = free
     free = index
-    if entries[Int(index)].isUsers { usersCount -= 1 }
+    if unsafe entry.pointee.isUsers { usersCount -= 1 }
     count -= 1
+    return unsafe entry.pointee.action.take()
   }
 
   /// No timer fires any more: hands out what was to be called, to be let go of. IDs are stale then.
-  mutating func removeAll() -> [() -> Void] {
-    var actions: [() -> Void] = []
-    for index in entries.indices {
-      guard let action = entries[index].action else { continue }
-      actions.append(action)
-      remove(UInt32(index))
+  mutating func removeAll() -> [TimerAction] {
+    var actions: [TimerAction] = []
+    for index in 1..<used where unsafe entries[index].isRunning {
+      if let action: TimerAction = remove(UInt32(index)) { actions.append(action) }
     }
     return actions
   }
 
+  /// Asks for an entry's memory, if there is such an entry.
+  @inline(__always)
+  func prefetch(_ index: UInt32) {
+    if index < used { unsafe Prefetch.line(at: entries + Int(index)) }
+  }
+
+  @inline(__always)
   func find(_ id: TimerID) -> UInt32? {
     let index = id.index
-    guard index > 0, index < entries.count, entries[Int(index)].generation == id.generation,
-      entries[Int(index)].action != nil
+    guard index < used, unsafe entries[Int(index)].generation == id.generation,
+      unsafe entries[Int(index)].isRunning
     else { return nil }
     return index
   }
