@@ -48,7 +48,7 @@ public struct Registry: Sendable {
 
   /// Looks up what a name stands for at this moment; nil if it isn't registered, empty or too long.
   /// Counts no reference and allocates nothing.
-  @inline(__always)
+  @_effects(releasenone)
   public func lookUp(_ name: String) -> Target? {
     // Unlike `span`, this calls nothing in the standard library. It succeeds for all Swift strings.
     unsafe name.utf8.withContiguousStorageIfAvailable { unsafe find(UnsafeRawBufferPointer($0)) }
