@@ -106,7 +106,9 @@ public final class Pool<Resource: Sendable>: Sendable {
       if notesHolders {
         end(held: lease, isSound: true)
       } else {
-        _ = unsafe store._withUnsafeGuaranteedRef { $0.keep(lease) || $0.giveBack(lease) }
+        _ = unsafe store._withUnsafeGuaranteedRef {
+          $0.position() < 0 ? $0.giveBackShared(lease) : $0.keep(lease) || $0.giveBack(lease)
+        }
       }
       return value
     } catch {
