@@ -89,6 +89,9 @@ struct CounterStories {
     #expect(timers.unusedGeneration == 8)
   }
 
+  @Test("A timer's entry takes half a cache line")
+  func timerEntry() { #expect(MemoryLayout<UserTimers.Entry>.stride == 32) }
+
   @Test("When the low 32 bits of the time come round, time-outs and timers keep to theirs")
   func ticks() throws {
     let scene = try Scene()

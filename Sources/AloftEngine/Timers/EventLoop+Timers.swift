@@ -59,7 +59,7 @@ extension EventLoop {
       return nil
     }
     unsafe hot.pointee.timers.entries[Int(index)].node = node.rawValue
-    unsafe hot.pointee.timers.entries[Int(index)].due = due
+    unsafe hot.pointee.timers.setDue(index, to: due)
     workCame()
     return TimerID(
       loop: number, index: index,
@@ -81,7 +81,7 @@ extension EventLoop {
     let due = tick(after: delay)
     guard id.loop == number, let index = unsafe hot.pointee.timers.find(id) else { return false }
     let node = unsafe TimerIndex(rawValue: hot.pointee.timers.entries[Int(index)].node)
-    unsafe hot.pointee.timers.entries[Int(index)].due = due
+    unsafe hot.pointee.timers.setDue(index, to: due)
     workCame()
     return unsafe hot.pointee.wheel.rearm(node, payload: UserTimers.payloadBit | index, to: due)
   }
@@ -141,11 +141,12 @@ extension EventLoop {
       action = unsafe hot.pointee.timers.remove(index)
     } else {
       action = unsafe entry.pointee.action
-      let next = unsafe due(behind: entry.pointee)
+      let last: UInt64 = unsafe hot.pointee.timers.dues[Int(index)]
+      let next: UInt64 = unsafe due(behind: last, period: UInt64(entry.pointee.period))
       let node = unsafe hot.pointee.wheel.start(at: next, payload: UserTimers.payloadBit | index)
       // The node just given back is free, so one is there.
       unsafe hot.pointee.timers.entries[Int(index)].node = node!.rawValue
-      unsafe hot.pointee.timers.entries[Int(index)].due = next
+      unsafe hot.pointee.timers.setDue(index, to: next)
       if unsafe next <= hot.pointee.tick { unsafe hot.pointee.hasLateTimers = true }
     }
     action?.call()
@@ -154,12 +155,11 @@ extension EventLoop {
   /// Counted from when it was due, not from when it fired: no loop is awake at the very tick, and
   /// what it's late each time would add up. Of a loop that was held up for long, a few firings are
   /// made up for at once, and the others left out.
-  private func due(behind entry: UserTimers.Entry) -> UInt64 {
-    let period = UInt64(entry.period)
-    let next = entry.due + period
+  private func due(behind last: UInt64, period: UInt64) -> UInt64 {
+    let next = last + period
     let tick = unsafe hot.pointee.tick
     if next + Self.lateFiringsMax * period >= tick { return next }
-    return tick + period - (tick - entry.due) % period
+    return tick + period - (tick - last) % period
   }
 
   private static let lateFiringsMax: UInt64 = 16

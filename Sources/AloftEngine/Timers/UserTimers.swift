@@ -40,22 +40,23 @@ struct UserTimers: ~Copyable {
   /// What an ID has room for.
   static let timersMax = 1 << 24
 
+  /// 32 bytes, in this order, so that each lies within one cache line.
   struct Entry {
-    /// Its node in the wheel; of a free entry, the next free one.
-    var node: UInt32 = 0
-    var generation: UInt32
-    /// The tick at which it is to fire next.
-    var due: UInt64 = 0
-    /// Milliseconds between firings; 0 for once.
-    var period: UInt32 = 0
+    var action: TimerAction?
     var isRunning = false
     /// It counts towards the application's limit.
     var isUsers = false
-    var action: TimerAction?
+    /// Its node in the wheel; of a free entry, the next free one.
+    var node: UInt32 = 0
+    var generation: UInt32
+    /// Milliseconds between firings; 0 for once.
+    var period: UInt32 = 0
   }
 
   /// Index 0 is not used: a `free` of 0 means none. An `insert` may move them.
   private(set) var entries: UnsafeMutablePointer<Entry>
+  /// For each entry with a period, the tick at which it is to fire next.
+  private(set) var dues: [UInt64] = [0]
   private var used: Int = 1
   private var capacity: Int = 16
   private let firstGeneration: UInt32
@@ -65,13 +66,19 @@ struct UserTimers: ~Copyable {
 
   init(firstGeneration: UInt32) {
     self.firstGeneration = firstGeneration
-    unsafe entries = .allocate(capacity: capacity)
+    unsafe entries = Self.allocate(capacity)
     unsafe entries.initialize(to: Entry(generation: firstGeneration))
   }
 
   deinit {
     unsafe entries.deinitialize(count: used)
-    unsafe entries.deallocate()
+    unsafe UnsafeMutableRawPointer(entries).deallocate()
+  }
+
+  private static func allocate(_ capacity: Int) -> UnsafeMutablePointer<Entry> {
+    let bytes: Int = capacity * MemoryLayout<Entry>.stride
+    return unsafe UnsafeMutableRawPointer.allocate(byteCount: bytes, alignment: Prefetch.lineBytes)
+      .bindMemory(to: Entry.self, capacity: capacity)
   }
 
   /// The first generation after all that any entry has had.
@@ -104,15 +111,21 @@ struct UserTimers: ~Copyable {
     guard used < Self.timersMax else { return false }
     if used == capacity {
       capacity *= 2
-      let larger: UnsafeMutablePointer<Entry> = .allocate(capacity: capacity)
+      let larger: UnsafeMutablePointer<Entry> = unsafe Self.allocate(capacity)
       unsafe larger.moveInitialize(from: entries, count: used)
-      unsafe entries.deallocate()
+      unsafe UnsafeMutableRawPointer(entries).deallocate()
       unsafe entries = larger
     }
     unsafe (entries + used).initialize(to: Entry(generation: firstGeneration))
     free = UInt32(used)
     used += 1
+    dues.append(0)
     return true
+  }
+
+  @inline(__always)
+  mutating func setDue(_ index: UInt32, to tick: UInt64) {
+    if unsafe entries[Int(index)].period != 0 { dues[Int(index)] = tick }
   }
 
   /// Returns the action, to be released after this call: what it keeps may use timers as it ends.
