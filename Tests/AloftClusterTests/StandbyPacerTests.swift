@@ -49,7 +49,7 @@ import Testing
   func atOnce() {
     var leader = Leader()
     leader.offer(1_000, to: Self.voter)
-    leader.offer(1_000, to: Self.standby, apart: 5 * Self.millisecond)
+    leader.offer(1_000, to: Self.standby, apart: 9 * Self.millisecond)
     leader.offer(30, to: Self.standby, apart: Self.millisecond / 10)
     #expect(leader.sent == leader.offered)
   }
@@ -64,7 +64,7 @@ import Testing
     leader.offer(10, to: Self.standby, apart: Self.millisecond)
     #expect(leader.held == 10)
     leader.release()
-    leader.offer(1, to: Self.standby, apart: 10 * Self.millisecond)
+    leader.offer(1, to: Self.standby, apart: 20 * Self.millisecond)
     #expect(leader.sent == leader.offered)
   }
 

@@ -6,9 +6,9 @@ import AloftMembership
 /// log takes late messages like any others, so this changes nothing but the time.
 struct StandbyPacer {
   /// How long a message waits at most.
-  static let delayMs: UInt64 = 10
+  static let delayMs: UInt64 = 20
   /// Messages that are this far apart on average don't wait ...
-  private static let spacingNs: UInt64 = 4_000_000
+  private static let spacingNs: UInt64 = 8_000_000
   /// ... nor does a burst of this number, such as that for a member that joins.
   private static let burst: UInt64 = 32
   /// So that a member that catches up isn't slowed down.
