@@ -95,7 +95,8 @@ public final class Pool<Resource: Sendable>: Sendable {
     _ body: nonisolated(nonsending) (Resource) async throws -> Value
   ) async throws -> Value {
     let store: Unmanaged<PoolStore<Resource>> = unsafe unretainedStore
-    let taken: UInt64 = unsafe store._withUnsafeGuaranteedRef { $0.tryTake($0.position()) }
+    let position: Int = unsafe store._withUnsafeGuaranteedRef { $0.position() }
+    let taken: UInt64 = unsafe store._withUnsafeGuaranteedRef { $0.tryTake(position) }
     let (lease, resource) =
       taken != 0
       ? unsafe (taken, store._withUnsafeGuaranteedRef { $0.resource(of: taken) })
@@ -107,7 +108,7 @@ public final class Pool<Resource: Sendable>: Sendable {
         end(held: lease, isSound: true)
       } else {
         _ = unsafe store._withUnsafeGuaranteedRef {
-          $0.position() < 0 ? $0.giveBackShared(lease) : $0.keep(lease) || $0.giveBack(lease)
+          position < 0 ? $0.giveBackShared(lease) : $0.keep(lease) || $0.giveBack(lease)
         }
       }
       return value

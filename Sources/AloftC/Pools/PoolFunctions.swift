@@ -90,19 +90,32 @@ public func aloft_pool_lease(
   _ pool: OpaquePointer!, _ timeout_ms: UInt32, _ leased: aloft_leased!,
   _ context: UnsafeMutableRawPointer!
 ) -> Int32 {
-  completing {
-    let store: Unmanaged<CPool> = unsafe try CPool.unretained(pool)
+  if let pool = unsafe pool, let leased = unsafe leased {
+    let store: Unmanaged<CPool> = unsafe .fromOpaque(UnsafeRawPointer(pool))
+    let taken: UInt64 = unsafe store._withUnsafeGuaranteedRef { $0.takeKept() }
+    if taken != 0 {
+      let resource = unsafe store._withUnsafeGuaranteedRef { unsafe $0.pointer(of: taken) }
+      unsafe leased(Int32(ALOFT_OK), aloft_lease(id: taken), resource, context)
+      return Int32(ALOFT_OK)
+    }
+  }
+  return unsafe CPool.with(pool) { pool in
     guard let leased = unsafe leased else { throw AloftError.null("leased") }
-    if unsafe store._withUnsafeGuaranteedRef({ unsafe $0.leaseIdle(leased, context) }) { return }
-    let pool: CPool = unsafe store.takeUnretainedValue()
+    if unsafe pool.leaseIdle(leased, context) { return }
     pool.home.wait(unsafe LeasedCall(pool, leased, context), timeout: waitMax(timeout_ms))
   }
 }
 
 extension PoolStore where Resource == CResource {
-  /// Calls `leased` with an idle resource; false if there is none. The pool isn't touched after
-  /// that call, which may destroy it.
+  /// A lease of a resource that the calling loop keeps; 0 when there is none.
   @inline(__always)
+  fileprivate func takeKept() -> UInt64 {
+    let position: Int = position()
+    let lease: UInt64 = position < 0 ? 0 : core.takeKept(by: position)
+    return lease == 0 ? 0 : lease | tag
+  }
+
+  /// Calls `leased` with an idle resource; false if there is none.
   fileprivate func leaseIdle(_ leased: aloft_leased, _ context: UnsafeMutableRawPointer?) -> Bool {
     let taken = tryTake(position())
     guard taken != 0 else { return false }

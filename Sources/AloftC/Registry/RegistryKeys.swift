@@ -62,6 +62,7 @@ extension RuntimeHandle {
 }
 
 extension aloft_target {
+  @inline(__always)
   init(_ target: Target?) {
     let kind =
       switch target?.kind {

@@ -48,12 +48,12 @@ extension EventLoop {
   private func startTimer(
     _ delay: UInt64, _ period: UInt32, isUsers: Bool, _ action: consuming TimerAction
   ) -> TimerID? {
+    let due = tick(after: delay)
     let index = unsafe hot.pointee.timers.insert(period: period, isUsers: isUsers, action: action)
     guard let index else {
       return nil
     }
     let payload = UserTimers.payloadBit | index
-    let due = tick(after: delay)
     guard let node = unsafe hot.pointee.wheel.start(at: due, payload: payload) else {
       _ = unsafe hot.pointee.timers.remove(index)
       return nil
