@@ -1,4 +1,5 @@
 import AloftAtomics
+import Glibc
 
 /// A timer started by the user, named by value: loop, index and generation. A stale one is found
 /// out like a stale connection's ID.
@@ -77,8 +78,12 @@ struct UserTimers: ~Copyable {
 
   private static func allocate(_ capacity: Int) -> UnsafeMutablePointer<Entry> {
     let bytes: Int = capacity * MemoryLayout<Entry>.stride
-    return unsafe UnsafeMutableRawPointer.allocate(byteCount: bytes, alignment: Prefetch.lineBytes)
-      .bindMemory(to: Entry.self, capacity: capacity)
+    // Huge pages for many timers: otherwise each access also misses the TLB.
+    let huge: Int = 2 << 20
+    let memory: UnsafeMutableRawPointer = .allocate(
+      byteCount: bytes, alignment: bytes < huge ? Prefetch.lineBytes : huge)
+    if bytes >= huge { unsafe madvise(memory, bytes, MADV_HUGEPAGE) }
+    return unsafe memory.bindMemory(to: Entry.self, capacity: capacity)
   }
 
   /// The first generation after all that any entry has had.
