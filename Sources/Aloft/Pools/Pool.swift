@@ -98,13 +98,13 @@ public final class Pool<Resource: Sendable>: Sendable {
     let position: Int = unsafe store._withUnsafeGuaranteedRef { $0.position() }
     let taken: UInt64 = unsafe store._withUnsafeGuaranteedRef { $0.tryTake(position) }
     let (lease, resource) =
-      taken != 0
+      _fastPath(taken != 0)
       ? unsafe (taken, store._withUnsafeGuaranteedRef { $0.resource(of: taken) })
       : try await wait(waitMax)
-    if notesHolders { noteHolder(of: lease) }
+    if _slowPath(notesHolders) { noteHolder(of: lease) }
     do {
       let value = try await body(resource)
-      if notesHolders {
+      if _slowPath(notesHolders) {
         end(held: lease, isSound: true)
       } else {
         _ = unsafe store._withUnsafeGuaranteedRef {

@@ -10,7 +10,21 @@ public import CAloft
 public func aloft_registry_look_up(
   _ runtime: OpaquePointer!, _ key: aloft_key, _ target: UnsafeMutablePointer<aloft_target>!
 ) -> Int32 {
-  unsafe RuntimeHandle.askUnretained(runtime) { runtime in
+  // The usual case, apart from all that can throw.
+  if let runtime = unsafe runtime, let target = unsafe target, !Fork.isChild,
+    let name: UnsafeRawBufferPointer = unsafe key.validName
+  {
+    let looker: NameLooker = unsafe Unmanaged<RuntimeHandle>.fromOpaque(UnsafeRawPointer(runtime))
+      ._withUnsafeGuaranteedRef { $0.looker }
+    guard let word: UInt64 = unsafe looker.find(looker.key(name)) else {
+      return Int32(ALOFT_ENONAME)
+    }
+    if Target(word: word).isMailbox {
+      unsafe target.pointee = aloft_target(Target(word: word))
+      return Int32(ALOFT_OK)
+    }
+  }
+  return unsafe RuntimeHandle.askUnretained(runtime) { runtime in
     guard let target = unsafe target else { throw AloftError.null("target") }
     // That nobody has a name is a matter of course: no message is made.
     guard let found = unsafe try runtime.find(key) else { return ALOFT_ENONAME }

@@ -4,6 +4,15 @@ import AloftRegistry
 import CAloft
 
 extension aloft_key {
+  /// The bytes of a name; nil for a number, and for what is no key.
+  @inline(__always)
+  var validName: UnsafeRawBufferPointer? {
+    guard unsafe kind == UInt32(ALOFT_KEY_NAME), let name: UnsafeRawPointer = unsafe name,
+      unsafe 1...Int(ALOFT_NAME_BYTES_MAX) ~= Int(length)
+    else { return nil }
+    return unsafe UnsafeRawBufferPointer(start: name, count: Int(length))
+  }
+
   /// Refuses what is no key. Returns the bytes of a name, which stay the caller's, or nil for a
   /// number.
   @inline(__always)
