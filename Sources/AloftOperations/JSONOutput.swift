@@ -1,4 +1,6 @@
-/// A JSON value, for output only.
+internal import AloftHTTPCodec
+
+/// A JSON value for operators, whose text is safe to show in a terminal.
 package enum JSONOutput {
   case text(String)
   case whole(Int64)
@@ -9,34 +11,21 @@ package enum JSONOutput {
   case object([(String, JSONOutput)])
 
   package var description: String {
-    switch self {
-    case .text(let text): Self.quoted(text)
-    case .whole(let value): "\(value)"
-    // JSON can't represent infinite numbers.
-    case .number(let value): value.isFinite ? "\(value)" : "null"
-    case .bool(let value): value ? "true" : "false"
-    case .null: "null"
-    case .list(let items): "[\(items.map(\.description).joined(separator: ","))]"
-    case .object(let fields):
-      "{\(fields.map { "\(Self.quoted($0.0)):\($0.1.description)" }.joined(separator: ","))}"
-    }
+    var out: [UInt8] = []
+    write(to: &out)
+    return String(decoding: out, as: UTF8.self)
   }
 
-  /// Escapes everything that could move a terminal's cursor or change the direction of the text.
-  package static func quoted(_ text: String) -> String {
-    var result = "\""
-    for scalar in text.unicodeScalars {
-      switch scalar {
-      case "\"": result += "\\\""
-      case "\\": result += "\\\\"
-      case "\n": result += "\\n"
-      case "\u{0}"..<"\u{20}", "\u{7F}"..."\u{9F}", "\u{200E}"..."\u{200F}",
-        "\u{2028}"..."\u{202E}", "\u{2066}"..."\u{2069}":
-        let digits = String(scalar.value, radix: 16)
-        result += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
-      default: result.unicodeScalars.append(scalar)
-      }
+  private func write(to out: inout [UInt8]) {
+    let writer: JSONWriter = .forTerminals
+    switch self {
+    case .text(let text): writer.write(text, to: &out)
+    case .whole(let value): out += String(value).utf8
+    case .number(let value): writer.write(value, to: &out)
+    case .bool(let value): out += String(value).utf8
+    case .null: out += "null".utf8
+    case .list(let items): writer.write(array: items, to: &out) { $0.write(to: &$1) }
+    case .object(let fields): writer.write(object: fields, to: &out) { $0.write(to: &$1) }
     }
-    return result + "\""
   }
 }

@@ -69,7 +69,7 @@ struct Log: Sendable {
     switch format {
     case .json: return JSONOutput.object(fields.map { ($0.0, .text($0.1)) }).description
     case .text:
-      return fields.map { "\($0.0)=\(Self.isPlain($0.1) ? $0.1 : JSONOutput.quoted($0.1))" }
+      return fields.map { "\($0)=\(Self.isPlain($1) ? $1 : JSONOutput.text($1).description)" }
         .joined(separator: " ")
     }
   }

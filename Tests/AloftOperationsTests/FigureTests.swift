@@ -91,8 +91,9 @@ struct FigureTests {
   func json() {
     let value = JSONOutput.object([
       ("a\"", .text("\u{1}\\\n<é>")), ("b", .number(.infinity)),
-      ("c", .list([.bool(true), .null])),
+      ("c", .list([.bool(true), .null, .text("\t\u{202E}")])),
     ])
-    #expect(value.description == #"{"a\"":"\u0001\\\n<é>","b":null,"c":[true,null]}"#)
+    #expect(
+      value.description == #"{"a\"":"\u0001\\\n<é>","b":null,"c":[true,null,"\u0009\u202e"]}"#)
   }
 }

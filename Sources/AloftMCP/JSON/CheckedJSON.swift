@@ -1,3 +1,4 @@
+internal import AloftHTTPCodec
 internal import Glibc
 
 /// Steps over JSON that has been checked, without reading what is in it.
@@ -44,41 +45,6 @@ extension RawSpan {
     return isNegative ? -value : value
   }
 
-  /// Where a string's text first needs a look, from `start` on: at a quote, a backslash, a control
-  /// character or a byte beyond ASCII. Looks at eight bytes at a time, also behind `end`. Swift's
-  /// SIMD types are many times slower here.
-  @inline(__always)
-  func endOfPlainText(from start: Int, before end: Int) -> Int {
-    precondition(start >= 0 && end <= byteCount)
-    return unsafe withUnsafeBytes { unsafe Self.endOfPlainText($0, from: start, before: end) }
-  }
-
-  @inline(__always)
-  private static func endOfPlainText(
-    _ text: UnsafeRawBufferPointer, from start: Int, before end: Int
-  ) -> Int {
-    let lastWord = Swift.min(end &- 1, text.count &- 8)
-    guard let text = text.baseAddress else { return start }
-    let ones: UInt64 = 0x0101_0101_0101_0101
-    var at = start
-    while at <= lastWord {
-      let word = unsafe UInt64(
-        littleEndian: text.loadUnaligned(fromByteOffset: at, as: UInt64.self))
-      // Each term sets the top bit of the first byte that it looks for, and maybe of later ones.
-      // Without its second bit a quote is a space, next to the control characters.
-      let found = ((word ^ ones &* 0x02) &- ones &* 0x21) | ((word ^ ones &* 0x5C) &- ones) | word
-      let tops = found & (ones &* 0x80)
-      if tops != 0 { return Swift.min(at &+ tops.trailingZeroBitCount / 8, end) }
-      at &+= 8
-    }
-    while at < end {
-      let byte = unsafe text.load(fromByteOffset: at, as: UInt8.self)
-      guard 0x20..<0x80 ~= byte, byte != 0x22, byte != 0x5C else { break }
-      at &+= 1
-    }
-    return Swift.min(at, end)
-  }
-
   /// Where the next line end is, from `start` on.
   func endOfLine(from start: Int, before end: Int) -> Int {
     let ones: UInt64 = 0x0101_0101_0101_0101
@@ -91,13 +57,6 @@ extension RawSpan {
       at += 8
     }
     while at < end, byte(at) != 0x0A, byte(at) != 0x0D { at += 1 }
-    return at
-  }
-
-  /// Where ASCII goes on, from `start` on.
-  func endOfMultibyteText(from start: Int, before end: Int) -> Int {
-    var at = start
-    while at < end, byte(at) >= 0x80 { at += 1 }
     return at
   }
 

@@ -41,29 +41,15 @@ public enum JSON: Sendable {
 
   /// Appends the value's JSON.
   package func write(to out: inout [UInt8]) {
+    let writer: JSONWriter = .compact
     switch self {
     case .null: out += "null".utf8
     case .boolean(let value): out += (value ? "true" : "false").utf8
     case .integer(let value): out += String(value).utf8
-    // JSON has no word for the infinite, nor for what is no number.
-    case .number(let value): out += (value.isFinite ? "\(value)" : "null").utf8
-    case .string(let value): Self.write(value, to: &out)
-    case .array(let elements):
-      out.append(UInt8(ascii: "["))
-      for (index, element) in elements.enumerated() {
-        if index > 0 { out.append(UInt8(ascii: ",")) }
-        element.write(to: &out)
-      }
-      out.append(UInt8(ascii: "]"))
-    case .object(let members):
-      out.append(UInt8(ascii: "{"))
-      for (index, member) in members.enumerated() {
-        if index > 0 { out.append(UInt8(ascii: ",")) }
-        Self.write(member.name, to: &out)
-        out.append(UInt8(ascii: ":"))
-        member.value.write(to: &out)
-      }
-      out.append(UInt8(ascii: "}"))
+    case .number(let value): writer.write(value, to: &out)
+    case .string(let value): writer.write(value, to: &out)
+    case .array(let elements): writer.write(array: elements, to: &out) { $0.write(to: &$1) }
+    case .object(let members): writer.write(object: members, to: &out) { $0.write(to: &$1) }
     case .text(let value): unsafe Self.write(value.range, of: value.bytes.span.bytes, to: &out)
     }
   }
@@ -81,41 +67,8 @@ public enum JSON: Sendable {
   /// What this module writes between the quotes of a string.
   static func spelling(of text: String) -> [UInt8] {
     var out: [UInt8] = []
-    write(text, to: &out)
+    JSONWriter.compact.write(text, to: &out)
     return Array(out.dropFirst().dropLast())
-  }
-
-  static func write(_ text: String, to out: inout [UInt8]) {
-    out.append(UInt8(ascii: "\""))
-    var text = text
-    text.withUTF8 { unsafe write($0.span.bytes, to: &out) }
-    out.append(UInt8(ascii: "\""))
-  }
-
-  private static func write(_ text: RawSpan, to out: inout [UInt8]) {
-    var at = 0
-    while true {
-      let end = text.endOfPlainText(from: at, before: text.byteCount)
-      out.append(text, at..<end)
-      guard end < text.byteCount else { return }
-      switch text.byte(end) {
-      case 0x0A: out += "\\n".utf8
-      case 0x0D: out += "\\r".utf8
-      case 0x09: out += "\\t".utf8
-      case let byte where byte < 0x20:
-        out += "\\u00".utf8
-        out += (byte < 0x10 ? "0" : "1").utf8
-        out += String(byte & 0xF, radix: 16).utf8
-      case let byte where byte < 0x80:
-        out.append(UInt8(ascii: "\\"))
-        out.append(byte)
-      default:
-        at = text.endOfMultibyteText(from: end, before: text.byteCount)
-        out.append(text, end..<at)
-        continue
-      }
-      at = end + 1
-    }
   }
 }
 

@@ -1,3 +1,5 @@
+internal import AloftHTTPCodec
+
 /// Checks a JSON text (RFC 8259) in one pass and says where its parts are. Copies nothing.
 package struct JSONScanner {
   /// More levels than any tool's arguments need, and few enough for readers that recurse.

@@ -226,7 +226,7 @@ package final class ToolClient: MessagePeer {
     message.removeLast()
     if message.last != UInt8(ascii: "{") { message.append(UInt8(ascii: ",")) }
     message.append(#""resultType":"#)
-    JSON.write(type, to: &message)
+    JSONWriter.compact.write(type, to: &message)
     message.append(#","_meta":"#)
     meta.write(to: &message)
     message.append(UInt8(ascii: "}"))

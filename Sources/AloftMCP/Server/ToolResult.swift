@@ -73,7 +73,7 @@ public struct ToolResult: Sendable {
       if index > 0 { out.append(UInt8(ascii: ",")) }
       if case .text(let text) = content[index] {
         out.append(#"{"type":"text","text":"#)
-        JSON.write(text, to: &out)
+        JSONWriter.compact.write(text, to: &out)
         out.append(UInt8(ascii: "}"))
       } else {
         content[index].json.write(to: &out)
