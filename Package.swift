@@ -225,6 +225,7 @@ let modules: [Target] = [
     name: "AloftOperations",
     dependencies: [
       "Aloft", "AloftAtomics", "AloftCluster", "AloftFigures", "AloftHTTPCodec", "AloftNode",
+      "AloftHTTP",
     ],
     resources: [.embedInCode("Page/live.html")], swiftSettings: strict),
   // Uses a cluster's sessions from outside of it.
@@ -435,7 +436,10 @@ let suites: [Target] = [
     "AloftNodeTests", ["Aloft", "AloftNode", "AloftSessionClient", "TestSupport", "aloft-node"]),
   suite(
     "AloftOperationsTests",
-    ["Aloft", "AloftHTTPCodec", "AloftNode", "AloftOperations", "AloftTLS", "TestSupport"]),
+    [
+      "Aloft", "AloftHTTP", "AloftHTTPCodec", "AloftNode", "AloftOperations", "AloftTLS",
+      "TestSupport",
+    ]),
   suite(
     "AloftSessionClientTests",
     ["Aloft", "AloftEngine", "AloftNode", "AloftSessionClient", "TestSupport", "aloft-node"]),

@@ -60,6 +60,10 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
   /// Draining, and its first request may be on its way.
   private var isNewcomer = false
   private var isClosing = false
+  /// The server has `HTTPScriptRules`, for which the next two are.
+  private let isForScripts: Bool
+  private var lastByte: UInt8 = 0
+  private var isInputEndPutOff: Bool = false
   private var socket: WebSocketCore?
   private var wait = Wait.nothing
   private var deadline = 0
@@ -77,6 +81,7 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
     self.eventLoop = eventLoop
     self.share = share
     parser = HTTPRequestParser(server.limits)
+    isForScripts = server.options.scriptRules != nil
     if let hook = server.options.onAccess {
       let peer: ConnectionPeer = ConnectionPeer(connection)
       madePeer = peer
@@ -102,9 +107,19 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
 
   // MARK: From the connection
 
-  func opened(_ connection: Connection) { expect(.request) }
+  func opened(_ connection: Connection) {
+    server.options.scriptRules?.opened(connection)
+    expect(isForScripts ? .head : .request)
+  }
 
   func received(_ connection: Connection, _ bytes: RawSpan) {
+    guard isForScripts else { return take(bytes) }
+    let whole: [UInt8] = bytes.withWholeLineEnds(after: &lastByte)
+    unsafe take(whole.span.bytes)
+  }
+
+  @inline(__always)
+  private func take(_ bytes: RawSpan) {
     guard unread == backlog.count, canRead else { return keep(bytes, from: 0) }
     var at = 0
     read(bytes, &at)
@@ -112,6 +127,8 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
   }
 
   func readClosed(_ connection: Connection) {
+    isInputEndPutOff = isForScripts && isAnswerOwed
+    guard !isInputEndPutOff else { return }
     hasInputEnded = true
     if isAnswerOwed, server.options.cancelsOnHalfClose { return connection.reset() }
     windUp()
@@ -165,6 +182,7 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
     abandon()
     log?.lost(held.count)
     log?.report(isComplete: false)
+    server.options.scriptRules?.closed(connection)
     if madePeer != nil { ConnectionPeer.forget(connection) }
     (backlog, unread, held) = ([], 0, [])
   }
@@ -283,6 +301,9 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
   private func begin(_ head: HTTPRequestHead) {
     expect(.nothing)
     log?.began(head)
+    if isForScripts, let error = server.options.scriptRules?.refusal(of: head) {
+      return refuse(error)
+    }
     guard head.method != .connect else {
       return refuse(HTTPError(.notImplemented, "CONNECT is for proxies, and this is none"))
     }
@@ -347,9 +368,10 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
     if isAnswerCut { return connection.reset() }
     abandon()
     if !isAnswerBegun {
-      let body = HTTPResponse.body(of: error)
+      let response = server.options.scriptRules?.response(to: error) ?? HTTPResponse(error)
+      let body: [UInt8] = response.body
       exchange.closes = true
-      writeHead(error.status, HTTPResponse(error).fields, .length(body.count))
+      writeHead(response.status, response.fields, .length(body.count))
       if !isHead { share.out += body }
       sendOut()
       log?.wrote(isHead ? 0 : body.count)
@@ -430,7 +452,7 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
     if exchange.waitsForSign { sendSign() }
     exchange.isAnswerBegun = true
     exchange.framing = status.hasNoBody ? .none : length.map { .length($0) } ?? .chunked
-    if exchange.framing == .chunked, exchange.isVersion10 {
+    if exchange.framing == .chunked, exchange.isVersion10 || isForScripts {
       (exchange.framing, exchange.closes) = (.untilClose, true)
     }
     writeHead(status, fields, exchange.framing)
@@ -506,8 +528,9 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
   ) {
     if isDraining || hasInputEnded || fields.asksToClose { exchange.closes = true }
     log?.responded(status)
-    let head = HTTPResponseHead(
+    var head = HTTPResponseHead(
       status, framing, closes: exchange.closes, isVersion10: exchange.isVersion10)
+    head.hasCapitals = isForScripts
     share.clearOut()
     head.write(fields, date: share.dateLine, into: &share.out)
   }
@@ -550,6 +573,7 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
       close()
       return exchangeEnded()
     }
+    if isInputEndPutOff { hasInputEnded = true }
     exchange.isBodyPaused = false
     if exchange.isRequestOver { exchangeEnded() }
     goOn()

@@ -81,7 +81,7 @@ public struct HTTPResponse: Sendable {
 
   /// What an error is answered with: its sentence, as a text.
   public init(_ error: HTTPError) {
-    self.init(error.status, as: .plainText, body: Self.body(of: error))
+    self.init(error.status, as: .plainText, body: Array((error.reason + "\n").utf8))
     isRefusal = true
     // Clients are to learn what they could speak instead (RFC 9110, 15.5.22).
     if error.status == .upgradeRequired {
@@ -89,8 +89,6 @@ public struct HTTPResponse: Sendable {
       fields.add("sec-websocket-version", "13")
     }
   }
-
-  static func body(of error: HTTPError) -> [UInt8] { Array((error.reason + "\n").utf8) }
 
   /// An answer whose body is made while it's sent.
   ///

@@ -54,6 +54,8 @@ public final class HTTPServer: ConnectionHandler, Sendable {
     /// At a shutdown the first request of a new connection may be on its way, and its client
     /// wouldn't send it again. The server waits for it until the connection has this age.
     package var newcomerTimeout: Duration = .seconds(1)
+    /// Those of the operators' server.
+    package var scriptRules: (any HTTPScriptRules)?
 
     public init() {}
   }
@@ -87,6 +89,7 @@ public final class HTTPServer: ConnectionHandler, Sendable {
     limits.headBytes = options.headBytesMax
     limits.fields = options.fieldsMax
     limits.bodyBytes = options.bodyBytesMax
+    if options.scriptRules != nil { limits.methodBytes = .max }
     self.limits = limits
     headMilliseconds = options.headTimeout.wholeMilliseconds
     bodyMilliseconds = options.bodyTimeout.wholeMilliseconds

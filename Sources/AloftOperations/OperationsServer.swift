@@ -1,7 +1,7 @@
 public import Aloft
+internal import AloftHTTP
 internal import AloftHTTPCodec
 internal import AloftNode
-import Synchronization
 
 /// Serves monitoring data over HTTP: `/metrics` in Prometheus' text format, `/health` and `/ready`
 /// for supervisors and load balancers, and a live page at `/`.
@@ -23,7 +23,7 @@ public final class OperationsServer: Sendable {
   static let streamsMax: Int = 256
   /// How long the node's event loop may take to report its status.
   static let answerMax = Duration.seconds(5)
-  /// How long a request's head may take to arrive, and the client to close after the answer.
+  /// How long a request's head may take to arrive, and a client may take nothing of its answer.
   static let patience = Duration.seconds(10)
   /// How long a connection is kept after an answer. Clients that send no `Connection: close`, and
   /// yet read up to the end, wait as long.
@@ -33,9 +33,7 @@ public final class OperationsServer: Sendable {
   private let runtime: Runtime
   private let journal: Journal
   private let delays: LoopDelays
-  private let patience: Duration
-  private let connections = Atomic<Int>(0)
-  private let streams: Atomic<Int> = Atomic(0)
+  private let rules: PageRules
   private let measuring: Task<Void, Never>
 
   /// Starts to measure the delays of the loops.
@@ -56,7 +54,7 @@ public final class OperationsServer: Sendable {
     self.instruments = instruments
     self.runtime = runtime ?? instruments.runtime
     self.journal = journal
-    self.patience = patience
+    rules = PageRules(patience: patience)
     delays = LoopDelays(instruments.runtime.eventLoops)
     measuring = Task { [delays] in await delays.run() }
   }
@@ -67,9 +65,7 @@ public final class OperationsServer: Sendable {
   /// - Throws: as `Runtime.listen`.
   @discardableResult
   public func listen(on address: SocketAddress) async throws -> Listener {
-    try await runtime.listen(on: address, options: Self.options) { [self] in
-      try await serve($0)
-    }
+    try await runtime.listen(on: address, options: Self.options, handler: server)
   }
 
   /// Serves encrypted connections: `.tls(server)` of `AloftTLS`. With
@@ -81,17 +77,13 @@ public final class OperationsServer: Sendable {
   ) async throws -> Listener {
     var options = Self.options
     options.security = security
-    return try await runtime.listen(on: address, options: options) { [self] in
-      try await serve($0)
-    }
+    return try await runtime.listen(on: address, options: options, handler: server)
   }
 
   /// Serves on a socket that a service manager has opened; see `Runtime.listen`.
   @discardableResult
   public func listen(inherited descriptor: Int32) async throws -> Listener {
-    try await runtime.listen(inherited: descriptor, options: Self.options) {
-      [self] in try await serve($0)
-    }
+    try await runtime.listen(inherited: descriptor, options: Self.options, handler: server)
   }
 
   static var options: ConnectionOptions {
@@ -100,130 +92,40 @@ public final class OperationsServer: Sendable {
     return options
   }
 
-  // MARK: Connections
-
-  func serve(_ connection: AsyncConnection) async throws {
-    let others = connections.add(1, ordering: .relaxed).oldValue
-    var isStream: Bool = false
-    defer {
-      if isStream {
-        streams.subtract(1, ordering: .relaxed)
-      } else {
-        connections.subtract(1, ordering: .relaxed)
-      }
-    }
-    var requests = PageRequests()
-    var isFirst = true
-    while true {
-      var request: HTTPRequestHead?
-      let response: PageResponse
-      do {
-        guard let next = try await next(&requests, of: connection, isFirst) else { return }
-        request = next
-        if next.page == "/events", next.method == .get {
-          try countAsStream()
-          isStream = true
-        } else if others >= Self.connectionsMax, next.page != "/health", next.page != "/ready" {
-          throw HTTPError(
-            .serviceUnavailable, "\(Self.connectionsMax) connections are open, the maximum")
-        }
-        response = await answer(next)
-      } catch let refusal as HTTPError {
-        response = .text(refusal.status, refusal.reason)
-      }
+  private var server: HTTPServer {
+    HTTPServer(rules.options) { [self] (request: HTTPRequest) async -> HTTPResponse in
+      let others: Int = rules.others(before: request.connection)
+      var response: HTTPResponse = await answer(request, others: others)
       // Where many are open, none is kept for a client that may not need it any more.
-      let closes =
-        response.endsConnection || request?.keepsAlive != true || connection.isDraining
-        || others >= Self.connectionsMax / 2
-      try await connection.write(response.bytes(to: request, closes: closes))
-      if case .events = response.body, request?.method != .head { try await sendEvents(connection) }
-      if closes { return try await finish(connection) }
-      isFirst = false
-    }
-  }
-
-  /// Moves a connection from the count of connections to that of event streams.
-  private func countAsStream() throws(HTTPError) {
-    guard streams.add(1, ordering: .relaxed).oldValue < Self.streamsMax else {
-      streams.subtract(1, ordering: .relaxed)
-      throw HTTPError(
-        .serviceUnavailable, "\(Self.streamsMax) live pages are open, the maximum: close some")
-    }
-    connections.subtract(1, ordering: .relaxed)
-  }
-
-  /// Nil when the client has disconnected, or is quiet after an answer.
-  private func next(
-    _ requests: inout PageRequests, of connection: AsyncConnection, _ isFirst: Bool
-  ) async throws -> HTTPRequestHead? {
-    if let request = try requests.next() { return request }
-    if !isFirst, !requests.isWithinRequest {
-      let more = try? await within(min(Self.quietMax, patience)) {
-        var messages = connection.messages.makeAsyncIterator()
-        return try await messages.next()
-      }
-      guard let more else { return nil }
-      requests.feed(more)
-    }
-    let before = requests
-    let (request, after): (HTTPRequestHead?, PageRequests) = try await within(patience) {
-      var requests = before
-      if let request = try requests.next() { return (request, requests) }
-      for try await bytes in connection.messages {
-        requests.feed(bytes)
-        if let request = try requests.next() { return (request, requests) }
-      }
-      return (nil, requests)
-    }
-    requests = after
-    return request
-  }
-
-  /// Waits until the client closes the connection, up to a limit: if the server closed it while the
-  /// client still sends, that would be a reset, and the response might be lost.
-  private func finish(_ connection: AsyncConnection) async throws {
-    await connection.finishWriting()
-    try? await within(patience) {
-      // No client sends more than that by mistake.
-      var left = 1 << 20
-      for try await bytes in connection.messages {
-        left -= bytes.count
-        if left < 0 { break }
-      }
-    }
-  }
-
-  private func within<Value: Sendable>(
-    _ limit: Duration, _ body: @escaping @Sendable () async throws -> Value
-  ) async throws -> Value {
-    try await withThrowingTaskGroup(of: Value.self) { tasks in
-      defer { tasks.cancelAll() }
-      tasks.addTask(operation: body)
-      tasks.addTask {
-        try await Task.sleep(for: limit)
-        throw HTTPError(.requestTimeout, "no request within \(limit)")
-      }
-      guard let value = try await tasks.next() else { throw CancellationError() }
-      return value
+      if others >= Self.connectionsMax / 2 { response.fields.add("Connection", "close") }
+      return response
     }
   }
 
   // MARK: Answers
 
-  private func answer(_ request: HTTPRequestHead) async -> PageResponse {
-    if request.method == .options { return PageResponse(status: .noContent, body: .whole([])) }
-    return switch request.page {
+  private func answer(_ request: HTTPRequest, others: Int) async -> HTTPResponse {
+    let page: String = request.head.page
+    if page == "/events", request.method == .get {
+      guard rules.countAsStream(request.connection) else {
+        return .line(
+          .serviceUnavailable, "\(Self.streamsMax) live pages are open, the maximum: close some")
+      }
+    } else if others >= Self.connectionsMax, page != "/health", page != "/ready" {
+      return .line(.serviceUnavailable, "\(Self.connectionsMax) connections are open, the maximum")
+    }
+    if request.method == .options { return HTTPResponse(.noContent, .page(.noContent)) }
+    return switch page {
     case "/":
-      PageResponse(
-        contentType: "text/html; charset=utf-8", body: .whole(PackageResources.live_html))
-    case "/events": PageResponse(contentType: "text/event-stream", body: .events)
+      HTTPResponse(
+        .ok, .page(.ok, type: "text/html; charset=utf-8"), body: PackageResources.live_html)
+    case "/events": .endless(fields: .page(.ok, type: "text/event-stream"), write: sendEvents)
     case "/metrics":
-      PageResponse(
-        contentType: Exposition.contentType, body: .whole(Array(await metrics().utf8)))
+      HTTPResponse(.ok, .page(.ok, type: Exposition.contentType), body: Array(await metrics().utf8))
     case "/health": await health()
     case "/ready": await readiness()
     default:
-      .text(
+      .line(
         .notFound,
         "unknown path; the paths are /, /metrics, /health, /ready and /events")
     }
@@ -249,17 +151,17 @@ public final class OperationsServer: Sendable {
   }
 
   /// Whether the node should be restarted, which is the case only when it has ended by itself.
-  private func health() async -> PageResponse {
+  private func health() async -> HTTPResponse {
     switch instruments.place?.standing {
-    case nil: return .text(.ok, "ok")
-    case .joining: return .text(.ok, "ok: the node is joining its cluster")
-    case .stopping: return .text(.ok, "ok: the node is stopping")
-    case .ended(let reason): return .text(.serviceUnavailable, reason)
+    case nil: return .line(.ok, "ok")
+    case .joining: return .line(.ok, "ok: the node is joining its cluster")
+    case .stopping: return .line(.ok, "ok: the node is stopping")
+    case .ended(let reason): return .line(.serviceUnavailable, reason)
     case .member(let node):
       guard let status = await Self.status(of: node) else {
-        return .text(.serviceUnavailable, Self.stuck)
+        return .line(.serviceUnavailable, Self.stuck)
       }
-      return status == nil ? .text(.serviceUnavailable, "the node has ended") : .text(.ok, "ok")
+      return status == nil ? .line(.serviceUnavailable, "the node has ended") : .line(.ok, "ok")
     }
   }
 
@@ -271,28 +173,28 @@ public final class OperationsServer: Sendable {
   }
 
   /// Whether the node should get requests.
-  private func readiness() async -> PageResponse {
+  private func readiness() async -> HTTPResponse {
     let node: Node
     switch instruments.place?.standing {
-    case nil: return .text(.ok, "ready")
-    case .joining: return .text(.serviceUnavailable, "not a member yet")
-    case .stopping: return .text(.serviceUnavailable, "the node is stopping")
-    case .ended(let reason): return .text(.serviceUnavailable, reason)
+    case nil: return .line(.ok, "ready")
+    case .joining: return .line(.serviceUnavailable, "not a member yet")
+    case .stopping: return .line(.serviceUnavailable, "the node is stopping")
+    case .ended(let reason): return .line(.serviceUnavailable, reason)
     case .member(let member): node = member
     }
     guard let answer = await Self.status(of: node) else {
-      return .text(.serviceUnavailable, Self.stuck)
+      return .line(.serviceUnavailable, Self.stuck)
     }
-    guard let status = answer else { return .text(.serviceUnavailable, "the node has ended") }
-    if let reason: String = status.unreadiness { return .text(.serviceUnavailable, reason) }
-    return .text(.ok, "ready")
+    guard let status = answer else { return .line(.serviceUnavailable, "the node has ended") }
+    if let reason: String = status.unreadiness { return .line(.serviceUnavailable, reason) }
+    return .line(.ok, "ready")
   }
 
   /// Sends the state as server-sent events, one a second, until the client disconnects or the
   /// runtime ends.
-  private func sendEvents(_ connection: AsyncConnection) async throws {
-    while !connection.isDraining {
-      try await connection.write("data: \(await state())\n\n")
+  private func sendEvents(to body: HTTPBodyWriter) async throws {
+    while !Task.isCancelled {
+      try await body.write("data: \(await state())\n\n")
       try await Task.sleep(for: .seconds(1))
     }
   }

@@ -1,35 +1,25 @@
+internal import AloftHTTP
 internal import AloftHTTPCodec
 
-/// What a request is answered with.
-struct PageResponse {
-  enum Body {
-    case whole([UInt8])
-    /// Server-sent events, one a second, until the client disconnects.
-    case events
+extension HTTPResponse {
+  /// A line of text from the operators' server.
+  static func line(_ status: HTTPStatus, _ text: String) -> HTTPResponse {
+    HTTPResponse(status, .page(status), body: Array((text + "\n").utf8))
   }
+}
 
-  var status = HTTPStatus.ok
-  var contentType = "text/plain; charset=utf-8"
-  var body: Body
-
-  /// Whether the connection's end is that of the body.
-  var endsConnection: Bool {
-    if case .events = body { true } else { false }
-  }
-
-  static func text(_ status: HTTPStatus, _ text: String) -> PageResponse {
-    PageResponse(status: status, body: .whole(Array((text + "\n").utf8)))
-  }
-
-  private var fields: HTTPFields {
+extension HTTPFields {
+  /// Those of a response from the operators' server.
+  static func page(_ status: HTTPStatus, type: String = "text/plain; charset=utf-8") -> HTTPFields {
     var fields: HTTPFields = [
-      "Content-Type": contentType, "Cache-Control": "no-store", "X-Content-Type-Options": "nosniff",
+      "Date": HTTPDate.text(Int(Journal.wallClock() / 1_000)),
+      "Content-Type": type, "Cache-Control": "no-store", "X-Content-Type-Options": "nosniff",
     ]
     if status == .methodNotAllowed || status == .noContent {
       fields.add("Allow", "GET, HEAD, OPTIONS")
     }
     // nginx would keep events back until it has a page of them.
-    if endsConnection { fields.add("X-Accel-Buffering", "no") }
+    if type == "text/event-stream" { fields.add("X-Accel-Buffering", "no") }
     if status == .ok {
       // The page contains its script and style, and loads nothing else.
       fields.add(
@@ -38,27 +28,5 @@ struct PageResponse {
           + "connect-src 'self'; frame-ancestors 'none'")
     }
     return fields
-  }
-
-  /// The answer as it is sent, without events.
-  /// - Parameters:
-  ///   - request: nil if it couldn't be read.
-  ///   - closes: whether the connection ends with this answer.
-  func bytes(to request: HTTPRequestHead?, closes: Bool) -> [UInt8] {
-    var whole: [UInt8] = []
-    let framing: HTTPResponseHead.Framing
-    switch body {
-    case .events: framing = .untilClose
-    case .whole(let bytes):
-      whole = bytes
-      framing = status.hasNoBody ? .none : .length(bytes.count)
-    }
-    var head = HTTPResponseHead(
-      status, framing, closes: closes, isVersion10: request?.isVersion10 ?? false)
-    head.hasCapitals = true
-    let date = "Date: \(HTTPDate.text(Int(Journal.wallClock() / 1_000)))\r\n"
-    var out: [UInt8] = []
-    head.write(fields, date: Array(date.utf8), into: &out)
-    return status.hasNoBody || request?.method == .head ? out : out + whole
   }
 }

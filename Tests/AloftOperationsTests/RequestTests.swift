@@ -1,7 +1,35 @@
 import AloftHTTPCodec
 import Testing
 
+@testable import AloftHTTP
 @testable import AloftOperations
+
+/// The server's parser and rules without a socket, which would join the pieces of a request.
+private struct PageRequests {
+  private static let rules: PageRules = PageRules(patience: .seconds(10))
+  private static let limits: HTTPRequestParser.Limits =
+    HTTPServer(rules.options) { _ in HTTPResponse() }.limits
+  private var parser: HTTPRequestParser = HTTPRequestParser(Self.limits)
+  private var head: HTTPRequestHead = HTTPRequestHead()
+  private var (input, at, last): ([UInt8], Int, UInt8) = ([], 0, 0)
+
+  var isWithinRequest: Bool { parser.isWithinRequest }
+
+  mutating func feed(_ bytes: [UInt8]) { input += bytes.span.bytes.withWholeLineEnds(after: &last) }
+
+  mutating func next() throws(HTTPError) -> HTTPRequestHead? {
+    let bytes: [UInt8] = input
+    do throws(HTTPError) {
+      while case let event = try parser.next(bytes.span.bytes, &at, into: &head), event != .end {
+        if event == .needsMore { return nil }
+        if let refusal = Self.rules.refusal(of: head) { throw refusal }
+      }
+      return head
+    } catch {
+      throw HTTPError(Self.rules.response(to: error).status, error.reason)
+    }
+  }
+}
 
 /// Heads of requests, whole and in pieces, good and bad.
 struct RequestTests {

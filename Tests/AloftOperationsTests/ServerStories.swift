@@ -71,6 +71,7 @@ struct ServerStories {
         (400, "hello\n\n"), (400, "\u{16}\u{3}"), (405, "PUT / HTTP/1.1\r\nHost: a\r\n\r\n" + body),
         (413, "GET / HTTP/1.1\r\nHost: a\r\nContent-Length: 300000\r\n\r\n" + body),
         (431, body), (505, "GET / HTTP/3.0\r\n\r\n"),
+        (405, "CONNECT a:1 HTTP/1.1\r\nHost: a\r\n\r\n"),
       ] {
         let answer = try await ask(address, text)
         #expect(answer.hasPrefix("HTTP/1.1 \(status) "), "\(text.prefix(20).debugDescription)")
@@ -121,8 +122,10 @@ struct ServerStories {
   @Test("One who doesn't come to the point is told so in time")
   func slow() async throws {
     try await Self.withServer(patience: .milliseconds(50)) { address, _ in
-      let answer = try await ask(address, "GET / HTTP/1.1\r\nHost:", finishes: false)
-      #expect(answer.hasPrefix("HTTP/1.1 408 "))
+      for text in ["GET / HTTP/1.1\r\nHost:", ""] {
+        let answer = try await ask(address, text, finishes: false)
+        #expect(answer.hasPrefix("HTTP/1.1 408 "))
+      }
     }
   }
 

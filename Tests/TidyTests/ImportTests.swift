@@ -86,6 +86,7 @@ struct ImportTests {
     case "AloftOperations":
       system.union([
         "Aloft", "AloftAtomics", "AloftCluster", "AloftFigures", "AloftHTTPCodec", "AloftNode",
+        "AloftHTTP",
       ])
     // For those without a cluster: nothing that needs libraft or OpenSSL.
     case "AloftRuntimeService":
