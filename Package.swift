@@ -61,6 +61,7 @@ let loopLogic: [Dependency] = [
   "AloftQueue", "AloftRegistry", "AloftPool", "AloftSupervision",
 ]
 let logic: [Dependency] = loopLogic + ["AloftMembership", "AloftSession"]
+let nodeParts: [Dependency] = ["AloftClientCore", "AloftLinks", "AloftLog"]
 
 let argumentParser: Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
 let configuration = integration("Configuration", of: "swift-configuration")
@@ -181,17 +182,33 @@ let modules: [Target] = [
   // One encrypted connection, by OpenSSL: for programs' own, for links and for clients of nodes.
   module("AloftTLSSession", ["AloftCertificates", "AloftEngine", "COpenSSL"]),
 
-  // Floor 4: wings, which never import each other.
+  // Floor 4: wings, which never import each other, and the parts that a node is made of.
   module("AloftUV", ["AloftAtomics", "AloftEngine", "CAloftLoop"] + loopLogic),
   module("AloftSim", ["AloftAtomics", "AloftEngine", "AloftRaft"] + logic, simulated),
   // A cluster's log and sessions in PostgreSQL. It loads libpq when it is used.
   module("AloftPostgres", ["AloftMembership", "AloftSession"]),
+  // Authenticated connections between nodes, with streams and calls.
   module(
-    "AloftCluster",
+    "AloftLinks",
     [
-      "AloftAtomics", "AloftCertificates", "AloftEngine", "AloftPostgres", "AloftRaft", "AloftText",
-      "AloftTLSSession", "CAloftFiles", "CAloftRaft", "COpenSSL",
-    ] + logic),
+      "AloftAtomics", "AloftCertificates", "AloftEngine", "AloftMembership", "AloftQueue",
+      "AloftTLSSession", "COpenSSL",
+    ]),
+  // The replicated log in a data directory, by either engine, and its backups.
+  module(
+    "AloftLog",
+    [
+      "AloftAtomics", "AloftEngine", "AloftMembership", "AloftRaft", "AloftSession", "CAloftFiles",
+      "CAloftRaft",
+    ]),
+  // A client of sessions, and what nodes share with it: the protocol and the calls. It has no log.
+  module(
+    "AloftClientCore",
+    [
+      "AloftAtomics", "AloftCertificates", "AloftEngine", "AloftLinks", "AloftMembership",
+      "AloftSession", "AloftText", "COpenSSL",
+    ]),
+  module("AloftCluster", ["AloftAtomics", "AloftEngine", "AloftPostgres"] + nodeParts + logic),
   // Simulates clusters from seeds, and replays one.
   program("aloft-sim", ["AloftRaft", "AloftSession", "AloftSim", argumentParser]),
 
@@ -215,9 +232,11 @@ let modules: [Target] = [
   // AloftTLSC is for its library's users, and not for itself.
   module(
     "AloftNodeC",
-    ["AloftAtomics", "AloftC", "AloftCluster", "AloftEngine", "AloftTLSC", "CAloft"] + logic),
+    ["AloftAtomics", "AloftC", "AloftCluster", "AloftEngine", "AloftTLSC", "CAloft"] + nodeParts
+      + logic),
   module(
-    "AloftNode", ["Aloft", "AloftAtomics", "AloftCluster", "AloftEngine", "AloftText"] + logic),
+    "AloftNode",
+    ["Aloft", "AloftAtomics", "AloftCluster", "AloftEngine", "AloftText"] + nodeParts + logic),
   // Figures of runtimes and pools, under the names by which operators know them.
   module("AloftFigures", ["Aloft"]),
   // What operators look at over HTTP: figures, health, a live page.
@@ -226,12 +245,12 @@ let modules: [Target] = [
     dependencies: [
       "Aloft", "AloftAtomics", "AloftCluster", "AloftFigures", "AloftHTTPCodec", "AloftNode",
       "AloftHTTP",
-    ],
+    ] + nodeParts,
     resources: [.embedInCode("Page/live.html")], swiftSettings: strict),
   // Uses a cluster's sessions from outside of it.
   module(
     "AloftSessionClient",
-    ["Aloft", "AloftAtomics", "AloftCluster", "AloftEngine", "AloftNode"] + logic),
+    ["Aloft", "AloftAtomics", "AloftClientCore", "AloftEngine", "AloftMembership", "AloftSession"]),
   // Runtimes and nodes in the ecosystem's own terms: who links Aloft alone pays for none of it.
   module("AloftRuntimeService", ["Aloft", "AloftFigures", logging, metrics, serviceLifecycle]),
   module(
@@ -243,7 +262,7 @@ let modules: [Target] = [
   // Spans that go from node to node, by swift-distributed-tracing.
   module("AloftTracing", ["Aloft", "AloftNode", instrumentation, tracing]),
   // Options from files, variables and all else that swift-configuration reads.
-  module("AloftConfiguration", ["Aloft", "AloftCluster", "AloftNode", "AloftText", configuration]),
+  module("AloftConfiguration", ["Aloft", "AloftLinks", "AloftNode", "AloftText", configuration]),
   // Distributed actors that live on nodes.
   module("AloftDistributed", ["Aloft", "AloftNode"]),
   // `Codable` values as JSON. Nothing else depends on these, for they load Foundation.
@@ -276,7 +295,7 @@ let modules: [Target] = [
     [
       "Aloft", "AloftAtomics", "AloftCluster", "AloftMembership", "AloftNode", "AloftOperations",
       "AloftPostgres", "AloftText", "CAloft", argumentParser,
-    ]),
+    ] + nodeParts),
   // Puts a server of the Model Context Protocol that speaks on standard streams behind HTTP.
   program(
     "aloft-mcp",
@@ -370,13 +389,11 @@ let probes: [Target] = [
   // Messages over a link between two loops, as fast as they go: script/measure link.
   probe(
     "link-probe", in: "LinkProbe",
-    ["AloftCluster", "AloftEngine", "AloftUV", "CallCounters"] + logic),
+    ["AloftEngine", "AloftLinks", "AloftUV", "CallCounters"] + logic),
   probe(
-    "raftlog-probe", in: "RaftLogProbe",
-    ["AloftCluster", "AloftEngine", "AloftMembership", "AloftUV"]),
+    "raftlog-probe", in: "RaftLogProbe", ["AloftEngine", "AloftLog", "AloftMembership", "AloftUV"]),
   // Writes a log until it is killed.
-  probe(
-    "log-writer", in: "LogWriter", ["AloftCluster", "AloftEngine", "AloftMembership", "AloftUV"]),
+  probe("log-writer", in: "LogWriter", ["AloftEngine", "AloftLog", "AloftMembership", "AloftUV"]),
   // What sessions cost on a core of their own: script/measure sessions.
   probe(
     "session-probe", in: "SessionProbe",
@@ -414,13 +431,13 @@ let suites: [Target] = [
   suite("AloftEngineTests", ["AloftAtomics", "AloftEngine", "AloftSim", "Histories"] + logic),
   suite(
     "AloftRaftTests",
-    ["AloftCluster", "AloftEngine", "AloftUV", "CAloftRaft", "log-writer", "TestSupport"] + logic),
+    ["AloftEngine", "AloftLog", "AloftUV", "CAloftRaft", "log-writer", "TestSupport"] + logic),
   suite(
     "AloftClusterTests",
     [
       "AloftAtomics", "AloftCluster", "AloftEngine", "AloftText", "AloftUV", "COpenSSL",
       "TestSupport",
-    ] + logic),
+    ] + nodeParts + logic),
   // Its programs are in Tests/c; they link the library, the tests don't.
   suite("AloftCTests", ["TestSupport"]),
   suite("AloftUVTests", ["AloftEngine", "AloftUV", "TestSupport"]),

@@ -1,5 +1,5 @@
 internal import AloftAtomics
-internal import AloftCluster
+internal import AloftLinks
 
 /// A call that a task waits for, and may cancel. Used on the node's loop only.
 final class AwaitedCall: @unchecked Sendable {

@@ -1,5 +1,8 @@
 // Types that are declared once, below the Swift and the C API: a program that imports AloftNode
 // alone can name them and use their members.
+@_exported public import protocol AloftClientCore.ClusterSession
+@_exported public import struct AloftClientCore.SessionCalls
+@_exported public import struct AloftClientCore.SessionFailure
 @_exported public import struct AloftCluster.NodeOptions
 @_exported public import struct AloftSession.ClientListenerStatistics
 @_exported public import struct AloftSession.Principal

@@ -2,6 +2,7 @@ internal import Aloft
 internal import AloftAtomics
 public import AloftCluster
 internal import AloftEngine
+internal import AloftLog
 import Synchronization
 
 /// The contents of a backup, or of a data directory that was made from one: a cluster's sessions at
@@ -74,7 +75,7 @@ extension Node {
     _ path: String, into directory: String, logEngine: NodeOptions.LogEngine
   ) throws -> Backup {
     do throws(NodeError) {
-      return Backup(try Restoring.restore(path, into: directory, engine: logEngine))
+      return Backup(try Restoring.restore(path, into: directory, engine: logEngine.inner))
     } catch {
       throw NodeFailure(error.description)
     }
@@ -112,7 +113,7 @@ extension Node {
     _ survivors: [String], into directory: String, logEngine: NodeOptions.LogEngine
   ) throws -> Recovery {
     do throws(NodeError) {
-      let state = try Restoring.recover(survivors, into: directory, engine: logEngine)
+      let state = try Restoring.recover(survivors, into: directory, engine: logEngine.inner)
       return Recovery(
         backup: Backup(state.restored), directory: state.taken, faults: state.faults)
     } catch {

@@ -1,7 +1,7 @@
 internal import Aloft
 internal import AloftAtomics
-internal import AloftCluster
 internal import AloftEngine
+internal import AloftLinks
 internal import AloftMembership
 import Synchronization
 
@@ -62,12 +62,12 @@ extension Node {
 
   /// A call from another node, to be answered once, on this node's loop.
   public struct IncomingCall: Sendable {
-    private let call: AloftCluster.IncomingCall
+    private let call: AloftLinks.IncomingCall
     private let number: UInt8
     private let calls: NodeCalls
 
     @inline(__always)
-    init(_ call: AloftCluster.IncomingCall, from: UInt8, _ calls: NodeCalls) {
+    init(_ call: AloftLinks.IncomingCall, from: UInt8, _ calls: NodeCalls) {
       self.call = call
       self.number = from
       self.calls = calls

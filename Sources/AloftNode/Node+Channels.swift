@@ -1,7 +1,7 @@
 internal import Aloft
 internal import AloftAtomics
-internal import AloftCluster
 internal import AloftEngine
+internal import AloftLinks
 internal import AloftMembership
 
 /// Why a message to another node was not accepted, or not completely.

@@ -1,3 +1,4 @@
+import AloftClientCore
 import AloftText
 public import AloftCluster
 public import AloftSession

@@ -1,4 +1,3 @@
-internal import AloftCluster
 internal import AloftMembership
 
 extension Node {

@@ -17,7 +17,7 @@ extension Node {
   /// - Throws: ``NodeFailure`` when they can't be read or don't match, the node's links are in
   ///   plain text, or it has ended.
   public func setCertificates(_ tls: NodeOptions.TLS) async throws {
-    try await change { try $0.setTLS(tls) }
+    try await change { try $0.setTLS(tls.inner) }
   }
 
   private func change(

@@ -1,6 +1,5 @@
 internal import Aloft
 internal import AloftAtomics
-internal import AloftCluster
 internal import AloftEngine
 internal import AloftMembership
 internal import Glibc

@@ -1,6 +1,7 @@
 public import Aloft
 public import AloftCluster
 internal import AloftEngine
+internal import AloftLog
 internal import AloftMembership
 import Synchronization
 

@@ -1,6 +1,7 @@
 internal import Aloft
 internal import AloftCluster
 internal import AloftEngine
+internal import AloftLinks
 internal import AloftMembership
 import Synchronization
 

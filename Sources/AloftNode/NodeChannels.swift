@@ -1,6 +1,7 @@
 internal import AloftAtomics
 internal import AloftCluster
 internal import AloftEngine
+internal import AloftLinks
 internal import AloftMembership
 internal import AloftQueue
 import Synchronization

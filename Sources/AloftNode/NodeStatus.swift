@@ -1,4 +1,6 @@
 internal import AloftCluster
+internal import AloftLinks
+internal import AloftLog
 internal import AloftMembership
 
 /// An error of a node, as a sentence that says what to do.

@@ -2,6 +2,7 @@ import AloftAtomics
 import AloftC
 import AloftCluster
 import AloftEngine
+import AloftLog
 public import CAloft
 
 // `aloft_node.h` is the manual of all of these.

@@ -2,6 +2,7 @@ import AloftAtomics
 import AloftC
 import AloftCluster
 import AloftEngine
+import AloftLinks
 import AloftMembership
 import AloftQueue
 public import CAloft

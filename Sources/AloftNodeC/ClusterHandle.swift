@@ -2,6 +2,8 @@ import AloftAtomics
 import AloftC
 import AloftCluster
 import AloftEngine
+import AloftLinks
+import AloftLog
 import AloftMembership
 import CAloft
 import Synchronization

@@ -1,6 +1,8 @@
 import AloftC
-package import AloftCluster
+import AloftClientCore
 package import AloftEngine
+import AloftLinks
+import AloftLog
 import CAloft
 
 extension NodeError: ErrorOfC {

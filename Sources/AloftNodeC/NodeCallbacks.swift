@@ -1,6 +1,8 @@
 import AloftC
+import AloftClientCore
 import AloftCluster
 import AloftEngine
+import AloftLinks
 import AloftMembership
 import CAloft
 

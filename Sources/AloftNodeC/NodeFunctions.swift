@@ -139,6 +139,6 @@ public func aloft_node_set_certificate(
   unsafe ClusterHandle.with(node) { handle in
     guard let certificate = unsafe certificate else { throw AloftError.null("certificate") }
     let tls = unsafe try readCertificate(certificate)
-    try handle.ask { try $0.setTLS(tls) }
+    try handle.ask { try $0.setTLS(tls.inner) }
   }
 }

@@ -1,6 +1,7 @@
 import AloftC
 package import AloftCluster
 package import AloftEngine
+import AloftLog
 import AloftMembership
 package import CAloft
 
@@ -149,14 +150,14 @@ func readKeys(
 
 func readCertificate(
   _ source: UnsafePointer<aloft_node_certificate>
-) throws(AloftError) -> TLSOptions {
+) throws(AloftError) -> NodeOptions.TLS {
   guard let certificate = unsafe try text(source.pointee.certificate, "certificate"),
     let key = unsafe try text(source.pointee.private_key, "private_key"),
     let authorities = unsafe try text(source.pointee.authorities, "authorities")
   else {
     throw AloftError(ALOFT_EINVAL, "a certificate needs its private_key and authorities, too")
   }
-  return TLSOptions(
+  return NodeOptions.TLS(
     certificate: Array(certificate.utf8), privateKey: Array(key.utf8),
     authorities: Array(authorities.utf8))
 }

@@ -1,6 +1,7 @@
 import AloftAtomics
 import AloftC
-import AloftCluster
+import AloftClientCore
+import AloftLinks
 import AloftSession
 import CAloft
 

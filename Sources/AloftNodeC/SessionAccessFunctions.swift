@@ -1,4 +1,5 @@
 import AloftC
+import AloftClientCore
 import AloftCluster
 import AloftEngine
 import AloftMembership

@@ -1,6 +1,6 @@
 import AloftAtomics
 import AloftC
-import AloftCluster
+import AloftClientCore
 import AloftEngine
 import AloftSession
 public import CAloft

@@ -1,5 +1,6 @@
 import AloftAtomics
 import AloftC
+import AloftClientCore
 import AloftCluster
 import AloftEngine
 import AloftSession

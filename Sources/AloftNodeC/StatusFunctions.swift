@@ -1,6 +1,8 @@
 import AloftC
 import AloftCluster
 import AloftEngine
+import AloftLinks
+import AloftLog
 import AloftMembership
 public import CAloft
 

@@ -1,5 +1,7 @@
 import AloftCluster
 import AloftFigures
+import AloftLinks
+import AloftLog
 import AloftNode
 
 /// The figures of a node's disk, memory and certificates.

@@ -1,5 +1,4 @@
-internal import AloftCluster
-public import AloftNode
+internal import AloftClientCore
 public import AloftSession
 
 /// A session of a ``SessionClient``, identified by its ID, whichever node serves it.
@@ -32,7 +31,7 @@ public struct ClientSession: ClusterSession {
 
   /// The contents of a session. A type of its own, like `Event`, because programs may have extended
   /// both this and that of a node's own `Session`.
-  public struct Contents: Sendable, Hashable {
+  public struct Contents: Sendable, Hashable, SessionContents {
     /// The state, as last written.
     public var state: [UInt8]
     /// Changes with each write; can be used for ``SessionClient/Consistency/atLeast(_:)``.
@@ -44,9 +43,9 @@ public struct ClientSession: ClusterSession {
     /// The number of the next event.
     public var nextEvent: UInt64
 
-    init(_ contents: Session.Contents) {
-      (state, version, phase) = (contents.state, contents.version, contents.phase)
-      (firstEvent, nextEvent) = (contents.firstEvent, contents.nextEvent)
+    package init(_ view: SessionView) {
+      (state, version, phase) = (unsafe Array(view.bytes), view.version, view.phase)
+      (firstEvent, nextEvent) = (view.firstEvent, view.nextEvent)
     }
   }
 
@@ -57,7 +56,7 @@ public struct ClientSession: ClusterSession {
   public func read(
     _ consistency: SessionClient.Consistency = .linearizable
   ) async throws -> Contents {
-    Contents(try await caller.read(consistency.inner))
+    try await caller.read(consistency.inner)
   }
 
   // MARK: The outbox
@@ -95,7 +94,7 @@ public struct ClientSession: ClusterSession {
   public func attach() async throws -> ClientAttachment {
     let attachment = RemoteAttachment(client.route)
     let contents = try await caller.attach(attachment, from: nil)
-    return ClientAttachment(session: self, contents: Contents(contents), attachment: attachment)
+    return ClientAttachment(session: self, contents: contents, attachment: attachment)
   }
 }
 

@@ -1,9 +1,8 @@
 public import Aloft
 internal import AloftAtomics
-internal import AloftCluster
+internal import AloftClientCore
 internal import AloftEngine
 internal import AloftMembership
-public import AloftNode
 public import AloftSession
 import Synchronization
 
@@ -267,6 +266,7 @@ public final class SessionClient: Sendable {
 
 /// The route to the sessions by a client, which it retains.
 struct ClientRoute: SessionRoute {
+  typealias Contents = ClientSession.Contents
   let client: SessionClient
   var loop: AloftEngine.EventLoop { client.loop }
   var access: SessionClientCore? { client.access }

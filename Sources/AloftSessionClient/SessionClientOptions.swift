@@ -1,7 +1,6 @@
 public import Aloft
-internal import AloftCluster
+internal import AloftClientCore
 internal import AloftEngine
-internal import AloftNode
 
 /// Options of a ``SessionClient``.
 public struct SessionClientOptions: Sendable {

@@ -1,3 +1,4 @@
+import AloftLinks
 import AloftText
 import AloftCluster
 import AloftNode
@@ -75,7 +76,7 @@ struct Secrets: Sendable {
   /// Checks the files before anything is started.
   func check() throws {
     do {
-      try Credentials.check(keys: keys(), tls: tls())
+      try Credentials.check(keys: keys(), tls: tls()?.inner)
     } catch let error as LinkError {
       throw UserError("\(error)")
     }

@@ -2,7 +2,7 @@ import AloftMembership
 import Foundation
 import Testing
 
-@testable import AloftCluster
+@testable import AloftLog
 
 /// A backup is restored whole, or refused with what is wrong with it; and nothing is written over.
 struct BackupFileTests {
@@ -130,7 +130,7 @@ struct BackupFileTests {
       var found: [UInt8]?
       _ = try StoredLog(data + "/log").replay(
         restore: { _, bytes in
-          guard let parts = ClusterSessions.parts(ofSnapshot: bytes) else { return false }
+          guard let parts = SnapshotForm.parts(ofSnapshot: bytes) else { return false }
           found = parts.secret ?? []
           return (try? ClusterState(snapshot: parts.cluster)) == ClusterState()
         }, apply: { _, _ in })

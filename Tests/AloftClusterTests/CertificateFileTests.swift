@@ -1,4 +1,4 @@
-import AloftCluster
+import AloftLinks
 import Foundation
 import TestSupport
 import Testing

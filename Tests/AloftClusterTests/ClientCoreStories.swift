@@ -4,7 +4,7 @@ import AloftUV
 import Glibc
 import Testing
 
-@testable import AloftCluster
+@testable import AloftClientCore
 
 /// A client of sessions that no node has let in yet, and what it knows of hosts' names.
 @Suite(.serialized)

@@ -4,7 +4,7 @@ import AloftSession
 import Glibc
 import Testing
 
-@testable import AloftCluster
+@testable import AloftClientCore
 
 /// What clients and nodes say to each other, cut into frames: however the bytes come, and whoever
 /// has to wait.

@@ -3,7 +3,7 @@ import AloftUV
 import TestSupport
 import Testing
 
-@testable import AloftCluster
+@testable import AloftClientCore
 
 /// Where a client goes next, and what clients of one process share.
 @Suite struct ClientRouteTests {

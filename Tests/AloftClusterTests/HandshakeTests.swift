@@ -1,7 +1,7 @@
 import AloftMembership
 import Testing
 
-@testable import AloftCluster
+@testable import AloftLinks
 
 /// The handshake as a pure exchange of bytes: who has the key and means this very exchange gets in,
 /// and nobody else, whatever is changed, replayed or sent back.

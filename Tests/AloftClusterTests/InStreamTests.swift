@@ -1,6 +1,6 @@
 import Testing
 
-@testable import AloftCluster
+@testable import AloftLinks
 
 /// What a receiver makes of the numbers of messages, held against a list of what it was told.
 struct InStreamTests {

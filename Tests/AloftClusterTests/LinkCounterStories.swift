@@ -1,4 +1,4 @@
-import AloftCluster
+import AloftLinks
 import Glibc
 import Testing
 

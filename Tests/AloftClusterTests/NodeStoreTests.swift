@@ -4,6 +4,7 @@ import Foundation
 import Testing
 
 @testable import AloftCluster
+@testable import AloftLog
 
 /// A node's data directory says who the node is, after whatever happened, or why it can't.
 struct NodeStoreTests {

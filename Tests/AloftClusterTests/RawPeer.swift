@@ -3,7 +3,7 @@ import AloftMembership
 import Glibc
 import Testing
 
-@testable import AloftCluster
+@testable import AloftLinks
 
 /// A peer of the test's own making on a blocking socket: it may say whatever it likes.
 final class RawPeer {

@@ -3,7 +3,7 @@ import AloftMembership
 import Glibc
 import Testing
 
-@testable import AloftCluster
+@testable import AloftLinks
 
 /// Who does not belong to the cluster gets no link: refused, counted, and told of once.
 @Suite(.serialized)

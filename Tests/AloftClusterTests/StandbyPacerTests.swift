@@ -1,7 +1,7 @@
 import AloftMembership
 import Testing
 
-@testable import AloftCluster
+@testable import AloftLog
 
 /// Which of the log's messages wait, and that all leave in order.
 @Suite struct StandbyPacerTests {

@@ -1,7 +1,7 @@
 import TestSupport
 import Testing
 
-@testable import AloftCluster
+@testable import AloftLinks
 
 /// Encryption by itself: two ends that are passed what the other says.
 @Suite(.serialized)

@@ -1,4 +1,4 @@
-import AloftCluster
+import AloftLinks
 import AloftMembership
 import Foundation
 import TestSupport

@@ -2,7 +2,8 @@ import AloftMembership
 import AloftSession
 import Testing
 
-@testable import AloftCluster
+@testable import AloftClientCore
+@testable import AloftLog
 
 /// Nodes and clients of different versions understand each other only while these bytes stay as
 /// they are.
@@ -54,7 +55,7 @@ struct WireFormTests {
   @Test("The head of a snapshot of all sessions", arguments: [nil, 7] as [UInt8?])
   func snapshot(secret: UInt8?) {
     let key = Array(repeating: secret ?? 0, count: SessionKeys.secretBytes)
-    let head = ClusterSessions.snapshotHead(secret: secret.map { _ in key }, cluster: [9, 8])
+    let head = SnapshotForm.snapshotHead(secret: secret.map { _ in key }, cluster: [9, 8])
     #expect(head == [1, secret == nil ? 0 : 1, 0, 0, 2, 0, 0, 0] + key + [9, 8])
   }
 }

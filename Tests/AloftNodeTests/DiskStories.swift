@@ -4,6 +4,7 @@ import Foundation
 import Testing
 
 @testable import AloftCluster
+@testable import AloftLog
 @testable import AloftNode
 
 /// What a node's disk and directory decide.
@@ -13,7 +14,7 @@ struct DiskStories {
   func standard() async throws {
     let data: DataDirectories = try DataDirectories()
     try await TestNode("a", seeds: [], data: data["a"], timing: .relaxed, logEngine: nil).end()
-    #expect(NodeOptions.LogEngine(ofLogIn: data["a"] + "/log") == .aloft)
+    #expect(LogEngine(ofLogIn: data["a"] + "/log") == .aloft)
     withExtendedLifetime(data) {}
   }
 
@@ -24,7 +25,7 @@ struct DiskStories {
       let new: TestNode = try await TestNode(
         "b", seeds: [seed], data: data["b"], timing: .relaxed, logEngine: nil)
       await new.end()
-      #expect(NodeOptions.LogEngine(ofLogIn: data["b"] + "/log") == engine)
+      #expect(LogEngine(ofLogIn: data["b"] + "/log") == engine.inner)
     }
   }
 

@@ -2,6 +2,7 @@ import Aloft
 import Foundation
 import Testing
 
+@testable import AloftClientCore
 @testable import AloftCluster
 @testable import AloftNode
 

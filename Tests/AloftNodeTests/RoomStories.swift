@@ -3,6 +3,7 @@ import AloftSession
 import Synchronization
 import Testing
 
+@testable import AloftClientCore
 @testable import AloftCluster
 @testable import AloftNode
 

@@ -5,6 +5,7 @@ import Synchronization
 import TestSupport
 import Testing
 
+@testable import AloftClientCore
 @testable import AloftCluster
 @testable import AloftNode
 

@@ -1,4 +1,4 @@
-import AloftCluster
+import AloftLog
 import AloftMembership
 import Glibc
 import Testing

@@ -1,5 +1,5 @@
-import AloftCluster
 import AloftEngine
+import AloftLog
 import AloftMembership
 import CAloftRaft
 import Glibc

@@ -1,4 +1,4 @@
-@testable import AloftCluster
+@testable import AloftLog
 import AloftEngine
 import AloftMembership
 import AloftUV

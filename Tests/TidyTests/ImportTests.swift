@@ -11,6 +11,8 @@ struct ImportTests {
   private static let belowEngine: Set = logic.union(["AloftAtomics"])
   private static let belowWings = belowEngine.union(["AloftEngine"])
   private static let wings: Set = ["AloftUV", "AloftSim", "AloftCluster"]
+  private static let nodeParts: Set = ["AloftClientCore", "AloftLinks", "AloftLog"]
+  private static let node = belowWings.union(system).union(nodeParts).union(["AloftCluster"])
   private static let system: Set = ["Glibc", "Synchronization"]
   private static let http: Set = ["Aloft", "AloftHTTP", "AloftHTTPCodec"]
   private static let tools = system.union(["Aloft", "AloftHTTP", "AloftMCP"])
@@ -19,7 +21,7 @@ struct ImportTests {
     "AloftNode", "AloftNodeMCP", "NodeCommands", "AloftText", "AloftTLS", "ArgumentParser",
     "AloftFigures", "CAloftLoop", "UnixSignals", "JWTKit",
   ])
-  private static let nodeProgram: Set<String> = system.union([
+  private static let nodeProgram: Set<String> = system.union(nodeParts).union([
     "Aloft", "AloftAtomics", "AloftCluster", "AloftMembership", "AloftNode", "AloftOperations",
     "AloftPostgres", "AloftText", "ArgumentParser", "CAloft",
   ])
@@ -60,12 +62,12 @@ struct ImportTests {
     case "AloftSim": belowWings.union(system)
     case "aloft-sim": ["AloftRaft", "AloftSession", "AloftSim", "ArgumentParser"]
     case "AloftPostgres": system.union(["AloftMembership", "AloftSession"])
-    case "AloftCluster":
-      belowWings.union(system).union([
-        "AloftCertificates", "AloftPostgres", "AloftText", "AloftTLSSession", "CAloftFiles",
-        "CAloftRaft",
-        "COpenSSL",
-      ])
+    case "AloftLinks":
+      belowWings.union(system).union(["AloftCertificates", "AloftTLSSession", "COpenSSL"])
+    case "AloftLog": belowWings.union(system).union(["CAloftFiles", "CAloftRaft"])
+    case "AloftClientCore":
+      belowWings.union(system).union(["AloftCertificates", "AloftLinks", "AloftText", "COpenSSL"])
+    case "AloftCluster": node.union(["AloftPostgres"])
     default: allowedAtRim(module)
     }
   }
@@ -81,10 +83,10 @@ struct ImportTests {
         "COpenSSL",
       ])
     case "AloftTracing": ["Aloft", "AloftNode", "Instrumentation", "Tracing"]
-    case "AloftConfiguration": ["Aloft", "AloftCluster", "AloftNode", "AloftText", "Configuration"]
+    case "AloftConfiguration": ["Aloft", "AloftLinks", "AloftNode", "AloftText", "Configuration"]
     case "AloftFigures": ["Aloft"]
     case "AloftOperations":
-      system.union([
+      system.union(nodeParts).union([
         "Aloft", "AloftAtomics", "AloftCluster", "AloftFigures", "AloftHTTPCodec", "AloftNode",
         "AloftHTTP",
       ])
@@ -105,18 +107,15 @@ struct ImportTests {
       ]
     case "aloft-node": ["NodeCommands"]
     case "NodeCommands": nodeProgram
-    case "AloftNode":
-      belowWings.union(["AloftCluster"]).union(system).union(["Aloft", "AloftText"])
-    case "AloftSessionClient":
-      belowWings.union(["AloftCluster"]).union(system).union(["Aloft", "AloftNode"])
+    case "AloftNode": node.union(["Aloft", "AloftText"])
+    case "AloftSessionClient": belowWings.union(system).union(["Aloft", "AloftClientCore"])
     // CUV for the type alone: an application hands us its own `uv_loop_t`.
     case "AloftC": belowWings.union(wings).union(system).union(http).union(["CAloft", "CUV"])
     case "AloftTLSC": ["Aloft", "AloftC", "AloftEngine", "AloftTLS", "CAloft"]
     case "AloftMCPC": toolsForC
     case "AloftNodeMCPC": clusterTools
     case "AloftDistributed": ["Aloft", "AloftNode", "Distributed", "Synchronization"]
-    case "AloftNodeC":
-      belowWings.union(["AloftCluster"]).union(system).union(["AloftC", "CAloft"])
+    case "AloftNodeC": node.union(["AloftC", "CAloft"])
     default: nil
     }
   }
@@ -199,6 +198,14 @@ struct ImportTests {
       #expect(all.contains("CAloftLoop") && all.isDisjoint(with: ["CAloftRaft", "COpenSSL"]))
     }
     #expect(Self.closure(of: "AloftService", in: files).contains("COpenSSL"))
+  }
+
+  @Test("A client of sessions links no log engine")
+  func withoutLog() throws {
+    let files = try Checkout.current.files([".swift"], in: ["Sources"])
+    let log: Set = ["AloftLog", "AloftPostgres", "AloftRaft", "CAloftRaft"]
+    #expect(Self.closure(of: "AloftSessionClient", in: files).isDisjoint(with: log))
+    #expect(Self.closure(of: "AloftNode", in: files).isSuperset(of: log))
   }
 
   @Test(

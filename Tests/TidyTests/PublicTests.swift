@@ -69,7 +69,7 @@ struct PublicTests {
         // With the types that it exports.
         + [
           "-experimental-allowed-reexported-modules="
-            + "AloftAtomics,AloftCluster,AloftEngine,AloftSupervision"
+            + "AloftAtomics,AloftClientCore,AloftCluster,AloftEngine,AloftSupervision"
         ]
         + ["-output-dir", out.path] + modulePlaces)
     return try files.contentsOfDirectory(at: out, includingPropertiesForKeys: nil)

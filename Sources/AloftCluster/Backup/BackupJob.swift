@@ -1,5 +1,6 @@
 import AloftAtomics
 import AloftEngine
+package import AloftLog
 import Glibc
 
 /// Writes a backup to a file, on a thread of its own, because a disk may be slow.

@@ -1,4 +1,6 @@
+import AloftAtomics
 import AloftEngine
+package import AloftLog
 import AloftMembership
 import AloftSession
 

@@ -1,3 +1,4 @@
+package import AloftLog
 import AloftMembership
 import AloftPostgres
 import AloftSession

@@ -1,4 +1,5 @@
 import AloftAtomics
+import AloftLog
 import AloftMembership
 import AloftPostgres
 import AloftSession

@@ -1,4 +1,6 @@
+import AloftClientCore
 import AloftEngine
+import AloftLinks
 import Synchronization
 
 /// Decides on a client's loop whether it may connect, before anything is spent on it.

@@ -1,11 +1,11 @@
+import AloftClientCore
 import AloftEngine
+import AloftLinks
 import AloftMembership
 import AloftSession
 
 /// What a client has sent about itself, until it has proved it.
 struct ClientGreeting {
-  static let magic: UInt32 = 0x3143_4C41  // "ALC1"
-
   var principal: [UInt8]
   /// The tag of the key with which its token was made, and the token's expiry: seconds since 1970,
   /// or 0.
@@ -33,7 +33,7 @@ extension ClientListener {
     _ connection: ListenerConnection, _ reader: inout ByteReader
   ) -> ClientRefusal? {
     guard connection.greeting == nil, let binding = connection.binding,
-      (try? reader.number()) == ClientGreeting.magic,
+      (try? reader.number()) == ClientFrameKind.magic,
       let tag: UInt32 = try? reader.number(), let expiry: UInt64 = try? reader.number(),
       let nonce = try? reader.array(ClientToken.nonceBytes),
       let length: UInt8 = try? reader.number(), length > 0,

@@ -1,3 +1,4 @@
+import AloftClientCore
 import AloftEngine
 import AloftMembership
 import AloftSession
@@ -31,9 +32,6 @@ final class ListenerSubscription: Subscriber {
 /// all events, as soon as they have applied the log. So it makes no difference to which node a
 /// client is connected, and which one serves the session.
 extension ClientListener {
-  /// The number from which a client begins that wants no events.
-  static let noEvents = UInt64.max
-
   func subscribe(
     _ call: ClientCall, _ id: SessionID, _ sessions: ClusterSessions, _ reader: inout ByteReader
   ) -> ClientRefusal? {
@@ -59,7 +57,8 @@ extension ClientListener {
       }
       subscription.attachment = attachment
       end(call, outcome, view)
-      watch(subscription, from: from == Self.noEvents ? nil : max(from, view.firstEvent))
+      watch(
+        subscription, from: from == ClientSubscription.noEvents ? nil : max(from, view.firstEvent))
     }
     return nil
   }
@@ -243,17 +242,5 @@ extension ClientListener {
       if events.isEmpty { return }
       send(view.firstEvent, events, to: subscription)
     }
-  }
-}
-
-extension SessionWire {
-  /// Events, each preceded by its length in four bytes.
-  static func events(_ bytes: UnsafeRawBufferPointer) -> [[UInt8]] {
-    var reader = unsafe ByteReader(bytes)
-    var events: [[UInt8]] = []
-    while let length: UInt32 = try? reader.number(), let event = try? reader.array(Int(length)) {
-      events.append(event)
-    }
-    return events
   }
 }

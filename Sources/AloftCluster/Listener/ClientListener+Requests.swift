@@ -1,3 +1,4 @@
+import AloftClientCore
 import AloftEngine
 import AloftMembership
 import AloftSession
@@ -142,14 +143,6 @@ extension ClientListener {
   func send(_ connection: ListenerConnection, _ frame: [UInt8]) {
     if !connection.isOver { connection.channel.send(frame) }
   }
-}
-
-/// The kinds of a client's queries, by number.
-enum ClientQuery: UInt8 {
-  case read = 1
-  case touch
-  case events
-  case readAtLeast
 }
 
 /// A request that isn't answered yet.

@@ -1,3 +1,4 @@
+import AloftClientCore
 import AloftEngine
 import AloftMembership
 import AloftSession

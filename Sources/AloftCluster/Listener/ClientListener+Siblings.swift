@@ -1,3 +1,4 @@
+import AloftClientCore
 import AloftEngine
 
 /// What the other loops tell the home loop about their connections. Such a connection is known here

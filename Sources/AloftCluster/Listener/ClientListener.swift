@@ -1,4 +1,6 @@
+import AloftClientCore
 package import AloftEngine
+import AloftLinks
 import AloftMembership
 package import AloftSession
 
@@ -86,7 +88,7 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
     gate = ClientGate(
       node.loop, options,
       isOpenToAll: node.options.tls != nil || node.options.plaintextOffLoopback)
-    tls = try ClientListener.context(node.options.tls)
+    tls = try ClientListener.context(node.options.tls?.inner)
     super.init(settings: ClientListener.settings(options))
     acceptedUntil = ClusterNode.now() + options.waitMs * 1_000_000
     keys = node.links.keys.keys
@@ -133,7 +135,7 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
     for other in loop.siblings where other !== loop {
       let sibling = SiblingListener(other, home: self)
       do throws(LinkError) {
-        sibling.setTLS(try Self.context(node?.options.tls))
+        sibling.setTLS(try Self.context(node?.options.tls?.inner))
       } catch {
         // Out of memory: the certificates were good a moment ago. The loop stays out.
         continue

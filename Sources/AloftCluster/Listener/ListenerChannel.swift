@@ -1,3 +1,4 @@
+import AloftClientCore
 import AloftEngine
 
 /// How the listener, on the home loop, reaches a client: on that loop, or through another one.

@@ -1,4 +1,5 @@
 import AloftAtomics
+import AloftClientCore
 import AloftEngine
 import AloftSession
 

@@ -1,4 +1,6 @@
+import AloftClientCore
 import AloftEngine
+import AloftLinks
 
 /// The part of a listener for clients on another loop than the node's home. It accepts connections
 /// there, encrypts and decrypts. Plain bytes go to the home loop, and frames come from there, in

@@ -1,4 +1,5 @@
 import AloftEngine
+package import AloftLinks
 package import AloftMembership
 package import AloftQueue
 

@@ -1,4 +1,5 @@
 import AloftEngine
+import AloftLog
 import AloftMembership
 
 /// The work on a node's small files that is under way, and the actions that wait for it.

@@ -1,3 +1,4 @@
+package import AloftLog
 import AloftMembership
 import AloftSession
 
@@ -14,4 +15,6 @@ extension ClusterNode {
     sessions.entryTimeoutMs = max(
       ClusterSessions.entryTimeoutMinMs, UInt32(clamping: 6 * health.syncMicroseconds / 1_000))
   }
+
+  package var snapshotFigures: SnapshotFigures { log?.statistics.snapshots ?? SnapshotFigures() }
 }

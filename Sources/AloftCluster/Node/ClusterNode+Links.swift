@@ -1,4 +1,6 @@
 package import AloftEngine
+package import AloftLinks
+import AloftLog
 package import AloftMembership
 
 /// Streams between nodes. Messages on one stream stay in order.

@@ -1,3 +1,4 @@
+import AloftLog
 import AloftMembership
 import Glibc
 

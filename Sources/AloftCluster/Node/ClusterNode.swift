@@ -1,4 +1,8 @@
+import AloftAtomics
+package import AloftClientCore
 package import AloftEngine
+package import AloftLinks
+package import AloftLog
 package import AloftMembership
 import AloftSession
 import Glibc
@@ -103,7 +107,7 @@ package final class ClusterNode: @unchecked Sendable {
     // No disk is as large as that, and sums with it don't overflow.
     options.diskReserve = min(options.diskReserve, 1 << 60)
     self.options = options
-    certificateExpiry = options.tls.flatMap { CertificateExpiry($0) }
+    certificateExpiry = options.tls.flatMap { CertificateExpiry($0.inner) }
     self.loop = loop
     storeLanes = try options.storeLocation().map { location throws(NodeError) in
       try StoreLanes(location, on: loop)
@@ -215,7 +219,7 @@ package final class ClusterNode: @unchecked Sendable {
     linkOptions.connectTimeout = 10 * options.timing.heartbeatMilliseconds
     linkOptions.backoffMax = 10 * options.timing.heartbeatMilliseconds
     linkOptions.plaintextOffLoopback = options.plaintextOffLoopback
-    linkOptions.tls = options.tls
+    linkOptions.tls = options.tls?.inner
     linkOptions.answersStream = NodeStream.calls
     do throws(LinkError) {
       return try LinkTable(loop: loop, options: linkOptions, client: self)
@@ -290,13 +294,7 @@ package final class ClusterNode: @unchecked Sendable {
   /// The cluster as this node knows it now.
   package var status: ClusterStatus { core.status(now: Self.now()) }
 
-  static func now() -> UInt64 {
-    var time = timespec()
-    if unsafe clock_gettime(CLOCK_BOOTTIME, &time) != 0 {
-      unsafe clock_gettime(CLOCK_MONOTONIC, &time)
-    }
-    return UInt64(time.tv_sec) &* 1_000_000_000 &+ UInt64(time.tv_nsec)
-  }
+  static func now() -> UInt64 { BootClock.now() }
 
   /// Passes an event to the core, and carries out the resulting actions. Events that happen
   /// meanwhile are passed at once, and their actions are carried out in order.

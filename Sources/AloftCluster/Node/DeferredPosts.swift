@@ -1,4 +1,5 @@
 import AloftEngine
+package import AloftLinks
 import AloftQueue
 
 /// A peer's messages for mailboxes that have no room.

@@ -1,3 +1,4 @@
+import AloftLog
 import Glibc
 
 /// How much memory a process may use, and how much of it is for sessions.

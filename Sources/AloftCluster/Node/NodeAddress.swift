@@ -1,4 +1,5 @@
 package import AloftEngine
+package import AloftLog
 import Glibc
 
 /// Checks addresses of nodes, and finds out which ones are a node's own.

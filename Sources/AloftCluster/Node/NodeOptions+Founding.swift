@@ -1,3 +1,5 @@
+package import AloftLog
+
 extension NodeOptions {
   /// Checks `expectedNodes` and `forgetAfter`.
   package func checkMembership() throws(NodeError) {

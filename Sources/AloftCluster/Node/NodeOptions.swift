@@ -1,7 +1,8 @@
 public import AloftEngine
+package import AloftLinks
+package import AloftLog
 import AloftMembership
 import AloftSession
-import CAloftRaft
 
 /// Options of a node; see ``Node``.
 public struct NodeOptions: Sendable {
@@ -85,8 +86,8 @@ public struct NodeOptions: Sendable {
   /// Called on the node's loop.
   package var onDiskSpace: (@Sendable (DiskSpaceNews) -> Void)?
   /// The engine that a node with these options runs.
-  package var logEngineInUse: LogEngine {
-    chosenLogEngine ?? LogEngine(ofLogIn: NodeStore.logDirectory(in: data)) ?? .standard
+  package var logEngineInUse: AloftLog.LogEngine {
+    chosenLogEngine?.inner ?? .init(ofLogIn: NodeStore.logDirectory(in: data)) ?? .standard
   }
   /// Certificates for encrypted links. Without them links are in plain text, and possible on
   /// loopback only, unless `plaintextOffLoopback` is set.
@@ -181,11 +182,19 @@ public struct NodeOptions: Sendable {
     case aloft
 
     /// The engine of a new cluster: Aloft's own, on every system.
-    public static let standard: LogEngine = .aloft
+    public static let standard: LogEngine = LogEngine(AloftLog.LogEngine.standard)
 
     /// Those that Aloft was built with, the usual one first.
-    public static let available: [LogEngine] =
-      aloft__raft_is_built() ? [.aloft, .libraft] : [.aloft]
+    public static let available: [LogEngine] = AloftLog.LogEngine.available.map(Self.init)
+
+    package init(_ engine: AloftLog.LogEngine) { self = engine == .aloft ? .aloft : .libraft }
+
+    package var inner: AloftLog.LogEngine {
+      switch self {
+      case .libraft: .libraft
+      case .aloft: .aloft
+      }
+    }
   }
 
   /// Certificates and a key as PEM texts. Both sides of a link present a certificate that one of
@@ -203,6 +212,10 @@ public struct NodeOptions: Sendable {
       self.certificate = certificate
       self.privateKey = privateKey
       self.authorities = authorities
+    }
+
+    package var inner: TLSOptions {
+      TLSOptions(certificate: certificate, privateKey: privateKey, authorities: authorities)
     }
   }
 }
@@ -260,10 +273,4 @@ extension NodeOptions.Timing {
   var heartbeatMilliseconds: UInt32 { settings.heartbeatMilliseconds }
   var raft: RaftTiming { settings.raft }
   var core: ClusterOptions { settings.core }
-}
-
-/// Why a node can't begin: a sentence that says what to do.
-package struct NodeError: Error, Hashable, Sendable, CustomStringConvertible {
-  package let description: String
-  package init(_ description: String) { self.description = description }
 }

@@ -1,3 +1,5 @@
+package import AloftLinks
+package import AloftLog
 import AloftMembership
 import AloftSession
 

@@ -1,5 +1,7 @@
 import AloftAtomics
 import AloftEngine
+import AloftLinks
+import AloftLog
 import AloftMembership
 import AloftQueue
 import AloftRegistry

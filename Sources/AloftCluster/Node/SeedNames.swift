@@ -1,4 +1,6 @@
+import AloftClientCore
 import AloftEngine
+import AloftLinks
 import AloftMembership
 
 /// A node's seeds, some of which may be host names: all addresses of a host are seeds.

@@ -1,3 +1,4 @@
+import AloftLinks
 package import AloftMembership
 
 // Sentences for people, the same in all APIs.

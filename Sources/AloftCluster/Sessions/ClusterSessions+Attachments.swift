@@ -1,3 +1,4 @@
+package import AloftClientCore
 import AloftMembership
 package import AloftSession
 

@@ -1,4 +1,6 @@
 import AloftEngine
+import AloftLinks
+import AloftLog
 import AloftMembership
 import AloftSession
 

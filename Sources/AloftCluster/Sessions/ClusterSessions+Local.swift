@@ -1,4 +1,5 @@
 import AloftAtomics
+package import AloftClientCore
 import AloftEngine
 package import AloftSession
 

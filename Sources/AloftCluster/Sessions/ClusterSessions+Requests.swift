@@ -1,4 +1,6 @@
+package import AloftClientCore
 import AloftEngine
+import AloftLinks
 import AloftMembership
 package import AloftSession
 import Glibc

@@ -1,4 +1,5 @@
 import AloftEngine
+import AloftLog
 import AloftMembership
 import AloftSession
 
@@ -7,8 +8,6 @@ import AloftSession
 /// There may be many sessions: the store writes them piece by piece, as they were when the snapshot
 /// was requested, while writes continue.
 extension ClusterSessions {
-  private static let version: UInt8 = 1
-  private static let headBytes = 24
   /// Limits for the work between two turns of the loop: this number of pieces, and no further one
   /// after this time. Memory that is used for the first time costs 0.1 to 1 us a KiB.
   private static let piecesMax = 8
@@ -25,7 +24,7 @@ extension ClusterSessions {
   func beginSnapshot(index: UInt64) {
     guard !isOutdated, let log = node.log else { return }
     if snapshot != nil { store.cancelSnapshot() }
-    let bytes = Self.snapshotHead(secret: secret, cluster: node.core.state.snapshot)
+    let bytes = SnapshotForm.snapshotHead(secret: secret, cluster: node.core.state.snapshot)
     if partitioned != nil { return log.giveSnapshot(index: index, bytes + store.snapshotOfFence) }
     let image = log.beginSnapshot(
       index: index, expected: bytes.count + store.bytes + store.bytes / 8)
@@ -33,19 +32,6 @@ extension ClusterSessions {
     store.beginSnapshot()
     snapshot = SnapshotWriter(index: index, image: image)
     goOnWithSnapshot(index)
-  }
-
-  /// The part before the sessions.
-  static func snapshotHead(secret: [UInt8]?, cluster: [UInt8]) -> [UInt8] {
-    let secretBytes = secret ?? Array(repeating: 0, count: SessionKeys.secretBytes)
-    return ByteWriter.array(capacity: 8 + secretBytes.count + cluster.count) { writer in
-      writer.put(version)
-      writer.put(secret == nil ? 0 : 1 as UInt8)
-      writer.put(UInt16(0))
-      writer.put(UInt32(cluster.count))
-      writer.put(raw: secretBytes)
-      writer.put(raw: cluster)
-    }
   }
 
   /// Writes some pieces, and the rest when the loop has done its other work.
@@ -76,7 +62,7 @@ extension ClusterSessions {
   /// Returns the cluster's part of a snapshot, after the sessions have been replaced by the other
   /// part; nil when it is malformed.
   func restore(index: UInt64, _ bytes: UnsafeRawBufferPointer) -> [UInt8]? {
-    guard let parts = unsafe Self.parts(ofSnapshot: bytes) else { return nil }
+    guard let parts = unsafe SnapshotForm.parts(ofSnapshot: bytes) else { return nil }
     var restorer = SessionRestorer(limits: limits)
     do {
       unsafe try restorer.take(parts.sessions)
@@ -87,21 +73,6 @@ extension ClusterSessions {
     }
     if let secret = unsafe parts.secret { set(secret: secret) }
     return unsafe parts.cluster
-  }
-
-  /// Nil for bytes that aren't a snapshot.
-  static func parts(
-    ofSnapshot bytes: UnsafeRawBufferPointer
-  ) -> (secret: [UInt8]?, cluster: [UInt8], sessions: UnsafeRawBufferPointer)? {
-    guard bytes.count >= headBytes, unsafe bytes[0] == version else { return nil }
-    let length = unsafe Int(
-      UInt32(littleEndian: bytes.loadUnaligned(fromByteOffset: 4, as: UInt32.self)))
-    guard length <= bytes.count - headBytes else { return nil }
-    let secret = unsafe bytes[1] == 1 ? Array(bytes[8..<headBytes]) : nil
-    let cluster = unsafe Array(bytes[headBytes..<headBytes + length])
-    return unsafe (
-      secret, cluster, UnsafeRawBufferPointer(rebasing: bytes[(headBytes + length)...])
-    )
   }
 
   /// The core has restored its part, too.

@@ -1,4 +1,5 @@
 package import AloftEngine
+import AloftLinks
 import AloftMembership
 package import AloftSession
 import Glibc

@@ -1,3 +1,4 @@
+package import AloftClientCore
 import AloftEngine
 import AloftMembership
 package import AloftSession

@@ -1,3 +1,5 @@
+import AloftClientCore
+import AloftLinks
 import AloftSession
 
 /// The receiver of an answer of the owner.

@@ -1,3 +1,4 @@
+package import AloftLog
 package import AloftPostgres
 import Glibc
 

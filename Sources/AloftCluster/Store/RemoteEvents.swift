@@ -1,4 +1,6 @@
+import AloftClientCore
 import AloftEngine
+import AloftLinks
 import AloftMembership
 import AloftSession
 

@@ -1,4 +1,5 @@
 import AloftEngine
+import AloftLog
 import AloftPostgres
 
 /// A connection to the store with a thread of its own, for a loop that must not wait. It has one

@@ -1,4 +1,5 @@
 import AloftEngine
+import AloftLog
 import AloftPostgres
 
 /// A node's three connections to its store. Leases never wait behind sessions, nor writes behind

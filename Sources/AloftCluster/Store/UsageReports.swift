@@ -1,3 +1,4 @@
+import AloftLinks
 import AloftMembership
 import AloftSession
 

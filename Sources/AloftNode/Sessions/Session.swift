@@ -1,6 +1,6 @@
 internal import Aloft
 internal import AloftAtomics
-internal import AloftCluster
+internal import AloftClientCore
 internal import AloftEngine
 public import AloftSession
 
@@ -31,7 +31,7 @@ public struct Session: ClusterSession {
   public func hash(into hasher: inout Hasher) { hasher.combine(id) }
 
   /// The contents of a session.
-  public struct Contents: Sendable, Hashable {
+  public struct Contents: Sendable, Hashable, SessionContents {
     /// The state, as last written.
     public var state: [UInt8]
     /// Changes with each write.
@@ -43,7 +43,7 @@ public struct Session: ClusterSession {
     /// The number of the next event.
     public var nextEvent: UInt64
 
-    init(_ view: SessionView) {
+    package init(_ view: SessionView) {
       state = unsafe Array(view.bytes)
       version = view.version
       phase = view.phase

@@ -1,3 +1,4 @@
+internal import AloftClientCore
 internal import AloftCluster
 internal import AloftEngine
 public import AloftSession

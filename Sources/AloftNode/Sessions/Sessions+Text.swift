@@ -1,4 +1,4 @@
-internal import AloftCluster
+internal import AloftClientCore
 internal import AloftSession
 
 extension Sessions {

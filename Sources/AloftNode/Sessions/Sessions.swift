@@ -1,5 +1,6 @@
 internal import Aloft
 internal import AloftAtomics
+internal import AloftClientCore
 internal import AloftCluster
 internal import AloftEngine
 public import AloftSession
@@ -180,6 +181,7 @@ public struct Sessions: Sendable {
 
 /// The route to the sessions by the program's own node.
 struct NodeRoute: SessionRoute {
+  typealias Contents = Session.Contents
   let node: Node
   let principal: Principal
 

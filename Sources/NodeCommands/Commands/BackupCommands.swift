@@ -1,5 +1,7 @@
+import AloftAtomics
 import AloftCluster
-public import ArgumentParser
+import AloftLog
+import ArgumentParser
 import Glibc
 
 /// Takes a backup of a running node.

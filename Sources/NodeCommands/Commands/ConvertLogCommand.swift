@@ -1,4 +1,4 @@
-import AloftCluster
+import AloftLog
 import ArgumentParser
 
 /// Converts the log of a node for the other engine.

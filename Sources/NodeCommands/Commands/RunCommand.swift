@@ -1,5 +1,6 @@
 import Aloft
 import AloftCluster
+import AloftLog
 import AloftNode
 import AloftText
 import ArgumentParser

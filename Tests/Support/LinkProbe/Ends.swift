@@ -1,5 +1,5 @@
-import AloftCluster
 import AloftEngine
+import AloftLinks
 import AloftMembership
 import CallCounters
 import Glibc

@@ -1,0 +1,61 @@
+package import AloftSession
+
+/// Access to a cluster's sessions as one principal: that of a client, or of a program at its own
+/// node. Used on its event loop. Each answer comes once, possibly before the call returns, and
+/// after `milliseconds` at the latest.
+package protocol SessionAccess<ID> {
+  /// The type of a session's ID.
+  associatedtype ID: Hashable & Sendable
+  typealias Wrote = (SessionOutcome) -> Void
+  typealias Viewed = (SessionOutcome, SessionView?) -> Void
+
+  /// The ID for a session that is about to be created: the one that belongs to `name`, or a new one
+  /// that can't be guessed.
+  func newID(
+    name: [UInt8]?, isLocal: Bool, milliseconds: UInt32,
+    _ answer: @escaping (SessionOutcome, ID?) -> Void)
+  /// Each write has a key of its own, so that it takes effect once, even if it is repeated.
+  func write(
+    _ session: ID, _ operation: SessionOperation, expected: UInt64?, milliseconds: UInt32,
+    _ answer: @escaping Wrote)
+  func read(
+    _ session: ID, _ consistency: SessionClientCore.Consistency, milliseconds: UInt32,
+    _ answer: @escaping Viewed)
+  func touch(_ session: ID, milliseconds: UInt32, _ answer: @escaping Wrote)
+  /// The unacknowledged events from a number on, and the first one's number.
+  func events(
+    _ session: ID, from number: UInt64, max: UInt32, milliseconds: UInt32,
+    _ answer: @escaping (SessionOutcome, UInt64, [[UInt8]]) -> Void)
+  /// Attaches the program to the session, and reports its events from number `from` on; none if
+  /// that is nil. The result is for `detach`.
+  func attach(
+    _ session: ID, from: UInt64?, milliseconds: UInt32, _ answer: @escaping Viewed,
+    told: @escaping (UInt64, [UInt8]) -> Void, ended: @escaping (SessionCode) -> Void
+  ) -> AnyObject?
+  func detach(_ attachment: AnyObject)
+}
+
+// MARK: A client
+
+extension SessionClientCore: SessionAccess {
+  package func write(
+    _ session: String, _ operation: SessionOperation, expected: UInt64?, milliseconds: UInt32,
+    _ answer: @escaping Wrote
+  ) {
+    write(
+      session, operation, key: .random(in: 1...UInt64.max), expected: expected,
+      milliseconds: milliseconds, answer)
+  }
+
+  package func attach(
+    _ session: String, from: UInt64?, milliseconds: UInt32, _ answer: @escaping Viewed,
+    told: @escaping (UInt64, [UInt8]) -> Void, ended: @escaping (SessionCode) -> Void
+  ) -> AnyObject? {
+    subscribe(
+      session, from: from, milliseconds: milliseconds, answer, told: told, ended: ended)
+  }
+
+  package func detach(_ attachment: AnyObject) {
+    if let subscription = attachment as? ClientSubscription { unsubscribe(subscription) }
+  }
+}

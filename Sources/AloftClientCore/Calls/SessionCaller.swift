@@ -1,0 +1,251 @@
+package import AloftAtomics
+package import AloftEngine
+package import AloftSession
+
+/// A session as it was read.
+package protocol SessionContents: Sendable {
+  var state: [UInt8] { get }
+  var version: UInt64 { get }
+  init(_ view: SessionView)
+}
+
+/// Leads from any thread to a `SessionAccess`, which belongs to an event loop.
+package protocol SessionRoute: Sendable {
+  associatedtype Access: SessionAccess
+  /// A copy of a view, in the type that the public API has for it.
+  associatedtype Contents: SessionContents
+  var loop: AloftEngine.EventLoop { get }
+  /// Must be used on the loop; nil after its end.
+  var access: Access? { get }
+}
+
+extension SessionRoute {
+  /// Runs `body` on the loop, and returns the promise's value; the outcome must be `done`.
+  /// - Throws: ``SessionFailure``.
+  package func ask<Value: Sendable>(
+    _ body: @escaping @Sendable (Access, Promise<(SessionOutcome, Value?)>) -> Void
+  ) async throws -> Value {
+    let (outcome, value) = await Promise<(SessionOutcome, Value?)>.value(
+      ended: (SessionOutcome(.notAccepting), nil)
+    ) { promise in
+      loop.executeUnrefused {
+        if let access { body(access, promise) }
+      }
+    }
+    if let failure = SessionFailure(outcome) { throw failure }
+    guard let value else { throw SessionFailure(.uncertain, "the answer was damaged") }
+    return value
+  }
+
+  package func newID(
+    named name: String?, isLocal: Bool = false, milliseconds: UInt32
+  ) async throws -> Access.ID {
+    let name = name.map { Array($0.utf8) }
+    if let count = name?.count, count > 255 {
+      throw SessionFailure(.invalid, "a session's name must have at most 255 bytes, not \(count)")
+    }
+    guard !isLocal || name == nil else {
+      throw SessionFailure(.invalid, "a session of durability `local` can't have a name")
+    }
+    return try await ask { access, promise in
+      access.newID(name: name, isLocal: isLocal, milliseconds: milliseconds) {
+        promise.complete(($0, $1))
+      }
+    }
+  }
+
+  package func create(
+    _ state: [UInt8], named name: String?, idleTimeout: Duration?, _ options: SessionOptions,
+    milliseconds: UInt32
+  ) async throws -> Access.ID {
+    var options = options
+    try options.setIdleTimeout(idleTimeout)
+    let id = try await newID(
+      named: name, isLocal: options.durability == .local, milliseconds: milliseconds)
+    let name = name.map { Array($0.utf8) } ?? []
+    _ = try await RoutedCaller(self, id, milliseconds: milliseconds)
+      .write(.create(options, name: name, state: state))
+    return id
+  }
+
+  /// Of all creates with one name, the log lets one succeed; the others find its session.
+  package func open(
+    named name: String, _ state: [UInt8], idleTimeout: Duration?, _ options: SessionOptions,
+    milliseconds: UInt32
+  ) async throws -> (id: Access.ID, isNew: Bool) {
+    guard !name.isEmpty else { throw SessionFailure(.invalid, "a session's name can't be empty") }
+    var options: SessionOptions = options
+    try options.setIdleTimeout(idleTimeout)
+    let id: Access.ID = try await newID(
+      named: name, isLocal: options.durability == .local, milliseconds: milliseconds)
+    let caller: RoutedCaller<Self> = RoutedCaller(self, id, milliseconds: milliseconds)
+    var contention: Contention = Contention(patience: .milliseconds(milliseconds))
+    while true {
+      do {
+        try await caller.write(.create(options, name: Array(name.utf8), state: state))
+        return (id, true)
+      } catch let failure as SessionFailure where [.exists, .limit].contains(failure.code) {
+        // A limit on new sessions doesn't apply to one that exists.
+        if try await caller.exists() { return (id, false) }
+        guard failure.code == .exists else { throw failure }
+        // It has ended in between.
+        try await contention.wait(after: failure)
+      }
+    }
+  }
+}
+
+/// The calls of one session, by any route. Each waits for its answer for at most the session's
+/// patience.
+package protocol SessionCaller: Sendable {
+  @discardableResult
+  func write(
+    _ operation: SessionOperation, expected: UInt64?
+  ) async throws -> SessionOutcome
+  /// Reads, calls `body` and writes, repeatedly until no other write comes in between.
+  nonisolated(nonsending) func update<Result>(
+    _ body: (inout [UInt8]) throws -> Result
+  ) async throws -> (result: Result, version: UInt64)
+  func touch() async throws
+  func events(
+    from number: UInt64, max: Int
+  ) async throws -> (first: UInt64, events: [[UInt8]])
+}
+
+package struct RoutedCaller<Route: SessionRoute>: SessionCaller {
+  private let route: Route
+  private let id: Route.Access.ID
+  /// How long each call waits for its answer.
+  private var milliseconds: UInt32
+
+  package init(_ route: Route, _ id: Route.Access.ID, milliseconds: UInt32) {
+    self.route = route
+    self.id = id
+    self.milliseconds = milliseconds
+  }
+
+  package func read(
+    _ consistency: SessionClientCore.Consistency = .linearizable
+  ) async throws -> Route.Contents {
+    try await route.ask { [id, milliseconds] access, promise in
+      access.read(id, consistency, milliseconds: milliseconds) { outcome, view in
+        promise.complete((outcome, view.map(Route.Contents.init)))
+      }
+    }
+  }
+
+  /// Whether the session exists: it isn't closed, and the cluster knows it.
+  package func exists() async throws -> Bool {
+    do {
+      _ = try await read()
+      return true
+    } catch let failure as SessionFailure where failure.code == .unknown || failure.code == .closed
+    {
+      return false
+    }
+  }
+
+  @discardableResult
+  package func write(
+    _ operation: SessionOperation, expected: UInt64? = nil
+  ) async throws -> SessionOutcome {
+    try await route.ask { [id, milliseconds] access, promise in
+      access.write(id, operation, expected: expected, milliseconds: milliseconds) {
+        promise.complete(($0, $0))
+      }
+    }
+  }
+
+  package nonisolated(nonsending) func update<Result>(
+    _ body: (inout [UInt8]) throws -> Result
+  ) async throws -> (result: Result, version: UInt64) {
+    var contention = Contention(patience: .milliseconds(milliseconds))
+    while true {
+      try Task.checkCancellation()
+      let before = try await within(contention.patience).read()
+      var state = before.state
+      let result = try body(&state)
+      do {
+        let outcome = try await within(contention.patience)
+          .write(.put(state), expected: before.version)
+        return (result, outcome.version)
+      } catch let failure as SessionFailure where failure.code == .conflict {
+        try await contention.wait(after: failure)
+      }
+    }
+  }
+
+  private func within(_ patience: Duration) -> RoutedCaller {
+    var calls = self
+    calls.milliseconds = patience.shortLimitMilliseconds ?? .max
+    return calls
+  }
+
+  package func touch() async throws {
+    _ = try await route.ask { [id, milliseconds] access, promise in
+      access.touch(id, milliseconds: milliseconds) { promise.complete(($0, $0)) }
+    }
+  }
+
+  // MARK: The outbox
+
+  package func events(
+    from number: UInt64, max: Int
+  ) async throws -> (first: UInt64, events: [[UInt8]]) {
+    try await route.ask { [id, milliseconds] access, promise in
+      access.events(
+        id, from: number, max: UInt32(clamping: max), milliseconds: milliseconds
+      ) { promise.complete(($0, ($1, $2))) }
+    }
+  }
+
+  package func subscribe<Event: Sendable>(
+    from number: UInt64, _ event: @escaping @Sendable (UInt64, [UInt8]) -> Event
+  ) async throws -> AsyncThrowingStream<Event, any Error> {
+    let (stream, feed) = AsyncThrowingStream<Event, any Error>.makeStream()
+    let attachment = RemoteAttachment(route)
+    feed.onTermination = { _ in attachment.detach() }
+    _ = try await attach(
+      attachment, from: number, told: { feed.yield(event($0, $1)) },
+      ended: { feed.finish(throwing: SessionFailure(SessionOutcome($0))) })
+    return stream
+  }
+
+  /// - Parameter number: the number of the first event for `told`; nil for no events.
+  package func attach(
+    _ attachment: RemoteAttachment<Route>, from number: UInt64?,
+    told: @escaping @Sendable (UInt64, [UInt8]) -> Void = { _, _ in },
+    ended: @escaping @Sendable (SessionCode) -> Void = { _ in }
+  ) async throws -> Route.Contents {
+    try await route.ask { [id, milliseconds] access, promise in
+      let made = access.attach(
+        id, from: number, milliseconds: milliseconds,
+        { outcome, view in promise.complete((outcome, view.map(Route.Contents.init))) },
+        told: told, ended: ended)
+      if let made { attachment.begin(made, access) }
+    }
+  }
+}
+
+/// An attachment, for use on any thread.
+package final class RemoteAttachment<Route: SessionRoute>: @unchecked Sendable {
+  // @unchecked: everything except `route` is used on its loop only.
+  private let route: Route
+  private var inner: AnyObject?
+  private var hasEnded = false
+
+  package init(_ route: Route) { self.route = route }
+
+  fileprivate func begin(_ inner: AnyObject, _ access: Route.Access) {
+    if hasEnded { return access.detach(inner) }
+    self.inner = inner
+  }
+
+  /// Any thread; idempotent.
+  package func detach() {
+    route.loop.executeUnrefused { [self] in
+      hasEnded = true
+      if let inner = inner.take() { route.access?.detach(inner) }
+    }
+  }
+}

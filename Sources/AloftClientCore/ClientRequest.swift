@@ -1,0 +1,85 @@
+import AloftEngine
+import AloftMembership
+import AloftSession
+
+/// A client's request that isn't answered yet.
+@safe
+final class ClientRequest {
+  typealias Answer = (SessionOutcome, UnsafeRawBufferPointer) -> Void
+
+  let number: UInt32
+  let kind: ClientFrameKind
+  /// The part behind the number and the time-out.
+  let body: [UInt8]
+  let deadline: UInt64
+  /// The session to which it writes: writes of one session wait for each other.
+  let session: String?
+  let answer: Answer
+  /// It was sent on the present connection.
+  var isSent = false
+  /// It was sent on any connection.
+  var wasSent = false
+  /// The last entry of the log that was known when it was first sent.
+  var since: UInt64 = 0
+  /// It was sent on an earlier connection.
+  var isRepeated = false
+  var timer: TimerID?
+  var isOver = false
+
+  init(
+    _ number: UInt32, _ kind: ClientFrameKind, _ body: [UInt8], deadline: UInt64, session: String?,
+    _ answer: @escaping Answer
+  ) {
+    self.number = number
+    self.kind = kind
+    self.body = body
+    self.deadline = deadline
+    self.session = session
+    unsafe self.answer = unsafe answer
+  }
+
+  func frame(now: UInt64) -> [UInt8] {
+    let tellsSince = kind == .write && isRepeated
+    var frame = ByteWriter(tellsSince ? .repeatedWrite : kind, capacity: body.count + 16)
+    frame.put(number)
+    let left = deadline > now ? (deadline - now) / 1_000_000 : 0
+    frame.put(UInt32(clamping: left))
+    if tellsSince {
+      // Behind the session's text.
+      frame.put(raw: Array(body.prefix(SessionKeys.textLength)))
+      frame.put(since)
+      frame.put(raw: Array(body.dropFirst(SessionKeys.textLength)))
+    } else {
+      frame.put(raw: body)
+    }
+    return frame.finish()
+  }
+}
+
+/// A session to which a client is attached, across connections.
+@safe
+package final class ClientSubscription {
+  /// The number from which a client begins that wants no events.
+  package static var noEvents: UInt64 { .max }
+
+  package let session: String
+  /// The next event to deliver; `noEvents` for none.
+  package internal(set) var next: UInt64
+  let told: (UInt64, [UInt8]) -> Void
+  /// Called when it ends.
+  let ended: (SessionCode) -> Void
+  var number: UInt32 = 0
+  /// Whether it is attached on the present connection.
+  var isAttached = false
+  var isOver = false
+
+  init(
+    _ session: String, from next: UInt64, _ told: @escaping (UInt64, [UInt8]) -> Void,
+    _ ended: @escaping (SessionCode) -> Void
+  ) {
+    self.session = session
+    self.next = next
+    self.told = told
+    self.ended = ended
+  }
+}

@@ -1,0 +1,125 @@
+import AloftEngine
+import AloftMembership
+package import AloftSession
+
+/// The sessions to which a client is attached. They are attached again on each new connection,
+/// where their events continue.
+extension SessionClientCore {
+  /// Attaches to the session, so that it doesn't expire, and reports its unacknowledged events from
+  /// number `from` on, in order, each once; none if `from` is nil.
+  ///
+  /// - Parameters:
+  ///   - milliseconds: the time-out of the first attempt. After a success, it is repeated on each
+  ///     connection until the session has ended.
+  ///   - answer: gets the session's contents, or the reason why it can't be attached.
+  ///   - told: gets an event and its number.
+  ///   - ended: called when the session or the client ends.
+  @discardableResult
+  package func subscribe(
+    _ session: String, from: UInt64?, milliseconds: UInt32,
+    _ answer: @escaping Viewed, told: @escaping (UInt64, [UInt8]) -> Void,
+    ended: @escaping (SessionCode) -> Void
+  ) -> ClientSubscription {
+    let subscription = ClientSubscription(
+      session, from: from ?? ClientSubscription.noEvents, told, ended)
+    attach(subscription, Self.deadline(milliseconds), answer)
+    return subscription
+  }
+
+  package func unsubscribe(_ subscription: ClientSubscription) {
+    guard !subscription.isOver else { return }
+    subscription.isOver = true
+    subscriptions[subscription.number] = nil
+    if let request = requests[subscription.number], !request.isSent {
+      // The node hasn't received the request yet, and won't.
+      unsafe finish(
+        request, SessionOutcome(.notAccepting), UnsafeRawBufferPointer(start: nil, count: 0))
+    } else {
+      sendUnsubscribe(subscription.number)
+    }
+  }
+
+  private func sendUnsubscribe(_ number: UInt32) {
+    guard let connection, connection.isUp else { return }
+    var frame = ByteWriter(.unsubscribe)
+    frame.put(number)
+    connection.send(frame.finish())
+  }
+
+  /// Attaches on a new connection.
+  func attach(_ subscription: ClientSubscription) {
+    guard !subscription.isAttached, !subscription.isOver else { return }
+    attach(subscription, Self.deadline(10_000)) { _, _ in }
+  }
+
+  private func attach(
+    _ subscription: ClientSubscription, _ deadline: UInt64, _ answer: @escaping Viewed
+  ) {
+    guard let text = Self.text(subscription.session) else {
+      subscription.isOver = true
+      return answer(SessionOutcome(.unknown), nil)
+    }
+    let body = ByteWriter.array(capacity: text.count + 8) { writer in
+      writer.put(raw: text)
+      writer.put(subscription.next)
+    }
+    let isFirst = subscription.number == 0
+    subscriptions[subscription.number] = nil
+    subscription.isAttached = true
+    subscription.number = unsafe ask(.subscribe, body, deadline: deadline, session: nil) {
+      [weak self] outcome, rest in
+      guard let self else { return answer(outcome, nil) }
+      attached(subscription, outcome, isFirst: isFirst)
+      unsafe Self.view(outcome, rest, answer)
+    }
+    if !subscription.isOver { subscriptions[subscription.number] = subscription }
+  }
+
+  private func attached(
+    _ subscription: ClientSubscription, _ outcome: SessionOutcome, isFirst: Bool
+  ) {
+    if outcome.code == .done || subscription.isOver { return }
+    // The node may still attach it, although the caller doesn't wait any more.
+    if outcome.code == .uncertain { sendUnsubscribe(subscription.number) }
+    switch outcome.code {
+    case .unknown, .closed, .forbidden: over(subscription, outcome.code, tells: !isFirst)
+    default:
+      // The caller is notified of the first attempt's failure; later ones are repeated.
+      if isFirst { return over(subscription, outcome.code, tells: false) }
+      subscription.isAttached = false
+      _ = loop.startTimer(
+        afterMilliseconds: UInt64(options.backoffMaxMs)
+      ) { [weak self] in
+        guard let self, !isOver, connection?.isUp == true else { return }
+        attach(subscription)
+      }
+    }
+  }
+
+  func over(_ subscription: ClientSubscription, _ code: SessionCode, tells: Bool = true) {
+    guard !subscription.isOver else { return }
+    subscription.isOver = true
+    subscriptions[subscription.number] = nil
+    if tells { subscription.ended(code) }
+  }
+
+  func events(_ number: UInt32, _ reader: inout ByteReader) -> Bool {
+    guard let first: UInt64 = try? reader.number() else { return false }
+    guard let subscription = subscriptions[number] else { return true }
+    var at = first
+    while reader.remaining > 0 {
+      guard let length: UInt32 = try? reader.number(), let event = try? reader.array(Int(length))
+      else {
+        return false
+      }
+      // Events that were reported on an earlier connection are skipped.
+      if at >= subscription.next, !subscription.isOver {
+        subscription.next = at + 1
+        statistics.events += 1
+        subscription.told(at, event)
+      }
+      at += 1
+    }
+    return true
+  }
+}

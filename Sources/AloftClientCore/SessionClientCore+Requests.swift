@@ -1,0 +1,306 @@
+import AloftAtomics
+import AloftEngine
+import AloftMembership
+package import AloftSession
+
+/// A client's requests and their answers.
+extension SessionClientCore {
+  /// How recent a read has to be.
+  package enum Consistency: Hashable, Sendable {
+    /// It shows everything that was acknowledged before.
+    case linearizable
+    /// It shows this version or a later one; the node that is asked answers by itself if it has
+    /// that.
+    case atLeast(UInt64)
+  }
+
+  package typealias Wrote = (SessionOutcome) -> Void
+  package typealias Viewed = (SessionOutcome, SessionView?) -> Void
+
+  /// An ID for a session that is about to be created: by its name, or one that can't be guessed;
+  /// `isLocal`: in the memory of the node to which the client is connected.
+  package func newID(
+    name: [UInt8]? = nil, isLocal: Bool = false, milliseconds: UInt32,
+    _ answer: @escaping (SessionOutcome, String?) -> Void
+  ) {
+    let name = name ?? []
+    guard !isLocal || name.isEmpty else { return answer(SessionOutcome(.malformed), nil) }
+    var body = [UInt8(min(name.count, 255))]
+    body += name.prefix(255)
+    body.append(isLocal ? 1 : 0)
+    newID(body, Self.deadline(milliseconds), answer)
+  }
+
+  private func newID(
+    _ body: [UInt8], _ deadline: UInt64, _ answer: @escaping (SessionOutcome, String?) -> Void
+  ) {
+    unsafe ask(.newID, body, deadline: deadline, session: nil) { [weak self] outcome, rest in
+      // The node may have no slots yet, but get some in a moment.
+      if outcome.code == .notAccepting, let self, !isOver, BootClock.now() < deadline {
+        _ = loop.startTimer(afterMilliseconds: 10) { [weak self] in
+          guard let self else { return answer(outcome, nil) }
+          newID(body, deadline, answer)
+        }
+        return
+      }
+      answer(outcome, outcome.isDone ? unsafe String(decoding: rest, as: UTF8.self) : nil)
+    }
+  }
+
+  /// A write; `key` belongs to it alone, so that it takes effect once.
+  package func write(
+    _ session: String, _ operation: SessionOperation, key: UInt64 = .random(in: 1...UInt64.max),
+    expected: UInt64? = nil, milliseconds: UInt32, _ answer: @escaping Wrote
+  ) {
+    guard let text = Self.text(session) else { return answer(SessionOutcome(.unknown)) }
+    let nowhere = SessionID(high: 0, low: 0, place: 0)
+    guard let nowhere else { return answer(SessionOutcome(.malformed)) }
+    let request = SessionRequest(
+      id: nowhere, principal: .anyone, key: key, expected: expected, operation: operation)
+    let bytes = request.bytes
+    guard bytes.count < 2 << 20 - 64 else {
+      return answer(SessionOutcome(.tooLarge, number: 1 << 20))
+    }
+    unsafe ask(
+      .write, text + bytes, deadline: Self.deadline(milliseconds), session: session
+    ) { [weak self] outcome, _ in
+      self?.saw(outcome)
+      answer(outcome)
+    }
+  }
+
+  package func read(
+    _ session: String, _ consistency: Consistency, milliseconds: UInt32,
+    _ answer: @escaping Viewed
+  ) {
+    switch consistency {
+    case .linearizable: query(session, .read, 0, milliseconds: milliseconds, answer)
+    case .atLeast(let token):
+      query(session, .readAtLeast, token, milliseconds: milliseconds, answer)
+    }
+  }
+
+  package func touch(_ session: String, milliseconds: UInt32, _ answer: @escaping Wrote) {
+    query(session, .touch, 0, milliseconds: milliseconds) { outcome, _ in answer(outcome) }
+  }
+
+  /// The unacknowledged events from that number on, as `SessionView.bytes`.
+  package func events(
+    _ session: String, from number: UInt64, max: UInt32, milliseconds: UInt32,
+    _ answer: @escaping (SessionOutcome, UInt64, [[UInt8]]) -> Void
+  ) {
+    query(
+      session, .events, number, max, 1 << 20, milliseconds: milliseconds
+    ) { outcome, view in
+      guard let view else { return answer(outcome, 0, []) }
+      answer(outcome, view.firstEvent, unsafe SessionWire.events(view.bytes))
+    }
+  }
+
+  private func query(
+    _ session: String, _ query: ClientQuery, _ word: UInt64, _ countMax: UInt32 = 0,
+    _ bytesMax: UInt32 = 0, milliseconds: UInt32, _ answer: @escaping Viewed
+  ) {
+    guard let text = Self.text(session) else { return answer(SessionOutcome(.unknown), nil) }
+    let body = ByteWriter.array(capacity: text.count + 17) { writer in
+      writer.put(raw: text)
+      writer.put(query.rawValue)
+      writer.put(word)
+      writer.put(countMax)
+      writer.put(bytesMax)
+    }
+    unsafe ask(
+      .query, body, deadline: Self.deadline(milliseconds), session: nil
+    ) { [weak self] outcome, rest in
+      self?.saw(outcome)
+      unsafe Self.view(outcome, rest, answer)
+    }
+  }
+
+  static func view(
+    _ outcome: SessionOutcome, _ rest: UnsafeRawBufferPointer, _ answer: Viewed
+  ) {
+    let bytes = unsafe outcome.bytes + Array(rest)
+    unsafe bytes.withUnsafeBytes { bytes in
+      let found = unsafe SessionWire.answer(bytes)
+      answer(outcome, outcome.code == .done ? found?.1 : nil)
+    }
+  }
+
+  static func text(_ session: String) -> [UInt8]? {
+    let text = Array(session.utf8)
+    return text.count == SessionKeys.textLength ? text : nil
+  }
+
+  private func saw(_ outcome: SessionOutcome) { token = max(token, outcome.version) }
+
+  // MARK: Sending requests
+
+  @discardableResult
+  func ask(
+    _ kind: ClientFrameKind, _ body: [UInt8], deadline: UInt64, session: String?,
+    _ answer: @escaping ClientRequest.Answer
+  ) -> UInt32 {
+    let none = unsafe UnsafeRawBufferPointer(start: nil, count: 0)
+    let number = newNumber()
+    if isOver {
+      unsafe answer(SessionOutcome(.notAccepting), none)
+      return number
+    }
+    guard requests.count + heldCount < options.requestsMax else {
+      unsafe answer(SessionOutcome(.busy, number: UInt64(requests.count)), none)
+      return number
+    }
+    statistics.requests += 1
+    let request = unsafe ClientRequest(
+      number, kind, body, deadline: deadline, session: session, answer)
+    let now = BootClock.now()
+    let wait = deadline > now ? (deadline - now) / 1_000_000 : 0
+    // The node answers a little before that, with what it knows.
+    request.timer = loop.startTimer(
+      afterMilliseconds: wait + 50
+    ) { [weak self] in
+      request.timer = nil
+      self?.giveUp(request)
+    }
+    if let session {
+      let others = turns[session] ?? ClientTurns()
+      turns[session] = others
+      guard others.underWay < options.writesPerSession else {
+        others.waiting.append(request)
+        heldCount += 1
+        return number
+      }
+      others.underWay += 1
+    }
+    begin(request)
+    return number
+  }
+
+  private func begin(_ request: ClientRequest) {
+    requests[request.number] = request
+    order.append(request.number)
+    if order.count > 64, order.count > 2 * requests.count {
+      order.removeAll { requests[$0] == nil }
+    }
+    guard let connection, connection.isUp else { return }
+    unsent.append(request.number)
+    pump()
+  }
+
+  /// A node accepts 1,024 requests of a connection at a time. Some that were given up here may be
+  /// among them.
+  private static let onTheirWayMax = 512
+
+  /// Sends the waiting requests, as far as there is room.
+  func pump() {
+    while onTheirWay < Self.onTheirWayMax, unsentFirst < unsent.count {
+      // A previous frame may have ended the connection.
+      guard let connection, connection.isUp, !connection.isBlocked else { return }
+      let number = unsent[unsentFirst]
+      unsentFirst += 1
+      if let request = requests[number], !request.isSent { send(request, connection) }
+    }
+    if unsentFirst > 256, unsentFirst > unsent.count / 2 {
+      unsent.removeFirst(unsentFirst)
+      unsentFirst = 0
+    }
+  }
+
+  private func send(_ request: ClientRequest, _ connection: ClientConnection) {
+    if request.wasSent {
+      statistics.repeated += 1
+    } else {
+      request.since = knownIndex
+    }
+    (request.isSent, request.wasSent) = (true, true)
+    onTheirWay += 1
+    bytesOnTheirWay += request.body.count
+    connection.send(request.frame(now: BootClock.now()))
+  }
+
+  /// Sends the next write of a session when one of its writes has been answered.
+  private func goOn(_ session: String) {
+    // At the client's end all requests are answered, including the waiting ones.
+    guard !isOver, let others = turns[session] else { return }
+    if let next = others.waiting.next() {
+      heldCount -= 1
+      return begin(next)
+    }
+    others.underWay -= 1
+    if others.underWay == 0 { turns[session] = nil }
+  }
+
+  /// The time of the request is over, or the client has ended.
+  func giveUp(_ request: ClientRequest) {
+    var outcome = SessionOutcome(.notAccepting)
+    if request.wasSent {
+      outcome.code = .uncertain
+      statistics.uncertain += 1
+    }
+    unsafe finish(request, outcome, UnsafeRawBufferPointer(start: nil, count: 0))
+  }
+
+  func finish(
+    _ request: ClientRequest, _ outcome: SessionOutcome, _ rest: UnsafeRawBufferPointer
+  ) {
+    guard !request.isOver else { return }
+    request.isOver = true
+    if let timer = request.timer { loop.cancelTimer(timer) }
+    request.timer = nil
+    if request.isSent {
+      request.isSent = false
+      onTheirWay -= 1
+      bytesOnTheirWay -= request.body.count
+    }
+    if requests.removeValue(forKey: request.number) != nil {
+      if let session = request.session { goOn(session) }
+    } else if let session = request.session {
+      heldCount -= 1
+      turns[session]?.waiting.noteOver()
+    }
+    unsafe request.answer(outcome, rest)
+    pump()
+  }
+
+  // MARK: Answers
+
+  /// Returns false for a malformed frame.
+  func received(_ kind: ClientFrameKind, _ reader: inout ByteReader) -> Bool {
+    guard let number: UInt32 = try? reader.number() else { return false }
+    switch kind {
+    case .pong:
+      connection?.ponged()
+      return true
+    case .answer:
+      guard let index: UInt64 = try? reader.number(),
+        let bytes = try? reader.array(SessionOutcome.byteCount),
+        var outcome = try? SessionOutcome(bytes: bytes)
+      else { return false }
+      knownIndex = max(knownIndex, index)
+      // The caller of a request that was given up doesn't wait any more.
+      guard let request = requests[number] else { return true }
+      if request.isRepeated, request.kind == .write, Self.leavesFirstAttemptOpen(outcome.code) {
+        outcome.code = .uncertain
+      }
+      if outcome.code == .uncertain { statistics.uncertain += 1 }
+      unsafe finish(request, outcome, reader.rest())
+      return true
+    case .events: return events(number, &reader)
+    case .ended:
+      guard let code = (try? reader.byte()).flatMap(SessionCode.init) else { return false }
+      if let subscription = subscriptions[number] { over(subscription, code) }
+      return true
+    default: return false
+    }
+  }
+
+  /// Whether the answer to a repeated write only says that it isn't possible now, because of the
+  /// node's state. Then it may have been done the first time.
+  static func leavesFirstAttemptOpen(_ code: SessionCode) -> Bool {
+    switch code {
+    case .busy, .notAccepting, .notReady, .moved, .behind, .weaker, .principalFull, .storeFull: true
+    default: false
+    }
+  }
+}

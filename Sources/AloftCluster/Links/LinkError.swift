@@ -1,5 +1,0 @@
-/// An invalid option of links.
-package struct LinkError: Error, Hashable, Sendable, CustomStringConvertible {
-  package let description: String
-  init(_ description: String) { self.description = description }
-}

@@ -1,0 +1,203 @@
+package import AloftClientCore
+package import AloftSession
+
+// MARK: A program at its own node
+
+/// Access by sessions' IDs. Made for a call or two: it must not outlive the node.
+package struct NodeSessionAccess: SessionAccess {
+  private let sessions: ClusterSessions
+  private let principal: Principal
+
+  package init(_ sessions: ClusterSessions, _ principal: Principal) {
+    self.sessions = sessions
+    self.principal = principal
+  }
+
+  private static func deadline(_ milliseconds: UInt32) -> UInt64 {
+    ClusterNode.now() + UInt64(milliseconds) * 1_000_000
+  }
+
+  package func newID(
+    name: [UInt8]?, isLocal: Bool, milliseconds: UInt32,
+    _ answer: @escaping (SessionOutcome, SessionID?) -> Void
+  ) {
+    guard !isLocal || name == nil else { return answer(SessionOutcome(.malformed), nil) }
+    sessions.whenReady(within: milliseconds) {
+      Self.newID($0, name, isLocal: isLocal)
+    } answer: {
+      answer(SessionOutcome($0 == nil ? .notAccepting : .done), $0)
+    }
+  }
+
+  /// Nil while the node can't make one.
+  fileprivate static func newID(
+    _ sessions: ClusterSessions, _ name: [UInt8]?, isLocal: Bool
+  ) -> SessionID? {
+    guard let name else { return sessions.mint(isLocal: isLocal) }
+    return sessions.keys?.id(named: name)
+  }
+
+  package func write(
+    _ session: SessionID, _ operation: SessionOperation, expected: UInt64?, milliseconds: UInt32,
+    _ answer: @escaping Wrote
+  ) {
+    let request = SessionRequest(
+      id: session, principal: principal, key: sessions.newKey(), expected: expected,
+      operation: operation)
+    sessions.write(request, deadline: Self.deadline(milliseconds), answer)
+  }
+
+  package func read(
+    _ session: SessionID, _ consistency: SessionClientCore.Consistency, milliseconds: UInt32,
+    _ answer: @escaping Viewed
+  ) {
+    switch consistency {
+    case .linearizable: query(.read, session, milliseconds, answer)
+    case .atLeast(let token):
+      sessions.read(
+        session, principal, atLeast: token, deadline: Self.deadline(milliseconds), answer)
+    }
+  }
+
+  package func touch(
+    _ session: SessionID, milliseconds: UInt32, _ answer: @escaping Wrote
+  ) {
+    query(.touch, session, milliseconds) { outcome, _ in answer(outcome) }
+  }
+
+  package func events(
+    _ session: SessionID, from number: UInt64, max: UInt32, milliseconds: UInt32,
+    _ answer: @escaping (SessionOutcome, UInt64, [[UInt8]]) -> Void
+  ) {
+    query(
+      .events(from: number, countMax: max, bytesMax: 1 << 20), session, milliseconds
+    ) { outcome, view in
+      guard let view else { return answer(outcome, 0, []) }
+      answer(outcome, view.firstEvent, unsafe SessionWire.events(view.bytes))
+    }
+  }
+
+  private func query(
+    _ query: SessionQuery, _ session: SessionID, _ milliseconds: UInt32,
+    _ answer: @escaping Viewed
+  ) {
+    sessions.query(query, session, principal, deadline: Self.deadline(milliseconds), answer)
+  }
+
+  package func attach(
+    _ session: SessionID, from: UInt64?, milliseconds: UInt32, _ answer: @escaping Viewed,
+    told: @escaping (UInt64, [UInt8]) -> Void, ended: @escaping (SessionCode) -> Void
+  ) -> AnyObject? {
+    sessions.subscribe(
+      session, principal, from: from, deadline: Self.deadline(milliseconds), answer, told: told,
+      ended: ended)
+  }
+
+  package func detach(_ attachment: AnyObject) {
+    if let subscription = attachment as? NodeSubscription { sessions.unsubscribe(subscription) }
+  }
+}
+
+/// Access by the sessions' texts and the principal's name; may be kept for any time.
+package final class NamedSessionAccess: SessionAccess {
+  private weak var node: ClusterNode?
+  private let name: [UInt8]
+
+  /// - Parameter name: the principal's name; empty for `Principal.anyone`.
+  package init(_ node: ClusterNode, principal name: [UInt8]) {
+    self.node = node
+    self.name = name
+  }
+
+  private typealias Found = (access: NodeSessionAccess, keys: SessionKeys)
+
+  /// Nil before the node is in a cluster, and after its end.
+  private var found: Found? {
+    guard let sessions = node?.sessions, !sessions.hasStopped, let keys = sessions.keys else {
+      return nil
+    }
+    let principal = name.isEmpty ? Principal.anyone : keys.principal(named: name)
+    return (NodeSessionAccess(sessions, principal), keys)
+  }
+
+  /// Runs `body` with the session's ID; `refuse`, if there is no such session.
+  private func find(
+    _ session: String, _ body: (NodeSessionAccess, SessionID) -> Void,
+    else refuse: (SessionOutcome) -> Void
+  ) {
+    guard let found else { return refuse(SessionOutcome(.notAccepting)) }
+    guard let id = found.keys.id(text: session) else { return refuse(SessionOutcome(.unknown)) }
+    body(found.access, id)
+  }
+
+  package func newID(
+    name: [UInt8]?, isLocal: Bool, milliseconds: UInt32,
+    _ answer: @escaping (SessionOutcome, String?) -> Void
+  ) {
+    guard !isLocal || name == nil else { return answer(SessionOutcome(.malformed), nil) }
+    guard let sessions = node?.sessions else { return answer(SessionOutcome(.notAccepting), nil) }
+    sessions.whenReady(within: milliseconds) { sessions in
+      guard let keys = sessions.keys else { return nil }
+      return NodeSessionAccess.newID(sessions, name, isLocal: isLocal).map(keys.text)
+    } answer: {
+      answer(SessionOutcome($0 == nil ? .notAccepting : .done), $0)
+    }
+  }
+
+  package func write(
+    _ session: String, _ operation: SessionOperation, expected: UInt64?, milliseconds: UInt32,
+    _ answer: @escaping Wrote
+  ) {
+    find(session) {
+      $0.write($1, operation, expected: expected, milliseconds: milliseconds, answer)
+    } else: {
+      answer($0)
+    }
+  }
+
+  package func read(
+    _ session: String, _ consistency: SessionClientCore.Consistency, milliseconds: UInt32,
+    _ answer: @escaping Viewed
+  ) {
+    find(session) {
+      $0.read($1, consistency, milliseconds: milliseconds, answer)
+    } else: {
+      answer($0, nil)
+    }
+  }
+
+  package func touch(_ session: String, milliseconds: UInt32, _ answer: @escaping Wrote) {
+    find(session) {
+      $0.touch($1, milliseconds: milliseconds, answer)
+    } else: {
+      answer($0)
+    }
+  }
+
+  package func events(
+    _ session: String, from number: UInt64, max: UInt32, milliseconds: UInt32,
+    _ answer: @escaping (SessionOutcome, UInt64, [[UInt8]]) -> Void
+  ) {
+    find(session) {
+      $0.events($1, from: number, max: max, milliseconds: milliseconds, answer)
+    } else: {
+      answer($0, 0, [])
+    }
+  }
+
+  package func attach(
+    _ session: String, from: UInt64?, milliseconds: UInt32, _ answer: @escaping Viewed,
+    told: @escaping (UInt64, [UInt8]) -> Void, ended: @escaping (SessionCode) -> Void
+  ) -> AnyObject? {
+    var attachment: AnyObject?
+    find(session) {
+      attachment = $0.attach(
+        $1, from: from, milliseconds: milliseconds, answer, told: told, ended: ended)
+    } else: {
+      answer($0, nil)
+    }
+    return attachment
+  }
+
+  package func detach(_ attachment: AnyObject) { found?.access.detach(attachment) }
+}

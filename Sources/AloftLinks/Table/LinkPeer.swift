@@ -1,0 +1,53 @@
+package import AloftEngine
+public import AloftMembership
+
+/// A node, as links know it: one process of a node with a name. It outlives its links, so that
+/// unacknowledged messages are sent again on the next one. Used on the table's loop only.
+@safe
+@usableFromInline
+package final class LinkPeer: @unchecked Sendable {
+  // @unchecked: for closures that go to the loop; see above.
+  package let name: String
+  /// A random number of the node's process.
+  package let life: UInt64
+  /// The address at which it was reached, or from which it connected.
+  package internal(set) var address: SocketAddress?
+  /// The ID of its cluster; 0 until it has named one.
+  package internal(set) var clusterID: UInt64 = 0
+  /// For the client's use.
+  package var context: UInt = 0
+  @usableFromInline let state: UnsafeMutablePointer<PeerState>
+  /// The connection for heartbeats, until it ends.
+  var heartbeats: LinkConnection?
+  var heartbeatAttempts: UInt32 = 0
+  /// Heartbeats that were sent since the last bytes arrived.
+  var silentHeartbeats: UInt32 = 0
+
+  init(_ hello: Hello, number: UInt32, address: SocketAddress?) {
+    name = hello.name
+    life = hello.life
+    self.address = address
+    unsafe state = .allocate(capacity: 1)
+    unsafe state.initialize(
+      to: PeerState(
+        number: number, id: hello.id, incarnation: hello.incarnation, epoch: hello.epoch))
+    unsafe state.pointee.peer = .passUnretained(self)
+  }
+
+  deinit {
+    unsafe state.pointee.releaseAll()
+    unsafe state.deinitialize(count: 1)
+    unsafe state.deallocate()
+  }
+
+  /// It belongs to another cluster of the same name and key.
+  @inlinable package var isForeign: Bool { unsafe state.pointee.isForeign }
+  /// 0 until it has a number, and if it is foreign.
+  @inlinable package var id: NodeID { unsafe state.pointee.id }
+  @inlinable package var incarnation: Incarnation { unsafe state.pointee.incarnation }
+  /// The peer's epoch when it sent what was received last.
+  package var epoch: Epoch { unsafe state.pointee.epoch }
+  /// The most bytes of a message that both sides of the link accept.
+  package var messageMax: Int { unsafe state.pointee.messageMax }
+  package var isUp: Bool { unsafe state.pointee.isUp }
+}

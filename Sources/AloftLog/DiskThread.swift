@@ -1,0 +1,64 @@
+import AloftAtomics
+import Glibc
+
+/// A thread that runs jobs one after the other, for a loop that can't wait for a disk.
+@safe
+package final class DiskThread: @unchecked Sendable {
+  // @unchecked: `mutex` protects everything that the threads share.
+  private let mutex = UnsafeMutablePointer<pthread_mutex_t>.allocate(capacity: 1)
+  private let changed = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
+  private var waiting: [() -> Void] = []
+  private var isEnding = false
+
+  package init() throws(RaftLogError) {
+    unsafe mutex.initialize(to: pthread_mutex_t())
+    unsafe changed.initialize(to: pthread_cond_t())
+    unsafe pthread_mutex_init(mutex, nil)
+    unsafe pthread_cond_init(changed, nil)
+    // No thread joins it: its last job reports its end.
+    let status = startThread { [self] in live() }
+    guard status == 0 else {
+      throw RaftLogError(errno: status, message: "No thread can be made for the log.")
+    }
+  }
+
+  deinit {
+    unsafe pthread_cond_destroy(changed)
+    unsafe pthread_mutex_destroy(mutex)
+    unsafe changed.deallocate()
+    unsafe mutex.deallocate()
+  }
+
+  /// Any thread.
+  package func run(_ body: sending @escaping () -> Void) {
+    unsafe pthread_mutex_lock(mutex)
+    waiting.append(body)
+    unsafe pthread_mutex_unlock(mutex)
+    unsafe pthread_cond_signal(changed)
+  }
+
+  /// It ends when all its jobs are done.
+  package func end() {
+    unsafe pthread_mutex_lock(mutex)
+    isEnding = true
+    unsafe pthread_mutex_unlock(mutex)
+    unsafe pthread_cond_signal(changed)
+  }
+
+  private func live() {
+    while let bodies = next() {
+      for body in bodies { body() }
+    }
+  }
+
+  private func next() -> [() -> Void]? {
+    unsafe pthread_mutex_lock(mutex)
+    defer { unsafe pthread_mutex_unlock(mutex) }
+    while waiting.isEmpty {
+      if isEnding { return nil }
+      unsafe pthread_cond_wait(changed, mutex)
+    }
+    defer { waiting = [] }
+    return waiting
+  }
+}
