@@ -152,16 +152,16 @@ let modules: [Target] = [
 
   // Floor 1: bricks.
   cModule("CAloftIntrinsics", in: "CSources/intrinsics"),
-  module("AloftAtomics", ["CAloftIntrinsics"]),
+  // libc, with clocks, locks and threads; texts, values and files as people write them.
+  module("AloftSystem"),
+  module("AloftAtomics", ["AloftSystem", "CAloftIntrinsics"]),
   .target(
     name: "CAloftLoop", dependencies: ["CUV"], path: "CSources/loop",
     publicHeadersPath: "include", cSettings: strictC,
     // Also where there is no pkg-config to name it.
     linkerSettings: [.linkedLibrary("uv")]),
-  // Texts, values and files as people write them.
-  module("AloftText"),
   // Their certificates and keys, in OpenSSL's form.
-  module("AloftCertificates", ["AloftText", "COpenSSL"]),
+  module("AloftCertificates", ["AloftSystem", "COpenSSL"]),
   cModule("CAloftFiles", in: "CSources/files"),
   cModule("CAloftRaft", in: "CSources/raft", ["CAloftFiles", "CUV"] + libraft, libraftC),
 
@@ -178,27 +178,29 @@ let modules: [Target] = [
   module("AloftHTTPCodec"),
 
   // Floor 3: the engine.
-  module("AloftEngine", ["AloftAtomics"] + loopLogic),
+  module("AloftEngine", ["AloftAtomics", "AloftSystem"] + loopLogic),
   // One encrypted connection, by OpenSSL: for programs' own, for links and for clients of nodes.
-  module("AloftTLSSession", ["AloftCertificates", "AloftEngine", "COpenSSL"]),
+  module("AloftTLSSession", ["AloftCertificates", "AloftEngine", "AloftSystem", "COpenSSL"]),
 
   // Floor 4: wings, which never import each other, and the parts that a node is made of.
-  module("AloftUV", ["AloftAtomics", "AloftEngine", "CAloftLoop"] + loopLogic),
-  module("AloftSim", ["AloftAtomics", "AloftEngine", "AloftRaft"] + logic, simulated),
+  module("AloftUV", ["AloftAtomics", "AloftEngine", "AloftSystem", "CAloftLoop"] + loopLogic),
+  module(
+    "AloftSim", ["AloftAtomics", "AloftEngine", "AloftRaft", "AloftSystem"] + logic, simulated),
   // A cluster's log and sessions in PostgreSQL. It loads libpq when it is used.
-  module("AloftPostgres", ["AloftMembership", "AloftSession"]),
+  module("AloftPostgres", ["AloftMembership", "AloftSession", "AloftSystem"]),
   // Authenticated connections between nodes, with streams and calls.
   module(
     "AloftLinks",
     [
       "AloftAtomics", "AloftCertificates", "AloftEngine", "AloftMembership", "AloftQueue",
-      "AloftTLSSession", "COpenSSL",
+      "AloftSystem", "AloftTLSSession", "COpenSSL",
     ]),
   // The replicated log in a data directory, by either engine, and its backups.
   module(
     "AloftLog",
     [
-      "AloftAtomics", "AloftEngine", "AloftMembership", "AloftRaft", "AloftSession", "CAloftFiles",
+      "AloftAtomics", "AloftEngine", "AloftMembership", "AloftRaft", "AloftSession", "AloftSystem",
+      "CAloftFiles",
       "CAloftRaft",
     ]),
   // A client of sessions, and what nodes share with it: the protocol and the calls. It has no log.
@@ -206,37 +208,41 @@ let modules: [Target] = [
     "AloftClientCore",
     [
       "AloftAtomics", "AloftCertificates", "AloftEngine", "AloftLinks", "AloftMembership",
-      "AloftSession", "AloftText", "COpenSSL",
+      "AloftSession", "AloftSystem", "COpenSSL",
     ]),
-  module("AloftCluster", ["AloftAtomics", "AloftEngine", "AloftPostgres"] + nodeParts + logic),
+  module(
+    "AloftCluster",
+    ["AloftAtomics", "AloftEngine", "AloftPostgres", "AloftSystem"] + nodeParts + logic),
   // Simulates clusters from seeds, and replays one.
   program("aloft-sim", ["AloftRaft", "AloftSession", "AloftSim", argumentParser]),
 
   // Floor 5: the rim.
-  module("Aloft", ["AloftAtomics", "AloftEngine", "AloftUV"] + loopLogic, spans),
-  module("AloftHTTP", ["Aloft", "AloftAtomics", "AloftHTTPCodec"]),
+  module("Aloft", ["AloftAtomics", "AloftEngine", "AloftSystem", "AloftUV"] + loopLogic, spans),
+  module("AloftHTTP", ["Aloft", "AloftAtomics", "AloftHTTPCodec", "AloftSystem"]),
   module("AloftDeflate", ["AloftHTTP", "AloftHTTPCodec", "CZlib"]),
   module(
     "AloftTLS",
     [
-      "Aloft", "AloftAtomics", "AloftCertificates", "AloftEngine", "AloftText", "AloftTLSSession",
+      "Aloft", "AloftAtomics", "AloftCertificates", "AloftEngine", "AloftSystem", "AloftTLSSession",
       "COpenSSL",
     ]),
   module(
     "AloftC",
     [
-      "Aloft", "AloftAtomics", "AloftEngine", "AloftHTTP", "AloftHTTPCodec", "AloftUV", "CAloft",
+      "Aloft", "AloftAtomics", "AloftEngine", "AloftHTTP", "AloftHTTPCodec", "AloftSystem",
+      "AloftUV", "CAloft",
       "CUV",
     ] + loopLogic),
   module("AloftTLSC", ["Aloft", "AloftC", "AloftEngine", "AloftTLS", "CAloft"]),
   // AloftTLSC is for its library's users, and not for itself.
   module(
     "AloftNodeC",
-    ["AloftAtomics", "AloftC", "AloftCluster", "AloftEngine", "AloftTLSC", "CAloft"] + nodeParts
+    ["AloftAtomics", "AloftC", "AloftCluster", "AloftEngine", "AloftSystem", "AloftTLSC", "CAloft"]
+      + nodeParts
       + logic),
   module(
     "AloftNode",
-    ["Aloft", "AloftAtomics", "AloftCluster", "AloftEngine", "AloftText"] + nodeParts + logic),
+    ["Aloft", "AloftAtomics", "AloftCluster", "AloftEngine", "AloftSystem"] + nodeParts + logic),
   // Figures of runtimes and pools, under the names by which operators know them.
   module("AloftFigures", ["Aloft"]),
   // What operators look at over HTTP: figures, health, a live page.
@@ -244,7 +250,7 @@ let modules: [Target] = [
     name: "AloftOperations",
     dependencies: [
       "Aloft", "AloftAtomics", "AloftCluster", "AloftFigures", "AloftHTTPCodec", "AloftNode",
-      "AloftHTTP",
+      "AloftHTTP", "AloftSystem",
     ] + nodeParts,
     resources: [.embedInCode("Page/live.html")], swiftSettings: strict),
   // Uses a cluster's sessions from outside of it.
@@ -262,14 +268,15 @@ let modules: [Target] = [
   // Spans that go from node to node, by swift-distributed-tracing.
   module("AloftTracing", ["Aloft", "AloftNode", instrumentation, tracing]),
   // Options from files, variables and all else that swift-configuration reads.
-  module("AloftConfiguration", ["Aloft", "AloftLinks", "AloftNode", "AloftText", configuration]),
+  module("AloftConfiguration", ["Aloft", "AloftLinks", "AloftNode", "AloftSystem", configuration]),
   // Distributed actors that live on nodes.
   module("AloftDistributed", ["Aloft", "AloftNode"]),
   // `Codable` values as JSON. Nothing else depends on these, for they load Foundation.
   module("AloftJSON", ["Aloft"]),
   // The tool server. The C libraries link the core alone, which is free of Foundation.
   .target(
-    name: "AloftMCPCore", dependencies: ["Aloft", "AloftAtomics", "AloftHTTP", "AloftHTTPCodec"],
+    name: "AloftMCPCore",
+    dependencies: ["Aloft", "AloftAtomics", "AloftHTTP", "AloftHTTPCodec", "AloftSystem"],
     path: "Sources/AloftMCP", exclude: ["Foundation"], swiftSettings: strict),
   .target(
     name: "AloftMCP", dependencies: ["AloftMCPCore"], path: "Sources/AloftMCP/Foundation",
@@ -281,7 +288,10 @@ let modules: [Target] = [
   module("AloftNodeJSON", ["Aloft", "AloftJSON", "AloftNode", "AloftSessionClient"]),
   module(
     "AloftMCPC",
-    ["Aloft", "AloftAtomics", "AloftC", "AloftEngine", "AloftHTTP", "AloftMCPCore", "CAloft"]),
+    [
+      "Aloft", "AloftAtomics", "AloftC", "AloftEngine", "AloftHTTP", "AloftMCPCore", "AloftSystem",
+      "CAloft",
+    ]),
   module(
     "AloftNodeMCPC",
     [
@@ -294,14 +304,14 @@ let modules: [Target] = [
     "NodeCommands",
     [
       "Aloft", "AloftAtomics", "AloftCluster", "AloftMembership", "AloftNode", "AloftOperations",
-      "AloftPostgres", "AloftText", "CAloft", argumentParser,
+      "AloftPostgres", "AloftSystem", "CAloft", argumentParser,
     ] + nodeParts),
   // Puts a server of the Model Context Protocol that speaks on standard streams behind HTTP.
   program(
     "aloft-mcp",
     [
       "Aloft", "AloftHTTP", "AloftMCP", "AloftNode", "AloftNodeMCP", "NodeCommands",
-      "AloftFigures", "AloftText", "AloftTLS", "CAloftLoop", argumentParser, unixSignals,
+      "AloftFigures", "AloftSystem", "AloftTLS", "CAloftLoop", argumentParser, unixSignals,
     ] + jwtKit, jwtKitSwift),
 ]
 
@@ -435,7 +445,7 @@ let suites: [Target] = [
   suite(
     "AloftClusterTests",
     [
-      "AloftAtomics", "AloftCluster", "AloftEngine", "AloftText", "AloftUV", "COpenSSL",
+      "AloftAtomics", "AloftCluster", "AloftEngine", "AloftSystem", "AloftUV", "COpenSSL",
       "TestSupport",
     ] + nodeParts + logic),
   // Its programs are in Tests/c; they link the library, the tests don't.
@@ -472,7 +482,7 @@ let suites: [Target] = [
     "AloftMCPTests",
     [
       "Aloft", "AloftHTTP", "AloftMCP", "aloft-mcp", "example-calculator", "example-fixture",
-      "AloftAtomics", "AloftText", "TestSupport", "ToolWeb", argumentParser,
+      "AloftAtomics", "AloftSystem", "TestSupport", "ToolWeb", argumentParser,
     ]),
   // Tools as their authors write them: with nothing but the public API.
   .testTarget(

@@ -1,4 +1,4 @@
-import Glibc
+import AloftSystem
 
 /// A program that ends with a sentence, not with a stack trace, when an error isn't caught: a port
 /// that is taken is no fault of the code.

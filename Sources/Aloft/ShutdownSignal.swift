@@ -1,5 +1,5 @@
 import AloftAtomics
-@preconcurrency @unsafe import Glibc
+@preconcurrency @unsafe import AloftSystem
 import Synchronization
 
 /// Waits until the process is asked to stop, as systemd, Kubernetes and Ctrl-C do.

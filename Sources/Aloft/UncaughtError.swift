@@ -1,6 +1,5 @@
-internal import AloftAtomics
 internal import AloftEngine
-import Glibc
+import AloftSystem
 import Synchronization
 
 /// An error that the program hasn't caught. See `Runtime.Options.onUncaughtError`.

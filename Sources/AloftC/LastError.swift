@@ -1,5 +1,5 @@
+import AloftSystem
 import CAloft
-import Glibc
 
 /// The text of a thread's last failure, in memory of the thread's own.
 enum LastError {

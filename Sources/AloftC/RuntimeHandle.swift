@@ -1,9 +1,9 @@
 import AloftAtomics
 package import AloftEngine
+import AloftSystem
 import AloftUV
 import CAloft
 import CUV
-import Glibc
 import Synchronization
 
 /// What an `aloft_runtime` points to.

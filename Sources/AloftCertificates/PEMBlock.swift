@@ -1,4 +1,4 @@
-import AloftText
+import AloftSystem
 
 /// The blocks of a PEM file (RFC 7468), read strictly: a file with a damaged block isn't used at
 /// all, because half of a bundle of authorities would exclude half of the nodes.

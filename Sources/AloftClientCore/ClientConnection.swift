@@ -2,6 +2,7 @@ import AloftAtomics
 import AloftEngine
 import AloftLinks
 import AloftMembership
+import AloftSystem
 
 /// A client's connection to a node, from the attempt on.
 @safe

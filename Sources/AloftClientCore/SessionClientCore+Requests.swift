@@ -1,7 +1,7 @@
-import AloftAtomics
 import AloftEngine
 import AloftMembership
 package import AloftSession
+import AloftSystem
 
 /// A client's requests and their answers.
 extension SessionClientCore {

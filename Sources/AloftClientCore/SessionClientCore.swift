@@ -1,7 +1,7 @@
-import AloftAtomics
 package import AloftEngine
 import AloftLinks
 package import AloftSession
+import AloftSystem
 
 /// A client of a cluster's sessions: it has one connection to any node, and replaces it when it is
 /// lost.

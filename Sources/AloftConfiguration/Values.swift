@@ -1,5 +1,5 @@
 import AloftLinks
-import AloftText
+import AloftSystem
 import Configuration
 
 /// Values of a configuration, in any notation that has only one meaning. A value in another

@@ -1,5 +1,5 @@
 import AloftAtomics
-import Glibc
+import AloftSystem
 
 /// Memory that several threads read and one frees: where loops and other threads say that they
 /// hold nothing. See ``Epochs``.

@@ -1,4 +1,4 @@
-import Glibc
+import AloftSystem
 
 /// Swift concurrency on a loop: actors with this executor and tasks that prefer it run on the
 /// loop's thread, within its turns, without a hop.

@@ -1,6 +1,6 @@
 package import AloftAtomics
 package import AloftQueue
-import Glibc
+import AloftSystem
 import Synchronization
 
 /// How one loop is made.

@@ -1,4 +1,4 @@
-import Glibc
+import AloftSystem
 import Synchronization
 
 /// A process that was forked from one with event loops has their memory and not their threads. What

@@ -1,4 +1,4 @@
-import Glibc
+import AloftSystem
 import Synchronization
 
 /// For callers who are not trusted to know what thread they are on: what is a precondition of

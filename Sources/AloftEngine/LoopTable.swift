@@ -1,4 +1,4 @@
-import Glibc
+import AloftSystem
 import Synchronization
 
 /// The process's event loops, by the number that connection IDs carry.

@@ -1,5 +1,5 @@
 package import AloftAtomics
-import Glibc
+import AloftSystem
 
 extension HashMemory {
   /// Memory straight from the system, in small pages that are taken as they are touched.

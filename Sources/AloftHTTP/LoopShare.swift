@@ -1,5 +1,5 @@
 import AloftHTTPCodec
-import Glibc
+import AloftSystem
 
 /// What a server's connections on one event loop share: buffers that each needs for a moment only,
 /// so that an idle connection has none.

@@ -1,5 +1,4 @@
-import AloftAtomics
-import Glibc
+import AloftSystem
 
 /// A thread that runs jobs one after the other, for a loop that can't wait for a disk.
 @safe

@@ -1,6 +1,6 @@
 import AloftMembership
 import AloftRaft
-import Glibc
+import AloftSystem
 
 /// The directory of a log of Aloft's own engine. Its ``MemberFile`` is locked while a process uses
 /// the directory.

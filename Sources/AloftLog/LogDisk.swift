@@ -1,5 +1,5 @@
 import AloftRaft
-import Glibc
+import AloftSystem
 
 /// A log's directory and the two threads that write to it: one for entries, terms and votes, which
 /// others wait for, and one for snapshots, which take longer.

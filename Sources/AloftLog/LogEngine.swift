@@ -1,8 +1,8 @@
 package import AloftEngine
 package import AloftMembership
 import AloftRaft
+import AloftSystem
 import CAloftRaft
-import Glibc
 
 /// The engine that keeps a log. Users know it as `NodeOptions.LogEngine`.
 package enum LogEngine: String, Sendable, CaseIterable {

@@ -1,5 +1,5 @@
 import AloftRaft
-import Glibc
+import AloftSystem
 
 /// Carries out the steps of the log's storage, in one directory.
 @safe

@@ -1,5 +1,5 @@
 import AloftRaft
-import Glibc
+import AloftSystem
 import Synchronization
 
 /// The free space on the log's disk: for the present files, and for the next snapshot, without

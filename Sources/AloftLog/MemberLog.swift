@@ -1,8 +1,7 @@
-import AloftAtomics
 package import AloftEngine
 package import AloftMembership
 import AloftRaft
-import Glibc
+import AloftSystem
 
 /// A replicated log kept by Aloft's own engine.
 ///

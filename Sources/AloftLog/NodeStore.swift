@@ -1,5 +1,5 @@
 package import AloftMembership
-import Glibc
+import AloftSystem
 
 /// A node's data directory: the node's identity and the others' addresses in small files, and the
 /// log in a folder beside them. Only one process uses it at a time.

@@ -1,8 +1,7 @@
-import AloftAtomics
 package import AloftEngine
 package import AloftMembership
+import AloftSystem
 import CAloftRaft
-import Glibc
 
 /// A replicated log kept by libraft, on a thread of its own.
 ///

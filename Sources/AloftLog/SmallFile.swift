@@ -1,6 +1,5 @@
-import AloftAtomics
 import AloftMembership
-import Glibc
+import AloftSystem
 import Synchronization
 
 /// Small files that are written completely or not at all.

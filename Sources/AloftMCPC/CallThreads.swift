@@ -1,6 +1,5 @@
-internal import AloftAtomics
 internal import AloftMCPCore
-internal import Glibc
+internal import AloftSystem
 internal import Synchronization
 
 /// A call of a function of the application's that may block.

@@ -2,6 +2,7 @@ internal import AloftAtomics
 internal import AloftC
 internal import AloftEngine
 internal import AloftMCPCore
+internal import AloftSystem
 public import CAloft
 
 // `aloft_mcp.h` is the manual.

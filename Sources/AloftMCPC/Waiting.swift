@@ -1,5 +1,5 @@
-internal import AloftAtomics
 internal import AloftEngine
+internal import AloftSystem
 
 /// Blocks the thread until `body` has returned.
 func waitFor<Value: Sendable>(_ body: @escaping @Sendable () async throws -> Value) throws -> Value

@@ -1,5 +1,5 @@
 import AloftClientCore
-import AloftText
+import AloftSystem
 public import AloftCluster
 public import AloftSession
 

@@ -2,7 +2,7 @@ internal import Aloft
 internal import AloftAtomics
 internal import AloftEngine
 internal import AloftMembership
-internal import Glibc
+internal import AloftSystem
 
 /// For work that must end at one node before it begins at another.
 extension Node {

@@ -5,6 +5,7 @@ import AloftEngine
 import AloftLinks
 import AloftLog
 import AloftMembership
+import AloftSystem
 import CAloft
 import Synchronization
 

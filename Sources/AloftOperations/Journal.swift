@@ -1,5 +1,5 @@
 public import AloftNode
-import Glibc
+import AloftSystem
 import Synchronization
 
 /// The latest events of a cluster, as seen by one node, and how long it took until others had taken

@@ -1,4 +1,4 @@
-import Glibc
+import AloftSystem
 
 /// The figures that Prometheus' own libraries report for every process, with the same names.
 enum ProcessFigures {

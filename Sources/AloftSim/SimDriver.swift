@@ -1,5 +1,5 @@
 package import AloftEngine
-import Glibc
+import AloftSystem
 
 /// Drives an event loop in a simulated world. It keeps the contract of the C shim, event for event
 /// and result for result, on the world's sockets. Misuse that the shim wouldn't notice is added to

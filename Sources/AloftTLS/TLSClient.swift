@@ -1,9 +1,9 @@
 public import Aloft
 internal import AloftCertificates
 internal import AloftEngine
+import AloftSystem
 internal import AloftTLSSession
 internal import COpenSSL
-import Glibc
 import Synchronization
 
 /// Encrypts the connections that a program opens, and verifies whom they reach.

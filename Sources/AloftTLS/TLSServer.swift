@@ -2,9 +2,9 @@ public import Aloft
 public import AloftAtomics
 internal import AloftCertificates
 internal import AloftEngine
+import AloftSystem
 internal import AloftTLSSession
 internal import COpenSSL
-import Glibc
 import Synchronization
 
 /// Encrypts the connections that a listener accepts.

@@ -1,6 +1,6 @@
 internal import AloftCertificates
+import AloftSystem
 internal import COpenSSL
-import Glibc
 
 /// The other side of a connection, as errors call it.
 package enum TLSPeer: Sendable {

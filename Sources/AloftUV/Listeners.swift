@@ -1,6 +1,6 @@
 package import AloftAtomics
 package import AloftEngine
-import Glibc
+import AloftSystem
 import Synchronization
 
 /// The listeners of a runtime. The loops know each by an index; a handle has its generation, too,

@@ -1,8 +1,8 @@
 internal import AloftAtomics
 package import AloftEngine
+import AloftSystem
 import CAloftLoop
 import Dispatch
-import Glibc
 import Synchronization
 
 /// How a runtime's loops are made.

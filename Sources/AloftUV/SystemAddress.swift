@@ -1,6 +1,6 @@
 import AloftEngine
+import AloftSystem
 import CAloftLoop
-import Glibc
 
 /// An address in the system's form.
 @safe

@@ -1,6 +1,6 @@
 package import AloftEngine
+import AloftSystem
 import CAloftLoop
-import Glibc
 
 /// Processes, through the C shim.
 extension UVDriver: ProcessDriver {

@@ -1,6 +1,6 @@
 package import AloftEngine
+import AloftSystem
 package import CAloftLoop
-import Glibc
 import Synchronization
 
 /// Drives an event loop with libuv, through the C shim.

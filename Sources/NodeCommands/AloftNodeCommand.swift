@@ -1,5 +1,5 @@
+import AloftSystem
 import ArgumentParser
-import Glibc
 import Synchronization
 
 /// Does what the command line of `aloft-node` says, and ends the process.

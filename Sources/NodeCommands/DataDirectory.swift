@@ -1,4 +1,4 @@
-import Glibc
+import AloftSystem
 
 /// A node's data directory, before the node opens it.
 enum DataDirectory {

@@ -1,4 +1,4 @@
-import Glibc
+import AloftSystem
 
 /// Prepares the inherited descriptors for a server.
 package enum Descriptors {

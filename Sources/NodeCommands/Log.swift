@@ -1,7 +1,7 @@
 import AloftCluster
 import AloftNode
 import AloftOperations
-import Glibc
+import AloftSystem
 
 /// The node's log: one line an event on standard error, as `key=value` or as JSON.
 struct Log: Sendable {

@@ -3,8 +3,8 @@ import AloftCluster
 import AloftMembership
 import AloftNode
 import AloftOperations
+import AloftSystem
 import ArgumentParser
-import Glibc
 import Synchronization
 
 /// A node as a process, from its start, when it already answers requests about its state, to its

@@ -1,5 +1,4 @@
-import AloftText
-import Glibc
+import AloftSystem
 
 /// Files that an operator has named.
 enum OperatorFile {

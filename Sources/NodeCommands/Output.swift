@@ -1,5 +1,4 @@
-import AloftAtomics
-import Glibc
+import AloftSystem
 import Synchronization
 
 /// Lines for standard output or standard error. Writing one never waits, because a separate thread

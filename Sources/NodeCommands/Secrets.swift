@@ -1,5 +1,5 @@
 import AloftLinks
-import AloftText
+import AloftSystem
 import AloftCluster
 import AloftNode
 

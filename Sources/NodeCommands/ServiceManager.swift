@@ -1,6 +1,6 @@
 import Aloft
 import AloftNode
-import Glibc
+import AloftSystem
 
 /// systemd, or another manager with its protocol: it is notified of the start, at intervals, and of
 /// the end (sd_notify(3)), and may have opened sockets for this process (sd_listen_fds(3)).

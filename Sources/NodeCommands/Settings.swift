@@ -1,5 +1,4 @@
-import AloftText
-import Glibc
+import AloftSystem
 
 /// Options that were not given on the command line: from the environment, then from a file.
 ///

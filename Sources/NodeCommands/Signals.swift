@@ -1,4 +1,4 @@
-import Glibc
+import AloftSystem
 import Synchronization
 
 /// SIGTERM, SIGINT and SIGHUP, and `stop`, as a stream of requests.

@@ -1,4 +1,4 @@
-import Glibc
+import AloftSystem
 import NodeCommands
 
 /// What is wrong, as a sentence for the user of the command.

@@ -1,6 +1,6 @@
 import Aloft
 import AloftMCP
-import AloftText
+import AloftSystem
 import ArgumentParser
 import NodeCommands
 

@@ -2,8 +2,8 @@ import Aloft
 import AloftHTTP
 import AloftMCP
 import AloftNode
+import AloftSystem
 import AloftTLS
-import Glibc
 import NodeCommands
 import UnixSignals
 

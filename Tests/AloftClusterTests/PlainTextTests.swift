@@ -1,4 +1,4 @@
-import AloftText
+import AloftSystem
 import AloftCluster
 import Testing
 

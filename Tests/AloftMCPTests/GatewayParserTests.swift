@@ -1,7 +1,7 @@
 // What the gateway reads of files, servers and other gateways, with seeded random input.
 import AloftAtomics
 import AloftMCP
-import AloftText
+import AloftSystem
 import Testing
 
 @testable import aloft_mcp

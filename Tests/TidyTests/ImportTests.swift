@@ -13,17 +13,17 @@ struct ImportTests {
   private static let wings: Set = ["AloftUV", "AloftSim", "AloftCluster"]
   private static let nodeParts: Set = ["AloftClientCore", "AloftLinks", "AloftLog"]
   private static let node = belowWings.union(system).union(nodeParts).union(["AloftCluster"])
-  private static let system: Set = ["Glibc", "Synchronization"]
+  private static let system: Set = ["AloftSystem", "Synchronization"]
   private static let http: Set = ["Aloft", "AloftHTTP", "AloftHTTPCodec"]
   private static let tools = system.union(["Aloft", "AloftHTTP", "AloftMCP"])
 
   private static let gateway: Set<String> = tools.union([
-    "AloftNode", "AloftNodeMCP", "NodeCommands", "AloftText", "AloftTLS", "ArgumentParser",
+    "AloftNode", "AloftNodeMCP", "NodeCommands", "AloftTLS", "ArgumentParser",
     "AloftFigures", "CAloftLoop", "UnixSignals", "JWTKit",
   ])
   private static let nodeProgram: Set<String> = system.union(nodeParts).union([
     "Aloft", "AloftAtomics", "AloftCluster", "AloftMembership", "AloftNode", "AloftOperations",
-    "AloftPostgres", "AloftText", "ArgumentParser", "CAloft",
+    "AloftPostgres", "ArgumentParser", "CAloft",
   ])
 
   private static let toolsForC: Set<String> = system.union([
@@ -46,10 +46,9 @@ struct ImportTests {
   /// Nil for a module without a floor.
   static func allowed(_ module: Substring) -> Set<String>? {
     switch module {
-    // Glibc for threads and the locks that they wait at.
     case "AloftAtomics": system.union(["CAloftIntrinsics"])
-    case "AloftText": ["Glibc"]
-    case "AloftCertificates": ["AloftText", "COpenSSL"]
+    case "AloftSystem": ["Glibc"]
+    case "AloftCertificates": ["AloftSystem", "COpenSSL"]
     // Sessions are owned by what the membership says owns their slots.
     case "AloftSession": ["AloftAtomics", "AloftMembership"]
     // Members, their roles and what becomes of proposals are the membership's words.
@@ -57,7 +56,7 @@ struct ImportTests {
     // No C, no clock, no socket, no random source, and not each other.
     case let name where logic.contains(String(name)): ["AloftAtomics", "Synchronization"]
     case "AloftEngine": belowEngine.union(system)
-    case "AloftTLSSession": ["AloftCertificates", "AloftEngine", "COpenSSL", "Glibc"]
+    case "AloftTLSSession": ["AloftCertificates", "AloftEngine", "AloftSystem", "COpenSSL"]
     case "AloftUV": belowWings.union(system).union(["CAloftLoop", "Dispatch"])
     case "AloftSim": belowWings.union(system)
     case "aloft-sim": ["AloftRaft", "AloftSession", "AloftSim", "ArgumentParser"]
@@ -66,7 +65,7 @@ struct ImportTests {
       belowWings.union(system).union(["AloftCertificates", "AloftTLSSession", "COpenSSL"])
     case "AloftLog": belowWings.union(system).union(["CAloftFiles", "CAloftRaft"])
     case "AloftClientCore":
-      belowWings.union(system).union(["AloftCertificates", "AloftLinks", "AloftText", "COpenSSL"])
+      belowWings.union(system).union(["AloftCertificates", "AloftLinks", "COpenSSL"])
     case "AloftCluster": node.union(["AloftPostgres"])
     default: allowedAtRim(module)
     }
@@ -79,11 +78,11 @@ struct ImportTests {
     case "AloftDeflate": system.union(["AloftHTTP", "AloftHTTPCodec", "CZlib"])
     case "AloftTLS":
       system.union([
-        "Aloft", "AloftAtomics", "AloftCertificates", "AloftEngine", "AloftText", "AloftTLSSession",
+        "Aloft", "AloftAtomics", "AloftCertificates", "AloftEngine", "AloftTLSSession",
         "COpenSSL",
       ])
     case "AloftTracing": ["Aloft", "AloftNode", "Instrumentation", "Tracing"]
-    case "AloftConfiguration": ["Aloft", "AloftLinks", "AloftNode", "AloftText", "Configuration"]
+    case "AloftConfiguration": ["Aloft", "AloftLinks", "AloftNode", "AloftSystem", "Configuration"]
     case "AloftFigures": ["Aloft"]
     case "AloftOperations":
       system.union(nodeParts).union([
@@ -107,7 +106,7 @@ struct ImportTests {
       ]
     case "aloft-node": ["NodeCommands"]
     case "NodeCommands": nodeProgram
-    case "AloftNode": node.union(["Aloft", "AloftText"])
+    case "AloftNode": node.union(["Aloft"])
     case "AloftSessionClient": belowWings.union(system).union(["Aloft", "AloftClientCore"])
     // CUV for the type alone: an application hands us its own `uv_loop_t`.
     case "AloftC": belowWings.union(wings).union(system).union(http).union(["CAloft", "CUV"])
@@ -215,7 +214,8 @@ struct ImportTests {
       ("Sources/AloftUV/A.swift", "import AloftSim"),
       ("Sources/AloftCluster/A.swift", "package import CAloftLoop"),
       ("Sources/AloftEngine/A.swift", "internal import AloftUV"),
-      ("Sources/AloftQueue/A.swift", "import Glibc"),
+      ("Sources/AloftEngine/A.swift", "import Glibc"),
+      ("Sources/AloftQueue/A.swift", "import AloftSystem"),
       ("Sources/AloftQueue/A.swift", "import struct AloftPool.Pool"),
       ("Sources/AloftAtomics/A.swift", "@testable import AloftEngine"),
       ("Sources/AloftNew/A.swift", "import AloftEngine"),

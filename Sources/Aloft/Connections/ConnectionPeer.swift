@@ -1,5 +1,5 @@
-internal import AloftAtomics
 public import AloftEngine
+internal import AloftSystem
 
 /// Who is at the other end of a connection. It may be read on any thread, and also after the
 /// connection has ended. The module AloftTLS adds `tls`.

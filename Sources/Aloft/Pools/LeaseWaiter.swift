@@ -1,6 +1,7 @@
 internal import AloftAtomics
 public import AloftEngine
 public import AloftPool
+internal import AloftSystem
 
 /// A task or a callback that waits for a lease. It doesn't know the resource's type, because
 /// generic code would look types up at each wait.

@@ -1,5 +1,5 @@
-internal import AloftAtomics
 internal import AloftEngine
+internal import AloftSystem
 import Synchronization
 
 /// Opens, closes and checks resources for a pool's home, in tasks on the home's loop.

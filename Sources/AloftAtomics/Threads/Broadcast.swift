@@ -1,3 +1,4 @@
+import AloftSystem
 import Synchronization
 
 /// Events for any number of streams, each of which has them from its beginning on.

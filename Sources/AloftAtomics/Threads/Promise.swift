@@ -1,3 +1,4 @@
+import AloftSystem
 public import Synchronization
 
 /// A value that is owed to one receiver, which gets exactly one: the first that ``complete(_:)`` is
@@ -87,6 +88,16 @@ extension Promise where Value: Sendable {
     return unsafe await withUnsafeContinuation { continuation in
       body(unsafe Promise(ended: ended, continuation))
     }
+  }
+}
+
+extension Promise {
+  /// Blocks the thread until the promise that `body` gets is completed or released. Must not be
+  /// called on an event loop.
+  package static func wait(ended: Value, _ body: (Promise<Value>) -> Void) -> Value {
+    let future = Future<Value>()
+    body(Promise(ended: ended) { future.set($0) })
+    return future.wait()
   }
 }
 

@@ -1,6 +1,6 @@
-import AloftAtomics
 import AloftEngine
 import AloftPool
+import AloftSystem
 import CAloft
 
 /// A C function that waits for a lease.

@@ -1,8 +1,7 @@
 import AloftCertificates
 import AloftLinks
-import AloftText
+import AloftSystem
 import COpenSSL
-import Glibc
 
 /// A client's credential: its principal, its expiry, and a secret that can only be made with the
 /// cluster's key. The secret itself is never sent over a connection: both sides prove that they

@@ -1,7 +1,7 @@
 import AloftAtomics
 import AloftEngine
 package import AloftLog
-import Glibc
+import AloftSystem
 
 /// Writes a backup to a file, on a thread of its own, because a disk may be slow.
 package final class BackupJob: @unchecked Sendable {

@@ -1,8 +1,8 @@
-import AloftAtomics
 import AloftEngine
 package import AloftLog
 import AloftMembership
 import AloftSession
+import AloftSystem
 
 /// The result of a backup.
 package struct BackupSummary: Hashable, Sendable {

@@ -1,9 +1,8 @@
-import AloftAtomics
 import AloftLog
 import AloftMembership
 import AloftPostgres
 import AloftSession
-import Glibc
+import AloftSystem
 import Synchronization
 
 /// Reads all sessions of a store as of one moment, for a backup: on a thread and a connection of

@@ -2,7 +2,7 @@ import AloftEngine
 import AloftLinks
 import AloftLog
 import AloftMembership
-import Glibc
+import AloftSystem
 
 /// Carries out the core's actions.
 extension ClusterNode {

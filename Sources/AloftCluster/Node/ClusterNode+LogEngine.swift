@@ -1,6 +1,6 @@
 import AloftLog
 import AloftMembership
-import Glibc
+import AloftSystem
 
 /// Which engine keeps a node's log: the one that is named, or that of the directory, or that of the
 /// cluster which the node joins.

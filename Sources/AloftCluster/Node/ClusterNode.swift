@@ -5,7 +5,7 @@ package import AloftLinks
 package import AloftLog
 package import AloftMembership
 import AloftSession
-import Glibc
+import AloftSystem
 
 /// One node of a cluster: its logic (`ClusterCore`), its links and its log, on one event loop, the
 /// home.

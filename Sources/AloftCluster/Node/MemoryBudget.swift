@@ -1,5 +1,5 @@
 import AloftLog
-import Glibc
+import AloftSystem
 
 /// How much memory a process may use, and how much of it is for sessions.
 package enum MemoryBudget {

@@ -1,6 +1,6 @@
 package import AloftEngine
 package import AloftLog
-import Glibc
+import AloftSystem
 
 /// Checks addresses of nodes, and finds out which ones are a node's own.
 package enum NodeAddress {

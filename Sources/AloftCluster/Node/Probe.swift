@@ -1,6 +1,6 @@
 import AloftEngine
 import AloftMembership
-import Glibc
+import AloftSystem
 
 /// Finds out whether a process listens at an address, by a new connection on which nothing is sent.
 ///

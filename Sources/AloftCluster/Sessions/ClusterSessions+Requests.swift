@@ -3,7 +3,7 @@ import AloftEngine
 import AloftLinks
 import AloftMembership
 package import AloftSession
-import Glibc
+import AloftSystem
 
 /// Requests of this node's programs and of other nodes.
 extension ClusterSessions {

@@ -2,7 +2,7 @@ package import AloftEngine
 import AloftLinks
 import AloftMembership
 package import AloftSession
-import Glibc
+import AloftSystem
 
 /// A node's part in the cluster's sessions: the store that all nodes share, the owner of this
 /// node's slots, and the connections between them, the log and the other nodes.

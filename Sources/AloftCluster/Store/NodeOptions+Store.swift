@@ -1,6 +1,6 @@
 package import AloftLog
 package import AloftPostgres
-import Glibc
+import AloftSystem
 
 extension NodeOptions {
   /// Options of a node that keeps its cluster in PostgreSQL, and has no data directory or seeds.

@@ -1,5 +1,5 @@
 package import AloftAtomics
-import Glibc
+import AloftSystem
 
 /// An attempt to connect, and whoever waits for its outcome; then the real handler takes over.
 ///

@@ -1,5 +1,5 @@
 import AloftAtomics
-import Glibc
+import AloftSystem
 
 extension CloseReason {
   /// The connection's error; nil for an end that is no failure.

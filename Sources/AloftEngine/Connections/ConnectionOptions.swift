@@ -1,5 +1,5 @@
 import AloftAtomics
-import Glibc
+import AloftSystem
 
 /// Limits and time-outs for the connections of a listener, or for one that is opened.
 public struct ConnectionOptions: Sendable {

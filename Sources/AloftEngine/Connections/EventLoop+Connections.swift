@@ -1,5 +1,5 @@
 import AloftAtomics
-import Glibc
+import AloftSystem
 
 /// What the user asks of a connection, other than to write.
 extension EventLoop {

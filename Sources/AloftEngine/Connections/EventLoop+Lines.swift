@@ -1,5 +1,5 @@
 import AloftQueue
-import Glibc
+import AloftSystem
 
 /// Lines of text. One that arrives whole is handed on where it lies; one that arrives in parts is
 /// put together in memory that grows with it.

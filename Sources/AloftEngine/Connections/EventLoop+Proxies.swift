@@ -1,4 +1,4 @@
-import Glibc
+import AloftSystem
 
 /// What a loop knows of connections from trusted proxies, by slot.
 struct ProxiedConnections {

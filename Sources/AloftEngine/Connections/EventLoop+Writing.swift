@@ -1,4 +1,4 @@
-import Glibc
+import AloftSystem
 import Synchronization
 
 /// Output: gathered during the turn, handed to the driver at its end.

@@ -1,5 +1,4 @@
-import AloftAtomics
-import Glibc
+import AloftSystem
 import Synchronization
 
 /// Looks up the addresses behind hosts' names, off the loops: getaddrinfo(3) blocks for as long

@@ -1,4 +1,4 @@
-import Glibc
+import AloftSystem
 
 /// An IP address as 128 bits; one of IPv4 in its mapped form, `::ffff:a.b.c.d` (RFC 4291, 2.5.5.2).
 struct IPAddress: Hashable, Sendable {

@@ -1,5 +1,5 @@
 import AloftAtomics
-import Glibc
+import AloftSystem
 
 /// Cuts bytes that come in pieces into lines.
 package struct LineCutter {

@@ -1,4 +1,4 @@
-import Glibc
+import AloftSystem
 import Synchronization
 
 /// A thread that sends to loops it holds no reference to. While it does, it says so in a record of

@@ -1,6 +1,6 @@
 import AloftAtomics
 import AloftQueue
-import Glibc
+import AloftSystem
 import Synchronization
 
 /// The mailboxes of one loop, by slot: chunks of 1,024 that come from the driver when a slot in

@@ -1,6 +1,6 @@
 import AloftAtomics
 package import AloftQueue
-import Glibc
+import AloftSystem
 
 /// Whose memory a thread's messages are of: each loop has a pool, and each other thread that makes
 /// messages gets one, which ends with the thread.

@@ -1,5 +1,5 @@
-import AloftAtomics
 package import AloftPool
+import AloftSystem
 import Synchronization
 
 /// The resources of a pool whose program reports what became of a call by the slot alone, at any

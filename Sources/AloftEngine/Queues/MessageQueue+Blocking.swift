@@ -1,6 +1,5 @@
-import AloftAtomics
 package import AloftQueue
-import Glibc
+import AloftSystem
 
 /// Waits of threads that are no event loops.
 extension MessageQueue {

@@ -1,5 +1,5 @@
-import AloftAtomics
 import AloftQueue
+import AloftSystem
 
 /// Reports a queue's water marks to the program, one call at a time, however many threads cross
 /// them.

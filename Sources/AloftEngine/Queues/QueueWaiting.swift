@@ -1,5 +1,6 @@
 package import AloftAtomics
 package import AloftQueue
+import AloftSystem
 import Synchronization
 
 /// Those who wait at a queue, in the order in which they came. The lock guards the lists; the

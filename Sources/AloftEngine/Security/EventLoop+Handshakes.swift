@@ -1,4 +1,4 @@
-import Glibc
+import AloftSystem
 
 /// The beginning and the end of encrypted connections. Handlers hear of one when its handshake is
 /// complete, and see plain bytes from then on.

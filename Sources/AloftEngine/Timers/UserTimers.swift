@@ -1,5 +1,5 @@
 import AloftAtomics
-import Glibc
+import AloftSystem
 
 /// A timer started by the user, named by value: loop, index and generation. A stale one is found
 /// out like a stale connection's ID.

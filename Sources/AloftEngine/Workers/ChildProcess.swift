@@ -1,4 +1,4 @@
-import Glibc
+import AloftSystem
 
 /// What a process's owner is told, on the loop.
 package protocol ChildProcessOwner: AnyObject {

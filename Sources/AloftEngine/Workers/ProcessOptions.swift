@@ -1,4 +1,4 @@
-import Glibc
+import AloftSystem
 import AloftAtomics
 
 /// A program that process workers run, and its spare processes.

@@ -1,6 +1,6 @@
 package import AloftQueue
 package import AloftSupervision
-import Glibc
+import AloftSystem
 
 /// What a process worker's owner is told, on the worker's loop. One for all incarnations.
 package protocol ProcessBehavior: AnyObject {

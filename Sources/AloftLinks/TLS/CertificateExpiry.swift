@@ -1,5 +1,5 @@
-import AloftAtomics
 import AloftCertificates
+import AloftSystem
 
 /// When a node's certificates expire, in seconds since 1970.
 package struct CertificateExpiry: Hashable, Sendable {

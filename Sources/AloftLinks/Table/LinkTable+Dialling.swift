@@ -1,5 +1,5 @@
 package import AloftEngine
-import Glibc
+import AloftSystem
 
 /// An address to which the table keeps a link.
 struct Dial {

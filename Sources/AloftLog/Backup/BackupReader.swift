@@ -1,4 +1,4 @@
-import Glibc
+import AloftSystem
 
 /// Reads a backup from its beginning to its end, and describes what is wrong with a damaged one.
 package struct BackupReader: ~Copyable {

@@ -1,4 +1,4 @@
-import Glibc
+import AloftSystem
 
 /// The destination of a backup: a file, which is either complete or doesn't appear.
 ///

@@ -1,6 +1,6 @@
 import AloftMembership
 import AloftRaft
-import Glibc
+import AloftSystem
 
 /// The contents of the libraft engine's files, for code that reads or writes them while no node
 /// uses them: see "The data directory" in docs/internals/RAFT.md. Numbers are little-endian.

@@ -1,4 +1,4 @@
-import Glibc
+import AloftSystem
 
 /// Data of another node above or below a data directory. A cluster that is founded there would be
 /// empty and ready, while the sessions that it should have lie next to it.

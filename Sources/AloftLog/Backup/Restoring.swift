@@ -1,7 +1,6 @@
-import AloftAtomics
 import AloftMembership
 import AloftSession
-import Glibc
+import AloftSystem
 
 /// Makes a new cluster from a backup, or from the data that a minority of nodes has left. These
 /// functions block, so they must not be called on an event loop.

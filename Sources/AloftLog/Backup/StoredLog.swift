@@ -1,5 +1,5 @@
 import AloftRaft
-import Glibc
+import AloftSystem
 
 /// A log that libraft has written, read without libraft. Nothing in its folder is changed.
 struct StoredLog: SurvivingLog {

@@ -1,5 +1,5 @@
 internal import AloftHTTPCodec
-internal import Glibc
+internal import AloftSystem
 
 /// Steps over JSON that has been checked, without reading what is in it.
 extension RawSpan {

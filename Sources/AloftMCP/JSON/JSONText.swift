@@ -1,4 +1,4 @@
-internal import Glibc
+internal import AloftSystem
 
 /// A JSON value as it was sent. Its parts are read when they are asked for.
 public struct JSONText: Sendable {

@@ -1,7 +1,6 @@
 internal import Aloft
-internal import AloftAtomics
+internal import AloftSystem
 internal import Dispatch
-internal import Glibc
 internal import Synchronization
 
 extension ToolServer {

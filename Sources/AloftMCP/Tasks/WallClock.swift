@@ -1,4 +1,4 @@
-internal import Glibc
+internal import AloftSystem
 
 /// The time of day, for people and other machines.
 package enum WallClock {

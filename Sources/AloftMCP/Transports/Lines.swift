@@ -1,5 +1,4 @@
-internal import AloftAtomics
-internal import Glibc
+internal import AloftSystem
 internal import Synchronization
 
 /// Reads lines of a descriptor, and blocks meanwhile.

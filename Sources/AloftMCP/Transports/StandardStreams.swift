@@ -1,4 +1,4 @@
-internal import Glibc
+internal import AloftSystem
 internal import Synchronization
 
 extension ToolServer {

@@ -1,4 +1,4 @@
-import Glibc
+import AloftSystem
 
 /// A connection string of libpq, as a URL or as keywords, checked. Its description has no secret.
 package struct ConnectionString: Sendable, CustomStringConvertible {

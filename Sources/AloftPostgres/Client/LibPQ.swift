@@ -1,4 +1,4 @@
-import Glibc
+import AloftSystem
 
 /// The functions of libpq. It is loaded at the first use, so that programs without a store need
 /// neither it nor the libraries that it links.

@@ -1,4 +1,4 @@
-import Glibc
+import AloftSystem
 import Synchronization
 
 /// A connection to the primary that is made when it is needed, and again after a failure.

@@ -1,5 +1,5 @@
+import AloftSystem
 import ArgumentParser
-import Glibc
 
 /// The options that all questions share: the control socket of a running node.
 struct ControlOption: ParsableArguments {

@@ -1,8 +1,7 @@
-import AloftAtomics
 import AloftCluster
 import AloftLog
+import AloftSystem
 import ArgumentParser
-import Glibc
 
 /// Takes a backup of a running node.
 struct BackupCommand: ParsableCommand {

@@ -2,9 +2,8 @@ import Aloft
 import AloftCluster
 import AloftLog
 import AloftNode
-import AloftText
+import AloftSystem
 import ArgumentParser
-import Glibc
 
 /// Runs a node until it is told to stop.
 struct RunCommand: AsyncParsableCommand {

@@ -1,4 +1,4 @@
-import AloftText
+import AloftSystem
 import AloftNode
 import ArgumentParser
 

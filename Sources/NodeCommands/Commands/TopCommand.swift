@@ -1,5 +1,5 @@
+import AloftSystem
 import ArgumentParser
-import Glibc
 
 /// Shows a node and its cluster on a terminal, updated at an interval.
 struct TopCommand: ParsableCommand {

@@ -1,7 +1,7 @@
 import Aloft
 import AloftNode
 import AloftOperations
-import Glibc
+import AloftSystem
 import Synchronization
 
 /// The answer to `backup` on the control socket: the backup's bytes, as fast as the client reads.

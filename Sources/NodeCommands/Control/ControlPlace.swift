@@ -1,4 +1,4 @@
-import Glibc
+import AloftSystem
 
 /// The default places of control sockets: the service manager's folder for this process, otherwise
 /// this user's folder for runtime files.

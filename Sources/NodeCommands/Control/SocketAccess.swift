@@ -1,4 +1,4 @@
-import Glibc
+import AloftSystem
 
 /// Who can connect to a socket that another program has opened for this one.
 enum SocketAccess {

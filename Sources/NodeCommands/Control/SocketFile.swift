@@ -1,4 +1,4 @@
-import Glibc
+import AloftSystem
 
 /// A listening Unix-domain socket at a path, which only this user can open. The socket of a dead
 /// process is replaced; that of a running one, and any other file, is never touched. At the end

@@ -1,5 +1,5 @@
 import AloftMCP
-import AloftText
+import AloftSystem
 
 /// JSON as editors allow it: with comments and trailing commas, in UTF-8 or UTF-16.
 enum CommentedJSON {

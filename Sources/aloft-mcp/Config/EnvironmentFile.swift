@@ -1,4 +1,4 @@
-import AloftText
+import AloftSystem
 
 /// A `.env` file: lines of `NAME=value`, with `export`, quotes and comments.
 enum EnvironmentFile {

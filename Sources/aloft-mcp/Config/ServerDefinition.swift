@@ -1,5 +1,5 @@
 import Aloft
-import Glibc
+import AloftSystem
 
 /// How a server's processes are started.
 struct ServerDefinition: Equatable, Sendable {

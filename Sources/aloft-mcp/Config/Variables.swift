@@ -1,5 +1,5 @@
 import AloftMCP
-import Glibc
+import AloftSystem
 
 /// Replaces `${...}` in the values of a file, as VS Code, Cursor and Claude Code do.
 struct Variables {

@@ -1,4 +1,4 @@
-import AloftText
+import AloftSystem
 import ArgumentParser
 
 /// The command line's part about JWTs.

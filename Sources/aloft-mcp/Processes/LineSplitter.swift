@@ -1,4 +1,4 @@
-import Glibc
+import AloftSystem
 
 /// Divides a server's output into lines. Of an overlong line it keeps both ends, where the id is.
 struct LineSplitter {

@@ -1,7 +1,6 @@
 import AloftMCP
-import AloftText
+import AloftSystem
 import CAloftLoop
-import Glibc
 import Synchronization
 
 /// Descendants of servers whose parents have exited, and which the gateway inherits. It reaps them,

@@ -1,5 +1,5 @@
+import AloftSystem
 import CAloftLoop
-import Glibc
 
 /// The two descriptors of a pipe.
 struct PipeEnds: Sendable {

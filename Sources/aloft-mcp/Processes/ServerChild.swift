@@ -1,6 +1,6 @@
 import Aloft
+import AloftSystem
 import CAloftLoop
-import Glibc
 import Synchronization
 
 /// One process of a server as a child of the supervisor. Any thread may use it.

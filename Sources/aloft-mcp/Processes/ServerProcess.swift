@@ -1,6 +1,6 @@
 import Aloft
 import AloftMCP
-import Glibc
+import AloftSystem
 
 /// The pipes to and from one process of a server, as connections of the gateway's loop.
 final class ServerProcess: ConnectionHandler, LoopBound, @unchecked Sendable {

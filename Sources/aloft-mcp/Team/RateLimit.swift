@@ -1,4 +1,4 @@
-import AloftText
+import AloftSystem
 
 /// A token bucket that holds `count` calls, and refills within `period`.
 struct RateLimit: Equatable, Sendable {

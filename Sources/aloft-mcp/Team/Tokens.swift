@@ -1,4 +1,4 @@
-import AloftText
+import AloftSystem
 import ArgumentParser
 
 /// The tokens of a file, each with the name of its client.

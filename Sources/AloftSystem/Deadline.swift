@@ -1,5 +1,3 @@
-package import Glibc
-
 /// A moment until which a thread waits, on the system's monotonic clock.
 package struct Deadline: Sendable {
   /// Nil is never.

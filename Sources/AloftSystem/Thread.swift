@@ -1,5 +1,3 @@
-import Glibc
-
 /// Runs `body` on a new thread, which ends with it and can't be joined. All signals are blocked
 /// there: they are for the program's own threads.
 /// - Returns: 0, or the system's error code if it has no more threads; `body` isn't called then.

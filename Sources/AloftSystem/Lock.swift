@@ -1,5 +1,3 @@
-import Glibc
-
 /// A lock of the operating system: for state off the hot path, and held for a few instructions.
 @safe
 package final class Lock: @unchecked Sendable {

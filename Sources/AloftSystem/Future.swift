@@ -1,5 +1,3 @@
-import Glibc
-
 /// A value that threads wait for. It is set once, and stays.
 @safe
 package final class Future<Value>: @unchecked Sendable {
@@ -50,15 +48,5 @@ package final class Future<Value>: @unchecked Sendable {
       }
       return value
     }
-  }
-}
-
-extension Promise {
-  /// Blocks the thread until the promise that `body` gets is completed or released. Must not be
-  /// called on an event loop.
-  package static func wait(ended: Value, _ body: (Promise<Value>) -> Void) -> Value {
-    let future = Future<Value>()
-    body(Promise(ended: ended) { future.set($0) })
-    return future.wait()
   }
 }

@@ -1,5 +1,3 @@
-import Glibc
-
 /// Monotonic nanoseconds, which continue while the machine is suspended.
 package enum BootClock {
   package static func now() -> UInt64 {

@@ -1,5 +1,3 @@
-import Glibc
-
 /// Files that a person names: read whole, or refused with the reason. What stands in them is never
 /// part of an error, for any of them may be the one with the secrets.
 package enum TextFile {
