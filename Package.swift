@@ -144,26 +144,23 @@ let modules: [Target] = [
     exclude: [
       "Benchmarks", "CHANGELOG.md", "CSources/abi/aloft.map", "CSources/abi/aloft_mcp.map",
       "CSources/abi/aloft_node.map", "CSources/abi/aloft_node_mcp.map",
-      "CSources/abi/aloft_tls.map", "CSources/files", "CSources/intrinsics", "CSources/libraft",
-      "CSources/loop", "CSources/openssl", "CSources/raft", "CSources/uv", "CSources/zlib",
+      "CSources/abi/aloft_tls.map", "CSources/libraft", "CSources/loop", "CSources/openssl",
+      "CSources/raft", "CSources/system", "CSources/uv", "CSources/zlib",
       "LICENSE", "README.md", "Sources", "Tests", "docs", "packaging", "script",
     ],
     sources: ["CSources/abi"], publicHeadersPath: "include", cSettings: strictC),
 
   // Floor 1: bricks.
-  cModule("CAloftIntrinsics", in: "CSources/intrinsics"),
+  cModule("CAloftSystem", in: "CSources/system"),
   // libc, with clocks, locks and threads; texts, values and files as people write them.
   module("AloftSystem"),
-  module("AloftAtomics", ["AloftSystem", "CAloftIntrinsics"]),
+  module("AloftAtomics", ["AloftSystem", "CAloftSystem"]),
   .target(
     name: "CAloftLoop", dependencies: ["CUV"], path: "CSources/loop",
     publicHeadersPath: "include", cSettings: strictC,
     // Also where there is no pkg-config to name it.
     linkerSettings: [.linkedLibrary("uv")]),
-  // Their certificates and keys, in OpenSSL's form.
-  module("AloftCertificates", ["AloftSystem", "COpenSSL"]),
-  cModule("CAloftFiles", in: "CSources/files"),
-  cModule("CAloftRaft", in: "CSources/raft", ["CAloftFiles", "CUV"] + libraft, libraftC),
+  cModule("CAloftRaft", in: "CSources/raft", ["CAloftSystem", "CUV"] + libraft, libraftC),
 
   // Floor 2: logic, pure and synchronous: events in, actions out.
   module("AloftQueue", ["AloftAtomics"], spans),
@@ -173,14 +170,14 @@ let modules: [Target] = [
   module("AloftMembership", ["AloftAtomics"]),
   module("AloftSession", ["AloftAtomics", "AloftMembership"]),
   // Raft and its storage, as it runs in nodes and in the simulator.
-  module("AloftRaft", ["AloftMembership", "CAloftIntrinsics"], simulated),
+  module("AloftRaft", ["AloftMembership", "CAloftSystem"], simulated),
   // HTTP/1.1 and WebSocket, as bytes in and events out.
   module("AloftHTTPCodec"),
 
   // Floor 3: the engine.
   module("AloftEngine", ["AloftAtomics", "AloftSystem"] + loopLogic),
-  // One encrypted connection, by OpenSSL: for programs' own, for links and for clients of nodes.
-  module("AloftTLSSession", ["AloftCertificates", "AloftEngine", "AloftSystem", "COpenSSL"]),
+  // Certificates, and one encrypted connection, by OpenSSL: for programs, links and nodes' clients.
+  module("AloftTLSSession", ["AloftEngine", "AloftSystem", "COpenSSL"]),
 
   // Floor 4: wings, which never import each other, and the parts that a node is made of.
   module("AloftUV", ["AloftAtomics", "AloftEngine", "AloftSystem", "CAloftLoop"] + loopLogic),
@@ -192,7 +189,7 @@ let modules: [Target] = [
   module(
     "AloftLinks",
     [
-      "AloftAtomics", "AloftCertificates", "AloftEngine", "AloftMembership", "AloftQueue",
+      "AloftAtomics", "AloftEngine", "AloftMembership", "AloftQueue",
       "AloftSystem", "AloftTLSSession", "COpenSSL",
     ]),
   // The replicated log in a data directory, by either engine, and its backups.
@@ -200,15 +197,15 @@ let modules: [Target] = [
     "AloftLog",
     [
       "AloftAtomics", "AloftEngine", "AloftMembership", "AloftRaft", "AloftSession", "AloftSystem",
-      "CAloftFiles",
       "CAloftRaft",
+      "CAloftSystem",
     ]),
   // A client of sessions, and what nodes share with it: the protocol and the calls. It has no log.
   module(
     "AloftClientCore",
     [
-      "AloftAtomics", "AloftCertificates", "AloftEngine", "AloftLinks", "AloftMembership",
-      "AloftSession", "AloftSystem", "COpenSSL",
+      "AloftAtomics", "AloftEngine", "AloftLinks", "AloftMembership",
+      "AloftSession", "AloftSystem", "AloftTLSSession", "COpenSSL",
     ]),
   module(
     "AloftCluster",
@@ -223,7 +220,7 @@ let modules: [Target] = [
   module(
     "AloftTLS",
     [
-      "Aloft", "AloftAtomics", "AloftCertificates", "AloftEngine", "AloftSystem", "AloftTLSSession",
+      "Aloft", "AloftAtomics", "AloftEngine", "AloftSystem", "AloftTLSSession",
       "COpenSSL",
     ]),
   module(

@@ -1,5 +1,5 @@
-import AloftCertificates
 package import AloftMembership
+import AloftTLSSession
 import COpenSSL
 
 /// The identity of a node, and the limits of its links.

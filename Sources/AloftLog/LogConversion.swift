@@ -1,7 +1,7 @@
 import AloftMembership
 import AloftRaft
 import AloftSystem
-import CAloftFiles
+import CAloftSystem
 
 /// Converts a log of libraft to one of Aloft's own engine, while its node is stopped. Entries keep
 /// their places and terms, and votes are kept: a cluster continues when all its nodes are

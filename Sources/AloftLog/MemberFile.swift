@@ -1,7 +1,7 @@
 import AloftMembership
 import AloftRaft
 import AloftSystem
-import CAloftFiles
+import CAloftSystem
 
 /// The file that names the member whose log is in a directory:
 ///

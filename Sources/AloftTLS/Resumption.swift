@@ -1,5 +1,5 @@
-internal import AloftCertificates
 internal import AloftEngine
+internal import AloftTLSSession
 internal import COpenSSL
 
 /// Which sessions a server resumes. A resumed handshake checks no certificate, so it must admit

@@ -1,6 +1,6 @@
 public import AloftAtomics
-internal import AloftCertificates
 internal import AloftSystem
+internal import AloftTLSSession
 internal import COpenSSL
 
 /// A certificate with its private key, and the certificates between it and an authority.

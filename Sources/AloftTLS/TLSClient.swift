@@ -1,5 +1,4 @@
 public import Aloft
-internal import AloftCertificates
 internal import AloftEngine
 import AloftSystem
 internal import AloftTLSSession

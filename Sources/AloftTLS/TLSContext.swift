@@ -1,4 +1,3 @@
-internal import AloftCertificates
 internal import AloftEngine
 internal import AloftTLSSession
 internal import COpenSSL

@@ -1,6 +1,5 @@
 public import Aloft
 public import AloftAtomics
-internal import AloftCertificates
 internal import AloftEngine
 import AloftSystem
 internal import AloftTLSSession

@@ -1,4 +1,4 @@
-internal import AloftCertificates
+internal import AloftTLSSession
 internal import COpenSSL
 import Synchronization
 

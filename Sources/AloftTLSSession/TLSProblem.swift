@@ -1,4 +1,3 @@
-internal import AloftCertificates
 import AloftSystem
 internal import COpenSSL
 

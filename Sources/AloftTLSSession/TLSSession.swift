@@ -1,4 +1,3 @@
-internal import AloftCertificates
 package import AloftEngine
 internal import COpenSSL
 

@@ -46,26 +46,25 @@ struct ImportTests {
   /// Nil for a module without a floor.
   static func allowed(_ module: Substring) -> Set<String>? {
     switch module {
-    case "AloftAtomics": system.union(["CAloftIntrinsics"])
+    case "AloftAtomics": system.union(["CAloftSystem"])
     case "AloftSystem": ["Glibc"]
-    case "AloftCertificates": ["AloftSystem", "COpenSSL"]
     // Sessions are owned by what the membership says owns their slots.
     case "AloftSession": ["AloftAtomics", "AloftMembership"]
     // Members, their roles and what becomes of proposals are the membership's words.
-    case "AloftRaft": ["AloftMembership", "CAloftIntrinsics"]
+    case "AloftRaft": ["AloftMembership", "CAloftSystem"]
     // No C, no clock, no socket, no random source, and not each other.
     case let name where logic.contains(String(name)): ["AloftAtomics", "Synchronization"]
     case "AloftEngine": belowEngine.union(system)
-    case "AloftTLSSession": ["AloftCertificates", "AloftEngine", "AloftSystem", "COpenSSL"]
+    case "AloftTLSSession": ["AloftEngine", "AloftSystem", "COpenSSL"]
     case "AloftUV": belowWings.union(system).union(["CAloftLoop", "Dispatch"])
     case "AloftSim": belowWings.union(system)
     case "aloft-sim": ["AloftRaft", "AloftSession", "AloftSim", "ArgumentParser"]
     case "AloftPostgres": system.union(["AloftMembership", "AloftSession"])
     case "AloftLinks":
-      belowWings.union(system).union(["AloftCertificates", "AloftTLSSession", "COpenSSL"])
-    case "AloftLog": belowWings.union(system).union(["CAloftFiles", "CAloftRaft"])
+      belowWings.union(system).union(["AloftTLSSession", "COpenSSL"])
+    case "AloftLog": belowWings.union(system).union(["CAloftRaft", "CAloftSystem"])
     case "AloftClientCore":
-      belowWings.union(system).union(["AloftCertificates", "AloftLinks", "COpenSSL"])
+      belowWings.union(system).union(["AloftLinks", "AloftTLSSession", "COpenSSL"])
     case "AloftCluster": node.union(["AloftPostgres"])
     default: allowedAtRim(module)
     }
@@ -78,7 +77,7 @@ struct ImportTests {
     case "AloftDeflate": system.union(["AloftHTTP", "AloftHTTPCodec", "CZlib"])
     case "AloftTLS":
       system.union([
-        "Aloft", "AloftAtomics", "AloftCertificates", "AloftEngine", "AloftTLSSession",
+        "Aloft", "AloftAtomics", "AloftEngine", "AloftTLSSession",
         "COpenSSL",
       ])
     case "AloftTracing": ["Aloft", "AloftNode", "Instrumentation", "Tracing"]

@@ -1,4 +1,4 @@
-public import CAloftIntrinsics
+public import CAloftSystem
 public import Synchronization
 
 /// The real memory: each operation is one load, store or locked instruction.

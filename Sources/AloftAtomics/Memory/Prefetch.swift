@@ -1,4 +1,4 @@
-public import CAloftIntrinsics
+public import CAloftSystem
 
 /// Asks for memory that is needed soon, so that the waits for several cache lines overlap.
 @usableFromInline

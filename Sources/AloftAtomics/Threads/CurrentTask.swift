@@ -1,4 +1,4 @@
-public import CAloftIntrinsics
+public import CAloftSystem
 
 /// The task that runs on the calling thread.
 @usableFromInline

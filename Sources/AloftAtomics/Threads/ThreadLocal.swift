@@ -1,4 +1,4 @@
-public import CAloftIntrinsics
+public import CAloftSystem
 
 /// Addresses of what the calling thread works with; 0 for none. Each message needs them, and a
 /// thread-specific key would cost it a call into libc.

@@ -1,6 +1,6 @@
-import AloftCertificates
 import AloftLinks
 import AloftSystem
+import AloftTLSSession
 import COpenSSL
 
 /// A client's credential: its principal, its expiry, and a secret that can only be made with the

@@ -1,4 +1,4 @@
-import AloftCertificates
+import AloftTLSSession
 import COpenSSL
 
 /// The keys with which nodes prove that they belong to the cluster. All are accepted, and the first

@@ -1,5 +1,5 @@
-import AloftCertificates
 import AloftSystem
+import AloftTLSSession
 
 /// When a node's certificates expire, in seconds since 1970.
 package struct CertificateExpiry: Hashable, Sendable {

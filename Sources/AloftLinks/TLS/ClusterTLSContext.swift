@@ -1,4 +1,3 @@
-import AloftCertificates
 import AloftTLSSession
 import COpenSSL
 

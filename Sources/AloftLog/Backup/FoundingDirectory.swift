@@ -1,7 +1,7 @@
 import AloftMembership
 import AloftSession
 import AloftSystem
-import CAloftFiles
+import CAloftSystem
 
 /// A new data directory with a state, with which its node founds a new cluster.
 ///

@@ -1,4 +1,4 @@
-import CAloftIntrinsics
+import CAloftSystem
 
 /// CRC-32C (Castagnoli), as in RFC 3720.
 package enum Checksum {
