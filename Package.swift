@@ -197,8 +197,7 @@ let modules: [Target] = [
     "AloftLog",
     [
       "AloftAtomics", "AloftEngine", "AloftMembership", "AloftRaft", "AloftSession", "AloftSystem",
-      "CAloftRaft",
-      "CAloftSystem",
+      "CAloftRaft", "CAloftSystem",
     ]),
   // A client of sessions, and what nodes share with it: the protocol and the calls. It has no log.
   module(
@@ -235,8 +234,7 @@ let modules: [Target] = [
   module(
     "AloftNodeC",
     ["AloftAtomics", "AloftC", "AloftCluster", "AloftEngine", "AloftSystem", "AloftTLSC", "CAloft"]
-      + nodeParts
-      + logic),
+      + nodeParts + logic),
   module(
     "AloftNode",
     ["Aloft", "AloftAtomics", "AloftCluster", "AloftEngine", "AloftSystem"] + nodeParts + logic),

@@ -1,4 +1,4 @@
-import AloftAtomics
+public import AloftAtomics
 
 /// How many encrypted clients of one event loop may connect at a time.
 ///

@@ -1,11 +1,12 @@
 import AloftEngine
 import AloftMembership
-package import AloftSession
+public import AloftSession
 import AloftSystem
 
 /// A client's requests and their answers.
 extension SessionClientCore {
   /// How recent a read has to be.
+  @usableFromInline
   package enum Consistency: Hashable, Sendable {
     /// It shows everything that was acknowledged before.
     case linearizable
@@ -14,11 +15,12 @@ extension SessionClientCore {
     case atLeast(UInt64)
   }
 
-  package typealias Wrote = (SessionOutcome) -> Void
-  package typealias Viewed = (SessionOutcome, SessionView?) -> Void
+  @usableFromInline package typealias Wrote = (SessionOutcome) -> Void
+  @usableFromInline package typealias Viewed = (SessionOutcome, SessionView?) -> Void
 
   /// An ID for a session that is about to be created: by its name, or one that can't be guessed;
   /// `isLocal`: in the memory of the node to which the client is connected.
+  @usableFromInline
   package func newID(
     name: [UInt8]? = nil, isLocal: Bool = false, milliseconds: UInt32,
     _ answer: @escaping (SessionOutcome, String?) -> Void
@@ -69,6 +71,7 @@ extension SessionClientCore {
     }
   }
 
+  @usableFromInline
   package func read(
     _ session: String, _ consistency: Consistency, milliseconds: UInt32,
     _ answer: @escaping Viewed
@@ -80,11 +83,13 @@ extension SessionClientCore {
     }
   }
 
+  @usableFromInline
   package func touch(_ session: String, milliseconds: UInt32, _ answer: @escaping Wrote) {
     query(session, .touch, 0, milliseconds: milliseconds) { outcome, _ in answer(outcome) }
   }
 
   /// The unacknowledged events from that number on, as `SessionView.bytes`.
+  @usableFromInline
   package func events(
     _ session: String, from number: UInt64, max: UInt32, milliseconds: UInt32,
     _ answer: @escaping (SessionOutcome, UInt64, [[UInt8]]) -> Void

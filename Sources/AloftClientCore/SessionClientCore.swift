@@ -12,6 +12,7 @@ import AloftSystem
 ///
 /// Used on its loop only, where all callbacks are called.
 @safe
+@usableFromInline
 package final class SessionClientCore: @unchecked Sendable {
   // @unchecked: for closures that go to the loop; it is used there only.
   package let loop: EventLoop
@@ -95,7 +96,7 @@ package final class SessionClientCore: @unchecked Sendable {
   /// Ends the client. Waiting requests are answered.
   package func close() { end(.closed) }
 
-  package var isOver: Bool {
+  @usableFromInline package var isOver: Bool {
     switch state {
     case .closed, .failed: true
     default: false

@@ -43,6 +43,7 @@ public struct ClientSession: ClusterSession {
     /// The number of the next event.
     public var nextEvent: UInt64
 
+    @usableFromInline
     package init(_ view: SessionView) {
       (state, version, phase) = (unsafe Array(view.bytes), view.version, view.phase)
       (firstEvent, nextEvent) = (view.firstEvent, view.nextEvent)

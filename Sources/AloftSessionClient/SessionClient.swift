@@ -268,7 +268,7 @@ public final class SessionClient: Sendable {
 struct ClientRoute: SessionRoute {
   typealias Contents = ClientSession.Contents
   let client: SessionClient
-  var loop: AloftEngine.EventLoop { client.loop }
+  func execute(_ body: sending @escaping () -> Void) { client.loop.executeUnrefused(body) }
   var access: SessionClientCore? { client.access }
 }
 

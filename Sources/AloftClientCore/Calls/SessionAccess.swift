@@ -1,8 +1,9 @@
-package import AloftSession
+public import AloftSession
 
 /// Access to a cluster's sessions as one principal: that of a client, or of a program at its own
 /// node. Used on its event loop. Each answer comes once, possibly before the call returns, and
 /// after `milliseconds` at the latest.
+@usableFromInline
 package protocol SessionAccess<ID> {
   /// The type of a session's ID.
   associatedtype ID: Hashable & Sendable
@@ -38,6 +39,7 @@ package protocol SessionAccess<ID> {
 // MARK: A client
 
 extension SessionClientCore: SessionAccess {
+  @usableFromInline
   package func write(
     _ session: String, _ operation: SessionOperation, expected: UInt64?, milliseconds: UInt32,
     _ answer: @escaping Wrote
@@ -47,6 +49,7 @@ extension SessionClientCore: SessionAccess {
       milliseconds: milliseconds, answer)
   }
 
+  @usableFromInline
   package func attach(
     _ session: String, from: UInt64?, milliseconds: UInt32, _ answer: @escaping Viewed,
     told: @escaping (UInt64, [UInt8]) -> Void, ended: @escaping (SessionCode) -> Void
@@ -55,6 +58,7 @@ extension SessionClientCore: SessionAccess {
       session, from: from, milliseconds: milliseconds, answer, told: told, ended: ended)
   }
 
+  @usableFromInline
   package func detach(_ attachment: AnyObject) {
     if let subscription = attachment as? ClientSubscription { unsubscribe(subscription) }
   }

@@ -1,8 +1,9 @@
-package import AloftAtomics
-package import AloftEngine
-package import AloftSession
+public import AloftAtomics
+import AloftEngine
+public import AloftSession
 
 /// A session as it was read.
+@usableFromInline
 package protocol SessionContents: Sendable {
   var state: [UInt8] { get }
   var version: UInt64 { get }
@@ -10,25 +11,29 @@ package protocol SessionContents: Sendable {
 }
 
 /// Leads from any thread to a `SessionAccess`, which belongs to an event loop.
+@usableFromInline
 package protocol SessionRoute: Sendable {
   associatedtype Access: SessionAccess
   /// A copy of a view, in the type that the public API has for it.
   associatedtype Contents: SessionContents
-  var loop: AloftEngine.EventLoop { get }
+  /// Runs `body` on the loop, even if its inbox is full; releases it after the loop's end.
+  func execute(_ body: sending @escaping () -> Void)
   /// Must be used on the loop; nil after its end.
   var access: Access? { get }
 }
 
 extension SessionRoute {
   /// Runs `body` on the loop, and returns the promise's value; the outcome must be `done`.
+  /// Inlinable, so that a read is specialized for its route.
   /// - Throws: ``SessionFailure``.
+  @inlinable
   package func ask<Value: Sendable>(
     _ body: @escaping @Sendable (Access, Promise<(SessionOutcome, Value?)>) -> Void
   ) async throws -> Value {
     let (outcome, value) = await Promise<(SessionOutcome, Value?)>.value(
       ended: (SessionOutcome(.notAccepting), nil)
     ) { promise in
-      loop.executeUnrefused {
+      execute {
         if let access { body(access, promise) }
       }
     }
@@ -112,11 +117,12 @@ package protocol SessionCaller: Sendable {
   ) async throws -> (first: UInt64, events: [[UInt8]])
 }
 
+@usableFromInline
 package struct RoutedCaller<Route: SessionRoute>: SessionCaller {
-  private let route: Route
-  private let id: Route.Access.ID
+  @usableFromInline let route: Route
+  @usableFromInline let id: Route.Access.ID
   /// How long each call waits for its answer.
-  private var milliseconds: UInt32
+  @usableFromInline var milliseconds: UInt32
 
   package init(_ route: Route, _ id: Route.Access.ID, milliseconds: UInt32) {
     self.route = route
@@ -124,6 +130,7 @@ package struct RoutedCaller<Route: SessionRoute>: SessionCaller {
     self.milliseconds = milliseconds
   }
 
+  @inlinable
   package func read(
     _ consistency: SessionClientCore.Consistency = .linearizable
   ) async throws -> Route.Contents {
@@ -243,7 +250,7 @@ package final class RemoteAttachment<Route: SessionRoute>: @unchecked Sendable {
 
   /// Any thread; idempotent.
   package func detach() {
-    route.loop.executeUnrefused { [self] in
+    route.execute { [self] in
       hasEnded = true
       if let inner = inner.take() { route.access?.detach(inner) }
     }

@@ -1,5 +1,5 @@
 internal import AloftEngine
-package import AloftSession
+public import AloftSession
 
 /// Why a request to a session failed.
 public struct SessionFailure: Error, Hashable, Sendable, CustomStringConvertible {
@@ -41,6 +41,7 @@ public struct SessionFailure: Error, Hashable, Sendable, CustomStringConvertible
   public let version: UInt64
   public let description: String
 
+  @usableFromInline
   package init?(_ outcome: SessionOutcome) {
     guard let sentence = outcome.sentence(durable: "`durable`"), let code = Code(outcome.code)
     else { return nil }
@@ -50,6 +51,7 @@ public struct SessionFailure: Error, Hashable, Sendable, CustomStringConvertible
     description = sentence
   }
 
+  @usableFromInline
   package init(_ code: Code, _ description: String) {
     self.code = code
     self.description = description

@@ -20,6 +20,7 @@ package enum SessionQuery: Hashable, Sendable {
 
 /// A session as its owner describes it: valid until the closure that gets it returns.
 @safe
+@usableFromInline
 package struct SessionView {
   package var phase: SessionPhase
   package var version: UInt64

@@ -43,6 +43,7 @@ public struct Session: ClusterSession {
     /// The number of the next event.
     public var nextEvent: UInt64
 
+    @usableFromInline
     package init(_ view: SessionView) {
       state = unsafe Array(view.bytes)
       version = view.version

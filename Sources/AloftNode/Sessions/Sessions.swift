@@ -185,7 +185,9 @@ struct NodeRoute: SessionRoute {
   let node: Node
   let principal: Principal
 
-  var loop: AloftEngine.EventLoop { node.eventLoop.engineLoop }
+  func execute(_ body: sending @escaping () -> Void) {
+    node.eventLoop.engineLoop.executeUnrefused(body)
+  }
   var access: NodeSessionAccess? { node.sessionsHere.map { NodeSessionAccess($0, principal) } }
 }
 

@@ -1,6 +1,7 @@
 package import AloftMembership
 
 /// The result of a request.
+@usableFromInline
 package enum SessionCode: UInt8, Hashable, Sendable, CaseIterable {
   case done
   /// It was done before, under the same key: the answer is that of the first time.
@@ -56,6 +57,7 @@ package enum SessionCode: UInt8, Hashable, Sendable, CaseIterable {
 }
 
 /// The answer to a request.
+@usableFromInline
 package struct SessionOutcome: Hashable, Sendable {
   package var code: SessionCode
   /// The session's version: after the write, or the current one if it was refused. 0 when there is
@@ -65,6 +67,7 @@ package struct SessionOutcome: Hashable, Sendable {
   /// node.
   package var number: UInt64
 
+  @usableFromInline
   package init(_ code: SessionCode, version: UInt64 = 0, number: UInt64 = 0) {
     (self.code, self.version, self.number) = (code, version, number)
   }

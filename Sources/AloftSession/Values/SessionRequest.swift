@@ -1,4 +1,5 @@
 /// A named part of a state that is a list of fields.
+@usableFromInline
 package struct SessionField: Hashable, Sendable {
   /// 1 to 255 bytes.
   package var name: [UInt8]
@@ -9,6 +10,7 @@ package struct SessionField: Hashable, Sendable {
 }
 
 /// A write.
+@usableFromInline
 package enum SessionOperation: Hashable, Sendable {
   /// `name`: the name from which the ID was made, up to 255 bytes, if there is one.
   case create(SessionOptions, name: [UInt8], state: [UInt8])
