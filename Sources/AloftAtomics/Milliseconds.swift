@@ -2,8 +2,12 @@
 extension Duration {
   /// In milliseconds, rounded up: a wait of this length never ends early.
   package var milliseconds: Int64 {
-    let (seconds, attoseconds) = components
-    let (part, rest) = attoseconds.quotientAndRemainder(dividingBy: 1_000_000_000_000_000)
+    // Up to a week without a division of 128 bits: a millisecond is 2^15 * 5^15 attoseconds.
+    if attoseconds > 0, attoseconds <= 1 << 79 {
+      return Int64(UInt64((attoseconds - 1) >> 15) / 30_517_578_125) + 1
+    }
+    let (seconds, fraction) = components
+    let (part, rest) = fraction.quotientAndRemainder(dividingBy: 1_000_000_000_000_000)
     let (whole, isTooLarge) = seconds.multipliedReportingOverflow(by: 1_000)
     let (sum, isTooMuch) = whole.addingReportingOverflow(part + (rest > 0 ? 1 : 0))
     return isTooLarge || isTooMuch ? (seconds < 0 ? .min : .max) : sum
