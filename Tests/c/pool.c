@@ -606,6 +606,42 @@ static void test_shutdown(void) {
   OK(aloft_runtime_destroy(runtime));
 }
 
+// ---- On a loop, which keeps resources for itself ----
+
+static void lease_kept(void *context) {
+  shop *shops = context;
+  asker a[2];
+  memset(a, 0, sizeof a);
+  // Both pools lend the same slot with the same generation: only their numbers differ.
+  for (int round = 0; round < 3; round++) {
+    for (int i = 0; i < 2; i++) {
+      ask(&a[i], shops[i].pool, 0);
+      OK(a[i].status);
+    }
+    aloft_lease beyond = {a[0].lease.id | (uint64_t)0xFFF << 40};
+    EXPECT(ALOFT_ESTALE, aloft_pool_return(shops[0].pool, beyond, ALOFT_LEASE_SOUND));
+    EXPECT(ALOFT_ESTALE, aloft_pool_return(shops[0].pool, a[1].lease, ALOFT_LEASE_SOUND));
+    for (int i = 0; i < 2; i++) {
+      OK(aloft_pool_return(shops[i].pool, a[i].lease, ALOFT_LEASE_SOUND));
+      EXPECT(ALOFT_ESTALE, aloft_pool_return(shops[i].pool, a[i].lease, ALOFT_LEASE_SOUND));
+    }
+  }
+}
+
+static void test_kept(void) {
+  static shop shops[2];
+  for (int i = 0; i < 2; i++) {
+    asker first = {0};
+    shop_open(&shops[i], options_of(1), false);
+    ask(&first, shops[i].pool, 0);
+    OK(answer(&first));
+    OK(aloft_pool_return(shops[i].pool, first.lease, ALOFT_LEASE_SOUND));
+    while (statistics_of(shops[i].pool).idle != 1) sched_yield();
+  }
+  on_loop(runtime, 1, lease_kept, shops);
+  for (int i = 0; i < 2; i++) shop_close(&shops[i]);
+}
+
 int main(void) {
   aloft_runtime_options options = {0};
   options.struct_size = sizeof options;
@@ -613,6 +649,7 @@ int main(void) {
   options.connections_max = 64;
   OK(aloft_runtime_create(&options, &runtime));
   test_lease();
+  test_kept();
   test_cancel();
   test_cancel_races();
   test_threads();
