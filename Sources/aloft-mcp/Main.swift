@@ -110,6 +110,13 @@ struct AloftMCPCommand: AsyncParsableCommand {
     }
     _ = try (delay, size(requestMax, "request-max"), size(responseMax, "response-max"))
     _ = try origin.map(Self.normalized)
+    let named: [(String, String?)] = [("node", node), ("store", store), ("key-file", keyFile)]
+    for (name, value) in named where value == "" {
+      throw ValidationError("--\(name) is empty: give it a value, or leave it out")
+    }
+    guard store == nil || keyFile != nil || node != nil || hasNodeVariables else {
+      throw ValidationError("--store needs --key-file, with a key from `openssl rand -hex 32`")
+    }
     guard keyFile == nil || isNode else {
       throw ValidationError("--key-file needs --store or --node")
     }
@@ -167,6 +174,9 @@ struct AloftMCPCommand: AsyncParsableCommand {
   private var log: CallLog { callLog ?? (config == nil ? CallLog.none : .summary) }
   private var isNode: Bool {
     node != nil || store != nil || ServerDefinition.inherited["ALOFT_NODE_STORE"]?.isEmpty == false
+  }
+  private var hasNodeVariables: Bool {
+    ServerDefinition.inherited.keys.contains { $0.hasPrefix("ALOFT_NODE_") }
   }
   private var hasPrincipals: Bool { tokenFile != nil || jwt.jwks != nil }
 

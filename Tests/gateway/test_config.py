@@ -26,6 +26,15 @@ class Files(Case):
         self.assertEqual(gateway.client().tools().count("a__exit"), 1)
         self.assertIn("aloft_mcp_calls_total 3\n", gateway.get("/metrics").text)
 
+    def test_incomplete_options_of_a_store_are_named(self):
+        for options, complaint in (
+            (["--store", "", "--key-file", "key"], "--store is empty"),
+            (["--store", "postgresql:///aloft"], "--store needs --key-file"),
+        ):
+            status, report = self.check(*self.config(good=entry("legacy")), *options)
+            self.assertNotEqual(status, 0)
+            self.assertIn(complaint, report)
+
     def test_a_bad_entry_is_named_and_stops_no_other(self):
         bad = {
             "remote": ({"url": "http://127.0.0.1:1/mcp"}, "remote"),
