@@ -63,9 +63,10 @@ public struct EventLoop: Sendable, Hashable {
   public func schedule(
     after delay: Duration, repeating period: Duration? = nil, _ body: @escaping () -> Void
   ) throws(AloftError) -> Timer {
-    let every = try period.milliseconds("a timer's period")
+    let every: UInt32 = period == nil ? 0 : try period.milliseconds("a timer's period")
     let wait = UInt64(max(0, delay.milliseconds))
-    return Timer(id: try core.startUserTimer(afterMilliseconds: wait, period: every, body))
+    return Timer(
+      id: try core.startUserTimer(afterMilliseconds: wait, period: every, calling: .closure(body)))
   }
 
   /// Lets the loop's waiting work run before the calling task continues.
