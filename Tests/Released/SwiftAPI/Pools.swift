@@ -28,6 +28,8 @@ private struct Broken: Error {}
   check(try await pool.withLease { $0 } == 1, "withLease")
   check(
     try await pool.withLease(waitMax: .seconds(5)) { (number: Int) async in number > 0 }, "waitMax")
+  // So that one request has waited, however quickly the first resource was opened.
+  try await pool.withLease { _ in try await pool.withLease { _ in } }
   do {
     let lease: Lease<Int> = try await pool.lease(waitMax: .seconds(5))
     check(lease.resource > 0 && lease.rawValue != 0, "a lease")
