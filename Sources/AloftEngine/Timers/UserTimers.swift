@@ -1,5 +1,4 @@
 import AloftAtomics
-import AloftSystem
 
 /// A timer started by the user, named by value: loop, index and generation. A stale one is found
 /// out like a stale connection's ID.
@@ -78,11 +77,7 @@ struct UserTimers: ~Copyable {
 
   private static func allocate(_ capacity: Int) -> UnsafeMutablePointer<Entry> {
     let bytes: Int = capacity * MemoryLayout<Entry>.stride
-    // Huge pages for many timers: otherwise each access also misses the TLB.
-    let huge: Int = 2 << 20
-    let memory: UnsafeMutableRawPointer = .allocate(
-      byteCount: bytes, alignment: bytes < huge ? Prefetch.lineBytes : huge)
-    if bytes >= huge { unsafe madvise(memory, bytes, MADV_HUGEPAGE) }
+    let memory: UnsafeMutableRawPointer = .allocate(byteCount: bytes, alignment: Prefetch.lineBytes)
     return unsafe memory.bindMemory(to: Entry.self, capacity: capacity)
   }
 
