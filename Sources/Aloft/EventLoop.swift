@@ -69,6 +69,11 @@ public struct EventLoop: Sendable, Hashable {
       id: try core.startUserTimer(afterMilliseconds: wait, period: every, calling: .closure(body)))
   }
 
+  /// A timer of Aloft's own, for which `timersMax` doesn't count; nil when a million of these run.
+  package func scheduleOwn(afterMilliseconds delay: Int, _ body: @escaping () -> Void) -> Timer? {
+    core.startTimer(afterMilliseconds: UInt64(max(0, delay)), body).map { Timer(id: $0) }
+  }
+
   /// Lets the loop's waiting work run before the calling task continues.
   func pass() async {
     await Promise.value(ended: ()) { turn in core.executeUnrefused { turn.complete(()) } }

@@ -730,14 +730,14 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
 
   private func startTimer(_ milliseconds: Int) {
     let at = LoopShare.now + milliseconds
-    do {
-      let started = try eventLoop.schedule(after: .milliseconds(milliseconds)) { self.timeIsUp() }
-      timer = (started, at)
-    } catch {
-      // As many timers run as may. Without one, a silent client would stay for good.
-      timer = nil
-      close()
-    }
+    // Health checks must be answered also when the application has used up its timers.
+    let started: LoopTimer? =
+      isForScripts
+      ? eventLoop.scheduleOwn(afterMilliseconds: milliseconds) { self.timeIsUp() }
+      : try? eventLoop.schedule(after: .milliseconds(milliseconds)) { self.timeIsUp() }
+    timer = started.map { ($0, at) }
+    // As many timers run as may. Without one, a silent client would stay for good.
+    if started == nil { close() }
   }
 
   private func timeIsUp() {

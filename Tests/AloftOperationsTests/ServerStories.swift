@@ -47,6 +47,18 @@ struct ServerStories {
     }
   }
 
+  @Test("Health is reported when the application has no timer left")
+  func withoutTimers() async throws {
+    var options: Runtime.Options = .init(eventLoops: 1, connectionsMax: 16)
+    options.timersMax = 0
+    try await Runtime.with(options, drain: .seconds(1)) { (runtime: Runtime) in
+      let server: OperationsServer = OperationsServer(Instruments(runtime), journal: Journal())
+      let listener: Listener = try await server.listen(on: .init("127.0.0.1", 0))
+      let text: String = try await ask(listener.address, "GET /health HTTP/1.0\r\n\r\n")
+      #expect(text.hasPrefix("HTTP/1.1 200"))
+    }
+  }
+
   @Test("The page, and what is no page")
   func pages() async throws {
     try await Self.withServer { address, _ in
