@@ -95,6 +95,7 @@ public final class Pool<Resource: Sendable>: Sendable {
     _ body: nonisolated(nonsending) (Resource) async throws -> Value
   ) async throws -> Value {
     let store: Unmanaged<PoolStore<Resource>> = unsafe unretainedStore
+    defer { extendLifetime(self) }
     let position: Int = unsafe store._withUnsafeGuaranteedRef { $0.position() }
     let taken: UInt64 = unsafe store._withUnsafeGuaranteedRef { $0.tryTake(position) }
     let (lease, resource) =

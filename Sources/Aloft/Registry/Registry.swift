@@ -109,6 +109,7 @@ public struct Registry: Sendable {
     return findRare(key, target)
   }
 
+  /// Must free nothing: `lookUp` promises that to the compiler.
   @inline(never)
   private func findRare(_ key: NameKey, _ target: AloftRegistry.Target) -> Target? {
     (target.kind == .record ? names.findWatched(.name(key)) : target).flatMap { Target($0) }
