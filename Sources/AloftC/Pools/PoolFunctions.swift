@@ -92,14 +92,24 @@ public func aloft_pool_lease(
 ) -> Int32 {
   if let pool = unsafe pool, let leased = unsafe leased {
     let store: Unmanaged<CPool> = unsafe .fromOpaque(UnsafeRawPointer(pool))
-    let taken: UInt64 = unsafe store._withUnsafeGuaranteedRef { $0.takeKept() }
+    // A closure would be a call of its own.
+    @inline(__always) func take(_ pool: CPool) -> UInt64 { pool.takeKept() }
+    let taken: UInt64 = unsafe store._withUnsafeGuaranteedRef(take)
     if taken != 0 {
       let resource = unsafe store._withUnsafeGuaranteedRef { unsafe $0.pointer(of: taken) }
       unsafe leased(Int32(ALOFT_OK), aloft_lease(id: taken), resource, context)
       return Int32(ALOFT_OK)
     }
   }
-  return unsafe CPool.with(pool) { pool in
+  return unsafe leaseShared(pool, timeout_ms, leased, context)
+}
+
+@inline(never)
+private func leaseShared(
+  _ pool: OpaquePointer?, _ timeout_ms: UInt32, _ leased: aloft_leased?,
+  _ context: UnsafeMutableRawPointer?
+) -> Int32 {
+  unsafe CPool.with(pool) { pool in
     guard let leased = unsafe leased else { throw AloftError.null("leased") }
     if unsafe pool.leaseIdle(leased, context) { return }
     pool.home.wait(unsafe LeasedCall(pool, leased, context), timeout: waitMax(timeout_ms))
@@ -160,12 +170,17 @@ public func aloft_pool_lease_cancel(_ pool: OpaquePointer!, _ wait: aloft_lease_
 public func aloft_pool_return(
   _ pool: OpaquePointer!, _ lease: aloft_lease, _ state: UInt32
 ) -> Int32 {
-  if state == ALOFT_LEASE_SOUND, let store: Unmanaged<CPool> = unsafe try? CPool.unretained(pool),
-    unsafe store._withUnsafeGuaranteedRef({ $0.keep(lease.id) })
-  {
-    return Int32(ALOFT_OK)
+  if state == ALOFT_LEASE_SOUND, let pool = unsafe pool {
+    let store: Unmanaged<CPool> = unsafe .fromOpaque(UnsafeRawPointer(pool))
+    @inline(__always) func keep(_ pool: CPool) -> Bool { pool.keep(lease.id) }
+    if unsafe store._withUnsafeGuaranteedRef(keep) { return Int32(ALOFT_OK) }
   }
-  return unsafe CPool.with(pool) { pool in
+  return unsafe returnShared(pool, lease, state)
+}
+
+@inline(never)
+private func returnShared(_ pool: OpaquePointer?, _ lease: aloft_lease, _ state: UInt32) -> Int32 {
+  unsafe CPool.with(pool) { pool in
     let ending: LeaseEnding
     switch Int(state) {
     case ALOFT_LEASE_SOUND: ending = .sound
