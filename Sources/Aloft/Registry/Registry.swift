@@ -1,6 +1,6 @@
 public import AloftAtomics
 public import AloftEngine
-internal import AloftRegistry
+public import AloftRegistry
 internal import AloftUV
 
 /// Names for mailboxes and connections, and sending by name.
@@ -48,11 +48,23 @@ public struct Registry: Sendable {
 
   /// Looks up what a name stands for at this moment; nil if it isn't registered, empty or too long.
   /// Counts no reference and allocates nothing.
-  @_effects(releasenone)
+  @inlinable @inline(__always) @_effects(releasenone)
   public func lookUp(_ name: String) -> Target? {
     // Unlike `span`, this calls nothing in the standard library. It succeeds for all Swift strings.
-    unsafe name.utf8.withContiguousStorageIfAvailable { unsafe find(UnsafeRawBufferPointer($0)) }
-      ?? nil
+    let found: UInt64?? = unsafe name.utf8.withContiguousStorageIfAvailable { [looker] in
+      guard 1...255 ~= $0.count else { return nil }
+      return unsafe looker.find(looker.key(UnsafeRawBufferPointer($0)))
+    }
+    guard let word: UInt64 = found ?? nil else { return nil }
+    if AloftRegistry.Target(word: word).isMailbox { return .mailbox(Mailbox(rawValue: word)) }
+    return findRare(name, word)
+  }
+
+  @usableFromInline @inline(never) @_effects(releasenone)
+  func findRare(_ name: String, _ word: UInt64) -> Target? {
+    unsafe name.utf8.span.withUnsafeBytes {
+      unsafe findRare(looker.key($0), AloftRegistry.Target(word: word))
+    }
   }
 
   /// Looks up a name that is a literal in the program's text.
