@@ -110,13 +110,6 @@ struct AloftMCPCommand: AsyncParsableCommand {
     }
     _ = try (delay, size(requestMax, "request-max"), size(responseMax, "response-max"))
     _ = try origin.map(Self.normalized)
-    let named: [(String, String?)] = [("node", node), ("store", store), ("key-file", keyFile)]
-    for (name, value) in named where value == "" {
-      throw ValidationError("--\(name) is empty: give it a value, or leave it out")
-    }
-    guard store == nil || keyFile != nil || node != nil || hasNodeVariables else {
-      throw ValidationError("--store needs --key-file, with a key from `openssl rand -hex 32`")
-    }
     guard keyFile == nil || isNode else {
       throw ValidationError("--key-file needs --store or --node")
     }
@@ -140,6 +133,17 @@ struct AloftMCPCommand: AsyncParsableCommand {
     }
   }
 
+  /// What the node would refuse in the words of `aloft-node`.
+  private func validateNode() throws {
+    let named: [(String, String?)] = [("node", node), ("store", store), ("key-file", keyFile)]
+    for (name, value) in named where value == "" {
+      throw ValidationError("--\(name) is empty: give it a value, or leave it out")
+    }
+    guard store == nil || keyFile != nil || node != nil || hasNodeVariables else {
+      throw ValidationError("--store needs --key-file, with a key from `openssl rand -hex 32`")
+    }
+  }
+
   func run() async throws {
     guard let address = SocketAddress(text: listen) else { return }
     let sources = Configuration.Sources(
@@ -150,6 +154,7 @@ struct AloftMCPCommand: AsyncParsableCommand {
       let isValid = files.check { config == nil ? path : "\(Routes.trimmed(path))/\($0)" }
       throw isValid ? ExitCode.success : ExitCode.failure
     }
+    try validateNode()
     Descriptors.prepare()
     // A process takes six, and a session some connections.
     _ = Descriptors.raise(to: 4_096 + 16 * sessions * max(files.servers.servers.count, 4))

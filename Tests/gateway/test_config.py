@@ -2,8 +2,9 @@
 
 import itertools
 import json
+import subprocess
 
-from harness import META, MODERN, Case, entry, is_running, until
+from harness import LIMIT, META, MODERN, PROGRAM, Case, entry, is_running, until
 
 
 class Files(Case):
@@ -31,9 +32,10 @@ class Files(Case):
             (["--store", "", "--key-file", "key"], "--store is empty"),
             (["--store", "postgresql:///aloft"], "--store needs --key-file"),
         ):
-            status, report = self.check(*self.config(good=entry("legacy")), *options)
-            self.assertNotEqual(status, 0)
-            self.assertIn(complaint, report)
+            words = [PROGRAM, *self.config(good=entry("legacy")), *options]
+            done = subprocess.run(words, capture_output=True, text=True, timeout=LIMIT)
+            self.assertEqual(done.returncode, 64)
+            self.assertIn(complaint, done.stderr)
 
     def test_a_bad_entry_is_named_and_stops_no_other(self):
         bad = {
