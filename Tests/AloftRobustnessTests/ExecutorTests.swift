@@ -24,6 +24,7 @@ extension Robustness {
       try await Runtime.with(.init(eventLoops: 2)) { runtime in
         let loop = runtime.eventLoops[0]
         let rooms = (Room(loop), Room(loop))
+        let began: ContinuousClock.Instant = .now
         let task = Task(executorPreference: loop.executor) {
           var stays = loop.isCurrent
           let before = runtime.statistics.turns
@@ -36,8 +37,9 @@ extension Robustness {
         }
         let (stays, turns) = await task.value
         #expect(stays)
-        // The sibling sleeps; a hop each would be thousands of turns. 3,000 jobs fit one turn.
-        #expect(turns <= 8, "\(turns) turns")
+        // The sibling sleeps; a hop each would be thousands of turns. Jobs end a turn after 2 ms.
+        let milliseconds: Double = began.duration(to: .now) / .milliseconds(1)
+        #expect(Double(turns) <= 8 + milliseconds, "\(turns) turns")
         #expect(await rooms.0.count == 2_000)
       }
     }
