@@ -1,4 +1,6 @@
+package import AloftEngine
 import AloftSystem
+import Synchronization
 
 /// A thread that runs jobs one after the other, for a loop that can't wait for a disk.
 @safe
@@ -34,6 +36,19 @@ package final class DiskThread: @unchecked Sendable {
     waiting.append(body)
     unsafe pthread_mutex_unlock(mutex)
     unsafe pthread_cond_signal(changed)
+  }
+
+  /// Runs `work`, and then `done` on `loop`. The loop takes `done` away from this thread, which may
+  /// be preempted after its report, and must not keep a stopped owner alive meanwhile.
+  package func run<Value: Sendable>(
+    _ work: @escaping @Sendable () -> Value, thenOn loop: EventLoop,
+    _ done: @escaping @Sendable (Value) -> Void
+  ) {
+    let pending = Mutex(Optional(done))
+    run { @Sendable in
+      let value: Value = work()
+      loop.executeUnrefused { @Sendable in pending.withLock { $0.take() }?(value) }
+    }
   }
 
   /// It ends when all its jobs are done.

@@ -3,7 +3,8 @@ import AloftSystem
 
 /// A node's data directory: the node's identity and the others' addresses in small files, and the
 /// log in a folder beside them. Only one process uses it at a time.
-package final class NodeStore {
+package final class NodeStore: @unchecked Sendable {
+  // @unchecked: the loop has `identity` and `forms`; the disk thread writes files, and closes last.
   let directory: String
   package var logDirectory: String { Self.logDirectory(in: directory) }
   package static func logDirectory(in directory: String) -> String { directory + "/log" }

@@ -28,7 +28,7 @@ extension ClusterNode {
   /// - Parameter bytes: of the file with the identity; nil if it stays as it is.
   func save(_ bytes: [UInt8]?) {
     guard let bytes else { return }
-    offLoop { [self] in
+    offLoop { [store] in
       do throws(NodeError) {
         try store?.write(identityBytes: bytes)
         return nil
@@ -48,7 +48,7 @@ extension ClusterNode {
   func mark(_ reason: ClusterEnd?) {
     let isDisplaced: Bool = reason == .displaced && core.identity.cluster != 0
     guard isDisplaced || reason == .left else { return }
-    offLoop { [self] in
+    offLoop { [store] in
       if isDisplaced { try? store?.markDisplaced() } else { try? store?.markDeparted() }
       return nil
     } then: { _ in
@@ -57,7 +57,7 @@ extension ClusterNode {
 
   /// Calls `body` when all files are written, and the directory is free.
   func closeStore(_ body: @escaping @Sendable () -> Void) {
-    offLoop { [self] in
+    offLoop { [store] in
       store?.close()
       return nil
     } then: { _ in
@@ -74,16 +74,14 @@ extension ClusterNode {
   ) {
     writes.underWay += 1
     if writes.thread == nil { writes.thread = try? DiskThread() }
-    let job: @Sendable () -> Void = { [self] in
-      let error: NodeError? = work()
-      loop.executeUnrefused { [self] in
-        writes.underWay -= 1
-        if writes.underWay == 0 { writes.thread.take()?.end() }
-        done(error)
-      }
+    let finish: @Sendable (NodeError?) -> Void = { [self] error in
+      writes.underWay -= 1
+      if writes.underWay == 0 { writes.thread.take()?.end() }
+      done(error)
     }
+    if let thread: DiskThread = writes.thread { return thread.run(work, thenOn: loop, finish) }
     // Without a thread, the loop waits.
-    guard let thread: DiskThread = writes.thread else { return job() }
-    thread.run(job)
+    let error: NodeError? = work()
+    loop.executeUnrefused { finish(error) }
   }
 }

@@ -94,10 +94,7 @@ final class StoreLane: @unchecked Sendable {
     (isClosed, onFailure) = (true, nil)
     onAttempt = nil
     store.interrupt()
-    thread.run { [store, loop] in
-      store.close()
-      loop.executeUnrefused(closed)
-    }
+    thread.run({ [store] in store.close() }, thenOn: loop) { closed() }
     thread.end()
   }
 }
