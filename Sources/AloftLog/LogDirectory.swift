@@ -56,6 +56,13 @@ final class LogDirectory: @unchecked Sendable {
     (lock, descriptor) = (-1, -1)
   }
 
+  /// Nil, with `errno` set, if the file can't be examined.
+  func size(of name: String) -> UInt64? {
+    var status = stat()
+    guard unsafe fstatat(descriptor, name, &status, AT_SYMLINK_NOFOLLOW) == 0 else { return nil }
+    return UInt64(status.st_size)
+  }
+
   /// Or emptied. Open files can still be written and synced then, but no restart would find them.
   var isDeleted: Bool {
     var status: stat = stat()

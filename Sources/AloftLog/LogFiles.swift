@@ -42,11 +42,8 @@ final class LogFiles: DiskReader, @unchecked Sendable {
   }
 
   func size(of file: String) throws(DiskFailure) -> UInt64 {
-    var status = stat()
-    guard unsafe fstatat(directory.descriptor, file, &status, AT_SYMLINK_NOFOLLOW) == 0 else {
-      throw failure("looking at", file)
-    }
-    return UInt64(status.st_size)
+    guard let size: UInt64 = directory.size(of: file) else { throw failure("looking at", file) }
+    return size
   }
 
   func read(_ file: String, at offset: UInt64, count: Int) throws(DiskFailure) -> [UInt8] {

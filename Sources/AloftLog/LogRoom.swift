@@ -28,10 +28,7 @@ final class LogRoom: Sendable {
     self.directory = directory
     reserve = options.reserveBytes
     margin = 2 * UInt64(options.segmentBytes)
-    var status = stat()
-    let isThere = unsafe fstatat(
-      directory.descriptor, LogDirectory.reserveFile, &status, AT_SYMLINK_NOFOLLOW)
-    if isThere == 0, reserve > 0, UInt64(status.st_size) >= reserve {
+    if reserve > 0, size(of: LogDirectory.reserveFile) >= reserve {
       state.withLock { $0.hasReserve = true }
     }
   }
@@ -59,7 +56,7 @@ final class LogRoom: Sendable {
       let usable = free + state.older + (state.hasReserve ? reserve : 0)
       let needed: UInt64 = state.newest == 0 ? 0 : state.newest + reserve / 2
       // A part of it may have been written already.
-      let fits: Bool = usable >= needed || usable + size(of: LogRecovery.temporary[0]) >= needed
+      let fits: Bool = usable >= needed || usable + size(of: LogRecovery.ownDraft) >= needed
       if state.hasReserve {
         if free >= reserve / 2 { return fits ? .plenty : .low }
         removeReserve(&state)
@@ -101,11 +98,7 @@ final class LogRoom: Sendable {
     state.isStale = false
   }
 
-  private func size(of name: String) -> UInt64 {
-    var status = stat()
-    let isThere = unsafe fstatat(directory.descriptor, name, &status, AT_SYMLINK_NOFOLLOW) == 0
-    return isThere ? UInt64(status.st_size) : 0
-  }
+  private func size(of name: String) -> UInt64 { directory.size(of: name) ?? 0 }
 
   private func makeReserve(_ state: inout State) -> Bool {
     let name = LogDirectory.reserveFile

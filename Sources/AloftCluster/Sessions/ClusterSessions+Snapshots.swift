@@ -29,8 +29,7 @@ extension ClusterSessions {
   }
 
   /// Writes some pieces, and the rest when the loop has done its other work.
-  func goOnWithSnapshot(_ image: any LogImage) {
-    guard snapshot === image else { return }
+  private func goOnWithSnapshot(_ image: any LogImage) {
     // Writes go on adding to the next piece, which must stay small however slow the disk is.
     if image.isBackedUp, store.pendingPieceBytes < Self.pieceBytes { return goOnLater(image) }
     let began = ClusterNode.now()

@@ -8,7 +8,7 @@ struct OwnSnapshot: Sendable {
   /// No further bytes will be appended.
   var isComplete: Bool = false
 
-  init(_ head: SnapshotHead) { writer = SnapshotWriter(head, file: LogRecovery.temporary[0]) }
+  init(_ head: SnapshotHead) { writer = SnapshotWriter(head, file: LogRecovery.ownDraft) }
 
   private var pieceBytes: Int { Int(writer.head.pieceBytes) }
   var backlogBytes: Int { pieces.count * pieceBytes }

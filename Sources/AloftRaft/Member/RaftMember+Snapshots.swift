@@ -145,7 +145,7 @@ extension RaftMember {
     let job = jobs.removeFirst()
     switch job.kind {
     case .own, .ownEnd:
-      jobs.append(SnapshotJob(kind: .tidy, steps: [.remove(LogRecovery.temporary[0])]))
+      jobs.append(SnapshotJob(kind: .tidy, steps: [.remove(LogRecovery.ownDraft)]))
       let isSent = transfers.contains { $0.snapshot.head.index == formerSnapshot }
       (asked, own) = (nil, nil)
       if let former = formerSnapshot, !isSent {
@@ -159,7 +159,7 @@ extension RaftMember {
     case .sent, .sentEnd:
       incoming = nil
       jobs.removeAll { if case .sent = $0.kind { true } else { false } }
-      jobs.append(SnapshotJob(kind: .tidy, steps: [.remove(LogRecovery.temporary[1])]))
+      jobs.append(SnapshotJob(kind: .tidy, steps: [.remove(LogRecovery.receivedDraft)]))
     case .read, .tidy: break
     }
   }
@@ -220,7 +220,7 @@ extension RaftMember {
       guard piece.number == 0 || mayBegin && piece.number < Transfer.window else {
         return say(.took(index: head.index, pieces: 0), to: leader)
       }
-      let writer = SnapshotWriter(head, file: LogRecovery.temporary[1])
+      let writer = SnapshotWriter(head, file: LogRecovery.receivedDraft)
       // Removes what was written of another snapshot.
       jobs.append(SnapshotJob(kind: .tidy, steps: [.remove(writer.file)]))
       arrivals += 1

@@ -19,7 +19,7 @@ package struct LogCopy: Sendable {
     _ head: SnapshotHead, _ state: UnsafeRawBufferPointer,
     carryOut: ([DiskStep]) throws(DiskFailure) -> Void
   ) throws(DiskFailure) {
-    var writer = SnapshotWriter(head, file: LogRecovery.temporary[0])
+    var writer = SnapshotWriter(head, file: LogRecovery.ownDraft)
     while !writer.isWhole {
       let start = Int(writer.next) * Int(head.pieceBytes)
       let piece = unsafe Array(state[start..<start + head.bytes(ofPiece: writer.next)])

@@ -41,7 +41,10 @@ package struct LogRecovery: Sendable {
     LogJournal.number(name) != nil || SnapshotHead.index(name) != nil || temporary.contains(name)
   }
 
-  package static let temporary = ["snapshot.own", "snapshot.sent"]
+  /// The files of incomplete snapshots: the member's own, and one that the leader sends.
+  package static let ownDraft: String = "snapshot.own"
+  static let receivedDraft: String = "snapshot.sent"
+  package static let temporary = [ownDraft, receivedDraft]
 
   /// - Throws: ``DiskFailure``, or ``StorageDamage`` when confirmed entries or votes are missing.
   package init(_ disk: some DiskReader, faults: RaftFaults = RaftFaults()) throws {
