@@ -1,4 +1,5 @@
 // swift-format-ignore-file: AlwaysUseLowerCamelCase
+
 import AloftC
 import AloftClientCore
 import AloftEngine

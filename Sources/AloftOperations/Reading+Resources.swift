@@ -11,7 +11,7 @@ extension Reading {
       .level(
         "session_memory_bytes", resources.sessionBytes, "Bytes counted against --session-memory."),
       .level(
-        "session_memory_limit_bytes", resources.sessionBytesMax, "The limit for all sessions."),
+        "session_memory_limit_bytes", resources.sessionBytesMax, "The limit of --session-memory."),
       .total(
         "session_refused_for_memory", resources.refusedForMemory,
         "Writes refused because of the memory limit."),

@@ -18,7 +18,7 @@ extension Reading {
     let own = status.members.first { $0.node == status.node }
     let leads = status.isMember && status.leader == status.node
     return [
-      .level("node_accepting", status.isAccepting ? 1 : 0, "1 while a majority is in reach."),
+      .level("node_accepting", status.isAccepting ? 1 : 0, "1 while the node accepts requests."),
       .level("node_ready", status.unreadiness == nil ? 1 : 0, "1 while /ready answers 200."),
       .level("node_leading", leads ? 1 : 0, "1 while this node leads."),
       .level("node_slots", own?.slots ?? 0, "Slots that this node owns, of 16,384."),

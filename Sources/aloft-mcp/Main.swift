@@ -71,8 +71,8 @@ struct AloftMCPCommand: AsyncParsableCommand {
   @Option(help: "Limits the size of a server's message.") var responseMax = "64MiB"
   @Option(
     help: """
-      Logs each call to standard output as JSON. Default: \(Self.callLogWithConfig) with --config, \
-      otherwise none.
+      Logs each call to standard output as JSON: none, summary or arguments. Default: \
+      \(Self.callLogWithConfig) with --config, otherwise none.
       """)
   var callLog: CallLog?
   @Option(

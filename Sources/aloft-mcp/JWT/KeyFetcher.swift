@@ -38,8 +38,8 @@ final class KeyFetcher: LoopBound, @unchecked Sendable {
     let age = Int((gateway.now - (current?.time ?? .zero)).components.seconds)
     return [
       .total("mcp_jwks_fetches", fetchCount, "Requests for the issuer's keys."),
-      .level("mcp_jwks_failed", failure == nil ? 0 : 1, "1 if the last of them has failed."),
-      .level("mcp_jwks_age_seconds", age, "The time since the issuer has served its keys."),
+      .level("mcp_jwks_failed", failure == nil ? 0 : 1, "1 if the last request for keys failed."),
+      .level("mcp_jwks_age_seconds", age, "Time since the keys were last fetched."),
     ]
   }
 

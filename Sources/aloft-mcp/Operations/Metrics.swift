@@ -57,7 +57,7 @@ extension Gateway {
         "mcp_reload_failed", configuration.isStale(file) ? 1 : 0,
         "1 if the file was invalid at the last reload.", [("file", file.rawValue)])
     }
-    all.append(.level("mcp_rules_unmatched", ruleWarnings.count, "Rules that match nothing."))
+    all.append(.level("mcp_rules_unmatched", ruleWarnings.count, "Unmatched policy rules."))
     return all
   }
 
@@ -90,6 +90,6 @@ extension Gateway {
     }
     guard options.callLog != .none else { return all }
     let dropped = UInt64(Output.standard.lost)
-    return all + [.total("mcp_call_log_dropped", dropped, "Lines that nobody read in time.")]
+    return all + [.total("mcp_call_log_dropped", dropped, "Call log lines that were dropped.")]
   }
 }

@@ -122,7 +122,7 @@ final class BearerTokens: Sendable {
   var readings: [Reading] {
     let state: State = state.withLock { $0 }
     guard state.rules != nil else { return [] }
-    return [.total("mcp_jwts_verified", state.verified, "Right signatures of new JWTs.")]
+    return [.total("mcp_jwts_verified", state.verified, "Uncached JWTs with a valid signature.")]
       + (JWTPrincipals.refusals.map(\.description) + ["scope"]).map { kind in
         .total(
           "mcp_jwts_refused", state.refused[kind] ?? 0, "Requests with an invalid token.",
