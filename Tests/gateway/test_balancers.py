@@ -8,6 +8,7 @@ import contextlib
 import http.client
 import os
 import re
+import shlex
 import threading
 import time
 import unittest
@@ -20,6 +21,9 @@ from harness import HERE, LIMIT, Case, Client, command, entry, process_fields, u
 IS_FULL = bool(os.environ.get("FULL_SIZE"))
 STORE = os.environ.get("ALOFT_TEST_STORE")
 GUIDE = HERE.parent.parent / "docs/guides/MCP-GATEWAY.md"
+# Fifty Python servers take seconds to start on two cores, which would hide the gateway's own time.
+QUICK: list[str] = ["--command", shlex.quote(str(HERE / "quick_server.sh"))]
+BACKEND: list[str] = QUICK if IS_FULL else command("legacy", "serial")
 
 
 def outcome(client):
@@ -85,7 +89,7 @@ class Balancers(Case):
         return ["--store", STORE, "--key-file", "key", "--node", self.write("node.conf", node)]
 
     def start(self, port):
-        gateway = self.gateway(*command("legacy", "serial"), *self.node(), port=port)
+        gateway = self.gateway(*BACKEND, *self.node(), port=port)
         until("its health", lambda: gateway.get("/health").status == 200)
         # The pause that the guide asks for, in which the balancer takes it back.
         time.sleep(1)
@@ -143,7 +147,7 @@ class Balancers(Case):
 class Abandoned(Case):
     def test_abandoned_sessions_lock_nobody_out(self):
         count, limit = (10_000, 100) if IS_FULL else (40, 8)
-        gateway = self.gateway(*command("legacy", "serial"), "--sessions", str(limit))
+        gateway = self.gateway(*BACKEND, "--sessions", str(limit))
         regular = gateway.client()
         pid, stream = regular.call("pid"), regular.request("GET")
 
