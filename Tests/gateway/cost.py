@@ -44,9 +44,14 @@ class Cost(Case):
             "aloft-mcp": ([alone.process], alone.port, alone.port, 8_000),
             "relayed": ([relay.process, home.process], home.port, relay.port, 8_000),
         }
-        rounds = [{name: microseconds(*way) for name, way in ways.items()} for _ in range(3)]
-        cost = {name: statistics.median(found[name] for found in rounds) for name in ways}
-        for name, spent in cost.items():
-            print(f"{name:10} {spent:6.0f} us a call, {cost['mcp-proxy'] / spent:4.1f} times less")
-        self.assertGreaterEqual(cost["mcp-proxy"], 10 * cost["aloft-mcp"])
-        self.assertGreaterEqual(cost["mcp-proxy"], 5 * cost["relayed"])
+        rounds = [{name: microseconds(*way) for name, way in ways.items()} for _ in range(9)]
+        ratios: dict[str, float] = {}
+        for name in ways:
+            spent = statistics.median(found[name] for found in rounds)
+            # Round by round, because a shared machine's speed drifts.
+            paired = [found["mcp-proxy"] / found[name] for found in rounds]
+            low, ratios[name], high = statistics.quantiles(paired)
+            ratio = f"{ratios[name]:4.1f} times less (quartiles {low:.1f}-{high:.1f})"
+            print(f"{name:10} {spent:6.0f} us a call, {ratio}")
+        self.assertGreaterEqual(ratios["aloft-mcp"], 10)
+        self.assertGreaterEqual(ratios["relayed"], 5)
