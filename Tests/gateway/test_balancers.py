@@ -147,7 +147,7 @@ class Balancers(Case):
 class Abandoned(Case):
     def test_abandoned_sessions_lock_nobody_out(self):
         count, limit = (10_000, 100) if IS_FULL else (40, 8)
-        gateway = self.gateway(*BACKEND, "--sessions", str(limit))
+        gateway = self.gateway(*command("legacy", "serial"), "--sessions", str(limit))
         regular = gateway.client()
         pid, stream = regular.call("pid"), regular.request("GET")
 
