@@ -43,6 +43,8 @@ public final class HTTPBody: AsyncSequence, @unchecked Sendable {
   private let isLast = Atomic(false)
   /// Of a request that takes the server's shortcut once all of this has arrived.
   fileprivate var waitingHead: HTTPRequestHead?
+  /// For such a request, which has no task to cancel: called on the loop when its client has gone.
+  package var onClose: (() -> Void)?
 
   fileprivate static let bufferedMax = 64 << 10
 
@@ -150,6 +152,7 @@ public final class HTTPBody: AsyncSequence, @unchecked Sendable {
   }
 
   func fail() {
+    onClose.take()?()
     hasFailed = !hasEnded
     reader?.complete(.failure(HTTPConnectionClosed()))
     reader = nil

@@ -112,7 +112,10 @@ struct Service: Sendable {
     var options = ConnectionOptions()
     options.security = tls.map { .tls($0.server) }
     options.trustedProxies = trustedProxies
-    let server = HTTPServer(endpoints.serverOptions) { try await routes.respond(to: $0) }
+    let shortcut = SessionShortcut(gateway, endpoints[endpoints.mainTarget], path: path)
+    let server = HTTPServer(endpoints.serverOptions, shortcut: shortcut) {
+      try await routes.respond(to: $0)
+    }
     let listener = try await web.listen(on: address, options: options, handler: server)
     say("serving on \(tls == nil ? "http" : "https")://\(listener.address)\(path)")
   }

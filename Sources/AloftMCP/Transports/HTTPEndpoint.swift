@@ -22,6 +22,8 @@ package final class HTTPEndpoint: Sendable {
   private let checkFields: CheckFields?
   /// Knows what a caller may ask for.
   private let server: ToolServer?
+  /// Whether it checks no token, and no other process knows its sessions.
+  package let admitsAlone: Bool
   /// Whether a POST needs nothing that waits before its message is read.
   private let admitsAtOnce: Bool
   /// Comparing a keeper with nil would count a reference that all loops share.
@@ -73,6 +75,7 @@ package final class HTTPEndpoint: Sendable {
     self.makePeer = makePeer
     hasKeeper = keeper != nil
     keepsCalls = calls != nil
+    admitsAlone = options.authorization == nil && keeper == nil && calls == nil && relay == nil
     admitsAtOnce =
       options.authorization == nil && (!hasKeeper || server != nil) && intercept == nil
   }
@@ -127,6 +130,31 @@ package final class HTTPEndpoint: Sendable {
       let body = request.body.takeWhole(upTo: options.messageBytesMax)
     else { return .waiting { try await self.admit(request) } }
     return post(request, body, nil)
+  }
+
+  /// Answers a POST whose body has arrived, on its loop. A session's tool call gets a task only if
+  /// it needs a stream, and isn't intercepted.
+  package func answer(posted request: HTTPRequest, _ exchange: HTTPExchange) {
+    precondition(admitsAlone, "this request has to wait for its admission")
+    let fields: HTTPFields = request.head.fields
+    guard fields["origin"] == nil, refuse(request, nil) == nil,
+      let session: HTTPSession = fields["mcp-session-id"].flatMap({ sessions[$0, nil] }),
+      let body: [UInt8] = request.body.takeWhole(upTo: options.messageBytesMax)
+    else { return exchange.respondInTask { try await self.respond(to: request) } }
+    let headers = MirroredHeaders(fields)
+    guard case .request(let call) = try? read(body, headers, fields), call.method == "tools/call",
+      !call.isModern, let reader: HTTPSession.Reader = session.open(call)
+    else {
+      return exchange.respondInTask {
+        do { return try await self.take(body, of: request, nil) } catch {
+          return try Self.response(to: error)
+        }
+      }
+    }
+    let began: ContinuousClock.Instant = .now
+    AwaitedCall(exchange, request.body, reader, of: session) { [isPrimed = headers.isPrimed] in
+      try await self.answer(call, from: reader, of: session, isPrimed: isPrimed, since: began)
+    }.begin()
   }
 
   private func refuse(_ request: HTTPRequest, _ origin: String?) -> HTTPResponse? {
@@ -187,9 +215,16 @@ package final class HTTPEndpoint: Sendable {
         if let whole = request.body.takeWhole(upTo: options.messageBytesMax) { whole } else {
           try await request.body.collect(upTo: options.messageBytesMax)
         }
-      if let response = try await intercept?(self, request, body, principal) { return response }
-      return try await post(request, body, caller).response()
+      return try await take(body, of: request, caller)
     } catch { return try Self.response(to: error) }
+  }
+
+  @inline(__always)
+  private nonisolated(nonsending) func take(
+    _ body: [UInt8], of request: HTTPRequest, _ caller: ToolServer.Caller?
+  ) async throws -> HTTPResponse {
+    if let found = try await intercept?(self, request, body, caller?.principal) { return found }
+    return try await post(request, body, caller).response()
   }
 
   /// Throws errors that aren't those of sessions.
@@ -425,9 +460,10 @@ package final class HTTPEndpoint: Sendable {
   }
 
   private func answer(
-    _ request: Request, from reader: HTTPSession.Reader, of session: HTTPSession, isPrimed: Bool
+    _ request: Request, from reader: HTTPSession.Reader, of session: HTTPSession, isPrimed: Bool,
+    since began: ContinuousClock.Instant = .now
   ) async throws -> HTTPResponse {
-    let end = ContinuousClock.now + Self.streamAfter
+    let end = began + Self.streamAfter
     let timer = Pulse.every(Self.streamAfter) { reader.news.send(()) }
     defer { timer.cancel() }
     while true {
@@ -449,6 +485,11 @@ package final class HTTPEndpoint: Sendable {
         return sessions[session.id, session.principal] == nil
           ? Self.noSession : HTTPResponse(.accepted)
       }
+    }
+    // A stream for a client that has gone is never written, and would keep the session busy.
+    if Task.isCancelled {
+      session.detach(reader)
+      throw CancellationError()
     }
     return stream(reader, of: session, isPrimed: isPrimed)
   }
