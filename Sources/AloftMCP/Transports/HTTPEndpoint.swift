@@ -152,7 +152,7 @@ package final class HTTPEndpoint: Sendable {
       }
     }
     let began: ContinuousClock.Instant = .now
-    AwaitedCall(exchange, request.body, reader, of: session) { [isPrimed = headers.isPrimed] in
+    TasklessCall(exchange, request.body, reader, of: session) { [isPrimed = headers.isPrimed] in
       try await self.answer(call, from: reader, of: session, isPrimed: isPrimed, since: began)
     }.begin()
   }

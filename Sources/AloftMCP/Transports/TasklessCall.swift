@@ -2,7 +2,7 @@ internal import Aloft
 internal import AloftHTTP
 
 /// A session's call that waits for its peer without a task, which a quick answer never needs.
-final class AwaitedCall: @unchecked Sendable {
+final class TasklessCall: @unchecked Sendable {
   // @unchecked: `timer` belongs to the connection's loop, and all else is constant.
   private let exchange: HTTPExchange
   private let body: HTTPBody
