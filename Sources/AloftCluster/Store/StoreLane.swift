@@ -94,7 +94,7 @@ final class StoreLane: @unchecked Sendable {
     (isClosed, onFailure) = (true, nil)
     onAttempt = nil
     store.interrupt()
-    thread.run({ [store] in store.close() }, thenOn: loop) { closed() }
+    thread.run({ [store] in store.close() }, thenOn: loop, { closed() })
     thread.end()
   }
 }
