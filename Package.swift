@@ -484,7 +484,7 @@ let suites: [Target] = [
     ] + nodeParts + logic),
   // Its programs are in Tests/c; they link the library, the tests don't.
   suite("AloftCTests", ["TestSupport"]),
-  suite("AloftUVTests", ["AloftEngine", "AloftUV", "TestSupport"]),
+  suite("AloftUVTests", ["AloftAtomics", "AloftEngine", "AloftUV", "TestSupport"]),
   suite("AloftTests", ["Aloft", "AloftEngine", "Histories", "TestSupport", "process-worker"]),
   suite(
     "AloftHTTPTests",

@@ -254,11 +254,14 @@ package final class EventLoop: @unchecked Sendable {
     let hold = unsafe Unmanaged.passRetained(self)
     defer { unsafe hold.release() }
     var left = Self.lateWordsMax
+    // What waits already isn't left to a thread that the runtime's end doesn't wait for.
+    let waiting: UInt = inbox.foreignMark
     repeat {
       guard !servingLate.exchange(true, ordering: .sequentiallyConsistent) else { return }
+      let leftBefore: Int = left
       let spilled = overflow.take()
       unsafe withUnsafeTemporaryAllocation(of: UInt.self, capacity: 64) { words in
-        while left > 0 || spilled != 0 {
+        while left > 0 || spilled != 0 || !inbox.hasTakenForeign(upTo: waiting) {
           let count = unsafe takeWords(into: words) { MessageBlock.allocate(count: $0) }
           if count == 0 { break }
           left -= count
@@ -267,8 +270,10 @@ package final class EventLoop: @unchecked Sendable {
       }
       overflow.handOut(spilled) { serveLate($0) }
       _ = servingLate.exchange(false, ordering: .sequentiallyConsistent)
-      if left <= 0 { return serveLateWordsElsewhere() }
-      left -= 1
+      if spilled != 0 { left -= 1 }
+      if left <= 0, inbox.hasTakenForeign(upTo: waiting) { return serveLateWordsElsewhere() }
+      // A sender has claimed a slot and is yet to fill it. Waiting for that counts as no work.
+      if left == leftBefore, !inbox.isEmpty { sched_yield() }
     } while !inbox.isEmpty || !overflow.isEmpty
   }
 
