@@ -1,3 +1,4 @@
+internal import AloftAtomics
 package import AloftHTTP
 internal import Synchronization
 
@@ -133,7 +134,7 @@ package final class HTTPEndpoint: Sendable {
   }
 
   /// Answers a POST whose body has arrived, on its loop. A session's tool call gets a task only if
-  /// it needs a stream, and isn't intercepted.
+  /// it needs a stream. `intercept` never sees such a call.
   package func answer(posted request: HTTPRequest, _ exchange: HTTPExchange) {
     precondition(admitsAlone, "this request has to wait for its admission")
     let fields: HTTPFields = request.head.fields
@@ -486,11 +487,6 @@ package final class HTTPEndpoint: Sendable {
           ? Self.noSession : HTTPResponse(.accepted)
       }
     }
-    // A stream for a client that has gone is never written, and would keep the session busy.
-    if Task.isCancelled {
-      session.detach(reader)
-      throw CancellationError()
-    }
     return stream(reader, of: session, isPrimed: isPrimed)
   }
 
@@ -498,6 +494,8 @@ package final class HTTPEndpoint: Sendable {
     _ reader: HTTPSession.Reader, of session: HTTPSession, isPrimed: Bool
   ) -> HTTPResponse {
     let keepAlive = options.keepAlive
+    // A stream for a client that has gone is released unwritten, and must free its session, too.
+    let reading = Promise<Void>(ended: ()) { session.detach(reader) }
     let write: @Sendable (HTTPBodyWriter) async throws -> Void = { [keeper] body in
       let release = await keeper?.attach(to: session.id, of: session.principal)
       defer { release?() }
@@ -505,7 +503,7 @@ package final class HTTPEndpoint: Sendable {
       let alive = Pulse.every(keepAlive) { [news = reader.news] in news.send(()) }
       defer {
         alive.cancel()
-        session.detach(reader)
+        reading.complete(())
       }
       if isPrimed {
         try await body.write("\(session.idLine(reader, 0))\(Self.retry)data: \n\n")
