@@ -11,11 +11,11 @@ final class SessionShortcut: HTTPShortcut {
   init(_ gateway: Gateway, _ endpoint: HTTPEndpoint, path: String) {
     self.gateway = gateway
     self.endpoint = endpoint
-    self.path = path
+    self.path = Routes.trimmed(path)
   }
 
   func accepts(_ head: HTTPRequestHead) -> Bool {
-    endpoint.admitsAlone && head.method == .post && head.path == path
+    endpoint.admitsAlone && head.method == .post && Routes.trimmed(head.path) == path
       && head.fields["mcp-session-id"] != nil && !gateway.isBackedUp
   }
 
