@@ -57,11 +57,10 @@ final class StoreLane: @unchecked Sendable {
 
   private func attempt<Value: Sendable>(_ call: Call<Value>, pauseMs: UInt64) {
     if isClosed { return }
-    thread.run { [self] in
-      let result: Result<Value, PostgresError> = Result { try call.body(store) }
-        .mapError(PostgresError.init(wrapping:))
-      loop.executeUnrefused { [self] in finish(call, result, pauseMs: pauseMs) }
-    }
+    thread.run(
+      { [store, body = call.body] in
+        Result { try body(store) }.mapError(PostgresError.init(wrapping:))
+      }, thenOn: loop, { [self] in finish(call, $0, pauseMs: pauseMs) })
   }
 
   private func finish<Value: Sendable>(
