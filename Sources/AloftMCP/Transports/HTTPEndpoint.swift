@@ -438,6 +438,7 @@ package final class HTTPEndpoint: Sendable {
     }
     do {
       var response = try await answer(handshake, in: session, isPrimed: isPrimed)
+      try Task.checkCancellation()
       if sessions[id, principal] != nil { response.fields.add("mcp-session-id", id) }
       return response
     } catch {
