@@ -243,6 +243,21 @@ package final class EventLoop: @unchecked Sendable {
     spillOutboxes()
     unsafe hot.pointee.parcel.take()?.drop()
     while let word = unsafe hot.pointee.jobs.popFirst() { serveLate(word) }
+    // It also serves all that has been sent by now: the runtime's end waits for no other thread.
+    let spilled: UInt = overflow.take()
+    let mark: UInt = inbox.foreignMark
+    // Each source has its share of a drain, so every lane has been emptied once after this many.
+    var left: Int = siblings.count * options.laneCapacity * 2
+    unsafe withUnsafeTemporaryAllocation(of: UInt.self, capacity: 64) { words in
+      while !inbox.isEmpty, left > 0 || !inbox.hasTakenForeign(upTo: mark) {
+        let count: Int = unsafe takeWords(into: words) { MessageBlock.allocate(count: $0) }
+        // A sender was preempted between claiming a slot and filling it.
+        if count == 0 { usleep(50) }
+        left -= count
+        for index in 0..<count { unsafe serveLate(words[index]) }
+      }
+    }
+    overflow.handOut(spilled) { serveLate($0) }
     _ = servingLate.exchange(false, ordering: .sequentiallyConsistent)
     serveLateWords()
   }
@@ -254,14 +269,12 @@ package final class EventLoop: @unchecked Sendable {
     let hold = unsafe Unmanaged.passRetained(self)
     defer { unsafe hold.release() }
     var left = Self.lateWordsMax
-    // What waits already isn't left to a thread that the runtime's end doesn't wait for.
-    let waiting: UInt = inbox.foreignMark
     repeat {
       guard !servingLate.exchange(true, ordering: .sequentiallyConsistent) else { return }
       let leftBefore: Int = left
       let spilled = overflow.take()
       unsafe withUnsafeTemporaryAllocation(of: UInt.self, capacity: 64) { words in
-        while left > 0 || spilled != 0 || !inbox.hasTakenForeign(upTo: waiting) {
+        while left > 0 || spilled != 0 {
           let count = unsafe takeWords(into: words) { MessageBlock.allocate(count: $0) }
           if count == 0 { break }
           left -= count
@@ -270,10 +283,10 @@ package final class EventLoop: @unchecked Sendable {
       }
       overflow.handOut(spilled) { serveLate($0) }
       _ = servingLate.exchange(false, ordering: .sequentiallyConsistent)
+      if left <= 0 { return serveLateWordsElsewhere() }
       if spilled != 0 { left -= 1 }
-      if left <= 0, inbox.hasTakenForeign(upTo: waiting) { return serveLateWordsElsewhere() }
-      // A sender has claimed a slot and is yet to fill it. Waiting for that counts as no work.
-      if left == leftBefore, !inbox.isEmpty { sched_yield() }
+      // Waiting for a preempted sender doesn't count as work.
+      if left == leftBefore, !inbox.isEmpty { usleep(50) }
     } while !inbox.isEmpty || !overflow.isEmpty
   }
 
