@@ -1,5 +1,6 @@
 import AloftAtomics
 import AloftQueue
+import AloftSystem
 import Synchronization
 
 /// Work from elsewhere, a word each. The low bits say what the word is.
@@ -206,12 +207,24 @@ extension EventLoop {
   /// Answers how many jobs and messages came. Those that found the inbox full come behind what was
   /// in it, and don't wait until it's empty, which it may never be.
   private func receiveWords() -> Int {
-    let spilled = overflow.take()
-    if spilled == 0 { return drainInbox(atMost: Self.itemsPerRound) }
+    if overflow.isEmpty { return drainInbox(atMost: Self.itemsPerRound) }
     // Each source has its share of a drain, so the fullest has been emptied once by then.
     let sources = max(siblings.count, 1)
     let fullest = max(options.inboxCapacity, options.laneCapacity)
-    var received = drainInbox(atMost: sources * fullest * 2 * MessagePacket.messagesMax)
+    let limit: Int = sources * fullest * 2 * MessagePacket.messagesMax
+    // A sender that is preempted between claiming a slot and filling it hides the words behind it.
+    // The overflow must not overtake those, so it waits for a later round.
+    var mark: UInt = inbox.foreignMark
+    var received = drainInbox(atMost: limit)
+    guard inbox.hasTakenForeign(upTo: mark) else { return received }
+    let spilled = overflow.take()
+    mark = inbox.foreignMark
+    received += drainInbox(atMost: limit)
+    // Only a claim between the two marks can make the loop itself wait.
+    while !inbox.hasTakenForeign(upTo: mark) {
+      usleep(50)
+      received += drainInbox(atMost: limit)
+    }
     overflow.handOut(spilled) { word in
       received += 1
       arrived(word)

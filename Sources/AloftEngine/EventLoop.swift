@@ -271,12 +271,13 @@ package final class EventLoop: @unchecked Sendable {
     var left = Self.lateWordsMax
     repeat {
       guard !servingLate.exchange(true, ordering: .sequentiallyConsistent) else { return }
-      let leftBefore: Int = left
       let spilled = overflow.take()
+      let mark: UInt = inbox.foreignMark
       unsafe withUnsafeTemporaryAllocation(of: UInt.self, capacity: 64) { words in
         while left > 0 || spilled != 0 {
           let count = unsafe takeWords(into: words) { MessageBlock.allocate(count: $0) }
-          if count == 0 { break }
+          if count == 0, inbox.hasTakenForeign(upTo: mark) { break }
+          if count == 0 { usleep(50) }
           left -= count
           for index in 0..<count { unsafe serveLate(words[index]) }
         }
@@ -284,9 +285,7 @@ package final class EventLoop: @unchecked Sendable {
       overflow.handOut(spilled) { serveLate($0) }
       _ = servingLate.exchange(false, ordering: .sequentiallyConsistent)
       if left <= 0 { return serveLateWordsElsewhere() }
-      if spilled != 0 { left -= 1 }
-      // Waiting for a preempted sender doesn't count as work.
-      if left == leftBefore, !inbox.isEmpty { usleep(50) }
+      left -= 1
     } while !inbox.isEmpty || !overflow.isEmpty
   }
 
