@@ -2,6 +2,7 @@ package import AloftEngine
 package import AloftLinks
 import AloftLog
 package import AloftMembership
+import AloftSession
 
 /// Streams between nodes. Messages on one stream stay in order.
 package enum NodeStream {
@@ -168,6 +169,8 @@ extension ClusterNode: LinkClient {
       guard let envelope = try? ClusterEnvelope(bytes: unsafe Array(message)) else { return }
       let source: MessageSource =
         peer.id.rawValue != 0 ? .node(peer.id) : .stranger(link: UInt64(peer.context))
+      // A leader may get a member's wish to leave before its next tick.
+      core.needsTwoVoters = sessions.store.hasReplicated
       handle(.received(from: source, envelope))
     case NodeKind.cluster:
       guard message.count == 8 else { return }
