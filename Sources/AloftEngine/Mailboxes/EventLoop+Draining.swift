@@ -40,7 +40,10 @@ extension EventLoop {
   private func fenceThreads() {
     if !ForeignThread.isAnybody(with: number) {
       let job = unsafe Unmanaged.passRetained(Job { [unowned self] in fenceAnswered() })
-      if inbox.pushForeign(unsafe UInt(bitPattern: job.toOpaque())) != .full { return workCame() }
+      let word = unsafe UInt(bitPattern: job.toOpaque())
+      // Accepted messages may wait there.
+      if !overflow.isEmpty { return spill(word) }
+      if inbox.pushForeign(word) != .full { return workCame() }
       unsafe job.release()
     }
     startReservedTimer { [unowned self] in
