@@ -51,7 +51,12 @@ extension ClusterCore {
   func holdsBack(_ command: ClusterCommand) -> Bool {
     guard needsTwoVoters, voters.count >= 2, case .leave(let life) = command else { return false }
     return isNeededForWrites(life)
-      || duties.proposals.values.contains { if case .leave = $0.command { true } else { false } }
+      || duties.proposals.values.contains {
+        switch $0.command {
+        case .leave, .declareDead: true
+        default: false
+        }
+      }
   }
 
   /// Asks for the others' agreement, or reports that it is there.
