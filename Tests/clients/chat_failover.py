@@ -24,6 +24,7 @@ import time
 from pathlib import Path
 
 HOSTS = ["127.0.0.1", "127.0.0.2", "127.0.0.3"]
+HANDSHAKES_PER_PASS = 1_000
 OPENING = re.compile(rb"HTTP/1.1 200 .*?\r\n\r\nretry: (\d+)\nid: (\S+)\n(.)", re.DOTALL)
 
 
@@ -57,29 +58,52 @@ class Reader:
         try:
             if self.state == "connecting":
                 self.connected()
-            if self.state == "handshake":
-                if self.trial.tls:
-                    self.socket.do_handshake()
-                fields = f"Host: chat\r\nLast-Event-ID: {self.last_id}\r\n"
-                self.socket.send(f"GET {self.room.path} HTTP/1.0\r\n{fields}\r\n".encode())
-                self.state = "asking"
-            while data := self.socket.recv(65_536):
+            elif not (data := self.socket.recv(65_536)):
+                raise ConnectionResetError
+            elif self.tls:
+                self.incoming.write(data)
+            else:
                 self.received(self.input + data)
-            self.move()
-        except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
+            if self.state == "handshake":
+                self.ask()
+            elif self.tls:
+                self.decrypt()
+        except (BlockingIOError, ssl.SSLWantReadError):
             pass
         except OSError:
             self.move()
 
     def connected(self):
         self.socket.getpeername()  # Raises if the connection was refused.
-        self.trial.selector.unregister(self.socket)
+        self.trial.selector.modify(self.socket, selectors.EVENT_READ, self)
+        self.state, self.tls = "handshake", None
         if self.trial.tls:
-            self.socket = self.trial.tls.wrap_socket(
-                self.socket, server_hostname=HOSTS[self.node], do_handshake_on_connect=False
+            # A wrapped socket makes two system calls for each record, and would fall behind.
+            self.incoming, self.outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+            self.tls = self.trial.tls.wrap_bio(
+                self.incoming, self.outgoing, server_hostname=HOSTS[self.node]
             )
-        self.trial.selector.register(self.socket, selectors.EVENT_READ, self)
-        self.state = "handshake"
+
+    def ask(self):
+        fields = f"Host: chat\r\nLast-Event-ID: {self.last_id}\r\n"
+        request = f"GET {self.room.path} HTTP/1.0\r\n{fields}\r\n".encode()
+        try:
+            if self.tls:
+                self.tls.do_handshake()
+                self.tls.write(request)
+        finally:
+            self.socket.sendall(self.outgoing.read() if self.tls else request)
+        self.state = "asking"
+
+    def decrypt(self):
+        records = [self.input]
+        try:
+            while self.incoming.pending:
+                if not (record := self.tls.read(16_384)):
+                    raise ConnectionResetError
+                records.append(record)
+        finally:
+            self.received(b"".join(records))
 
     def received(self, data):
         self.input = data
@@ -212,14 +236,23 @@ class Trial:
         dead = set(re.findall(rb"node (\d+) is declared dead", news))
         self.expect_in_time(dead <= self.mortal, "a living node was declared dead")
 
+    def serve_readers(self):
+        """One thread plays all readers. If it began every handshake before it finished one, all
+        would miss the nodes' deadline on a slow machine, and again at each retry. Open streams
+        can wait."""
+        ready = [key.data for key, _ in self.selector.select(0)]
+        begun = [reader for reader in ready if reader.state in ("handshake", "asking")]
+        new = [reader for reader in ready if reader.state == "connecting"]
+        for reader in (begun + new[:HANDSHAKES_PER_PASS]) or ready:
+            reader.ready()
+
     def wait(self, what, is_so):
         """Serves the readers meanwhile."""
         since = time.monotonic()
         while not is_so():
             self.require(time.monotonic() < since + self.options.patience, f"timed out: {what}")
             time.sleep(0.02)
-            for key, _ in self.selector.select(0):
-                key.data.ready()
+            self.serve_readers()
             while self.waiting and self.waiting[0][0] <= time.monotonic():
                 self.readers[heapq.heappop(self.waiting)[1]].connect()
             self.check()
