@@ -78,6 +78,7 @@ def main():
     parser.add_argument("--long", action="store_true", help="20 failovers, and 1,000 nodes")
     parser.add_argument("--programs", type=Path, default=ROOT / ".build/release")
     parser.add_argument("--jobs", type=int, default=3, help="busy scenarios at a time")
+    parser.add_argument("--skip", choices=SCENARIOS, metavar="SCENARIO", help="leave this one out")
     parser.add_argument("--former", type=Path, help="only upgrade from the programs in this folder")
     parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
     parser.add_argument("scenarios", nargs="*", default=list(SCENARIOS), help=", ".join(SCENARIOS))
@@ -96,6 +97,8 @@ def main():
     with ThreadPoolExecutor(options.jobs) as busy, ThreadPoolExecutor(options.jobs) as waiting:
         runs = []
         for name in options.scenarios:
+            if name == options.skip:
+                continue
             pool = waiting if options.jobs > 1 and SCENARIOS[name] in WAITING else busy
             runs.append(pool.submit(run_apart, name, options))
     return int(not all(each.result() for each in runs))
