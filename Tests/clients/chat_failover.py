@@ -58,16 +58,13 @@ class Reader:
         try:
             if self.state == "connecting":
                 self.connected()
-            elif not (data := self.socket.recv(65_536)):
-                raise ConnectionResetError
-            elif self.tls:
-                self.incoming.write(data)
-            else:
-                self.received(self.input + data)
-            if self.state == "handshake":
                 self.ask()
-            elif self.tls:
-                self.decrypt()
+            while data := self.socket.recv(65_536):
+                if self.tls:
+                    self.decrypt(data)
+                else:
+                    self.received(self.input + data)
+            self.move()
         except (BlockingIOError, ssl.SSLWantReadError):
             pass
         except OSError:
@@ -95,7 +92,10 @@ class Reader:
             self.socket.sendall(self.outgoing.read() if self.tls else request)
         self.state = "asking"
 
-    def decrypt(self):
+    def decrypt(self, data):
+        self.incoming.write(data)
+        if self.state == "handshake":
+            self.ask()
         records = [self.input]
         try:
             while self.incoming.pending:
@@ -128,6 +128,8 @@ class Reader:
         if self.state == "open":
             trial.expect_in_time(self.process in trial.stopped, "a living node has ended a stream")
             trial.resumptions += 1
+        elif self.state != "connecting" and self.process not in trial.stopped:
+            trial.has_missed_deadline = True
         if self.socket.fileno() >= 0:
             trial.selector.unregister(self.socket)
         self.socket.close()
@@ -201,6 +203,7 @@ class Trial:
         self.readers, self.writers, self.waiting, self.resumptions = [], [], [], 0
         self.selector, self.is_ending = selectors.DefaultSelector(), threading.Event()
         self.log, self.judged = folder / "log", 0
+        self.has_missed_deadline = False
         with socket.create_server((HOSTS[0], 0)) as a, socket.create_server((HOSTS[0], 0)) as b:
             self.ports = [a.getsockname()[1], b.getsockname()[1]]
 
@@ -237,13 +240,14 @@ class Trial:
         self.expect_in_time(dead <= self.mortal, "a living node was declared dead")
 
     def serve_readers(self):
-        """One thread plays all readers. If it began every handshake before it finished one, all
-        would miss the nodes' deadline on a slow machine, and again at each retry. Open streams
-        can wait."""
+        """One thread plays all readers. On a slow machine their handshakes together outlast the
+        nodes' deadline, and would at each retry. From then on, begun handshakes come first."""
         ready = [key.data for key, _ in self.selector.select(0)]
-        begun = [reader for reader in ready if reader.state in ("handshake", "asking")]
-        new = [reader for reader in ready if reader.state == "connecting"]
-        for reader in (begun + new[:HANDSHAKES_PER_PASS]) or ready:
+        if self.has_missed_deadline:
+            begun = [reader for reader in ready if reader.state in ("handshake", "asking")]
+            new = [reader for reader in ready if reader.state == "connecting"]
+            ready = (begun + new[:HANDSHAKES_PER_PASS]) or ready
+        for reader in ready:
             reader.ready()
 
     def wait(self, what, is_so):
@@ -267,6 +271,7 @@ class Trial:
                 and all(r.state == "open" and r.process not in self.stopped for r in self.readers)
             ),
         )
+        self.serve_readers()  # A stream that has ended is noticed before its node is stopped.
 
     def restart(self, index, how):
         node = self.nodes[index]
