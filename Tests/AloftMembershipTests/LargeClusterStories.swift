@@ -80,6 +80,16 @@ struct LargeClusterStories {
       }
     }
 
+    /// Whether the leader proposes what that node asks for.
+    mutating func grants(_ command: ClusterCommand, to name: String) -> Bool {
+      let sender: NodeIdentity = log.identity(name)
+      let wish = ClusterProposal(proposer: sender.incarnation, sequence: 99, command: command)
+      let envelope = ClusterEnvelope(
+        sender: sender, epoch: log.state.epoch, message: .forward(wish))
+      handle(.received(from: .node(sender.id), envelope))
+      return actions.contains { if case .propose(wish.bytes, _) = $0 { true } else { false } }
+    }
+
     /// The node tells the leader that it has the whole log.
     mutating func follow(_ name: String) {
       let sender: NodeIdentity = log.identity(name)
@@ -87,6 +97,31 @@ struct LargeClusterStories {
       let envelope = ClusterEnvelope(sender: sender, epoch: log.state.epoch, message: answer)
       handle(.received(from: .node(sender.id), envelope))
     }
+  }
+
+  @Test("A new leader lets a member leave once two others answer", arguments: [3, 12])
+  func leaveAfterElection(count: Int) {
+    var rig = Rig(1, of: count)
+    rig.core.needsTwoVoters = true
+    rig.lead()
+    rig.handle(.tick)
+    let grants: [Bool] = ["n2", "n3"].map { name in
+      rig.follow(name)
+      return rig.grants(.leave(rig.log.life("n2")), to: "n2")
+    }
+    #expect(grants == [false, true])
+  }
+
+  @Test("A leave waits while a death is being declared")
+  func leaveDuringDeath() {
+    var rig = Rig(1, of: 3)
+    rig.core.needsTwoVoters = true
+    rig.lead()
+    rig.handle(.tick)
+    for name in ["n2", "n3"] { rig.follow(name) }
+    let commands: [ClusterCommand] = [.declareDead(rig.log.life("n3")), .leave(rig.log.life("n2"))]
+    let grants: [Bool] = zip(commands, ["n3", "n2"]).map { rig.grants($0, to: $1) }
+    #expect(grants == [true, false])
   }
 
   @Test("Nine nodes want every heartbeat, and the voters are among them")

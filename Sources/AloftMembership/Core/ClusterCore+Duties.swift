@@ -149,7 +149,7 @@ extension ClusterCore {
 
   /// Whether it has answered just now. A node that answered a while ago may be dead, and with one
   /// voter fewer there might be no majority any more.
-  private func answers(_ id: NodeID) -> Bool {
+  func answers(_ id: NodeID) -> Bool {
     lease.answers(id, within: 2) && !detector.isConvicted(id) && !checkup.stalled.contains(id)
   }
 

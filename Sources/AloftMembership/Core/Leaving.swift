@@ -46,11 +46,14 @@ extension ClusterCore {
       && state.members.count(where: \.mayVote) < 3
   }
 
-  /// A leader lets members leave one by one, because each has counted on the others' staying. One
-  /// that is held back asks again, or sees by then that it is needed.
+  /// A leader lets members leave one by one, and only while two others answer, because each has
+  /// counted on the others' staying. One that is held back asks again, or sees that it is needed.
   func holdsBack(_ command: ClusterCommand) -> Bool {
     guard needsTwoVoters, voters.count >= 2, case .leave(let life) = command else { return false }
-    return isNeededForWrites(life)
+    let staying: Int = state.members.count {
+      $0.mayVote && $0.incarnation != life && ($0.id == identity.id || answers($0.id))
+    }
+    return (state[life]?.mayVote == true && staying < 2)
       || duties.proposals.values.contains {
         switch $0.command {
         case .leave, .declareDead: true
