@@ -78,6 +78,7 @@ typedef struct listener {
   uint16_t index;
   uint8_t hand_over;
   uint8_t paused;
+  uint8_t inherited;
   // Of the file that a Unix-domain socket has made; 0 for none.
   dev_t device;
   ino_t inode;

@@ -173,6 +173,7 @@ static int watch(aloft__loop *loop, uint16_t index, int fd, int hand_over, int i
   l->descriptor = fd;
   l->index = index;
   l->hand_over = (uint8_t)hand_over;
+  l->inherited = (uint8_t)inherited;
   // Who made it needs the name for the next who inherits it.
   if (!inherited) aloft__note_file(l);
   l->poll.data = l;
@@ -214,6 +215,24 @@ int aloft__listener_resume(aloft__loop *loop, uint16_t index) {
   if (loop->spare < 0) loop->spare = open("/dev/null", O_RDONLY | O_CLOEXEC);
   l->paused = 0;
   return uv_poll_start(&l->poll, UV_READABLE, on_arrival);
+}
+
+uint32_t aloft__listeners_quiesce(aloft__loop *loop) {
+  // No SYN matches a listener that is bound to an interface that doesn't exist, while begun
+  // handshakes and the queue are unaffected. A socket filter may need CAP_NET_ADMIN.
+  const int no_interface = INT32_MAX;
+  uint32_t waiting = 0;
+  for (uint16_t index = 0; index < LISTENERS_MAX; index++) {
+    const listener *l = loop->listeners[index];
+    struct tcp_info info;
+    socklen_t length = sizeof info;
+    if (l == NULL || l->inherited) continue;
+    if (getsockopt(l->descriptor, IPPROTO_TCP, TCP_INFO, &info, &length) != 0) continue;
+    // This may fail before Linux 5.7 or in a sandbox. Then the listener accepts until it closes.
+    (void)setsockopt(l->descriptor, SOL_SOCKET, SO_BINDTOIFINDEX, &no_interface, sizeof(int));
+    waiting += info.tcpi_unacked;
+  }
+  return waiting;
 }
 
 static void on_listener_closed(uv_handle_t *handle) {

@@ -57,6 +57,7 @@ struct Service: Sendable {
       defer { group.cancelAll() }
       return await group.nextResult()
     }
+    await web.quiesceListeners()
     await shutDown(exit, within: drain)
     // A node's data tolerates any end, and the reason for this one must not get lost.
     try outcome?.get()

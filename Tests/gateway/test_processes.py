@@ -1,7 +1,10 @@
 """The gateway owns its processes, and what they start."""
 
 import os
+import socket
 import subprocess
+import time
+from concurrent.futures import ThreadPoolExecutor
 
 from harness import LIMIT, MODERN, Case, command, is_running, process_fields, token, until
 
@@ -74,6 +77,30 @@ class Processes(Case):
         gateway.process.terminate()
         until("bad health", lambda: gateway.get("/health").status == 503)
         self.assertIsInstance(gateway.client().call("pid"), int)
+
+    def test_a_shutdown_answers_or_refuses_each_connection(self):
+        def ask_until_refused(port, answers):
+            end = time.monotonic() + LIMIT
+            while time.monotonic() < end:
+                try:
+                    link = socket.create_connection(("127.0.0.1", port), LIMIT)
+                except ConnectionRefusedError:
+                    return
+                with link:
+                    link.sendall(b"GET /nothing HTTP/1.0\r\nHost: 127.0.0.1\r\n\r\n")
+                    answers.append(link.recv(4096)[:5])
+
+        # Root may set socket options that a deployed gateway may not.
+        before = ["setpriv", "--bounding-set=-net_admin,-net_raw"] if os.geteuid() == 0 else []
+        for _ in range(5):
+            gateway, answers = self.gateway(*command("legacy"), before=before), []
+            with ThreadPoolExecutor(16) as pool:
+                runs = [pool.submit(ask_until_refused, gateway.port, answers) for _ in range(16)]
+                until("responses", lambda a=answers: len(a) > 100)
+                gateway.process.terminate()
+                self.assertEqual([run.exception() for run in runs], [None] * 16)
+            self.assertEqual(set(answers), {b"HTTP/"})
+            self.assertEqual(gateway.process.wait(LIMIT), 0)
 
     def test_a_call_that_outlasts_the_drain_gets_a_response(self):
         gateway = self.gateway(*command("legacy"), "--drain", "100ms")

@@ -136,6 +136,9 @@ int aloft__listen(aloft__loop *loop, uint16_t listener, const struct sockaddr *a
 int aloft__listen_inherited(aloft__loop *loop, uint16_t listener, int fd, int hand_over,
                             struct sockaddr_storage *bound, socklen_t *bound_length);
 int aloft__listener_resume(aloft__loop *loop, uint16_t listener);
+// The loop's TCP listeners refuse new handshakes from now on, except inherited ones, whose queues
+// outlive the process. Returns how many connections still wait to be accepted.
+uint32_t aloft__listeners_quiesce(aloft__loop *loop);
 // Removes the file of a Unix-domain socket, too, unless that was inherited.
 void aloft__listener_close(aloft__loop *loop, uint16_t listener);
 
