@@ -42,8 +42,10 @@ struct LargeClusterStories {
       handle(.leaderChanged(leader: core.identity.id, term: Term(rawValue: 1), isSelf: true))
     }
 
-    mutating func declareDead(_ name: String) {
-      log.apply(.declareDead(log.life(name)))
+    mutating func declareDead(_ name: String) { apply(.declareDead(log.life(name))) }
+
+    mutating func apply(_ command: ClusterCommand) {
+      log.apply(command)
       handle(.applied(index: log.index, entry: log.entries[log.entries.count - 1]))
     }
 
@@ -122,6 +124,26 @@ struct LargeClusterStories {
     let commands: [ClusterCommand] = [.declareDead(rig.log.life("n3")), .leave(rig.log.life("n2"))]
     let grants: [Bool] = zip(commands, ["n3", "n2"]).map { rig.grants($0, to: $1) }
     #expect(grants == [true, false])
+  }
+
+  @Test("On a store, a replacement gets slots after a lease, or a drain", arguments: [true, false])
+  func replacement(ownerDrains: Bool) {
+    var rig = Rig(1, of: 3)
+    rig.core.hasStore = true
+    rig.declareDead("n3")
+    let owners: [Placement.Node] = Placement.nodes(Array(rig.log.state.members.prefix(2)))
+    let plan: SlotTable = Placement.plan(from: rig.log.state.slots, nodes: owners, loads: [])
+    rig.apply(
+      .assignSlots(base: rig.log.state.epoch, plan.changes(since: rig.log.state.slots)))
+    rig.lead()
+    rig.run(milliseconds: 100) { _ in false }
+    rig.log.enter("n4")
+    rig.handle(.applied(index: rig.log.index, entry: rig.log.entries[rig.log.entries.count - 1]))
+    for name in ["n2", "n4"] { rig.follow(name) }
+    if ownerDrains { rig.apply(.setDraining(rig.log.life("n2"), true)) }
+    rig.run(milliseconds: 2_000) { $0.hasProposedSlots }
+    #expect(rig.hasProposedSlots)
+    #expect((rig.now < 100 * Self.ms + rig.core.options.lease) == ownerDrains)
   }
 
   @Test("Nine nodes want every heartbeat, and the voters are among them")

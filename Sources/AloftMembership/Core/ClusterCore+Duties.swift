@@ -96,6 +96,8 @@ extension ClusterCore {
     let isJoining: Bool = state.members.count(where: \.takesSlots) > members.count
     let delay: UInt64 = isJoining ? options.rebalanceDelayMax : options.rebalanceDelay
     guard isOrphaned || now >= duties.changedAt + delay else { return }
+    let placed: Int = members.reduce(0) { $0 + counts[Int($1.id.rawValue)] }
+    if placed == Slot.count, isReplacementWaiting { return }
     let nodes = Placement.nodes(members)
     // With a store, no node knows the loads of all slots.
     let seed: UInt64? = hasStore ? state.epoch.rawValue : nil
@@ -105,6 +107,12 @@ extension ClusterCore {
       : Placement.plan(from: state.slots, nodes: nodes, loads: slotLoads, samplingSeed: seed)
     guard let runs = plan?.changes(since: state.slots), !runs.isEmpty else { return }
     propose(.assignSlots(base: state.epoch, runs))
+  }
+
+  /// A node that joins serves nothing for one lease, because it can't know when former members
+  /// stopped. Owners that stay keep their slots meanwhile. On a store, each restart is such a join.
+  private var isReplacementWaiting: Bool {
+    hasStore && state.members.contains { !$0.isAlive && now < duties.admittedAt + lease(of: $0) }
   }
 
   /// Only while all nodes work: otherwise their counts mean little.

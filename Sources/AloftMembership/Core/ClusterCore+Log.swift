@@ -106,6 +106,7 @@ extension ClusterCore {
       let was = before[member.incarnation]
       if member.isAlive, was == nil {
         act(.memberUp(member.id, member.incarnation))
+        duties.admittedAt = self.now
         if member.id != identity.id { watch(member) }
       }
       guard !member.isAlive, was == .up || was == .leaving else { continue }

@@ -4,6 +4,8 @@ struct Duties {
   var isDue = false
   /// When members or slots last changed.
   var changedAt: UInt64 = 0
+  /// When a member was last admitted.
+  var admittedAt: UInt64 = 0
   /// Nothing is proposed before this time.
   private(set) var pausedUntil: UInt64 = 0
   /// By the token of the log.
