@@ -38,6 +38,8 @@ static void monitor(life *l) {
 // The last messages and the close, from one callback or one thread.
 static step end_life(void *context) {
   life *l = context;
+  // A thread stands in for a loop that has ended or has no timer left. That is another sender.
+  if (l->lane->thread != gettid()) l->lane = lane_new();
   for (uint32_t left = below(&l->dice, 200); left > 0; left--) {
     note head = {l->target.owner, l->lane - book->lanes, l->lane->numbered++, sizeof head};
     l->lane->accepted +=
@@ -73,6 +75,12 @@ static void use_stale(life *l) {
   REQUIRE(OWNER, code == ALOFT_ECLOSED, "closing a stale handle returned %d", code);
 }
 
+static void judge_drain(life *l, lane *from) {
+  REQUIRE(DELIVERY, !l->drains || world.is_stopping || from->handled == from->accepted,
+          "a mailbox that drained has handled %u of %u accepted messages", from->handled,
+          from->accepted);
+}
+
 void mix_lives(dice *d) {
   life *lives[12];
   for (uint32_t i = 0, count = 2 + below(d, COUNT(lives) - 1); i < count; i++) {
@@ -80,15 +88,15 @@ void mix_lives(dice *d) {
     if (l == NULL) return;
     for (uint32_t older = 0; older < i; older++) use_stale(lives[older]);
     int loop = any_driver(d);
-    send_notes(&l->target, l->lane, d, loop, below(d, 100), 64);
+    lane *first = l->lane;
+    send_notes(&l->target, first, d, loop, below(d, 100), 64);
     drive(loop, end_life, l, "the closer of a mailbox");
     INSIST(ENDS, l->target.has_ended, "a mailbox that was closed doesn't end");
     if (l->monitor != NULL) {
       INSIST(ENDS, l->is_reported, "a monitor doesn't report a mailbox's end");
       aloft_monitor_cancel(l->monitor);
     }
-    REQUIRE(DELIVERY, !l->drains || world.is_stopping || l->lane->handled == l->lane->accepted,
-            "a mailbox that drained has handled %u of %u accepted messages", l->lane->handled,
-            l->lane->accepted);
+    judge_drain(l, first);
+    judge_drain(l, l->lane);
   }
 }

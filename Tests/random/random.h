@@ -51,6 +51,7 @@ enum { NOTE_BYTES_MAX = 4096 };
 
 // The messages of one sender to one destination.
 typedef struct lane {
+  pid_t thread;         // on which send_notes has sent
   uint32_t numbered;    // the sender's next number
   atomic_uint accepted; // as the sender was told
   atomic_uint waiting;  // sends whose outcome isn't known yet

@@ -83,6 +83,7 @@ static step send_next(void *context) {
   sender *s = context;
   lane *l = s->lane;
   if (s->left == 0) return FINISHED;
+  if (l->numbered == 0) l->thread = gettid();
   if (s->run == 0) {
     s->way = below(&s->dice, s->to->has_group ? WAYS : s->to->name[0] ? PICK : BY_NAME);
     s->run = ONE_OF(&s->dice, 1, 1, 1, 3, 20, 150);
