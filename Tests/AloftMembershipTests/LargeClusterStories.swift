@@ -46,6 +46,10 @@ struct LargeClusterStories {
 
     mutating func apply(_ command: ClusterCommand) {
       log.apply(command)
+      applyLastEntry()
+    }
+
+    mutating func applyLastEntry() {
       handle(.applied(index: log.index, entry: log.entries[log.entries.count - 1]))
     }
 
@@ -84,19 +88,19 @@ struct LargeClusterStories {
 
     /// Whether the leader proposes what that node asks for.
     mutating func grants(_ command: ClusterCommand, to name: String) -> Bool {
-      let sender: NodeIdentity = log.identity(name)
-      let wish = ClusterProposal(proposer: sender.incarnation, sequence: 99, command: command)
-      let envelope = ClusterEnvelope(
-        sender: sender, epoch: log.state.epoch, message: .forward(wish))
-      handle(.received(from: .node(sender.id), envelope))
+      let wish = ClusterProposal(proposer: log.life(name), sequence: 99, command: command)
+      receive(.forward(wish), from: name)
       return actions.contains { if case .propose(wish.bytes, _) = $0 { true } else { false } }
     }
 
     /// The node tells the leader that it has the whole log.
     mutating func follow(_ name: String) {
+      receive(.beatAnswer(term: core.term, round: 1, stamp: 1, turned: 0), from: name)
+    }
+
+    private mutating func receive(_ message: ClusterMessage, from name: String) {
       let sender: NodeIdentity = log.identity(name)
-      let answer: ClusterMessage = .beatAnswer(term: core.term, round: 1, stamp: 1, turned: 0)
-      let envelope = ClusterEnvelope(sender: sender, epoch: log.state.epoch, message: answer)
+      let envelope = ClusterEnvelope(sender: sender, epoch: log.state.epoch, message: message)
       handle(.received(from: .node(sender.id), envelope))
     }
   }
@@ -138,7 +142,7 @@ struct LargeClusterStories {
     rig.lead()
     rig.run(milliseconds: 100) { _ in false }
     rig.log.enter("n4")
-    rig.handle(.applied(index: rig.log.index, entry: rig.log.entries[rig.log.entries.count - 1]))
+    rig.applyLastEntry()
     for name in ["n2", "n4"] { rig.follow(name) }
     if ownerDrains { rig.apply(.setDraining(rig.log.life("n2"), true)) }
     rig.run(milliseconds: 2_000) { $0.hasProposedSlots }
