@@ -184,18 +184,12 @@ extension Callbacks<aloft_session_handler> {
     func text(_ id: SessionID) -> String { sessions.keys?.text(id) ?? "" }
     let done = SessionOutcome(.done)
     switch handling {
-    case .started(let id, let isNew):
-      sessions.look(id) { _, view in
-        unsafe withResult(text(id), done, view) {
-          unsafe functions.on_started?(node, $0, isNew ? 1 : 0, context)
-        }
+    case .started(let id, _, let view, let isNew):
+      unsafe withResult(text(id), done, view) {
+        unsafe functions.on_started?(node, $0, isNew ? 1 : 0, context)
       }
-    case .changed(let id):
-      sessions.look(id) { _, view in
-        unsafe withResult(text(id), done, view) {
-          unsafe functions.on_changed?(node, $0, context)
-        }
-      }
+    case .changed(let id, _, let view):
+      unsafe withResult(text(id), done, view) { unsafe functions.on_changed?(node, $0, context) }
     case .published(let id, let number):
       unsafe withResult(text(id), SessionOutcome(.done, number: number), nil) {
         unsafe functions.on_published?(node, $0, context)

@@ -62,6 +62,69 @@ struct SessionHandlerStories {
     }
   }
 
+  @Test(
+    "A session that ends in the turn of its creation starts with its first contents",
+    arguments: [SessionDurability.local, .durable])
+  func shortLife(durability: SessionDurability) async throws {
+    try await withCluster(["a"]) { nodes, _ in
+      let (sessions, book) = (nodes[0].node.sessions, Book())
+      let options = SessionOptions(durability: durability)
+      try await sessions.create(options: options).close()
+      await sessions.serve(book)
+      try await nodes[0].runtime.eventLoops[0].run {
+        let state: [UInt8] = [7]
+        guard let id = sessions.create(state.span.bytes, options: options, { #expect($1 == nil) })
+        else { return }
+        sessions.append(state.span.bytes, to: id) { #expect($1 == nil) }
+        sessions.close(id) { #expect($1 == nil) }
+      }
+      try await eventually("it has ended") { book.told.last == "ended" }
+      #expect(book.told.first == "new")
+      #expect(book.seen.allSatisfy { $0.phase == .active })
+      #expect(book.seen.first?.state == [7])
+    }
+  }
+
+  @Test("A handler gets the local sessions that exist, and their writes before the next tick")
+  func localSessions() async throws {
+    try await withCluster(["a"]) { nodes, _ in
+      let (sessions, book) = (nodes[0].node.sessions, Book())
+      let options = SessionOptions(durability: .local)
+      let session: Session = try await sessions.create(state: [1], options: options)
+      await sessions.serve(book)
+      try await eventually("it is started") { book.running == [session.id: [1]] }
+      let loop: EventLoop = nodes[0].runtime.eventLoops[0]
+      for number: UInt8 in 2..<20 {
+        try await session.put([number])
+        // The first timer may still fire in the write's turn.
+        for _ in 0..<2 { try await awaitTimer(on: loop) }
+        #expect(book.running == [session.id: [number]])
+      }
+      let state: [UInt8] = [0]
+      let id: SessionID? = sessions.create(state.span.bytes, options: options) { _, _ in }
+      try await eventually("another thread's is started") { id.map { book.running[$0] } == [0] }
+    }
+  }
+
+  @Test("A handler that answers each change with a local write lets its loop do other work")
+  func endlessWrites() async throws {
+    try await withCluster(["a"]) { nodes, _ in
+      let sessions: Sessions = nodes[0].node.sessions
+      await sessions.serve(Rewriter(sessions: sessions))
+      let session: Session = try await sessions.create(options: SessionOptions(durability: .local))
+      let first: UInt64 = try await session.put([1])
+      try await eventually("it goes on") { (try? await session.read().version) ?? 0 > first + 100 }
+      try await awaitTimer(on: nodes[0].runtime.eventLoops[0])
+      await sessions.serve(nil)
+    }
+  }
+
+  private func awaitTimer(on loop: EventLoop) async throws {
+    let (fired, firing) = AsyncStream<Void>.makeStream()
+    try await loop.run { _ = try loop.schedule(after: .milliseconds(1)) { firing.finish() } }
+    for await _ in fired {}
+  }
+
   @Test("Events come to a node's own program, wherever they are published")
   func outbox() async throws {
     try await withCluster(["a", "b"]) { nodes, _ in
@@ -88,11 +151,25 @@ struct SessionHandlerStories {
   }
 }
 
+/// Writes a session again whenever it has changed.
+private struct Rewriter: SessionHandler {
+  let sessions: Sessions
+
+  func started(_ session: Session, _ contents: Session.Contents, isNew: Bool) {}
+
+  func changed(_ session: Session, _ contents: Session.Contents) {
+    let state: [UInt8] = contents.state
+    sessions.put(state.span.bytes, to: session.id) { _, _ in }
+  }
+}
+
 /// What a handler was told.
 private final class Book: SessionHandler {
   private let list = Mutex<[String]>([])
   private let states = Mutex<[SessionID: [UInt8]]>([:])
+  private let allContents = Mutex<[Session.Contents]>([])
 
+  var seen: [Session.Contents] { allContents.withLock { $0 } }
   var told: [String] { list.withLock { $0 } }
   var running: [SessionID: [UInt8]] { states.withLock { $0 } }
 
@@ -100,11 +177,13 @@ private final class Book: SessionHandler {
 
   func started(_ session: Session, _ contents: Session.Contents, isNew: Bool) {
     note(isNew ? "new" : "taken")
+    allContents.withLock { $0.append(contents) }
     states.withLock { $0[session.id] = contents.state }
   }
 
   func changed(_ session: Session, _ contents: Session.Contents) {
     note("changed")
+    allContents.withLock { $0.append(contents) }
     states.withLock { $0[session.id] = contents.state }
   }
 

@@ -60,7 +60,10 @@ static void on_started(aloft_node *node, const aloft_session_result *session, in
   (void)node;
   (void)context;
   CHECK(session->struct_size == sizeof *session && strlen(session->id) == 32);
-  CHECK(session->version > 0 && session->phase == ALOFT_PHASE_ACTIVE);
+  CHECK(session->version > 0);
+  // A slot may move while test_operations has its session suspended.
+  CHECK(session->phase == ALOFT_PHASE_ACTIVE
+        || (!is_new && session->phase == ALOFT_PHASE_SUSPENDED));
   if (!is_new) OK(aloft_session_publish(own, session->id, "taken over", 10, NULL, NULL));
 }
 
@@ -598,6 +601,10 @@ static void test_other_loop(aloft_runtime *runtime, aloft_node *node, const char
   memset(&options, 0, sizeof options);
   options.struct_size = sizeof options;
   options.durability = ALOFT_DURABILITY_LOCAL; // this node is its owner
+  for (int i = 0; i < 20; i++) { // however soon it ends, on_started gets an active session
+    EXPECT(0, ASK(&made, aloft_session_create(s, NULL, NULL, 0, &options, answered, &made)));
+    EXPECT(0, ASK(&a, aloft_session_close(s, made.id, answered, &a)));
+  }
   EXPECT(0, ASK(&made, aloft_session_create(s, NULL, NULL, 0, &options, answered, &made)));
   for (size_t length = 1; length < 20; length++) {
     EXPECT(0, ASK(&a, aloft_session_append(s, made.id, "x", 1, answered, &a)));

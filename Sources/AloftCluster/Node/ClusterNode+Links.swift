@@ -240,6 +240,7 @@ extension ClusterNode: ReplicatedLogClient {
     if isStopped { return }
     sessions.restored(index: index)
     clientListener?.restored()
+    sessions.deliverNews()
     sessions.dispatcher?.restored()
     sessions.deliverAll()
   }

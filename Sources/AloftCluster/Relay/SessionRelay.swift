@@ -39,6 +39,8 @@ package final class SessionRelay: @unchecked Sendable {
   let cache: ReadCache
   /// Never ahead of `ClusterSessions.knownIndex`.
   let knownIndex = Atomic<UInt64>(0)
+  /// This node's ID, or 0 until it has one.
+  let nodeNumber = Atomic<Int>(0)
   private let home: EventLoop
   /// By the loop's position.
   private let lanes: [Lane?]
@@ -169,5 +171,14 @@ package final class SessionRelay: @unchecked Sendable {
     return SessionID(
       high: .random(in: 0...UInt64.max), low: .random(in: 0...UInt64.max),
       slot: Slot(rawValue: .random(in: 0..<UInt16(Slot.count))))
+  }
+
+  /// An ID for a session in this node's memory; nil until the node is a member.
+  package func newLocalID() -> SessionID? {
+    let number: Int = nodeNumber.load(ordering: .relaxed)
+    guard number != 0 else { return nil }
+    return SessionID(
+      high: .random(in: 0...UInt64.max), low: .random(in: 0...UInt64.max),
+      localTo: NodeID(rawValue: numericCast(number)))
   }
 }

@@ -313,6 +313,8 @@ extension ClusterSessions {
     let token = wait(target)
     if let outcome = body(owner, token, now) {
       forget(token)
+      // A local session is written at once, and its handler or subscribers must hear of that.
+      if outcome.code == .done, owner.reportsNews || store.watched.isOn { due() }
       return outcome
     }
     due()

@@ -99,6 +99,7 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
   @safe @exclusivity(unchecked) var isOutdated = false
   /// Notifies the program of the sessions that this node serves.
   var dispatcher: SessionHandlerDispatcher?
+  private var isNewsPostponed: Bool = false
   /// By number, whether this node serves the slot.
   private(set) var readySlots = [Bool](repeating: false, count: Slot.count)
   /// Callers that wait for the secret, or for a slot.
@@ -204,6 +205,7 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
     let core = node.core
     epoch = core.state.epoch
     knownIdentity = core.identity
+    relay.nodeNumber.store(Int(core.identity.id.rawValue), ordering: .relaxed)
     owner.clusterChanged(
       core.state, index: index, identity: core.identity, leaseEnds: core.leaseEnds,
       now: ClusterNode.now())
@@ -228,6 +230,7 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
       dispatcher?.ready(slot)
     case .lost(let slot):
       readySlots[Int(slot.rawValue)] = false
+      deliverNews()
       dispatcher?.lost(slot)
     }
   }
@@ -282,8 +285,22 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
     owner.refreshCache()
     while let answer = owner.nextAnswer() { deliver(answer) }
     isTelling = false
-    guard let onNews else { return }
-    while let news = owner.nextNews() { onNews(news) }
+    guard owner.newsCount > 0, !isNewsPostponed else { return }
+    deliverNews()
+    guard owner.newsCount > 0, !hasStopped else { return }
+    // A handler that answers each event with a local write would never let this turn end.
+    isNewsPostponed = true
+    node.loop.executeUnrefused { [self] in
+      isNewsPostponed = false
+      if !hasStopped { due() }
+    }
+  }
+
+  /// Passes the queued events to the handler. They precede whatever else starts or stops sessions.
+  func deliverNews() {
+    for _ in 0..<owner.newsCount {
+      if let news: SessionNews = owner.nextNews() { onNews?(news) }
+    }
   }
 
   /// The node has ended: all waiting callers are answered.

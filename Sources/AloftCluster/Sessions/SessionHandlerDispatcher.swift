@@ -3,12 +3,13 @@ import AloftEngine
 import AloftMembership
 package import AloftSession
 
-/// An event for a program's handler of the sessions that this node serves.
-package enum SessionHandling: Hashable, Sendable {
+/// An event for a program's handler of the sessions that this node serves. A view is valid until
+/// the handler returns, and is never of a session that has ended.
+package enum SessionHandling {
   /// This node serves it from now on: it was created, or another node served it before.
-  case started(SessionID, isNew: Bool)
+  case started(SessionID, Principal, SessionView, isNew: Bool)
   /// Its state or its phase has changed.
-  case changed(SessionID)
+  case changed(SessionID, Principal, SessionView)
   case published(SessionID, UInt64)
   /// It has ended.
   case ended(SessionID, isExpired: Bool)
@@ -26,9 +27,10 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
   private let told: (SessionHandling) -> Void
   /// By the place in their IDs: a slot, or this node.
   private var running: [UInt16: Set<SessionID>] = [:]
-  /// Slots whose sessions are still to be reported, and the sessions of the first of them.
+  /// Slots whose sessions are still to be reported, and the sessions that are next.
   private var slots: [Slot] = []
   private var ids: [SessionID] = []
+  private var stopping: [SessionID] = []
   private var isStarting = false
   private var isOver = false
 
@@ -38,6 +40,7 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
   init(_ sessions: ClusterSessions, _ told: @escaping (SessionHandling) -> Void) {
     self.sessions = sessions
     self.told = told
+    ids = sessions.store.listLocal()
   }
 
   // MARK: Slots
@@ -48,7 +51,13 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
   }
 
   func lost(_ slot: Slot) {
-    for id in running.removeValue(forKey: slot.rawValue) ?? [] { told(.stopped(id)) }
+    stopping += running.removeValue(forKey: slot.rawValue) ?? []
+    reportStops()
+  }
+
+  /// If the handler removes itself meanwhile, it gets the rest before that call returns.
+  private func reportStops() {
+    while let id: SessionID = stopping.popLast() { told(.stopped(id)) }
   }
 
   private func goOnLater() {
@@ -62,13 +71,15 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
   }
 
   private func goOn() {
+    if isOver { return }
+    sessions.deliverNews()
     var left = Self.startsPerTurn
     while left > 0, !isOver {
       if let id = ids.popLast() {
         left -= 1
         // The slot may have been lost in between, or the session may have ended.
-        if let slot = id.slot, sessions.isReady(slot), sessions.isThere(id) {
-          start(id, isNew: false)
+        if id.slot.map(sessions.isReady) ?? true {
+          sessions.look(id) { start(id, $0, $1, isNew: false) }
         }
       } else if let slot = slots.popLast() {
         // Thousands may be lost at once, so they stay in the list until their turn.
@@ -80,17 +91,20 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
     goOnLater()
   }
 
-  private func start(_ id: SessionID, isNew: Bool) {
+  private func start(_ id: SessionID, _ principal: Principal, _ view: SessionView, isNew: Bool) {
     guard running[id.place, default: []].insert(id).inserted else { return }
-    told(.started(id, isNew: isNew))
+    told(.started(id, principal, view, isNew: isNew))
   }
 
   // MARK: Sessions
 
   func handle(_ news: SessionNews) {
     switch news {
-    case .created(let id): start(id, isNew: true)
-    case .changed(let id): if isRunning(id) { told(.changed(id)) }
+    case .created(let id, let principal, let summary, let state):
+      unsafe state.withUnsafeBytes {
+        start(id, principal, unsafe SessionView(summary, $0), isNew: true)
+      }
+    case .changed(let id): if isRunning(id) { sessions.look(id) { told(.changed(id, $0, $1)) } }
     case .published(let id, let number): if isRunning(id) { told(.published(id, number)) }
     case .closed(let id, let isExpired): end(id, isExpired: isExpired)
     }
@@ -119,9 +133,9 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
   /// The node has ended, or the handler was replaced.
   func stop() {
     isOver = true
-    let all = running
+    stopping += running.values.joined()
     running = [:]
-    for id in all.values.flatMap({ $0 }) { told(.stopped(id)) }
+    reportStops()
   }
 }
 
@@ -132,7 +146,7 @@ extension ClusterSessions {
     dispatcher?.stop()
     dispatcher = nil
     onNews = nil
-    guard let told, !hasStopped else { return }
+    guard let told, !hasStopped else { return deliverNews() }
     let made = SessionHandlerDispatcher(self, told)
     dispatcher = made
     onNews = { [weak made] in made?.handle($0) }
@@ -147,14 +161,16 @@ extension ClusterSessions {
     return store.info(ref).phase != .closed
   }
 
-  /// Passes a session of this node, with its principal; nil when there is none.
-  package func look(
-    _ id: SessionID, _ body: (Principal, SessionView) -> Void
-  ) {
-    guard let ref = store.find(id) else { return }
-    let principal = store.info(ref).principal
-    view(ref) { _, view in
-      if let view { body(principal, view) }
+  /// Passes an open session of this node, with its principal; nothing if there is none.
+  fileprivate func look(_ id: SessionID, _ body: (Principal, SessionView) -> Void) {
+    guard let ref = store.find(id), !store.isClosed(ref) else { return }
+    let principal: Principal = store.info(ref).principal
+    let summary: SessionSummary = store.summary(ref)
+    if id.isLocal {
+      // A handler's write takes effect at once, and may free the stored bytes.
+      unsafe store.state(ref).withUnsafeBytes { body(principal, unsafe SessionView(summary, $0)) }
+    } else {
+      unsafe store.withState(ref) { body(principal, unsafe SessionView(summary, $0)) }
     }
   }
 }

@@ -22,11 +22,11 @@ internal import AloftSession
 /// **Threads**: the node's loop; must not block. Write from a task, or with the functions of
 /// ``Sessions`` that are for the loop.
 public protocol SessionHandler: Sendable {
-  /// This node serves the session from now on. `isNew`: it was just created. Otherwise it existed
-  /// before, on another node, or on this one before a restart.
+  /// This node serves the session from now on. `isNew`: it was just created with these contents.
+  /// Otherwise it is older than this handler, or another node has served it.
   func started(_ session: Session, _ contents: Session.Contents, isNew: Bool)
   /// Its state or phase has changed; these are the new contents. Several changes may be reported as
-  /// one.
+  /// one, and a change just before the session's end only as `ended`.
   func changed(_ session: Session, _ contents: Session.Contents)
   /// An event with that number is in its outbox.
   func published(_ session: Session, number: UInt64)
@@ -53,9 +53,7 @@ extension Sessions {
       guard let handler else { return inner.serve(nil) }
       // The principals of sessions, for events of sessions that don't exist any more.
       let known = Known()
-      inner.serve { [weak inner] handling in
-        sessions.notify(handler, handling, inner, known)
-      }
+      inner.serve { sessions.notify(handler, $0, known) }
     }
   }
 
@@ -64,23 +62,14 @@ extension Sessions {
     var principals: [SessionID: Principal] = [:]
   }
 
-  private func notify(
-    _ handler: any SessionHandler, _ handling: SessionHandling, _ inner: ClusterSessions?,
-    _ known: Known
-  ) {
+  private func notify(_ handler: any SessionHandler, _ handling: SessionHandling, _ known: Known) {
     switch handling {
-    case .started(let id, let isNew):
-      inner?.look(id) { principal, view in
-        known.principals[id] = principal
-        handler.started(
-          Session(id: id, principal: principal, sessions: self), Session.Contents(view),
-          isNew: isNew)
-      }
-    case .changed(let id):
-      inner?.look(id) { principal, view in
-        handler.changed(
-          Session(id: id, principal: principal, sessions: self), Session.Contents(view))
-      }
+    case .started(let id, let principal, let view, let isNew):
+      known.principals[id] = principal
+      handler.started(
+        Session(id: id, principal: principal, sessions: self), Session.Contents(view), isNew: isNew)
+    case .changed(let id, let principal, let view):
+      handler.changed(Session(id: id, principal: principal, sessions: self), Session.Contents(view))
     case .published(let id, let number):
       guard let session = session(id, known) else { return }
       handler.published(session, number: number)

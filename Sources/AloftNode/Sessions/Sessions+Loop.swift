@@ -26,7 +26,12 @@ extension Sessions {
     _ state: RawSpan, principal: Principal = .anyone, options: SessionOptions = SessionOptions(),
     _ answer: @escaping Written
   ) -> SessionID? {
-    guard let id = isHome ? inner?.mint() : node.relay.newID() else { return nil }
+    let isLocal: Bool = options.durability == .local
+    let id: SessionID? =
+      if isHome { inner?.mint(isLocal: isLocal) } else {
+        isLocal ? node.relay.newLocalID() : node.relay.newID()
+      }
+    guard let id else { return nil }
     let operation = SessionOperation.create(options, name: [], state: Self.array(state))
     write(id, principal, operation, expected: nil, answer)
     return id

@@ -225,7 +225,12 @@ extension SessionOwner {
 
   private func report(_ evaluation: Evaluation, _ id: SessionID) {
     switch evaluation.effect {
-    case .created: news.add(.created(id))
+    case .created:
+      // If the slot was lost while this was in flight, its next owner starts the session.
+      if let slot: Slot = id.slot, slots[slot] != .ready { return }
+      let ref = SessionRef(number: evaluation.number)
+      news.add(
+        .created(id, store.principal(of: ref.number), store.summary(ref), state: store.state(ref)))
     case .changed: news.add(.changed(id))
     case .published: news.add(.published(id, PublicationReceipt(evaluation.outcome).lastEvent))
     case .closed: news.add(.closed(id, isExpired: false))

@@ -110,6 +110,9 @@ package final class SessionOwner {
 
   package func nextNews() -> SessionNews? { news.next() }
 
+  /// The number of events that ``nextNews()`` has.
+  package var newsCount: Int { news.count }
+
   /// Call it until it returns nil, after `clusterChanged`, `announced`, `isGone` and `tick`.
   package func nextSlotEvent() -> SlotEvent? { slots.events.next() }
 
@@ -121,7 +124,8 @@ package final class SessionOwner {
 
 /// Events of this node's sessions.
 package enum SessionNews: Hashable, Sendable {
-  case created(SessionID)
+  /// It has the first contents, because the session may end before the event is read.
+  case created(SessionID, Principal, SessionSummary, state: [UInt8])
   /// Its state or its phase has changed.
   case changed(SessionID)
   /// This event was added to its outbox.
@@ -135,6 +139,7 @@ struct Drain<Element> {
   private var first = 0
 
   var isEmpty: Bool { first == elements.count }
+  var count: Int { elements.count &- first }
 
   @inline(__always)
   mutating func add(_ element: Element) { elements.append(element) }

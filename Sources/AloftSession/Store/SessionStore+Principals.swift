@@ -106,6 +106,15 @@ extension SessionStore {
     return ids
   }
 
+  /// The open sessions that exist only in this node's memory.
+  package func listLocal() -> [SessionID] {
+    var ids: [SessionID] = []
+    for shard in 0..<locals.shards {
+      locals.forEach(shard) { if records[$0].phase != .closed { ids.append(records[$0].id) } }
+    }
+    return ids
+  }
+
   /// A slot's open sessions.
   package func list(slot: Slot) -> [SessionID] {
     var ids: [SessionID] = []
