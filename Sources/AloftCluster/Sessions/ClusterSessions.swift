@@ -296,7 +296,7 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
     }
   }
 
-  /// Passes the queued events to the handler. They precede whatever else starts or stops sessions.
+  /// Passes the queued events to the handler. They precede a slot's starts and stops.
   func deliverNews() {
     for _ in 0..<owner.newsCount {
       if let news: SessionNews = owner.nextNews() { onNews?(news) }

@@ -108,7 +108,11 @@ package final class SessionOwner {
   /// Call it until it returns nil, after every other call.
   package func nextAnswer() -> SessionAnswer? { answers.next() }
 
-  package func nextNews() -> SessionNews? { news.next() }
+  package func nextNews() -> SessionNews? {
+    // A handler's own writes may keep the queue from ever becoming empty.
+    news.compact()
+    return news.next()
+  }
 
   /// The number of events that ``nextNews()`` has.
   package var newsCount: Int { news.count }
@@ -140,6 +144,13 @@ struct Drain<Element> {
 
   var isEmpty: Bool { first == elements.count }
   var count: Int { elements.count &- first }
+
+  /// Frees the elements that were returned, once they are the greater part.
+  mutating func compact() {
+    guard first > count else { return }
+    elements.removeFirst(first)
+    first = 0
+  }
 
   @inline(__always)
   mutating func add(_ element: Element) { elements.append(element) }
