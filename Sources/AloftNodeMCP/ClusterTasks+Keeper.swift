@@ -28,7 +28,8 @@ extension ClusterTasks: TaskKeeper {
     }
     // The limits are the largest that there are: what isn't used costs nothing.
     let options = SessionOptions(
-      durability: durability, lifetimeMs: UInt64(record.lifetimeMs), stateMax: 1 << 20,
+      durability: durability, lifetimeMs: UInt64(record.lifetimeMs),
+      stateMax: UInt32(TaskRecord.bytesMax),
       outboxEventsMax: 16_384, outboxBytesMax: 1 << 20, keysMax: 16)
     let session: Session = try await node.sessions.create(
       state: state, name: name, principal: owner(record.principal), options: options)

@@ -1,4 +1,4 @@
-"""reference.py PRODUCTS [--check]: the pages of options and metrics. See script/reference."""
+"""reference.py PRODUCTS [--check]: the options, metrics and limits. See script/reference."""
 
 import difflib
 import json
@@ -12,6 +12,7 @@ import time
 import urllib.request
 from pathlib import Path
 
+from limits import LIMITS, guide_with_limits
 from processes import ROOT, free_ports, running
 
 OPTIONS: str = """# Options
@@ -158,8 +159,11 @@ def metrics_page(products: Path) -> str:
 
 def main() -> None:
     products = Path(sys.argv[1]).resolve()
-    for name, make in (("OPTIONS.md", options_page), ("METRICS.md", metrics_page)):
-        path, text = ROOT / "docs/reference" / name, make(products)
+    pages = {f"guides/{name}": guide_with_limits(name) for name in LIMITS}
+    pages["reference/OPTIONS.md"] = options_page(products)
+    pages["reference/METRICS.md"] = metrics_page(products)
+    for name, text in pages.items():
+        path = ROOT / "docs" / name
         if "--check" not in sys.argv:
             path.write_text(text)
         elif (old := path.read_text()) != text:
