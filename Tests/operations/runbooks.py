@@ -129,6 +129,10 @@ class Stories:
 
         until("all are up and vote", is_whole)
 
+    def wait_for_state(self, name, state):
+        row = re.compile(rf"\b{name} .*\b{state}\b")
+        until(f"{name} is {state}", lambda: row.search(self.machines[0].run("aloft-node members")))
+
     def start(self, machines):
         for machine in machines:
             machine.run("systemctl start aloft-node")
@@ -215,11 +219,29 @@ class Stories:
         self.verify(self.machines)
         self.tell(f"recovered on {survivor.name}")
 
+    def replace(self):
+        """The first row of the page's table: a machine is lost, and one of another name joins."""
+        row = re.search(r"^\| a minority of the nodes is gone .*", self.backup.text, re.M)[0]
+        flag, forget, _, state = re.findall(r"`([^`]+)`", row)
+        first, _, machine = self.machines
+        machine.lose_disk()
+        lost, machine.name = machine.name, "d"
+        self.wait_for_state(lost, "down")
+        machine.configure(first.run("cat /etc/aloft-node/key"), self.engine, first.address)
+        machine.run("cat >> /etc/aloft-node/node.conf", f"{flag.lstrip('-')} = true\n")
+        machine.run("systemctl start aloft-node")
+        first.run(forget.replace("NAME", lost))
+        self.wait_until_whole()
+        self.wait_for_state(lost, state)
+        self.verify(self.machines)
+        self.tell(f"{lost} replaced")
+
     def run(self):
         self.found()
         self.upgrade()
         self.restore()
         self.recover()
+        self.replace()
         for page in self.backup, self.upgrading:
             for block in page.unused:
                 raise Wrong(f"no story runs these commands of {page.name}:\n{block}")
