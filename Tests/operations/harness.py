@@ -32,10 +32,15 @@ def compile_client(programs, folder):
     return client
 
 
+def member_rows(members):
+    """The rows in the output of `aloft-node members`, each by its columns' names."""
+    head, *rows = [line.split() for line in members.splitlines()] or [[]]
+    return [dict(zip(head, row, strict=False)) for row in rows]
+
+
 def voters(members):
     """The names of those that are up and vote, in the output of `aloft-node members`."""
-    head, *rows = [line.split() for line in members.splitlines()] or [[]]
-    rows = [dict(zip(head, row, strict=False)) for row in rows]
+    rows = member_rows(members)
     return {row["name"] for row in rows if (row["state"], row["voter"]) == ("up", "yes")}
 
 

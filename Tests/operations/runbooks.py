@@ -11,7 +11,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from harness import PATIENCE_S, ROOT, Client, Wrong, compile_client, until, voters
+from harness import PATIENCE_S, ROOT, Client, Wrong, compile_client, member_rows, until, voters
 
 PACKAGE = ROOT / "packaging/deb"
 STAND_INS = {
@@ -130,8 +130,11 @@ class Stories:
         until("all are up and vote", is_whole)
 
     def wait_for_state(self, name, state):
-        row = re.compile(rf"\b{name} .*\b{state}\b")
-        until(f"{name} is {state}", lambda: row.search(self.machines[0].run("aloft-node members")))
+        def has_state():
+            rows = member_rows(self.machines[0].run("aloft-node members"))
+            return any((row["name"], row["state"]) == (name, state) for row in rows)
+
+        until(f"{name} is {state}", has_state)
 
     def start(self, machines):
         for machine in machines:
