@@ -285,12 +285,14 @@ int aloft__open(aloft__loop *loop, int descriptor, uint8_t state, uint32_t *slot
 }
 
 int aloft__adopt(aloft__loop *loop, int descriptor, uint32_t *slot) {
-  return aloft__open(loop, descriptor, SLOT_OPEN, slot);
+  int status = aloft__open(loop, descriptor, SLOT_OPEN, slot);
+  if (status == 0) aloft__own(descriptor);
+  return status;
 }
 
 int aloft__connect(aloft__loop *loop, const struct sockaddr *address, socklen_t length,
                    const struct sockaddr *local, socklen_t local_length, uint32_t *slot) {
-  int fd = socket(address->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+  int fd = aloft__socket(address->sa_family);
   if (fd < 0) return -errno;
   int on = 1;
   if (address->sa_family != AF_UNIX) setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
@@ -302,7 +304,7 @@ int aloft__connect(aloft__loop *loop, const struct sockaddr *address, socklen_t 
   }
   if (status == 0 && connect(fd, address, length) != 0 && errno != EINPROGRESS) status = -errno;
   if (status == 0) status = aloft__open(loop, fd, SLOT_CONNECTING, slot);
-  if (status < 0) close(fd);
+  if (status < 0) aloft__close(fd);
   return status;
 }
 
@@ -328,7 +330,7 @@ void aloft__connection_close(aloft__loop *loop, connection *c, int reset) {
   if (reset) aloft__reset_on_close(descriptor);
   // libuv has let go of the descriptor when uv_close returns; of the handle, in the callback.
   uv_close((uv_handle_t *)&c->poll, on_connection_closed);
-  close(descriptor);
+  aloft__close(descriptor);
 }
 
 // Queues what is left of the chain after its first `sent` bytes.

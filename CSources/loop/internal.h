@@ -120,6 +120,19 @@ struct aloft__loop {
   uring uring; // only while a loop of ours runs
 };
 
+// descriptors.c: what is made or owned by these is closed in a child of fork(), and must be closed
+// by `aloft__close`. They return as the system calls do, and set errno.
+void aloft__watch_forks(void);
+// Stream sockets that are closed on exec. Those of a pair block, the others don't.
+int aloft__socket(int family);
+int aloft__accept(int listening);
+int aloft__socket_pair(int ends[2]);
+// Both ignore a negative number. Any descriptor may be closed, owned or not.
+void aloft__own(int descriptor);
+void aloft__close(int descriptor);
+// On a thread with a table of its own, which is about to end.
+void aloft__forget_private_descriptors(void);
+
 // linger.c
 // Ends the sending side, and closes when the peer has ended, too, or after a while.
 void aloft__linger(aloft__loop *loop, connection *c);

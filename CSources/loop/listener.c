@@ -10,7 +10,7 @@
 
 void aloft__discard(int descriptor) {
   aloft__reset_on_close(descriptor);
-  close(descriptor);
+  aloft__close(descriptor);
 }
 
 // What no errno value is.
@@ -30,7 +30,7 @@ static int refuse_with_spare(listener *l) {
   aloft__loop *loop = l->loop;
   if (loop->spare < 0) return EMFILE;
   close(loop->spare);
-  int fd = accept4(l->descriptor, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+  int fd = aloft__accept(l->descriptor);
   int error = fd >= 0 ? 0 : errno;
   if (fd >= 0) aloft__discard(fd);
   loop->spare = open("/dev/null", O_RDONLY | O_CLOEXEC);
@@ -88,7 +88,7 @@ static void on_arrival(uv_poll_t *handle, int status, int events) {
   }
   for (uint32_t left = round_length(l); left > 0; left--) {
     if (l->descriptor < 0 || l->paused) return; // closed by a flush on the way
-    int fd = accept4(l->descriptor, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+    int fd = aloft__accept(l->descriptor);
     if (fd < 0) {
       if (accept_failed(l, errno)) continue;
       return;
@@ -145,11 +145,11 @@ static int listening_socket(const struct sockaddr *address, socklen_t length, in
     return aloft__listen_at_path((const struct sockaddr_un *)address, length, backlog);
   }
   for (int tries = 8; ; tries--) {
-    int fd = socket(address->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    int fd = aloft__socket(address->sa_family);
     if (fd < 0) return -errno;
     int status = bind_and_listen(fd, address, length, backlog, first);
     if (status == 0) return fd;
-    close(fd);
+    aloft__close(fd);
     if (status != BOUND_BY_TWO) return status;
     if (tries == 0) return -EADDRINUSE;
     wait_by_chance();
@@ -189,7 +189,7 @@ int aloft__listen(aloft__loop *loop, uint16_t index, const struct sockaddr *addr
   int fd = listening_socket(address, length, backlog, first);
   if (fd < 0) return fd;
   int status = watch(loop, index, fd, hand_over, 0, bound, bound_length);
-  if (status < 0 && loop->listeners[index] == NULL) close(fd);
+  if (status < 0 && loop->listeners[index] == NULL) aloft__close(fd);
   return status;
 }
 
@@ -248,6 +248,6 @@ void aloft__listener_close(aloft__loop *loop, uint16_t index) {
   loop->listeners[index] = NULL;
   uv_close((uv_handle_t *)&l->poll, on_listener_closed);
   aloft__remove_file(l);
-  close(l->descriptor);
+  aloft__close(l->descriptor);
   l->descriptor = -1;
 }

@@ -109,6 +109,7 @@ int aloft__loop_create(const aloft__options *options, uv_loop_t *host,
   aloft__loop *loop = calloc(1, sizeof *loop);
   if (loop == NULL) return -ENOMEM;
   aloft__fill_standard_descriptors();
+  aloft__watch_forks();
   if (host == NULL) aloft__uring_load();
   loop->options = *options;
   loop->callbacks = *callbacks;
@@ -208,6 +209,7 @@ static void close_handles(aloft__loop *loop) {
 void aloft__loop_leave(aloft__loop *loop) {
   close_handles(loop);
   loop->spare = loop->spare_created;
+  aloft__forget_private_descriptors();
 }
 
 void aloft__loop_close(aloft__loop *loop, void (*closed)(void *context), void *context) {

@@ -198,10 +198,10 @@ int aloft__process_start(aloft__loop *loop, const aloft__spawn *how, uint64_t ta
                          aloft__process **out, int *channel) {
   int ends[2];
   if (forgets_children()) return -ECHILD;
-  if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) return -errno;
+  if (aloft__socket_pair(ends) != 0) return -errno;
   aloft__process *p = calloc(1, sizeof *p);
   int status = p == NULL ? -ENOMEM : spawn(how, ends[1], &p->descriptor, &p->pid);
-  close(ends[1]);
+  aloft__close(ends[1]);
   if (status == 0) {
     status = uv_poll_init(loop->uv, &p->poll, p->descriptor);
     if (status != 0) {
@@ -211,7 +211,7 @@ int aloft__process_start(aloft__loop *loop, const aloft__spawn *how, uint64_t ta
     }
   }
   if (status != 0) {
-    close(ends[0]);
+    aloft__close(ends[0]);
     free(p);
     return status;
   }

@@ -18,6 +18,7 @@ static int lock_folder(const char *path) {
   memcpy(folder, path, bytes);
   folder[bytes] = '\0';
   int fd = open(bytes == 0 ? "." : folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  aloft__own(fd); // a child's copy would hold the lock
   for (int tries = 0; fd >= 0 && tries < 100; tries++) {
     if (flock(fd, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK) break;
     usleep(1000);
@@ -47,7 +48,7 @@ static int bind_at(int fd, const struct sockaddr_un *address, socklen_t length) 
 }
 
 int aloft__listen_at_path(const struct sockaddr_un *address, socklen_t length, int backlog) {
-  int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+  int fd = aloft__socket(AF_UNIX);
   if (fd < 0) return -errno;
   int folder = lock_folder(address->sun_path);
   int status = bind_at(fd, address, length);
@@ -58,9 +59,9 @@ int aloft__listen_at_path(const struct sockaddr_un *address, socklen_t length, i
     status = -errno;
     unlink(address->sun_path);
   }
-  if (folder >= 0) close(folder);
+  aloft__close(folder);
   if (status == 0) return fd;
-  close(fd);
+  aloft__close(fd);
   return status;
 }
 

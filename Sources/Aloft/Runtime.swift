@@ -101,6 +101,7 @@ public final class Runtime: Sendable {
   ///
   /// - Parameter descriptor: belongs to the runtime from now on, unless this throws. The file of a
   ///   Unix-domain socket stays when the listener is closed, for the next process that inherits it.
+  ///   Unlike the runtime's other sockets, it also stays open in a forked child.
   /// - Throws: `system` (`EINVAL` for a socket that doesn't listen, `EBADF` …), `listenerLimit`,
   ///   `invalidOption`, `closed`.
   public func listen(

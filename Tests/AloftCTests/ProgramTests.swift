@@ -13,7 +13,7 @@ struct ProgramTests {
       "http", "together", "order", "backlogs",
     ]
     // Theirs are the exits and the signals, too, and a fork copies their threads' state.
-    + (Workbench.sanitizer == nil ? ["quiet", "fork", "guest", "limits", "sends"] : [])
+    + (Workbench.sanitizer == nil ? ["quiet", "fork", "children", "guest", "limits", "sends"] : [])
 
   @Test(
     "C programs do what the header says",
