@@ -90,7 +90,7 @@ package final class ClientConnection: ConnectionHandler, @unchecked Sendable {
   /// A line is expected to carry at least 256 bytes a millisecond; or 16, as long as the system
   /// sees that the other side receives some.
   func isSilent(_ now: UInt64, for limit: UInt32, bytes: Int) -> Bool {
-    let silence = now > heardAt ? Int((now - heardAt) / 1_000_000) : 0
+    let silence = Int(now.saturatingMinus(heardAt) / 1_000_000)
     if silence <= Int(limit) + bytes / 256 { return false }
     guard silence <= Int(limit) + bytes / 16, let id,
       let since = loop.driver.sinceTaken(by: id.slot)

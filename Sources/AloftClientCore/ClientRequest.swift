@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftEngine
 import AloftMembership
 package import AloftSession
@@ -42,7 +43,7 @@ package final class ClientRequest {
     let tellsSince = kind == .write && isRepeated
     var frame = ByteWriter(tellsSince ? .repeatedWrite : kind, capacity: body.count + 16)
     frame.put(number)
-    let left = deadline > now ? (deadline - now) / 1_000_000 : 0
+    let left = deadline.saturatingMinus(now) / 1_000_000
     frame.put(UInt32(clamping: left))
     if tellsSince {
       // Behind the session's text.

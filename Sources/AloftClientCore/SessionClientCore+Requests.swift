@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftEngine
 import AloftMembership
 public import AloftSession
@@ -163,7 +164,7 @@ extension SessionClientCore {
     let request = unsafe ClientRequest(
       number, kind, body, deadline: deadline, session: session, answer)
     let now = BootClock.now()
-    let wait = deadline > now ? (deadline - now) / 1_000_000 : 0
+    let wait = deadline.saturatingMinus(now) / 1_000_000
     // The node answers a little before that, with what it knows.
     request.timer = loop.startTimer(
       afterMilliseconds: wait + 50

@@ -456,7 +456,7 @@ package final class EventLoop: @unchecked Sendable {
     settle()
     // Swift's jobs must run somewhere; a task that goes on for ever is not waited for.
     let begun = driver.now()
-    for _ in 0..<Self.lastRounds where driver.now() - begun < Self.lastNanoseconds {
+    for _ in 0..<Self.lastRounds where driver.now().saturatingMinus(begun) < Self.lastNanoseconds {
       runJobs()
       settle()
       if !hasOwnJobs && inbox.isEmpty && overflow.isEmpty { break }

@@ -1,3 +1,4 @@
+import AloftAtomics
 package import AloftEngine
 package import AloftMembership
 import AloftRaft
@@ -344,7 +345,7 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
   private func setTimer() {
     guard let deadline = member?.deadline, deadline < timerAt else { return }
     let now = BootClock.now()
-    let delay = deadline > now ? (deadline - now + 999_999) / 1_000_000 : 0
+    let delay = (deadline.saturatingMinus(now) + 999_999) / 1_000_000
     timerAt = deadline
     if let timer, loop.rearmTimer(timer, afterMilliseconds: delay) { return }
     timer = loop.startTimer(afterMilliseconds: delay) {
@@ -385,7 +386,9 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
         place = 0
       }
       deliver(action)
-      if place % 16 == 0, BootClock.now() - began > Self.stretch { return goOnLater() }
+      if place % 16 == 0, BootClock.now().saturatingMinus(began) > Self.stretch {
+        return goOnLater()
+      }
     }
     untold.removeAll(keepingCapacity: untold.capacity <= Self.actionsKept)
     place = 0

@@ -1,3 +1,4 @@
+import AloftAtomics
 package import AloftEngine
 package import AloftMembership
 import AloftSystem
@@ -241,7 +242,9 @@ package final class RaftLog: NodeLog, @unchecked Sendable {
       unsafe block.pointee.next = nil
       unsafe aloft__raft_give_back(raft, block)
       if hasStopped { return finish() }
-      if unsafe untold.first != nil, BootClock.now() - began > Self.stretch { return goOnLater() }
+      if unsafe untold.first != nil, BootClock.now().saturatingMinus(began) > Self.stretch {
+        return goOnLater()
+      }
     }
   }
 

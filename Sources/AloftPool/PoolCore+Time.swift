@@ -1,3 +1,5 @@
+import AloftAtomics
+
 // Deadlines. Leases aren't timed individually: from time to time home looks at each slot, and a
 // slot that hasn't changed between two looks was neither lent nor returned in between.
 extension PoolCore {
@@ -39,7 +41,7 @@ extension PoolCore {
     observe: (Int) -> (word: UInt64, isIdle: Bool, isLent: Bool)
   ) {
     while let waiter = queue.popDue(now: now) {
-      let waited = now &- queue.remove(waiter)
+      let waited = now.saturatingMinus(queue.remove(waiter))
       statistics.waits.record(waited)
       statistics.timedOut += 1
       actions.append(.refuse(waiter, .timedOut(waited: waited)))
@@ -97,7 +99,7 @@ extension PoolCore {
       slots[slot].seenSince = now
       slots[slot].isReclaiming = false
     }
-    let unchanged = now &- slots[slot].seenSince
+    let unchanged = now.saturatingMinus(slots[slot].seenSince)
     // Also past its lifetime: it is closed when it comes back, which it may never do.
     if found.isLent, limits.leaseMax > 0, unchanged >= limits.leaseMax {
       reclaim(slot, &actions)
@@ -108,7 +110,7 @@ extension PoolCore {
     {
       want(slot, .close, &actions)
     } else if found.isIdle, limits.checkEvery > 0,
-      now &- slots[slot].checkedAt >= limits.checkEvery
+      now.saturatingMinus(slots[slot].checkedAt) >= limits.checkEvery
     {
       want(slot, .check, &actions)
     }

@@ -1,3 +1,5 @@
+import AloftAtomics
+
 /// The logic of one pool: waiters, and resources to open, check, lend and close.
 ///
 /// Events in, actions out: each call appends actions to `actions`. Time and randomness are
@@ -123,7 +125,7 @@ package struct PoolCore: ~Copyable {
     _ waiter: WaiterID, now: UInt64, into actions: inout [PoolAction]
   ) {
     guard queue.isWaiting(waiter) else { return }
-    statistics.waits.record(now &- queue.remove(waiter))
+    statistics.waits.record(now.saturatingMinus(queue.remove(waiter)))
     statistics.cancelled += 1
     actions.append(.refuse(waiter, .cancelled))
   }
@@ -151,7 +153,7 @@ package struct PoolCore: ~Copyable {
     _ why: PoolRefusal, _ now: UInt64, _ actions: inout [PoolAction]
   ) {
     while let waiter = queue.first {
-      statistics.waits.record(now &- queue.remove(waiter))
+      statistics.waits.record(now.saturatingMinus(queue.remove(waiter)))
       refuse(waiter, why, &actions)
     }
   }
@@ -189,7 +191,7 @@ package struct PoolCore: ~Copyable {
 
   private mutating func serveFirst(_ now: UInt64) -> WaiterID? {
     guard let waiter = queue.first else { return nil }
-    statistics.waits.record(now &- queue.remove(waiter))
+    statistics.waits.record(now.saturatingMinus(queue.remove(waiter)))
     statistics.waited += 1
     return waiter
   }

@@ -1,3 +1,5 @@
+import AloftAtomics
+
 /// Counts the restarts within a moving window of time, exactly, including its edges.
 ///
 /// A ring of (tick, number of restarts). Restarts of one tick share an entry, so ten thousand
@@ -36,7 +38,7 @@ struct RestartWindow {
   }
 
   private mutating func drop(before now: UInt64) {
-    while head < entries.count, now - entries[head].tick > length {
+    while head < entries.count, now.saturatingMinus(entries[head].tick) > length {
       count -= entries[head].count
       head += 1
     }

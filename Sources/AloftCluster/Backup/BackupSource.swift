@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftEngine
 package import AloftLog
 import AloftMembership
@@ -68,7 +69,8 @@ package final class BackupSource: @unchecked Sendable {
     var timer: TimerID?
     timer = node.loop.startTimer(afterMilliseconds: 1_000, period: 1_000) {
       [weak self, store, copy, stored, loop = node.loop] in
-      if let self, ClusterNode.now() - self.askedAt < Self.patienceNs, self.isUnderWay { return }
+      let now: UInt64 = ClusterNode.now()
+      if let self, now.saturatingMinus(self.askedAt) < Self.patienceNs, self.isUnderWay { return }
       store.cancelCopy(copy)
       stored?.cancel()
       if let timer { loop.cancelTimer(timer) }
@@ -114,7 +116,7 @@ package final class BackupSource: @unchecked Sendable {
       step += writer.block(.end, count)
       bytes += UInt64(step.count)
       return .last(step, BackupSummary(head: head, sessions: sessions, bytes: bytes))
-    } while step.count < Self.stepBytes && ClusterNode.now() - askedAt < Self.turnNs
+    } while step.count < Self.stepBytes && ClusterNode.now().saturatingMinus(askedAt) < Self.turnNs
     bytes += UInt64(step.count)
     return .bytes(step)
   }

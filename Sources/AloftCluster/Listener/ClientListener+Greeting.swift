@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftClientCore
 import AloftEngine
 import AloftLinks
@@ -98,7 +99,7 @@ extension ClientListener {
     let now = ClientToken.wallNow()
     guard expiry > now else { return refuse(connection, .expired) }
     connection.timer = loop.startTimer(
-      afterMilliseconds: min(expiry - now, 3_600) * 1_000
+      afterMilliseconds: min(expiry.saturatingMinus(now), 3_600) * 1_000
     ) { [weak self, weak connection] in
       guard let self, let connection, !connection.isOver else { return }
       connection.timer = nil

@@ -1,3 +1,4 @@
+import AloftAtomics
 package import AloftEngine
 
 /// Continues the TLS handshakes of a loop's clients one at a time, the newest first.
@@ -58,7 +59,7 @@ package final class HandshakeTurns: @unchecked Sendable {
     while let id = waiting.popLast(), !pass(id) {}
     guard !waiting.isEmpty else { return }
     if isServing() { return goOn() }
-    let pause = max(1, (ClusterNode.now() - began) * Self.pauseFactor / 1_000_000)
+    let pause = max(1, ClusterNode.now().saturatingMinus(began) * Self.pauseFactor / 1_000_000)
     let timer = loop.startTimer(afterMilliseconds: pause) { [self] in takeTurn() }
     if timer == nil { goOn() }
   }

@@ -262,7 +262,9 @@ final class RemoteNames: @unchecked Sendable {
     if backlogs[id]?.first == nil { backlogs[id] = nil }
   }
 
-  private var hasTime: Bool { node.loop.driver.now() &- node.loop.turnTime < Self.stretch }
+  private var hasTime: Bool {
+    node.loop.driver.now().saturatingMinus(node.loop.turnTime) < Self.stretch
+  }
 
   /// Applies a message's changes as long as there is time; returns the number of their bytes. What
   /// follows a change that can't be read is skipped.

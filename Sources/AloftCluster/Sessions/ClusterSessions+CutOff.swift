@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftMembership
 import AloftSession
 
@@ -11,11 +12,10 @@ extension ClusterSessions {
   /// Called at each tick. An attachment that only keeps its session alive stays.
   func endSubscriptionsIfCutOff(now: UInt64) {
     refusingSince = now < acceptsUntil ? nil : refusingSince ?? now
-    guard let refusingSince, now - refusingSince >= Self.cutOffNs else { return }
+    guard let refusingSince, now.saturatingMinus(refusingSince) >= Self.cutOffNs else { return }
     // When the database is away, all nodes wait alike: there is nothing to miss, and nowhere to go.
-    guard partitioned == nil || node.core.hasLostMost(since: now - Self.cutOffNs / 2) else {
-      return
-    }
+    let since: UInt64 = now.saturatingMinus(Self.cutOffNs / 2)
+    guard partitioned == nil || node.core.hasLostMost(since: since) else { return }
     let own: NodeID = owner.identity.id
     let deaf = watching.values.joined().lazy.filter {
       ($0.next != nil || $0.isPassive) && $0.id.localNode != own

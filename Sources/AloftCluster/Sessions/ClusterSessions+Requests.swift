@@ -1,3 +1,4 @@
+import AloftAtomics
 package import AloftClientCore
 import AloftEngine
 import AloftLinks
@@ -139,7 +140,7 @@ extension ClusterSessions {
       case .query(let query):
         (NodeKind.query, SessionWire.query(query, pending.id, pending.principal))
       }
-    let left = pending.deadline > ClusterNode.now() ? pending.deadline - ClusterNode.now() : 0
+    let left: UInt64 = pending.deadline.saturatingMinus(ClusterNode.now())
     let milliseconds = UInt32(clamping: left / 1_000_000 + 1)
     let start = unsafe bytes.withUnsafeBytes { bytes in
       unsafe node.links.call(

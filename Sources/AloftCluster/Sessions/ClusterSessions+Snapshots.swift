@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftEngine
 import AloftLog
 import AloftMembership
@@ -36,7 +37,7 @@ extension ClusterSessions {
     var pieces = 0
     while unsafe store.nextPiece(bytesMax: Self.pieceBytes, { unsafe image.append($0) }) {
       pieces += 1
-      let isLate: Bool = ClusterNode.now() - began > Self.turnNanoseconds
+      let isLate: Bool = ClusterNode.now().saturatingMinus(began) > Self.turnNanoseconds
       if pieces == Self.piecesMax || isLate || image.isBackedUp { return goOnLater(image) }
     }
     guard let done = snapshot.take() else { return }

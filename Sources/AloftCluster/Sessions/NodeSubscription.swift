@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftClientCore
 import AloftEngine
 import AloftMembership
@@ -303,7 +304,7 @@ extension ClusterSessions {
   /// ended when the others have declared it dead, and it hasn't returned.
   private func noAnswer(_ subscription: NodeSubscription, since now: UInt64) {
     if subscription.silentSince == 0 { subscription.silentSince = now }
-    let silence = ClusterNode.now() - subscription.silentSince
+    let silence = ClusterNode.now().saturatingMinus(subscription.silentSince)
     if owner.term(of: subscription.id) == 0, silence > 4_000_000_000 {
       end(subscription, .unknown)
     }

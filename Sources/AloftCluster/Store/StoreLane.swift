@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftEngine
 import AloftLog
 import AloftPostgres
@@ -34,7 +35,9 @@ final class StoreLane: @unchecked Sendable {
   var health: LogHealth { times.health(now: ClusterNode.now()) }
 
   /// For how long all calls have failed.
-  var failingMs: UInt64 { failingSince.map { (ClusterNode.now() - $0) / 1_000_000 } ?? 0 }
+  var failingMs: UInt64 {
+    failingSince.map { ClusterNode.now().saturatingMinus($0) / 1_000_000 } ?? 0
+  }
 
   /// Runs `body` on the thread until it succeeds, or fails with an error that isn't to be repeated;
   /// then `done` on the loop, unless the lane was closed.

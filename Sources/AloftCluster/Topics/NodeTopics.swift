@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftClientCore
 import AloftEngine
 import AloftMembership
@@ -79,7 +80,7 @@ package final class NodeTopics {
 
   /// Passes the cluster's keys once it can have topics; nil at the deadline.
   func whenAvailable(deadline: UInt64, _ answer: @escaping (SessionKeys?) -> Void) {
-    let left: UInt64 = deadline - min(deadline, ClusterNode.now())
+    let left: UInt64 = deadline.saturatingMinus(ClusterNode.now())
     sessions.whenReady(
       within: UInt32(clamping: left / 1_000_000 + 1), { $0.topics.areAvailable ? $0.keys : nil },
       answer: answer)

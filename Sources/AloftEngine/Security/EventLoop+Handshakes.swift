@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftSystem
 
 /// The beginning and the end of encrypted connections. Handlers hear of one when its handshake is
@@ -50,7 +51,7 @@ extension EventLoop {
   ) {
     let start: UInt64 = driver.now()
     let step = channel.shakeHands()
-    let duration: UInt64 = driver.now() &- start
+    let duration: UInt64 = driver.now().saturatingMinus(start)
     unsafe hot.pointee.secure.waiting.spent &+= duration
     if unsafe hot.pointee.secure.output.count > 0 {
       unsafe state.pointee.flags.insert(.handshakeBegun)

@@ -1,3 +1,5 @@
+import AloftAtomics
+
 /// Processes of one kind: those in use, and spares that run already and wait on their channels, so
 /// that whoever is killed has a successor at once. Belongs to one loop.
 ///
@@ -87,7 +89,7 @@ package final class ProcessStock: ChildProcessOwner {
 
   package func ended(_ process: ChildProcess, _ end: ProcessEnd) {
     spares.removeAll { $0 === process }
-    let lived = (loop.driver.now() - process.since) / nanosecondsPerTick
+    let lived = loop.driver.now().saturatingMinus(process.since) / nanosecondsPerTick
     failures = lived > 2 * Self.pauseMax ? 1 : failures + 1
     refill()
   }

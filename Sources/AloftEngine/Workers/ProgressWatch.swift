@@ -1,3 +1,5 @@
+import AloftAtomics
+
 /// Reports a worker that has shown no progress for longer than its limit. There is one timer, moved
 /// only when it fires: to note progress is one store. All calls are made on the worker's loop.
 final class ProgressWatch {
@@ -30,7 +32,7 @@ final class ProgressWatch {
 
   private func check() {
     timer = nil
-    let silent = (loop.driver.now() - lastProgress) / nanosecondsPerTick
+    let silent = loop.driver.now().saturatingMinus(lastProgress) / nanosecondsPerTick
     if silent >= limit { overdue(silent) } else { startTimer(after: limit - silent) }
   }
 }

@@ -200,7 +200,7 @@ extension LinkTable {
   private func armCallTimer(at tick: UInt64) {
     unsafe calls.pointee.armed = tick
     let now = loop.turnTime / 1_000_000
-    let delay = tick > now ? tick - now : 1
+    let delay = max(tick.saturatingMinus(now), 1)
     if let timer = callTimer, loop.rearmTimer(timer, afterMilliseconds: delay) { return }
     callTimer = startTimer(after: delay) { self.endOverdueCalls() }
   }

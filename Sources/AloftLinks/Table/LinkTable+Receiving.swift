@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftEngine
 import AloftMembership
 import AloftQueue
@@ -69,7 +70,8 @@ extension LinkTable {
     _ client: any LinkClient, _ bytes: UnsafeRawBufferPointer
   ) {
     let now = loop.turnTime
-    if unsafe now &- state.pointee.lastHeard >= UInt64(options.heartbeatInterval) * 1_000_000 {
+    let silence: UInt64 = unsafe now.saturatingMinus(state.pointee.lastHeard)
+    if silence >= UInt64(options.heartbeatInterval) * 1_000_000 {
       heard(peer)
     }
     var rest = unsafe bytes

@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftMembership
 import AloftSession
 import AloftSystem
@@ -78,7 +79,7 @@ package enum Restoring {
   /// second.
   package static func next(after index: UInt64, since time: UInt64) -> UInt64 {
     let now = TimeOfDay.milliseconds
-    let seconds = now > time ? (now - time) / 1_000 : 0
+    let seconds = now.saturatingMinus(time) / 1_000
     let clock: UInt64 = IndexClock.index(after: index, secondsSince1970: now / 1_000)
     return max(index + 1 << 30 + seconds << 12, clock)
   }

@@ -1,3 +1,5 @@
+import AloftAtomics
+
 extension ClusterCore {
   /// Everything that a leader has to do, derived from the current state.
   mutating func performDuties() {
@@ -63,7 +65,7 @@ extension ClusterCore {
     guard now >= votersChangedAt + 4 * length,
       let last = lease.lastGrant(to: id, voters: voters, selfID: identity.id)
     else { return 0 }
-    return UInt32(clamping: (now - min(now, last)) / 1_000_000)
+    return UInt32(clamping: now.saturatingMinus(last) / 1_000_000)
   }
 
   private mutating func seeOffTheLeaving() {

@@ -1,3 +1,5 @@
+import AloftAtomics
+
 extension ClusterCore {
   /// Notes since when members are down. All nodes do, so that a new leader needn't begin again.
   mutating func noteTheMissing() {
@@ -17,7 +19,7 @@ extension ClusterCore {
     for member in state.members where member.status == .down {
       // Its number may be given to another node, which must not happen within its lease.
       guard let since: UInt64 = downSince[member.incarnation],
-        now - since >= max(forgetAfter, lease(of: member)),
+        now.saturatingMinus(since) >= max(forgetAfter, lease(of: member)),
         !voters.contains(member.id), !state.slots.owns(member.id)
       else { continue }
       propose(.forget(member.incarnation))

@@ -1,3 +1,5 @@
+import AloftAtomics
+
 extension ClusterCore {
   mutating func requested(_ request: ClusterRequest, _ token: UInt64) {
     if request == .leave { return leaveRequested(token) }
@@ -46,7 +48,7 @@ extension ClusterCore {
     }
     continueLeaving()
     guard now >= options.proposalRetry else { return }
-    let due = requests.takeDue(sentBefore: now - options.proposalRetry, now: now)
+    let due = requests.takeDue(sentBefore: now.saturatingMinus(options.proposalRetry), now: now)
     for proposal in due { submit(proposal) }
   }
 

@@ -241,7 +241,7 @@ package struct ClusterCore {
   private mutating func tick() {
     // Late ticks show that this loop was delayed: silence during that time proves nothing.
     if let lastTick, now > lastTick + options.tick {
-      detector.delayed(by: now - lastTick - options.tick)
+      detector.delayed(by: now.saturatingMinus(lastTick + options.tick))
     }
     lastTick = now
     detector.tick(now: now)

@@ -1,3 +1,5 @@
+import AloftAtomics
+
 /// How long a node may go on accepting requests: as long as it is certain that a majority followed
 /// the leader that it hears, at most one lease ago.
 ///
@@ -89,7 +91,7 @@ package struct LeaderLease {
     follower.answered = max(follower.answered, round)
     follower.stamp = max(follower.stamp, stamp)
     (follower.heardAt, follower.heardIn) = (now, self.round)
-    follower.turnedAt = now - min(turned, now)
+    follower.turnedAt = now.saturatingMinus(turned)
     followers[sender.id] = follower
   }
 
@@ -182,7 +184,7 @@ package struct LeaderLease {
   }
 
   /// How long ago this node turned away from all leaders before the present one.
-  package func turned(now: UInt64) -> UInt64 { now - min(now, turnedAt) }
+  package func turned(now: UInt64) -> UInt64 { now.saturatingMinus(turnedAt) }
 
   /// A lease ends with the incarnation to which it was granted.
   mutating func end() {

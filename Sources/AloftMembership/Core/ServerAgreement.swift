@@ -1,3 +1,5 @@
+import AloftAtomics
+
 /// Whether a node has verified the database server that its leader writes to. Until it has, its
 /// memory may have states that this server lacks. Servers are known by their fingerprints.
 package struct ServerAgreement {
@@ -23,7 +25,7 @@ package struct ServerAgreement {
 
   /// For how long it has been in doubt.
   package func doubtMs(nowNs: UInt64) -> UInt64 {
-    difference.map { (nowNs - $0.sinceNs) / 1_000_000 } ?? 0
+    difference.map { nowNs.saturatingMinus($0.sinceNs) / 1_000_000 } ?? 0
   }
 
   /// The leader has named its server, or none if it is of an earlier release. Returns whether the

@@ -1,3 +1,5 @@
+import AloftAtomics
+
 /// A store's record of the cluster's leader.
 package struct StoreLeader: Hashable, Sendable {
   /// 0 before the first leader.
@@ -69,7 +71,7 @@ package struct StoreElection {
     if found.term != leader.term { (isLeaderGone, isHeir) = (false, false) }
     if reading == nil || found.beats != leader.beats { stillSince = now }
     if leader.term != 0, found.beats > leader.beats { hasSeenLeaderWrite = true }
-    (leader, reading) = (found, (now, now - began))
+    (leader, reading) = (found, (now, now.saturatingMinus(began)))
   }
 
   /// The store was out of reach, probably for the leader, too.

@@ -1,3 +1,5 @@
+import AloftAtomics
+
 /// A finding of the detector.
 package enum DetectorVerdict: Hashable, Sendable {
   /// Its link was closed: find out whether a process still listens there.
@@ -229,7 +231,7 @@ package struct FailureDetector: Sendable {
   private mutating func judge(_ position: Int, now: UInt64) {
     guard case .suspected(let since) = peers[position].phase else { return }
     let peer = peers[position]
-    let waited = now - min(now, since)
+    let waited = now.saturatingMinus(since)
     if peer.heardOpinions > 0 {
       // Another node hears it, or did a moment ago. If this lasts, the connection between this node
       // and that one is broken, which may pass.

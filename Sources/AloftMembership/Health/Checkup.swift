@@ -1,3 +1,5 @@
+import AloftAtomics
+
 /// A leader's findings about its members: which of them run, but can't do their work.
 ///
 /// A disk is compared with the voters' disks, so a fault that all share singles out none. Times
@@ -49,7 +51,7 @@ struct Checkup {
 
   /// - Parameter cutMax: how long two members may be unable to reach each other.
   mutating func look(at patients: [Patient], leader: Incarnation, cutMax: UInt64, now: UInt64) {
-    let passed: UInt64 = min(now - (lookedAt ?? now), 2 * Self.interval)
+    let passed: UInt64 = min(now.saturatingMinus(lookedAt ?? now), 2 * Self.interval)
     lookedAt = now
     let heard: Set<Incarnation> = Set(patients.filter(\.isHeard).map(\.member.incarnation))
     reports = reports.filter { heard.contains($0.key) }

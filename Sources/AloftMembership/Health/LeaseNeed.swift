@@ -1,3 +1,5 @@
+import AloftAtomics
+
 /// Measures the shortest lease with which a node would have gone on accepting: the age of its last
 /// lease at each renewal. That includes round trips, the leader's pace, and pauses of processes.
 package struct LeaseNeed {
@@ -21,8 +23,8 @@ package struct LeaseNeed {
     guard time > former, now > former else { return }
     let period: UInt64 = now / Self.period
     if ages.last?.period != period { ages.append((period, 0)) }
-    guard now - former > ages[ages.count - 1].age else { return }
-    ages[ages.count - 1].age = now - former
+    guard now.saturatingMinus(former) > ages[ages.count - 1].age else { return }
+    ages[ages.count - 1].age = now.saturatingMinus(former)
     ages.removeAll { $0.period + UInt64(Self.periods) <= period }
     length = ages.count < Self.seenMin ? 0 : ages.map(\.age).sorted(by: >)[Self.seenMin - 1]
   }

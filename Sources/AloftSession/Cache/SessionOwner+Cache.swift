@@ -1,3 +1,4 @@
+import AloftAtomics
 internal import AloftMembership
 
 /// Which sessions have a copy in the ``ReadCache``: those that are attached, or were read lately.
@@ -55,7 +56,8 @@ extension SessionOwner {
   func sweepCache() {
     refreshCache()
     guard let writer = store.readCache, writer.count > 0, nowMs > Self.unusedCopyMs else { return }
-    for id in writer.sweep(positions: Self.sweptAtATime, usedBeforeMs: nowMs - Self.unusedCopyMs) {
+    let usedBeforeMs: UInt64 = nowMs.saturatingMinus(Self.unusedCopyMs)
+    for id in writer.sweep(positions: Self.sweptAtATime, usedBeforeMs: usedBeforeMs) {
       let number: UInt32 = store.number(of: id)
       precondition(number != 0, "a copy outlives its session")
       if !store.isKeptAlive(number) || !writer.isCurrent(id) { store.removeCopy(number) }

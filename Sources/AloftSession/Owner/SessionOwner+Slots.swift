@@ -1,3 +1,4 @@
+import AloftAtomics
 package import AloftMembership
 
 extension SessionOwner {
@@ -106,7 +107,7 @@ extension SessionOwner {
     case .waiting:
       slots.requested.insert(slot)
       let wait = slots.wait(now: now, own: identity.incarnation)
-      let ms = wait.map { $0 > now ? ($0 - now) / 1_000_000 + 1 : 1 } ?? 0
+      let ms = wait.map { $0.saturatingMinus(now) / 1_000_000 + 1 } ?? 0
       return SessionOutcome(.notReady, number: ms)
     case .foreign:
       return SessionOutcome(.moved, number: UInt64(store.fence.owners[Int(slot.rawValue)]))

@@ -39,7 +39,7 @@ extension SessionOwner {
 
   /// 0 if it has no lifetime, and otherwise at least 1.
   package func remainingLifetimeMs(_ ref: SessionRef) -> UInt64 {
-    lifeEnd(ref.number).map { max($0 - nowMs, 1) } ?? 0
+    lifeEnd(ref.number).map { max($0.saturatingMinus(nowMs), 1) } ?? 0
   }
 
   func isLifetimeOver(_ number: UInt32) -> Bool {

@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftCluster
 import AloftLog
 import AloftSystem
@@ -134,7 +135,7 @@ struct RecoverCommand: ParsableCommand {
   }
 
   private static func age(_ time: UInt64) -> String {
-    let seconds = (TimeOfDay.milliseconds - min(time, TimeOfDay.milliseconds)) / 1_000
+    let seconds = TimeOfDay.milliseconds.saturatingMinus(time) / 1_000
     switch seconds {
     case ..<120: return "\(seconds) s"
     case ..<7_200: return "\(seconds / 60) min"
