@@ -16,6 +16,17 @@ extension Message {
   /// A message with a text, as UTF-8.
   public init(copying text: String) { self.init(copying: unsafe text.utf8.span.bytes) }
 
+  /// The bytes as a text. Whatever isn't valid UTF-8 is replaced by U+FFFD. O(n).
+  public var text: String { unsafe withUnsafeBytes { unsafe String(decoding: $0, as: UTF8.self) } }
+
+  /// The bytes as a text; nil unless they are valid UTF-8. O(n).
+  public var validatedText: String? {
+    unsafe withUnsafeBytes { unsafe String(validating: $0, as: UTF8.self) }
+  }
+
+  /// A copy of the bytes. O(n).
+  public var byteArray: [UInt8] { unsafe withUnsafeBytes { unsafe Array($0) } }
+
   /// A message of up to `capacity` bytes, which `body` writes; its length is the number of bytes
   /// written. Any thread. Errors of `body` are rethrown.
   public init<Failure: Error>(

@@ -66,6 +66,10 @@ public struct AloftError: Error, Hashable, Sendable, CustomStringConvertible {
     public static let tooManyRestarts = Code(value: 42)
     /// A child failed to start when its supervisor was started.
     public static let startFailed = Code(value: 43)
+    /// A call's message was dropped without a reply.
+    public static let noReply = Code(value: 44)
+    /// The receiver of a call can't reply: it is a connection, a process, or on another node.
+    public static let notCallable = Code(value: 45)
   }
 
   /// The kind of the error, to switch over.

@@ -47,6 +47,8 @@ extension AloftError {
     case .closed: ALOFT_ESHUTDOWN
     case .timedOut: ALOFT_ETIMEDOUT
     case .startFailed, .tooManyRestarts: ALOFT_EFAILED
+    case .noReply: ALOFT_ENOREPLY
+    case .notCallable: ALOFT_ENOTSUP
     default: ALOFT_EINVAL
     }
   }

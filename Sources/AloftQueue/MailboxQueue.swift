@@ -20,7 +20,8 @@ public struct MailboxQueue {
   /// A bit for each class that has any.
   @usableFromInline var waiting: UInt8
   @usableFromInline var passes: UInt8
-  @usableFromInline var spare: UInt16
+  /// 1 while a message that was taken still counts towards the mailbox's limits, else 0.
+  @usableFromInline package var lent: UInt16
 
   @inlinable
   public init() {
@@ -28,7 +29,7 @@ public struct MailboxQueue {
     count = 0
     waiting = 0
     passes = 0
-    spare = 0
+    lent = 0
   }
 
   @inlinable @inline(__always)
@@ -36,6 +37,10 @@ public struct MailboxQueue {
 
   @inlinable @inline(__always)
   public var depth: Int { Int(count) }
+
+  /// Those that wait, and the one that is lent.
+  @inline(__always)
+  package var load: Int { Int(count) &+ Int(lent) }
 
   /// Puts a block at the end of its class, which its header says.
   @inlinable @inline(__always)

@@ -54,7 +54,7 @@ public struct Message: ~Copyable, Sendable {
   public borrowing func share() -> Message {
     let count = self.count
     let other: MessageBlock
-    if count <= Self.copiedBySharingMax {
+    if count <= Self.copiedBySharingMax, !block.hasAttachment {
       other = MessageBlock.allocate(count: count)
       unsafe other.header.pointee.bytes.copyMemory(
         from: block.header.pointee.bytes, byteCount: count)
@@ -171,6 +171,7 @@ extension MessageBlock {
     let owner = unsafe block.header.pointee.pool
     let current = ThreadLocal.messagePool
     if owner == 0 {
+      if block.isCarrier { unsafe block.carried.release() }
       unsafe block.address.deallocate()
     } else if owner == current {
       MessagePool(address: owner).free(block)

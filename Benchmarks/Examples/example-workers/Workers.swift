@@ -6,7 +6,7 @@ final class Tally: WorkerHandler {
   private var count = 0
 
   func received(_ worker: Worker, _ message: consuming Message) throws {
-    let word = unsafe message.withUnsafeBytes { unsafe String(decoding: $0, as: UTF8.self) }
+    let word = message.text
     if word == "boom" { throw Unbearable() }
     count += 1
     print("\(count) \(word)")
@@ -25,7 +25,7 @@ struct Workers: AsyncProgram {
     try runtime.registry.register("tally", mailbox)
     // Any thread can send by name, and senders don't notice a failure.
     while let line = readLine() {
-      runtime.registry.send(Message(copying: Array(line.utf8)), to: "tally")
+      runtime.registry.send(line, to: "tally")
     }
     await supervisor.shutDown()
     await runtime.shutdown(within: .seconds(5))

@@ -155,6 +155,22 @@ extension Supervisor {
     return Worker(core: worker)
   }
 
+  /// Adds a worker whose handler may `await`, and returns it.
+  @_disfavoredOverload
+  public func addWorker(
+    _ name: String? = nil, restart: RestartPolicy = .permanent,
+    stopWithin: Duration = .seconds(5), on loop: EventLoop? = nil,
+    options: WorkerOptions = .init(),
+    _ make: @escaping @Sendable () throws -> some AsyncWorkerHandler
+  ) async throws -> Worker {
+    let child: SupervisorChild = try .worker(
+      name, restart: restart, stopWithin: stopWithin, on: loop, options: options, make)
+    guard let worker = try await adding(child) as? MailboxWorker else {
+      throw AloftError.supervisorClosed
+    }
+    return Worker(core: worker)
+  }
+
   /// Adds a process worker and returns it.
   public func addProcess(
     _ name: String? = nil, _ program: ProcessProgram, restart: RestartPolicy = .permanent,

@@ -74,7 +74,7 @@ public struct SupervisorChild: Sendable {
     }
   }
 
-  private static func kind(
+  static func kind(
     _ restart: RestartPolicy, _ start: Duration?, _ stop: Duration
   ) throws(AloftError) -> ChildKind {
     ChildKind(

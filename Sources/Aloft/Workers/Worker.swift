@@ -3,7 +3,7 @@ public import AloftQueue
 
 /// The handler of a supervised worker. A new one is made for each start, so that a failure leaves
 /// no damaged state behind. It belongs to one event loop, where all its methods are called, one at
-/// a time, and must not block.
+/// a time, and must not block. A handler that has to `await` is an ``AsyncWorkerHandler``.
 ///
 /// ```swift
 /// final class Orders: WorkerHandler {
@@ -43,20 +43,22 @@ extension Worker: MessageReceiver {
   public var mailbox: Mailbox? { core.mailbox.map { Mailbox($0) } }
 
   /// Ends the worker because its work is done: one that isn't permanent isn't restarted. Has an
-  /// effect only on its own loop.
+  /// effect only on its own loop. An async worker first completes the message that it is handling.
   public func finish() {
-    if core.loop.isCurrent { core.finish() } else { LoopCheck.warn("Worker.finish") }
+    guard core.loop.isCurrent else { return LoopCheck.warn("Worker.finish") }
+    if core.isPresent(incarnation) { core.finish() }
   }
 
   /// Makes the worker fail with an error that wasn't thrown. Has an effect only on its own loop.
   public func fail(_ error: any Error) {
-    if core.loop.isCurrent { core.fail(error) } else { LoopCheck.warn("Worker.fail") }
+    guard core.loop.isCurrent else { return LoopCheck.warn("Worker.fail") }
+    if core.isPresent(incarnation) { core.fail(error) }
   }
 
   /// See `WorkerOptions.progressLimit`. Has an effect only on its own loop.
   public func reportProgress() {
     if core.loop.isCurrent {
-      core.reportProgress()
+      if core.isPresent(incarnation) { core.reportProgress() }
     } else {
       LoopCheck.warn("Worker.reportProgress")
     }

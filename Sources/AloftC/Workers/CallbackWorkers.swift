@@ -1,6 +1,7 @@
 import AloftEngine
 import AloftQueue
 import CAloft
+import Synchronization
 
 /// The functions of a worker child, which all its states share.
 final class WorkerCallbacks: Sendable {
@@ -10,7 +11,12 @@ final class WorkerCallbacks: Sendable {
     _ source: UnsafePointer<aloft_worker_callbacks>?, _ context: UnsafeMutableRawPointer?
   ) throws(AloftError) {
     app = unsafe try Callbacks(source, aloft_worker_callbacks(), context)
+    guard unsafe app.functions.on_message == nil || app.functions.on_message_async == nil else {
+      throw AloftError(ALOFT_EINVAL, "on_message and on_message_async are both set: set one")
+    }
   }
+
+  var isAsync: Bool { unsafe app.functions.on_message_async != nil }
 
   func dropped(_ message: consuming Message, _ error: any Error) {
     let code = Int32(AloftError(error).codeOfC)
@@ -29,6 +35,8 @@ final class CallbackWorker: WorkerBehavior, OpaqueObject {
   private var hasStarted = false
   /// While this is its worker's behaviour.
   private(set) weak var worker: MailboxWorker?
+  /// Which of an async worker's states it is.
+  private(set) var incarnation: UInt32 = 0
 
   init(_ shared: WorkerCallbacks) { self.shared = shared }
 
@@ -54,6 +62,66 @@ final class CallbackWorker: WorkerBehavior, OpaqueObject {
   func linkEnded(_ worker: MailboxWorker, _ id: MailboxID) -> Bool {
     let other = aloft_mailbox(id: id.rawValue)
     return unsafe app.functions.on_link_end?(pointer, other, state, app.context) ?? -1 >= 0
+  }
+}
+
+/// Of an async worker only the messages take time.
+extension CallbackWorker: AsyncWorkerBehavior {
+  func start(_ worker: Worker, _ step: WorkerStep) {
+    incarnation = worker.incarnation
+    do {
+      try started(worker.core)
+      step.complete(nil)
+    } catch {
+      step.complete(error)
+    }
+  }
+
+  func handle(_ worker: Worker, _ message: consuming Message, _ step: WorkerStep) {
+    let block: MessageBlock = message.take()
+    let work = CallbackWork(step, of: self, block)
+    step.kept = work
+    step.onCancel = { [self] in
+      if !work.isComplete { unsafe app.functions.on_cancel?(pointer, state, app.context) }
+    }
+    unsafe app.functions.on_message_async?(
+      pointer, block.pointer, work.handOut(), state, app.context)
+  }
+
+  func stop(_ worker: Worker, _ step: WorkerStep) {
+    stopping(worker.core)
+    step.complete(nil)
+  }
+
+  func linkEnded(_ worker: Worker, _ id: MailboxID) -> Bool { linkEnded(worker.core, id) }
+}
+
+/// What an `aloft_work` points to. It keeps the state and the message alive, and its step keeps it
+/// until the loop has heard of the completion, so that the state is freed there.
+final class CallbackWork: OpaqueObject {
+  static var parameter: StaticString { "work" }
+
+  private let worker: CallbackWorker
+  private let block: MessageBlock
+  private var step: WorkerStep?
+  private let hasCompleted = Atomic<Bool>(false)
+
+  init(_ step: WorkerStep, of worker: CallbackWorker, _ block: MessageBlock) {
+    self.step = step
+    self.worker = worker
+    self.block = block
+  }
+
+  deinit { MessageBlock.release(block) }
+
+  var isComplete: Bool { hasCompleted.load(ordering: .acquiring) }
+
+  /// Takes the application's reference back, and returns the step that is to be completed.
+  @inline(never)
+  static func finish(_ pointer: OpaquePointer?) throws(AloftError) -> WorkerStep? {
+    let work: CallbackWork = unsafe try takeBack(pointer)
+    work.hasCompleted.store(true, ordering: .releasing)
+    return work.step.take()
   }
 }
 

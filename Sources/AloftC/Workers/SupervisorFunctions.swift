@@ -116,8 +116,12 @@ public func aloft_supervisor_add_worker(
     let (name, target) = (unsafe try readChildName(name), try box.loops.at(loop))
     let shared = unsafe try WorkerCallbacks(callbacks, context)
     let (limits, kind) = unsafe try readWorkerOptions(options, shared)
-    let worker = MailboxWorker(
-      name: name, on: target, options: limits, make: { CallbackWorker(shared) })
+    let worker: MailboxWorker =
+      shared.isAsync
+      ? AsyncMailboxWorker(
+        name: name, on: target, options: limits, stopLimit: kind.stopLimit,
+        make: { CallbackWorker(shared) })
+      : MailboxWorker(name: name, on: target, options: limits, make: { CallbackWorker(shared) })
     // Its mailbox is opened before its start. On an event loop nobody waits for another one.
     if target.isCurrent || EventLoop.current == nil {
       try target.done { _ in try worker.prepare() }

@@ -11,6 +11,7 @@ private func onLoop(
   unsafe CallbackWorker.with(worker) {
     guard let worker = $0.worker else { throw AloftError.workerEnded }
     guard worker.loop.isCurrent else { throw AloftError.otherLoop("worker") }
+    guard worker.isPresent($0.incarnation) else { throw AloftError.workerEnded }
     try body(worker)
   }
 }
@@ -48,6 +49,15 @@ public func aloft_worker_fail(_ worker: OpaquePointer!, _ error: Int32) -> Int32
 @c @implementation
 public func aloft_worker_progress(_ worker: OpaquePointer!) -> Int32 {
   unsafe onLoop(of: worker) { $0.reportProgress() }
+}
+
+@c @implementation
+public func aloft_work_complete(_ work: OpaquePointer!, _ status: Int32) -> Int32 {
+  completing {
+    let error: AloftError? =
+      status < 0 ? AloftError(Int(status), "aloft_work_complete was called with \(status)") : nil
+    unsafe try CallbackWork.finish(work)?.complete(error)
+  }
 }
 
 // MARK: Monitors and links

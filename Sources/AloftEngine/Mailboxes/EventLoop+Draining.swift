@@ -7,7 +7,7 @@ extension EventLoop {
   func finishDrain(_ slot: UInt32, _ state: UnsafeMutablePointer<MailboxState>) {
     let flags = unsafe state.pointee.flags
     guard flags.isSuperset(of: [.draining, .fenced]), !flags.contains(.dead),
-      unsafe state.pointee.queue.isEmpty, let handler = unsafe state.pointee.handler
+      unsafe state.pointee.queue.load == 0, let handler = unsafe state.pointee.handler
     else { return }
     let id = unsafe mailboxID(slot, state)
     unsafe handler._withUnsafeGuaranteedRef { $0.drained(id) }

@@ -178,7 +178,8 @@ extension EventLoop {
     let result = unsafe admit(id, box)
     guard result == .accepted else { return result }
     // The first goes alone: most often there is no second before the turn ends.
-    if unsafe box.pointee.count > 0 && shared.header.pointee.count <= MessagePacket.messageBytesMax
+    if unsafe box.pointee.count > 0 && shared.header.pointee.count <= MessagePacket.messageBytesMax,
+      !shared.hasAttachment
     {
       let entry = unsafe MessagePacket.Entry(
         target: target, tag: shared.header.pointee.tag, count: shared.header.pointee.count,

@@ -57,7 +57,7 @@ extension EventLoop {
     }
     if unsafe state.pointee.flags.contains(.measured) { unsafe publishDepth(slot, state) }
     if unsafe state.pointee.flags.intersection([.marked, .aboveHigh]) == .marked,
-      unsafe state.pointee.queue.depth >= Int(options.highWater)
+      unsafe state.pointee.queue.load >= Int(options.highWater)
     {
       unsafe pressureChanged(slot, state, isHigh: true)
     }
@@ -199,7 +199,7 @@ extension EventLoop {
     if flags.contains(.bounded), taken > 0 { unsafe giveBack(slot, state, UInt32(taken)) }
     if flags.contains(.aboveHigh) {
       let low = unsafe hot.pointee.mail.options[state.pointee.options].lowWater
-      if unsafe state.pointee.queue.depth <= Int(low) {
+      if unsafe state.pointee.queue.load <= Int(low) {
         unsafe pressureChanged(slot, state, isHigh: false)
       }
     }
@@ -248,9 +248,30 @@ extension EventLoop {
     return block
   }
 
+  /// The same, but the message keeps its room in the mailbox, and holds up the end of a drain,
+  /// until `endLoan`. One at a time.
+  func lendMessage(_ id: MailboxID) -> MessageBlock? {
+    guard let state = unsafe findMailbox(id), let block = unsafe state.pointee.queue.pop() else {
+      return nil
+    }
+    assert(unsafe state.pointee.queue.lent == 0, "a mailbox lends one message at a time")
+    unsafe state.pointee.queue.lent = 1
+    countHandled(1, id.slot)
+    return block
+  }
+
+  func endLoan(_ id: MailboxID) {
+    guard let state = unsafe findMailbox(id) else { return }
+    unsafe state.pointee.queue.lent = 0
+    unsafe madeRoom(id.slot, state, 1)
+  }
+
+  /// Whether the mailbox is open or draining.
+  func findsMailbox(_ id: MailboxID) -> Bool { unsafe findMailbox(id) != nil }
+
   /// For threads that choose among mailboxes by what waits.
   private func publishDepth(_ slot: UInt32, _ state: UnsafeMutablePointer<MailboxState>) {
-    let depth = unsafe UInt32(truncatingIfNeeded: state.pointee.queue.depth)
+    let depth = unsafe UInt32(truncatingIfNeeded: state.pointee.queue.load)
     unsafe hot.pointee.mail.gates.depth(slot).pointee.store(depth, ordering: .relaxed)
   }
 }

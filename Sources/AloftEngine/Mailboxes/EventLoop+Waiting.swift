@@ -42,6 +42,9 @@ final class WaitingSend: @unchecked Sendable {
 
   deinit { finish(.closed) }
 
+  /// It is a call that has ended before its message was accepted.
+  var isWithdrawn: Bool { !isAccepted && block?.ticket?.isAwaited == false }
+
   func finish(_ outcome: WaitOutcome) {
     guard let completion else { return }
     self.completion = nil
@@ -187,10 +190,11 @@ extension EventLoop {
     var left = credits
     guard let extras = unsafe hot.pointee.mail.extras[slot] else { return left }
     while left > 0, unsafe !state.pointee.flags.contains(.dead), let next = extras.popFirst() {
-      if next.block != nil { left -= 1 }
+      let isWithdrawn: Bool = next.isWithdrawn
+      if next.block != nil, !isWithdrawn { left -= 1 }
       // Before its sender is told, who may send again.
       if extras.waitersCount == 0 { unsafe endWaiting(slot, state, extras) }
-      unsafe admit(next, slot, state)
+      if isWithdrawn { next.finish(.timedOut) } else { unsafe admit(next, slot, state) }
     }
     return left
   }
@@ -231,7 +235,7 @@ extension EventLoop {
       extras.timer = timer.map { ($0, due) }
     }
     let capacity = unsafe Int(hot.pointee.mail.options[state.pointee.options].capacity)
-    guard unsafe state.pointee.queue.depth < capacity || extras.timer == nil && due != .max else {
+    guard unsafe state.pointee.queue.load < capacity || extras.timer == nil && due != .max else {
       unsafe hot.pointee.mail.waited.remove(slot)
       return
     }

@@ -56,7 +56,7 @@ package final class ForeignSender {
       return EventLoop.send(shared, to: id, priority: priority)
     }
     let count = unsafe shared.header.pointee.count
-    if count <= MessagePacket.messageBytesMax {
+    if count <= MessagePacket.messageBytesMax, !shared.hasAttachment {
       let entry = unsafe MessagePacket.Entry(
         target: id, tag: shared.header.pointee.tag, count: count, priority: priority)
       let result = unsafe pack(

@@ -59,7 +59,7 @@ package final class KeyWatch: Sendable {
 }
 
 /// A key with bytes of its own.
-private enum KeptKey: Sendable {
+enum KeptKey: Hashable, Sendable, CustomStringConvertible {
   case name([UInt8], hash: UInt)
   case id(UInt64)
   case wideID(WideID)
@@ -73,7 +73,15 @@ private enum KeptKey: Sendable {
       }
   }
 
-  func withKey(_ body: (DirectoryKey) -> Void) {
+  var description: String {
+    switch self {
+    case .name(let bytes, _): "\"\(String(decoding: bytes, as: UTF8.self))\""
+    case .id(let id): "\(id)"
+    case .wideID(let id): "\(UInt128(id.high) << 64 | UInt128(id.low))"
+    }
+  }
+
+  func withKey<Value>(_ body: (DirectoryKey) -> Value) -> Value {
     switch self {
     case .name(let bytes, let hash):
       unsafe bytes.withUnsafeBytes { unsafe body(.name(NameKey($0, hash: hash))) }

@@ -7,12 +7,13 @@ package import AloftSupervision
 ///
 /// Its supervisor may live on another loop: then orders and answers are messages between the two,
 /// in order. What the supervisor's loop touches and what the worker's loop touches are apart.
+/// `AsyncMailboxWorker` replaces what happens on the worker's loop.
 @safe
-package final class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendable {
+package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendable {
   // @unchecked: each property belongs to one of the two loops, as the marks say.
   package let name: String?
   package let loop: EventLoop
-  private let options: WorkerLimits
+  let options: WorkerLimits
   private let make: () throws -> any WorkerBehavior
 
   // The supervisor's loop.
@@ -21,12 +22,12 @@ package final class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked S
   private var supervisorLoop: EventLoop?
 
   // The worker's loop.
-  package private(set) var mailbox: MailboxID? {
+  package internal(set) final var mailbox: MailboxID? {
     get { sharedMailbox.id }
     set { sharedMailbox.id = newValue }
   }
   private let sharedMailbox = SharedMailboxID()
-  @safe @exclusivity(unchecked) package private(set) var counts = WorkerStatistics()
+  @safe @exclusivity(unchecked) package internal(set) final var counts = WorkerStatistics()
   @safe @exclusivity(unchecked) private var behavior: (any WorkerBehavior)?
   /// Closing, because it was told to stop; `closed` follows.
   private var isStopping = false
@@ -77,7 +78,7 @@ package final class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked S
 
   // MARK: Answers, from the worker's loop
 
-  private func answerStarted() {
+  final func answerStarted() {
     guard let supervisorLoop else { return }
     if supervisorLoop.isCurrent {
       if let id { supervisor?.childStarted(id) }
@@ -88,7 +89,7 @@ package final class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked S
     })
   }
 
-  private func answerEnded(_ how: ChildEnd, _ error: (any Error)?, isUnasked: Bool = false) {
+  final func answerEnded(_ how: ChildEnd, _ error: (any Error)?, isUnasked: Bool = false) {
     guard let supervisorLoop else { return }
     if supervisorLoop.isCurrent {
       if let id { supervisor?.childEnded(id, how, error, isUnasked: isUnasked) }
@@ -102,11 +103,11 @@ package final class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked S
   // MARK: The worker's loop
 
   /// Opens its mailbox, if it has none: messages wait there for its start.
-  package func prepare() throws(AloftError) {
+  package final func prepare() throws(AloftError) {
     if mailbox == nil { mailbox = try loop.openSuspended(options.mailbox, self) }
   }
 
-  private func startHere() {
+  func startHere() {
     guard behavior == nil else { return }
     do {
       let fresh = try make()
@@ -138,7 +139,7 @@ package final class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked S
     answerStarted()
   }
 
-  private func stopHere(keep: Bool) {
+  func stopHere(keep: Bool) {
     guard behavior != nil, !isStopping else { return }
     guard !keep, let mailbox else { return endHere() }
     isStopping = true
@@ -146,7 +147,7 @@ package final class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked S
   }
 
   /// Its handler is gone. If something waits another one is made for that, by `successor`.
-  private func drainHere() {
+  func drainHere() {
     guard let mailbox else { return answerEnded(.normal, nil) }
     isStopping = true
     _ = successorInHand()
@@ -155,7 +156,7 @@ package final class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked S
     loop.closeMailbox(mailbox, drain: true)
   }
 
-  private func killHere(keep: Bool) {
+  func killHere(keep: Bool) {
     guard behavior != nil || isStopping else { return }
     if keep { return endHere() }
     isStopping = true
@@ -172,7 +173,7 @@ package final class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked S
     answerEnded(.normal, nil)
   }
 
-  private func releaseHere() {
+  func releaseHere() {
     if let inHand { MessageBlock.release(inHand) }
     inHand = nil
     guard let mailbox else { return }
@@ -268,8 +269,10 @@ package final class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked S
     deliveries = 0
     counts.dropped += 1
     guard let block else { return }
+    let ticket: CallTicket? = block.ticket
     let message = Message(adopting: block)
     options.onDropped?(Worker(core: self), message, error)
+    ticket?.giveUp(because: error)
   }
 
   override package func drained(_ mailbox: MailboxID) {}
@@ -288,6 +291,9 @@ package final class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked S
   }
 
   // MARK: Failures
+
+  /// Whether a `Worker` of that incarnation may still finish or fail the handler.
+  package func isPresent(_ incarnation: UInt32) -> Bool { true }
 
   /// On the worker's loop: the handler has failed; its supervisor decides what comes of it. Does
   /// nothing while it is down.

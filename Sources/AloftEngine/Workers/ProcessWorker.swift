@@ -279,10 +279,18 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
   override package func received(_ batch: inout MessageBatch) throws {
     defer { flush() }
     while let message = batch.next() {
+      if let ticket = message.block.ticket {
+        ticket.refuse(Self.notCallable)
+        continue
+      }
       untaken.append(message)
       if !writeWaiting() { return }
     }
   }
+
+  /// Nothing on its channel says which message an answer belongs to.
+  private static let notCallable = AloftError(
+    .notCallable, "a process worker can't reply to a call: send to it, and read its answers")
 
   private func flush() {
     guard let process else { return }

@@ -34,6 +34,8 @@ public struct WorkerFailure: Error, Hashable, Sendable, CustomStringConvertible 
     case noProgress(milliseconds: UInt64)
     /// One that it was linked to has ended.
     case linkEnded
+    /// An async worker was stopped by force, or lost its mailbox, with a message in hand.
+    case interrupted
     /// A process ended with this exit code.
     case exited(code: Int32)
     /// A process was ended by this signal.
@@ -54,6 +56,7 @@ public struct WorkerFailure: Error, Hashable, Sendable, CustomStringConvertible 
       "a message took \(took) ms; the limit is \(limit) ms"
     case .noProgress(let milliseconds): "no progress was reported for \(milliseconds) ms"
     case .linkEnded: "a mailbox to which it was linked has ended"
+    case .interrupted: "the worker was ended before it had handled the message"
     case .exited(let code): "the process exited with \(code)"
     case .signaled(let number): "the process was ended by signal \(number)"
     case .endedUnseen:

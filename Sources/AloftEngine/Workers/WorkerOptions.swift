@@ -5,8 +5,13 @@ public import AloftQueue
 /// a reference.
 public struct Worker: Sendable, Hashable {
   package let core: MailboxWorker
+  /// Which of an async worker's handlers it was given to; 0 for whichever is the present one.
+  package let incarnation: UInt32
 
-  package init(core: MailboxWorker) { self.core = core }
+  package init(core: MailboxWorker, incarnation: UInt32 = 0) {
+    self.core = core
+    self.incarnation = incarnation
+  }
 
   /// Its name, unique among its supervisor's children.
   public var name: String? { core.name }
@@ -20,7 +25,8 @@ public struct WorkerOptions: Sendable {
   /// The worker's mailbox, which outlives its handlers.
   public var mailbox = MailboxOptions()
   /// How long one message may take. A running handler can't be interrupted: one that took too long
-  /// fails when it has returned. Nil for no limit.
+  /// fails when it has returned. An async handler fails at once, and its task is cancelled. Nil for
+  /// no limit.
   public var messageLimit: Duration?
   /// The time within which the worker must handle a message or call `Worker.reportProgress`. For
   /// workers that always have something to do. Nil for no limit.

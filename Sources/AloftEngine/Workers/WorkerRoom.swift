@@ -8,6 +8,10 @@ package final class WorkerRoom {
   /// Those at the top of their trees, kept alive while they run.
   package var supervisors: [ObjectIdentifier: Supervisor] = [:]
   package let ends = EndWatches()
+  /// The calls of async workers' handlers that are under way.
+  var steps: [ObjectIdentifier: WorkerStep] = [:]
+  /// Whether an async worker of this loop is in the middle of a message, its start or its stop.
+  package var isAwaiting: Bool { !steps.isEmpty }
   var processes: [UInt64: ChildProcess] = [:]
   var lastProcess: UInt64 = 0
   /// Ends the wait for the loop's supervisors and connections.
@@ -28,6 +32,7 @@ package final class WorkerRoom {
   func loopEnded() {
     // What waits for this loop's end waits no longer.
     whenHurried = []
+    for step in Array(steps.values) { step.cancel() }
     let left = supervisors
     supervisors = [:]
     for supervisor in left.values { supervisor.loopEnded() }
@@ -53,6 +58,15 @@ package final class EndWatches {
   private struct Watchers {
     var all: [EndWatch] = []
     private var pruneAt = 8
+    /// How many were said to be over since they were last left out.
+    private var overCount: Int = 0
+
+    mutating func noteOver() {
+      overCount += 1
+      guard 2 * overCount >= all.count else { return }
+      all = all.filter { !$0.isOver }
+      overCount = 0
+    }
 
     mutating func append(_ watch: EndWatch) {
       if all.count >= pruneAt {
@@ -77,6 +91,12 @@ package final class EndWatches {
       return watch.notify(failures[id.slot] == id ? .failed : .gone)
     }
     mailboxes[id.rawValue, default: Watchers()].append(watch)
+  }
+
+  /// One of the mailbox's watches is over, so that the memory of many short ones comes back.
+  func noteOver(mailbox id: MailboxID) {
+    mailboxes[id.rawValue]?.noteOver()
+    if mailboxes[id.rawValue]?.all.isEmpty == true { mailboxes[id.rawValue] = nil }
   }
 
   /// A mailbox ends because its handler has failed: who asks later is told so.

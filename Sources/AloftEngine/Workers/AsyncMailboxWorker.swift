@@ -1,0 +1,295 @@
+import AloftAtomics
+package import AloftQueue
+import AloftSupervision
+
+/// A supervised worker whose handler may wait: each call of it is a `WorkerStep`, one at a time.
+///
+/// The mailbox is suspended during a step, and lends the message in hand, which keeps its room
+/// there until it is handled or given up. A step that fails by force is cancelled and not waited
+/// for: the next handler is another object, and the old one's `Worker` has no effect any more.
+package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
+  // @unchecked: all that is declared here belongs to the worker's loop.
+  /// What is to happen after the present step.
+  private enum Course {
+    case run
+    /// The handler has said that its work is done.
+    case finish
+    /// The handler stops; the mailbox stays, for the next one.
+    case pause
+    /// What waits is handled, by as many handlers as it takes; then the worker stops.
+    case drain
+  }
+
+  /// The message that the mailbox has lent.
+  private struct Loan {
+    let mailbox: MailboxID
+    /// A second reference, if the options need one.
+    var kept: MessageBlock?
+    let ticket: CallTicket?
+    var redeliveries: UInt8 = 0
+  }
+
+  private let makeHandler: () throws -> any AsyncWorkerBehavior
+  /// Milliseconds for a handler's stop that no supervisor times.
+  private let stopLimit: UInt32
+  private var handler: (any AsyncWorkerBehavior)?
+  /// Counts the handlers, and skips 0.
+  private var incarnation: UInt32 = 0
+  private var course: Course = .run
+  private var step: WorkerStep?
+  private var loan: Loan?
+  private var watch: ProgressWatch?
+
+  package init(
+    name: String?, on loop: EventLoop, options: WorkerLimits, stopLimit: UInt32,
+    make: @escaping () throws -> any AsyncWorkerBehavior
+  ) {
+    makeHandler = make
+    self.stopLimit = stopLimit
+    super.init(name: name, on: loop, options: options) {
+      preconditionFailure("an async worker makes its own handlers")
+    }
+  }
+
+  deinit {
+    if let kept = loan?.kept { MessageBlock.release(kept) }
+  }
+
+  private var face: Worker { Worker(core: self, incarnation: incarnation) }
+
+  override package func isPresent(_ incarnation: UInt32) -> Bool {
+    incarnation == 0 || incarnation == self.incarnation && handler != nil
+  }
+
+  // MARK: Orders
+
+  override func startHere() {
+    guard handler == nil else { return }
+    course = .run
+    launch()
+  }
+
+  /// One that is ending by itself reports that, and is then told to drain if it should.
+  override func stopHere(keep: Bool) {
+    guard handler != nil, course == .run, let mailbox else { return }
+    course = keep ? .pause : .drain
+    if !keep { loop.closeMailbox(mailbox, drain: true) }
+    advance()
+  }
+
+  override func drainHere() {
+    guard let mailbox else { return answerEnded(.normal, nil) }
+    course = .drain
+    loop.closeMailbox(mailbox, drain: true)
+    advance()
+  }
+
+  override func killHere(keep: Bool) {
+    guard handler != nil || course == .drain else { return }
+    if abandonHandler(), keep { settleLoan(after: WorkerFailure(.interrupted), mayRedeliver: true) }
+    guard !keep, let mailbox else { return ended() }
+    // `closed` answers.
+    course = .drain
+    loop.closeMailbox(mailbox)
+  }
+
+  override func releaseHere() {
+    // Closed first, so that a call in hand is told of that.
+    super.releaseHere()
+    settleLoan(after: WorkerFailure(.interrupted), mayRedeliver: false)
+  }
+
+  // MARK: Steps
+
+  /// Begins whatever is next, unless a step is under way.
+  private func advance() {
+    guard step == nil else { return }
+    guard let handler else {
+      guard course == .drain, let mailbox else { return }
+      return loan == nil ? loop.resumeMailbox(mailbox) : launch()
+    }
+    guard let mailbox, course == .run || course == .drain else {
+      return handler.stop(face, begin(.stop, limit: stopLimit))
+    }
+    guard let kept = loan?.kept else { return loop.resumeMailbox(mailbox) }
+    counts.redelivered += 1
+    MessageBlock.retain(kept)
+    handle(Message(adopting: kept).share(), by: handler)
+  }
+
+  private func launch() {
+    do {
+      let fresh: any AsyncWorkerBehavior = try makeHandler()
+      try prepare()
+      handler = fresh
+      incarnation = incarnation == .max ? 1 : incarnation + 1
+      fresh.start(face, begin(.start, limit: 0))
+    } catch {
+      failed(error, how: .startFailure)
+    }
+  }
+
+  override package func received(_ batch: inout MessageBatch) {
+    assert(step == nil && loan == nil, "the mailbox is suspended during a step")
+    loop.suspendMailbox(batch.mailbox)
+    guard let handler else { return course == .drain ? launch() : () }
+    guard let block = loop.lendMessage(batch.mailbox) else { return }
+    let message = Message(adopting: block)
+    let kept: MessageBlock? = options.keepsMessages ? message.share().take() : nil
+    loan = Loan(mailbox: batch.mailbox, kept: kept, ticket: block.ticket)
+    handle(message, by: handler)
+  }
+
+  private func handle(_ message: consuming Message, by handler: any AsyncWorkerBehavior) {
+    watch?.noteProgress()
+    handler.handle(face, message, begin(.message, limit: options.messageLimit))
+  }
+
+  /// - Parameter limit: milliseconds; 0 for none.
+  private func begin(_ kind: WorkerStep.Kind, limit: UInt32) -> WorkerStep {
+    if let mailbox { loop.suspendMailbox(mailbox) }
+    let next = WorkerStep(kind, of: self)
+    step = next
+    if kind == .stop { watch.take()?.end() }
+    guard limit > 0 || kind == .stop, loop.isRunning else { return next }
+    next.timer = loop.startTimer(afterMilliseconds: UInt64(limit)) { [self] in
+      next.timer = nil
+      guard kind == .stop else { return fail(tooLong(next)) }
+      abandonHandler()
+      ended()
+    }
+    return next
+  }
+
+  private func milliseconds(of step: WorkerStep) -> UInt64 {
+    (loop.driver.now() - step.began) / nanosecondsPerTick
+  }
+
+  private func tooLong(_ step: WorkerStep) -> WorkerFailure {
+    let limit = UInt64(options.messageLimit)
+    return WorkerFailure(.messageTookTooLong(milliseconds: milliseconds(of: step), limit: limit))
+  }
+
+  func completed(_ done: WorkerStep, _ error: (any Error)?) {
+    assert(step === done, "a cancelled step isn't reported")
+    step = nil
+    switch (done.kind, error) {
+    case (.start, nil): started()
+    case (.start, let error?): failed(error, how: .startFailure)
+    case (.message, nil): handled(done)
+    case (.message, let error?):
+      abandonHandler()
+      settleLoan(after: error, mayRedeliver: true)
+      failed(error, how: .failure)
+    case (.stop, _):
+      handler = nil
+      ended()
+    }
+  }
+
+  private func started() {
+    counts.starts += 1
+    if options.progressLimit > 0, loop.isRunning {
+      watch = ProgressWatch(on: loop, limit: options.progressLimit) { [weak self] silent in
+        self?.fail(WorkerFailure(.noProgress(milliseconds: silent)))
+      }
+    }
+    // The supervisor may give the next order from within this.
+    if course == .run, mailbox != nil { answerStarted() }
+    advance()
+  }
+
+  private func handled(_ done: WorkerStep) {
+    if let loan = loan.take() {
+      if let kept = loan.kept { MessageBlock.release(kept) }
+      loop.endLoan(loan.mailbox)
+    }
+    watch?.noteProgress()
+    // A handler that holds the loop up keeps the timer from firing.
+    if options.messageLimit > 0, milliseconds(of: done) > UInt64(options.messageLimit) {
+      return failed(tooLong(done), how: .failure)
+    }
+    advance()
+  }
+
+  // MARK: Ends
+
+  /// Forgets the handler and cancels its step. Returns whether that was a message's.
+  @discardableResult
+  private func abandonHandler() -> Bool {
+    let last: (any AsyncWorkerBehavior)? = handler.take()
+    watch.take()?.end()
+    if let mailbox { loop.suspendMailbox(mailbox) }
+    let cancelled: WorkerStep? = step.take()
+    withExtendedLifetime(last) { cancelled?.cancel() }
+    return cancelled?.kind == .message
+  }
+
+  /// The message in hand wasn't handled: it is the next handler's, or is given up.
+  private func settleLoan(after error: any Error, mayRedeliver: Bool) {
+    guard var given = loan.take() else { return }
+    if mayRedeliver, given.redeliveries < options.redeliveriesMax {
+      given.redeliveries += 1
+      loan = given
+      return
+    }
+    counts.dropped += 1
+    if let kept = given.kept {
+      let message = Message(adopting: kept)
+      options.onDropped?(Worker(core: self), message, error)
+    }
+    // Otherwise the mailbox's end is what the caller is told.
+    if loop.findsMailbox(given.mailbox) { given.ticket?.giveUp(because: error) }
+    loop.endLoan(given.mailbox)
+  }
+
+  private func ended() {
+    let isUnasked: Bool = course == .finish
+    course = .run
+    answerEnded(.normal, nil, isUnasked: isUnasked)
+  }
+
+  private func failed(_ error: any Error, how: ChildEnd) {
+    abandonHandler()
+    counts.failures += 1
+    if let mailbox { loop.workers.ends.failed(mailbox, on: loop) }
+    guard course == .drain else {
+      course = .run
+      return answerEnded(how, error, isUnasked: true)
+    }
+    // No supervisor comes between the handlers of a drain. If none starts, the rest is dropped.
+    guard let mailbox else { return ended() }
+    if how == .startFailure { loop.closeMailbox(mailbox) } else { advance() }
+  }
+
+  override package func closed(_ mailbox: MailboxID, _ reason: MailboxCloseReason) {
+    guard self.mailbox == mailbox else { return }
+    self.mailbox = nil
+    let isDue: Bool = handler != nil || course == .drain
+    // What it is working on ends with the mailbox.
+    if step?.kind == .message { abandonHandler() }
+    settleLoan(after: WorkerFailure(.interrupted), mayRedeliver: false)
+    guard isDue else { return }
+    if handler == nil { ended() } else { advance() }
+  }
+
+  override package func fail(_ error: any Error) {
+    guard handler != nil, step?.kind != .stop else { return }
+    let how: ChildEnd = step?.kind == .start && course == .drain ? .startFailure : .failure
+    if abandonHandler() { settleLoan(after: error, mayRedeliver: true) }
+    failed(error, how: how)
+  }
+
+  override package func finish() {
+    guard handler != nil, step?.kind != .stop else { return }
+    course = course == .run || course == .finish ? .finish : .pause
+    advance()
+  }
+
+  override package func linkEnded(_ other: MailboxID) {
+    guard let handler, step?.kind != .stop, !handler.linkEnded(face, other) else { return }
+    fail(WorkerFailure(.linkEnded))
+  }
+
+  override package func reportProgress() { watch?.noteProgress() }
+}
