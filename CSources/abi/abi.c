@@ -92,12 +92,13 @@ AT(aloft_target, kind, 8);
 
 SIZE(aloft_lease, 8);
 SIZE(aloft_lease_wait, 8);
-SIZE(aloft_pool_options, 80);
+SIZE(aloft_pool_options, 88);
 AT(aloft_pool_options, size, 8);
 AT(aloft_pool_options, checks_returns, 48);
 AT(aloft_pool_options, kept_per_loop, 68);
 AT(aloft_pool_options, open_ms_max, 72);
 AT(aloft_pool_options, answer_ms_max, 76);
+AT(aloft_pool_options, check_after_idle_ms, 80);
 SIZE(aloft_pool_callbacks, 40);
 AT(aloft_pool_callbacks, on_open, 8);
 AT(aloft_pool_callbacks, on_drained, 32);

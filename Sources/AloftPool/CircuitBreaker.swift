@@ -4,6 +4,9 @@ package struct BreakerLimits: Sendable, Equatable {
   /// The first suspension, in nanoseconds; each failed probe doubles it.
   package var pause: UInt64 = 1_000_000_000
   package var pauseMax: UInt64 = 30_000_000_000
+  /// A suspension only steers attempts to another upstream: while there is none that works, they go
+  /// on at a steady pace, and requests wait for them.
+  package var keepsTrying: Bool = false
 
   package init() {}
 }
@@ -20,27 +23,51 @@ package struct CircuitBreaker: Sendable {
 
   package private(set) var state = State.closed(failures: 0)
   private let limits: BreakerLimits
-  /// While closed, the next attempt may not begin before this.
+  /// While closed, or the last resort, the next attempt may not begin before this.
   private var retryAt: UInt64 = 0
+  /// No attempt may begin before this, whatever became of the last one.
+  private var heldUntil: UInt64 = 0
 
   /// After up to this number of consecutive failures the next attempt begins at once; then there is
   /// a pause, which doubles.
   private static let atOnce = 4
   private static let retryPause: UInt64 = 10_000_000
+  /// With `keepsTrying`, the longest pause in nanoseconds: an upstream's return is noticed so soon.
+  private static let retryPauseMax: UInt64 = 250_000_000
 
   package init(_ limits: BreakerLimits) { self.limits = limits }
 
   /// Whether an attempt may begin. If the breaker is open, that attempt is the probe.
-  package func permits(now: UInt64) -> Bool {
+  /// `isLastResort`: the pool keeps trying, and has no upstream that works.
+  package func permits(now: UInt64, isLastResort: Bool = false) -> Bool {
+    permitsAt(isLastResort: isLastResort).map { now >= $0 } ?? false
+  }
+
+  /// From when on an attempt may begin; nil while that depends on a probe.
+  private func permitsAt(isLastResort: Bool) -> UInt64? {
+    if isLastResort { return max(retryAt, heldUntil) }
     switch state {
-    case .closed: now >= retryAt
-    case .open(let until, _, _): now >= until
-    case .halfOpen: false
+    case .closed: return max(retryAt, heldUntil)
+    case .open(let until, _, _): return max(until, heldUntil)
+    case .halfOpen: return nil
     }
   }
 
+  /// The upstream has ended a new resource before anybody used it, as a proxy does that has nothing
+  /// behind it. That is no failure to open, but the next attempt would end alike.
+  mutating func hold(now: UInt64) { heldUntil = now &+ Self.retryPauseMax }
+
+  /// With `keepsTrying`: one attempt in each pause, however many requests wait.
+  private mutating func pace(_ now: UInt64) {
+    guard limits.keepsTrying, failures > 0 else { return }
+    retryAt = now &+ min(Self.retryPause << UInt64(min(failures - 1, 20)), Self.retryPauseMax)
+  }
+
   package mutating func began(now: UInt64) {
+    heldUntil = 0
+    pace(now)
     guard case .open(let until, let pause, let failures) = state else { return }
+    if limits.keepsTrying, now < until { return }
     precondition(now >= until, "an attempt while the breaker is open")
     state = .halfOpen(pause: pause, failures: failures)
   }
@@ -57,6 +84,7 @@ package struct CircuitBreaker: Sendable {
 
   /// `random` lengthens the suspension by up to a quarter, so that many pools don't probe at once.
   package mutating func failed(now: UInt64, random: UInt64) {
+    defer { pace(now) }
     switch state {
     case .closed(let failures):
       if limits.failuresMax == 0 || failures + 1 < limits.failuresMax {
@@ -71,7 +99,7 @@ package struct CircuitBreaker: Sendable {
       let doubled = pause > limits.pauseMax / 2 ? limits.pauseMax : pause * 2
       open(doubled, failures + 1, now, random)
     case .open(let until, let pause, let failures):
-      // An attempt that began before the breaker opened.
+      // An attempt that began before the breaker opened, or as the last resort.
       state = .open(until: until, pause: pause, failures: failures + 1)
     }
   }
@@ -90,9 +118,13 @@ package struct CircuitBreaker: Sendable {
   }
 
   /// When the suspension or the pause ends.
-  var asksAgainAt: UInt64? {
-    if case .closed = state { return retryAt == 0 ? nil : retryAt }
-    return reopensAt
+  func asksAgainAt(isLastResort: Bool) -> UInt64? {
+    permitsAt(isLastResort: isLastResort).flatMap { $0 == 0 ? nil : $0 }
+  }
+
+  /// Whether so many attempts in a row have failed that the breaker has opened.
+  var hasTripped: Bool {
+    if case .closed = state { false } else { true }
   }
 
   package var failures: Int {

@@ -11,6 +11,8 @@ package enum PoolAction: Equatable, Sendable {
   case refuse(WaiterID, PoolRefusal)
   /// Nobody waits for it: make it available to all threads.
   case shareIdle(slot: Int)
+  /// It has been idle for long: put it where waiters get it only after a check.
+  case park(slot: Int)
   /// Recall it at its next return, or no longer.
   case recall(slot: Int, Bool)
   /// Bring it if it is idle.
@@ -36,6 +38,8 @@ package enum LeaseEnding: Equatable, Sendable {
   case broken
   /// Its borrower doesn't know: check it if there is a check, otherwise close it.
   case doubtful
+  /// It was released without a word, perhaps by an error: check it, and doubt no other.
+  case dropped
   /// The pool took it from its borrower.
   case reclaimed
 }

@@ -32,7 +32,8 @@ extension PoolCore {
   var isSomethingMissing: Bool {
     let open = openCount + openingCount + closingCount
     let forWaiters =
-      queue.count > openingCount - slowCount && open < limits.sizeMax + limits.overflowMax
+      open < limits.sizeMax + limits.overflowMax
+      && queue.count > openingCount - slowCount + unparkingCount
     let toKeep = openCount + openingCount < limits.sizeMin && open < limits.sizeMax
     return phase == .open && (forWaiters || toKeep)
   }
@@ -48,11 +49,24 @@ extension PoolCore {
       (min(slowPerUpstream[index], 1), openPerUpstream[index])
     }
     var best: Int?
-    for index in breakers.indices where breakers[index].permits(now: now) {
+    let isLastResort: Bool = isLastResort
+    for index in breakers.indices
+    where breakers[index].permits(now: now, isLastResort: isLastResort) {
       if best == nil || rank(index) < rank(best!) { best = index }
     }
     guard let best, slowPerUpstream[best] > 0 else { return best }
-    return queue.count > openingCount || openCount + openingCount < limits.sizeMin ? best : nil
+    return isOnlyForSlow ? nil : best
+  }
+
+  /// Whether another attempt would only make up for a slow one.
+  var isOnlyForSlow: Bool {
+    queue.count <= openingCount + unparkingCount && openCount + openingCount >= limits.sizeMin
+  }
+
+  /// Whether suspended upstreams are tried all the same, because no other one works.
+  var isLastResort: Bool {
+    limits.breaker.keepsTrying
+      && breakers.indices.allSatisfy { breakers[$0].failures > 0 || slowPerUpstream[$0] > 0 }
   }
 
   mutating func setSlow(_ slot: Int, _ isSlow: Bool) {
@@ -73,6 +87,7 @@ extension PoolCore {
     statistics.opened += 1
     breakers[slots[slot].upstream].succeeded()
     slots[slot].checkedAt = now
+    slots[slot].openedAt = now
     slots[slot].seenSince = now
     if limits.lifetimeMax > 0 {
       let spread = limits.lifetimeMax / 1_000 * limits.lifetimeJitter
@@ -88,6 +103,7 @@ extension PoolCore {
   ) {
     setSlow(slot, false)
     slots[slot].openFailed()
+    slots[slot].errand = .none
     vacant.insert(slot)
     openingCount -= 1
     statistics.openFailures += 1
@@ -127,7 +143,7 @@ extension PoolCore {
 
   /// Brings these home, from where they are shared with all threads.
   package mutating func fetch(_ idle: [Int], into actions: inout [PoolAction]) {
-    for slot in idle where slots[slot].isPlainlyOut {
+    for slot in idle where slots[slot].isPlainlyOut && !slots[slot].isParked {
       setRecall(slot, true, &actions)
       actions.append(.fetch(slot: slot))
     }

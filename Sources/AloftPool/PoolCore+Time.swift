@@ -1,5 +1,9 @@
 import AloftAtomics
 
+/// What a look at a slot shows. `word` changes with every lease and return, and with nothing else.
+/// A parked resource is also idle.
+package typealias SlotObservation = (word: UInt64, isIdle: Bool, isLent: Bool, isParked: Bool)
+
 // Deadlines. Leases aren't timed individually: from time to time home looks at each slot, and a
 // slot that hasn't changed between two looks was neither lent nor returned in between.
 extension PoolCore {
@@ -10,7 +14,39 @@ extension PoolCore {
   private var sweepEvery: UInt64? {
     let limits = [self.limits.idleMax, self.limits.leaseMax, self.limits.checkEvery]
     let shortest = (limits + [self.limits.lifetimeMax]).filter { $0 > 0 }.min()
-    return shortest.map { max($0 / 4, Self.sweepMin) }
+    let intervals: [UInt64?] = [shortest.map { $0 / 4 }, parkAfter]
+    return intervals.compactMap { $0 }.min().map { max($0, Self.sweepMin) }
+  }
+
+  /// For how long a resource has to be seen idle before it is parked. It may have been idle for as
+  /// long again when it was first seen.
+  private var parkAfter: UInt64? {
+    canCheck && limits.checkAfterIdle > 0 ? limits.checkAfterIdle / 2 : nil
+  }
+
+  /// The longest interval between checks of a parked resource, in nanoseconds.
+  private static var parkedCheckIntervalMax: UInt64 { 30_000_000_000 }
+
+  /// Whether an idle resource is to be checked though nobody waits for it. The intervals of a
+  /// parked one grow, so that a quiet pool leaves its upstream alone.
+  private func isCheckDue(_ slot: Int, idleFor idle: UInt64, _ now: UInt64) -> Bool {
+    let unchecked: UInt64 = now.saturatingMinus(slots[slot].checkedAt)
+    if limits.checkEvery > 0, unchecked >= limits.checkEvery { return true }
+    guard slots[slot].isParked else { return false }
+    let interval: UInt64 = lendsParked ? 0 : min(idle / 2, Self.parkedCheckIntervalMax)
+    return min(unchecked, idle) >= max(interval, limits.checkAfterIdle)
+  }
+
+  /// Why a waiter's time has run out.
+  private mutating func refusal(waited: UInt64, _ now: UInt64) -> PoolRefusal {
+    guard limits.breaker.keepsTrying, openCount == 0, breakers.allSatisfy(\.hasTripped) else {
+      statistics.timedOut += 1
+      return .timedOut(waited: waited)
+    }
+    statistics.refused += 1
+    let next: UInt64 = breakers.compactMap { $0.asksAgainAt(isLastResort: true) }.min() ?? now
+    return .upstreamDown(
+      failures: breakers.map(\.failures).max() ?? 0, retryIn: next.saturatingMinus(now))
   }
 
   mutating func planSweep(_ now: UInt64) {
@@ -26,25 +62,23 @@ extension PoolCore {
     if let wait = queue.nextDeadline { next = min(next, wait) }
     // Only if a probe would follow: otherwise this deadline would stay in the past.
     if isSomethingMissing {
-      let isForSlow = queue.count <= openingCount && openCount + openingCount >= limits.sizeMin
+      let (isForSlow, isLastResort) = (isOnlyForSlow, isLastResort)
       for index in breakers.indices where !isForSlow || slowPerUpstream[index] == 0 {
-        next = min(next, breakers[index].asksAgainAt ?? .max)
+        next = min(next, breakers[index].asksAgainAt(isLastResort: isLastResort) ?? .max)
       }
     }
     return next == .max ? nil : next
   }
 
-  /// `observe` returns a slot's word, which changes with every lease and return, and whether the
-  /// resource is idle or lent.
+  /// `observe` looks at a slot.
   package mutating func advance(
     now: UInt64, into actions: inout [PoolAction],
-    observe: (Int) -> (word: UInt64, isIdle: Bool, isLent: Bool)
+    observe: (Int) -> SlotObservation
   ) {
     while let waiter = queue.popDue(now: now) {
       let waited = now.saturatingMinus(queue.remove(waiter))
       statistics.waits.record(waited)
-      statistics.timedOut += 1
-      actions.append(.refuse(waiter, .timedOut(waited: waited)))
+      actions.append(.refuse(waiter, refusal(waited: waited, now)))
     }
     if now >= nextSweep {
       // Those that will be closed as soon as they come home.
@@ -92,12 +126,13 @@ extension PoolCore {
 
   private mutating func sweep(
     _ slot: Int, _ now: UInt64, _ actions: inout [PoolAction],
-    _ found: (word: UInt64, isIdle: Bool, isLent: Bool), leaving: Int
+    _ found: SlotObservation, leaving: Int
   ) {
     if slots[slot].seen != found.word {
       slots[slot].seen = found.word
       slots[slot].seenSince = now
       slots[slot].isReclaiming = false
+      slots[slot].isParked = slots[slot].isParked && found.isParked
     }
     let unchanged = now.saturatingMinus(slots[slot].seenSince)
     // Also past its lifetime: it is closed when it comes back, which it may never do.
@@ -109,17 +144,19 @@ extension PoolCore {
       openCount - leaving > limits.sizeMin
     {
       want(slot, .close, &actions)
-    } else if found.isIdle, limits.checkEvery > 0,
-      now.saturatingMinus(slots[slot].checkedAt) >= limits.checkEvery
-    {
+    } else if found.isIdle, isCheckDue(slot, idleFor: unchanged, now) {
       want(slot, .check, &actions)
+    } else if found.isIdle, !found.isParked, slots[slot].errand == .none, let parkAfter,
+      min(unchanged, now.saturatingMinus(slots[slot].checkedAt)) >= parkAfter
+    {
+      want(slot, .park, &actions)
     }
   }
 
   mutating func want(
     _ slot: Int, _ errand: PoolSlot.Errand, _ actions: inout [PoolAction]
   ) {
-    guard slots[slot].errand != errand else { return }
+    guard slots[slot].errand != errand, slots[slot].errand != .close else { return }
     slots[slot].errand = errand
     setRecall(slot, true, &actions)
     actions.append(.fetch(slot: slot))

@@ -9,7 +9,8 @@ import AloftAtomics
 /// Idle resources, shared or kept by a loop, and lent ones look the same from here: `out`. A
 /// resource comes home when it is returned while there are waiters, when it was recalled, or when
 /// the engine fetches it (`seek`, `fetch`). Then it is, in this order of preference, closed,
-/// checked, lent to the longest waiter, or shared.
+/// checked, lent to the longest waiter, or shared. One that has been idle for long is parked, and
+/// is checked whenever it comes home from there (`unparked`).
 package struct PoolCore: ~Copyable {
   enum Phase: Equatable { case open, draining, drained }
 
@@ -39,6 +40,10 @@ package struct PoolCore: ~Copyable {
   var canCheck = false
   /// For each upstream: until then, doubt about one resource doesn't extend to the others.
   var trustedUntil: [UInt64]
+  /// Parked resources that are being checked for waiters.
+  var unparkingCount: Int = 0
+  /// Requests that can't wait for a check have taken parked resources.
+  package var lendsParked: Bool = false
 
   /// `slots`: the most that there can be, after resizing.
   package init(limits: PoolLimits, slots: Int, now: UInt64) {
@@ -77,6 +82,7 @@ package struct PoolCore: ~Copyable {
     canCheck: Bool = true, now: UInt64, into actions: inout [PoolAction]
   ) {
     self.canCheck = canCheck
+    planSweep(now)
     openWhatIsMissing(now, &actions)
   }
 
@@ -130,8 +136,11 @@ package struct PoolCore: ~Copyable {
     actions.append(.refuse(waiter, .cancelled))
   }
 
+  /// Why waiting would be in vain, if it would.
   mutating func upstreamsDown(_ now: UInt64) -> PoolRefusal? {
-    guard openCount + openingCount + closingCount == 0 else { return nil }
+    guard !limits.breaker.keepsTrying, openCount + openingCount + closingCount == 0 else {
+      return nil
+    }
     var soonest = UInt64.max
     var failures = 0
     for breaker in breakers {
@@ -164,6 +173,7 @@ package struct PoolCore: ~Copyable {
     _ slot: Int, _ why: LeaseEnding, now: UInt64, into actions: inout [PoolAction]
   ) {
     precondition(slots[slot].state == .out, "slot \(slot) came back and was not out")
+    slots[slot].isParked = false
     switch why {
     case .reclaimed:
       statistics.reclaimed += 1
@@ -173,11 +183,61 @@ package struct PoolCore: ~Copyable {
       close(slot, now, &actions)
     case .doubtful:
       doubtOthers(slot, now, &actions)
-      check(slot, now, &actions)
+      settle(slot, checks: true, now, &actions)
+    case .dropped:
+      settle(slot, checks: true, now, &actions)
+    case .sound where slots[slot].errand == .park:
+      slots[slot].errand = .none
+      if queue.count > 0 { return unparked(slot, now: now, into: &actions) }
+      park(slot, now, &actions)
     case .sound:
       settle(slot, checks: slots[slot].errand == .check || limits.checksReturns, now, &actions)
     }
     openWhatIsMissing(now, &actions)
+  }
+
+  /// Whether a parked resource should be brought for the waiters.
+  package var wantsParked: Bool { mutating get { queue.count > unparkingCount } }
+
+  /// A parked resource has come home.
+  package mutating func unparked(_ slot: Int, now: UInt64, into actions: inout [PoolAction]) {
+    precondition(slots[slot].state == .out, "slot \(slot) was parked and was not out")
+    slots[slot].isParked = false
+    if mustClose(slot, now) {
+      if queue.count > 0 { actions.append(.seek) }
+      return close(slot, now, &actions)
+    }
+    slots[slot].idleCheck = wantsParked ? .forWaiter : .inBackground
+    if slots[slot].idleCheck == .forWaiter { unparkingCount += 1 }
+    check(slot, within: limits.idleCheckMax, now, &actions)
+  }
+
+  private mutating func park(_ slot: Int, _ now: UInt64, _ actions: inout [PoolAction]) {
+    if mustClose(slot, now) { return close(slot, now, &actions) }
+    setRecall(slot, limits.checksReturns || openCount > limits.sizeMax, &actions)
+    slots[slot].isParked = true
+    actions.append(.park(slot: slot))
+  }
+
+  /// Nanoseconds within which the end of an unused resource is taken for the upstream's refusal.
+  private static var earlyEnd: UInt64 { 1_000_000_000 }
+
+  /// A slot's resource has died: it is closed now if it is idle, or else when it comes home.
+  /// `wasLent`: at any time since it was opened.
+  package mutating func evict(
+    _ slot: Int, wasLent: Bool, now: UInt64, into actions: inout [PoolAction]
+  ) {
+    let state: PoolSlot.State = slots[slot].state
+    guard state != .vacant, state != .closing else { return }
+    if state == .opening || !wasLent && now < slots[slot].openedAt &+ Self.earlyEnd {
+      breakers[slots[slot].upstream].hold(now: now)
+    }
+    if state == .out { want(slot, .close, &actions) } else { slots[slot].errand = .close }
+  }
+
+  /// Whether a slot has a resource that is neither being opened nor being closed.
+  package mutating func hasResource(_ slot: Int) -> Bool {
+    slots[slot].state == .out || slots[slot].state == .checking
   }
 
   /// The usual case of `cameBack` in a busy pool, whose only action would be to lend a sound
@@ -203,7 +263,7 @@ package struct PoolCore: ~Copyable {
     if mustClose(slot, now) {
       close(slot, now, &actions)
     } else if checks {
-      check(slot, now, &actions)
+      check(slot, within: limits.checkMax, now, &actions)
     } else {
       place(slot, now, &actions)
     }
@@ -214,13 +274,19 @@ package struct PoolCore: ~Copyable {
   ) {
     slots[slot].checked()
     slots[slot].checkedAt = now
-    if isSound {
+    let purpose: PoolSlot.IdleCheck? = slots[slot].idleCheck.take()
+    if purpose == .forWaiter { unparkingCount -= 1 }
+    if isSound, purpose == .inBackground, queue.count == 0 {
+      park(slot, now, &actions)
+    } else if isSound {
       settle(slot, checks: false, now, &actions)
     } else {
       statistics.checksFailed += 1
       doubtOthers(slot, now, &actions)
       close(slot, now, &actions)
     }
+    // Its waiter may need another parked one.
+    if purpose == .forWaiter, wantsParked { actions.append(.seek) }
     openWhatIsMissing(now, &actions)
   }
 
@@ -235,7 +301,7 @@ package struct PoolCore: ~Copyable {
     trustedUntil[upstream] = now &+ 1_000_000_000
     for other in slots.indices
     where other != slot && slots[other].state == .out && slots[other].upstream == upstream
-      && slots[other].errand == .none
+      && slots[other].errand != .close
     {
       want(other, .check, &actions)
     }
@@ -251,11 +317,11 @@ package struct PoolCore: ~Copyable {
   }
 
   private mutating func check(
-    _ slot: Int, _ now: UInt64, _ actions: inout [PoolAction]
+    _ slot: Int, within limit: UInt64, _ now: UInt64, _ actions: inout [PoolAction]
   ) {
     slots[slot].errand = .none
     slots[slot].check()
-    setDue(slot, limits.checkMax, now)
+    setDue(slot, limit, now)
     actions.append(.check(slot: slot))
   }
 

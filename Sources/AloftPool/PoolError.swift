@@ -8,8 +8,8 @@ public struct PoolError: Error, Hashable, Sendable, CustomStringConvertible {
     public static let queueFull = Code(value: 1)
     /// No resource was free in time.
     public static let timedOut = Code(value: 2)
-    /// The upstream has failed so often that attempts are suspended for a while, and nothing is
-    /// open.
+    /// Nothing is open, and `failuresMax` attempts in a row have failed on each upstream. A request
+    /// learns that at the end of its wait, or at once if the circuit breaker's options are set.
     public static let upstreamDown = Code(value: 3)
     /// The pool is draining or drained, or the runtime has ended.
     public static let closed = Code(value: 4)

@@ -11,6 +11,9 @@ package struct PoolLimits: Sendable, Equatable {
   package var lifetimeJitter: UInt64 = 200
   package var leaseMax: UInt64 = 0
   package var checkEvery: UInt64 = 0
+  package var checkAfterIdle: UInt64 = 0
+  /// `checkMax` for a resource that was parked.
+  package var idleCheckMax: UInt64 = 0
   package var checksReturns = false
   package var openMax: UInt64 = 0
   package var checkMax: UInt64 = 0

@@ -26,31 +26,46 @@ public struct PoolOptions: Sendable {
   /// A resource that is lent for this long is taken back from its borrower: it is closed, and the
   /// lease becomes stale. The pool looks four times in that time, so it may take a quarter longer.
   public var leaseMax: Duration?
-  /// The interval at which an idle resource is checked.
+  /// The interval at which an idle resource is checked, however briefly it has been idle.
   public var checkEvery: Duration?
+  /// If the pool has a check, a resource that has been idle for this long is checked before it is
+  /// lent. The pool looks twice in that time, so half of it may be enough.
+  ///
+  /// `tryLease` can't wait for a check. For its sake such a resource is also checked in the
+  /// background: at intervals that grow from this time to 30 seconds, or at this interval once
+  /// `tryLease` has taken one.
+  public var checkAfterIdle: Duration? = .milliseconds(500)
   /// Whether a resource is checked each time that it is returned, which makes returns slower.
   public var checksReturns = false
   /// An attempt to open a resource that takes longer has failed. Its task is cancelled, and a
   /// resource that it opens later is closed.
   public var openMax: Duration? = .seconds(30)
   /// A resource whose check takes longer is considered broken. After the same time the pool no
-  /// longer waits for one that is being closed.
-  public var checkMax: Duration? = .seconds(10)
+  /// longer waits for one that is being closed. Unless this is set, the check of `checkAfterIdle`
+  /// has one second, so that its request has time left for another resource.
+  public var checkMax: Duration? = .seconds(10) { didSet { isCheckMaxSet = true } }
   /// Number of upstreams to which resources are opened. The one with the fewest open resources gets
   /// the next.
   public var upstreams = 1
   /// Consecutive failures to open after which attempts on an upstream are suspended; 0 for never.
   /// Even then there is a pause between attempts from the fifth failure on, which grows up to
   /// `pause`.
-  public var failuresMax = 5
+  ///
+  /// Setting this, `pause` or `pauseMax`, even to its default, makes the pool fail fast: while all
+  /// upstreams are suspended and nothing is open, requests are refused at once. If none of the
+  /// three is set, an upstream is suspended only while another one works. Otherwise attempts go on,
+  /// 10 to 250 ms apart, and each request waits for as long as it may.
+  public var failuresMax = 5 { didSet { isBreakerSet = true } }
   /// The first suspension. After it one attempt is made; if that fails, the next suspension is
   /// twice as long.
-  public var pause = Duration.seconds(1)
+  public var pause = Duration.seconds(1) { didSet { isBreakerSet = true } }
   /// The longest suspension.
-  public var pauseMax = Duration.seconds(30)
+  public var pauseMax = Duration.seconds(30) { didSet { isBreakerSet = true } }
   /// Idle resources that each event loop reserves for itself, which makes its leases cheapest. Nil:
   /// half of `size` stays available to all threads, and the loops share the rest.
   public var keptPerLoop: Int?
+  private var isBreakerSet: Bool = false
+  private var isCheckMaxSet: Bool = false
 
   public init() {}
 
@@ -62,6 +77,9 @@ public struct PoolOptions: Sendable {
 }
 
 extension PoolOptions {
+  /// In nanoseconds: a fifth of the default `waitMax`.
+  private static var idleCheckMax: UInt64 { 1_000_000_000 }
+
   /// Slots of a pool: one for each resource that `resize` may ask for.
   package var slots: Int { max(sizeLimit ?? 0, size + overflow) }
 
@@ -93,7 +111,10 @@ extension PoolOptions {
     limits.checksReturns = checksReturns
     limits.openMax = try Self.nanoseconds(openMax, "openMax")
     limits.checkMax = try Self.nanoseconds(checkMax, "checkMax")
+    limits.checkAfterIdle = try Self.nanoseconds(checkAfterIdle, "checkAfterIdle")
+    limits.idleCheckMax = isCheckMaxSet ? limits.checkMax : Self.idleCheckMax
     limits.upstreams = upstreams
+    limits.breaker.keepsTrying = !isBreakerSet
     limits.breaker.failuresMax = failuresMax
     limits.breaker.pause = try Self.nanoseconds(pause, "pause")
     limits.breaker.pauseMax = try Self.nanoseconds(pauseMax, "pauseMax")

@@ -11,7 +11,10 @@ struct PoolSlot {
   }
 
   /// Why home wants it back.
-  enum Errand: Equatable { case none, check, close }
+  enum Errand: Equatable { case none, park, check, close }
+
+  /// Why a resource that was parked is being checked.
+  enum IdleCheck: Equatable { case forWaiter, inBackground }
 
   private(set) var state = State.vacant
   var upstream = 0
@@ -29,6 +32,10 @@ struct PoolSlot {
   var seen: UInt64 = 0
   var seenSince: UInt64 = 0
   var checkedAt: UInt64 = 0
+  var openedAt: UInt64 = 0
+  /// It was parked, and hasn't come home since. A request that can't wait may have taken it.
+  var isParked: Bool = false
+  var idleCheck: IdleCheck?
 
   /// It is out, and home wants nothing of it.
   var isPlainlyOut: Bool { state == .out && errand == .none && !isRecalled && !isReclaiming }

@@ -4,7 +4,11 @@ import AloftPool
 /// and in whose hands each resource is. It carries out what the logic asks for and writes down
 /// whatever breaks a promise.
 struct PoolWorld: ~Copyable {
-  enum Place: Equatable { case vacant, opening, idle, home, lent(Int), checking, closing }
+  enum Place: Equatable {
+    case vacant, opening, idle, parked, home
+    case lent(Int)
+    case checking, closing
+  }
 
   /// What a broken engine, or broken logic, would do.
   enum Fault: CaseIterable {
@@ -66,7 +70,7 @@ struct PoolWorld: ~Copyable {
     let id = state.queue.reserve()
     let deadline = timeout == 0 ? 0 : now + timeout
     waiting.append((id, caller, deadline))
-    let joins = takesShortCuts && !places.contains(.idle)
+    let joins = takesShortCuts && !places.contains(.idle) && !places.contains(.parked)
     if !(joins && state.joinQueue(id, since: now, deadline: deadline)) {
       state.leaseRequested(id, since: now, deadline: deadline, now: now, into: &actions)
     }
@@ -142,7 +146,9 @@ struct PoolWorld: ~Copyable {
     state.advance(now: now, into: &actions) { slot in
       var isLent = false
       if case .lent = places[slot] { isLent = true }
-      return (changes[slot] * 4 + (isLent ? 1 : 0), places[slot] == .idle, isLent)
+      let isParked = places[slot] == .parked
+      let isIdle = isParked || places[slot] == .idle
+      return (changes[slot] * 4 + (isLent ? 1 : 0), isIdle, isLent, isParked)
     }
     perform()
   }
@@ -179,6 +185,11 @@ struct PoolWorld: ~Copyable {
     state.cameBack(slot, why, now: now, into: &actions)
   }
 
+  private mutating func unpark(_ slot: Int) {
+    places[slot] = .home
+    state.unparked(slot, now: now, into: &actions)
+  }
+
   private mutating func complain(_ text: String) {
     if complaints.count < 10 { complaints.append("at \(now): \(text)") }
   }
@@ -199,6 +210,7 @@ struct PoolWorld: ~Copyable {
         while state.waitingCount > 0, let slot = places.firstIndex(of: .idle) {
           bringHome(slot, .sound)
         }
+        while state.wantsParked, let slot = places.firstIndex(of: .parked) { unpark(slot) }
         if state.waitingCount > 0 {
           state.sought(loopsAsked: false, now: now, into: &actions)
         }
@@ -221,7 +233,10 @@ struct PoolWorld: ~Copyable {
     case .lend(let slot, let id): lend(slot, id)
     case .refuse(let id, let why): refuse(id, why)
     case .recall(let slot, let isWanted): recalled[slot] = isWanted
-    case .fetch(let slot): if places[slot] == .idle { bringHome(slot, .sound) }
+    case .park(let slot): move(slot, to: .parked, "parks")
+    case .fetch(let slot):
+      if places[slot] == .idle { bringHome(slot, .sound) }
+      if places[slot] == .parked { unpark(slot) }
     case .reclaim(let slot):
       if case .lent(let caller) = places[slot] {
         granted[caller] = nil
@@ -285,7 +300,7 @@ struct PoolWorld: ~Copyable {
     if waiting.count != state.waitingCount {
       complain("\(waiting.count) wait and the logic knows of \(state.waitingCount)")
     }
-    let lent = lentCount + count(.idle) + count(.home)
+    let lent = lentCount + count(.idle) + count(.parked) + count(.home)
     if lent != state.openCount - count(.checking) {
       complain("\(lent) are out, and \(state.openCount) open of which \(count(.checking)) checked")
     }

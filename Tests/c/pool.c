@@ -392,7 +392,9 @@ static void test_breaker(void) {
 static void test_checks(void) {
   static shop s;
   static asker a;
-  shop_open(&s, options_of(1), true);
+  aloft_pool_options options = options_of(1);
+  options.check_after_idle_ms = ALOFT_NEVER; // checks are counted, however slow the machine is
+  shop_open(&s, options, true);
   ask(&a, s.pool, 0);
   OK(answer(&a));
   OK(aloft_pool_return(s.pool, a.lease, ALOFT_LEASE_DOUBTFUL));

@@ -33,6 +33,17 @@ void __tsan_acquire(void *address) __attribute__((weak));
 static inline bool aloft__has_thread_sanitizer(void) { return __tsan_acquire != 0; }
 static inline void aloft__sanitizer_acquire(uintptr_t address) { __tsan_acquire((void *)address); }
 
+#ifdef __clang__
+// Swift's Task.isCancelled, by the same two entry points of its runtime, but without the two atomic
+// operations with which it counts a reference to the task.
+static inline bool aloft__task_is_cancelled(void) {
+  extern __attribute__((swiftcall)) void *swift_task_getCurrent(void);
+  extern __attribute__((swiftcall)) bool swift_task_isCancelled(void *task);
+  void *task = swift_task_getCurrent();
+  return task != 0 && swift_task_isCancelled(task);
+}
+#endif
+
 // Unlike a load, a prefetch doesn't hold up the instructions behind it, and its address needn't be
 // valid.
 static inline void aloft__prefetch(uintptr_t address) { __builtin_prefetch((const void *)address); }

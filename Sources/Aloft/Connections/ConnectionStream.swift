@@ -18,6 +18,8 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
   let isDraining = Atomic<Bool>(false)
   @safe @exclusivity(unchecked) private var reader: Reply<[UInt8]?>?
   private var writers = TurnQueue<Writer>()
+  /// Set if the connection belongs to a pool, by any thread.
+  let pooled = AtomicLazyReference<PooledStream>()
 
   /// A task that waits for room. It may be cancelled.
   private struct Writer: Turn {
@@ -40,10 +42,12 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
     self.id = id
     if let reader {
       self.reader = nil
+      noteRead()
       return reader.complete(.success(unsafe Array(bytes)))
     }
     unsafe backlog.append(bytes)
     limitBacklog()
+    pooled.load()?.arrivedUnawaited()
   }
 
   override func receivedFrames(_ id: ConnectionID, _ frames: UnsafeRawBufferPointer) {
@@ -51,10 +55,16 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
     unsafe backlog.append(frames: frames)
     if let reader {
       self.reader = nil
-      reader.complete(.success(backlog.popFirst()))
+      let message = backlog.popFirst()
+      noteRead()
+      reader.complete(.success(message))
+    } else {
+      pooled.load()?.arrivedUnawaited()
     }
     limitBacklog()
   }
+
+  private func noteRead() { pooled.load()?.read(hasMore: unsafe backlog.first != nil) }
 
   private func limitBacklog() {
     if backlog.byteCount >= Int(settings.highWater), !isPaused {
@@ -111,6 +121,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
   /// The next message that is there, without waiting.
   func take() -> [UInt8]? {
     let message = backlog.popFirst()
+    if message != nil { noteRead() }
     goOnReading()
     return message
   }
@@ -120,6 +131,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
 
   func drop() {
     backlog.removeFirst()
+    noteRead()
     goOnReading()
   }
 
@@ -148,10 +160,15 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
   }
 
   func next(on loop: EventLoop) async throws -> [UInt8]? {
-    try await loop.reply {
-      self.wait($0)
-    } cancelled: { _ in
-      self.reader = nil
+    do {
+      return try await loop.reply {
+        self.wait($0)
+      } cancelled: { _ in
+        self.reader = nil
+      }
+    } catch {
+      pooled.load()?.interrupted()
+      throw error
     }
   }
 
@@ -199,6 +216,14 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
   private func write(
     _ bytes: [UInt8], _ id: ConnectionID, _ loop: AloftEngine.EventLoop
   ) -> WriteResult {
+    let result: WriteResult = send(bytes, id, loop)
+    if result == .accepted { pooled.load()?.wrote() }
+    return result
+  }
+
+  private func send(
+    _ bytes: [UInt8], _ id: ConnectionID, _ loop: AloftEngine.EventLoop
+  ) -> WriteResult {
     var bytes = bytes
     if case .lines = settings.framing, bytes.last != 0x0A { bytes.append(0x0A) }
     return unsafe bytes.withUnsafeBytes { buffer in
@@ -220,6 +245,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
         reply.complete(.failure(error))
       }
     } cancelled: { reply in
+      self.pooled.load()?.interrupted()
       reply.complete(.failure(CancellationError()))
       self.writers.noteOver()
     }

@@ -1,4 +1,4 @@
-internal import AloftAtomics
+public import AloftAtomics
 public import AloftEngine
 public import AloftPool
 
@@ -7,6 +7,16 @@ public import AloftPool
 /// ```swift
 /// if let lease = pool.tryLease() { lease.resource.use() }
 /// ```
+/// **Doubt**: a lease that ends in a cancelled task closes its resource, because an answer may
+/// still be under way. The end of a scope looks the same after a thrown error as after success, so
+/// call `end` when all went well. Without it, the resource
+/// - is closed if it is an ``AsyncConnection`` with an answer outstanding (see ``PoolResource``);
+/// - is lent again if it is a framed one whose answers were all read;
+/// - is otherwise checked first, if the pool has a check and the lease was awaited.
+///
+/// A pool without a check takes any other resource for sound. If an error can leave it unusable,
+/// call `discard`, or use `withLease`.
+///
 /// **Threads**: a lease may be sent to another thread and returned there; returning it where it was
 /// taken is cheapest. **Ownership**: until then only the holder may use the resource. Copies of it
 /// must not be used afterwards.
@@ -18,10 +28,11 @@ public struct Lease<Resource: Sendable>: ~Copyable, Sendable {
 
   @inlinable @inline(__always)
   init(
-    _ store: PoolStore<Resource>, _ lease: UInt64, isLoops: Bool, _ resource: Resource? = nil
+    _ store: PoolStore<Resource>, _ lease: UInt64, isLoops: Bool, isAwaited: Bool = false,
+    _ resource: Resource? = nil
   ) {
     lent = resource ?? store.resource(of: lease)
-    claim = LeaseClaim(store, lease, isLoops: isLoops)
+    claim = LeaseClaim(store, lease, isLoops: isLoops, isAwaited: isAwaited)
   }
 
   /// The lease's ID: pool 12 bits, slot 12, generation 40.
@@ -31,10 +42,12 @@ public struct Lease<Resource: Sendable>: ~Copyable, Sendable {
   /// lease back, this is still its own resource, which is closed.
   @inlinable public var resource: Resource { lent }
 
-  /// Returns the resource now.
+  /// Returns the resource now, as sound. In a cancelled task it is closed instead.
   /// - Throws: `staleLease` when the pool has taken it back, because it was lent for longer than
   ///   `leaseMax`.
-  public consuming func end() throws(PoolError) { try end(.sound) }
+  public consuming func end() throws(PoolError) {
+    try end(CurrentTask.isCancelled ? .broken : .sound)
+  }
 
   /// Returns a resource that is broken, or may be. It is closed, and another one is opened if
   /// needed. Throws as `end`.
@@ -53,18 +66,25 @@ struct LeaseClaim<Resource: Sendable>: ~Copyable, Sendable {
   @usableFromInline let lease: UInt64
   /// It began on a loop, which keeps the resource if the lease ends there, too.
   @usableFromInline let isLoops: Bool
+  /// It comes from an `async` call.
+  @usableFromInline let isAwaited: Bool
 
   @inlinable @inline(__always)
-  init(_ store: PoolStore<Resource>, _ lease: UInt64, isLoops: Bool) {
+  init(_ store: PoolStore<Resource>, _ lease: UInt64, isLoops: Bool, isAwaited: Bool) {
     unsafe self.store = .passUnretained(store)
     self.lease = lease
     self.isLoops = isLoops
+    self.isAwaited = isAwaited
   }
 
   @inlinable @inline(__always)
   deinit {
-    _ = unsafe store._withUnsafeGuaranteedRef { [lease, isLoops] in
-      isLoops ? $0.giveBack(lease) : $0.giveBackShared(lease)
+    let isCancelled: Bool = CurrentTask.isCancelled
+    unsafe store._withUnsafeGuaranteedRef { [lease, isLoops, isAwaited] in
+      if _slowPath(isCancelled || (isAwaited ? $0.examinesAwaited : $0.isWatched)) {
+        return $0.drop(lease, isAwaited: isAwaited, isCancelled: isCancelled)
+      }
+      _ = isLoops ? $0.giveBack(lease) : $0.giveBackShared(lease)
     }
   }
 

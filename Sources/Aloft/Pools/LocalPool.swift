@@ -1,5 +1,6 @@
 public import AloftAtomics
 public import AloftEngine
+internal import AloftPool
 
 /// A pool's interface for one event loop: a value to keep and use on that loop only. On
 /// another thread `tryLease` ends the process with a message.
@@ -20,7 +21,7 @@ public struct LocalPool<Resource: Sendable> {
   init(_ store: PoolStore<Resource>, _ position: Int) {
     keeper = Keeper(store)
     unsafe self.store = .passUnretained(store)
-    slice = store.core.slice(of: position)
+    slice = store.localSlice(of: position)
   }
 
   private final class Keeper {
@@ -29,7 +30,7 @@ public struct LocalPool<Resource: Sendable> {
   }
 
   /// Leases an idle resource, preferably one that is reserved for this loop. Returns nil if none is
-  /// idle or others wait for one.
+  /// idle or others wait for one. Like ``Pool/tryLease()``, it doesn't wait for a check.
   @inlinable @inline(__always)
   public func tryLease() -> LocalLease<Resource>? {
     let (store, slice) = unsafe (store, slice)
@@ -59,9 +60,8 @@ public struct LocalPool<Resource: Sendable> {
     }
     let kept = slice.take()
     if _fastPath(kept != nil) { return kept }
-    let lease = unsafe store._withUnsafeGuaranteedRef { $0.takeShared() }
+    let lease = unsafe store._withUnsafeGuaranteedRef { $0.takeLocal() }
     if lease != 0 { return slice.own(LeaseHandle(rawValue: lease)) }
-    unsafe store._withUnsafeGuaranteedRef { $0.missed() }
     return nil
   }
 }
@@ -71,6 +71,10 @@ extension LocalPool: Sendable {}
 
 /// A lease that begins and ends on one event loop, with two loads and two stores for each. If it
 /// ends on another thread, the resource is sent to its loop.
+///
+/// It is meant for work that doesn't suspend, and returns its resource as sound unless you call
+/// `discard`. Only for a ``PoolResource`` does it take the time to look for a cancelled task and an
+/// outstanding answer, as a ``Lease`` does.
 @safe
 public struct LocalLease<Resource: Sendable>: ~Copyable {
   @usableFromInline let store: Unmanaged<PoolStore<Resource>>
@@ -94,6 +98,15 @@ public struct LocalLease<Resource: Sendable>: ~Copyable {
     if _slowPath(thread != ThreadLocal.address || !slice.keep(lease)) {
       unsafe store._withUnsafeGuaranteedRef { [lease] in $0.giveBackLocal(lease.handle.rawValue) }
     }
+  }
+
+  /// Returns a resource that is broken, or may be. It is closed, and another one is opened if
+  /// needed.
+  public consuming func discard() {
+    let store: PoolStore<Resource> = unsafe store.takeUnretainedValue()
+    let lease: UInt64 = lease.handle.rawValue | store.tag
+    discard self
+    _ = store.giveBack(lease, .broken)
   }
 
   /// The lent resource. If the pool has a `leaseMax`, read this once, at the beginning: after the

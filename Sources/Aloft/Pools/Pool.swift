@@ -19,6 +19,11 @@ internal import AloftUV
 /// or one that is idle for all, or waits. Waiters are served in order of arrival, and each gets a
 /// resource directly; while there are waiters, no later request overtakes them.
 ///
+/// **Failures**: a resource that has been idle for half a second is checked before it is lent, and
+/// one whose borrower was cancelled is closed. A connection leaves the pool as soon as its peer
+/// closes it (``PoolResource``). While the upstream is away, requests wait for it, up to `waitMax`.
+/// ``PoolOptions/failuresMax`` makes them fail at once instead.
+///
 /// **Threads**: all methods may be called from any thread or task, `local` on an event loop.
 /// **Ownership**: a resource belongs to its one borrower until the lease ends. A pool that is
 /// released closes idle resources, and later those that are returned. Call `drain` before the
@@ -68,7 +73,9 @@ public final class Pool<Resource: Sendable>: Sendable {
     check: (@Sendable (Resource) async -> Bool)?
   ) throws(PoolError) {
     opener = PoolOpener(.init(open: openUpstream, close: close, check: check))
-    store = try PoolStore(on: runtime.group.nextLoop(), options, handler: opener)
+    store = try PoolStore(
+      on: runtime.group.nextLoop(), options, handler: opener,
+      isWatched: Resource.self is any PoolResource.Type)
     waitMax = try PoolOptions.nanoseconds(options.waitMax, "waitMax")
     holders = LeaseHolders(store, size: options.size + options.overflow)
     unsafe unretainedStore = .passUnretained(store)
@@ -83,6 +90,10 @@ public final class Pool<Resource: Sendable>: Sendable {
 
   /// Lends a resource to `body`, waiting for one if needed, until `body` returns. If `body` throws,
   /// the resource is checked before it is lent again, or closed if the pool has no check.
+  ///
+  /// A check could take an answer that is still under way for its own. So the resource is closed
+  /// without one if the task was cancelled, even if `body` returns; if `body` throws
+  /// `CancellationError`; and if it throws while an ``AsyncConnection`` has an answer outstanding.
   ///
   /// - Parameter waitMax: how long to wait at most; nil for the default in the pool's options.
   /// - Throws: `PoolError` `timedOut`, `queueFull`, `upstreamDown`, `closed`; `nestedLease` when
@@ -105,8 +116,8 @@ public final class Pool<Resource: Sendable>: Sendable {
     if _slowPath(notesHolders) { noteHolder(of: lease) }
     do {
       let value = try await body(resource)
-      if _slowPath(notesHolders) {
-        end(held: lease, isSound: true)
+      if _slowPath(notesHolders || CurrentTask.isCancelled) {
+        end(held: lease, error: nil)
       } else {
         _ = unsafe store._withUnsafeGuaranteedRef {
           position < 0 ? $0.giveBackShared(lease) : $0.keep(lease) || $0.giveBack(lease)
@@ -114,7 +125,7 @@ public final class Pool<Resource: Sendable>: Sendable {
       }
       return value
     } catch {
-      end(held: lease, isSound: false)
+      end(held: lease, error: error)
       throw error
     }
   }
@@ -124,27 +135,34 @@ public final class Pool<Resource: Sendable>: Sendable {
 
   /// A lease that was taken back in the meantime is over all the same.
   @usableFromInline
-  func end(held lease: UInt64, isSound: Bool) {
+  func end(held lease: UInt64, error: (any Error)?) {
     holders?.forget(lease)
-    _ = isSound ? store.giveBack(lease) : store.giveBack(lease, .doubtful)
+    if CurrentTask.isCancelled {
+      _ = store.giveBack(lease, .broken)
+    } else if let error {
+      _ = store.giveBack(lease, error is CancellationError ? .broken : .doubtful)
+    } else {
+      _ = store.giveBack(lease)
+    }
   }
 
-  /// Takes a lease, waiting for one if needed. It ends with its scope, or by `end`. Use this where
-  /// `withLease` doesn't fit. Throws as `withLease` does.
+  /// Takes a lease, waiting for one if needed. End it by `end`: ``Lease`` says what happens
+  /// otherwise. Use this where `withLease` doesn't fit. Throws as `withLease` does.
   @inlinable
   public nonisolated(nonsending) func lease(waitMax: Duration? = nil) async throws
     -> Lease<Resource>
   {
     let position = store.position()
     let taken = store.tryTake(position)
-    if taken != 0 { return Lease(store, taken, isLoops: position >= 0) }
+    if taken != 0 { return Lease(store, taken, isLoops: position >= 0, isAwaited: true) }
     let (lease, resource) = try await wait(waitMax)
-    return Lease(store, lease, isLoops: position >= 0, resource)
+    return Lease(store, lease, isLoops: position >= 0, isAwaited: true, resource)
   }
 
   /// Takes a lease of an idle resource; nil if none is idle or others wait for one. Never waits,
   /// and opens nothing. Idle resources that other event loops keep for themselves are fetched after
-  /// a refusal, for a later call.
+  /// a refusal, for a later call. It can't wait for a check, so a resource that was idle for long
+  /// has only been checked in the background: see ``PoolOptions/checkAfterIdle``.
   @inlinable @inline(__always)
   public func tryLease() -> Lease<Resource>? {
     let position = store.position()
@@ -215,6 +233,15 @@ public final class Pool<Resource: Sendable>: Sendable {
       guard let statistics else { throw AloftError.runtimeClosed }
       return statistics
     }
+  }
+
+  /// Takes the resources for which `isDead` is true out of the pool. Idle ones are closed now, and
+  /// lent ones when their leases end. None of them is lent again after this call has returned.
+  ///
+  /// `isDead` is called on the pool's home loop for each open resource, also for those that are
+  /// lent, and must not block. A resource that knows of its own end can be a ``PoolResource``.
+  public func evict(where isDead: @escaping @Sendable (Resource) -> Bool) {
+    store.evict(where: isDead)
   }
 
   /// Changes the sizes of a pool in use. Surplus resources are closed when they are idle or

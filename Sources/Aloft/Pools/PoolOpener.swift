@@ -55,6 +55,9 @@ final class PoolOpener<Resource: Sendable>: ResourceHandler<Resource>, @unchecke
         guard attempt.end() else { return await actions.close(resource) }
         unsafe pool.places[slot] = resource
         lastError.value = nil
+        if let resource = resource as? any PoolResource {
+          resource.joinedPool(as: PoolMember(watch: ResourceWatch(slot, of: pool.home)))
+        }
         pool.home.opened(slot)
       } catch {
         guard attempt.end() else { return }

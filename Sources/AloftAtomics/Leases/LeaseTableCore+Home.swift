@@ -20,6 +20,20 @@ extension LeaseTableCore {
     return publish(slot)
   }
 
+  /// Home. Parks a resource that is at home. The store pairs with the exchange in `unpark`.
+  package func park(_ slot: Int) {
+    let word = LeaseWord(rawValue: memory.loadRelaxed(state(slot)))
+    memory.storeSequential(state(slot), word.held(by: LeaseWord.parked).rawValue)
+  }
+
+  /// Any thread. Takes a resource if it is parked. It is the caller's then, as if it were at home.
+  package func unpark(_ slot: Int) -> Bool {
+    let word = LeaseWord(rawValue: memory.loadRelaxed(state(slot)))
+    guard word.holder == LeaseWord.parked else { return false }
+    let away: UInt = word.held(by: LeaseWord.away).rawValue
+    return memory.compareExchangeSequential(state(slot), word.rawValue, away) == word.rawValue
+  }
+
   /// Home. Lends a resource that is at home: the handle, without its pool's number, goes to the
   /// borrower by a message.
   @inlinable
@@ -64,6 +78,7 @@ public struct LeaseObservation: Equatable, Sendable {
 
   public var isIdle: Bool { word.isIdle }
   public var isLent: Bool { word.isLent }
+  package var isParked: Bool { word.holder == LeaseWord.parked }
   /// The generation of the last lease.
   public var generation: UInt64 { word.generation }
   public var rawValue: UInt64 { UInt64(word.rawValue) }

@@ -15,6 +15,8 @@
 /// home, where it is handed to whoever waits longest. So a late-comer never cuts in line; only one
 /// that was past the gate before it shut may still take a shared resource.
 ///
+/// Home may park a resource. Ways 1 and 2 don't find it, and whoever exchanges its word has it.
+///
 /// Who may call: each part says so. `takeShared`, `giveBack` and what they need any thread;
 /// `takeKept`, `keep` and `flush` the loop that is named; the rest the home's loop.
 ///

@@ -53,6 +53,8 @@ package struct LeaseWord {
   @inlinable package static var sharedIdle: UInt { 1 }
   /// Lent; any thread may return it.
   @inlinable package static var lent: UInt { 2 }
+  /// Idle for so long that it should be checked: no usual way to a lease leads to it.
+  @inlinable static var parked: UInt { 3 }
   /// Idle, for one loop alone.
   @inlinable @inline(__always)
   static func kept(by loop: Int) -> UInt { UInt(bitPattern: 4 &+ 2 &* loop) }
@@ -63,7 +65,9 @@ package struct LeaseWord {
   @inlinable @inline(__always)
   var isLent: Bool { holder == Self.lent || holder >= 4 && holder & 1 == 1 }
   @inlinable @inline(__always)
-  var isIdle: Bool { holder == Self.sharedIdle || holder >= 4 && holder & 1 == 0 }
+  var isIdle: Bool {
+    holder >= 4 ? holder & 1 == 0 : holder == Self.sharedIdle || holder == Self.parked
+  }
   /// The loop whose alone the word is.
   @inlinable @inline(__always)
   var loop: Int? { holder >= 4 ? Int(bitPattern: holder &- 4) / 2 : nil }

@@ -12,6 +12,10 @@ package enum CurrentTask {
     }
   }
 
+  /// As `Task.isCancelled`, but counts no reference.
+  @inlinable @inline(__always)
+  package static var isCancelled: Bool { aloft__task_is_cancelled() }
+
   /// Call it behind the wait for a continuation. Swift's runtime shows ThreadSanitizer a release of
   /// the task at each resumption, but the acquire only if the task had suspended by then. Without
   /// this one, the first use of a value that came quickly is reported as a race.

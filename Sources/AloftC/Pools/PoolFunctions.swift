@@ -51,6 +51,18 @@ public func aloft_pool_opened(
 }
 
 @c @implementation
+public func aloft_pool_opened_connection(
+  _ pool: OpaquePointer!, _ slot: UInt32, _ resource: UnsafeMutableRawPointer!,
+  _ connection: aloft_connection
+) -> Int32 {
+  unsafe CPool.with(pool) { pool in
+    guard let resource = unsafe resource else { throw AloftError.null("resource") }
+    try pool.callbacks.opened(
+      slot, unsafe CResource(resource), connection: ConnectionID(rawValue: connection.id), of: pool)
+  }
+}
+
+@c @implementation
 public func aloft_pool_open_failed(_ pool: OpaquePointer!, _ slot: UInt32) -> Int32 {
   unsafe CPool.with(pool) { try $0.callbacks.openFailed(slot, of: $0) }
 }
@@ -228,6 +240,16 @@ public func aloft_pool_bind_loop(
 }
 
 // MARK: Control
+
+@c @implementation
+public func aloft_pool_evict(_ pool: OpaquePointer!, _ resource: UnsafeMutableRawPointer!) -> Int32
+{
+  unsafe CPool.with(pool) { pool in
+    guard let resource = unsafe resource else { throw AloftError.null("resource") }
+    let dead = unsafe CResource(resource)
+    pool.evict { unsafe $0.pointer == dead.pointer }
+  }
+}
 
 @c @implementation
 public func aloft_pool_resize(

@@ -344,6 +344,7 @@ extension EventLoop {
     statistics.closed.add(1)
     let name = unsafe id(slot, state.pointee.generation)
     let reason = unsafe state.pointee.closeReason
+    if unsafe state.pointee.flags.contains(.watched) { workers.ends.failed(name, reason) }
     if unsafe state.pointee.flags.contains(.unannounced) {
       unsafe endUnannounced(slot, state)
     } else {

@@ -184,6 +184,9 @@ extension EventLoop {
     }
     unsafe state.pointee.flags.insert(.peerEnded)
     unsafe deliverLastLine(slot, state)
+    if unsafe state.pointee.flags.contains(.watched) {
+      workers.ends.failed(unsafe id(slot, state.pointee.generation), .peer)
+    }
     guard unsafe state.pointee.phase == .open else { return }
     let name = unsafe id(slot, state.pointee.generation)
     if unsafe state.pointee.flags.contains(.ending) {

@@ -36,6 +36,21 @@ extension PoolCoordinator {
     }
   }
 
+  /// Has resources closed as soon as they aren't lent. `choose` returns their slots, at home. The
+  /// gate is shut until then, so that none of them is lent meanwhile.
+  func evict(_ choose: @escaping @Sendable (PoolCoordinator) -> [Int]) {
+    table.core.beginWaiting()
+    post(
+      PoolErrand { home, now in
+        home.state.heldBack += 1
+        for slot in choose(home) {
+          let generation: UInt64 = home.table.core.observe(slot).generation
+          let wasLent: Bool = generation != home.state.generationsAtOpening[slot]
+          home.core.evict(slot, wasLent: wasLent, now: now, into: &home.state.actions)
+        }
+      })
+  }
+
   /// Refuses the waiters, closes resources that are idle or come back, and calls `then`, at home,
   /// when nothing is open. After `limit` nanoseconds, unless that is 0, lent resources are taken
   /// back.

@@ -59,6 +59,7 @@ extension PoolCoordinator {
       handler.open(slot, upstream: upstream)
       state.budget.count(on: loop)
     case .close(let slot):
+      watches.remove(slot)
       handler.close(slot)
       state.budget.count(on: loop)
     case .check(let slot):
@@ -71,10 +72,15 @@ extension PoolCoordinator {
     case .shareIdle(let slot):
       state.isSharedIdleEmpty = false
       if table.core.shareIdle(slot) == .mustWake { state.wantsSeek = true }
+    case .park(let slot):
+      state.isSharedIdleEmpty = false
+      parked.insert(slot)
     case .recall(let slot, let isWanted): table.core.setRecall(slot, isWanted)
     case .fetch(let slot):
       if table.core.takeHome(slot) {
         core.cameBack(slot, .sound, now: now, into: &state.actions)
+      } else if parked.take(slot) {
+        core.unparked(slot, now: now, into: &state.actions)
       } else {
         askLoops(now)
       }
@@ -109,6 +115,14 @@ extension PoolCoordinator {
       state.hasAskedLoops = true
       askLoops(now)
     }
+    finishSeeking(now)
+  }
+
+  /// Has parked resources checked for the remaining waiters, before any is opened for them.
+  private func finishSeeking(_ now: UInt64) {
+    while core.wantsParked, let slot = parked.takeAny() {
+      core.unparked(slot, now: now, into: &state.actions)
+    }
     core.sought(loopsAsked: state.asked.contains { $0.keptSome }, now: now, into: &state.actions)
   }
 
@@ -117,7 +131,7 @@ extension PoolCoordinator {
     while core.waitingCount > 0 || !core.isOpen {
       guard let slot = table.core.takeHome() else {
         // The waiters closed the gate before this look.
-        state.isSharedIdleEmpty = true
+        state.isSharedIdleEmpty = parked.isEmpty
         break
       }
       core.cameBack(slot, .sound, now: now, into: &state.actions)
@@ -166,7 +180,7 @@ extension PoolCoordinator {
       state.asked[position].keptSome = true
       return ask(position)
     }
-    core.sought(loopsAsked: state.asked.contains { $0.keptSome }, now: now, into: &state.actions)
+    finishSeeking(now)
   }
 
   private func reclaim(_ slot: Int, _ now: UInt64) {
@@ -214,9 +228,11 @@ extension PoolCoordinator {
     timer = nil
     state.timerAt = .max
     onHome { home, now in
+      home.core.lendsParked = home.parked.wasLentFrom
       home.core.advance(now: now, into: &home.state.actions) { slot in
         let seen = home.table.core.observe(slot)
-        return (seen.rawValue, seen.isIdle, seen.isLent)
+        let word: UInt64 = 2 * seen.generation + (seen.isLent ? 1 : 0)
+        return (word, seen.isIdle, seen.isLent, seen.isParked)
       }
     }
   }

@@ -17,14 +17,16 @@ extension PoolCoordinator {
     /// happens meanwhile waits in the mailbox.
     var budget = CallBudget()
     var wantsSeek = false
-    /// No shared idle resource was found since the gate last closed, and home has shared none
+    /// No shared or parked resource was found since the gate last closed, and home has added none
     /// since; any other thread that does so wakes the home.
     var isSharedIdleEmpty = false
     /// All loops have been asked for their kept resources since the gate last closed.
     var hasAskedLoops = false
     var isServing = false
-    /// Broken and doubtful resources that came home, each of which has closed the gate once.
+    /// Evictions, and broken and doubtful resources that came home: each has closed the gate once.
     var heldBack = 0
+    /// For each slot, its generation before the first lease of its resource.
+    var generationsAtOpening: [UInt64]
     /// The home's loop has ended: the remaining work is done by the threads that bring it.
     var hasEnded = false
     var isHandlerThrough = false
@@ -53,7 +55,10 @@ extension PoolCoordinator {
       return latest
     }
 
-    init(loops: Int) { asked = Array(repeating: LoopAsked(), count: loops) }
+    init(loops: Int, slots: Int) {
+      asked = Array(repeating: LoopAsked(), count: loops)
+      generationsAtOpening = Array(repeating: 0, count: slots)
+    }
   }
 
   // Addresses, because a value that is yielded instead is copied at each use, as a whole.

@@ -49,6 +49,8 @@ package final class PoolCoordinator: @unchecked Sendable {
   let stateMemory: UnsafeMutablePointer<State>
   let coreMemory: UnsafeMutablePointer<PoolCore>
   let access: PoolAccess = .init()
+  let parked: ParkedResources
+  let watches: ResourceWatches = .init()
   var timer: TimerID?
   var random: SplitMix64
   var whenDrained: [() -> Void] = []
@@ -81,8 +83,9 @@ package final class PoolCoordinator: @unchecked Sendable {
       unsafe (addresses + index).initialize(to: UInt(bitPattern: loop.toOpaque()))
     }
     table = LeaseTable(slots: slots, loops: loops.count, share: share)
+    parked = ParkedResources(table.core, slots: slots)
     unsafe stateMemory = .allocate(capacity: 1)
-    unsafe stateMemory.initialize(to: State(loops: loops.count))
+    unsafe stateMemory.initialize(to: State(loops: loops.count, slots: slots))
     unsafe coreMemory = .allocate(capacity: 1)
     unsafe coreMemory.initialize(to: PoolCore(limits: limits, slots: slots, now: loop.driver.now()))
     random = SplitMix64(seed: UInt64(number) &* 0x9E37_79B9_7F4A_7C15 &+ loop.driver.now())
@@ -161,11 +164,16 @@ package final class PoolCoordinator: @unchecked Sendable {
     loop.executeUnrefused {
       self.access.endErrand()
       guard self.state.isServing else { return self.serve(self.loop.driver.now(), body) }
-      let word = unsafe UInt(bitPattern: Unmanaged.passRetained(PoolErrand(body)).toOpaque())
-      let node = UnsafeMutablePointer<PoolMessage>.allocate(capacity: 1)
-      unsafe node.initialize(to: PoolMessage(kind: .errand, word: word))
-      unsafe self.post(node)
+      self.post(PoolErrand(body))
     }
+  }
+
+  /// Any thread: has an errand run in order with returns and waiters, also after the home's end.
+  func post(_ errand: PoolErrand) {
+    let word = unsafe UInt(bitPattern: Unmanaged.passRetained(errand).toOpaque())
+    let node = UnsafeMutablePointer<PoolMessage>.allocate(capacity: 1)
+    unsafe node.initialize(to: PoolMessage(kind: .errand, word: word))
+    unsafe post(node)
   }
 
   /// On the home's thread, while the loop lives.
@@ -188,7 +196,8 @@ package final class PoolCoordinator: @unchecked Sendable {
     perform(now)
     drainMailbox(now)
     if state.budget.isSpent { return postpone(now) }
-    while state.heldBack > 0 {
+    // A loop lends what it keeps without a look at what is recalled.
+    while state.heldBack > 0, !state.asked.contains(where: { $0.isUnderWay && $0.keptSome }) {
       state.heldBack -= 1
       endWaiting()
     }
@@ -278,7 +287,9 @@ package final class PoolCoordinator: @unchecked Sendable {
       if isUnsure, handler.hasCheck { state.heldBack += 1 }
       let known = ending == .doubtful && !handler.hasCheck ? .broken : ending
       core.cameBack(slot, known, now: now, into: &state.actions)
-    case .opened: core.opened(slot, now: now, random: random.next(), into: &state.actions)
+    case .opened:
+      state.generationsAtOpening[slot] = table.core.observe(slot).generation
+      core.opened(slot, now: now, random: random.next(), into: &state.actions)
     case .openFailed: core.openFailed(slot, now: now, random: random.next(), into: &state.actions)
     case .closed: core.closed(slot, now: now, into: &state.actions)
     case .checked(let isSound):

@@ -27,7 +27,7 @@ struct PoolMessage {
   var word: UInt = 0
 }
 
-/// What `onHome` was given while the pool was on the work list: it waits among the messages.
+/// Work for a pool's home that waits among the messages.
 final class PoolErrand {
   let body: (PoolCoordinator, UInt64) -> Void
 

@@ -23,6 +23,12 @@ public final class PoolStore<Resource>: @unchecked Sendable {
   public let startMask: Int
   /// The pool takes leases back after some time.
   public let takesBack: Bool
+  /// The resources say whether answers are outstanding, so each dropped lease has to ask.
+  @usableFromInline package let isWatched: Bool
+  /// A lease that a task has awaited and then dropped needs a look.
+  @usableFromInline package let examinesAwaited: Bool
+  /// A word that is never 0: see `LeaseSliceCore.diverted`.
+  private let shut: WordBlock = .init(words: 1)
   /// The addresses of the pool's loops, which its home owns.
   @usableFromInline let loops: UnsafeBufferPointer<UInt>
   @usableFromInline package let slots: Int
@@ -33,7 +39,7 @@ public final class PoolStore<Resource>: @unchecked Sendable {
 
   /// - Throws: `invalidOption`, `poolLimit`.
   package init(
-    on loop: EventLoop, _ options: PoolOptions, handler: PoolHandler
+    on loop: EventLoop, _ options: PoolOptions, handler: PoolHandler, isWatched: Bool = false
   ) throws(PoolError) {
     let limits = try options.limits()
     slots = options.slots
@@ -45,6 +51,9 @@ public final class PoolStore<Resource>: @unchecked Sendable {
     tag = LeaseHandle(pool: home.number, slot: 0, generation: 0).rawValue
     startMask = (1 << (Int.bitWidth - 1 - slots.leadingZeroBitCount)) - 1
     takesBack = limits.leaseMax > 0
+    self.isWatched = isWatched
+    examinesAwaited = isWatched || handler.hasCheck
+    shut.memory.storeRelaxed(0, 1)
     unsafe places = .allocate(capacity: slots)
     unsafe places.initialize(repeating: nil, count: slots)
   }
@@ -92,12 +101,33 @@ public final class PoolStore<Resource>: @unchecked Sendable {
   @inlinable @inline(__always)
   public func tryTakeAlone(_ position: Int) -> UInt64 {
     let lease = tryTake(position)
-    if lease == 0 { missed() }
-    return lease
+    return lease != 0 ? lease : takeAfterMiss()
+  }
+
+  /// A caller that won't wait has found nothing by the usual ways: a lease of a parked resource, or
+  /// 0.
+  @usableFromInline @inline(never)
+  package func takeAfterMiss() -> UInt64 {
+    let lease: UInt64 = home.parked.lend()
+    if lease != 0 { return lease | tag }
+    missed()
+    return 0
   }
 
   /// A caller that won't wait has found nothing.
   public func missed() { home.shareKept() }
+
+  /// What a loop's own interface uses. Leases of watched resources go the long way.
+  package func localSlice(of position: Int) -> LeaseSliceCore<HardwareMemory> {
+    isWatched ? core.slice(of: position).diverted(by: shut.memory) : core.slice(of: position)
+  }
+
+  /// That long way to a lease, on a loop; 0 when there is none.
+  @usableFromInline @inline(never)
+  package func takeLocal() -> UInt64 {
+    let lease: UInt64 = isWatched ? tryTake(position()) : takeShared()
+    return lease != 0 ? lease : takeAfterMiss()
+  }
 
   // MARK: The resource of a lease
 
@@ -123,9 +153,31 @@ public final class PoolStore<Resource>: @unchecked Sendable {
 
   /// Any thread. False when there is no such lease.
   package func giveBack(_ lease: UInt64, _ ending: LeaseEnding) -> Bool {
-    if home.giveBack(LeaseHandle(rawValue: lease), ending) { return true }
+    // A check would take the outstanding answer for its own.
+    let isLost: Bool = ending == .doubtful && home.watches.answers(of: lease) == .outstanding
+    if home.giveBack(LeaseHandle(rawValue: lease), isLost ? .broken : ending) { return true }
     countStale(-1)
     return false
+  }
+
+  /// Ends a lease that was released without a word, which looks the same after an error as after
+  /// success. `isAwaited`: a task has waited for it, and so is likely to wait for answers, too.
+  @usableFromInline @inline(never)
+  package func drop(_ lease: UInt64, isAwaited: Bool, isCancelled: Bool) {
+    let answers: ResourceWatch.Answers = isWatched ? home.watches.answers(of: lease) : .unknown
+    if isCancelled || answers == .outstanding {
+      _ = giveBack(lease, .broken)
+    } else {
+      let needsCheck: Bool = answers == .unknown && isAwaited && home.handler.hasCheck
+      _ = giveBack(lease, needsCheck ? .dropped : .sound)
+    }
+  }
+
+  /// Any thread: evicts the resources for which `isDead` is true, which is called at home.
+  package func evict(where isDead: @escaping @Sendable (Resource) -> Bool) {
+    home.evict { [self] home in
+      (0..<slots).filter { unsafe home.core.hasResource($0) && places[$0].map(isDead) == true }
+    }
   }
 
   /// At home: a lease was taken back from a holder who is sure to return it once.
@@ -178,6 +230,7 @@ public final class PoolStore<Resource>: @unchecked Sendable {
   /// The same on any thread.
   @usableFromInline @inline(never)
   package func giveBackLocal(_ lease: UInt64) {
+    if isWatched { return drop(lease | tag, isAwaited: false, isCancelled: Task.isCancelled) }
     let position: Int = position()
     if position >= 0 { return giveBackElsewhere(lease, from: position) }
     _ = giveBackShared(lease | tag)

@@ -36,10 +36,17 @@ open class ReportedResources<Resource: Sendable>: ResourceHandler<Resource>, @un
 
   /// - Throws: `staleReport`, as all reports do. The resource is the program's to close then.
   package final func opened(
-    _ slot: UInt32, _ resource: Resource, of pool: PoolStore<Resource>
+    _ slot: UInt32, _ resource: Resource, connection: ConnectionID? = nil,
+    of pool: PoolStore<Resource>
   ) throws(PoolError) {
     if let slot = try end(slot, .opening, isResource: true, of: pool) {
       unsafe pool.places[slot] = resource
+      if let connection {
+        let watch = ResourceWatch(slot, of: pool.home)
+        // Only the program knows its protocol, and it doesn't say "doubtful" if all was answered.
+        watch.answers.store(.outstanding, ordering: .releasing)
+        watch.evict(atEndOf: connection)
+      }
       return pool.home.opened(slot)
     }
     guard expectLate() else {

@@ -106,6 +106,9 @@ package final class EndWatches {
   package func add(_ watch: EndWatch, connection id: ConnectionID, on loop: EventLoop) {
     loop.preconditionOnLoop()
     guard loop.watchConnection(id) else { return watch.notify(.gone) }
+    if watch.hearsFailures, unsafe loop.find(id)?.pointee.flags.contains(.peerEnded) == true {
+      return watch.notify(.connection(.peer))
+    }
     connections[id.rawValue, default: Watchers()].append(watch)
   }
 
@@ -134,6 +137,14 @@ package final class EndWatches {
     }
     mailboxes[id.rawValue]?.all = all.filter { !$0.hearsFailures }
     loop.callEach(all.filter(\.hearsFailures)) { $1.notify(.failed) }
+  }
+
+  /// Nothing more will arrive on a connection, and its handler is about to be told: pools hear of
+  /// it first, so that they don't lend it again. Monitors wait for its end.
+  func failed(_ id: ConnectionID, _ reason: CloseReason) {
+    for watch in connections[id.rawValue]?.all ?? [] where watch.hearsFailures {
+      watch.notify(.connection(reason))
+    }
   }
 
   func ended(_ id: ConnectionID, _ reason: CloseReason, on loop: EventLoop) {

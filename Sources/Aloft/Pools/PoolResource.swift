@@ -1,0 +1,46 @@
+internal import AloftEngine
+import Synchronization
+
+/// A resource that tells its pool when it has died, so that it leaves the pool without a check.
+///
+/// ``AsyncConnection`` and ``Connection`` conform. A type that wraps one passes the call on:
+///
+/// ```swift
+/// struct Redis: PoolResource {
+///   let connection: AsyncConnection
+///   func joinedPool(as member: PoolMember) { connection.joinedPool(as: member) }
+/// }
+/// ```
+/// Any other type keeps `member`, and calls ``PoolMember/evict()``.
+public protocol PoolResource: Sendable {
+  /// Called once, after the pool's `open` has returned the resource and before it is lent. It must
+  /// not block.
+  func joinedPool(as member: PoolMember)
+}
+
+/// One resource's place in its pool. It has no effect once the pool has closed that resource.
+public struct PoolMember: Sendable {
+  let watch: ResourceWatch
+
+  /// Takes the resource out of the pool: it is closed now if it is idle, or else when its lease
+  /// ends, however that ends. May be called on any thread, and more than once.
+  public func evict() { watch.evict() }
+}
+
+extension Connection: PoolResource {
+  /// Has the resource evicted when the peer finishes or the connection ends. Any thread.
+  public func joinedPool(as member: PoolMember) { member.watch.evict(atEndOf: id) }
+}
+
+extension AsyncConnection: PoolResource {
+  /// Has the resource evicted when the peer finishes, when the connection ends, when a read or a
+  /// waiting write is cancelled, and when a message arrives between two leases.
+  ///
+  /// The pool also learns whether an answer is outstanding: whether more messages were written than
+  /// read, or some have arrived and are unread. A lease that is dropped or ends with an error then
+  /// closes the resource.
+  public func joinedPool(as member: PoolMember) {
+    _ = stream.pooled.storeIfNil(PooledStream(member.watch, isFramed: hasFraming))
+    connection.joinedPool(as: member)
+  }
+}

@@ -1,0 +1,41 @@
+internal import AloftEngine
+import Synchronization
+
+/// Follows the requests and answers of a pooled ``AsyncConnection``, to tell its pool whether the
+/// next borrower could get an answer that isn't its own.
+final class PooledStream: @unchecked Sendable {
+  // @unchecked: `unanswered` is the connection's loop's; all else is immutable.
+  private let watch: ResourceWatch
+  /// Without framing, a read says nothing about how much of an answer is still to come.
+  private let isFramed: Bool
+  private var unanswered: Int = 0
+
+  init(_ watch: ResourceWatch, isFramed: Bool) {
+    self.watch = watch
+    self.isFramed = isFramed
+  }
+
+  /// On the loop, before the writer goes on.
+  func wrote() {
+    unanswered += 1
+    watch.answers.store(.outstanding, ordering: .releasing)
+  }
+
+  /// On the loop, before the reader goes on. `hasMore`: further messages have arrived.
+  func read(hasMore: Bool) {
+    unanswered = isFramed ? max(unanswered - 1, 0) : 0
+    let atBest: ResourceWatch.Answers = isFramed ? .allRead : .unknown
+    watch.answers.store(unanswered > 0 || hasMore ? .outstanding : atBest, ordering: .releasing)
+  }
+
+  /// On the loop: a message has arrived that nobody waits for. Before the first lease it may be the
+  /// server's greeting.
+  func arrivedUnawaited() {
+    watch.answers.store(.outstanding, ordering: .releasing)
+    if watch.isIdleAfterUse { watch.evict() }
+  }
+
+  /// Any thread: a read or a write has thrown. Its borrower may catch that and end the lease as
+  /// sound, while the answer is still under way.
+  func interrupted() { watch.evict() }
+}

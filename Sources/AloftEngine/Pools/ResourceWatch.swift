@@ -1,0 +1,72 @@
+import AloftAtomics
+import AloftSystem
+package import Synchronization
+
+/// Lets one resource of a pool report its state, from its opening until the pool closes it. Any
+/// thread may call it at any time: afterwards nothing happens, even if the slot is in use again.
+package final class ResourceWatch: Sendable {
+  /// Whether the next borrower could get an answer to what an earlier one has sent.
+  package enum Answers: UInt8, AtomicRepresentable {
+    case unknown, allRead, outstanding
+  }
+
+  /// Nil once the resource is evicted or closed.
+  private let home: Locked<PoolCoordinator?>
+  private let slot: Int
+  /// The slot's generation before the resource's first lease.
+  private let generation: UInt64
+  package let answers: Atomic<Answers> = .init(.unknown)
+
+  /// For whoever is about to report that a slot's resource is open.
+  package init(_ slot: Int, of home: PoolCoordinator) {
+    self.home = Locked(home)
+    self.slot = slot
+    generation = home.table.core.observe(slot).generation
+    home.watches.set(self, for: slot)
+  }
+
+  /// Whether the resource was idle a moment ago, and had been lent before.
+  package var isIdleAfterUse: Bool {
+    guard let seen = home.value?.table.core.observe(slot) else { return false }
+    return seen.isIdle && seen.generation != generation
+  }
+
+  /// Has the resource closed as soon as it isn't lent. No lease of it begins after this call.
+  package func evict() {
+    guard let home = home.value else { return }
+    home.evict { [self] home in home.watches[slot] === self ? [slot] : [] }
+    // Only now: a second caller may rely on the eviction as soon as its own call returns.
+    self.home.value = nil
+  }
+
+  /// Evicts the resource when the peer of a connection has finished, or the connection has ended.
+  package func evict(atEndOf connection: ConnectionID) {
+    let watch = EndWatch(
+      hearsFailures: true, isMoot: { [self] in home.value == nil }, { [self] _ in evict() })
+    EventLoop.monitor(connection, watch)
+  }
+
+  fileprivate func detach() { home.value = nil }
+}
+
+/// The watches of a pool's resources, by slot. Any thread.
+final class ResourceWatches: @unchecked Sendable {
+  // @unchecked: the dictionary is touched under the lock.
+  private let lock: Lock = .init()
+  private var watches: [Int: ResourceWatch] = [:]
+
+  subscript(slot: Int) -> ResourceWatch? { lock.withLock { watches[slot] } }
+
+  fileprivate func set(_ watch: ResourceWatch, for slot: Int) {
+    let former: ResourceWatch? = lock.withLock { watches.updateValue(watch, forKey: slot) }
+    assert(former == nil, "slot \(slot) has two resources")
+  }
+
+  /// At home, when a slot's resource is closed.
+  func remove(_ slot: Int) { lock.withLock { watches.removeValue(forKey: slot) }?.detach() }
+
+  /// What the resource of a lease has last said.
+  func answers(of lease: UInt64) -> ResourceWatch.Answers {
+    self[LeaseHandle(rawValue: lease).slot]?.answers.load(ordering: .acquiring) ?? .unknown
+  }
+}
