@@ -158,8 +158,11 @@ import Testing
       default:
         Task { await supervisor.shutDown() }
         try await until("the order") {
-          // A supervisor that ends takes no more children.
-          (try? await supervisor.addWorker { Actor("idle", Journal<String>()) }) == nil
+          // A supervisor that ends takes no more children. One on the held loop would wait for it.
+          let added: Worker? = try? await supervisor.addWorker(on: runtime.eventLoops[0]) {
+            Actor("idle", Journal<String>())
+          }
+          return added == nil
         }
       }
       journal.add("go")
