@@ -22,7 +22,9 @@ int aloft__thread_start(void (*entry)(void *), void *argument, uv_thread_t *thre
 
 int aloft__thread_join(uv_thread_t *thread) { return uv_thread_join(thread); }
 
-static void try_to_unshare(void *status) { *(int *)status = unshare(CLONE_FILES) == 0 ? 0 : -errno; }
+static void try_to_unshare(void *status) {
+  *(int *)status = unshare(CLONE_FILES) == 0 ? 0 : -errno;
+}
 
 int aloft__may_unshare_descriptors(void) {
   uv_thread_t thread;

@@ -38,8 +38,8 @@ public struct EventLoop: Sendable, Hashable {
   /// be called on any thread, and never blocks. If the loop sleeps, waking it takes tens of
   /// microseconds.
   ///
-  /// - Throws: `inboxFull` when the loop's inbox is full (try again later), `closed` after the
-  ///   runtime has ended.
+  /// - Throws: `inboxFull` when the loop's inbox is full, `closed` after the runtime has ended. To
+  ///   wait for room, use ``execute(within:_:)`` or ``whenRoom(within:_:)``.
   public func execute(_ body: sending @escaping () -> Void) throws(AloftError) {
     try core.execute(followsMessages: true, body)
   }

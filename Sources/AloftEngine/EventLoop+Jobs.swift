@@ -54,7 +54,7 @@ extension EventLoop {
       throw AloftError(
         .inboxFull,
         "the event loop's inbox is full: it has room for \(options.inboxCapacity) jobs of other "
-          + "threads and \(options.laneCapacity) of each other loop: try again later")
+          + "threads and \(options.laneCapacity) of each other loop: wait for room")
     }
   }
 
@@ -332,6 +332,7 @@ extension EventLoop {
       deliver(Parcel.take(word))
     default:
       adopt(descriptor: Int32(truncatingIfNeeded: word >> 16), listener: UInt16(word >> 3 & 0xFF))
+      admitArrivals()
     }
   }
 
@@ -357,7 +358,7 @@ extension EventLoop {
       return
     }
     switch driver.adopt(descriptor: descriptor) {
-    case .success(let slot): accepted(slot, listener: listener)
+    case .success(let slot): arrived(slot, listener: listener)
     case .failure(let status), .invalidAddress(let status):
       driver.discard(descriptor: descriptor)
       unsafe refused(Event(.refused, tag: listener, status: status))

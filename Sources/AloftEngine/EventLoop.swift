@@ -60,7 +60,8 @@ package final class EventLoop: @unchecked Sendable {
   private(set) var family: ObjectIdentifier?
   /// Jobs that found the inbox full: rare, unbounded, and in order among themselves.
   let overflow = OverflowStack()
-  /// Connections that have missed a broadcast, because the inbox was full.
+  let backlog = ParcelBacklog()
+  /// Connections that have missed a broadcast, because the backlog was full.
   let missing = Mutex<Set<ConnectionID>>([])
   let hasMissing = Atomic<Bool>(false)
   let isCalledForMissing = Atomic<Bool>(false)
@@ -70,6 +71,8 @@ package final class EventLoop: @unchecked Sendable {
   /// A sibling sleeps until there is room in its lane.
   let isAskedForRoom = Atomic<Bool>(false)
   let givingWayNotice: GivingWayNotice = GivingWayNotice()
+  /// When the oldest end came whose report is late, or may become so; see `EndQueue`.
+  let oldestLateEnd = Atomic<UInt64>(UInt64.max)
   private let servingLate = Atomic<Bool>(false)
   package let hot: UnsafeMutablePointer<HotState>
   /// The loop's own, which the table would have to be asked for each time.
@@ -122,9 +125,9 @@ package final class EventLoop: @unchecked Sendable {
   /// Timers of the runtime's parts, such as workers, pools and waiting senders. They take addresses
   /// alone until they run.
   static let ownTimersMax = 1 << 20
-  /// One each for senders that wait for room, messages that were left lying, and threads that may
-  /// still be sending to a drained mailbox.
-  static let reservedTimersMax = 4
+  /// One each for senders that wait for room, messages that were left lying, threads that may
+  /// still be sending to a drained mailbox, and connections that wait to be admitted.
+  static let reservedTimersMax = 5
 
   deinit {
     closeClientListener()
@@ -228,6 +231,7 @@ package final class EventLoop: @unchecked Sendable {
   package func end() {
     unsafe hot.pointee.stopped = true
     runWork()
+    oldestLateEnd.store(UInt64.max, ordering: .releasing)
     // Those first who have to do with a pool while it is there.
     workers.loopEnded()
     // What they hold may hold this loop.
@@ -310,6 +314,7 @@ package final class EventLoop: @unchecked Sendable {
     defer { unsafe hot.pointee.inTurn = false }
     if count > 0 { eventsCame() }
     for index in 0..<count { unsafe dispatch(events + index) }
+    if final, unsafe !hot.pointee.arrivals.waiting.isEmpty { admitArrivals() }
     // Answers leave before anything else is seen to: somebody waits for them.
     notifyTurnEnds()
     submit()

@@ -75,6 +75,10 @@ package struct HotState: ~Copyable {
   var work = WorkList()
   /// Connections that have ended, and whose `closed` is on the work list.
   var heldSlots: Int = 0
+  var lateEnds = EndQueue()
+  var arrivals = ArrivalQueue()
+  /// The names and groups that connections have lost whose `closed` is still to come.
+  var formerKeys: [ConnectionID: [UInt]] = [:]
 
   init(
     driver: any Driver, timersMax: Int, generation: UInt32, timerGeneration: UInt32, number: Int,

@@ -1,4 +1,4 @@
-import AloftAtomics
+package import AloftAtomics
 
 /// Names come and go. Each change of one name is one step that all others see at one moment.
 extension Directory {
@@ -177,6 +177,27 @@ extension Directory {
   public func end(_ owner: Target) {
     bindings.end(owner) { other, node in sweep(node, other) }
   }
+
+  /// The same, which returns the fingerprints of the owner's keys and groups.
+  package func endListingKeys(_ owner: Target) -> [UInt] {
+    var keys: [UInt] = []
+    bindings.end(owner) { other, node in
+      if other == owner { keys.append(node.hash &+ node.kind) }
+      sweep(node, other)
+    }
+    return keys
+  }
+
+  /// A word that tells a key from others, as far as hashes do.
+  package func fingerprint(_ key: DirectoryKey) -> UInt {
+    switch key {
+    case .name(let name): names.hash(name) &+ Kind.name
+    case .id(let id): ids.hash(id) &+ Kind.id
+    case .wideID(let id): wideIDs.hash(id) &+ Kind.wideID
+    }
+  }
+
+  package func fingerprint(group: NameKey) -> UInt { groups.hash(group) &+ Kind.group }
 
   /// Whether a node still stands for a name of its owner.
   private func isBound(_ node: Bindings.Node, to owner: Target) -> Bool {

@@ -162,8 +162,11 @@ struct WorkListStories {
     scene.on(scene.loop) { for id in server.ids { scene.loop.reset(id) } }
     peers += (0..<100).map { _ in scene.world.connectPeer(to: scene.address) }
     scene.run(50)
-    #expect(server.ids.count == peers.count && meter.calls.count < Self.count)
+    // The new ones have slots by now, and wait for the reports.
+    #expect(scene.process.descriptorsUsed == 100 && server.ids.count == Self.count)
+    #expect(meter.calls.count < Self.count)
     scene.run(1_000)
+    #expect(server.ids.count == peers.count)
     #expect(meter.calls.count == Self.count && scene.loop.connectionCount == 100)
     #expect((0..<Self.count).allSatisfy { server.told($0) == [.opened, .closed(.local)] })
     #expect(meter.mostInATurn <= Self.callsPerTurnMax)

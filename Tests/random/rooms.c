@@ -26,6 +26,7 @@ typedef struct speaker {
   room *room;
   dice dice;
   uint32_t index, number, member;
+  atomic_bool is_waiting;
 } speaker;
 
 struct room {
@@ -132,11 +133,39 @@ static bool is_far_ahead(speaker *s) {
   return false;
 }
 
+static void on_room(int status UNUSED, void *context) {
+  speaker *s = promise_keep(context);
+  s->is_waiting = false;
+}
+
+// For the group, a member or a loop. The answer has to come, whatever ends meanwhile.
+static void wait_for_room(speaker *s) {
+  room *r = s->room;
+  promise *p = promise_new("the task of a wait for room", s);
+  uint32_t ms = ONE_OF(&s->dice, 0, 2, 600000);
+  s->is_waiting = true;
+  switch (below(&s->dice, 3)) {
+    case 0:
+      MUST(aloft_group_when_room(world.runtime, aloft_key_name(r->name), ms, on_room, p));
+      break;
+    case 1:
+      MUST(aloft_connection_when_room(r->members[s->member].connection, ms, on_room, p));
+      break;
+    default:
+      MUST(aloft_loop_when_room(world.runtime, below(&s->dice, world.loops), ms, on_room, p));
+  }
+}
+
 static step speak_next(void *context) {
   speaker *s = context;
   room *r = s->room;
+  if (s->is_waiting) return BLOCKED;
   if (s->number == r->count) return FINISHED;
   if (is_far_ahead(s)) return BLOCKED;
+  if (one_in(&s->dice, 100)) {
+    wait_for_room(s);
+    return STEPPED;
+  }
   if (s->member == 0 && one_in(&s->dice, 2)) {
     aloft_message *m = compose(s, r->owner);
     aloft_group_broadcast(world.runtime, aloft_key_name(r->name), m, NORMAL, NULL);

@@ -7,9 +7,9 @@ public import AloftQueue
 /// no effect and report that. A handle is never reused for another connection.
 ///
 /// **Threads**: all calls must be made on the connection's own event loop, where its handler is
-/// called. Use `EventLoop.execute` to get there from other threads; only `post`, `remoteAddress`
-/// and `tls` may be used on any thread. Any other call on another thread while the loop runs traps,
-/// with a message: it is a programming error. **Blocking**: no call blocks.
+/// called. Use `EventLoop.execute` to get there from other threads; only `post`, `whenRoom`,
+/// `remoteAddress` and `tls` may be used on any thread. Any other call on another thread while the
+/// loop runs traps, with a message: it is a programming error. **Blocking**: no call blocks.
 public struct Connection: Hashable, Sendable {
   let id: ConnectionID
 
@@ -57,7 +57,8 @@ public struct Connection: Hashable, Sendable {
   /// - Parameter done: called once, on the loop, with the result for an accepted message. Without
   ///   it, a connection whose queue has no room for the message is reset, because its peer would
   ///   otherwise miss this message and get later ones.
-  /// - Returns: `busy` when the loop's inbox is full; `closed`.
+  /// - Returns: `busy` when the loop's inbox is full; `closed`. To wait for room, pass a time limit
+  ///   or use ``whenRoom(within:_:)``.
   @discardableResult
   public func post(
     _ message: consuming Message, _ done: (@Sendable (WriteResult) -> Void)? = nil

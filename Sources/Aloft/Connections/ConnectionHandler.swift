@@ -25,6 +25,8 @@ public protocol ConnectionHandler: AnyObject, Sendable {
   /// The runtime is shutting down. The default implementation calls `close`.
   func draining(_ connection: Connection)
   /// The connection has ended. The last call, and the only one for a failed attempt to connect.
+  /// Its names are free already. New connections wait for this call if it is late, so a client that
+  /// returns isn't `opened` before it.
   func closed(_ connection: Connection, reason: CloseReason)
   /// A listener had to refuse a connection. Reported once, until it accepts one again.
   func refused(_ error: AloftError)

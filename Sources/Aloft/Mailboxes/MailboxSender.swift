@@ -10,18 +10,20 @@ public import AloftQueue
 /// for order in orders { sender.send(order.bytes, to: mailbox) }
 /// sender.flush()
 /// ```
-/// Accepted messages are handed over with the 256th message for that loop, by `flush`, or when the
-/// sender is released. Until then the sender reserves a share of bounded mailboxes' room, as an
-/// event loop does. **Threads**: one at a time. An event loop doesn't need a sender, because loops
-/// gather messages anyway. **Order** is kept among the messages that one sender sends to a mailbox,
-/// but not relative to `Mailbox.send` on the same thread. **Blocking**: no call blocks.
+/// Accepted messages are handed over with the 256th message for that loop, when a mailbox is found
+/// full, by `flush`, or when the sender is released. Until then the sender reserves a share of
+/// bounded mailboxes' room, as an event loop does. **Threads**: one at a time. An event loop
+/// doesn't need a sender, because loops gather messages anyway. **Order** is kept among the
+/// messages that one sender sends to a mailbox, but not relative to `Mailbox.send` on the same
+/// thread. **Blocking**: only the calls with a time limit block. A task waits with
+/// ``Mailbox/whenRoom(within:_:)`` instead.
 public final class MailboxSender {
   private let sender: ForeignSender
 
   init(_ runtime: Runtime) { sender = ForeignSender(runtime.group.loops) }
 
   /// Sends a message; one that isn't accepted is released. Returns `busy` when the loop's inbox is
-  /// full.
+  /// full. To wait for room, pass a time limit.
   @discardableResult
   public func send(
     _ message: consuming Message, to mailbox: Mailbox, priority: MessagePriority = .normal
@@ -58,6 +60,53 @@ public final class MailboxSender {
   /// messages stay gathered.
   @discardableResult
   public func flush() -> Bool { sender.flush() }
+
+  /// Sends a message, and blocks the thread while the mailbox or its loop's inbox is full.
+  /// - Throws: `timedOut` when there was no room within `limit`, `closed` when the mailbox has
+  ///   ended, `wrongThread` on an event loop. The message is released then.
+  @available(*, noasync, message: "it blocks: use Mailbox.send(_:priority:within:) in a task")
+  public func send(
+    _ message: consuming Message, to mailbox: Mailbox, priority: MessagePriority = .normal,
+    within limit: Duration
+  ) throws(AloftError) {
+    try AloftEngine.EventLoop.checkMayBlock(": use Mailbox.whenRoom")
+    let block: MessageBlock = message.take()
+    let wait = UInt32(limit.waitMilliseconds)
+    let outcome: WaitOutcome = sender.send(to: mailbox.id, withinMilliseconds: wait) {
+      sender.send(block, to: mailbox.id, priority: priority.rawValue)
+    }
+    if outcome == .accepted { return }
+    MessageBlock.release(block)
+    throw AloftError(outcome.sendResult, "the mailbox", after: limit)
+  }
+
+  /// Sends a copy of `bytes`, and blocks the thread until there is room.
+  @available(*, noasync, message: "it blocks: use Mailbox.send(_:priority:within:) in a task")
+  public func send(
+    _ bytes: [UInt8], to mailbox: Mailbox, priority: MessagePriority = .normal,
+    within limit: Duration
+  ) throws(AloftError) {
+    try send(Message(copying: bytes), to: mailbox, priority: priority, within: limit)
+  }
+
+  /// Sends a text, and blocks the thread until there is room.
+  @available(*, noasync, message: "it blocks: use Mailbox.send(_:priority:within:) in a task")
+  public func send(
+    _ text: String, to mailbox: Mailbox, priority: MessagePriority = .normal,
+    within limit: Duration
+  ) throws(AloftError) {
+    try send(Message(copying: text), to: mailbox, priority: priority, within: limit)
+  }
+
+  /// Hands over the gathered messages, and blocks the thread while a loop's inbox is full.
+  /// - Throws: `timedOut` when there was no room within `limit`; the remaining messages stay
+  ///   gathered. `wrongThread` on an event loop.
+  @available(*, noasync, message: "it blocks: use EventLoop.whenRoom in a task")
+  public func flush(within limit: Duration) throws(AloftError) {
+    try AloftEngine.EventLoop.checkMayBlock(": use EventLoop.whenRoom")
+    if sender.flush(withinMilliseconds: UInt32(limit.waitMilliseconds)) { return }
+    throw AloftError(.full, "an event loop's inbox", after: limit)
+  }
 }
 
 extension Runtime {

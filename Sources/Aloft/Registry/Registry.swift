@@ -17,7 +17,10 @@ internal import AloftUV
 /// A key is a name of 1 to 255 bytes (`String`, `StaticString`, `Registry.Name`, a span), or a
 /// number of 64 or 128 bits (`UInt64`, `UInt128`): three independent name spaces. A name stands for
 /// one target at most; a target may have many names. A name belongs to its target: it is removed
-/// automatically when the mailbox or connection ends, at the latest with its `closed`.
+/// automatically when the mailbox or connection ends. A connection loses its names and groups
+/// before its peer sees the end; until its `closed` returns, its loop may still unregister, replace
+/// or leave them without an error. A mailbox's names are removed with its `closed`, and can be
+/// registered by another as soon as it is closed.
 ///
 /// **Threads**: any, for all calls. **Blocking**: no call blocks. Look-ups write nothing, take no
 /// lock and never wait, not even while the tables grow. Each change of a name is atomic, and all

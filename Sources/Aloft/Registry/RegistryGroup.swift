@@ -79,6 +79,12 @@ extension Registry {
 
     /// Sends a message to all present members. They share its bytes; each mailbox costs 64 bytes
     /// more. Another event loop gets one entry in its inbox for all of its members.
+    ///
+    /// A burst that the inbox has no room for waits in that loop's backlog, in order, up to 64 MiB.
+    /// Beyond that, the members on that loop don't count as accepting, and miss the message, as
+    /// does a member whose own queue or mailbox is full. A connection that misses a message is
+    /// reset, unless it has `skipsWhenFull`. To wait for room instead, pass a time limit or use
+    /// ``whenRoom(within:_:)``.
     /// - Returns: the number of members, and how many of them accepted the message. A connection of
     ///   another event loop counts once that loop has been asked to write.
     @discardableResult

@@ -45,6 +45,8 @@ final class CallbackHandler: ConnectionHandler, @unchecked Sendable {
     let codes = reason.codes
     if codes.error != 0, let problem = EventLoop.owner(of: id)?.securityProblem(of: id) {
       LastError.set(problem)
+    } else if codes.error == ALOFT_ENOBUFS || codes.error == ALOFT_EOVERFLOW {
+      _ = reason.error(settings, nil)?.report()
     }
     unsafe app.functions.on_close?(
       handle(id), Int32(codes.reason), Int32(codes.error), app.context)

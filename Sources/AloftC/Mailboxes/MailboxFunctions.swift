@@ -75,7 +75,7 @@ public func aloft_mailbox_when_room(
 }
 
 extension WaitOutcome {
-  fileprivate var code: Int {
+  var code: Int {
     switch self {
     case .accepted: ALOFT_OK
     case .timedOut: ALOFT_ETIMEDOUT

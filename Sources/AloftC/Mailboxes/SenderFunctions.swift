@@ -61,3 +61,29 @@ public func aloft_sender_send_bytes(
 public func aloft_sender_flush(_ sender: OpaquePointer!) -> Int32 {
   unsafe SenderBox.ask(sender) { $0.sender.flush() ? ALOFT_OK : ALOFT_EAGAIN }
 }
+
+@c @implementation
+public func aloft_sender_send_within(
+  _ sender: OpaquePointer!, _ mailbox: aloft_mailbox, _ message: OpaquePointer!,
+  _ priority: UInt32, _ timeout_ms: UInt32
+) -> Int32 {
+  unsafe SenderBox.ask(sender) { box in
+    let (block, rank) = (unsafe try MessageBlock.of(message), try readPriority(priority))
+    try RuntimeHandle.checkProcess()
+    try EventLoop.checkMayBlock(": use aloft_mailbox_send_within")
+    let id = MailboxID(rawValue: mailbox.id)
+    let outcome: WaitOutcome = box.sender.send(to: id, withinMilliseconds: timeout_ms) {
+      box.sender.send(block, to: id, priority: rank)
+    }
+    return outcome == .closed ? SendResult.closed.code(of: block.byteCount, to: id) : outcome.code
+  }
+}
+
+@c @implementation
+public func aloft_sender_flush_within(_ sender: OpaquePointer!, _ timeout_ms: UInt32) -> Int32 {
+  unsafe SenderBox.ask(sender) { box in
+    try RuntimeHandle.checkProcess()
+    try EventLoop.checkMayBlock(": use aloft_loop_when_room")
+    return box.sender.flush(withinMilliseconds: timeout_ms) ? ALOFT_OK : ALOFT_ETIMEDOUT
+  }
+}

@@ -5,6 +5,9 @@ public enum CloseReason: Hashable, Sendable {
   /// Both sides have finished.
   case peer
   /// A system error, as a positive errno value: `ECONNRESET`, `ECONNREFUSED`, `EPIPE` …
+  ///
+  /// Also a reset of a connection that would have missed a broadcast, a post or a send by name:
+  /// `ENOBUFS` if its own queue was full, `EOVERFLOW` if its event loop's backlog was.
   case system(errno: Int32)
   /// No byte was received or sent for `ConnectionOptions.idleTimeout`.
   case idleTimeout

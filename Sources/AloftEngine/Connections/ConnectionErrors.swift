@@ -7,6 +7,20 @@ extension CloseReason {
   package func error(_ settings: ConnectionSettings, _ problem: String?) -> AloftError? {
     switch self {
     case .local, .peer: nil
+    case .system(errno: ENOBUFS):
+      AloftError(
+        .system, errno: ENOBUFS,
+        """
+        connection reset: its queue, of at most \(settings.queuedMax) bytes, had no room for a \
+        broadcast, a post or a send by name: wait for room, or raise the limit
+        """)
+    case .system(errno: EOVERFLOW):
+      AloftError(
+        .system, errno: EOVERFLOW,
+        """
+        connection reset: it missed a broadcast, because its event loop's inbox was full and \
+        \(ParcelBacklog.bytesMax >> 20) MiB waited behind it: wait for room between broadcasts
+        """)
     case .system(let errno):
       AloftError(.system, errno: errno, "connection: \(problem ?? describeErrno(errno))")
     case .idleTimeout:

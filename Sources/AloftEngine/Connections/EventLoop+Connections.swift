@@ -96,11 +96,14 @@ extension EventLoop {
     unsafe hot.pointee.toldRefused[Int(index)] = false
   }
 
-  package func closeListener(_ index: UInt16) {
+  /// - Parameter admitsWaiting: whether accepted connections that wait for the reports of earlier
+  ///   ends are opened now. Otherwise they are reset, like those in the listener's backlog.
+  package func closeListener(_ index: UInt16, admitsWaiting: Bool = false) {
     guard unsafe Int(index) < hot.pointee.listeners.count,
       unsafe hot.pointee.listeners[Int(index)] != nil
     else { return }
     driver.closeListener(index)
+    endArrivals(of: index, admits: admitsWaiting)
     unsafe hot.pointee.listeners[Int(index)] = nil
   }
 
@@ -157,6 +160,7 @@ extension EventLoop {
     }
     unsafe state.pointee.phase = .dead
     unsafe state.pointee.setReason(reason)
+    unsafe willEnd(slot, state)
     unsafe hot.pointee.finished.append(slot)
     unsafe enqueue(Operation(kind, slot: slot))
   }
@@ -284,7 +288,9 @@ extension EventLoop {
     preconditionOnLoop()
     unsafe hot.pointee.draining = true
     for pool in unsafe hot.pointee.pools { pool.home?.drainAtShutdown() }
-    for index in unsafe hot.pointee.listeners.indices { closeListener(UInt16(index)) }
+    for index in unsafe hot.pointee.listeners.indices {
+      closeListener(UInt16(index), admitsWaiting: true)
+    }
     var open: [ConnectionID] = []
     unsafe hot.pointee.table.forEach { slot, state in
       if unsafe state.pointee.phase == .open {
@@ -303,15 +309,17 @@ extension EventLoop {
       unsafe hot.pointee.finished.removeAll(keepingCapacity: true)
       var held: ArraySlice<UInt32> = []
       for slot in slots {
-        if !hasTimeForCall(), hold(slot) {
+        let isBehind: Bool = unsafe !hot.pointee.lateEnds.runs.isEmpty && isRunning
+        if isBehind || !hasTimeForCall(), hold(slot) {
           held.append(slot)
         } else {
           finish(slot)
           countCall()
         }
       }
-      if !held.isEmpty { postponeEach(held) { $0.finishHeld($1) } }
+      if !held.isEmpty { postponeEnds(held) { $0.finishHeld($1) } }
     }
+    if unsafe hot.pointee.lateEnds.isPublished { updateLateEnd() }
   }
 
   /// Keeps the slot of a connection that has ended beyond this turn. Not for a failed handshake,
@@ -368,9 +376,9 @@ extension EventLoop {
       unsafe hot.pointee.mail.pauses.removeValue(forKey: name.rawValue)
     }
     unsafe state.pointee.handler = nil
-    let isNamed = unsafe state.pointee.flags.contains(.named)
+    assert(unsafe !state.pointee.flags.contains(.named), "names go before the report of the end")
+    if unsafe !hot.pointee.formerKeys.isEmpty { unsafe hot.pointee.formerKeys[name] = nil }
     unsafe hot.pointee.table.remove(slot)
     unsafe last?.release()
-    if isNamed { for hook in unsafe hot.pointee.connectionClosedHooks { hook(name) } }
   }
 }

@@ -44,7 +44,7 @@ extension EventLoop {
   @inline(never)
   private func dispatchRare(_ event: Event) {
     switch EventKind(rawValue: event.kind) {
-    case .accepted: accepted(event.slot, listener: event.tag)
+    case .accepted: arrived(event.slot, listener: event.tag)
     case .handed: handed(descriptor: Int32(bitPattern: event.length), listener: event.tag)
     case .refused: refused(event)
     case .exited: exited(event)
@@ -93,7 +93,7 @@ extension EventLoop {
     {
       return
     }
-    unsafe hot.pointee.toldRefused[Int(listener)] = false
+    if handler.security != nil { unsafe hot.pointee.toldRefused[Int(listener)] = false }
     statistics.accepted.add(1)
     guard let state = unsafe enter(slot, handler, phase: .open) else { return }
     makeWayIfFull()
@@ -198,6 +198,9 @@ extension EventLoop {
   }
 
   private func failed(_ slot: UInt32, errno: Int32) {
+    if unsafe hot.pointee.table.find(slot)?.pointee.phase ?? .free == .free {
+      admitFailedArrival(slot)
+    }
     guard let state = unsafe hot.pointee.table.find(slot) else { return }
     unsafe serveLastOfHandshake(slot, state)
     unsafe drop(slot, state, .system(errno: errno))

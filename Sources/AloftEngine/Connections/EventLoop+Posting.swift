@@ -1,4 +1,5 @@
 package import AloftQueue
+import AloftSystem
 import Synchronization
 
 extension EventLoop {
@@ -65,7 +66,7 @@ private final class PostedWrite: @unchecked Sendable {
     let result = asFrame ? loop.writeFrame(id, adopting: block) : loop.write(id, adopting: block)
     if result == .accepted { self.block = nil }
     guard let done else {
-      if result == .wouldBlock { loop.giveUp(id) }
+      if result == .wouldBlock { loop.giveUp(id, errno: ENOBUFS) }
       return
     }
     self.done = nil
@@ -86,11 +87,12 @@ extension EventLoop {
     return false
   }
 
-  func resetUnlessSkipping(_ id: ConnectionID) {
-    if settings(of: id)?.skipsWhenFull == false { giveUp(id) }
+  /// - Parameter errno: `ENOBUFS` for its own full queue, `EOVERFLOW` for its loop's full backlog.
+  func resetUnlessSkipping(_ id: ConnectionID, errno: Int32 = ENOBUFS) {
+    if settings(of: id)?.skipsWhenFull == false { giveUp(id, errno: errno) }
   }
 
-  /// Any thread: the inbox had no room for a broadcast to these. They are reset before anything
+  /// Any thread: the backlog had no room for a broadcast to these. They are reset before anything
   /// else from other threads reaches them. One job is under way at most, however many are missed.
   func missed(_ connections: [ConnectionID]) {
     guard !connections.isEmpty else { return }
@@ -112,11 +114,11 @@ extension EventLoop {
       defer { missing = [] }
       return missing
     }
-    for id in all { resetUnlessSkipping(id) }
+    for id in all { resetUnlessSkipping(id, errno: EOVERFLOW) }
   }
 
-  fileprivate func giveUp(_ id: ConnectionID) {
+  fileprivate func giveUp(_ id: ConnectionID, errno: Int32) {
     guard let state = unsafe find(id) else { return }
-    unsafe drop(id.slot, state, .writeStalled, .reset)
+    unsafe drop(id.slot, state, .system(errno: errno), .reset)
   }
 }

@@ -203,6 +203,9 @@ extension EventLoop {
   }
 
   func enqueueClose(_ operation: Operation) {
+    if let state = unsafe hot.pointee.table.find(operation.slot), unsafe state.pointee.queued == 0 {
+      unsafe willEnd(operation.slot, state)
+    }
     unsafe hot.pointee.batch.closes += 1
     enqueue(operation)
   }
@@ -258,6 +261,7 @@ extension EventLoop {
       // With bytes queued the driver has not closed; `progress` comes when they are gone.
       if unsafe operation.result == 0 && state.pointee.phase == .closing {
         unsafe state.pointee.phase = .dead
+        unsafe releaseNames(slot, state)
         unsafe hot.pointee.finished.append(slot)
       }
     case .segment, .drop, .reset, .pause, .resume, nil:

@@ -1,12 +1,13 @@
 import AloftAtomics
 package import AloftQueue
+import AloftSystem
 import Synchronization
 
 /// Sends from one thread that is no loop's, and gathers: up to 256 messages for a loop take one
 /// exchange on its inbox instead of one each. Keeps the loops alive.
 ///
 /// One thread at a time. What was accepted is on its way when `flush` says so, or 256 messages
-/// later at the latest; `deinit` flushes, and then nothing is refused.
+/// later at the latest; a full mailbox and `deinit` flush, and `deinit` has nothing refused.
 @safe
 package final class ForeignSender {
   /// Messages are handed over when this number is gathered for a loop, at the latest. It is larger
@@ -114,8 +115,60 @@ package final class ForeignSender {
     }
     guard word.isBounded else { return .accepted }
     let result = unsafe desk.pointee.creditCache.reserve(id, at: place.gate)
-    if result == .full { id.countRefusals() }
-    return result
+    return result == .full ? unsafe refuse(id, box) : result
+  }
+
+  /// What is gathered may hold the very room that is missing, and the caller is about to wait.
+  @inline(never)
+  private func refuse(_ id: MailboxID, _ box: UnsafeMutablePointer<Outbox>) -> SendResult {
+    flush()
+    // Room in the mailbox would be waited for in vain.
+    guard unsafe box.pointee.count == 0 else { return .busy }
+    id.countRefusals()
+    return .full
+  }
+
+  /// Blocks until `attempt`, a send to the mailbox, is accepted. Not for an event loop's thread.
+  package func send(
+    to id: MailboxID, withinMilliseconds limit: UInt32, _ attempt: () -> SendResult
+  ) -> WaitOutcome {
+    var result: SendResult = attempt()
+    if result == .accepted { return .accepted }
+    let deadline = Deadline(milliseconds: limit)
+    while result == .full || result == .busy {
+      // Room that the sender holds elsewhere may be what the receiver itself waits for.
+      flush()
+      let outcome: WaitOutcome = Self.block(until: deadline) { tell in
+        EventLoop.awaitRoom(in: id, withinMilliseconds: UInt64(limit), tell)
+      }
+      guard outcome == .accepted else { return outcome }
+      result = attempt()
+    }
+    return result == .accepted ? .accepted : .closed
+  }
+
+  /// Blocks until all that is gathered has been handed over. False if that took too long.
+  package func flush(withinMilliseconds limit: UInt32) -> Bool {
+    let deadline = Deadline(milliseconds: limit)
+    while !flush() {
+      for loop in loops
+      where unsafe desk.pointee.outboxes.find(loop.number)?.pointee.count ?? 0 > 0 {
+        let outcome: WaitOutcome = Self.block(until: deadline) { tell in
+          loop.executeSurely { tell(.accepted) }
+        }
+        if outcome == .timedOut { return false }
+      }
+    }
+    return true
+  }
+
+  private static func block(
+    until deadline: Deadline, _ begin: (@escaping @Sendable (WaitOutcome) -> Void) -> Void
+  ) -> WaitOutcome {
+    if deadline.isPast { return .timedOut }
+    let answer = Future<WaitOutcome>()
+    begin { answer.set($0) }
+    return answer.wait(until: deadline) ?? .timedOut
   }
 
   private func gathered(_ box: UnsafeMutablePointer<Outbox>) {

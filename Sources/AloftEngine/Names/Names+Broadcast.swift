@@ -36,9 +36,14 @@ extension Names {
     func post(_ number: Int) {
       guard let parcel = parcels.removeValue(forKey: number) else { return }
       tally?.expect()
-      if EventLoop.post(parcel, to: number) {
-        accepted += parcel.targets.count
+      let count: Int = parcel.targets.count
+      let result: SendResult = EventLoop.post(parcel, to: number)
+      if result == .accepted {
+        accepted += count
       } else {
+        if result == .busy {
+          _ = EventLoop.withExistingLoop(number) { $0.missed(parcel.connections) }
+        }
         parcel.giveBack()
         tally?.add(reached: 0)
       }

@@ -71,7 +71,13 @@ extension Names {
 
   /// - Throws: `nameUnknown`, `notOwner` with the holder.
   package func unregister(_ key: DirectoryKey, _ target: Target) throws(AloftError) {
-    try section { directory throws(AloftError) in try directory.unregister(key, target) }
+    do throws(AloftError) {
+      try section { directory throws(AloftError) in try directory.unregister(key, target) }
+    } catch {
+      guard error.code == .nameUnknown, takeFormerKey(directory.fingerprint(key), of: target)
+      else { throw error }
+      return
+    }
     if let observed, case .name(let name) = key { observed.unregistered(name, target) }
   }
 
@@ -81,6 +87,11 @@ extension Names {
     _ key: DirectoryKey, _ expected: Target, with target: Target
   ) throws(AloftError) {
     try check(target)
+    if expected.kind == .connection, find(key) == nil,
+      takeFormerKey(directory.fingerprint(key), of: expected)
+    {
+      return try register(key, target)
+    }
     try section { directory throws(AloftError) in
       guard let loop = elsewhere(target) else {
         return try directory.replace(key, expected, with: target)

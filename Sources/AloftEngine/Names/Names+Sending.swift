@@ -193,19 +193,9 @@ extension Names {
         }
       }
     }
-    let carried = CarriedMessage(message)
-    do throws(AloftError) {
-      try loop.execute { _ = loop.writeOrReset(id, adopting: carried.message.share().take()) }
-      return .accepted
-    } catch {
-      return error.code == .closed ? .closed : .busy
-    }
-  }
-
-  /// A message inside a closure, released with it.
-  private final class CarriedMessage: Sendable {
-    let message: Message
-    init(_ message: consuming Message) { self.message = message }
+    let parcel = Parcel(message, priority: 1, tally: nil)
+    parcel.targets = [.connection(id.rawValue)]
+    return RouteResult(EventLoop.post(parcel, to: loop.number))
   }
 
   // MARK: Groups
@@ -303,6 +293,7 @@ extension Names {
 
   /// - Throws: `nameUnknown` without such a group, `notOwner` for one who is no member.
   package func leave(_ group: NameKey, _ member: Target) throws(AloftError) {
+    if takeFormerKey(directory.fingerprint(group: group), of: member) { return }
     try section { directory throws(AloftError) in
       try directory.leave(group: group, member)
     }

@@ -33,7 +33,7 @@ package final class Names: DirectoryHost, @unchecked Sendable {
     for loop in loops {
       // The loops run no longer than whoever keeps this.
       loop.addMailboxClosedHook { [unowned self] id, _ in end(.mailbox(id.rawValue)) }
-      loop.addConnectionClosedHook { [unowned self] id in end(.connection(id.rawValue)) }
+      loop.addConnectionClosedHook { [unowned self] id in end(id) }
     }
   }
 
@@ -75,6 +75,29 @@ package final class Names: DirectoryHost, @unchecked Sendable {
   private func end(_ owner: Target) {
     section { $0.end(owner) }
     observed?.ended(owner)
+  }
+
+  /// On its loop, before its handler is told.
+  private func end(_ id: ConnectionID) {
+    let owner: Target = .connection(id.rawValue)
+    let keys: [UInt] = section { $0.endListingKeys(owner) }
+    unsafe LoopTable.owner(of: id)?._withUnsafeGuaranteedRef {
+      unsafe $0.hot.pointee.formerKeys[id, default: []] += keys
+    }
+    observed?.ended(owner)
+  }
+
+  /// Whether a connection of the calling loop lost this key by its end, and its `closed` hasn't
+  /// returned. Then the program may still give the key up, or pass it on, once.
+  func takeFormerKey(_ fingerprint: UInt, of owner: Target) -> Bool {
+    let id = ConnectionID(rawValue: owner.rawValue)
+    guard owner.kind == .connection, let loop = unsafe LoopTable.owner(of: id) else { return false }
+    let hot = unsafe loop._withUnsafeGuaranteedRef { unsafe $0.hot }
+    guard let index = unsafe hot.pointee.formerKeys[id]?.lastIndex(of: fingerprint) else {
+      return false
+    }
+    unsafe hot.pointee.formerKeys[id]?.remove(at: index)
+    return true
   }
 
   // MARK: The observer
@@ -132,7 +155,7 @@ package final class Names: DirectoryHost, @unchecked Sendable {
 /// Ends of connections that have names.
 extension EventLoop {
   /// Has `hook` called on this loop at the end of every connection of this loop that has names,
-  /// behind its handler's `closed`. Before the loop starts, or on its thread.
+  /// before its peer or its handler knows. Before the loop starts, or on its thread.
   package func addConnectionClosedHook(_ hook: @escaping (ConnectionID) -> Void) {
     unsafe hot.pointee.connectionClosedHooks.append(hook)
   }

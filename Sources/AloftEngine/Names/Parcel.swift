@@ -14,6 +14,7 @@ final class Parcel: @unchecked Sendable {
   /// Targets that it was offered to, and those of them that took it.
   private var done = 0
   private var reached = 0
+  private var charge: ParcelBacklog.Charge?
 
   init(_ message: consuming Message, priority: UInt8, tally: BroadcastTally?) {
     self.message = message
@@ -48,6 +49,16 @@ final class Parcel: @unchecked Sendable {
   /// The loop has ended, and the targets with it.
   func drop() { tally?.add(reached: reached) }
 
+  /// False when the backlog has no room for it.
+  fileprivate func charge(to backlog: ParcelBacklog) -> Bool {
+    charge = backlog.charge(messageBytes: message.block.byteCount, to: &targets)
+    return charge != nil
+  }
+
+  var connections: [ConnectionID] {
+    targets.filter { !$0.isMailbox }.map { ConnectionID(rawValue: $0.rawValue) }
+  }
+
   /// There was no room for it: gives back the places in mailboxes.
   func giveBack() {
     for target in targets where target.isMailbox {
@@ -65,20 +76,22 @@ extension EventLoop {
   }
 
   /// Any thread: hands a parcel over to the loop of that number, behind whatever the same thread
-  /// has sent there. False when as much is on its way there as the loop takes.
-  static func post(_ parcel: Parcel, to number: Int) -> Bool {
-    // A loop that ends refuses posts: a broadcast that still came would follow a gap.
-    let isEnding = withExistingLoop(number) { $0.stopRequested.load(ordering: .acquiring) }
-    guard isEnding == false else { return false }
-    let word = parcel.word | Tag.parcel
-    let isPosted =
-      unsafe unretainedCurrent?._withUnsafeGuaranteedRef { $0.gather(word, for: number) }
-      ?? ForeignThread.withLoop(number) { $0.pushForeign(word) } ?? false
-    if isPosted { return true }
-    _ = Parcel.take(word)
-    let missing = parcel.targets.filter { !$0.isMailbox }
-    _ = withExistingLoop(number) { $0.missed(missing.map { ConnectionID(rawValue: $0.rawValue) }) }
-    return false
+  /// has sent there. It waits in the loop's backlog if the inbox is full; `busy` if that is, too.
+  static func post(_ parcel: Parcel, to number: Int) -> SendResult {
+    let result: SendResult? = withExistingLoop(number) { loop in
+      // A loop that ends refuses posts: a broadcast that still came would follow a gap.
+      if loop.stopRequested.load(ordering: .acquiring) { return .closed }
+      let word: UInt = parcel.word | Tag.parcel
+      let sender: EventLoop? = current
+      if sender?.gather(word, for: number) ?? loop.pushForeign(word) { return .accepted }
+      guard parcel.charge(to: loop.backlog) else {
+        _ = Parcel.take(word)
+        return .busy
+      }
+      if sender?.keep(word, for: loop) != true { loop.spill(word) }
+      return .accepted
+    }
+    return result ?? .closed
   }
 
   /// Any thread: takes a place in a mailbox of this process, to be filled by a parcel.

@@ -1,0 +1,161 @@
+package import AloftAtomics
+import AloftQueue
+import AloftRegistry
+import Synchronization
+
+/// A caller that waits until loops have worked off what it sent them, and until connections and
+/// mailboxes on them have room. It is answered once.
+///
+/// A job goes to each of these loops, behind all that the caller has sent there. The deadline
+/// doesn't depend on them, for a loop whose inbox is full may well be blocked.
+package final class RoomWait: Sendable {
+  private struct State {
+    /// Loops and mailboxes that have yet to answer.
+    var awaited: Int = 1
+    var completion: (@Sendable (WaitOutcome) -> Void)?
+    var timer: TimerID?
+    var alarm: Task<Void, Never>?
+  }
+
+  /// A member of a group whose peer has taken nothing for this long isn't waited for.
+  private static let silenceMillisecondsMax: UInt32 = 1_000
+  /// Queues are looked at after a millisecond, and then ever more seldom, down to this interval.
+  private static let intervalMillisecondsMax: UInt64 = 16
+
+  private let asker: EventLoop? = EventLoop.current
+  private let limit: UInt64
+  /// Whether there is one receiver, whose end is the answer. A group goes on without a member.
+  private let isSingle: Bool
+  private let state: Mutex<State>
+
+  private init(
+    limit: UInt64, isSingle: Bool, _ completion: @escaping @Sendable (WaitOutcome) -> Void
+  ) {
+    self.limit = min(limit, UInt64(UInt32.max))
+    self.isSingle = isSingle
+    state = Mutex(State(completion: completion))
+  }
+
+  /// Any thread: waits for a loop's inbox and, if one is given, for a connection's queue.
+  ///
+  /// `completion` is never called during this call, unless the loop has ended. It runs on the
+  /// calling loop; for other threads on the loop that answers, or at the deadline on any thread.
+  package static func begin(
+    loop number: Int, connection: ConnectionID? = nil, withinMilliseconds limit: UInt64,
+    _ completion: @escaping @Sendable (WaitOutcome) -> Void
+  ) {
+    let wait = RoomWait(limit: limit, isSingle: true, completion)
+    wait.startClock()
+    wait.ask(loop: number, connection.map { [$0] } ?? [])
+  }
+
+  /// The same for the members of a group.
+  fileprivate static func begin(
+    members: [Target], or fallback: Int, withinMilliseconds limit: UInt64,
+    _ completion: @escaping @Sendable (WaitOutcome) -> Void
+  ) {
+    let wait = RoomWait(limit: limit, isSingle: false, completion)
+    var connections: [Int: [ConnectionID]] = [:]
+    var bounded: [MailboxID] = []
+    for member in members {
+      guard let number: Int = member.loop else { continue }
+      if member.isMailbox {
+        let id = MailboxID(rawValue: member.rawValue)
+        if MailboxGates.place(id)?.gate.load().isBounded == true { bounded.append(id) }
+        if connections[number] == nil { connections[number] = [] }
+      } else {
+        connections[number, default: []].append(ConnectionID(rawValue: member.rawValue))
+      }
+    }
+    if connections.isEmpty { connections[wait.asker?.number ?? fallback] = [] }
+    let count: Int = bounded.count + connections.count
+    wait.state.withLock { $0.awaited = count }
+    wait.startClock()
+    for id in bounded {
+      EventLoop.awaitRoom(in: id, withinMilliseconds: wait.limit) { outcome in
+        wait.answer(outcome == .timedOut ? .timedOut : .accepted)
+      }
+    }
+    for (number, ids) in connections.sorted(by: { $0.key < $1.key }) { wait.ask(loop: number, ids) }
+  }
+
+  /// A limit of 0 would always pass before the loops can answer.
+  private func startClock() {
+    let delay: UInt64 = max(limit, 1)
+    if let timer = asker?.startTimer(afterMilliseconds: delay, { [self] in answer(.timedOut) }) {
+      return state.withLock { $0.timer = timer }
+    }
+    let alarm: Task<Void, Never> = Task.detached { [self] in
+      do { try await Task.sleep(for: .milliseconds(delay)) } catch { return }
+      answer(.timedOut)
+    }
+    state.withLock { $0.alarm = alarm }
+  }
+
+  private func ask(loop number: Int, _ connections: [ConnectionID]) {
+    // Released unanswered by a loop that has ended.
+    let promise = Promise<WaitOutcome>(ended: .closed) { [self] in answer($0) }
+    _ = EventLoop.withExistingLoop(number) { loop in
+      loop.executeUnrefused { [self, unowned loop] in
+        watch(connections, on: loop, interval: 1, promise)
+      }
+    }
+  }
+
+  private func watch(
+    _ connections: [ConnectionID], on loop: EventLoop, interval: UInt64,
+    _ promise: Promise<WaitOutcome>
+  ) {
+    if state.withLock({ $0.completion == nil }) { return }
+    // Only the driver knows how much of this turn's output the sockets take.
+    if !connections.isEmpty { loop.submit() }
+    if isSingle, let id = connections.first, !loop.isOpen(id) { return promise.complete(.closed) }
+    let full: [ConnectionID] = connections.filter { mustWait(for: $0, on: loop) }
+    if full.isEmpty { return promise.complete(.accepted) }
+    let next: UInt64 = min(interval * 2, Self.intervalMillisecondsMax)
+    let timer: TimerID? = loop.startTimer(afterMilliseconds: interval) { [self, unowned loop] in
+      watch(full, on: loop, interval: next, promise)
+    }
+    if timer == nil { promise.complete(.timedOut) }
+  }
+
+  private func mustWait(for id: ConnectionID, on loop: EventLoop) -> Bool {
+    guard let state = unsafe loop.find(id), loop.isOpen(id), let settings = loop.settings(of: id)
+    else { return false }
+    // Not the low-water mark: a message that was refused may be larger than the rest.
+    if isSingle { return loop.queuedBytes(id) > 0 }
+    guard !settings.skipsWhenFull, loop.queuedBytes(id) > settings.queuedMax / 2 else {
+      return false
+    }
+    let tick = unsafe UInt32(truncatingIfNeeded: loop.hot.pointee.tick)
+    return unsafe tick &- state.pointee.progress < Self.silenceMillisecondsMax
+  }
+
+  private func answer(_ outcome: WaitOutcome) {
+    let last: State? = state.withLock { state in
+      state.awaited -= 1
+      guard state.completion != nil, state.awaited == 0 || outcome != .accepted else { return nil }
+      defer { state = State() }
+      return state
+    }
+    guard let last, let completion = last.completion else { return }
+    last.alarm?.cancel()
+    guard let asker else { return completion(outcome) }
+    let timer: TimerID? = last.timer
+    asker.executeSurely { [weak asker] in
+      if let timer, let asker, asker.isCurrent, asker.isRunning { asker.cancelTimer(timer) }
+      completion(outcome)
+    }
+  }
+}
+
+extension Names {
+  /// Any thread: `completion` is told when the members of a group have room. See `RoomWait`.
+  package func awaitRoom(
+    in group: NameKey, withinMilliseconds limit: UInt64,
+    _ completion: @escaping @Sendable (WaitOutcome) -> Void
+  ) {
+    RoomWait.begin(
+      members: members(group), or: loops[0].number, withinMilliseconds: limit, completion)
+  }
+}
