@@ -456,6 +456,14 @@ let checkPrograms: [Target] = [
     ],
     path: "Tests/Released/SwiftAPI", packageAccess: false,
     swiftSettings: [.swiftLanguageMode(.v6)]),
+  .executableTarget(
+    name: "released-api-30ea678",
+    dependencies: [
+      "Aloft", "AloftHTTP", "AloftJWT", "AloftMCP", "AloftNode", "AloftNodeHTTP",
+      "AloftSessionClient",
+    ],
+    path: "Tests/Released/30ea678/SwiftAPI", packageAccess: false,
+    swiftSettings: [.swiftLanguageMode(.v6)] + unoptimised),
 ]
 
 // MARK: Test suites

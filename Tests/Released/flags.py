@@ -14,20 +14,16 @@ import sys
 import tempfile
 from pathlib import Path
 
-OPTIONS = {
+COMMON = {
     "name": "kept-name",
     "listen": "127.0.0.1:27111",
     "session-listen": "127.0.0.1:27112",
     "advertise": "127.0.0.1:27113",
-    "seeds": "127.0.0.1:27114",
     "key-file": "{top}/key",
-    "data": "{top}/data",
     "cluster": "kept-cluster",
     "zone": "kept-zone",
     "weight": "57",
-    "role": "standby",
     "timing": "relaxed",
-    "log-engine": "aloft",
     "control": "{top}/control",
     "loops": "3",
     "metrics-listen": "127.0.0.1:27115",
@@ -36,8 +32,21 @@ OPTIONS = {
     "log-level": "warning",
     "join-within": "5m",
 }
+EMBEDDED = {"seeds": "127.0.0.1:27114", "data": "{top}/data", "log-engine": "aloft"}
+LATER = {"forget-after": "7m", "connections": "777", "session-memory": "96MiB"}
+STORE = {
+    "store": "postgresql://127.0.0.1:27116/kept",
+    "store-password-file": "{top}/password",
+    "store-plaintext": "yes",
+}
+# The options of three nodes: not all of them go together.
+NODES = [
+    COMMON | EMBEDDED | {"role": "standby"},
+    COMMON | EMBEDDED | LATER | {"role": "voter", "expect": "5"},
+    COMMON | LATER | STORE,
+]
 # check-config doesn't repeat these as they were given.
-UNSHOWN = ("key-file", "principal-limits", "join-within")
+UNSHOWN = ("key-file", "principal-limits", "join-within", "forget-after", "session-memory", "store")
 
 
 def run(built, command, *more, environment=None):
@@ -91,8 +100,9 @@ def broken_flags(built, command, text):
             yield f"the default of `{command} {name}` is {now[1]}, was {default}"
 
 
-def broken_options(built, top):
-    options = {name: value.format(top=top) for name, value in OPTIONS.items()}
+def broken_options(built, top, node):
+    options = {name: value.format(top=top) for name, value in node.items()}
+    Path(top, "password").write_text("a-password-for-this-test-alone\n")
     Path(top, "key").touch(0o600)
     Path(top, "key").write_text("a-key-for-this-test-data-alone-0123456789\n")
     Path(top, "file").write_text("".join(f"{name} = {text}\n" for name, text in options.items()))
@@ -118,11 +128,12 @@ def check(built, kept):
         sys.exit("the comparison doesn't see a seeded flag")
     wrong = [fault for item in helps.items() for fault in broken_flags(built, *item)]
     with tempfile.TemporaryDirectory() as top:
-        wrong += broken_options(built, top)
+        wrong += [fault for node in NODES for fault in broken_options(built, top, node)]
     if wrong:
         sys.exit("\n".join(wrong))
     count = sum(len(flags(text)) for text in helps.values())
-    print(f"{count} flags of {len(helps)} commands, and {len(OPTIONS)} options in 3 forms hold")
+    options = set().union(*NODES)
+    print(f"{count} flags of {len(helps)} commands, and {len(options)} options in 3 forms hold")
 
 
 if __name__ == "__main__":

@@ -150,25 +150,30 @@ def compare(nodes, program, principals, is_new_cluster):
     return wrong
 
 
-def check_way(built, program, here, way, flags, principals):
+def prepare(nodes, here, way, flags):
+    """Puts the copy in `here` where those nodes find it."""
     if way == "load":
-        nodes = postgres.StoreNodes(built, here, "three")
         postgres.sql(nodes.store, (here / "dump.sql").read_text())
-        return compare(nodes, program, principals, is_new_cluster=False)
-    if way == "restore into a store":
-        nodes = postgres.StoreNodes(built, here, "one")
+    elif way == "restore into a store":
         target = ["--store", nodes.store, "--cluster", "keep"]
         data.command(nodes.program, "restore", here / "backup", *target)
-        return compare(nodes, program, principals, is_new_cluster=True)
-    is_new = way in ("restore", "recover")
-    nodes = data.Nodes(built, here, "one" if is_new else here.name.split("-")[1], *flags)
-    words = {
-        "convert": ["convert-log", "--data", here / "s"],
-        "restore": ["restore", here / "backup", "--data-dir", here / "s", *flags],
-        "recover": ["recover", "--data-dir", here / "b", "--into", here / "s", *flags],
-    }
-    if way != "open":
+    elif way != "open":
+        words = {
+            "convert": ["convert-log", "--data", here / "s"],
+            "restore": ["restore", here / "backup", "--data-dir", here / "s", *flags],
+            "recover": ["recover", "--data-dir", here / "b", "--into", here / "s", *flags],
+        }
         data.command(nodes.program, *words[way])
+
+
+def check_way(built, program, here, way, flags, principals):
+    is_new = way in ("restore", "restore into a store", "recover")
+    size = "one" if is_new else here.name.split("-")[1]
+    if way in ("load", "restore into a store"):
+        nodes = postgres.StoreNodes(built, here, size)
+    else:
+        nodes = data.Nodes(built, here, size, *flags)
+    prepare(nodes, here, way, flags)
     return compare(nodes, program, principals, is_new)
 
 
