@@ -217,22 +217,25 @@ int aloft__listener_resume(aloft__loop *loop, uint16_t index) {
   return uv_poll_start(&l->poll, UV_READABLE, on_arrival);
 }
 
-uint32_t aloft__listeners_quiesce(aloft__loop *loop) {
+uint32_t aloft__listener_quiesce(aloft__loop *loop, uint16_t index) {
+  listener *l = index < LISTENERS_MAX ? loop->listeners[index] : NULL;
+  if (l == NULL) return 0;
+  if (l->inherited) {
+    aloft__listener_close(loop, index);
+    return 0;
+  }
+  // Nobody finds a Unix-domain socket without its file.
+  aloft__remove_file(l);
+  l->inode = 0;
+  struct tcp_info info;
+  socklen_t length = sizeof info;
+  if (getsockopt(l->descriptor, IPPROTO_TCP, TCP_INFO, &info, &length) != 0) return 0;
   // No SYN matches a listener that is bound to an interface that doesn't exist, while begun
   // handshakes and the queue are unaffected. A socket filter may need CAP_NET_ADMIN.
+  // This may fail before Linux 5.7 or in a sandbox. Then the listener accepts until it closes.
   const int no_interface = INT32_MAX;
-  uint32_t waiting = 0;
-  for (uint16_t index = 0; index < LISTENERS_MAX; index++) {
-    const listener *l = loop->listeners[index];
-    struct tcp_info info;
-    socklen_t length = sizeof info;
-    if (l == NULL || l->inherited) continue;
-    if (getsockopt(l->descriptor, IPPROTO_TCP, TCP_INFO, &info, &length) != 0) continue;
-    // This may fail before Linux 5.7 or in a sandbox. Then the listener accepts until it closes.
-    (void)setsockopt(l->descriptor, SOL_SOCKET, SO_BINDTOIFINDEX, &no_interface, sizeof(int));
-    waiting += info.tcpi_unacked;
-  }
-  return waiting;
+  (void)setsockopt(l->descriptor, SOL_SOCKET, SO_BINDTOIFINDEX, &no_interface, sizeof(int));
+  return info.tcpi_unacked;
 }
 
 static void on_listener_closed(uv_handle_t *handle) {

@@ -20,6 +20,7 @@
 @_exported public import enum AloftEngine.RouteResult
 @_exported public import struct AloftEngine.SendCounts
 @_exported public import enum AloftEngine.SendResult
+@_exported public import struct AloftEngine.ShutdownReport
 @_exported public import enum AloftEngine.SocketAddress
 @_exported public import struct AloftEngine.Statistics
 @_exported public import struct AloftEngine.SupervisorStatistics

@@ -20,6 +20,12 @@ extension Runtime {
 extension EventLoop {
   package var engineLoop: AloftEngine.EventLoop { core }
 
+  /// On the loop: has a shutdown wait for a task whose connection has ended.
+  package func waitAtShutdown(for task: Task<Void, Never>) { core.shutdown.waitFor(task) }
+
+  /// On the loop: whether a shutdown has yet to close the runtime's listeners.
+  package var acceptsClients: Bool { core.shutdown.acceptsClients }
+
   /// Whether the calling task runs on this loop, and should let others run.
   package func isTimeToYield(after bytes: Int) -> Bool {
     isCurrent && core.isTimeToPass(after: bytes)

@@ -18,6 +18,7 @@ public final class Runtime: Sendable {
   let listeners: Listeners
   private let isShutDown = Atomic<Bool>(false)
   let uncaught: UncaughtErrors
+  package let service: ServiceState = .init()
 
   /// Starts the loops' threads.
   /// - Throws: `invalidOption`; `descriptorLimit` when the process's descriptor limit is too low
@@ -168,20 +169,42 @@ public final class Runtime: Sendable {
 
   // MARK: The end
 
-  /// Shuts supervisors down, closes all listeners, calls `draining` for every connection, waits
-  /// until the connections are gone or `limit` is over, then closes what is left and ends the
-  /// loops. Further calls wait for the same end, which comes at the earliest of their limits. Must
-  /// not be awaited on a loop's executor.
+  /// Shuts the runtime down in phases, and returns as soon as nothing is left.
+  ///
+  /// 1. Listeners close, and ``isShuttingDown`` is true.
+  /// 2. Accepted connections are told `draining`, and finish. Pools, opened connections, workers
+  ///    and sessions still serve them.
+  /// 3. Mailboxes handle what they have accepted, supervisors stop, and leases are returned.
+  /// 4. The runtime's node stops. On a shared store it hands its slots over and leaves first.
+  /// 5. Pools close, opened connections are told `draining`, and the loops end.
+  ///
+  /// At `limit`, connections that haven't finished are closed and their tasks are cancelled. The
+  /// remaining phases then get a moment each to clean up; see <doc:ShuttingDown>.
+  /// ``shutdownReport`` says what was cut off.
+  ///
+  /// Further calls wait for the same end, which comes at the earliest of their limits. Must not be
+  /// awaited on a loop's executor.
   public func shutdown(within limit: Duration) async {
     guard !isShutDown.exchange(true, ordering: .acquiringAndReleasing) else {
       return await awaitEnd(within: limit)
     }
-    group.shutDown(within: UInt64(max(0, limit.milliseconds)))
+    RuntimeShutdown.begin(group.loops, within: UInt64(max(0, limit.milliseconds)))
     await loopsEnd()
     group.stopAndJoin()
   }
 
-  private func loopsEnd() async {
+  /// Whether `shutdown` has been called. A readiness check should fail from then on.
+  public var isShuttingDown: Bool { isShutDown.load(ordering: .acquiring) }
+
+  /// What the shutdown has cut off; nil until the runtime has ended.
+  public var shutdownReport: ShutdownReport? {
+    group.hasEnded ? ShutdownReport(of: group.loops) : nil
+  }
+
+  /// Any thread: a `shutdown` that is under way, or follows, closes at once what is left.
+  package func hurryShutdown() { group.requestStop() }
+
+  package func loopsEnd() async {
     await Promise.value(ended: ()) { ended in group.whenEnded { ended.complete(()) } }
   }
 

@@ -41,6 +41,24 @@ public func aloft_runtime_wait(_ runtime: OpaquePointer!) -> Int32 {
 }
 
 @c @implementation
+public func aloft_runtime_wait_for(
+  _ runtime: OpaquePointer!, _ timeout_ms: UInt32,
+  _ report: UnsafeMutablePointer<aloft_shutdown_report>!
+) -> Int32 {
+  unsafe RuntimeHandle.with(runtime) { runtime in
+    // A wrong struct_size is reported before the wait, not after it.
+    if unsafe report != nil { unsafe try write(aloft_shutdown_report(), to: report, "report") }
+    let cutOff = aloft_shutdown_report(try runtime.report(within: timeout_ms))
+    if unsafe report != nil { unsafe try write(cutOff, to: report, "report") }
+  }
+}
+
+@c @implementation
+public func aloft_runtime_is_shutting_down(_ runtime: OpaquePointer!) -> Int32 {
+  unsafe RuntimeHandle.ask(runtime) { $0.isEnding ? 1 : 0 }
+}
+
+@c @implementation
 public func aloft_runtime_destroy(_ runtime: OpaquePointer!) -> Int32 {
   if unsafe runtime == nil { return Int32(ALOFT_OK) }
   return unsafe RuntimeHandle.with(runtime) { try $0.destroy() }
@@ -77,6 +95,18 @@ public func aloft_statistics_get(
   unsafe RuntimeHandle.with(runtime) { runtime in
     let sum = Statistics(of: loop == .max ? runtime.loops : [try runtime.loop(at: loop)])
     unsafe try write(aloft_statistics(sum), to: statistics)
+  }
+}
+
+extension aloft_shutdown_report {
+  fileprivate init(_ report: ShutdownReport) {
+    self.init()
+    connections = UInt64(report.connections)
+    tasks = UInt64(report.tasks)
+    messages = UInt64(report.messages)
+    leases = UInt64(report.leases)
+    supervisors = UInt64(report.supervisors)
+    nodes = UInt64(report.nodes)
   }
 }
 

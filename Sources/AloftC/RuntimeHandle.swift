@@ -118,7 +118,7 @@ package final class RuntimeHandle: OpaqueObject, @unchecked Sendable {
       throw .runtimeClosed
     }
     if unsafe task != nil { unsafe onEnded = try Callback(task, context, "on_ended") }
-    guard drainMax == 0 else { return EventLoop.shutDown(loops, within: UInt64(drainMax)) }
+    guard drainMax == 0 else { return RuntimeShutdown.begin(loops, within: UInt64(drainMax)) }
     for loop in loops { loop.requestStop() }
   }
 
@@ -135,7 +135,15 @@ package final class RuntimeHandle: OpaqueObject, @unchecked Sendable {
 
   private var isNotifier: Bool { notifier.load(ordering: .relaxed) == UInt(pthread_self()) }
 
-  func wait() throws(AloftError) {
+  /// What the shutdown has cut off, once the runtime has ended.
+  func report(within milliseconds: UInt32) throws(AloftError) -> ShutdownReport {
+    let isInEnd: Bool = hasEnded.load(ordering: .acquiring) && (group == nil || isNotifier)
+    if !isInEnd { try wait(within: milliseconds) }
+    return ShutdownReport(of: loops)
+  }
+
+  /// - Parameter milliseconds: `.max` for no limit.
+  func wait(within milliseconds: UInt32 = .max) throws(AloftError) {
     guard group != nil else {
       throw AloftError(
         ALOFT_ENOTSUP, "an attached runtime ends in the application's own uv_run: call that")
@@ -145,7 +153,10 @@ package final class RuntimeHandle: OpaqueObject, @unchecked Sendable {
       throw AloftError(
         ALOFT_EWRONGTHREAD, "on_ended is a part of the runtime's end, and can't wait for it")
     }
-    ended.wait()
+    guard ended.wait(until: Deadline(milliseconds: milliseconds)) == nil else { return }
+    let state: String =
+      isEnding ? "its shutdown goes on" : "nobody has called aloft_runtime_shutdown"
+    throw AloftError(ALOFT_ETIMEDOUT, "the runtime hasn't ended in \(milliseconds) ms: \(state)")
   }
 
   /// Ends what still runs; the last reference of the application's goes.

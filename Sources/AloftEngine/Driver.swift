@@ -19,6 +19,9 @@ package protocol Driver: AnyObject {
   /// Listens; answers the address that was really bound. See `ListenRequest`.
   func listen(_ request: ListenRequest) -> DriverResult<SocketAddress>
   func resumeListener(_ index: UInt16)
+  /// Has a listener refuse new connections, as far as its kind can, and go on accepting those in
+  /// its queue. Returns how many those are. It may be called repeatedly; closing must follow.
+  func quiesceListener(_ index: UInt16) -> Int
   func closeListener(_ index: UInt16)
   func name(of slot: UInt32, peer: Bool) -> SocketAddress?
   /// Sets an option of a connection's socket, if its kind of socket has that.
@@ -82,6 +85,9 @@ extension Driver {
 
   /// For sockets that send at once whatever they take.
   package func unsentBytes(of slot: UInt32) -> Int { 0 }
+
+  /// For listeners that have no queue.
+  package func quiesceListener(_ index: UInt16) -> Int { 0 }
 
   /// For those who call nobody between turns.
   package func expectTurn() -> Bool { true }

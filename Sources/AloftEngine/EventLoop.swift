@@ -48,6 +48,7 @@ package final class EventLoop: @unchecked Sendable {
   package let mailStatistics = MailStatistics()
   /// Touched on the loop's thread only.
   package let workers = WorkerRoom()
+  package let shutdown: LoopShutdown = .init()
   /// Told on the loop that a mailbox's handler threw; the mailbox is suspended by then. Without it
   /// the mailbox ends. Set on the loop, or before it starts.
   package var onMailboxFailed: ((MailboxID, any Error) -> Void)?
@@ -118,6 +119,7 @@ package final class EventLoop: @unchecked Sendable {
     unsafe hot.pointee.batchNumber = options.firstBatch
     unsafe hot.pointee.answerPolling = AnswerPolling(window: options.answerPollMax)
     beginArena()
+    shutdown.loop = self
     let address = unsafe UInt(bitPattern: Unmanaged.passUnretained(self).toOpaque())
     unsafe entry.pointee.receiver.store(address, ordering: .releasing)
   }
@@ -235,7 +237,6 @@ package final class EventLoop: @unchecked Sendable {
     // Those first who have to do with a pool while it is there.
     workers.loopEnded()
     // What they hold may hold this loop.
-    unsafe hot.pointee.onEmpty = nil
     for pool in unsafe hot.pointee.pools { pool.home?.loopEnded() }
     unsafe hot.pointee.pools.removeAll()
     runWork()
@@ -329,7 +330,6 @@ package final class EventLoop: @unchecked Sendable {
       if stopRequested.load(ordering: .acquiring) { shutDown() }
     }
     settle()
-    if final, unsafe hot.pointee.table.count == 0 { reportEmpty() }
     flushOutboxes()
     settleMessages(final: final)
   }
@@ -431,13 +431,6 @@ package final class EventLoop: @unchecked Sendable {
     while let handler = unsafe hot.pointee.retired.popLast() { unsafe handler.release() }
   }
 
-  private func reportEmpty() {
-    guard let onEmpty = unsafe hot.pointee.onEmpty else { return }
-    unsafe hot.pointee.onEmpty = nil
-    onEmpty()
-    settle()
-  }
-
   // MARK: The end
 
   /// Any thread: has the loop close what is open and end its driver's run.
@@ -451,6 +444,7 @@ package final class EventLoop: @unchecked Sendable {
     // From here on nothing begins, whatever handlers and jobs ask for.
     unsafe hot.pointee.stopped = true
     runWork()
+    shutdown.loopEnds()
     for index in unsafe hot.pointee.listeners.indices { closeListener(UInt16(index)) }
     unsafe hot.pointee.table.forEach { slot, state in
       unsafe drop(slot, state, .shutdown)
@@ -475,13 +469,6 @@ package final class EventLoop: @unchecked Sendable {
 
   private static let lastRounds = 1_024
   private static let lastNanoseconds: UInt64 = 100_000_000
-
-  /// Calls `action` once when no connection is left: at the end of this turn, or of a later one.
-  package func whenEmpty(_ action: @escaping () -> Void) {
-    preconditionOnLoop()
-    unsafe hot.pointee.onEmpty = action
-    workCame()
-  }
 
   package var connectionCount: Int { unsafe hot.pointee.table.count }
 }

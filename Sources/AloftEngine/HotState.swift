@@ -39,13 +39,11 @@ package struct HotState: ~Copyable {
   /// A periodic one that has fired is due again.
   var hasLateTimers = false
   var lastGeneration: UInt32
-  var onEmpty: (() -> Void)?
   /// False while a host's own callbacks run on the thread, who may call us between turns.
   var inTurn = false
   /// No further round of jobs begins in this turn.
   var endsTurnEarly = false
   var stopped = false
-  var draining = false
   /// Whose turn it is to be handed a connection.
   var nextSibling = 0
   /// When the loop last had something to do, and for how long it polls before it sleeps.

@@ -249,6 +249,7 @@ final class WebSocketInbox: WebSocketHandler, @unchecked Sendable {
       graceTimer = try? socket.eventLoop.schedule(after: grace) { self.cancelTask() }
     }
     if graceTimer == nil { cancelTask() }
+    if let task { socket.eventLoop.waitAtShutdown(for: task) }
   }
 
   private func cancelTask() {

@@ -64,7 +64,7 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
   private var isPaused = false
   private var hasInputEnded = false
   private var isDraining = false
-  /// Draining, and its first request may be on its way.
+  /// Draining, and a request may be on its way.
   private var isNewcomer = false
   private var isClosing = false
   /// The server has `HTTPScriptRules`, for which the next two are.
@@ -164,14 +164,20 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
 
   func draining(_ connection: Connection) {
     isDraining = true
-    if requestCount == 0, wait == .request {
-      // The deadline is that of a connection which has been quiet since it was opened.
+    if wait == .request {
+      // The deadline is that of a connection which has been quiet since its opening or response.
       let age = LoopShare.now + server.idleMilliseconds - deadline
       isNewcomer = age < server.newcomerMilliseconds
-      if isNewcomer { wait(atMost: server.newcomerMilliseconds - age) }
+      let patience: Int =
+        requestCount == 0 ? server.newcomerMilliseconds - age : Self.nextRequestMilliseconds
+      if isNewcomer { wait(atMost: patience) }
     }
     windUp()
   }
+
+  /// How long a shutdown waits for the next request on a connection in use. Its response tells the
+  /// client to go, whereas closing would race with that request.
+  private static let nextRequestMilliseconds: Int = 100
 
   private var isAnswerOwed: Bool { exchange.isOpen && !exchange.isAnswerOver }
 
@@ -206,6 +212,7 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
         server.handler.closed(handle)
       }
       exchange.task?.cancel()
+      if let task = exchange.task { eventLoop.waitAtShutdown(for: task) }
       for writer in exchange.writers { writer.complete(.failure(HTTPConnectionClosed())) }
     }
     forget()

@@ -1,4 +1,5 @@
 public import Aloft
+internal import AloftAtomics
 public import AloftCluster
 internal import AloftEngine
 internal import AloftLog
@@ -14,8 +15,7 @@ extension Runtime {
   /// let node = try await runtime.join(options)
   /// runtime.registry.send(message, to: "orders")   // wherever that name is registered
   /// ```
-  /// Any thread. Call `shutdown` on the node at the end: after the runtime's if requests in flight
-  /// still need the node, and otherwise before it.
+  /// Any thread. The runtime's `shutdown` ends the node once the requests in flight have finished.
   /// - Parameters:
   ///   - limit: the time-out, after which the node is stopped.
   ///   - onEvent: called for each event of the cluster, on the node's event loop; must not block.
@@ -25,6 +25,7 @@ extension Runtime {
     _ options: NodeOptions, within limit: Duration = .seconds(30),
     onEvent: @escaping @Sendable (Node.Event) -> Void = { _ in }
   ) async throws -> Node {
+    await service.endPostponedNode()
     let node = try Node(self, options, onEvent)
     try await node.start(within: limit)
     return node
@@ -110,6 +111,10 @@ public final class Node: Sendable {
         node.onEvent = { [weak self] in self?.handle($0) }
         node.onCancelled = { [calls] call in calls.cancelled(call) }
         node.callTaker = calls
+        node.departure.stop = { [weak self, unowned node] in
+          guard let self else { return node.stop {} }
+          stop(node) {}
+        }
         calls.set(node)
         channels.set(node)
         box.withLock { box in
@@ -149,6 +154,8 @@ public final class Node: Sendable {
 
   /// Stops the node without leaving the cluster: the others consider it dead until it rejoins, with
   /// its data directory and its name. Idempotent; returns when the directory is free.
+  ///
+  /// Requests in flight lose their sessions. To end a service, shut its runtime down instead.
   public func shutdown() async {
     let node = box.withLock { box in
       let node = box.node
@@ -157,16 +164,32 @@ public final class Node: Sendable {
     }
     guard node.value != nil else { return }
     let stopping = Waiter()
-    eventLoop.engineLoop.executeUnrefused { [self, calls, channels] in
-      sessionsHere = nil
-      channels.set(nil)
-      node.value?.stop { [calls] in
-        calls.set(nil)
-        stopping.end(nil)
-      }
-    }
+    requestStop(node, Promise(ended: ()) { stopping.end(nil) })
     _ = await stopping.wait(on: eventLoop)
     await closeListeners()
+  }
+
+  /// A loop that has ended releases the promise at once.
+  private func requestStop(_ node: Carried, _ stopped: Promise<Void>) {
+    eventLoop.engineLoop.executeUnrefused { [self] in
+      if let node = node.value { stop(node) { stopped.complete(()) } }
+    }
+  }
+
+  /// On the node's loop.
+  private func stop(_ node: ClusterNode, then stopped: @escaping () -> Void) {
+    sessionsHere = nil
+    channels.set(nil)
+    node.stop { [calls] in
+      calls.set(nil)
+      stopped()
+    }
+  }
+
+  /// Has the runtime's shutdown end the node by `begin`, which must lead to `shutdown`.
+  package func endWithRuntime(within limit: Duration, _ begin: @escaping @Sendable () -> Void) async
+  {
+    _ = await onLoop { $0.departure.ending = (begin, limit.limitMilliseconds) }
   }
 
   private func closeListeners() async {

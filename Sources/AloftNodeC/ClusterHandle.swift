@@ -32,7 +32,8 @@ final class ClusterHandle: OpaqueObject, @unchecked Sendable {
   /// Why it ends, unless it was asked to.
   private var end: AloftError?
   private let hasStopped = Atomic<Bool>(false)
-  private let stopped = Future<Void>()
+  /// False if the loop has ended first.
+  private let stopped = Future<Bool>()
 
   init(_ runtime: RuntimeHandle, _ loop: EventLoop, _ callbacks: NodeCallbacks) {
     self.runtime = runtime
@@ -71,6 +72,8 @@ final class ClusterHandle: OpaqueObject, @unchecked Sendable {
     owners.set(node.core.state.slots)
     node.onEvent = { [self] event in handle(event) }
     node.channelTaker = self
+    node.departure.stop = { [self] in stop() }
+    node.departure.onLoopEnds = { [stopped] in stopped.set(false) }
     if callbacks.servesCalls {
       unsafe node.onCall = { [self] call, bytes in
         // Other kinds are for what a Swift node has beyond this one.
@@ -140,7 +143,7 @@ final class ClusterHandle: OpaqueObject, @unchecked Sendable {
     closeListeners()
     hasStopped.store(true, ordering: .releasing)
     unsafe callbacks.stopped(pointer, end)
-    stopped.set(())
+    stopped.set(true)
   }
 
   /// Leaves, and tells `done` when it has, or why it hasn't.
@@ -175,10 +178,12 @@ final class ClusterHandle: OpaqueObject, @unchecked Sendable {
           "the node has not stopped: call aloft_node_stop, and destroy it from on_stopped on")
       }
     } else {
-      if !hasStopped.load(ordering: .acquiring) {
+      // A shutdown stops the node itself, when the requests in flight don't need it any more.
+      let isOver: Bool = stopped.wait(until: Deadline(milliseconds: 0)) != nil
+      if !hasStopped.load(ordering: .acquiring), !isOver, !runtime.isEnding {
         try loop.ask { [self] in stop() }
       }
-      stopped.wait()
+      guard stopped.wait() else { throw AloftError.runtimeClosed }
     }
     unsafe try Self.takeBack(pointer)
   }

@@ -154,6 +154,8 @@ public final class OperationsServer: Sendable {
   private func health() async -> HTTPResponse {
     switch instruments.place?.standing {
     case nil: return .line(.ok, "ok")
+    case .member where instruments.runtime.isShuttingDown:
+      return .line(.ok, "ok: the node is stopping")
     case .joining: return .line(.ok, "ok: the node is joining its cluster")
     case .stopping: return .line(.ok, "ok: the node is stopping")
     case .ended(let reason): return .line(.serviceUnavailable, reason)
@@ -176,6 +178,9 @@ public final class OperationsServer: Sendable {
   private func readiness() async -> HTTPResponse {
     let node: Node
     switch instruments.place?.standing {
+    case nil where instruments.runtime.isShuttingDown,
+      .member where instruments.runtime.isShuttingDown:
+      return .line(.serviceUnavailable, "the runtime is shutting down")
     case nil: return .line(.ok, "ready")
     case .joining: return .line(.serviceUnavailable, "not a member yet")
     case .stopping: return .line(.serviceUnavailable, "the node is stopping")

@@ -2,8 +2,8 @@ public import Aloft
 public import Logging
 public import ServiceLifecycle
 
-/// A runtime in a service group: it runs until the group shuts down, and then drains its
-/// connections.
+/// A runtime in a service group: it runs until the group shuts down, and then does as
+/// `Runtime.shutdown(within:)` does.
 ///
 /// ```swift
 /// let runtime = try Runtime()
@@ -17,9 +17,10 @@ public struct RuntimeService: Service {
   /// The runtime, which may be used while the service runs.
   public let runtime: Runtime
   private let drain: Duration
+  private var logger: Logger?
 
-  /// - Parameter drain: how long connections may take to finish at a graceful shutdown.
-  ///   Cancellation closes them at once, also during a graceful shutdown.
+  /// - Parameter drain: how long the work under way may take to finish at a graceful shutdown.
+  ///   Cancellation ends it at once, also during a graceful shutdown.
   public init(_ runtime: Runtime, drain: Duration = .seconds(5)) {
     self.runtime = runtime
     self.drain = drain
@@ -27,13 +28,16 @@ public struct RuntimeService: Service {
 
   /// The same, and errors that the program doesn't catch are logged: those that a connection's task
   /// or a mailbox's handler throws. If the runtime has an `onUncaughtError`, that is called
-  /// instead.
+  /// instead. What a graceful shutdown has cut off is logged, too.
   public init(_ runtime: Runtime, drain: Duration = .seconds(5), logger: Logger) {
     self.init(runtime, drain: drain)
+    self.logger = logger
     runtime.logUncaughtErrors(to: logger)
   }
 
   public func run() async throws {
+    runtime.service.isRunning = true
+    defer { runtime.service.isRunning = false }
     do {
       try await gracefulShutdown()
     } catch {
@@ -45,6 +49,8 @@ public struct RuntimeService: Service {
     } onCancel: {
       runtime.hurryShutdown()
     }
+    guard let report: ShutdownReport = runtime.shutdownReport, !report.isClean else { return }
+    logger?.warning("the shutdown has \(report)", metadata: ["limit": "\(drain)"])
   }
 }
 

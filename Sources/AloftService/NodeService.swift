@@ -15,6 +15,8 @@ public import ServiceLifecycle
 ///   services: [RuntimeService(runtime), cluster, api], gracefulShutdownSignals: [.sigterm],
 ///   logger: logger)
 /// ```
+/// Beside a running `RuntimeService`, the node ends as a phase of the runtime's shutdown, so that
+/// requests in flight keep their sessions. The time of its ``Ending`` comes on top of that limit.
 public struct NodeService: Service {
   /// What a graceful shutdown does with the node.
   public enum Ending: Sendable, Hashable {
@@ -60,6 +62,11 @@ public struct NodeService: Service {
 
   public func run() async throws {
     let returning = Task { await takeSlotsAgain() }
+    let end = SharedTask {
+      returning.cancel()
+      await self.end()
+    }
+    await node.endWithRuntime(within: endingLimit) { end.start() }
     let reason: String?
     do {
       reason = try await endOfItself()
@@ -69,11 +76,38 @@ public struct NodeService: Service {
       await node.shutdown()
       throw error
     }
-    if let reason {
+    if let reason, !end.hasStarted {
       await node.shutdown()
       throw NodeStopped(reason: reason)
     }
-    await end()
+    if node.runtime.isShuttingDown {
+      // The runtime's shutdown has come first, and ends the node in its turn.
+      if reason != nil { try await gracefulShutdown() }
+      await node.runtime.loopsEnd()
+      return await node.shutdown()
+    }
+    guard node.runtime.service.isRunning else { return await end.wait() }
+    postpone(end)
+  }
+
+  /// The group tells the runtime's service only when this one has returned. If the runtime goes on
+  /// instead, because its service is in another group, the node ends without it.
+  private func postpone(_ end: SharedTask) {
+    let runtime: Runtime = node.runtime
+    runtime.service.postponeNodeEnd { await end.wait() }
+    Task {
+      try await Task.sleep(for: Self.runtimePatience)
+      if !runtime.isShuttingDown { end.start() }
+    }
+  }
+
+  private static let runtimePatience: Duration = .seconds(1)
+
+  private var endingLimit: Duration {
+    switch ending {
+    case .stop: .zero
+    case .drain(let limit), .leave(let limit): limit
+    }
   }
 
   /// Gives it its share of the slots again, because it may have been drained when it stopped last.

@@ -14,4 +14,9 @@ package final class Locked<Value>: @unchecked Sendable {
       lock.withLock { swap(&stored, &former) }
     }
   }
+
+  /// Reads and changes it in one step.
+  package func withLock<Result>(_ body: (inout Value) -> Result) -> Result {
+    lock.withLock { body(&stored) }
+  }
 }

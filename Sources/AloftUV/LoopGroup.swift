@@ -255,15 +255,12 @@ package final class LoopGroup: @unchecked Sendable {
     for loop in loops { loop.forgetSiblings() }
   }
 
-  /// Shuts supervisors down, then closes listeners and drains connections, for up to `milliseconds`
-  /// each; then ends all loops. Returns at once.
-  package func shutDown(within milliseconds: UInt64) {
-    EventLoop.shutDown(loops, within: milliseconds)
-  }
-
   package func requestStop() {
     for loop in loops { loop.requestStop() }
   }
+
+  /// Whether all loops have ended.
+  package var hasEnded: Bool { lock.withLock { onEnded == nil } }
 
   /// Has `action` called, on the last loop's thread, when all have ended; at once if they have.
   package func whenEnded(_ action: @escaping @Sendable () -> Void) {

@@ -194,8 +194,9 @@ package final class UVDriver: Driver, @unchecked Sendable {
 
   package func resumeListener(_ index: UInt16) { _ = unsafe aloft__listener_resume(loop, index) }
 
-  /// Has the listeners refuse new handshakes. Returns how many connections wait to be accepted.
-  package func quiesceListeners() -> Int { Int(unsafe aloft__listeners_quiesce(loop)) }
+  package func quiesceListener(_ index: UInt16) -> Int {
+    Int(unsafe aloft__listener_quiesce(loop, index))
+  }
 
   package func closeListener(_ index: UInt16) { unsafe aloft__listener_close(loop, index) }
 

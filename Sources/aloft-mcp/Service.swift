@@ -57,7 +57,6 @@ struct Service: Sendable {
       defer { group.cancelAll() }
       return await group.nextResult()
     }
-    await web.quiesceListeners()
     await shutDown(exit, within: drain)
     // A node's data tolerates any end, and the reason for this one must not get lost.
     try outcome?.get()
@@ -163,7 +162,8 @@ struct Service: Sendable {
     let lastWords: Duration = .seconds(1)
     async let closed: Void = web.shutdown(within: drain + lastWords)
     let isBusy: @Sendable () -> Bool = {
-      web.statistics.open > gateway.launcher.pipeCount || !exit.isEmpty
+      gateway.loop.acceptsClients || web.statistics.open > gateway.launcher.pipeCount
+        || !exit.isEmpty
     }
     repeat {
       try? await Task.sleep(for: Self.pause)

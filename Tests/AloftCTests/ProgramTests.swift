@@ -38,7 +38,8 @@ struct ProgramTests {
 
   @Test(
     "Nodes, and clients of nodes of which one is killed, do what aloft_node.h says",
-    arguments: ["node", "session", "backup", "topics", "deadlines"], Workbench.compilers)
+    arguments: ["node", "session", "backup", "topics", "deadlines", "shutdown"],
+    Workbench.compilers)
   func node(name: String, compiler: Workbench.Compiler) throws {
     let source = Workbench.root.appendingPathComponent("Tests/c/\(name).c")
     let program = try Workbench.make(source, with: compiler, library: Workbench.nodeLibrary)

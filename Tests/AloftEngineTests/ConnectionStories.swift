@@ -195,7 +195,7 @@ struct ConnectionStories {
       peer.finish()
     }
     scene.run(20)
-    scene.on(scene.loop, run: 20) { scene.loop.drain() }
+    scene.on(scene.loop, run: 40) { RuntimeShutdown.begin(scene.loops, within: 1_000) }
     scene.end()
     for id in server.ids {
       let told = server.log[id]!

@@ -233,34 +233,6 @@ struct EndingStories {
     #expect(runs == 10_000 && token == nil)
   }
 
-  @Test("drain asks every open connection, and those that open later; whenEmpty comes at the end")
-  func drain() throws {
-    let scene = try Scene(loops: 2)
-    let other = Script(scene.loops[1])
-    scene.listen(other, on: scene.loops[1])
-    let server = Script(scene.loop)
-    server.onDraining = { scene.loop.close($0) }
-    let own = SocketAddress.ip(host: "10.0.0.1", port: 8_000)
-    scene.listen(server, at: own)
-    let peers = (0..<3).map { _ in scene.world.connectPeer(to: own) }
-    scene.run(1)
-    var empty = 0
-    scene.on(scene.loop, run: 10) {
-      _ = try? scene.loop.connect(to: scene.address, handler: server)
-      scene.loop.whenEmpty { empty += 1 }
-      scene.loop.drain()
-    }
-    #expect(server.ids.count == 4 && empty == 1)
-    for place in 0..<4 {
-      #expect(server.told(place) == [.opened, .draining, .closed(.local)])
-    }
-    #expect(peers.allSatisfy { $0.hasEnded })
-    let late = scene.world.connectPeer(to: own)
-    scene.run(5)
-    #expect(late.error == -111)
-    scene.end()
-  }
-
   @Test(
     "A chain of closes, each from within the last one's closed, ends in the same turn",
     arguments: [3, 17, 100])

@@ -101,7 +101,7 @@ struct ReturningStories {
       switch event {
       case .peerResets: for peer in new { peer.reset() }
       case .listenerCloses: scene.loop.closeListener(0)
-      case .loopDrains: scene.loop.drain()
+      case .loopDrains: RuntimeShutdown.begin(scene.loops, within: 60_000)
       case .loopStops: scene.loop.requestStop()
       }
     }

@@ -43,7 +43,6 @@ struct Carts: AsyncProgram {
       }
     }
     await ShutdownSignal.wait(orInputPipeCloses: true)
-    await node.shutdown()
     await runtime.shutdown(within: .seconds(5))
   }
 

@@ -35,7 +35,6 @@ struct ChatCluster: AsyncProgram {
     log("node \(await node.status()?.node ?? 0) serves \(host):\(ports[1])\n")
     await ShutdownSignal.wait()
     await runtime.shutdown(within: .seconds(2))
-    await node.shutdown()
   }
 
   static func respond(to request: HTTPRequest, _ sessions: Sessions) async throws -> HTTPResponse {

@@ -43,7 +43,6 @@ struct Counting: AsyncProgram {
     }
     await count(with: system)
     await ShutdownSignal.wait(orInputPipeCloses: true)
-    await node.shutdown()
     await runtime.shutdown(within: .seconds(5))
   }
 

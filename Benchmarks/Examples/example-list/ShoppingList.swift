@@ -31,7 +31,6 @@ struct ShoppingList: AsyncProgram {
       }
     }
     await ShutdownSignal.wait(orInputPipeCloses: true)
-    await node.shutdown()
     await runtime.shutdown(within: .seconds(5))
   }
 

@@ -24,9 +24,8 @@ struct NotesService: AsyncProgram {
     print("\(name) serves http://\(listener.address)/")
 
     await ShutdownSignal.wait()
-    // Requests in flight still need the node.
+    // Requests in flight finish, and then the node stops.
     await runtime.shutdown(within: .seconds(5))
-    await node.shutdown()
   }
 
   static func respond(

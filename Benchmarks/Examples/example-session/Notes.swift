@@ -39,7 +39,6 @@ struct Notes: AsyncProgram {
       print("\(lines.count) notes, the first is \(String(decoding: lines[0], as: UTF8.self))")
     }
     await client.close()
-    await node.shutdown()
     await runtime.shutdown(within: .seconds(5))
   }
 }

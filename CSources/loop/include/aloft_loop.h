@@ -136,9 +136,10 @@ int aloft__listen(aloft__loop *loop, uint16_t listener, const struct sockaddr *a
 int aloft__listen_inherited(aloft__loop *loop, uint16_t listener, int fd, int hand_over,
                             struct sockaddr_storage *bound, socklen_t *bound_length);
 int aloft__listener_resume(aloft__loop *loop, uint16_t listener);
-// The loop's TCP listeners refuse new handshakes from now on, except inherited ones, whose queues
-// outlive the process. Returns how many connections still wait to be accepted.
-uint32_t aloft__listeners_quiesce(aloft__loop *loop);
+// The listener refuses new connections from now on, and goes on accepting those in its queue. An
+// inherited one is closed, because its queue outlives the process. Returns how many connections
+// wait to be accepted; 0 where the kernel doesn't say.
+uint32_t aloft__listener_quiesce(aloft__loop *loop, uint16_t listener);
 // Removes the file of a Unix-domain socket, too, unless that was inherited.
 void aloft__listener_close(aloft__loop *loop, uint16_t listener);
 

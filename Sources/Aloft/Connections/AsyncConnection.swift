@@ -74,7 +74,7 @@ public final class AsyncConnection: Sendable {
   ///   `CancellationError`.
   public func write(_ bytes: [UInt8]) async throws {
     if eventLoop.isCurrent {
-      try Task.checkCancellation()
+      if Task.isCancelled, !stream.hasCancelledTask { throw CancellationError() }
       if try stream.tryWrite(bytes) {
         // A peer that keeps up would else have the loop to itself.
         if eventLoop.core.isTimeToPass(after: bytes.count) { await eventLoop.pass() }
@@ -156,10 +156,15 @@ extension Runtime {
   /// Listens, and runs `serve` for each connection in a task of its own, on the connection's loop.
   /// The connection is closed when `serve` returns, and reset when it throws.
   ///
-  /// The tasks are not children of the caller. `shutdown` ends their iterations once they have read
-  /// everything that had arrived; requests under way can still be answered, until `serve` returns
-  /// or the time limit is reached. Errors of `serve` are reported to
-  /// `Runtime.Options.onUncaughtError`, except for the connection's own failure and cancellation.
+  /// The tasks are not children of the caller. A task is cancelled when its connection breaks, as
+  /// when the peer resets it; `messages` still gives what had arrived, and then throws the cause.
+  /// A peer that only finishes sending is still answered.
+  ///
+  /// `shutdown` ends the tasks' iterations once they have read everything that had arrived.
+  /// Requests under way can still be answered, until `serve` returns or the time limit cancels it.
+  ///
+  /// Errors of `serve` are reported to `Runtime.Options.onUncaughtError`, except for the
+  /// connection's own failure and cancellation.
   public func listen(
     on address: SocketAddress, options: ConnectionOptions = .init(), backlog: Int = 4_096,
     serve: @escaping @Sendable (AsyncConnection) async throws -> Void
@@ -255,9 +260,13 @@ extension HandlerMaker {
     self.init(settings: settings) { id, loop in
       let stream = ConnectionStream(settings: settings)
       let connection = AsyncConnection(Connection(id), on: EventLoop(loop), stream)
-      Task(executorPreference: loop) {
+      stream.task = Task(executorPreference: loop) {
         do {
-          try await connection.scope(serve)
+          try await connection.scope {
+            // The end of the connection that follows needn't wait for this task.
+            defer { if loop.isCurrent { stream.task = nil } }
+            try await serve($0)
+          }
         } catch {
           // That a peer went away, or took too long, is no fault of the program's.
           if error is CancellationError || stream.isOwn(error) { return }

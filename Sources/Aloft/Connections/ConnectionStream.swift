@@ -20,6 +20,11 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
   private var writers = TurnQueue<Writer>()
   /// Set if the connection belongs to a pool, by any thread.
   let pooled = AtomicLazyReference<PooledStream>()
+  /// The task that `listen` has started for it, until that has finished.
+  var task: Task<Void, Never>?
+  /// The connection's end has cancelled that task. Its reads and writes still give what had
+  /// arrived, and then the connection's own error.
+  private(set) var hasCancelledTask: Bool = false
 
   /// A task that waits for room. It may be cancelled.
   private struct Writer: Turn {
@@ -97,6 +102,14 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
     failure = failure ?? reason.error(settings, problem)
     finish(failure)
     while let writer = writers.next() { writer.reply.complete(.failure(closedError)) }
+    guard let task = task.take() else { return }
+    switch reason {
+    case .system, .writeStalled, .shutdown:
+      hasCancelledTask = true
+      task.cancel()
+    case .local, .peer, .idleTimeout, .connectTimeout, .frameTooLarge: break
+    }
+    AloftEngine.EventLoop.current?.shutdown.waitFor(task)
   }
 
   private func finish(_ error: AloftError?) {
@@ -160,6 +173,10 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
   }
 
   func next(on loop: EventLoop) async throws -> [UInt8]? {
+    if loop.isCurrent, hasCancelledTask {
+      if let message = take() { return message }
+      throw closedError
+    }
     do {
       return try await loop.reply {
         self.wait($0)

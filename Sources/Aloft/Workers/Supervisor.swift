@@ -310,10 +310,3 @@ extension Runtime {
     return supervisor
   }
 }
-
-extension Runtime {
-  /// Any thread: a `shutdown` that is under way, or follows, closes at once what is left.
-  package func hurryShutdown() {
-    for loop in group.loops { loop.executeUnrefused { loop.workers.hurry() } }
-  }
-}

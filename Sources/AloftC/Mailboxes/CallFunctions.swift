@@ -1,4 +1,5 @@
 // swift-format-ignore-file: AlwaysUseLowerCamelCase
+
 import AloftEngine
 import AloftQueue
 import AloftRegistry

@@ -91,6 +91,7 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
       isOpenToAll: node.options.tls != nil || node.options.plaintextOffLoopback)
     tls = try ClientListener.context(node.options.tls?.inner)
     super.init(settings: ClientListener.settings(options))
+    isInternal = true
     acceptedUntil = ClusterNode.now() + options.waitMs * 1_000_000
     keys = node.links.keys.keys
     keyTags = keys.map { ClientToken.tag(of: $0) }

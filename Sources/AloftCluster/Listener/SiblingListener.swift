@@ -53,6 +53,7 @@ final class SiblingListener: ConnectionHandler, @unchecked Sendable {
     self.loop = loop
     self.home = home
     super.init(settings: home.settings)
+    isInternal = true
   }
 
   // MARK: For the home loop

@@ -80,6 +80,7 @@ package final class ClusterNode: @unchecked Sendable {
   /// The reason why it has ended by itself.
   package private(set) var endReason: ClusterEnd?
   var whenStopped: [() -> Void] = []
+  package let departure: NodeDeparture = .init()
   /// The address at which it listens.
   package internal(set) var address: SocketAddress
   /// Behind a pointer, because a class's variable would be checked for exclusivity at each message.
@@ -255,6 +256,7 @@ package final class ClusterNode: @unchecked Sendable {
 
   private func begin() {
     keeper = self
+    departure.attach(to: self)
     names.node = self
     sessions.node = self
     sessions.relay.begin(sessions)
@@ -385,7 +387,12 @@ package final class ClusterNode: @unchecked Sendable {
     endReason = reason
     // The cluster that it has founded must not be used at the next start.
     mark(reason)
-    if let reason { onEvent?(.stopped(reason)) }
+    if departure.isLeaving, reason == .left {
+      // To the program this is a stop that it has asked for.
+      departure.stopNode()
+    } else if let reason {
+      onEvent?(.stopped(reason))
+    }
     if let spaceTimer { loop.cancelTimer(spaceTimer) }
     spaceTimer = nil
     guard let log else { return finished() }
@@ -408,6 +415,7 @@ package final class ClusterNode: @unchecked Sendable {
     onCancelled = nil
     callTaker = nil
     for body in told { body() }
+    departure.detach(from: loop)
     release()
   }
 

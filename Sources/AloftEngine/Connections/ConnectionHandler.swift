@@ -11,6 +11,9 @@ open class ConnectionHandler: @unchecked Sendable {
   /// Has its connections encrypted. Set before the handler is anybody's; kept apart from
   /// `settings`, whose copies then count no reference.
   package final var security: ConnectionSecurity?
+  /// Its listener and its connections are the runtime's own, such as links between nodes. Requests
+  /// need them, so a shutdown ends them last. Set before the handler is anybody's.
+  package final var isInternal: Bool = false
 
   public init(settings: ConnectionSettings) { self.settings = settings }
 

@@ -74,6 +74,7 @@ extension EventLoop {
     _ request: ListenRequest, handler: ConnectionHandler
   ) throws(AloftError) -> SocketAddress {
     try checkRunning()
+    if shutdown.refusesListeners { throw .runtimeClosed }
     switch driver.listen(request) {
     case .success(let bound):
       setListenerHandler(request.index, handler)
@@ -281,25 +282,6 @@ extension EventLoop {
       return peer ? proxied.source : proxied.destination
     }
     return driver.name(of: id.slot, peer: peer)
-  }
-
-  /// Closes the listeners and asks every connection's handler to come to an end.
-  package func drain() {
-    preconditionOnLoop()
-    unsafe hot.pointee.draining = true
-    for pool in unsafe hot.pointee.pools { pool.home?.drainAtShutdown() }
-    for index in unsafe hot.pointee.listeners.indices {
-      closeListener(UInt16(index), admitsWaiting: true)
-    }
-    var open: [ConnectionID] = []
-    unsafe hot.pointee.table.forEach { slot, state in
-      if unsafe state.pointee.phase == .open {
-        open.append(unsafe id(slot, state.pointee.generation))
-      }
-    }
-    callEach(open) { loop, id in
-      if loop.isOpen(id) { loop.handler(of: id)?.draining(id) }
-    }
   }
 
   /// Tells `closed` to those whose end has come, and forgets them.

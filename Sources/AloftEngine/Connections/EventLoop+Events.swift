@@ -137,8 +137,8 @@ extension EventLoop {
     unsafe handler._withUnsafeGuaranteedRef {
       unsafe $0.opened(id(slot, state.pointee.generation))
     }
-    // Who was still connecting when `drain` was called is asked now.
-    guard unsafe hot.pointee.draining && state.pointee.phase == .open,
+    // Who was still connecting when a shutdown asked the others to finish is asked now.
+    guard unsafe state.pointee.phase == .open, unsafe shutdown.drains(state),
       let present = unsafe state.pointee.handler
     else { return }
     unsafe present._withUnsafeGuaranteedRef {

@@ -89,6 +89,7 @@ extension PoolCoordinator {
   /// False when there is no such lease. The binding ends with the lease.
   package func bind(_ lease: LeaseHandle, to borrower: Borrower) -> Bool {
     guard isLent(lease) else { return false }
+    boundLeases.insert(lease)
     let watch = EndWatch(isMoot: { [weak self] in self.map { !$0.isLent(lease) } ?? true }) {
       [weak self] _ in
       // What the borrower left behind is closed.
@@ -103,7 +104,7 @@ extension PoolCoordinator {
   }
 
   /// Any thread, a moment ago.
-  private func isLent(_ lease: LeaseHandle) -> Bool {
+  func isLent(_ lease: LeaseHandle) -> Bool {
     guard lease.pool == number, lease.slot < slots else { return false }
     let seen = table.core.observe(lease.slot)
     return seen.isLent && seen.generation == lease.generation

@@ -51,6 +51,7 @@ package final class PoolCoordinator: @unchecked Sendable {
   let access: PoolAccess = .init()
   let parked: ParkedResources
   let watches: ResourceWatches = .init()
+  let boundLeases: BoundLeases
   var timer: TimerID?
   var random: SplitMix64
   var whenDrained: [() -> Void] = []
@@ -74,6 +75,7 @@ package final class PoolCoordinator: @unchecked Sendable {
     }
     self.number = number
     self.slots = slots
+    boundLeases = BoundLeases(slots: slots)
     self.loop = loop
     self.handler = handler
     loops = loop.siblings.isEmpty ? [loop] : loop.siblings
@@ -304,7 +306,7 @@ package final class PoolCoordinator: @unchecked Sendable {
 
   // MARK: The end
 
-  /// The runtime begins to end.
+  /// The runtime's work is done.
   func drainAtShutdown() {
     onHome { home, now in home.core.drain(deadline: 0, now: now, into: &home.state.actions) }
   }

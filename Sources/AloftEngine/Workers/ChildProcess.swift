@@ -100,6 +100,7 @@ package final class ChildProcess: ConnectionHandler, @unchecked Sendable {
     // Its answers are always read: it may take no more jobs until they are.
     settings.highWater = .max
     super.init(settings: settings)
+    isInternal = true
   }
 
   private func openChannel(_ descriptor: Int32) -> Bool {

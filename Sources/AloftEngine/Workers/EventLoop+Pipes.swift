@@ -7,6 +7,7 @@ extension EventLoop {
       driver.discard(descriptor: descriptor)
       return nil
     }
+    handler.isInternal = true
     guard let state = unsafe enter(slot, handler, phase: .open) else { return nil }
     return unsafe id(slot, state.pointee.generation)
   }

@@ -20,6 +20,8 @@ package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendabl
   private weak var supervisor: Supervisor?
   private var id: ChildID?
   private var supervisorLoop: EventLoop?
+  /// Set before the first order, so that the worker's loop may read it.
+  private(set) var stopLimitMs: UInt32 = 0
 
   // The worker's loop.
   package internal(set) final var mailbox: MailboxID? {
@@ -62,6 +64,7 @@ package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendabl
     self.supervisor = supervisor
     self.id = id
     supervisorLoop = supervisor.loop
+    stopLimitMs = supervisor.stopLimit(of: id) ?? 0
   }
 
   package func start() { onOwnLoop { $0.startHere() } }

@@ -14,24 +14,10 @@ package final class WorkerRoom {
   package var isAwaiting: Bool { !steps.isEmpty }
   var processes: [UInt64: ChildProcess] = [:]
   var lastProcess: UInt64 = 0
-  /// Ends the wait for the loop's supervisors and connections.
-  package private(set) var isHurried = false
-  /// Told when that comes to be.
-  package var whenHurried: [() -> Void] = []
-
-  /// On the loop's thread: a shutdown that is under way, or follows, is to be over now.
-  package func hurry() {
-    isHurried = true
-    let told = whenHurried
-    whenHurried = []
-    for action in told { action() }
-  }
 
   /// On the loop's thread, after its last turn. Supervisors that have not ended never will: they
   /// are released, because they hold the loop.
   func loopEnded() {
-    // What waits for this loop's end waits no longer.
-    whenHurried = []
     for step in Array(steps.values) { step.cancel() }
     let left = supervisors
     supervisors = [:]

@@ -51,7 +51,7 @@ package final class WorkerStep: @unchecked Sendable {
 
   /// On the loop.
   func cancel() {
-    _ = detach()
+    if detach() != nil { loop.shutdown.noteCancelledWork() }
     onCancel.take()?()
   }
 

@@ -75,6 +75,7 @@ final class LinkHandler: ConnectionHandler, @unchecked Sendable {
     // The failure detector decides about silence, not the connection.
     settings.stallTimeout = 0
     super.init(settings: settings)
+    isInternal = true
   }
 
   override func opened(_ id: ConnectionID) { unsafe table?.opened(id) }

@@ -1,0 +1,47 @@
+import Synchronization
+
+/// Empties the queues of the program's listeners before they are closed.
+///
+/// Closing a listener resets the connections in its queue, and a balancer can't repeat a POST that
+/// it has sent on one. So the listeners first refuse new handshakes, and go on accepting.
+final class ListenerQuiescence {
+  /// Longer than a round trip to a balancer, which completes a begun handshake and sends its
+  /// request.
+  private static let quietMs: UInt64 = 20
+  /// For a kernel that doesn't let a listener refuse handshakes.
+  private static let waitMsMax: UInt64 = 500
+
+  private unowned let loop: EventLoop
+  private let beganMs: UInt64
+  private var arrivedMs: UInt64
+  private var accepted: UInt64
+
+  init(_ loop: EventLoop) {
+    self.loop = loop
+    beganMs = loop.driver.now() / nanosecondsPerTick
+    arrivedMs = beganMs
+    accepted = loop.statistics.accepted.load(ordering: .relaxed)
+  }
+
+  func isOver() -> Bool {
+    let listeners: [UInt16] = loop.listenerIndices { !$0.isInternal }
+    let unadmitted: Int = unsafe loop.hot.pointee.arrivals.waiting.count
+    let queued: Int = listeners.reduce(unadmitted) { $0 + loop.driver.quiesceListener($1) }
+    let acceptedNow: UInt64 = loop.statistics.accepted.load(ordering: .relaxed)
+    let nowMs: UInt64 = loop.driver.now() / nanosecondsPerTick
+    if queued > 0 || acceptedNow != accepted { (arrivedMs, accepted) = (nowMs, acceptedNow) }
+    return listeners.isEmpty || nowMs >= min(arrivedMs + Self.quietMs, beganMs + Self.waitMsMax)
+  }
+}
+
+extension EventLoop {
+  fileprivate func listenerIndices(where isChosen: (ConnectionHandler) -> Bool) -> [UInt16] {
+    unsafe hot.pointee.listeners.enumerated().compactMap { index, handler in
+      handler.map(isChosen) == true ? UInt16(index) : nil
+    }
+  }
+
+  func closeListeners(where isChosen: (ConnectionHandler) -> Bool) {
+    for index in listenerIndices(where: isChosen) { closeListener(index, admitsWaiting: true) }
+  }
+}

@@ -1,0 +1,207 @@
+import AloftAtomics
+import AloftEngine
+import AloftQueue
+import AloftSim
+import Testing
+
+/// The phases of a runtime's shutdown, in virtual time.
+struct ShutdownStories {
+  private static let upstreamAddress: SocketAddress = .ip(host: "10.0.0.1", port: 9_000)
+
+  /// Writes down when it is asked to depart, and stops after a while.
+  private final class SlowNode: DepartingNode {
+    private let loop: EventLoop
+    private let onDeparture: () -> Void
+
+    init(on loop: EventLoop, onDeparture: @escaping () -> Void) {
+      self.loop = loop
+      self.onDeparture = onDeparture
+    }
+
+    func depart(within milliseconds: UInt64) -> UInt64 {
+      onDeparture()
+      _ = loop.startTimer(afterMilliseconds: 30) { [loop] in loop.shutdown.node = nil }
+      return 100
+    }
+
+    func loopEnds() {}
+  }
+
+  /// Returns the milliseconds until all loops have ended.
+  private func shutDown(_ scene: Scene, within limit: UInt64) -> Double {
+    let began: Double = scene.world.milliseconds
+    scene.world.perform(on: scene.loop) { RuntimeShutdown.begin(scene.loops, within: limit) }
+    let hasEnded: Bool = scene.world.run(milliseconds: 100_000) {
+      scene.loops.allSatisfy { scene.world.driver(of: $0).hasEnded }
+    }
+    #expect(hasEnded)
+    return scene.world.milliseconds - began
+  }
+
+  /// Opens a connection to a listener that outlasts the program's.
+  private func connectUpstream(_ handler: Script, in scene: Scene) -> Script {
+    let upstream = Script(scene.loop)
+    upstream.isInternal = true
+    upstream.onEnded = { scene.loop.close($0) }
+    scene.listen(upstream, index: 1, at: Self.upstreamAddress)
+    scene.on(handler.loop, run: 5) {
+      _ = try? handler.loop.connect(to: Self.upstreamAddress, handler: handler)
+    }
+    return upstream
+  }
+
+  @Test("Clients finish first, then mailboxes, then the node, then the opened connections")
+  func order() throws {
+    let scene: Scene = try Scene(loops: 2)
+    var steps: [String] = []
+    let mail = MailScript(in: scene.world)
+    let mailbox: MailboxID = scene.mailbox(mail, on: scene.loops[1])
+    mail.onReceived = { _, _ in
+      scene.world.spend(nanoseconds: 1_000_000)
+      if mail.got[mailbox]?.count == 50 { steps.append("messages") }
+    }
+    let opened = Script(scene.loops[1])
+    opened.onDraining = {
+      steps.append("opened")
+      opened.loop.close($0)
+    }
+    _ = connectUpstream(opened, in: scene)
+    let server = Script(scene.loop)
+    server.onDraining = { id in
+      _ = scene.loop.startTimer(afterMilliseconds: 500) {
+        steps.append("client")
+        for number in 0..<UInt64(50) { #expect(send(number, to: mailbox) == .accepted) }
+        scene.loop.close(id)
+      }
+    }
+    scene.listen(server)
+    let client: SimPeer = scene.world.connectPeer(to: scene.address)
+    scene.on(scene.loop, run: 5) {
+      scene.loop.shutdown.node = SlowNode(on: scene.loop) { steps.append("node") }
+    }
+    #expect(shutDown(scene, within: 60_000) < 700)
+    #expect(steps == ["client", "messages", "node", "opened"])
+    #expect(client.hasEnded && server.told() == [.opened, .draining, .closed(.local)])
+    #expect(ShutdownReport(of: scene.loops).isClean)
+    scene.end()
+  }
+
+  @Test("Listeners refuse newcomers while a request is under way, and none can be opened")
+  func listeners() throws {
+    let scene: Scene = try Scene()
+    let server = Script(scene.loop)
+    scene.listen(server)
+    let client: SimPeer = scene.world.connectPeer(to: scene.address)
+    scene.run(1)
+    scene.on(scene.loop, run: 40) { RuntimeShutdown.begin(scene.loops, within: 60_000) }
+    let late: SimPeer = scene.world.connectPeer(to: scene.address)
+    scene.on(scene.loop, run: 5) {
+      let request = ListenRequest(
+        index: 1, address: Self.upstreamAddress, backlog: 1, first: true, handOver: false)
+      #expect(throws: AloftError.runtimeClosed) { try scene.loop.listen(request, handler: server) }
+    }
+    #expect(late.error == -111 && !client.hasEnded && scene.loop.isRunning)
+    scene.end()
+  }
+
+  @Test("A connection that opens in the last phase is asked to finish, too")
+  func opensLate() throws {
+    let scene: Scene = try Scene()
+    let elsewhere: EventLoop = try scene.world.makeLoops(
+      1, process: SimProcess(), options: scene.loop.options)[0]
+    let other = Script(elsewhere)
+    other.onEnded = { elsewhere.close($0) }
+    scene.listen(other, on: elsewhere)
+    let opened = Script(scene.loop)
+    opened.onDraining = {
+      if opened.ids.count == 1 { _ = try? scene.loop.connect(to: scene.address, handler: opened) }
+      scene.loop.close($0)
+    }
+    scene.on(scene.loop, run: 5) { _ = try? scene.loop.connect(to: scene.address, handler: opened) }
+    #expect(shutDown(scene, within: 60_000) < 100)
+    for place in 0..<2 { #expect(opened.told(place) == [.opened, .draining, .closed(.local)]) }
+    #expect(ShutdownReport(of: scene.loops).isClean)
+    scene.end()
+  }
+
+  @Test("Neither a mailbox that sends to itself nor a suspended one delays the end")
+  func endlessMail() throws {
+    let scene: Scene = try Scene()
+    let mail = MailScript(in: scene.world)
+    let (busy, suspended): (MailboxID, MailboxID) = (scene.mailbox(mail), scene.mailbox(mail))
+    mail.onReceived = { id, number in
+      scene.world.spend(nanoseconds: 100_000)
+      _ = send(number + 1, to: id)
+    }
+    scene.on(scene.loop) {
+      scene.loop.suspendMailbox(suspended)
+      for id in [busy, suspended, suspended] { _ = send(0, to: id) }
+    }
+    #expect(shutDown(scene, within: 60_000) < 200)
+    #expect(ShutdownReport(of: scene.loops).messages == 3)
+    scene.end()
+  }
+
+  @Test("At the limit a client is cut off and reported, and the rest still ends in order")
+  func limit() throws {
+    let scene: Scene = try Scene(loops: 2)
+    let (server, opened): (Script, Script) = (Script(scene.loop), Script(scene.loops[1]))
+    opened.onDraining = { opened.loop.close($0) }
+    _ = connectUpstream(opened, in: scene)
+    scene.listen(server)
+    let client: SimPeer = scene.world.connectPeer(to: scene.address)
+    scene.on(scene.loop, run: 5) { scene.loop.shutdown.node = SlowNode(on: scene.loop) {} }
+    let took: Double = shutDown(scene, within: 1_000)
+    #expect((1_000..<1_100).contains(took))
+    #expect(client.hasEnded && server.reason() == .shutdown && opened.reason() == .local)
+    #expect("\(ShutdownReport(of: scene.loops))" == "cut off 1 connection")
+    scene.end()
+  }
+
+  @Test("Whenever it begins, each request that has arrived is answered", arguments: 1...40)
+  func anyMoment(seed: Int) throws {
+    var random = SplitMix64(seed: UInt64(seed))
+    let scene: Scene = try Scene(seed: UInt64(seed), loops: 2)
+    let (server, opened): (Script, Script) = (Script(scene.loop), Script(scene.loop))
+    let upstream: Script = connectUpstream(opened, in: scene)
+    // Each request goes through a mailbox on the other loop, and then to the upstream.
+    let mail = MailScript(in: scene.world)
+    let mailbox: MailboxID = scene.mailbox(mail, on: scene.loops[1])
+    var asked: [ConnectionID] = []
+    server.onReceived = { id, _ in #expect(send(id.rawValue, to: mailbox) == .accepted) }
+    server.onDraining = { if server.bytes[$0] == nil { scene.loop.close($0) } }
+    mail.onReceived = { _, client in
+      scene.world.perform(on: scene.loop) {
+        asked.append(ConnectionID(rawValue: client))
+        #expect(opened.write(opened.ids[0], [1]) == .accepted)
+      }
+    }
+    upstream.onReceived = { id, bytes in
+      let answers: [UInt8] = Array(bytes)
+      _ = scene.loop.startTimer(afterMilliseconds: random.next() % 80) {
+        upstream.write(id, answers)
+      }
+    }
+    opened.onReceived = { _, bytes in
+      for client in bytes.map({ _ in asked.removeFirst() }) {
+        server.write(client, [2])
+        scene.loop.close(client)
+      }
+    }
+    opened.onDraining = { scene.loop.close($0) }
+    scene.listen(server)
+    var clients: [SimPeer] = []
+    for _ in 0..<30 {
+      scene.world.after(nanoseconds: Int(random.next() % 100_000_000)) {
+        clients.append(scene.world.connectPeer(to: scene.address))
+        clients.last?.send([1])
+      }
+    }
+    scene.run(Int(random.next() % 100))
+    #expect(shutDown(scene, within: 60_000) < 700)
+    scene.run(100)
+    #expect(clients.count { $0.received == [2] } == server.bytes.count, "seed \(seed)")
+    #expect(ShutdownReport(of: scene.loops).isClean, "seed \(seed)")
+    scene.end()
+  }
+}

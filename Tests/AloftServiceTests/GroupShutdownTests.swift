@@ -1,0 +1,86 @@
+import Aloft
+import AloftNode
+import AloftService
+import Foundation
+import Logging
+import ServiceLifecycle
+import Testing
+
+/// A service group has the same shutdown as a runtime by itself.
+@Suite(.timeLimit(.minutes(5)))
+struct GroupShutdownTests {
+  private let logger = Logger(label: "aloft") { _ in SwiftLogNoOpLogHandler() }
+
+  /// Reports that the group runs its services.
+  private struct Witness: Service {
+    let running: AsyncStream<Void>.Continuation
+
+    func run() async throws {
+      running.finish()
+      try await gracefulShutdown()
+    }
+  }
+
+  private func withNode(_ body: (Runtime, NodeOptions, NodeService) async throws -> Void)
+    async throws
+  {
+    let data: URL = FileManager.default.temporaryDirectory.appending(path: "aloft-\(UUID())")
+    defer { try? FileManager.default.removeItem(at: data) }
+    var options = NodeOptions(
+      name: "a", keys: [Array("a key for tests alone".utf8)], data: data.path)
+    options.timing = .relaxed
+    try await Runtime.with { runtime in
+      try await body(runtime, options, NodeService(joining: options, on: runtime, logger: logger))
+    }
+  }
+
+  private func start(_ services: [any Service]) async -> (ServiceGroup, Task<Void, any Error>) {
+    let (started, running) = AsyncStream.makeStream(of: Void.self)
+    let group = ServiceGroup(services: services + [Witness(running: running)], logger: logger)
+    let task: Task<Void, any Error> = Task { try await group.run() }
+    for await _ in started {}
+    return (group, task)
+  }
+
+  @Test("A request in flight keeps its sessions, in either order", arguments: [true, false])
+  func requestInFlight(isRuntimeFirst: Bool) async throws {
+    try await withNode { runtime, _, cluster in
+      let listener: Listener = try await runtime.listen(on: .init("127.0.0.1", 0)) { client in
+        try await client.write("arrived")
+        for try await _ in client.messages {}
+        // Longer than a node's service waits for the runtime's to begin.
+        try await Task.sleep(for: .milliseconds(1_200))
+        _ = try await cluster.node.sessions.create(options: .init(durability: .durable))
+        try await client.write("stored")
+      }
+      let own = RuntimeService(runtime, drain: .seconds(3_600))
+      let (group, running) = await start(isRuntimeFirst ? [own, cluster] : [cluster, own])
+      try await Runtime.with { clients in
+        let client: AsyncConnection = try await clients.connect(to: listener.address)
+        var heard: [UInt8] = []
+        for try await bytes in client.messages {
+          if heard.isEmpty { await group.triggerGracefulShutdown() }
+          heard += bytes
+        }
+        #expect(heard == Array("arrivedstored".utf8))
+      }
+      try await running.value
+      #expect(runtime.shutdownReport?.isClean == true)
+    }
+  }
+
+  @Test("A node's group may end while the runtime's goes on, and another node may join")
+  func separateGroups() async throws {
+    try await withNode { runtime, options, cluster in
+      let (outer, serving) = await start([RuntimeService(runtime)])
+      let (inner, running) = await start([cluster])
+      await inner.triggerGracefulShutdown()
+      try await running.value
+      let next: Node = try await runtime.join(options)
+      #expect(await cluster.node.status() == nil && !runtime.isShuttingDown)
+      #expect(await next.status() != nil)
+      await outer.triggerGracefulShutdown()
+      try await serving.value
+    }
+  }
+}
