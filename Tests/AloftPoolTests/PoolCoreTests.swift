@@ -17,13 +17,8 @@ import struct TestSupport.SeededRandom
     return limits
   }
 
-  /// One random life; the answer is what it broke. `look` is called after each step.
-  static func live(
-    seed: UInt64, fault: PoolWorld.Fault = .none, takesShortCuts: Bool = true,
-    look: (borrowing PoolWorld) -> Void = { _ in }
-  ) -> [String] {
-    var random = SeededRandom(seed: seed)
-    let limits = limits {
+  private static func anyLimits(_ random: inout SeededRandom) -> PoolLimits {
+    limits {
       $0.sizeMax = .random(in: 1...5, using: &random)
       $0.sizeMin = .random(in: 0...$0.sizeMax, using: &random)
       $0.overflowMax = .random(in: 0...2, using: &random)
@@ -36,21 +31,32 @@ import struct TestSupport.SeededRandom
       $0.upstreams = .random(in: 1...2, using: &random)
       $0.breaker.failuresMax = .random(in: 0...3, using: &random)
       $0.breaker.pause = 20 * millisecond
+      $0.breaker.keepsTrying = Bool.random(using: &random)
+      if Bool.random(using: &random) { $0.checkAfterIdle = 8 * millisecond }
+      if Bool.random(using: &random) { $0.idleCheckMax = 15 * millisecond }
     }
-    var world = PoolWorld(limits, slots: 8, fault: fault)
+  }
+
+  /// One random life; the answer is what it broke. `look` is called after each step.
+  static func live(
+    seed: UInt64, fault: PoolWorld.Fault = .none, takesShortCuts: Bool = true,
+    look: (borrowing PoolWorld) -> Void = { _ in }
+  ) -> [String] {
+    var random = SeededRandom(seed: seed)
+    var world = PoolWorld(anyLimits(&random), slots: 8, fault: fault)
     world.takesShortCuts = takesShortCuts
     for caller in 0..<120 {
       defer { look(world) }
       // What is wrong already would only trap.
       if !world.complaints.isEmpty { return world.complaints }
       let slot = Int.random(in: 0..<8, using: &random)
-      switch Int.random(in: 0..<12, using: &random) {
+      switch Int.random(in: 0..<15, using: &random) {
       case 0...3:
         let timeout = Bool.random(using: &random) ? 0 : 10 * millisecond
         world.ask(caller, timeout: timeout)
       case 4, 5: world.giveBack(slot)
       case 6:
-        let why: [LeaseEnding] = [.sound, .broken, .doubtful]
+        let why: [LeaseEnding] = [.sound, .broken, .doubtful, .dropped]
         world.giveBack(slot, why.randomElement(using: &random)!)
       case 7:
         let succeeds = Int.random(in: 0..<3, using: &random) > 0
@@ -66,6 +72,11 @@ import struct TestSupport.SeededRandom
           let size = Int.random(in: 1...6, using: &random)
           world.resize(min: size / 2, max: size, overflow: 8 - size > 1 ? 1 : 0)
         }
+      case 11: world.evict(slot, wasLent: slot > 0)
+      case 12: world.takeParked(caller)
+      case 13:
+        world.settle()
+        for slot in 0..<slot { world.giveBack(slot) }
       default: world.pass(.random(in: 0..<20, using: &random) * millisecond)
       }
     }

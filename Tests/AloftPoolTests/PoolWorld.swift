@@ -25,12 +25,22 @@ struct PoolWorld: ~Copyable {
     case forgetsWaiter
     /// A timer gets lost.
     case missesTime
+    /// An eviction gets lost.
+    case forgetsEviction
+    /// A parked resource is taken for one that needs no check.
+    case skipsCheck
   }
 
   var state: PoolCore
   var places: [Place]
   var recalled: [Bool]
   var changes: [UInt64]
+  /// For each slot: its resource's upstream, and since when that is neither used nor checked.
+  var upstreams: [Int]
+  private var unprovenSince: [UInt64]
+  /// Slots whose resources may never be lent again, and those that need a check first.
+  private var dead: Set<Int> = []
+  private var doubted: Set<Int> = []
   /// In the order in which they came; the caller's number and its deadline.
   var waiting: [(id: WaiterID, caller: Int, deadline: UInt64)] = []
   var granted: [Int: Int] = [:]
@@ -52,6 +62,8 @@ struct PoolWorld: ~Copyable {
     places = Array(repeating: .vacant, count: slots)
     recalled = Array(repeating: false, count: slots)
     changes = Array(repeating: 0, count: slots)
+    upstreams = Array(repeating: 0, count: slots)
+    unprovenSince = Array(repeating: 0, count: slots)
     self.fault = fault
     state.start(now: now, into: &actions)
     perform()
@@ -62,6 +74,7 @@ struct PoolWorld: ~Copyable {
   /// The fast way when nobody waits, else the queue.
   mutating func ask(_ caller: Int, timeout: UInt64 = 0) {
     if waiting.isEmpty, state.isOpen, let slot = places.firstIndex(of: .idle) {
+      judgeLease(slot)
       changes[slot] += 1
       places[slot] = .lent(caller)
       granted[caller] = slot
@@ -77,10 +90,31 @@ struct PoolWorld: ~Copyable {
     perform()
   }
 
+  /// A request that can't wait takes a parked resource, unchecked.
+  mutating func takeParked(_ caller: Int) {
+    guard waiting.isEmpty, state.isOpen, let slot = places.firstIndex(of: .parked) else { return }
+    if dead.contains(slot) { complain("slot \(slot) is parked though it is dead") }
+    state.lendsParked = true
+    doubted.remove(slot)
+    changes[slot] += 1
+    places[slot] = .lent(caller)
+    granted[caller] = slot
+  }
+
+  mutating func evict(_ slot: Int, wasLent: Bool = true) {
+    if places[slot] != .vacant, places[slot] != .closing { dead.insert(slot) }
+    if strikes(.forgetsEviction) { return }
+    state.evict(slot, wasLent: wasLent, now: now, into: &actions)
+    perform()
+  }
+
   mutating func giveBack(_ slot: Int, _ why: LeaseEnding = .sound) {
     guard case .lent(let caller) = places[slot] else { return }
     granted[caller] = nil
     changes[slot] += 1
+    unprovenSince[slot] = now
+    if why == .broken { dead.insert(slot) }
+    if why == .doubtful || why == .dropped { doubted.insert(slot) }
     if waiting.isEmpty, !recalled[slot], state.isOpen, why == .sound {
       places[slot] = .idle
     } else if takesShortCuts, why == .sound, let id = state.handOver(slot, now: now) {
@@ -103,6 +137,7 @@ struct PoolWorld: ~Copyable {
     guard places[slot] == .opening else { return }
     if succeeds {
       places[slot] = .home
+      unprovenSince[slot] = now
       state.opened(slot, now: now, random: random, into: &actions)
     } else {
       places[slot] = .vacant
@@ -121,6 +156,9 @@ struct PoolWorld: ~Copyable {
   mutating func finishCheck(_ slot: Int, isSound: Bool) {
     guard places[slot] == .checking else { return }
     places[slot] = .home
+    unprovenSince[slot] = now
+    doubted.remove(slot)
+    if !isSound { dead.insert(slot) }
     state.checked(slot, isSound: isSound, now: now, into: &actions)
     perform()
   }
@@ -187,6 +225,9 @@ struct PoolWorld: ~Copyable {
 
   private mutating func unpark(_ slot: Int) {
     places[slot] = .home
+    if !recalled[slot], strikes(.skipsCheck) {
+      return state.cameBack(slot, .sound, now: now, into: &actions)
+    }
     state.unparked(slot, now: now, into: &actions)
   }
 
@@ -221,7 +262,10 @@ struct PoolWorld: ~Copyable {
 
   private mutating func perform(_ action: PoolAction) {
     switch action {
-    case .open(let slot, _):
+    case .open(let slot, let upstream):
+      upstreams[slot] = upstream
+      dead.remove(slot)
+      doubted.remove(slot)
       if places[slot] != .vacant { complain("opens slot \(slot), which is \(places[slot])") }
       places[slot] = .opening
       if strikes(.opensTooMany), let other = places.firstIndex(of: .vacant) {
@@ -233,7 +277,9 @@ struct PoolWorld: ~Copyable {
     case .lend(let slot, let id): lend(slot, id)
     case .refuse(let id, let why): refuse(id, why)
     case .recall(let slot, let isWanted): recalled[slot] = isWanted
-    case .park(let slot): move(slot, to: .parked, "parks")
+    case .park(let slot):
+      doubted.insert(slot)
+      move(slot, to: .parked, "parks")
     case .fetch(let slot):
       if places[slot] == .idle { bringHome(slot, .sound) }
       if places[slot] == .parked { unpark(slot) }
@@ -262,6 +308,7 @@ struct PoolWorld: ~Copyable {
 
   private mutating func lend(_ slot: Int, _ id: WaiterID) {
     if places[slot] != .home { complain("lends slot \(slot), which is \(places[slot])") }
+    judgeLease(slot)
     if strikes(.losesHandOver) { return }
     var at = waiting.firstIndex { $0.id == id }
     if waiting.count > 1, strikes(.overtakes) { at = waiting.indices.last }
@@ -285,6 +332,11 @@ struct PoolWorld: ~Copyable {
     if case .timedOut = why, waiting[at].deadline == 0 || waiting[at].deadline > now {
       complain("caller \(waiting[at].caller) is refused before its deadline")
     }
+    if case .upstreamDown = why, state.limits.breaker.keepsTrying,
+      waiting[at].deadline == 0 || waiting[at].deadline > now
+    {
+      complain("caller \(waiting[at].caller) is refused though it has time left")
+    }
     refused[waiting[at].caller] = why
     state.queue.release(id)
     waiting.remove(at: at)
@@ -292,7 +344,19 @@ struct PoolWorld: ~Copyable {
 
   // MARK: What must always hold
 
+  private mutating func judgeLease(_ slot: Int) {
+    if dead.contains(slot) { complain("lends slot \(slot), which is dead") }
+    if doubted.contains(slot) { complain("lends slot \(slot) without a check") }
+    let limit: UInt64 = state.limits.checkAfterIdle
+    if limit > 0, now - unprovenSince[slot] > limit {
+      complain("lends slot \(slot), which was idle for \(now - unprovenSince[slot]) ns")
+    }
+  }
+
   private mutating func judge() {
+    if waiting.count > count(.checking), places.contains(.parked) {
+      complain("somebody waits, and a parked one isn't checked")
+    }
     let open = places.count { $0 != .vacant }
     if open > places.count { complain("\(open) open") }
     if places.contains(.home) { complain("a resource is left at home") }

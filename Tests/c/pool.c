@@ -2,6 +2,7 @@
 // or told why not; what is broken is closed; and bad input is answered: a lease returned twice, an
 // answer that nobody asked for, a pool that ends under load.
 #include <stdbool.h>
+#include <time.h>
 #include "check.h"
 
 static aloft_runtime *runtime;
@@ -410,6 +411,133 @@ static void test_checks(void) {
   shop_close(&s);
 }
 
+static void forget_checks(void *context) { ((shop *)context)->checked = 0; }
+
+static void spoil_once_checked(void *context) {
+  shop *s = context;
+  s->checks_fail = s->checked > 0;
+}
+
+// What was idle is checked before it is lent, and what the program evicts isn't lent again.
+static void test_idle_and_evict(void) {
+  static shop s;
+  static asker a, b;
+  aloft_lease lease;
+  void *resource;
+  shop_open(&s, options_of(1), true);
+  ask(&a, s.pool, 0);
+  OK(answer(&a));
+  OK(aloft_pool_evict(s.pool, &s)); // no resource of the pool
+  EXPECT(ALOFT_EINVAL, aloft_pool_evict(s.pool, NULL));
+  EXPECT(ALOFT_EINVAL, aloft_pool_evict(NULL, &s));
+  ask(&b, s.pool, ALOFT_NEVER);
+  OK(aloft_pool_evict(s.pool, a.thing)); // while it is lent
+  CHECK(statistics_of(s.pool).closed == 0);
+  OK(aloft_pool_return(s.pool, a.lease, ALOFT_LEASE_SOUND));
+  OK(answer(&b));
+  CHECK(b.thing->number == 2);
+  OK(aloft_pool_return(s.pool, b.lease, ALOFT_LEASE_SOUND));
+  OK(aloft_pool_evict(s.pool, b.thing)); // while it is idle
+  EXPECT(ALOFT_EAGAIN, aloft_pool_try_lease(s.pool, &lease, &resource));
+  ask(&a, s.pool, ALOFT_NEVER);
+  OK(answer(&a));
+  on_loop(runtime, 0, forget_checks, &s);
+  OK(aloft_pool_return(s.pool, a.lease, ALOFT_LEASE_SOUND));
+  while (!s.checks_fail) { // until just after a check in the background
+    nanosleep(&(struct timespec){0, 10000000}, NULL);
+    on_loop(runtime, 0, spoil_once_checked, &s);
+  }
+  ask(&a, s.pool, ALOFT_NEVER);
+  OK(answer(&a));
+  CHECK(a.thing->number == 4 && statistics_of(s.pool).checks_failed == 1);
+  OK(aloft_pool_return(s.pool, a.lease, ALOFT_LEASE_SOUND));
+  shop_close(&s);
+}
+
+// With the default options requests wait through failures. Each option of the breaker ends that.
+static void test_outage(void) {
+  static shop shops[4];
+  static asker a;
+  for (int i = 0; i < 4; i++) {
+    aloft_pool_options options = options_of(1);
+    if (i == 1) options.failures_max = 5;
+    if (i == 2) options.pause_ms = 1000;
+    if (i == 3) options.pause_ms_max = 30000;
+    shops[i].failing = 6;
+    shop_open(&shops[i], options, false);
+    ask(&a, shops[i].pool, ALOFT_NEVER);
+    EXPECT(i == 0 ? ALOFT_OK : ALOFT_EUPSTREAM, answer(&a));
+    if (i == 0) OK(aloft_pool_return(shops[i].pool, a.lease, ALOFT_LEASE_SOUND));
+    shop_close(&shops[i]);
+  }
+}
+
+// ---- Resources that live on connections; on the home loop, but for the last function ----
+
+static struct {
+  shop shop;
+  char address[ALOFT_ADDRESS_SIZE];
+  uint32_t slot;
+  aloft_connection connection;
+} wired;
+
+static void on_connected(aloft_connection connection, void *context) {
+  wired.connection = connection;
+  EXPECT(ALOFT_EINVAL, aloft_pool_opened_connection(context, wired.slot, NULL, connection));
+  OK(aloft_pool_opened_connection(context, wired.slot, thing_new(&wired.shop), connection));
+  EXPECT(ALOFT_ESTALE, aloft_pool_opened_connection(context, wired.slot, &wired, connection));
+}
+
+static void stay_open(aloft_connection connection, void *context) {
+  (void)connection, (void)context;
+}
+
+static void connect_one(aloft_pool *pool, uint32_t slot, uint32_t upstream, void *context) {
+  aloft_callbacks callbacks = {.struct_size = sizeof callbacks, .on_open = on_connected,
+                               .on_end = stay_open};
+  (void)upstream, (void)context;
+  wired.slot = slot;
+  OK(aloft_connect(runtime, wired.address, NULL, NULL, &callbacks, pool, NULL));
+}
+
+static void disconnect_one(aloft_pool *pool, uint32_t slot, void *resource, void *context) {
+  (void)aloft_reset(wired.connection);
+  on_close_thing(pool, slot, resource, context);
+}
+
+static void obey(aloft_connection connection, const void *data, size_t length, void *context) {
+  (void)length, (void)context;
+  OK(*(const char *)data == 'r' ? aloft_reset(connection) : aloft_close(connection));
+}
+
+static void tell_peer(void *order) { OK(aloft_write(wired.connection, order, 1)); }
+
+static void test_connections(void) {
+  static asker a;
+  static char orders[] = "rc";
+  aloft_callbacks peer = {.struct_size = sizeof peer, .on_data = obey};
+  aloft_pool_callbacks callbacks = callbacks_of(true);
+  aloft_pool_options options = options_of(1);
+  aloft_listener listener;
+  latch drained = LATCH_INIT(1);
+  wired.shop.drained = drained;
+  callbacks.on_open = connect_one;
+  callbacks.on_close = disconnect_one;
+  OK(aloft_listen(runtime, "127.0.0.1:0", NULL, &peer, NULL, &listener));
+  OK(aloft_listener_address(runtime, listener, wired.address, sizeof wired.address));
+  OK(aloft_pool_create(runtime, 0, &options, &callbacks, &wired.shop, &wired.shop.pool));
+  for (uint64_t i = 0; i < 3; i++) {
+    ask(&a, wired.shop.pool, ALOFT_NEVER);
+    OK(answer(&a));
+    OK(aloft_pool_return(wired.shop.pool, a.lease, i < 2 ? 0 : ALOFT_LEASE_DOUBTFUL));
+    if (i < 2) on_loop(runtime, 0, tell_peer, &orders[i]);
+    while (statistics_of(wired.shop.pool).closed != i + 1) sched_yield();
+  }
+  CHECK(statistics_of(wired.shop.pool).checks_failed == 0);
+  shop_close(&wired.shop);
+  OK(aloft_listener_close(runtime, listener));
+}
+
 // Attempts to open that aren't answered are given up, and others made. The first resource that
 // comes is lent, and those of the other attempts are closed. The pool ends though one more attempt
 // hangs.
@@ -549,6 +677,7 @@ static void test_bad_input(void) {
   EXPECT(ALOFT_EINVAL, create((aloft_pool_options){.upstreams = 256}));
   EXPECT(ALOFT_EINVAL, create((aloft_pool_options){.lifetime_jitter_percent = 101}));
   EXPECT(ALOFT_EINVAL, create((aloft_pool_options){.checks_returns = 2}));
+  EXPECT(ALOFT_EINVAL, create((aloft_pool_options){.reserved = 1}));
   EXPECT(ALOFT_EINVAL, create((aloft_pool_options){.struct_size = 5}));
   shop_open(&s, options_of(1), false);
   shop_open(&other, options_of(1), false);
@@ -658,6 +787,9 @@ int main(void) {
   test_refusals();
   test_breaker();
   test_checks();
+  test_idle_and_evict();
+  test_outage();
+  test_connections();
   test_patience();
   test_reclaim();
   test_borrowers();

@@ -24,6 +24,7 @@ static const struct kind {
   {"process", mix_process, 3},   {"pipeline", mix_pipeline, 3},
   {"burst", mix_burst, 2},       {"forwarding", mix_forwarding, 2},
   {"backlog", mix_backlog, 2},   {"handshakes", mix_handshakes, 2},
+  {"upstream", mix_upstream, 4},
   {"nodes", mix_nodes, 1},       {"crowd", mix_crowd, 5},
 };
 

@@ -184,7 +184,7 @@ void show_stacks(pid_t process);
 void mix_senders(dice *d), mix_tasks(dice *d), mix_lives(dice *d), mix_forwarding(dice *d);
 void mix_burst(dice *d), mix_backlog(dice *d), mix_room(dice *d), mix_handshakes(dice *d);
 void mix_pipeline(dice *d), mix_pool(dice *d), mix_worker(dice *d), mix_process(dice *d);
-void mix_nodes(dice *d), mix_crowd(dice *d);
+void mix_nodes(dice *d), mix_crowd(dice *d), mix_upstream(dice *d);
 
 // The process that mix_nodes starts: its arguments are a seed address, an owner and a capacity.
 _Noreturn void second_node(char **arguments);

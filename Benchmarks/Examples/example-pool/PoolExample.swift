@@ -3,8 +3,9 @@ import Synchronization
 
 /// A connection to a redis server with one request at a time, as from the borrower of a pool. All
 /// of its state belongs to the connection's event loop.
-final class Redis: ConnectionHandler, @unchecked Sendable {
-  // @unchecked: `waiting`, `received` and `isOpen` are used on the connection's loop only.
+final class Redis: ConnectionHandler, PoolResource, @unchecked Sendable {
+  // @unchecked: `connection` is set before `open` returns; the other variables are used on the
+  // connection's loop only.
   private let loop: EventLoop
   private var connection: Connection?
   private var isOpen = true
@@ -46,6 +47,9 @@ final class Redis: ConnectionHandler, @unchecked Sendable {
 
   func close() async { try? await loop.run { self.connection?.close() } }
 
+  /// With this, the pool drops the connection as soon as the server closes it.
+  func joinedPool(as member: PoolMember) { connection?.joinedPool(as: member) }
+
   // MARK: ConnectionHandler
 
   func opened(_ connection: Connection) { self.connection = connection }
@@ -74,7 +78,6 @@ struct PoolExample: AsyncProgram {
     let port = CommandLine.arguments.dropFirst().first.flatMap { UInt16($0) } ?? 6379
     let runtime = try Runtime(.init(eventLoops: 2))
     var options = PoolOptions(size: 8, overflow: 2)
-    options.checkEvery = .seconds(10)
     options.lifetimeMax = .seconds(600)
     let pool = try Pool(runtime, options) {
       try await Redis.open(runtime, .init("127.0.0.1", port))

@@ -34,7 +34,7 @@ static void leased(int status, aloft_lease lease, void *resource, void *context)
   r->lease = lease;
   r->command = context;
   if (aloft_write(r->connection, r->command, strlen(r->command)) == 0) return;
-  r->command = NULL; // the server closed an idle connection
+  r->command = NULL; // the connection has ended this moment
   aloft_pool_return(pool, lease, ALOFT_LEASE_BROKEN);
   answered(context, "lost");
 }
@@ -48,7 +48,8 @@ static void on_open(aloft_connection connection, void *context) {
   redis *r = context;
   r->connection = connection;
   r->is_open = 1;
-  aloft_pool_opened(pool, r->slot, r);
+  // It leaves the pool as soon as the server closes it.
+  aloft_pool_opened_connection(pool, r->slot, r, connection);
 }
 
 static void on_data(aloft_connection connection, const void *data, size_t length, void *context) {
