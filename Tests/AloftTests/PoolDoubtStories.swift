@@ -110,6 +110,33 @@ import Testing
     }
   }
 
+  @Test("A type that wraps the one connection that `open` has left is as safe as the connection")
+  func wrapped() async throws {
+    struct Client { let connection, spent: AsyncConnection }
+    try await LineUpstream.with { upstream, runtime in
+      let pool: Pool<Client> = try Pool(runtime, size: 1) {
+        let spent: AsyncConnection = try await runtime.connect(to: upstream.address)
+        await spent.close()
+        let connection: AsyncConnection = try await runtime.connect(
+          to: upstream.address, options: LineUpstream.options)
+        return Client(connection: connection, spent: spent)
+      }
+      upstream.isStalled.store(true, ordering: .relaxed)
+      do {
+        let lease: Lease<Client> = try await pool.lease()
+        try await lease.resource.connection.write("secret")
+      }
+      let answer: String = try await pool.withLease {
+        upstream.isStalled.store(false, ordering: .relaxed)
+        return try await $0.connection.echo("mine")
+      }
+      #expect(answer == "mine")
+      await upstream.forEachConnection { await $0.close() }
+      try await until("it leaves with its peer") { try await pool.statistics.closed == 2 }
+      #expect(try await pool.statistics.opened == 2)
+    }
+  }
+
   @Test("A connection whose answers were all read is lent again, however its lease ends")
   func settled() async throws {
     try await LineUpstream.with { upstream, runtime in

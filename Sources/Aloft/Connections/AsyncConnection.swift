@@ -232,7 +232,9 @@ extension Runtime {
     let stream = ConnectionStream(settings: try options.validated())
     let connection = try await connect(
       to: address, from: local, on: loop, then: stream, options.security)
-    return AsyncConnection(connection, on: loop, stream, closesWhenReleased: true)
+    let opened = AsyncConnection(connection, on: loop, stream, closesWhenReleased: true)
+    OpenedConnections.current?.add(opened)
+    return opened
   }
 }
 

@@ -12,7 +12,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
   @safe @exclusivity(unchecked) private var backlog = MessageBacklog()
   @safe @exclusivity(unchecked) private var isPaused = false
   /// The peer has finished, or the connection is gone.
-  private var hasEnded = false
+  private(set) var hasEnded = false
   private var failure: AloftError?
   /// Any thread may ask.
   let isDraining = Atomic<Bool>(false)

@@ -10,8 +10,8 @@ public import AloftPool
 /// **Doubt**: a lease that ends in a cancelled task closes its resource, because an answer may
 /// still be under way. The end of a scope looks the same after a thrown error as after success, so
 /// call `end` when all went well. Without it, the resource
-/// - is closed if it is an ``AsyncConnection`` with an answer outstanding (see ``PoolResource``);
-/// - is lent again if it is a framed one whose answers were all read;
+/// - is closed if it has an ``AsyncConnection`` with an answer outstanding (``PoolResource``);
+/// - is lent again if it has a framed one whose answers were all read;
 /// - is otherwise checked first, if the pool has a check and the lease was awaited.
 ///
 /// A pool without a check takes any other resource for sound. If an error can leave it unusable,
@@ -81,7 +81,7 @@ struct LeaseClaim<Resource: Sendable>: ~Copyable, Sendable {
   deinit {
     let isCancelled: Bool = CurrentTask.isCancelled
     unsafe store._withUnsafeGuaranteedRef { [lease, isLoops, isAwaited] in
-      if _slowPath(isCancelled || (isAwaited ? $0.examinesAwaited : $0.isWatched)) {
+      if _slowPath(isCancelled || $0.isWatched || isAwaited && $0.hasCheck) {
         return $0.drop(lease, isAwaited: isAwaited, isCancelled: isCancelled)
       }
       _ = isLoops ? $0.giveBack(lease) : $0.giveBackShared(lease)

@@ -73,9 +73,8 @@ public final class Pool<Resource: Sendable>: Sendable {
     check: (@Sendable (Resource) async -> Bool)?
   ) throws(PoolError) {
     opener = PoolOpener(.init(open: openUpstream, close: close, check: check))
-    store = try PoolStore(
-      on: runtime.group.nextLoop(), options, handler: opener,
-      isWatched: Resource.self is any PoolResource.Type)
+    store = try PoolStore(on: runtime.group.nextLoop(), options, handler: opener)
+    if Resource.self is any PoolResource.Type { store.examineDropped() }
     waitMax = try PoolOptions.nanoseconds(options.waitMax, "waitMax")
     holders = LeaseHolders(store, size: options.size + options.overflow)
     unsafe unretainedStore = .passUnretained(store)

@@ -11,6 +11,16 @@ final class PoolOpener<Resource: Sendable>: ResourceHandler<Resource>, @unchecke
     var open: @Sendable (Int) async throws -> Resource
     var close: @Sendable (Resource) async -> Void
     var check: (@Sendable (Resource) async -> Bool)?
+
+    /// Opens a resource. Also returns what can report its state: itself, or its one connection.
+    func openAndFindWatched(_ upstream: Int) async throws -> (Resource, (any PoolResource)?) {
+      let connections = OpenedConnections()
+      let resource: Resource = try await OpenedConnections.$current.withValue(connections) {
+        try await open(upstream)
+      }
+      if let watched = resource as? any PoolResource { return (resource, watched) }
+      return (resource, await connections.takeOnly())
+    }
   }
 
   private let actions: Actions
@@ -50,14 +60,12 @@ final class PoolOpener<Resource: Sendable>: ResourceHandler<Resource>, @unchecke
   override func open(_ slot: Int, upstream: Int, of pool: PoolStore<Resource>) {
     start(slot, of: pool, opens: true) { [actions, lastError] attempt in
       do {
-        let resource = try await actions.open(upstream)
+        let (resource, watched) = try await actions.openAndFindWatched(upstream)
         // The attempt was abandoned, and the slot may be in use again.
         guard attempt.end() else { return await actions.close(resource) }
         unsafe pool.places[slot] = resource
         lastError.value = nil
-        if let resource = resource as? any PoolResource {
-          resource.joinedPool(as: PoolMember(watch: ResourceWatch(slot, of: pool.home)))
-        }
+        watched?.joinedPool(as: PoolMember(watch: pool.watch(slot)))
         pool.home.opened(slot)
       } catch {
         guard attempt.end() else { return }

@@ -3,7 +3,9 @@ import Synchronization
 
 /// A resource that tells its pool when it has died, so that it leaves the pool without a check.
 ///
-/// ``AsyncConnection`` and ``Connection`` conform. A type that wraps one passes the call on:
+/// ``AsyncConnection`` and ``Connection`` conform. A type that wraps one `AsyncConnection` needn't:
+/// if the pool's `open` has made exactly one that is still open, the pool watches that. A type that
+/// has several, has got its connection elsewhere, or has a `Connection`, passes the call on:
 ///
 /// ```swift
 /// struct Redis: PoolResource {

@@ -1,6 +1,6 @@
 public import AloftAtomics
 package import AloftPool
-import Synchronization
+public import Synchronization
 
 /// The resources of a pool, and their leases: what the Swift and the C API have in common.
 ///
@@ -23,10 +23,9 @@ public final class PoolStore<Resource>: @unchecked Sendable {
   public let startMask: Int
   /// The pool takes leases back after some time.
   public let takesBack: Bool
-  /// The resources say whether answers are outstanding, so each dropped lease has to ask.
-  @usableFromInline package let isWatched: Bool
-  /// A lease that a task has awaited and then dropped needs a look.
-  @usableFromInline package let examinesAwaited: Bool
+  /// Set once, before a watched resource is lent.
+  @usableFromInline let hasWatched: Atomic<Bool> = .init(false)
+  @usableFromInline package let hasCheck: Bool
   /// A word that is never 0: see `LeaseSliceCore.diverted`.
   private let shut: WordBlock = .init(words: 1)
   /// The addresses of the pool's loops, which its home owns.
@@ -39,7 +38,7 @@ public final class PoolStore<Resource>: @unchecked Sendable {
 
   /// - Throws: `invalidOption`, `poolLimit`.
   package init(
-    on loop: EventLoop, _ options: PoolOptions, handler: PoolHandler, isWatched: Bool = false
+    on loop: EventLoop, _ options: PoolOptions, handler: PoolHandler
   ) throws(PoolError) {
     let limits = try options.limits()
     slots = options.slots
@@ -51,8 +50,7 @@ public final class PoolStore<Resource>: @unchecked Sendable {
     tag = LeaseHandle(pool: home.number, slot: 0, generation: 0).rawValue
     startMask = (1 << (Int.bitWidth - 1 - slots.leadingZeroBitCount)) - 1
     takesBack = limits.leaseMax > 0
-    self.isWatched = isWatched
-    examinesAwaited = isWatched || handler.hasCheck
+    hasCheck = handler.hasCheck
     shut.memory.storeRelaxed(0, 1)
     unsafe places = .allocate(capacity: slots)
     unsafe places.initialize(repeating: nil, count: slots)
@@ -61,6 +59,21 @@ public final class PoolStore<Resource>: @unchecked Sendable {
   deinit {
     unsafe places.deinitialize(count: slots)
     unsafe places.deallocate()
+  }
+
+  // MARK: Watched resources
+
+  /// Whether resources say if answers are outstanding, so that each dropped lease has to ask.
+  @inlinable @inline(__always)
+  package var isWatched: Bool { hasWatched.load(ordering: .relaxed) }
+
+  /// Any thread: makes `isWatched` true.
+  package func examineDropped() { hasWatched.store(true, ordering: .relaxed) }
+
+  /// For whoever is about to report that a slot's resource is open.
+  package func watch(_ slot: Int) -> ResourceWatch {
+    examineDropped()
+    return ResourceWatch(slot, of: home)
   }
 
   // MARK: Taking a lease
@@ -168,7 +181,7 @@ public final class PoolStore<Resource>: @unchecked Sendable {
     if isCancelled || answers == .outstanding {
       _ = giveBack(lease, .broken)
     } else {
-      let needsCheck: Bool = answers == .unknown && isAwaited && home.handler.hasCheck
+      let needsCheck: Bool = answers == .unknown && isAwaited && hasCheck
       _ = giveBack(lease, needsCheck ? .dropped : .sound)
     }
   }

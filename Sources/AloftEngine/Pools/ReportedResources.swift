@@ -42,7 +42,7 @@ open class ReportedResources<Resource: Sendable>: ResourceHandler<Resource>, @un
     if let slot = try end(slot, .opening, isResource: true, of: pool) {
       unsafe pool.places[slot] = resource
       if let connection {
-        let watch = ResourceWatch(slot, of: pool.home)
+        let watch: ResourceWatch = pool.watch(slot)
         // Only the program knows its protocol, and it doesn't say "doubtful" if all was answered.
         watch.answers.store(.outstanding, ordering: .releasing)
         watch.evict(atEndOf: connection)

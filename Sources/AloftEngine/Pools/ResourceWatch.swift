@@ -17,8 +17,8 @@ package final class ResourceWatch: Sendable {
   private let generation: UInt64
   package let answers: Atomic<Answers> = .init(.unknown)
 
-  /// For whoever is about to report that a slot's resource is open.
-  package init(_ slot: Int, of home: PoolCoordinator) {
+  /// See `PoolStore.watch`.
+  init(_ slot: Int, of home: PoolCoordinator) {
     self.home = Locked(home)
     self.slot = slot
     generation = home.table.core.observe(slot).generation
