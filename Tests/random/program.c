@@ -26,6 +26,7 @@ static const struct kind {
   {"backlog", mix_backlog, 2},   {"handshakes", mix_handshakes, 2},
   {"upstream", mix_upstream, 4},
   {"nodes", mix_nodes, 1},       {"crowd", mix_crowd, 5},
+  {"requests", mix_requests, 5},
 };
 
 static const struct kind *kind_named(const char *name) {
@@ -170,6 +171,7 @@ void program_run(uint64_t seed, const char *only) {
   resident_before = resident_mib();
   bool is_early = one_in(d, 3);
   uint32_t drain_ms = is_early ? ONE_OF(d, 0, 20, 500) : ONE_OF(d, 0, AMPLE_MS, AMPLE_MS);
+  world.drain_ms = drain_ms;
   world.drains_at_rest = drain_ms == AMPLE_MS;
   activity activities[ACTIVITIES_MAX];
   uint32_t count = 1 + below(d, ACTIVITIES_MAX);

@@ -138,6 +138,7 @@ void await_handled(target *t, lane *l, const char *receiver);
 typedef struct program {
   aloft_runtime *runtime;
   uint32_t loops, inbox_capacity;
+  uint32_t drain_ms;   // the limit of its shutdown
   bool drains_at_rest; // it shuts down after all activities, and with ample time
   atomic_bool is_stopping, has_ended;
   target shared[3];
@@ -184,7 +185,7 @@ void show_stacks(pid_t process);
 void mix_senders(dice *d), mix_tasks(dice *d), mix_lives(dice *d), mix_forwarding(dice *d);
 void mix_burst(dice *d), mix_backlog(dice *d), mix_room(dice *d), mix_handshakes(dice *d);
 void mix_pipeline(dice *d), mix_pool(dice *d), mix_worker(dice *d), mix_process(dice *d);
-void mix_nodes(dice *d), mix_crowd(dice *d), mix_upstream(dice *d);
+void mix_nodes(dice *d), mix_crowd(dice *d), mix_upstream(dice *d), mix_requests(dice *d);
 
 // The process that mix_nodes starts: its arguments are a seed address, an owner and a capacity.
 _Noreturn void second_node(char **arguments);
