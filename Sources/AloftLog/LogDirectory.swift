@@ -1,6 +1,7 @@
 import AloftMembership
 import AloftRaft
 import AloftSystem
+import CAloftRaft
 
 /// The directory of a log of Aloft's own engine. Its ``MemberFile`` is locked while a process uses
 /// the directory.
@@ -52,7 +53,8 @@ final class LogDirectory: @unchecked Sendable {
   deinit { close() }
 
   func close() {
-    for file in [lock, descriptor] where file >= 0 { _ = Glibc.close(file) }
+    if lock >= 0 { aloft__raft_close_locked(lock) }
+    if descriptor >= 0 { _ = Glibc.close(descriptor) }
     (lock, descriptor) = (-1, -1)
   }
 
@@ -148,14 +150,14 @@ final class LogDirectory: @unchecked Sendable {
 
   private func takeLock() throws(RaftLogError) {
     repeat {
-      if lock >= 0 { _ = Glibc.close(lock) }
+      if lock >= 0 { aloft__raft_close_locked(lock) }
       lock = unsafe openat(
         descriptor, MemberFile.name, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)
       guard lock >= 0 else {
         throw refusal(
           "\(path)/\(MemberFile.name) can't be opened", "check its disk and its owner")
       }
-      guard flock(lock, LOCK_EX | LOCK_NB) == 0 else {
+      guard aloft__raft_lock(lock) == 0 else {
         throw RaftLogError(
           errno: EBUSY,
           message: "The data directory \(path) is in use by another node: stop that one, or name "
@@ -239,16 +241,16 @@ final class LogDirectory: @unchecked Sendable {
     let text = MemberFile.text(.aloft, node, born: MemberFile.birth(of: file), state: state)
     let bytes = Array((text + MemberFile.line(mark)).utf8)
     let isWritten =
-      unsafe flock(file, LOCK_EX | LOCK_NB) == 0
+      unsafe aloft__raft_lock(file) == 0
       && bytes.withUnsafeBytes { unsafe Glibc.write(file, $0.baseAddress, $0.count) } == bytes.count
       && fsync(file) == 0 && renameat(descriptor, other, descriptor, MemberFile.name) == 0
     guard isWritten, fsync(descriptor) == 0 else {
       let reason = errno
-      _ = Glibc.close(file)
+      aloft__raft_close_locked(file)
       errno = reason
       return false
     }
-    if lock >= 0 { _ = Glibc.close(lock) }
+    if lock >= 0 { aloft__raft_close_locked(lock) }
     (lock, markOffset) = (file, text.utf8.count)
     return true
   }

@@ -97,6 +97,10 @@ int main(void) {
   CHECK(restored.cluster == whole.backup.cluster && restored.time_ms == whole.backup.time_ms);
   EXPECT(ALOFT_ENODE, aloft_node_restore(in_root("backup"), in_root("b"), NULL));
   EXPECT(ALOFT_ENODE, aloft_node_recover(left, 1, in_root("c"), NULL)); // it runs
+  // A child that lives as long as this program must not keep the directory locked.
+  int leash[2];
+  CHECK(pipe(leash) == 0);
+  if (fork() == 0) { _exit(close(leash[1]) != 0 || read(leash[0], root, 1) != 0); }
   OK(aloft_node_destroy(node));
   OK(aloft_runtime_destroy(runtime));
 
@@ -104,6 +108,7 @@ int main(void) {
   OK(aloft_node_recover(left, 1, in_root("c"), &restored));
   CHECK(restored.cluster == whole.backup.cluster && restored.taken == 0 && restored.faults == 0);
   EXPECT(ALOFT_EINVAL, aloft_node_recover(left, 0, in_root("d"), NULL));
+  begins_with("a");
   begins_with("b");
   begins_with("c");
   CHECK(nftw(root, remove_entry, 16, FTW_DEPTH | FTW_PHYS) == 0);

@@ -247,7 +247,7 @@ int aloft__raft_directory_open(aloft__raft *r, char text[ALOFT__RAFT_TEXT]) {
 }
 
 void aloft__raft_directory_close(aloft__raft *r) {
-  if (r->lock_fd >= 0) { close(r->lock_fd); }
+  if (r->lock_fd >= 0) { aloft__raft_close_locked(r->lock_fd); }
   if (r->directory_fd >= 0) { close(r->directory_fd); }
   r->lock_fd = r->directory_fd = -1;
 }

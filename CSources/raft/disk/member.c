@@ -65,15 +65,15 @@ static int write_file(aloft__raft *r) {
   aloft__raft_mark_line(&r->mark, lines + mark_offset);
   length += MARK_BYTES - 1;
   // The file replaces the old one, with the lock on it.
-  int status = flock(fd, LOCK_EX | LOCK_NB) == 0 ? 0 : -errno;
+  int status = aloft__raft_lock(fd) == 0 ? 0 : -errno;
   if (status == 0) {
     status = aloft__raft_file_finish(r->directory_fd, fd, MEMBER_FILE, lines, (size_t)length);
   }
   if (status != 0) {
-    close(fd);
+    aloft__raft_close_locked(fd);
     return status;
   }
-  close(r->lock_fd);
+  aloft__raft_close_locked(r->lock_fd);
   r->lock_fd = fd;
   r->mark_offset = mark_offset;
   return 0;
@@ -155,7 +155,7 @@ int aloft__raft_member_open(aloft__raft *r, char text[ALOFT__RAFT_TEXT]) {
         r->directory, r->options.node);
   }
   do {
-    if (r->lock_fd >= 0) { close(r->lock_fd); }
+    if (r->lock_fd >= 0) { aloft__raft_close_locked(r->lock_fd); }
     r->lock_fd =
         openat(r->directory_fd, MEMBER_FILE, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
     if (r->lock_fd < 0) {
@@ -163,7 +163,7 @@ int aloft__raft_member_open(aloft__raft *r, char text[ALOFT__RAFT_TEXT]) {
           text, errno, "%s/" MEMBER_FILE " can't be opened (%s): check its disk and its owner.",
           r->directory, strerror(errno));
     }
-    if (flock(r->lock_fd, LOCK_EX | LOCK_NB) != 0) {
+    if (aloft__raft_lock(r->lock_fd) != 0) {
       return aloft__raft_refuse(
           text, EBUSY,
           "The data directory %s is in use by another node: stop that one, or name another"

@@ -201,6 +201,11 @@ enum {
 };
 void aloft__raft_remove_guards(aloft__raft *raft, uint32_t guards);
 
+// An exclusive flock() that doesn't wait, and that no forked child keeps. Whatever it returns, the
+// descriptor must be closed by the second function.
+int aloft__raft_lock(int descriptor);
+void aloft__raft_close_locked(int descriptor);
+
 // Checks a message as the raft thread would: 0, or -EBADMSG.
 int aloft__raft_check_message(const uint8_t *bytes, size_t length);
 
