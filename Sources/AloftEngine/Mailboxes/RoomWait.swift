@@ -14,7 +14,7 @@ package final class RoomWait: Sendable {
     var awaited: Int = 1
     var completion: (@Sendable (WaitOutcome) -> Void)?
     var timer: TimerID?
-    var alarm: Task<Void, Never>?
+    var alarm: UInt64?
   }
 
   /// A member of a group whose peer has taken nothing for this long isn't waited for.
@@ -38,8 +38,8 @@ package final class RoomWait: Sendable {
 
   /// Any thread: waits for a loop's inbox and, if one is given, for a connection's queue.
   ///
-  /// `completion` is never called during this call, unless the loop has ended. It runs on the
-  /// calling loop; for other threads on the loop that answers, or at the deadline on any thread.
+  /// `completion` runs on the calling loop, after this call. For other threads it runs on the loop
+  /// that answers, or with a failure on any thread.
   package static func begin(
     loop number: Int, connection: ConnectionID? = nil, withinMilliseconds limit: UInt64,
     _ completion: @escaping @Sendable (WaitOutcome) -> Void
@@ -85,10 +85,11 @@ package final class RoomWait: Sendable {
     if let timer = asker?.startTimer(afterMilliseconds: delay, { [self] in answer(.timedOut) }) {
       return state.withLock { $0.timer = timer }
     }
-    let alarm: Task<Void, Never> = Task.detached { [self] in
-      do { try await Task.sleep(for: .milliseconds(delay)) } catch { return }
+    let alarm: UInt64? = Alarms.start(afterMilliseconds: UInt32(delay)) { [self] in
       answer(.timedOut)
     }
+    // Without a timer there would be no limit.
+    if alarm == nil { return answer(.timedOut) }
     state.withLock { $0.alarm = alarm }
   }
 
@@ -139,7 +140,7 @@ package final class RoomWait: Sendable {
       return state
     }
     guard let last, let completion = last.completion else { return }
-    last.alarm?.cancel()
+    if let alarm: UInt64 = last.alarm { Alarms.cancel(alarm) }
     guard let asker else { return completion(outcome) }
     let timer: TimerID? = last.timer
     asker.executeSurely { [weak asker] in
