@@ -170,6 +170,16 @@ static void test_streams(void) {
   expect("HTTP/1.1 403");
 }
 
+// A founder accepts requests just before it writes the format version that this one needs.
+static void test_first_request(void) {
+  const aloft_session_options firm = {
+      .struct_size = sizeof firm, .durability = ALOFT_DURABILITY_DURABLE, .lifetime_ms = 600000,
+      .is_lifetime_firm = 1};
+  latch in = LATCH_INIT(1);
+  OK(aloft_session_create(sessions, NULL, "", 0, &firm, logged_in, &in));
+  latch_wait(&in);
+}
+
 static int remove_entry(const char *path, const struct stat *status, int kind, struct FTW *walk) {
   (void)status, (void)kind, (void)walk;
   return remove(path);
@@ -189,6 +199,7 @@ int main(void) {
   OK(aloft_runtime_create(&loops, &runtime));
   OK(aloft_node_join(runtime, &joining, NULL, NULL, &node));
   OK(aloft_node_sessions(node, "alice", 60000, &sessions));
+  test_first_request();
   test_reader();
   test_streams();
   OK(aloft_sessions_destroy(sessions));

@@ -98,13 +98,20 @@ extension ClusterSessions {
   func route(_ pending: PendingRequest) {
     guard !hasStopped else { return finish(pending, SessionOutcome(.notAccepting), nil) }
     if !hasFourthForm, pending.needsFourthForm {
-      return handleReply(owner.isAccepting ? .needsUpgrade : .init(.notAccepting), nil, pending)
+      return handleReply(needsUpgrade ? .needsUpgrade : .init(.notAccepting), nil, pending)
     }
     if pending.since == nil { pending.since = knownIndex }
     guard let server = server(of: pending.id) else {
       return park(pending, SessionOutcome(.notAccepting))
     }
     if server == owner.identity.id { serve(pending) } else { pass(pending, to: server) }
+  }
+
+  /// Whether an older member keeps the cluster from format version 4. A founder accepts requests a
+  /// moment before it has raised the version, and those requests must wait.
+  var needsUpgrade: Bool {
+    guard owner.isAccepting, !hasFourthForm else { return false }
+    return node.core.state.members.count > 1 || node.core.description.forms < EntryForm.fourth
   }
 
   private func serve(_ pending: PendingRequest) {

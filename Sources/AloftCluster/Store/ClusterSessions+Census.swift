@@ -68,7 +68,7 @@ extension ClusterSessions {
     _ answer: @escaping (SessionOutcome, [SessionID]) -> Void
   ) {
     if hasStopped { return answer(SessionOutcome(.notAccepting), []) }
-    if owner.isAccepting, !hasFourthForm { return answer(.needsUpgrade, []) }
+    if needsUpgrade { return answer(.needsUpgrade, []) }
     askOwners(Question(principal: principal, after: after, max: max), deadline: deadline) {
       answer(SessionOutcome($0.isComplete ? .done : .notAccepting), $0.isComplete ? $0.page : [])
     }
