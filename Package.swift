@@ -377,6 +377,7 @@ let examples: [Target] = [
   example("example-counter", ["Aloft", "AloftDistributed", "AloftNode"]),
   example("example-list", ["Aloft", "AloftNode"]),
   example("example-notes", ["Aloft", "AloftHTTP", "AloftNode"]),
+  example("example-service", ["Aloft", "AloftHTTP", "AloftNode"]),
   example("example-room", ["Aloft"]),
   example("example-chat", ["Aloft", "AloftHTTP"], page: "chat.html"),
   example(
