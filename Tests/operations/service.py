@@ -1,7 +1,8 @@
 """Drives the reference services, in front of a real Redis, through deploys and outages.
 
 By default the limits of time are so wide that a slow machine meets them. --strict asks for the
-documented ones, and for the full rate of 400 requests a second.
+documented ones, and for the full rate of 400 requests a second. It drives one service after the
+other, and wants a quiet machine.
 """
 
 import argparse
@@ -288,8 +289,8 @@ def main() -> None:
             sys.exit(f"{built / name} is missing; 'swift build -c release' makes it")
     descriptors_max = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors_max, descriptors_max))
-    began = now()
-    with tempfile.TemporaryDirectory() as folder, ProcessPoolExecutor(2 * len(LANES)) as pool:
+    began, at_once = now(), len(LANES) if options.strict else 2 * len(LANES)
+    with tempfile.TemporaryDirectory() as folder, ProcessPoolExecutor(at_once) as pool:
         programs = {"swift": built / "example-service", "c": compile_service(built, Path(folder))}
         ports = free_ports(2 * len(LANES))
         runs = [

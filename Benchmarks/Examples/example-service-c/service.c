@@ -207,7 +207,8 @@ static void on_request(aloft_exchange exchange, const aloft_http_request *reques
     snprintf(j.command.text, sizeof j.command.text, "INCRBY points:%s %d\r\n", j.item,
              atoi(points));
     begin(&j, aloft_http_value(request, "timeout-ms"));
-  } else if (strcmp(request->method, "GET") == 0 && strcmp(request->path + 1, j.user) == 0) {
+  } else if (strcmp(request->method, "GET") == 0 && words == 1 &&
+             strcmp(request->path + 1, j.user) == 0) {
     begin(&j, aloft_http_value(request, "timeout-ms"));
   } else {
     respond(exchange, 404, "");
