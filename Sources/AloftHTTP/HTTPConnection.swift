@@ -768,6 +768,8 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
     let left = deadline - LoopShare.now
     guard left <= 0 else { return startTimer(left) }
     if wait == .event { return keepEventsAlive() }
+    // Closing sends what is left of the last answer first.
+    if wait == .request, isDraining { return close() }
     // A slow client is busy with an answer, and has all of the time once it isn't any more. One
     // that takes nothing has a time-out of its own.
     let wasHeldUp = isHeldUp

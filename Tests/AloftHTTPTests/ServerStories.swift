@@ -401,6 +401,24 @@ import Testing
     }
   }
 
+  @Test("At shutdown a connection ends behind a download that its client was slow to take")
+  func slowDownload() async throws {
+    let size: Int = 16 << 20
+    let server = HTTPServer { _ in HTTPResponse(body: [UInt8](repeating: 0x61, count: size)) }
+    try await Place.serving(server) { place in
+      let client: AsyncConnection = try await place.connect()
+      try await client.write("GET / HTTP/1.1\r\nHost: x\r\n\r\n")
+      var count: Int = try await client.withNextMessage { $0.byteCount } ?? 0
+      async let end: Void = place.runtime.shutdown(within: .seconds(30))
+      // Longer than a shutdown waits for the next request.
+      try await Task.sleep(for: .milliseconds(300))
+      for try await bytes in client.messages { count += bytes.count }
+      await end
+      #expect(count > size)
+      #expect(place.runtime.shutdownReport?.isClean == true)
+    }
+  }
+
   @Test("A client that has finished sending is answered; one that is gone ends its task")
   func goingAway() async throws {
     let (hasCome, hasGone) = (Signal(), Signal())
