@@ -191,6 +191,7 @@ public final class Runtime: Sendable {
     RuntimeShutdown.begin(group.loops, within: UInt64(max(0, limit.milliseconds)))
     await loopsEnd()
     group.stopAndJoin()
+    service.forgetPostponedNode()
   }
 
   /// Whether `shutdown` has been called. A readiness check should fail from then on.

@@ -19,6 +19,9 @@ package final class ServiceState: Sendable {
     postponed.value = end
   }
 
+  /// The runtime has ended. What was postponed holds the node, which holds the runtime.
+  func forgetPostponedNode() { postponed.value = nil }
+
   /// Ends such a node now, if there is one.
   package func endPostponedNode() async { await postponed.withLock { $0.take() }?() }
 }
