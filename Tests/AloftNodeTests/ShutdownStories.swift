@@ -42,6 +42,28 @@ struct ShutdownStories {
     }
   }
 
+  @Test("Another node's call that is under way is answered before the node stops")
+  func callUnderWay() async throws {
+    try await withCluster(["a", "b"], timing: .relaxed) { nodes, _ in
+      let (caller, runtime): (Node, Runtime) = (nodes[0].node, nodes[1].runtime)
+      let other: Int = await nodes[1].number
+      let hasArrived: Guarded<Bool> = .init(false)
+      nodes[1].node.onCall { call, _ in
+        hasArrived.with { $0 = true }
+        Task(executorPreference: runtime.eventLoops[0].executor) {
+          try await eventually("the shutdown has begun") { runtime.isShuttingDown }
+          try await Task.sleep(for: .milliseconds(100))
+          call.reply([2] as [UInt8])
+        }
+      }
+      async let answer: [UInt8] = caller.call(other, [1], within: .seconds(60))
+      try await eventually("the call has arrived") { hasArrived.now }
+      await runtime.shutdown(within: Self.ample)
+      let bytes: [UInt8] = try await answer
+      #expect(bytes == [2])
+    }
+  }
+
   @Test("The next start has the directory, and a write that nobody had awaited")
   func restart() async throws {
     let data: DataDirectories = try DataDirectories()

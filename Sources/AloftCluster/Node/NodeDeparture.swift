@@ -1,12 +1,13 @@
 import AloftEngine
+import AloftLinks
 import AloftMembership
 
 /// Ends a node when its runtime shuts down, after the work that needs its sessions. Used on the
 /// node's home loop only.
 ///
-/// The node first waits for its program's writes. On a shared store it then leaves, so that the
-/// others needn't wait for its lease. With the embedded log it stays a member, because it returns
-/// with its data directory.
+/// The node first waits for its program's writes, and for its answers to other nodes' calls. On a
+/// shared store it then leaves, so that the others needn't wait for its lease. With the embedded
+/// log it stays a member, because it returns with its data directory.
 package final class NodeDeparture: DepartingNode {
   /// Closing files and connections gets this time also after the shutdown's limit.
   private static let stopMs: UInt64 = 2_000
@@ -56,7 +57,7 @@ package final class NodeDeparture: DepartingNode {
     guard let node, !node.isStopped else { return }
     let writes: OrderedWrites = node.sessions.ordered
     let isIdle: Bool = writes.queues.isEmpty && writes.singles.allSatisfy { $0 == nil }
-    if isIdle || ClusterNode.now() >= deadline { return next() }
+    if isIdle && !node.links.owesAnswers || ClusterNode.now() >= deadline { return next() }
     after(2) { [self] in awaitWrites(until: deadline, then: next) }
   }
 

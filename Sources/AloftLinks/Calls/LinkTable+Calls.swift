@@ -124,11 +124,21 @@ extension LinkTable {
   private func answer(
     _ call: IncomingCall, _ type: RecordType, _ kind: UInt8, _ bytes: UnsafeRawBufferPointer
   ) -> LinkSendResult {
+    noteSettled(call)
     guard let state = unsafe byNumber.pointee.find(call.peer), unsafe state.pointee.isUp,
       unsafe state.pointee.link == call.link
     else { return .noLink }
     unsafe keepBusy(state, call.stream)
     return unsafe put(state, type, call.stream, kind, (call.number, 0), bytes)
+  }
+
+  /// Whether peers wait for answers of the program's. It is an estimate, so limit a wait for it.
+  package var owesAnswers: Bool { unsafe calls.pointee.owed > 0 }
+
+  /// A peer's call was answered or cancelled.
+  @inline(__always)
+  func noteSettled(_ call: IncomingCall) {
+    if call.stream == options.answersStream, owesAnswers { unsafe calls.pointee.owed -= 1 }
   }
 
   // MARK: Receiving
@@ -144,6 +154,7 @@ extension LinkTable {
     let call = unsafe IncomingCall(
       peer: state.pointee.number, link: state.pointee.link, number: number, stream: header.stream,
       kind: header.kind, timeout: timeout)
+    if header.stream == options.answersStream { unsafe calls.pointee.owed += 1 }
     let bytes = unsafe UnsafeRawBufferPointer(rebasing: body[16...])
     guard let taker = unsafe taker.pointee,
       unsafe taker._withUnsafeGuaranteedRef({ $0.stream }) == header.stream

@@ -234,6 +234,7 @@ extension LinkTable {
       let call = unsafe IncomingCall(
         peer: state.pointee.number, link: state.pointee.link, number: header.word,
         stream: header.stream, kind: header.kind, timeout: 0)
+      noteSettled(call)
       unsafe client.cancelled(peer, call)
     case .identity:
       identify(
