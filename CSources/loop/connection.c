@@ -79,10 +79,13 @@ static void broke(aloft__loop *loop, connection *c, int status, uint32_t queued)
   if (c->ended == INPUT_BROKEN) return;
   if (!has_unread(c, status)) {
     failed(loop, c, status);
-  } else if (queued > 0) {
-    // Else reads that pause for the sake of the queue would never go on.
-    event_add(loop, ALOFT__EVENT_PROGRESS, c->slot)->length = queued;
+    return;
   }
+  // Adding an event may serve the earlier ones, whose handlers may close the connection.
+  const uint32_t slot = c->slot;
+  // Else reads that pause for the sake of the queue would never go on.
+  if (queued > 0) event_add(loop, ALOFT__EVENT_PROGRESS, slot)->length = queued;
+  event_add(loop, ALOFT__EVENT_BROKE, slot);
 }
 
 // Drops the `sent` bytes at the front of the queue.

@@ -21,6 +21,8 @@ package enum EventKind: UInt8 {
   case refused = 8
   /// `slot << 32 | length` is the tag of a process that has ended; `flags` says what `status` is.
   case exited = 9
+  /// The slot's socket is broken. `failed` follows when the bytes that came before have been read.
+  case broke = 10
 }
 
 @safe

@@ -241,6 +241,28 @@ struct ShutdownTests {
     }
   }
 
+  @Test("A reset also cancels a task that is so far behind that reading has paused")
+  func resetWhilePaused() async throws {
+    try await Runtime.with { runtime in
+      let outcome: Guarded<Int?> = .init(nil)
+      let listener: Listener = try await runtime.listen(on: Self.anywhere) { client in
+        var count: Int = 0
+        defer { outcome.with { [count] in $0 = count } }
+        try? await Task.sleep(for: Self.ample)
+        for try await bytes in client.messages { count += bytes.count }
+      }
+      let client: PlainClient = try PlainClient(listener.address)
+      let pauseAt: Int = 64 << 10
+      #expect(client.send(String(repeating: "x", count: pauseAt)))
+      try await until("it has paused") { runtime.statistics.bytesReceived == pauseAt }
+      #expect(client.send("unread"))
+      client.reset()
+      try await until("it has ended") { outcome.now != nil }
+      // A reset discards what the sender's kernel hadn't sent yet.
+      #expect([pauseAt, pauseAt + 6].contains(outcome.now))
+    }
+  }
+
   @Test("A peer that has only finished sending is still answered")
   func halfClose() async throws {
     try await Runtime.with { runtime in

@@ -29,6 +29,7 @@ enum {
   ALOFT__EVENT_FAILED = 7,    // status: the slot's socket is broken; the owner must close it
   ALOFT__EVENT_REFUSED = 8,   // status: an arriving connection was turned away; tag: listener
   ALOFT__EVENT_EXITED = 9,    // slot << 32 | length: a process's tag; status: see the flags
+  ALOFT__EVENT_BROKE = 10,    // the slot's socket is broken; FAILED follows its unread bytes
 };
 enum {
   // With REFUSED: the listener has been paused, because nothing can be accepted at all.

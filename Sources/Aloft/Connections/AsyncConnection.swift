@@ -87,8 +87,9 @@ public final class AsyncConnection: Sendable {
   /// Writes a text, as UTF-8.
   public func write(_ text: String) async throws { try await write(Array(text.utf8)) }
 
-  /// Whether the runtime is shutting down. Code that writes without an end should stop then,
-  /// because it would otherwise delay the shutdown until its time limit.
+  /// Whether a shutdown has asked this connection to finish; it asks opened connections last. Code
+  /// that writes without an end should stop then, because it would otherwise delay the shutdown
+  /// until its time limit.
   public var isDraining: Bool { stream.isDraining.load(ordering: .relaxed) }
 
   /// Whether `write` sends messages, and not just bytes.

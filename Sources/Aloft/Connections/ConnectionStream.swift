@@ -25,6 +25,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
   /// The connection's end has cancelled that task. Its reads and writes still give what had
   /// arrived, and then the connection's own error.
   private(set) var hasCancelledTask: Bool = false
+  private var isBroken: Bool = false
 
   /// A task that waits for room. It may be cancelled.
   private struct Writer: Turn {
@@ -75,6 +76,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
     if backlog.byteCount >= Int(settings.highWater), !isPaused {
       isPaused = true
       if let id { AloftEngine.EventLoop.owner(of: id)?.pauseReading(id) }
+      if isBroken { cancelTask() }
     }
   }
 
@@ -102,14 +104,24 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
     failure = failure ?? reason.error(settings, problem)
     finish(failure)
     while let writer = writers.next() { writer.reply.complete(.failure(closedError)) }
-    guard let task = task.take() else { return }
     switch reason {
-    case .system, .writeStalled, .shutdown:
-      hasCancelledTask = true
-      task.cancel()
+    case .system, .writeStalled, .shutdown: cancelTask()
     case .local, .peer, .idleTimeout, .connectTimeout, .frameTooLarge: break
     }
-    AloftEngine.EventLoop.current?.shutdown.waitFor(task)
+    if let task = task.take() { AloftEngine.EventLoop.current?.shutdown.waitFor(task) }
+  }
+
+  /// While reading is paused, `closed` doesn't come.
+  override func broke(_ id: ConnectionID) {
+    isBroken = true
+    if isPaused || isDraining.load(ordering: .relaxed) { cancelTask() }
+  }
+
+  private func cancelTask() {
+    assert(reader == nil, "a reader that waits would lose the messages that are still to come")
+    guard let task, !hasCancelledTask else { return }
+    hasCancelledTask = true
+    task.cancel()
   }
 
   private func finish(_ error: AloftError?) {
@@ -174,8 +186,8 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
 
   func next(on loop: EventLoop) async throws -> [UInt8]? {
     if loop.isCurrent, hasCancelledTask {
-      if let message = take() { return message }
-      throw closedError
+      // Everything has arrived, so this wait ends by itself.
+      return try await Reply.value(ended: .failure(AloftError.runtimeClosed)) { wait($0) }.get()
     }
     do {
       return try await loop.reply {

@@ -26,6 +26,8 @@ open class ConnectionHandler: @unchecked Sendable {
   open func receivedFrames(_ id: ConnectionID, _ frames: UnsafeRawBufferPointer) {}
   /// The peer will send no more.
   open func ended(_ id: ConnectionID) {}
+  /// The peer has reset it. What it had sent is still to be read, and then `closed` follows.
+  open func broke(_ id: ConnectionID) {}
   /// There is room again after a `wouldBlock`.
   open func writable(_ id: ConnectionID) {}
   /// The runtime wants to end; finish what is under way and close.

@@ -48,6 +48,7 @@ extension EventLoop {
     case .handed: handed(descriptor: Int32(bitPattern: event.length), listener: event.tag)
     case .refused: refused(event)
     case .exited: exited(event)
+    case .broke: broke(event.slot)
     case .connected: connected(event.slot)
     case .end: ended(event.slot)
     case .progress: progressed(event.slot, sent: event.length)
@@ -195,6 +196,13 @@ extension EventLoop {
     } else {
       unsafe handler._withUnsafeGuaranteedRef { $0.ended(name) }
     }
+  }
+
+  private func broke(_ slot: UInt32) {
+    guard let state = unsafe hot.pointee.table.find(slot), unsafe state.pointee.phase == .open
+    else { return }
+    let name: ConnectionID = unsafe id(slot, state.pointee.generation)
+    handler(of: name)?.broke(name)
   }
 
   private func failed(_ slot: UInt32, errno: Int32) {

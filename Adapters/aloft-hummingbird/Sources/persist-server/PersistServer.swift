@@ -28,7 +28,6 @@ struct PersistServer: AsyncProgram {
       router: router, configuration: .init(address: .hostname("127.0.0.1", port: Int(ports[0]))),
       services: [persist])
     try await app.runService()
-    await node.shutdown()
     await runtime.shutdown(within: .seconds(5))
   }
 
