@@ -41,13 +41,17 @@ public struct RuntimeService: Service {
     do {
       try await gracefulShutdown()
     } catch {
+      await runtime.service.stopPostponedNode()
       await runtime.shutdown(within: .zero)
       throw error
     }
     await withTaskCancellationHandler {
       await runtime.shutdown(within: drain)
     } onCancel: {
-      runtime.hurryShutdown()
+      Task {
+        await runtime.service.stopPostponedNode()
+        runtime.hurryShutdown()
+      }
     }
     guard let report: ShutdownReport = runtime.shutdownReport, !report.isClean else { return }
     logger?.warning("the shutdown has \(report)", metadata: ["limit": "\(drain)"])

@@ -94,7 +94,8 @@ public struct NodeService: Service {
   /// instead, because its service is in another group, the node ends without it.
   private func postpone(_ end: SharedTask) {
     let runtime: Runtime = node.runtime
-    runtime.service.postponeNodeEnd { await end.wait() }
+    runtime.service.postponeNodeEnd(
+      .init(graceful: { await end.wait() }, immediate: { await node.shutdown() }))
     Task {
       try await Task.sleep(for: Self.runtimePatience)
       if !runtime.isShuttingDown { end.start() }

@@ -69,6 +69,27 @@ struct GroupShutdownTests {
     }
   }
 
+  @Test("A group that is cancelled during its shutdown still frees the node's directory")
+  func cancelled() async throws {
+    try await withNode { runtime, options, cluster in
+      let listener: Listener = try await runtime.listen(on: .init("127.0.0.1", 0)) { client in
+        try await client.write("arrived")
+        try await Task.sleep(for: .seconds(3_600))
+      }
+      let (group, running) = await start([RuntimeService(runtime, drain: .seconds(3_600)), cluster])
+      try await Runtime.with { next in
+        let client: AsyncConnection = try await next.connect(to: listener.address)
+        for try await _ in client.messages { break }
+        await group.triggerGracefulShutdown()
+        while !runtime.isShuttingDown { try await Task.sleep(for: .milliseconds(1)) }
+        running.cancel()
+        _ = await running.result
+        #expect(runtime.shutdownReport?.description == "cut off 1 connection, 1 task")
+        #expect(try await next.join(options).status() != nil)
+      }
+    }
+  }
+
   @Test("A node's group may end while the runtime's goes on, and another node may join")
   func separateGroups() async throws {
     try await withNode { runtime, options, cluster in
