@@ -24,6 +24,8 @@ struct ShutdownStories {
       return 100
     }
 
+    func markCalls() {}
+    var hasAnsweredCalls: Bool { true }
     func loopEnds() {}
   }
 

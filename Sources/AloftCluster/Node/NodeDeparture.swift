@@ -17,6 +17,7 @@ package final class NodeDeparture: DepartingNode {
   private static let leaveMsMax: UInt64 = 5_000
 
   private weak var node: ClusterNode?
+  private var calls: OwedAnswers?
   /// Stops the node by way of whoever holds it for the program.
   package var stop: (() -> Void)?
   /// The program's own way to end the node, and the time that it may take.
@@ -37,7 +38,15 @@ package final class NodeDeparture: DepartingNode {
     if loop.shutdown.node === self { loop.shutdown.node = nil }
   }
 
+  package func markCalls() { calls = node?.links.owedAnswers }
+
+  package var hasAnsweredCalls: Bool {
+    guard let node, !node.isStopped, let calls else { return true }
+    return node.links.owedAnswers.hasSettled(calls, nowMs: node.loop.turnTime / 1_000_000)
+  }
+
   package func depart(within milliseconds: UInt64) -> UInt64 {
+    markCalls()
     let writesMs: UInt64 = min(milliseconds, Self.writesMsMax)
     let leaveMs: UInt64 = min(milliseconds, Self.leaveMsMax)
     let endingMs: UInt64 = ending?.limitMs ?? leaveMs
@@ -57,7 +66,7 @@ package final class NodeDeparture: DepartingNode {
     guard let node, !node.isStopped else { return }
     let writes: OrderedWrites = node.sessions.ordered
     let isIdle: Bool = writes.queues.isEmpty && writes.singles.allSatisfy { $0 == nil }
-    if isIdle && !node.links.owesAnswers || ClusterNode.now() >= deadline { return next() }
+    if isIdle && hasAnsweredCalls || ClusterNode.now() >= deadline { return next() }
     after(2) { [self] in awaitWrites(until: deadline, then: next) }
   }
 

@@ -3,6 +3,10 @@ import Synchronization
 
 /// A cluster's node, as its loop's shutdown sees it. Called on that loop.
 package protocol DepartingNode: AnyObject {
+  /// Notes the other nodes' calls that are under way. They are requests, like those of clients.
+  func markCalls()
+  /// Whether those have been answered.
+  var hasAnsweredCalls: Bool { get }
   /// Begins to leave or to stop. The node removes itself from `LoopShutdown.node` when it has.
   /// - Returns: how many milliseconds it may take, even if the shutdown has fewer left.
   func depart(within milliseconds: UInt64) -> UInt64
@@ -78,6 +82,7 @@ package final class LoopShutdown {
       state = .listeners(ListenerQuiescence(loop))
     case .requests:
       loop.closeListeners { !$0.isInternal }
+      node?.markCalls()
       state = .clients(ConnectionDrain(.clients, of: loop))
     case .cancellation:
       guard case .clients(let drain) = state else { preconditionFailure("requests come first") }
@@ -109,7 +114,9 @@ package final class LoopShutdown {
     switch state {
     case .serving: preconditionFailure("no phase has begun")
     case .listeners(let listeners): return .finished(if: listeners.isOver())
-    case .clients(let drain): return .finished(if: drain.isOver() && tasks.isEmpty)
+    case .clients(let drain):
+      let awaitsCalls: Bool = phase == .requests && node?.hasAnsweredCalls == false
+      return .finished(if: drain.isOver() && tasks.isEmpty && !awaitsCalls)
     case .messages(let backlog): return .finished(if: backlog.isOver())
     case .workers(let drain, let limitMs):
       if supervisorsStopping == 0 { return .finished(if: drain.isOver()) }

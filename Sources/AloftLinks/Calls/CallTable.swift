@@ -29,9 +29,8 @@ struct CallTable: ~Copyable {
   private var used: UInt32 = 1
   private var firstFree: UInt32 = 0
   private(set) var count = 0
-  /// The peers' calls on the program's stream that are neither answered nor cancelled. They aren't
-  /// listed, so one that is settled twice makes this too low, and one that is lost too high.
-  var owed: Int = 0
+  /// On the program's stream.
+  var owed = OwedAnswers()
   var wheel: TimerWheel
   /// When the loop's timer for the wheel is due, in ticks.
   var armed = UInt64.max

@@ -132,13 +132,13 @@ extension LinkTable {
     return unsafe put(state, type, call.stream, kind, (call.number, 0), bytes)
   }
 
-  /// Whether peers wait for answers of the program's. It is an estimate, so limit a wait for it.
-  package var owesAnswers: Bool { unsafe calls.pointee.owed > 0 }
+  /// The peers' calls of the program that are under way.
+  package var owedAnswers: OwedAnswers { unsafe calls.pointee.owed }
 
   /// A peer's call was answered or cancelled.
   @inline(__always)
   func noteSettled(_ call: IncomingCall) {
-    if call.stream == options.answersStream, owesAnswers { unsafe calls.pointee.owed -= 1 }
+    if call.stream == options.answersStream { unsafe calls.pointee.owed.noteSettled() }
   }
 
   // MARK: Receiving
@@ -154,7 +154,9 @@ extension LinkTable {
     let call = unsafe IncomingCall(
       peer: state.pointee.number, link: state.pointee.link, number: number, stream: header.stream,
       kind: header.kind, timeout: timeout)
-    if header.stream == options.answersStream { unsafe calls.pointee.owed += 1 }
+    if header.stream == options.answersStream {
+      unsafe calls.pointee.owed.noteArrival(timeoutMs: timeout, nowMs: loop.turnTime / 1_000_000)
+    }
     let bytes = unsafe UnsafeRawBufferPointer(rebasing: body[16...])
     guard let taker = unsafe taker.pointee,
       unsafe taker._withUnsafeGuaranteedRef({ $0.stream }) == header.stream
