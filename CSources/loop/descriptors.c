@@ -161,11 +161,11 @@ static void in_child(void) {
   errno = error;
 }
 
-static void add_handlers(void) { pthread_atfork(before_fork, in_parent, in_child); }
-
-void aloft__watch_forks(void) {
-  static pthread_once_t once = PTHREAD_ONCE_INIT;
-  pthread_once(&once, add_handlers);
+// Handlers that were added first prepare last, and are the first in the child. So the application
+// has taken its own locks before fork() takes this one: a loop may hold one of those while it makes
+// or closes a socket.
+__attribute__((constructor(101))) static void watch_forks(void) {
+  pthread_atfork(before_fork, in_parent, in_child);
 }
 
 int aloft__unshare_descriptors(void) {

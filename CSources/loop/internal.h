@@ -122,7 +122,6 @@ struct aloft__loop {
 
 // descriptors.c: what is made or owned by these is closed in a child of fork(), and must be closed
 // by `aloft__close`. They return as the system calls do, and set errno.
-void aloft__watch_forks(void);
 // Stream sockets that are closed on exec. Those of a pair block, the others don't.
 int aloft__socket(int family);
 int aloft__accept(int listening);

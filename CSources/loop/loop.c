@@ -109,7 +109,6 @@ int aloft__loop_create(const aloft__options *options, uv_loop_t *host,
   aloft__loop *loop = calloc(1, sizeof *loop);
   if (loop == NULL) return -ENOMEM;
   aloft__fill_standard_descriptors();
-  aloft__watch_forks();
   if (host == NULL) aloft__uring_load();
   loop->options = *options;
   loop->callbacks = *callbacks;

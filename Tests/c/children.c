@@ -171,12 +171,46 @@ static void test_private_tables(void) {
   for (int i = 0; i < 4; i++) close(own[i]);
 }
 
+static pthread_mutex_t own_lock = PTHREAD_MUTEX_INITIALIZER;
+static latch is_locked = LATCH_INIT(1), is_forking = LATCH_INIT(1);
+
+static void take_own_lock(void) {
+  if (pthread_mutex_trylock(&own_lock) == 0) return;
+  latch_down(&is_forking);
+  pthread_mutex_lock(&own_lock);
+}
+
+static void release_own_lock(void) { pthread_mutex_unlock(&own_lock); }
+
+static void connect_under_lock(int status, void *address) {
+  aloft_callbacks callbacks = {.struct_size = sizeof callbacks};
+  aloft_connection connection;
+  OK(status);
+  pthread_mutex_lock(&own_lock);
+  latch_down(&is_locked);
+  latch_wait(&is_forking);
+  OK(aloft_connect(runtime, address, NULL, NULL, &callbacks, NULL, &connection));
+  pthread_mutex_unlock(&own_lock);
+}
+
+// A handler of the application's, older than any runtime, waits for a loop that makes a socket.
+static void test_own_handler(void) {
+  char address[ALOFT_ADDRESS_SIZE] = "127.0.0.1:0";
+  start(1);
+  listen_at(runtime, address, (aloft_callbacks){0});
+  OK(aloft_execute(runtime, 0, connect_under_lock, address));
+  latch_wait(&is_locked);
+  fork_sleeper();
+  OK(aloft_runtime_destroy(runtime));
+}
+
 int main(void) {
   char name[64], path[64];
   alarm(120); // a peer that isn't told waits for ever
   snprintf(name, sizeof name, "unix:@aloft-children-%d", (int)getpid());
   snprintf(path, sizeof path, "unix:/tmp/aloft-children-%d", (int)getpid());
   CHECK(pipe(leash) == 0);
+  CHECK(pthread_atfork(take_own_lock, release_own_lock, release_own_lock) == 0);
   // First, for a child of a process that has had a runtime can't make one.
   test_death("127.0.0.1:0");
   test_death(name);
@@ -185,6 +219,7 @@ int main(void) {
   test_close(path);
   test_numbers();
   test_private_tables();
+  test_own_handler();
   puts("children: ok");
   return 0;
 }
