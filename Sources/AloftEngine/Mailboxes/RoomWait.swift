@@ -129,7 +129,9 @@ package final class RoomWait: Sendable {
       return false
     }
     let tick = unsafe UInt32(truncatingIfNeeded: loop.hot.pointee.tick)
-    return unsafe tick &- state.pointee.progress < Self.silenceMillisecondsMax
+    if unsafe tick &- state.pointee.progress < Self.silenceMillisecondsMax { return true }
+    // The system takes more only when megabytes are free, though the peer reads all the time.
+    return (loop.driver.sinceTaken(by: id.slot) ?? UInt32.max) < Self.silenceMillisecondsMax
   }
 
   private func answer(_ outcome: WaitOutcome) {
