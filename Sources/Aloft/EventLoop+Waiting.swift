@@ -25,9 +25,11 @@ extension EventLoop {
   /// - Parameters:
   ///   - begin: called on the loop with the reply, to complete it or to keep it until later.
   ///   - cancelled: called on the loop to forget the reply, if the task is cancelled meanwhile.
+  ///   - interrupted: called on any thread, from within the task's cancellation.
   package func reply<Value: Sendable>(
     _ begin: @escaping (Reply<Value>) -> Void,
-    cancelled: @escaping (Reply<Value>) -> Void = { _ in }
+    cancelled: @escaping (Reply<Value>) -> Void = { _ in },
+    interrupted: @Sendable () -> Void = {}
   ) async throws -> Value {
     let wait = Wait<Value>()
     nonisolated(unsafe) let begin = begin
@@ -38,6 +40,7 @@ extension EventLoop {
         core.executeUnrefused { unsafe wait.begin(reply, begin) }
       }.get()
     } onCancel: {
+      interrupted()
       // Either the beginning is still to come and sees the flag, or this comes after it.
       wait.isCancelled.store(true, ordering: .releasing)
       core.executeUnrefused {

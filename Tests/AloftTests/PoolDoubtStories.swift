@@ -10,6 +10,7 @@ import Testing
   enum Exit: CaseIterable {
     case cancelledLease, cancelledBound, cancelledTry, cancelledLocal, cancelledBody
     case swallowedCancellation, endedWhenCancelled, swallowedTimeout
+    case swallowedWrite, abandonedReader
     case thrownLease, thrownBody, thrownHalfRead, droppedCallback
   }
 
@@ -61,6 +62,28 @@ import Testing
         let reading: Task<Void, any Error> = Task { for try await _ in connection.messages {} }
         reading.cancel()
         _ = await reading.result
+      }
+    case .swallowedWrite:
+      try await pool.withLease { connection in
+        let writing: Task<Void, any Error> = Task {
+          try await askAndBeCancelled(connection)
+          try await connection.write("the rest")
+        }
+        _ = await writing.result
+      }
+    case .abandonedReader:
+      try await pool.withLease { connection in
+        try await connection.write("secret")
+        let loop: EventLoop = connection.eventLoop
+        let (begun, signal) = AsyncStream<Void>.makeStream()
+        let reading: Task<Void, any Error> = Task(executorPreference: loop.executor) {
+          signal.finish()
+          for try await _ in connection.messages {}
+        }
+        for await _ in begun {}
+        // The reader has the loop until it waits.
+        try await loop.run {}
+        reading.cancel()
       }
     case .thrownLease:
       let lease: Lease<AsyncConnection> = try await pool.lease()

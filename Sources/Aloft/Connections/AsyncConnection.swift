@@ -74,7 +74,10 @@ public final class AsyncConnection: Sendable {
   ///   `CancellationError`.
   public func write(_ bytes: [UInt8]) async throws {
     if eventLoop.isCurrent {
-      if Task.isCancelled, !stream.hasCancelledTask { throw CancellationError() }
+      if Task.isCancelled, !stream.hasCancelledTask {
+        stream.noteCancellation()
+        throw CancellationError()
+      }
       if try stream.tryWrite(bytes) {
         // A peer that keeps up would else have the loop to itself.
         if eventLoop.core.isTimeToPass(after: bytes.count) { await eventLoop.pass() }

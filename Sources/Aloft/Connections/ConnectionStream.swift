@@ -189,17 +189,18 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
       // Everything has arrived, so this wait ends by itself.
       return try await Reply.value(ended: .failure(AloftError.runtimeClosed)) { wait($0) }.get()
     }
-    do {
-      return try await loop.reply {
-        self.wait($0)
-      } cancelled: { _ in
-        self.reader = nil
-      }
-    } catch {
-      pooled.load()?.interrupted()
-      throw error
+    return try await loop.reply {
+      self.wait($0)
+    } cancelled: { _ in
+      self.reader = nil
+    } interrupted: {
+      self.noteCancellation()
     }
   }
+
+  /// Any thread: a read or a write is cancelled. A pool is told at once, because the lease may end
+  /// before the cancelled task runs again.
+  func noteCancellation() { pooled.load()?.interrupted() }
 
   // MARK: Writing, on the loop
 
@@ -274,9 +275,10 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
         reply.complete(.failure(error))
       }
     } cancelled: { reply in
-      self.pooled.load()?.interrupted()
       reply.complete(.failure(CancellationError()))
       self.writers.noteOver()
+    } interrupted: {
+      self.noteCancellation()
     }
   }
 }

@@ -93,6 +93,8 @@ public final class Pool<Resource: Sendable>: Sendable {
   /// A check could take an answer that is still under way for its own. So the resource is closed
   /// without one if the task was cancelled, even if `body` returns; if `body` throws
   /// `CancellationError`; and if it throws while an ``AsyncConnection`` has an answer outstanding.
+  /// A `body` that gives up on an answer should therefore throw: one that returns vouches for the
+  /// resource, unless a read or a write of its `AsyncConnection` was cancelled.
   ///
   /// - Parameter waitMax: how long to wait at most; nil for the default in the pool's options.
   /// - Throws: `PoolError` `timedOut`, `queueFull`, `upstreamDown`, `closed`; `nestedLease` when

@@ -35,7 +35,7 @@ final class PooledStream: @unchecked Sendable {
     if watch.isIdleAfterUse { watch.evict() }
   }
 
-  /// Any thread: a read or a write has thrown. Its borrower may catch that and end the lease as
+  /// Any thread: a read or a write is cancelled. Its borrower may catch that and end the lease as
   /// sound, while the answer is still under way.
   func interrupted() { watch.evict() }
 }
