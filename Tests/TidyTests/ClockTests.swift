@@ -14,8 +14,12 @@ struct ClockTests {
     "AloftClientCore", "AloftCluster", "AloftLinks", "AloftLog", "AloftMembership", "AloftPool",
     "AloftSession", "AloftSupervision",
   ]
-  /// Offsets between two clocks, which wrap around on purpose, and SQL.
-  private static let exempt: [String] = ["milliseconds &- ", "now() - interval"]
+  /// Offsets between two clocks and 32-bit ticks, which wrap around on purpose; instants, whose
+  /// differences have a sign; and SQL.
+  private static let exempt: [String] = [
+    "milliseconds &- ", "truncatingIfNeeded: now) &- ", "ContinuousClock.now - ", " .now - ",
+    "now() - interval",
+  ]
 
   static func subtractions(_ file: TextFile) -> [Offence] {
     let module: Substring = file.path.split(separator: "/")[1]

@@ -162,7 +162,7 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
   }
 
   private func milliseconds(of step: WorkerStep) -> UInt64 {
-    (loop.driver.now() - step.began) / nanosecondsPerTick
+    loop.driver.now().saturatingMinus(step.began) / nanosecondsPerTick
   }
 
   private func tooLong(_ step: WorkerStep) -> WorkerFailure {
