@@ -29,12 +29,17 @@ extension PoolCore {
 
   /// Whether an idle resource is to be checked though nobody waits for it. The intervals of a
   /// parked one grow, so that a quiet pool leaves its upstream alone.
-  private func isCheckDue(_ slot: Int, idleFor idle: UInt64, _ now: UInt64) -> Bool {
+  /// - Parameter spare: how many more parked ones may be taken for a check.
+  private func isCheckDue(
+    _ slot: Int, idleFor idle: UInt64, spare: inout Int, _ now: UInt64
+  ) -> Bool {
     let unchecked: UInt64 = now.saturatingMinus(slots[slot].checkedAt)
     if limits.checkEvery > 0, unchecked >= limits.checkEvery { return true }
-    guard slots[slot].isParked else { return false }
+    guard slots[slot].isParked, spare > 0 else { return false }
     let interval: UInt64 = lendsParked ? 0 : min(idle / 2, Self.parkedCheckIntervalMax)
-    return min(unchecked, idle) >= max(interval, limits.checkAfterIdle)
+    guard min(unchecked, idle) >= max(interval, limits.checkAfterIdle) else { return false }
+    spare -= 1
+    return true
   }
 
   /// Why a waiter's time has run out.
@@ -83,9 +88,11 @@ extension PoolCore {
     if now >= nextSweep {
       // Those that will be closed as soon as they come home.
       var leaving = slots.count { $0.state == .out && $0.errand == .close }
+      // A request that can't wait must find a resource in a pool that has idle ones.
+      var spare: Int = slots.indices.count { slots[$0].isParked && observe($0).isParked } / 2
       for slot in slots.indices where slots[slot].state == .out {
         let left = slots[slot].errand == .close
-        sweep(slot, now, &actions, observe(slot), leaving: leaving)
+        sweep(slot, now, &actions, observe(slot), leaving: leaving, spare: &spare)
         if !left, slots[slot].errand == .close { leaving += 1 }
       }
       planSweep(now)
@@ -126,7 +133,7 @@ extension PoolCore {
 
   private mutating func sweep(
     _ slot: Int, _ now: UInt64, _ actions: inout [PoolAction],
-    _ found: SlotObservation, leaving: Int
+    _ found: SlotObservation, leaving: Int, spare: inout Int
   ) {
     if slots[slot].seen != found.word {
       slots[slot].seen = found.word
@@ -144,7 +151,7 @@ extension PoolCore {
       openCount - leaving > limits.sizeMin
     {
       want(slot, .close, &actions)
-    } else if found.isIdle, isCheckDue(slot, idleFor: unchanged, now) {
+    } else if found.isIdle, isCheckDue(slot, idleFor: unchanged, spare: &spare, now) {
       want(slot, .check, &actions)
     } else if found.isIdle, !found.isParked, slots[slot].errand == .none, let parkAfter,
       min(unchanged, now.saturatingMinus(slots[slot].checkedAt)) >= parkAfter

@@ -33,7 +33,7 @@ public struct PoolOptions: Sendable {
   ///
   /// `tryLease` can't wait for a check. For its sake such a resource is also checked in the
   /// background: at intervals that grow from this time to 30 seconds, or at this interval once
-  /// `tryLease` has taken one. While a resource is being checked, `tryLease` doesn't get it.
+  /// `tryLease` has taken one. At most half of them are checked at a time, and never the last one.
   public var checkAfterIdle: Duration? = .milliseconds(500)
   /// Whether a resource is checked each time that it is returned, which makes returns slower.
   public var checksReturns = false

@@ -411,12 +411,7 @@ static void test_checks(void) {
   shop_close(&s);
 }
 
-static void forget_checks(void *context) { ((shop *)context)->checked = 0; }
-
-static void spoil_once_checked(void *context) {
-  shop *s = context;
-  s->checks_fail = s->checked > 0;
-}
+static void spoil_checks(void *context) { ((shop *)context)->checks_fail = true; }
 
 // What was idle is checked before it is lent, and what the program evicts isn't lent again.
 static void test_idle_and_evict(void) {
@@ -441,14 +436,15 @@ static void test_idle_and_evict(void) {
   EXPECT(ALOFT_EAGAIN, aloft_pool_try_lease(s.pool, &lease, &resource));
   ask(&a, s.pool, ALOFT_NEVER);
   OK(answer(&a));
-  on_loop(runtime, 0, forget_checks, &s);
-  OK(aloft_pool_return(s.pool, a.lease, ALOFT_LEASE_SOUND));
-  while (!s.checks_fail) { // until just after a check in the background
-    nanosleep(&(struct timespec){0, 10000000}, NULL);
-    on_loop(runtime, 0, spoil_once_checked, &s);
+  on_loop(runtime, 0, spoil_checks, &s);
+  for (int round = 0; round < 50 && a.thing->number == 3; round++) { // a busy home looks late
+    OK(aloft_pool_return(s.pool, a.lease, ALOFT_LEASE_SOUND));
+    nanosleep(&(struct timespec){1, 100000000}, NULL);
+    // The last idle one stays within the reach of aloft_pool_try_lease.
+    CHECK(statistics_of(s.pool).checks_failed == 0);
+    ask(&a, s.pool, ALOFT_NEVER);
+    OK(answer(&a));
   }
-  ask(&a, s.pool, ALOFT_NEVER);
-  OK(answer(&a));
   CHECK(a.thing->number == 4 && statistics_of(s.pool).checks_failed == 1);
   OK(aloft_pool_return(s.pool, a.lease, ALOFT_LEASE_SOUND));
   shop_close(&s);

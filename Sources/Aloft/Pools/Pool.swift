@@ -163,7 +163,7 @@ public final class Pool<Resource: Sendable>: Sendable {
   /// Takes a lease of an idle resource; nil if none is idle or others wait for one. Never waits,
   /// and opens nothing. Idle resources that other event loops keep for themselves are fetched after
   /// a refusal, for a later call. It can't wait for a check, so a resource that was idle for long
-  /// has only been checked in the background: see ``PoolOptions/checkAfterIdle``.
+  /// has at best been checked in the background: see ``PoolOptions/checkAfterIdle``.
   @inlinable @inline(__always)
   public func tryLease() -> Lease<Resource>? {
     let position = store.position()
