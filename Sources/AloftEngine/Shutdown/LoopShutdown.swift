@@ -42,7 +42,7 @@ package final class LoopShutdown {
   private var cancelsTasks: Bool = false
   private var requestsEndedMs: UInt64 = 0
   private var supervisorsStopping: Int = 0
-  /// The loop's count of dropped messages when its supervisors began to stop.
+  /// The loop's count of dropped messages before any supervisor began to stop.
   private var droppedBefore: UInt64?
 
   /// Whether the program's listeners are closed for good, or about to be.
@@ -90,6 +90,8 @@ package final class LoopShutdown {
       report.connections += drain.cutOff()
       requestsEndedMs = loop.driver.now() / nanosecondsPerTick
     case .messages, .lastMessages:
+      // A supervisor on another loop may stop a worker here before this loop begins that phase.
+      if phase == .messages { droppedBefore = dropped }
       state = .messages(MailboxBacklog(loop, beganMs: requestsEndedMs))
     case .workers:
       stopSupervisors()
@@ -132,7 +134,6 @@ package final class LoopShutdown {
   private func stopSupervisors() {
     let all: [Supervisor] = Array(loop.workers.supervisors.values)
     supervisorsStopping = all.count
-    droppedBefore = dropped
     for supervisor in all { supervisor.shutDown { [weak self] in self?.supervisorsStopping -= 1 } }
   }
 
