@@ -1,3 +1,6 @@
+// The loop's tables are no sequences.
+// swift-format-ignore-file: ReplaceForEachWithForLoop
+
 /// Asks a loop's connections to finish, and finds out when they have.
 final class ConnectionDrain {
   enum Scope {

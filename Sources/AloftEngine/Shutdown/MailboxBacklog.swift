@@ -1,3 +1,6 @@
+// The loop's tables are no sequences.
+// swift-format-ignore-file: ReplaceForEachWithForLoop
+
 import AloftQueue
 
 /// The messages that wait in a loop's mailboxes at one moment. Later ones aren't waited for.
