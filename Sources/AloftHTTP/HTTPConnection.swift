@@ -177,7 +177,7 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
 
   /// How long a shutdown waits for the next request on a connection in use. Its response tells the
   /// client to go, whereas closing would race with that request.
-  private static let nextRequestMilliseconds: Int = 100
+  private static let nextRequestMilliseconds: Int = 50
 
   private var isAnswerOwed: Bool { exchange.isOpen && !exchange.isAnswerOver }
 
