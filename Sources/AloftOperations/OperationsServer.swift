@@ -122,8 +122,8 @@ public final class OperationsServer: Sendable {
     case "/events": .endless(fields: .page(.ok, type: "text/event-stream"), write: sendEvents)
     case "/metrics":
       HTTPResponse(.ok, .page(.ok, type: Exposition.contentType), body: Array(await metrics().utf8))
-    case "/health": await health()
-    case "/ready": await readiness()
+    case "/health": await unlessHung(await health())
+    case "/ready": await unlessHung(await readiness())
     default:
       .line(
         .notFound,
@@ -150,7 +150,7 @@ public final class OperationsServer: Sendable {
     return exposition.text
   }
 
-  /// Whether the node should be restarted, which is the case only when it has ended by itself.
+  /// Whether the node should be restarted, because it has ended by itself or hangs.
   private func health() async -> HTTPResponse {
     switch instruments.place?.standing {
     case nil: return .line(.ok, "ok")
@@ -165,6 +165,19 @@ public final class OperationsServer: Sendable {
       }
       return status == nil ? .line(.serviceUnavailable, "the node has ended") : .line(.ok, "ok")
     }
+  }
+
+  /// Clients are spread over all loops, so a single one that hangs leaves some unanswered.
+  private func unlessHung(_ response: HTTPResponse) async -> HTTPResponse {
+    guard response.status == .ok else { return response }
+    for loop in instruments.runtime.eventLoops {
+      // A loop that has ended answers at once, with an error.
+      let answer: Void? = await soon(Self.answerMax) { _ = try? await loop.run {} }
+      guard answer == nil else { continue }
+      let reason: String = "event loop \(loop.index) hasn't answered for \(Self.answerMax)"
+      return .line(.serviceUnavailable, reason)
+    }
+    return response
   }
 
   private static let stuck = "the node's event loop hasn't answered for \(answerMax)"

@@ -214,6 +214,29 @@ struct ServerStories {
     }
   }
 
+  @Test("Health and readiness see any loop that hangs, and readiness a shutdown")
+  func hungLoop() async throws {
+    try await Runtime.with(.init(eventLoops: 2, connectionsMax: 16)) { looked in
+      try await Runtime.with(.init(eventLoops: 1, connectionsMax: 64), drain: .zero) { runtime in
+        let server = OperationsServer(Instruments(looked), servedBy: runtime)
+        let address = try await server.listen(on: .init("127.0.0.1", 0)).address
+        @Sendable func get(_ path: String) async throws -> String {
+          try await ask(address, "GET \(path) HTTP/1.1\r\nHost: a\r\n\r\n")
+        }
+        let gate = DispatchSemaphore(value: 0)
+        try looked.eventLoops[1].execute { _ = gate.wait(timeout: .now() + 100) }
+        async let (health, ready) = (get("/health"), get("/ready"))
+        for response in try await [health, ready] {
+          #expect(response.hasPrefix("HTTP/1.1 503") && response.contains("event loop 1 hasn't"))
+        }
+        gate.signal()
+        #expect(try await get("/ready").hasPrefix("HTTP/1.1 200"))
+        await looked.shutdown(within: .seconds(60))
+        #expect(try await get("/ready").hasSuffix("the runtime is shutting down\n"))
+      }
+    }
+  }
+
   @Test("The page is fed by events, and they end with the runtime")
   func events() async throws {
     var peer: RawClient?
