@@ -78,7 +78,7 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
       if let id = ids.popLast() {
         left -= 1
         // The slot may have been lost in between, or the session may have ended.
-        if id.slot.map(sessions.isReady) ?? true {
+        if !isRunning(id), id.slot.map(sessions.isReady) ?? true {
           sessions.look(id) { start(id, $0, $1, isNew: false) }
         }
       } else if let slot = slots.popLast() {
