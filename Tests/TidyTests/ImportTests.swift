@@ -102,7 +102,7 @@ struct ImportTests {
     case "AloftService":
       [
         "Aloft", "AloftNode", "AloftOperations", "AloftRuntimeService", "Logging", "Metrics",
-        "ServiceLifecycle",
+        "ServiceLifecycle", "Synchronization",
       ]
     case "aloft-node": ["NodeCommands"]
     case "NodeCommands": nodeProgram
