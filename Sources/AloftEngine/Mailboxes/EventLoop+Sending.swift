@@ -110,19 +110,22 @@ extension EventLoop {
     guard let loop = unsafe unretainedCurrent else {
       return sendForeign(block, to: id, priority: priority, for: target ?? id)
     }
+    // The two ways together are more than the compiler inlines, so each has a closure of its own.
+    if unsafe loop._withUnsafeGuaranteedRef({ $0.number }) != id.loop {
+      return unsafe loop._withUnsafeGuaranteedRef {
+        $0.sendAway(block, to: id, priority: priority, for: target ?? id)
+      }
+    }
     return unsafe loop._withUnsafeGuaranteedRef {
-      $0.send(block, to: id, priority: priority, for: target ?? id)
+      $0.sendHere(block, to: id, priority: priority, for: target ?? id)
     }
   }
 
-  /// On this loop's own thread.
+  /// To a mailbox with this loop's number, on its own thread.
   @inline(__always)
-  func send(
+  private func sendHere(
     _ shared: MessageBlock, to id: MailboxID, priority: UInt8, for target: MailboxID
   ) -> SendResult {
-    guard id.loop == number else {
-      return sendAway(shared, to: id, priority: priority, for: target)
-    }
     guard id.node == 0 else { return RemoteGateways.send(shared, to: id, priority: priority) }
     return admitHere(id) { Self.address(shared, to: target, priority) }
   }
