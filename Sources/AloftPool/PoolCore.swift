@@ -207,7 +207,9 @@ package struct PoolCore: ~Copyable {
       if queue.count > 0 { actions.append(.seek) }
       return close(slot, now, &actions)
     }
-    slots[slot].idleCheck = wantsParked ? .forWaiter : .inBackground
+    // No waiter counts on one that is in doubt: a new resource may well come sooner.
+    let isForWaiter: Bool = wantsParked && slots[slot].errand != .check
+    slots[slot].idleCheck = isForWaiter ? .forWaiter : .inBackground
     if slots[slot].idleCheck == .forWaiter { unparkingCount += 1 }
     check(slot, within: limits.idleCheckMax, now, &actions)
   }

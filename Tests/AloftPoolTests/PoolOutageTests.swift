@@ -50,17 +50,18 @@ import Testing
 
   @Test("A quiet pool checks its resources ever more seldom, and `idleMax` still counts")
   func quiet() throws {
-    var world: PoolWorld = try Self.world(size: 1) { $0.idleMax = .seconds(300) }
-    world.ask(0)
+    var world: PoolWorld = try Self.world(size: 2) { $0.idleMax = .seconds(300) }
+    for caller in 0..<2 { world.ask(caller) }
     world.settle()
-    world.giveBack(0)
+    for slot in 0..<2 { world.giveBack(slot) }
     var checks: Int = 0
     for _ in 0..<1_204 {
       world.pass(250 * Self.millisecond)
       checks += world.count(.checking)
+      #expect(world.count(.checking) < 2, "nothing is left for a request that can't wait")
       world.settle()
     }
-    #expect((10...20).contains(checks) && world.state.statistics.closed == 1, "\(checks)")
+    #expect((20...40).contains(checks) && world.state.statistics.closed == 2, "\(checks)")
   }
 
   @Test("Checks that never end cost a request one second")
