@@ -48,6 +48,11 @@ struct ShutdownStories {
       let (caller, runtime): (Node, Runtime) = (nodes[0].node, nodes[1].runtime)
       let other: Int = await nodes[1].number
       let hasArrived: Guarded<Bool> = .init(false)
+      // On a store, members know of each other before they have a link.
+      nodes[1].node.onCall { call, _ in call.reply([0] as [UInt8]) }
+      try await eventually("there is a link") {
+        (try? await caller.call(other, [0] as [UInt8], within: .seconds(60))) == [0]
+      }
       nodes[1].node.onCall { call, _ in
         hasArrived.with { $0 = true }
         Task(executorPreference: runtime.eventLoops[0].executor) {
@@ -56,6 +61,8 @@ struct ShutdownStories {
           call.reply([2] as [UInt8])
         }
       }
+      // The loop takes the new handler over by a job.
+      try await nodes[1].node.eventLoop.run {}
       async let answer: [UInt8] = caller.call(other, [1], within: .seconds(60))
       try await eventually("the call has arrived") { hasArrived.now }
       await runtime.shutdown(within: Self.ample)
