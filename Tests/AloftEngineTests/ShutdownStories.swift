@@ -1,5 +1,6 @@
 import AloftAtomics
 import AloftEngine
+import AloftPool
 import AloftQueue
 import AloftSim
 import Testing
@@ -141,6 +142,29 @@ struct ShutdownStories {
     }
     #expect(shutDown(scene, within: 60_000) < 200)
     #expect(ShutdownReport(of: scene.loops).messages == 3)
+    scene.end()
+  }
+
+  @Test("Leases are waited for while they come back, and one that is kept for ten seconds")
+  func keptLease() throws {
+    let scene: Scene = try Scene()
+    let things = PoolEndStories.Things()
+    var options = PoolOptions(size: 2)
+    options.sizeMin = 2
+    let home: PoolCoordinator = try PoolCoordinator(
+      on: scene.loop, limits: options.limits(), slots: 2, share: 0, handler: things)
+    things.home = home
+    scene.on(scene.loop) { home.start() }
+    let leases: [LeaseHandle] = (0..<2).map { _ in
+      let taken = LeaseHandle(rawValue: home.table.core.takeShared(from: 0))
+      return LeaseHandle(pool: home.number, slot: taken.slot, generation: taken.generation)
+    }
+    scene.on(scene.loop) {
+      _ = scene.loop.startTimer(afterMilliseconds: 8_000) { #expect(home.giveBack(leases[0])) }
+    }
+    #expect((18_000..<18_100).contains(shutDown(scene, within: 90_000)))
+    #expect("\(ShutdownReport(of: scene.loops))" == "cut off 1 lease")
+    #expect(home.giveBack(leases[1]) && things.closed.count == 2)
     scene.end()
   }
 

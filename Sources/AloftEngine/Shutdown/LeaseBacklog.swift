@@ -5,12 +5,18 @@ import AloftSystem
 /// The leases of a loop's pools that are lent or asked for at one moment. Later ones aren't waited
 /// for, because a program may go on asking until the pool is closed.
 final class LeaseBacklog {
+  /// A program may keep a lease for all its life. So a pool isn't waited for once it has lent
+  /// nothing for this time, and got nothing back.
+  private static let stallMsMax: UInt64 = 10_000
+
   private final class Mark {
     let pool: PoolCoordinator
     /// How many leases the pool will have lent in its life when those who wait have got theirs.
     let leases: UInt64
     /// The leases that are out at that time.
     var lent: [LeaseHandle]?
+    /// How much is still awaited, and since when.
+    var progress: (awaited: UInt64, sinceMs: UInt64)?
 
     init(_ pool: PoolCoordinator) {
       self.pool = pool
@@ -18,23 +24,39 @@ final class LeaseBacklog {
       leases = statistics.leases + UInt64(statistics.waiting)
     }
 
-    func isReached() -> Bool {
+    func isOver(nowMs: UInt64) -> Bool {
+      let awaited: UInt64 = countAwaited()
+      guard let progress, progress.awaited == awaited else {
+        progress = (awaited, nowMs)
+        return awaited == 0
+      }
+      return nowMs >= progress.sinceMs + LeaseBacklog.stallMsMax
+    }
+
+    private func countAwaited() -> UInt64 {
       if lent == nil {
         let statistics: PoolStatistics = pool.statistics()
-        guard statistics.waiting == 0 || statistics.leases >= leases else { return false }
+        if statistics.waiting > 0, statistics.leases < leases {
+          return leases - statistics.leases + UInt64(pool.slots)
+        }
         lent = pool.unboundLeases
       }
       lent?.removeAll { !pool.isLent($0) }
-      return lent?.isEmpty == true
+      return UInt64(lent?.count ?? 0)
     }
   }
 
+  private unowned let loop: EventLoop
   private var marks: [Mark]
 
-  init(_ loop: EventLoop) { marks = loop.homePools.map(Mark.init) }
+  init(_ loop: EventLoop) {
+    self.loop = loop
+    marks = loop.homePools.map(Mark.init)
+  }
 
   func isOver() -> Bool {
-    marks.removeAll { $0.isReached() }
+    let nowMs: UInt64 = loop.driver.now() / nanosecondsPerTick
+    marks.removeAll { $0.isOver(nowMs: nowMs) }
     return marks.isEmpty
   }
 }
