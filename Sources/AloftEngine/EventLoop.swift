@@ -183,6 +183,9 @@ package final class EventLoop: @unchecked Sendable {
     unsafe entry.pointee.thread.load(ordering: .relaxed) == ThreadLocal.address
   }
 
+  /// The driver's clock in milliseconds, read anew.
+  var nowMs: UInt64 { driver.now() / nanosecondsPerTick }
+
   /// Makes the calling thread the loop's, before the driver runs.
   package func enterThread() {
     unsafe entry.pointee.loop = unsafe .passUnretained(self)

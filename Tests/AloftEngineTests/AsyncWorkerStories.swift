@@ -98,8 +98,7 @@ struct AsyncWorkerStories {
       startLimit: story.isGentle ? 0 : [0, 20][story.below(2)],
       stopLimit: story.isGentle ? 100_000 : [0, 2, 50][story.below(3)])
     let worker = AsyncMailboxWorker(
-      name: nil, on: story.scene.loops[story.below(2)], options: try options.validated(),
-      stopLimit: kind.stopLimit
+      name: nil, on: story.scene.loops[story.below(2)], options: try options.validated()
     ) { Behavior(story) }
     return (worker, kind)
   }

@@ -1,12 +1,7 @@
 // Ends that lose nothing: aloft_close sends all that was written although the peer goes on sending,
 // and what a peer had sent before it reset the connection is read whole, at once, slowly or after a
 // pause.
-#include <errno.h>
-#include <netinet/in.h>
-#include <sys/socket.h>
-#include <sys/un.h>
-#include <unistd.h>
-#include "check.h"
+#include "sockets.h"
 
 enum { ANSWER = 4 << 20, PART = 60000 };
 enum { AT_ONCE, SLOWLY, PAUSED };
@@ -23,24 +18,6 @@ static void answer_and_close(aloft_connection connection, const void *data, size
   OK(aloft_close(connection));
 }
 
-static int dial(const char *address) {
-  struct sockaddr_un local = {.sun_family = AF_UNIX};
-  struct sockaddr_in ip = {.sin_family = AF_INET};
-  int s, is_unix = strncmp(address, "unix:@", 6) == 0;
-  ip.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-  if (!is_unix) ip.sin_port = htons((uint16_t)atoi(strrchr(address, ':') + 1));
-  if (is_unix) memcpy(local.sun_path + 1, address + 6, strlen(address) - 6);
-  s = socket(is_unix ? AF_UNIX : AF_INET, SOCK_STREAM, 0);
-  CHECK(s >= 0);
-  if (is_unix) {
-    socklen_t size = (socklen_t)(sizeof(sa_family_t) + strlen(address) - 5);
-    CHECK(connect(s, (struct sockaddr *)&local, size) == 0);
-  } else {
-    CHECK(connect(s, (struct sockaddr *)&ip, sizeof ip) == 0);
-  }
-  return s;
-}
-
 // A client that says more than the server wants to hear, before and after the server has closed.
 static void talkative_client(const char *given) {
   static char buffer[65536];
@@ -52,7 +29,7 @@ static void talkative_client(const char *given) {
   int s, said = 0;
   OK(aloft_listen(runtime, given, NULL, &callbacks, NULL, &listener));
   OK(aloft_listener_address(runtime, listener, address, sizeof address));
-  s = dial(address);
+  s = dial_surely(address);
   CHECK(write(s, "?", 1) == 1);
   while ((got = read(s, buffer, sizeof buffer)) > 0) {
     all += (size_t)got;

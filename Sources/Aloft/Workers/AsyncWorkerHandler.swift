@@ -58,7 +58,7 @@ extension SupervisorChild {
     let kind: ChildKind = try kind(restart, startWithin, stopWithin)
     return SupervisorChild(kind: kind) { _, group in
       AsyncMailboxWorker(
-        name: name, on: loop?.core ?? group.nextLoop(), options: limits, stopLimit: kind.stopLimit,
+        name: name, on: loop?.core ?? group.nextLoop(), options: limits,
         make: { AsyncWorkerAdapter(try make()) })
     }
   }

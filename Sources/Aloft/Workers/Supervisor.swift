@@ -149,10 +149,7 @@ extension Supervisor {
   ) async throws -> Worker {
     let child = try SupervisorChild.worker(
       name, restart: restart, stopWithin: stopWithin, on: loop, options: options, make)
-    guard let worker = try await adding(child) as? MailboxWorker else {
-      throw AloftError.supervisorClosed
-    }
-    return Worker(core: worker)
+    return try await adding(worker: child)
   }
 
   /// Adds a worker whose handler may `await`, and returns it.
@@ -165,10 +162,7 @@ extension Supervisor {
   ) async throws -> Worker {
     let child: SupervisorChild = try .worker(
       name, restart: restart, stopWithin: stopWithin, on: loop, options: options, make)
-    guard let worker = try await adding(child) as? MailboxWorker else {
-      throw AloftError.supervisorClosed
-    }
-    return Worker(core: worker)
+    return try await adding(worker: child)
   }
 
   /// Adds a process worker and returns it.
@@ -184,6 +178,13 @@ extension Supervisor {
       throw AloftError.supervisorClosed
     }
     return ProcessWorker(core: worker)
+  }
+
+  private func adding(worker child: SupervisorChild) async throws -> Worker {
+    guard let worker = try await adding(child) as? MailboxWorker else {
+      throw AloftError.supervisorClosed
+    }
+    return Worker(core: worker)
   }
 
   private func adding(_ child: SupervisorChild) async throws -> any SupervisedChild {

@@ -119,8 +119,7 @@ public func aloft_supervisor_add_worker(
     let worker: MailboxWorker =
       shared.isAsync
       ? AsyncMailboxWorker(
-        name: name, on: target, options: limits, stopLimit: kind.stopLimit,
-        make: { CallbackWorker(shared) })
+        name: name, on: target, options: limits, make: { CallbackWorker(shared) })
       : MailboxWorker(name: name, on: target, options: limits, make: { CallbackWorker(shared) })
     // Its mailbox is opened before its start. On an event loop nobody waits for another one.
     if target.isCurrent || EventLoop.current == nil {

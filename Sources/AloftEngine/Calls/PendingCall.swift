@@ -62,7 +62,7 @@ package final class PendingCall: @unchecked Sendable {
 
   private func startTimer(on home: EventLoop, until deadline: UInt64, _ expiry: Promise<Bool>) {
     guard !isOver, home.isRunning else { return }
-    let left: UInt64 = deadline - min(deadline, home.tick(after: 0))
+    let left: UInt64 = deadline.saturatingMinus(home.tick(after: 0))
     timer = home.startTimer(afterMilliseconds: left) { expiry.complete(true) }
     guard timer == nil else { return }
     fail(AloftError(.timerLimit, "the event loop has no timer left for another call's deadline"))
@@ -127,7 +127,7 @@ package final class PendingCall: @unchecked Sendable {
   func answer(_ outcome: @autoclosure () -> Outcome) -> Bool {
     guard let waiter = takeWaiter() else { return false }
     // A busy loop's timer is late.
-    let isInTime: Bool = waiter.home.driver.now() / nanosecondsPerTick < waiter.deadline
+    let isInTime: Bool = waiter.home.nowMs < waiter.deadline
     report(isInTime ? outcome() : .failure(timeOutError), to: waiter)
     return isInTime
   }

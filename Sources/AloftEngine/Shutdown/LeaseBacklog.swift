@@ -55,7 +55,7 @@ final class LeaseBacklog {
   }
 
   func isOver() -> Bool {
-    let nowMs: UInt64 = loop.driver.now() / nanosecondsPerTick
+    let nowMs: UInt64 = loop.nowMs
     marks.removeAll { $0.isOver(nowMs: nowMs) }
     return marks.isEmpty
   }

@@ -18,7 +18,7 @@ final class ListenerQuiescence {
 
   init(_ loop: EventLoop) {
     self.loop = loop
-    beganMs = loop.driver.now() / nanosecondsPerTick
+    beganMs = loop.nowMs
     arrivedMs = beganMs
     accepted = loop.statistics.accepted.load(ordering: .relaxed)
   }
@@ -28,7 +28,7 @@ final class ListenerQuiescence {
     let unadmitted: Int = unsafe loop.hot.pointee.arrivals.waiting.count
     let queued: Int = listeners.reduce(unadmitted) { $0 + loop.driver.quiesceListener($1) }
     let acceptedNow: UInt64 = loop.statistics.accepted.load(ordering: .relaxed)
-    let nowMs: UInt64 = loop.driver.now() / nanosecondsPerTick
+    let nowMs: UInt64 = loop.nowMs
     if queued > 0 || acceptedNow != accepted { (arrivedMs, accepted) = (nowMs, acceptedNow) }
     return listeners.isEmpty || nowMs >= min(arrivedMs + Self.quietMs, beganMs + Self.waitMsMax)
   }

@@ -88,7 +88,7 @@ package final class LoopShutdown {
       guard case .clients(let drain) = state else { preconditionFailure("requests come first") }
       cancelTasks()
       report.connections += drain.cutOff()
-      requestsEndedMs = loop.driver.now() / nanosecondsPerTick
+      requestsEndedMs = loop.nowMs
     case .messages, .lastMessages:
       // A supervisor on another loop may stop a worker here before this loop begins that phase.
       if phase == .messages { droppedBefore = dropped }

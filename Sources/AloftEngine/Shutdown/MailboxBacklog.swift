@@ -34,7 +34,7 @@ final class MailboxBacklog {
   }
 
   func isOver() -> Bool {
-    let nowMs: UInt64 = loop.driver.now() / nanosecondsPerTick
+    let nowMs: UInt64 = loop.nowMs
     while let mark: Mark = marks.last {
       if let state = unsafe loop.findMailbox(mark.mailbox), unsafe Self.isAtWork(state),
         unsafe finished(mark.mailbox.slot, state) < mark.finished, nowMs < mark.deadlineMs

@@ -33,7 +33,7 @@ package final class RuntimeShutdown: @unchecked Sendable {
     }
   }
 
-  private var nowMs: UInt64 { loops[0].driver.now() / nanosecondsPerTick }
+  private var nowMs: UInt64 { loops[0].nowMs }
 
   private func beginNextPhase() {
     guard let phase: ShutdownPhase = phases.popFirst() else {
@@ -41,7 +41,7 @@ package final class RuntimeShutdown: @unchecked Sendable {
       return
     }
     phaseBeganMs = nowMs
-    let leftMs: UInt64 = limitMs - min(limitMs, phaseBeganMs - beganMs)
+    let leftMs: UInt64 = limitMs.saturatingMinus(phaseBeganMs - beganMs)
     let time = ShutdownTime(limitMs: limitMs, leftMs: leftMs)
     ask(about: phase) { $0.shutdown.begin(phase, time) }
   }

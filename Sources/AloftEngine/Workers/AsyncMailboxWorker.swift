@@ -30,8 +30,6 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
   }
 
   private let makeHandler: () throws -> any AsyncWorkerBehavior
-  /// Milliseconds for a handler's stop that no supervisor times.
-  private let stopLimit: UInt32
   private var handler: (any AsyncWorkerBehavior)?
   /// Counts the handlers, and skips 0.
   private var incarnation: UInt32 = 0
@@ -41,11 +39,10 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
   private var watch: ProgressWatch?
 
   package init(
-    name: String?, on loop: EventLoop, options: WorkerLimits, stopLimit: UInt32,
+    name: String?, on loop: EventLoop, options: WorkerLimits,
     make: @escaping () throws -> any AsyncWorkerBehavior
   ) {
     makeHandler = make
-    self.stopLimit = stopLimit
     super.init(name: name, on: loop, options: options) {
       preconditionFailure("an async worker makes its own handlers")
     }
@@ -109,7 +106,7 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
       return loan == nil ? loop.resumeMailbox(mailbox) : launch()
     }
     guard let mailbox, course == .run || course == .drain else {
-      return handler.stop(face, begin(.stop, limit: stopLimit))
+      return handler.stop(face, begin(.stop, limit: stopLimitMs))
     }
     guard let kept = loan?.kept else { return loop.resumeMailbox(mailbox) }
     counts.redelivered += 1

@@ -51,7 +51,7 @@ package final class Supervisor: SupervisedChild, @unchecked Sendable {
     core = SupervisorCore(options, seed: seed)
   }
 
-  private var now: UInt64 { loop.driver.now() / nanosecondsPerTick }
+  private var now: UInt64 { loop.nowMs }
 
   package var statistics: SupervisorStatistics {
     SupervisorStatistics(
