@@ -151,7 +151,7 @@ package final class ClientConnection: ConnectionHandler, @unchecked Sendable {
 
   package override func received(_ id: ConnectionID, _ bytes: UnsafeRawBufferPointer) {
     guard let channel, !isOver else { return }
-    heardAt = BootClock.now()
+    heardAt = loop.machine.now()
     let problem = unsafe channel.received(bytes, ready: { hello($0) }) { plain in
       unsafe parser.take(plain) { frame in
         if let problem = unsafe take(frame) { lost(problem) }

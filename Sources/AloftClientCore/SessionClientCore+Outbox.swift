@@ -23,7 +23,7 @@ extension SessionClientCore {
     let subscription = ClientSubscription(
       session, from: from ?? ClientSubscription.noEvents, told, ended)
     subscription.countsAsUse = countsAsUse
-    attach(subscription, Self.deadline(milliseconds), answer)
+    attach(subscription, deadline(milliseconds), answer)
     return subscription
   }
 
@@ -50,7 +50,7 @@ extension SessionClientCore {
   /// Attaches on a new connection.
   func attach(_ subscription: ClientSubscription) {
     guard !subscription.isAttached, !subscription.isOver else { return }
-    attach(subscription, Self.deadline(10_000)) { _, _ in }
+    attach(subscription, deadline(10_000)) { _, _ in }
   }
 
   private func attach(

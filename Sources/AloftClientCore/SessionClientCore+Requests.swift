@@ -33,7 +33,7 @@ extension SessionClientCore {
     var body = [UInt8(min(name.count, 255))]
     body += name.prefix(255)
     body.append(isLocal ? 1 : 0)
-    newID(body, Self.deadline(milliseconds), answer)
+    newID(body, deadline(milliseconds), answer)
   }
 
   private func newID(
@@ -41,7 +41,7 @@ extension SessionClientCore {
   ) {
     unsafe ask(.newID, body, deadline: deadline, session: nil) { [weak self] outcome, rest in
       // The node may have no slots yet, but get some in a moment.
-      if outcome.code == .notAccepting, let self, !isOver, BootClock.now() < deadline {
+      if outcome.code == .notAccepting, let self, !isOver, loop.machine.now() < deadline {
         _ = loop.startTimer(afterMilliseconds: 10) { [weak self] in
           guard let self else { return answer(outcome, nil) }
           newID(body, deadline, answer)
@@ -67,7 +67,7 @@ extension SessionClientCore {
       return answer(SessionOutcome(.tooLarge, number: 1 << 20))
     }
     unsafe ask(
-      .write, text + bytes, deadline: Self.deadline(milliseconds), session: session
+      .write, text + bytes, deadline: deadline(milliseconds), session: session
     ) { [weak self] outcome, _ in
       self?.saw(outcome)
       answer(outcome)
@@ -119,7 +119,7 @@ extension SessionClientCore {
       writer.put(bytesMax)
     }
     unsafe ask(
-      .query, body, deadline: Self.deadline(milliseconds), session: nil
+      .query, body, deadline: deadline(milliseconds), session: nil
     ) { [weak self] outcome, rest in
       self?.saw(outcome)
       unsafe Self.view(outcome, rest, answer)
@@ -163,7 +163,7 @@ extension SessionClientCore {
     statistics.requests += 1
     let request = unsafe ClientRequest(
       number, kind, body, deadline: deadline, session: session, answer)
-    let now = BootClock.now()
+    let now = loop.machine.now()
     let wait = deadline.saturatingMinus(now) / 1_000_000
     // The node answers a little before that, with what it knows.
     request.timer = loop.startTimer(
@@ -225,7 +225,7 @@ extension SessionClientCore {
     (request.isSent, request.wasSent) = (true, true)
     onTheirWay += 1
     bytesOnTheirWay += request.body.count
-    connection.send(request.frame(now: BootClock.now()))
+    connection.send(request.frame(now: loop.machine.now()))
   }
 
   /// Sends the next write of a session when one of its writes has been answered.

@@ -222,7 +222,7 @@ package final class SessionClientCore: @unchecked Sendable {
       // There will hardly be room in a moment.
       if reason == .tooMany { bounded = UInt64(options.backoffMaxMs) << UInt64(min(round, 4)) }
       // Half of it is random, so that many clients don't return at the same time.
-      wait = bounded / 2 + UInt64.random(in: 0...bounded / 2)
+      wait = bounded / 2 + loop.machine.randomWord() % (bounded / 2 + 1)
       lookUp()
     }
     retryTimer = loop.startTimer(
@@ -270,7 +270,7 @@ package final class SessionClientCore: @unchecked Sendable {
 
   /// Called four times in the time that a node may be silent.
   private func beat() {
-    let now = BootClock.now()
+    let now = loop.machine.now()
     defer { beatAt = now }
     guard let connection, connection.isUp else { return }
     // If the process was stopped for a while, what has arrived meanwhile is read first.
@@ -297,8 +297,8 @@ package final class SessionClientCore: @unchecked Sendable {
   }
 
   /// The time in that many milliseconds.
-  static func deadline(_ milliseconds: UInt32) -> UInt64 {
-    BootClock.now() + UInt64(milliseconds) * 1_000_000
+  func deadline(_ milliseconds: UInt32) -> UInt64 {
+    loop.machine.now() + UInt64(milliseconds) * 1_000_000
   }
 }
 

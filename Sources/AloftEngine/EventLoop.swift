@@ -41,6 +41,7 @@ package final class EventLoop: @unchecked Sendable {
   package let position: Int
   package let options: EventLoopOptions
   package let driver: any Driver
+  package let machine: Machine
   package let inbox: LoopInbox
   package let statistics = LoopStatistics()
   let epochs = Epochs.shared
@@ -98,6 +99,7 @@ package final class EventLoop: @unchecked Sendable {
     self.position = position
     self.options = options
     self.driver = driver
+    machine = Machine(driver)
     messages = unsafe MessageMemory.makeLoopPool(arenaBytes: driver.arena.count)
     epochSlot = epochs.slot(loop: number)
     let inbox = LoopInbox(

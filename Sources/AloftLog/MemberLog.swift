@@ -39,7 +39,7 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
   private var mark: LogMark?
   private var markTimer: TimerID?
   /// The mark with which the member's file was last created by ``renewIfDue()``, and when.
-  private var renewed: (mark: LogMark?, at: UInt64) = (nil, BootClock.now())
+  private var renewed: (mark: LogMark?, at: UInt64)
   /// The time in milliseconds by which the mark follows the log.
   private static let markDelay: UInt64 = 20
 
@@ -66,6 +66,7 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
     _ options: RaftLogOptions, on loop: EventLoop, client: any ReplicatedLogClient
   ) throws(RaftLogError) {
     (self.options, self.loop, self.client) = (options, loop, client)
+    renewed = (nil, loop.machine.now())
     if let complaint = options.complaint { throw RaftLogError(errno: 0, message: complaint) }
     let disk = try LogDisk(options)
     self.disk = disk
@@ -87,14 +88,10 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
     }
     if end != nil { return close() }
     statistics.snapshots.bytes = found.snapshotHead?.length ?? 0
-    var seed: UInt64 = 0
-    unsafe withUnsafeMutableBytes(of: &seed) { bytes in
-      for index in bytes.indices { unsafe bytes[index] = UInt8.random(in: 0...255) }
-    }
     member = RaftMember(
       found,
       options: options.forMember(isFounding: disk.isFounding),
-      seed: seed)
+      seed: loop.machine.randomWord())
     carryOut()
   }
 
@@ -136,29 +133,29 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
     if member == nil {
       untold.append(.outcome(token: token, refusal))
     } else {
-      member?.change(change, token: token, now: BootClock.now())
+      member?.change(change, token: token, now: loop.machine.now())
     }
     awaitTurnEnd()
   }
 
   package func transferLeadership(to node: NodeID) {
-    member?.transferLeadership(to: node, now: BootClock.now())
+    member?.transferLeadership(to: node, now: loop.machine.now())
     awaitTurnEnd()
   }
 
   package func reach(_ node: NodeID) {
-    member?.reach(node, now: BootClock.now())
+    member?.reach(node, now: loop.machine.now())
     awaitTurnEnd()
   }
 
   package func isGone(_ node: NodeID) {
-    member?.isGone(node, now: BootClock.now())
+    member?.isGone(node, now: loop.machine.now())
     awaitTurnEnd()
   }
 
   package func receive(from node: NodeID, message: UnsafeRawBufferPointer) {
     guard member?.isOpen != true, endReason == nil else {
-      member?.gather(unsafe Array(message), from: node, now: BootClock.now())
+      member?.gather(unsafe Array(message), from: node, now: loop.machine.now())
       return awaitTurnEnd()
     }
     // The sender may not repeat the message for a long time, so it is kept.
@@ -171,7 +168,7 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
     let messages = unheard
     (unheard, unheardBytes) = ([], 0)
     for (node, message) in messages {
-      member?.received(message, from: node, now: BootClock.now())
+      member?.received(message, from: node, now: loop.machine.now())
     }
   }
 
@@ -185,7 +182,7 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
     guard end == nil else { return }
     end = .stopping
     // If the directory is still being read, that has to finish first.
-    member?.stop(now: BootClock.now())
+    member?.stop(now: loop.machine.now())
     awaitTurnEnd()
   }
 
@@ -194,7 +191,7 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
   }
 
   package var health: LogHealth {
-    var health: LogHealth = syncs.health(now: BootClock.now())
+    var health: LogHealth = syncs.health(now: loop.machine.now())
     (health.freeBytes, health.isLowOnSpace) = (disk?.freeBytes, room != .plenty)
     health.refusedForDisk = statistics.refusedForDisk
     health.electionMilliseconds = (member?.core.timeout ?? 0) / 1_000_000
@@ -217,7 +214,7 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
       statistics.snapshots.made += 1
       statistics.snapshots.bytes = offset + UInt64(part.count)
     }
-    member?.snapshotMade(index, part, at: offset, isLast: isLast, now: BootClock.now())
+    member?.snapshotMade(index, part, at: offset, isLast: isLast, now: loop.machine.now())
     awaitTurnEnd()
   }
 
@@ -241,7 +238,7 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
 
   private func turnEnds() {
     isAwaited = false
-    member?.flush(now: BootClock.now())
+    member?.flush(now: loop.machine.now())
     carryOut()
   }
 
@@ -272,7 +269,7 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
     switch action {
     case .disk(let lane, let steps):
       // The first work of a start is much more than one write.
-      if lane == .log, mark != nil { syncs.begin(now: BootClock.now()) }
+      if lane == .log, mark != nil { syncs.begin(now: loop.machine.now()) }
       disk?.carryOut(lane, steps) { [self] result, room in
         loop.executeUnrefused { self.done(lane, result, room) }
       }
@@ -290,7 +287,7 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
   private func done(
     _ lane: DiskLane, _ result: Result<[UInt8], DiskFailure>, _ room: DiskRoom
   ) {
-    let (now, isBeginning) = (BootClock.now(), member?.isOpen == false)
+    let (now, isBeginning) = (loop.machine.now(), member?.isOpen == false)
     if lane == .log { syncs.end(now: now) }
     switch result {
     case .success(let read): member?.diskDone(lane, read: read, now: now)
@@ -313,7 +310,7 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
   /// A crash leaves no time to renew the member's file. So it is renewed as the log grows, and an
   /// older copy that is then written over it names another creation time.
   private func renewIfDue() {
-    let now: UInt64 = BootClock.now()
+    let now: UInt64 = loop.machine.now()
     guard end == nil, room == .plenty, mark != renewed.mark,
       now >= renewed.at + UInt64(options.renewalSeconds) * 1_000_000_000
     else { return }
@@ -339,19 +336,19 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
   private func note(_ room: DiskRoom) {
     let isNews = room != .plenty || self.room != .plenty
     self.room = room
-    if isNews { member?.room(room, now: BootClock.now()) }
+    if isNews { member?.room(room, now: loop.machine.now()) }
   }
 
   private func setTimer() {
     guard let deadline = member?.deadline, deadline < timerAt else { return }
-    let now = BootClock.now()
+    let now = loop.machine.now()
     let delay = (deadline.saturatingMinus(now) + 999_999) / 1_000_000
     timerAt = deadline
     if let timer, loop.rearmTimer(timer, afterMilliseconds: delay) { return }
     timer = loop.startTimer(afterMilliseconds: delay) {
       [self] in
       (timer, timerAt) = (nil, .max)
-      let now = BootClock.now()
+      let now = loop.machine.now()
       if let deadline = member?.deadline, now >= deadline { member?.tick(now: now) }
       carryOut()
     }
@@ -376,7 +373,7 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
     if isTelling || isGoingOn { return }
     isTelling = true
     defer { isTelling = false }
-    let began = BootClock.now()
+    let began = loop.machine.now()
     while place < untold.count {
       let action = untold[place]
       if case .restore = action, loaded.isEmpty { return }
@@ -386,7 +383,7 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
         place = 0
       }
       deliver(action)
-      if place % 16 == 0, BootClock.now().saturatingMinus(began) > Self.stretch {
+      if place % 16 == 0, loop.machine.now().saturatingMinus(began) > Self.stretch {
         return goOnLater()
       }
     }

@@ -14,7 +14,7 @@ extension SessionClientCore {
     var body = ByteWriter()
     body.put(UInt16(Self.pageMax))
     body.put(raw: Array((last ?? "").utf8))
-    unsafe ask(.list, body.take(), deadline: Self.deadline(milliseconds), session: nil) {
+    unsafe ask(.list, body.take(), deadline: deadline(milliseconds), session: nil) {
       outcome, rest in
       unsafe Self.view(outcome, rest) { outcome, view in
         guard let view else { return answer(outcome.isDone ? .init(.uncertain) : outcome, []) }

@@ -35,7 +35,7 @@ package final class BackupSource: @unchecked Sendable {
   private var writer = BackupForm.Writer()
   private var bytes: UInt64 = 0
   private var hasBegun = false
-  private var askedAt = ClusterNode.now()
+  private var askedAt: UInt64
 
   /// The backup is cancelled when no bytes are requested for this time, because changes need memory
   /// meanwhile.
@@ -49,6 +49,7 @@ package final class BackupSource: @unchecked Sendable {
     }
     node.storeCopy = stored
     self.node = node
+    askedAt = node.loop.machine.now()
     store = node.sessions.store
     head = BackupHead(
       forms: node.core.state.forms, cluster: node.core.identity.cluster,
@@ -69,7 +70,7 @@ package final class BackupSource: @unchecked Sendable {
     var timer: TimerID?
     timer = node.loop.startTimer(afterMilliseconds: 1_000, period: 1_000) {
       [weak self, store, copy, stored, loop = node.loop] in
-      let now: UInt64 = ClusterNode.now()
+      let now: UInt64 = loop.machine.now()
       if let self, now.saturatingMinus(self.askedAt) < Self.patienceNs, self.isUnderWay { return }
       store.cancelCopy(copy)
       stored?.cancel()
@@ -89,7 +90,7 @@ package final class BackupSource: @unchecked Sendable {
 
   /// The next bytes. Must not be called again after the last ones, or after a failure.
   package func next() -> BackupStep {
-    askedAt = ClusterNode.now()
+    askedAt = node.loop.machine.now()
     var step: [UInt8] = []
     filling: repeat {
       guard !node.isStopped else { return .failed("the node has stopped: ask another one") }
@@ -116,7 +117,8 @@ package final class BackupSource: @unchecked Sendable {
       step += writer.block(.end, count)
       bytes += UInt64(step.count)
       return .last(step, BackupSummary(head: head, sessions: sessions, bytes: bytes))
-    } while step.count < Self.stepBytes && ClusterNode.now().saturatingMinus(askedAt) < Self.turnNs
+    } while step.count < Self.stepBytes
+      && node.loop.machine.now().saturatingMinus(askedAt) < Self.turnNs
     bytes += UInt64(step.count)
     return .bytes(step)
   }

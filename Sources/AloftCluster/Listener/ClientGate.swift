@@ -26,7 +26,7 @@ final class ClientGate: Sendable {
 
   /// Whether the node serves requests.
   var isServing: Bool {
-    ClusterNode.now() < servedAt.load(ordering: .relaxed) + Self.servedFor
+    home.machine.now() < servedAt.load(ordering: .relaxed) + Self.servedFor
   }
 
   func served(at time: UInt64) { servedAt.store(time, ordering: .relaxed) }

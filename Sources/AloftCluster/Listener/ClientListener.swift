@@ -92,7 +92,7 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
     tls = try ClientListener.context(node.options.tls?.inner)
     super.init(settings: ClientListener.settings(options))
     isInternal = true
-    acceptedUntil = ClusterNode.now() + options.waitMs * 1_000_000
+    acceptedUntil = node.loop.machine.now() + options.waitMs * 1_000_000
     keys = node.links.keys.keys
     keyTags = keys.map { ClientToken.tag(of: $0) }
   }
@@ -308,7 +308,7 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
   /// Called at each tick of the node.
   func tick() {
     guard let node, !isStopped else { return }
-    let now = ClusterNode.now()
+    let now = loop.machine.now()
     if node.core.isAccepting {
       acceptedUntil = now + options.waitMs * 1_000_000
       gate.served(at: now)
@@ -345,5 +345,5 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
   }
 
   /// Whether this node may answer requests, or could a moment ago.
-  var isAccepting: Bool { ClusterNode.now() < acceptedUntil }
+  var isAccepting: Bool { loop.machine.now() < acceptedUntil }
 }

@@ -55,11 +55,11 @@ package final class HandshakeTurns: @unchecked Sendable {
   private func goOn() { loop.executeUnrefused { [self] in takeTurn() } }
 
   private func takeTurn() {
-    let began = ClusterNode.now()
+    let began = loop.machine.now()
     while let id = waiting.popLast(), !pass(id) {}
     guard !waiting.isEmpty else { return }
     if isServing() { return goOn() }
-    let pause = max(1, ClusterNode.now().saturatingMinus(began) * Self.pauseFactor / 1_000_000)
+    let pause = max(1, loop.machine.now().saturatingMinus(began) * Self.pauseFactor / 1_000_000)
     let timer = loop.startTimer(afterMilliseconds: pause) { [self] in takeTurn() }
     if timer == nil { goOn() }
   }

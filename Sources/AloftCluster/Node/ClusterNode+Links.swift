@@ -260,7 +260,7 @@ extension ClusterNode: ReplicatedLogClient {
   }
 
   package func send(to id: NodeID, message: UnsafeRawBufferPointer) {
-    if case .send(let earlier) = unsafe pacer.offer(message, to: id, now: Self.now()) {
+    if case .send(let earlier) = unsafe pacer.offer(message, to: id, now: loop.machine.now()) {
       send(earlier)
       return unsafe sendAtOnce(to: id, message: message)
     }

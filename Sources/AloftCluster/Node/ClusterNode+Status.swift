@@ -1,3 +1,4 @@
+import AloftEngine
 import AloftMembership
 import AloftPostgres
 import AloftSession
@@ -10,7 +11,7 @@ extension ClusterNode {
   func addingStore(to status: ClusterStatus) -> ClusterStatus {
     var status: ClusterStatus = status
     status.storeFailure = storeLanes?.all.compactMap(\.failure).first?.description
-    guard let since: UInt64 = sessions.loadingSince, Self.now() >= since + Self.loadingMax,
+    guard let since: UInt64 = sessions.loadingSince, loop.machine.now() >= since + Self.loadingMax,
       let absent: Int = sessions.partitioned?.partition.absentSlots, absent > 0
     else { return status }
     status.degradation = "\(absent) slots aren't served: \(status.storeFailure ?? absenceReason)"

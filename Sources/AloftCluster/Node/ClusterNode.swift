@@ -125,12 +125,8 @@ package final class ClusterNode: @unchecked Sendable {
     // node.
     unsafe counts = .allocate(capacity: 1)
     unsafe counts.initialize(to: NodeStatistics())
-    var seed: UInt64 = 0
-    unsafe withUnsafeMutableBytes(of: &seed) { bytes in
-      for index in bytes.indices { unsafe bytes[index] = UInt8.random(in: 0...255) }
-    }
-    sessions = ClusterSessions(
-      options.sessionLimits, lease: options.timing.core.lease, on: loop)
+    let seed: UInt64 = loop.machine.randomWord()
+    sessions = ClusterSessions(options, on: loop)
     // The address isn't known before it is bound, but the core needs one from the beginning.
     core = ClusterCore(
       description: MemberDescription(name: options.name, address: "-"),
@@ -292,20 +288,17 @@ package final class ClusterNode: @unchecked Sendable {
   /// This start of the node founds its cluster.
   package var isFounder: Bool { core.start.isFounding || core.hasFounded }
 
-  /// Monotonic nanoseconds; not the turn's time, which would be old after a long turn. The clock
-  /// continues while the machine is suspended: leases that ended meanwhile are over.
-  package static func monotonicNow() -> UInt64 { now() }
+  /// ``Machine/now()`` of a real machine, for deadlines that are set on any thread.
+  package static func monotonicNow() -> UInt64 { BootClock.now() }
 
   /// The cluster as this node knows it now.
-  package var status: ClusterStatus { addingStore(to: core.status(now: Self.now())) }
-
-  static func now() -> UInt64 { BootClock.now() }
+  package var status: ClusterStatus { addingStore(to: core.status(now: loop.machine.now())) }
 
   /// Passes an event to the core, and carries out the resulting actions. Events that happen
   /// meanwhile are passed at once, and their actions are carried out in order.
   func handle(_ event: ClusterEvent) {
     if isStopped { return }
-    core.handle(event, now: Self.now())
+    core.handle(event, now: loop.machine.now())
     // Before any action tells others that this node has stopped serving.
     if !core.isAccepting { sessions.readCache.serve(until: 0) }
     if !isPerforming { perform([]) }

@@ -34,7 +34,7 @@ package final class NodeDeparture: DepartingNode {
 
   /// The node has stopped.
   func detach(from loop: EventLoop) {
-    (stop, ending, onLoopEnds) = (nil, nil, nil)
+    forgetProgram()
     if loop.shutdown.node === self { loop.shutdown.node = nil }
   }
 
@@ -50,7 +50,7 @@ package final class NodeDeparture: DepartingNode {
     let writesMs: UInt64 = min(milliseconds, Self.writesMsMax)
     let leaveMs: UInt64 = min(milliseconds, Self.leaveMsMax)
     let endingMs: UInt64 = ending?.limitMs ?? leaveMs
-    awaitWrites(until: ClusterNode.now() + writesMs * 1_000_000) { [self] in
+    awaitWrites(until: (node?.loop.machine.now() ?? 0) + writesMs * 1_000_000) { [self] in
       if let ending { ending.begin() } else { leave(within: leaveMs) }
     }
     return writesMs + endingMs + Self.stopMs
@@ -58,15 +58,17 @@ package final class NodeDeparture: DepartingNode {
 
   package func loopEnds() {
     let told: (() -> Void)? = onLoopEnds
-    (stop, ending, onLoopEnds) = (nil, nil, nil)
+    forgetProgram()
     told?()
   }
+
+  private func forgetProgram() { (stop, ending, onLoopEnds) = (nil, nil, nil) }
 
   private func awaitWrites(until deadline: UInt64, then next: @escaping () -> Void) {
     guard let node, !node.isStopped else { return }
     let writes: OrderedWrites = node.sessions.ordered
     let isIdle: Bool = writes.queues.isEmpty && writes.singles.allSatisfy { $0 == nil }
-    if isIdle && hasAnsweredCalls || ClusterNode.now() >= deadline { return next() }
+    if isIdle && hasAnsweredCalls || node.loop.machine.now() >= deadline { return next() }
     after(2) { [self] in awaitWrites(until: deadline, then: next) }
   }
 

@@ -2,7 +2,7 @@ public import AloftEngine
 package import AloftLinks
 package import AloftLog
 import AloftMembership
-import AloftSession
+package import AloftSession
 
 /// Options of a node; see ``Node``.
 public struct NodeOptions: Sendable {
@@ -107,6 +107,8 @@ public struct NodeOptions: Sendable {
   /// A snapshot of the log is made after this number of entries, where its size allows it: for
   /// tests. Nil for the log's default.
   package var snapshotEntries: UInt32?
+  /// Seeded by the simulator, which must find them.
+  package var faults: Set<SessionFault> = []
 
   /// Bytes that all sessions together may have: their states, names and events, and 256 for each.
   /// Beyond it, writes that need more fail as `busy`; reads, closing and other writes go on.

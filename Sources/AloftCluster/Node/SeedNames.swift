@@ -36,7 +36,7 @@ final class SeedNames {
 
   /// Resolves the names, except for those that were resolved just now.
   func ask() {
-    let now = ClusterNode.now()
+    let now = loop.machine.now()
     for (place, name) in routes.names where now >= nextAt[place] ?? 0 {
       nextAt[place] = .max
       hosts.find(name, on: loop) { [weak self] in self?.found($0, name, at: place) }
@@ -44,7 +44,7 @@ final class SeedNames {
   }
 
   private func found(_ answer: HostNames.Answer, _ name: SocketAddress, at place: Int) {
-    nextAt[place] = ClusterNode.now() + Self.period
+    nextAt[place] = loop.machine.now() + Self.period
     guard let node = unsafe node else { return }
     switch answer {
     case .found(let all):

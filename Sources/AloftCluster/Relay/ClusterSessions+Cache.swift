@@ -1,4 +1,5 @@
 import AloftClientCore
+import AloftEngine
 import AloftMembership
 import AloftSession
 
@@ -12,7 +13,7 @@ extension ClusterSessions {
 
   /// Passes a session that this node serves, unless its read has to wait or fails.
   func viewHere(_ id: SessionID, _ principal: Principal, _ body: (SessionView) -> Void) -> Bool {
-    let now: UInt64 = ClusterNode.now()
+    let now: UInt64 = machine.now()
     guard isInTime(now), case .found(let ref) = owner.read(id, by: principal, now: now),
       !owner.needsOwner(ref, now: now)
     else { return false }

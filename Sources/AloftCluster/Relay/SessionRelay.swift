@@ -126,7 +126,7 @@ package final class SessionRelay: @unchecked Sendable {
     if home.isCurrent { return sessions?.viewHere(id, principal, body) ?? false }
     // A write to one of those takes effect at once, and a read behind it must not overtake it.
     if id.isLocal { return false }
-    return unsafe cache.read(id, by: principal, now: ClusterNode.now()) {
+    return unsafe cache.read(id, by: principal, now: home.machine.now()) {
       body(unsafe SessionView($0, $1))
     }
   }
@@ -150,7 +150,7 @@ package final class SessionRelay: @unchecked Sendable {
     _ request: SessionRequest, milliseconds: UInt32, _ answer: @escaping HomeRequest.Answer
   ) {
     let write: HomeRequest.Request = { sessions, call in
-      let deadline: UInt64 = ClusterNode.now() + UInt64(milliseconds) * 1_000_000
+      let deadline: UInt64 = sessions.machine.now() + UInt64(milliseconds) * 1_000_000
       sessions.writeInOrder(request, deadline: deadline) { call.finish($0) }
     }
     call(write, answer: answer)

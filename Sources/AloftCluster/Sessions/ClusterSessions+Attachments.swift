@@ -1,4 +1,5 @@
 package import AloftClientCore
+import AloftEngine
 import AloftMembership
 package import AloftSession
 
@@ -132,7 +133,7 @@ extension ClusterSessions {
       owedAttachments.later = []
     }
     searchSome()
-    let now = ClusterNode.now()
+    let now = machine.now()
     if now >= owedAttachments.laterAt, !owedAttachments.later.isEmpty {
       owedAttachments.now += owedAttachments.later
       owedAttachments.later = []
@@ -194,5 +195,5 @@ extension ClusterSessions {
     }
   }
 
-  private func soon() -> UInt64 { ClusterNode.now() + 5_000_000_000 }
+  private func soon() -> UInt64 { machine.now() + 5_000_000_000 }
 }

@@ -31,7 +31,7 @@ extension ClusterSessions {
   /// Sends the entries that are gathered, as far as more may be in flight.
   func sendEntries() {
     guard leader.id != nil || leader.isSelf, !isBlocked else { return }
-    let now = ClusterNode.now()
+    let now = machine.now()
     while !isBlocked, isWorthAnEntry, let entry = owner.takeEntry(now: now) {
       statistics.entries += 1
       onTheirWay += 1
@@ -69,7 +69,7 @@ extension ClusterSessions {
 
   private func failed(_ sequence: UInt64) {
     statistics.entriesFailed += 1
-    owner.entryFailed(sequence, now: ClusterNode.now())
+    owner.entryFailed(sequence, now: machine.now())
   }
 
   /// Sends an entry to the leader, which answers with the verdict.
@@ -86,7 +86,7 @@ extension ClusterSessions {
         if case .reply(let bytes) = outcome,
           let verdict = try? SessionVerdict(bytes: unsafe Array(bytes))
         {
-          owner.entryDone(sequence, verdict, now: ClusterNode.now())
+          owner.entryDone(sequence, verdict, now: machine.now())
         } else if leadership == self.leadership {
           failed(sequence)
         }
@@ -135,7 +135,7 @@ extension ClusterSessions {
     if isOutdated { return }
     switch unsafe entry.first {
     case LogEntryKind.session:
-      let verdict = unsafe owner.apply(index: index, entry: entry, now: ClusterNode.now())
+      let verdict = unsafe owner.apply(index: index, entry: entry, now: machine.now())
       if verdict.kind == .unreadable { return endOutdated(index) }
       lastVerdict = verdict
       due()
@@ -190,9 +190,9 @@ extension ClusterSessions {
   func proposeSecret() {
     guard secret == nil, !isSecretProposed, let log = node.log else { return }
     isSecretProposed = true
-    var random = SystemRandomNumberGenerator()
-    var entry = [LogEntryKind.sessionSecret]
-    for _ in 0..<SessionKeys.secretBytes { entry.append(UInt8.random(in: 0...255, using: &random)) }
+    let random: [UInt8] = (0..<SessionKeys.secretBytes).map { _ in UInt8(machine.randomWord() >> 56)
+    }
+    let entry: [UInt8] = [LogEntryKind.sessionSecret] + random
     unsafe entry.withUnsafeBytes { unsafe log.propose(essential: $0, token: Token.secret) }
   }
 
@@ -224,12 +224,12 @@ extension ClusterSessions {
   func countTime() {
     // A member has applied the log, which may have a later time than this machine.
     if owner.isClockSet || !node.core.isMember { return }
-    owner.clockReceived(nil, now: ClusterNode.now())
+    owner.clockReceived(nil, now: machine.now())
     announce()
   }
 
   private func sendTime(to peer: LinkPeer) {
-    guard let time = owner.clock(now: ClusterNode.now()) else { return }
+    guard let time = owner.clock(now: machine.now()) else { return }
     unsafe withUnsafeBytes(of: time.littleEndian) { bytes in
       _ = unsafe node.links.send(
         to: peer, stream: NodeStream.sessions, kind: NodeKind.clock, bytes)
@@ -239,14 +239,14 @@ extension ClusterSessions {
   func timeReceived(_ peer: LinkPeer, _ message: UnsafeRawBufferPointer) {
     guard message.count == 8, peer.id.rawValue != 0 else { return }
     let time = unsafe UInt64(littleEndian: message.loadUnaligned(as: UInt64.self))
-    owner.clockReceived(time, now: ClusterNode.now())
+    owner.clockReceived(time, now: machine.now())
   }
 
   func announced(_ peer: LinkPeer, _ message: UnsafeRawBufferPointer) {
     guard message.count == 8, peer.id.rawValue != 0 else { return }
     let epoch = unsafe UInt64(littleEndian: message.loadUnaligned(as: UInt64.self))
     owner.announced(
-      by: peer.id, peer.incarnation, epoch: Epoch(rawValue: epoch), now: ClusterNode.now())
+      by: peer.id, peer.incarnation, epoch: Epoch(rawValue: epoch), now: machine.now())
     slotsMoved()
   }
 }

@@ -17,7 +17,7 @@ extension ClusterSessions {
     if partitioned != nil { return query(.read, id, principal, deadline: deadline, answer) }
     switch store.read(id, by: principal, token: token) {
     case .found(let ref):
-      let now = ClusterNode.now()
+      let now = machine.now()
       if owner.needsOwner(ref, now: now) {
         return query(.read, id, principal, deadline: deadline, answer)
       }

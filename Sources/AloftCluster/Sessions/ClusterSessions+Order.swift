@@ -1,9 +1,10 @@
 import AloftClientCore
+import AloftEngine
 package import AloftSession
 
 /// The unanswered writes of this node's own programs.
 struct OrderedWrites {
-  let writer = UInt64.random(in: 1...UInt64.max)
+  let writer: UInt64
   /// No sequence number is greater.
   var count: UInt64 = 0
   /// Most writes are the only one of their session. They need no queue, but a place here.
@@ -14,6 +15,8 @@ struct OrderedWrites {
   var queuedBytes: Int = 0
   /// No queued write has a deadline before this time.
   var deadline = UInt64.max
+
+  init(writer: UInt64) { self.writer = writer }
 
   /// What a queued write costs beside its bytes.
   static let overheadBytes: Int = 128
@@ -114,7 +117,7 @@ extension ClusterSessions {
     guard queue.outcomesKept > OrderedWrites.idleOutcomesMax else { return }
     let release = SessionRequest(
       id: pending.id, principal: pending.principal, operation: .releaseOutcomes)
-    writeInOrder(release, deadline: ClusterNode.now() + 1_000_000_000) { _ in }
+    writeInOrder(release, deadline: machine.now() + 1_000_000_000) { _ in }
   }
 
   private func perform(_ action: WriteQueue.Action) {

@@ -32,7 +32,7 @@ extension ClusterSessions {
 
   private func reply(_ call: IncomingCall, _ body: OwedReply.Body) {
     if owedReplies.isEmpty || owedReplies[call.peer] == nil, send(call, body) { return }
-    let until = ClusterNode.now() + UInt64(call.timeout) * 1_000_000
+    let until = machine.now() + UInt64(call.timeout) * 1_000_000
     owedReplies[call.peer, default: []].append(OwedReply(call: call, body: body, until: until))
   }
 
@@ -59,7 +59,7 @@ extension ClusterSessions {
   /// A link may have room again.
   func sendOwedReplies() {
     if owedReplies.isEmpty { return }
-    let now = ClusterNode.now()
+    let now = machine.now()
     for (peer, replies) in owedReplies {
       let rest = replies.firstIndex { now < $0.until && !send($0.call, $0.body) }
       owedReplies[peer] = rest.map { Array(replies[$0...]) }

@@ -74,17 +74,8 @@ extension ClusterSessions {
 
   /// A random word of the system; several are fetched at a time.
   private func random() -> UInt64 {
-    if randomWords.isEmpty { fetchRandomWords() }
+    if randomWords.isEmpty { randomWords = machine.randomWords() }
     return randomWords.removeLast()
-  }
-
-  /// Fetches as many as the system returns at once.
-  private func fetchRandomWords() {
-    randomWords = Array(repeating: 0, count: Self.randomWordsKept)
-    let status = unsafe randomWords.withUnsafeMutableBytes {
-      unsafe getentropy($0.baseAddress!, $0.count)
-    }
-    precondition(status == 0, "the system has no randomness")
   }
 
   /// The node that serves the session; nil while there is none.
@@ -121,7 +112,9 @@ extension ClusterSessions {
         if pending.sequence.isSet {
           return owner.submit(request, in: pending.attempt, token: token, now: now)
         }
-        guard pending.isRepeated else { return owner.submit(request, token: token, now: now) }
+        guard pending.isRepeated(machine) else {
+          return owner.submit(request, token: token, now: now)
+        }
         return unsafe request.bytes.withUnsafeBytes {
           unsafe owner.submit(bytes: $0, repeatedSince: pending.since, token: token, now: now)
         }
@@ -141,13 +134,13 @@ extension ClusterSessions {
       switch pending.body {
       case .write(let request) where pending.sequence.isSet:
         (NodeKind.write, pending.sequenced(request).bytes)
-      case .write(let request) where pending.isRepeated:
+      case .write(let request) where pending.isRepeated(machine):
         (NodeKind.repeatedWrite, SessionWire.repeated(request, since: pending.since ?? 0))
       case .write(let request): (NodeKind.write, request.bytes)
       case .query(let query):
         (NodeKind.query, SessionWire.query(query, pending.id, pending.principal))
       }
-    let left: UInt64 = pending.deadline.saturatingMinus(ClusterNode.now())
+    let left: UInt64 = pending.deadline.saturatingMinus(machine.now())
     let milliseconds = UInt32(clamping: left / 1_000_000 + 1)
     let start = unsafe bytes.withUnsafeBytes { bytes in
       unsafe node.links.call(
@@ -209,7 +202,7 @@ extension ClusterSessions {
     }
     pending.wasParked = true
     if pending.isQueued { ordered.queues[pending.id]?.interrupt() }
-    guard !hasStopped, ClusterNode.now() < pending.deadline, parked.count < parkedMax else {
+    guard !hasStopped, machine.now() < pending.deadline, parked.count < parkedMax else {
       return conclude(pending, pending.lastOutcome, nil)
     }
     statistics.requestsHeld += 1
@@ -316,7 +309,7 @@ extension ClusterSessions {
   private func submit(
     _ target: ReplyTarget, _ body: (SessionOwner, UInt64, UInt64) -> SessionOutcome?
   ) -> SessionOutcome? {
-    let now = ClusterNode.now()
+    let now = machine.now()
     guard isInTime(now) else { return SessionOutcome(.notAccepting) }
     let token = wait(target)
     if let outcome = body(owner, token, now) {
@@ -339,7 +332,7 @@ extension ClusterSessions {
     _ id: SessionID, _ principal: Principal,
     _ body: (SessionOutcome, UnsafeRawBufferPointer) -> Void
   ) -> Bool {
-    let now = ClusterNode.now()
+    let now = machine.now()
     guard isInTime(now) else { return false }
     return unsafe report(owner.read(id, by: principal, now: now), body)
   }
@@ -377,7 +370,7 @@ extension ClusterSessions {
       for start in stride(from: 0, to: ids.count, by: atATime) {
         let places = start..<min(start + atATime, ids.count)
         store.lookAhead(ids[places])
-        let now = ClusterNode.now()
+        let now = machine.now()
         let isInTime = isInTime(now)
         for place in places {
           let reading =
@@ -406,7 +399,7 @@ extension ClusterSessions {
     _ query: SessionQuery, _ id: SessionID, _ principal: Principal, from sender: NodeIdentity,
     _ body: (SessionOutcome, SessionView?) -> Void
   ) {
-    let now = ClusterNode.now()
+    let now = machine.now()
     guard isInTime(now) else { return body(SessionOutcome(.notAccepting), nil) }
     if query.isUse, owner.isStoringUse(of: id, by: principal, now: now) {
       due()

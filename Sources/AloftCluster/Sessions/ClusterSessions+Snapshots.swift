@@ -33,11 +33,11 @@ extension ClusterSessions {
   private func goOnWithSnapshot(_ image: any LogImage) {
     // Writes go on adding to the next piece, which must stay small however slow the disk is.
     if image.isBackedUp, store.pendingPieceBytes < Self.pieceBytes { return goOnLater(image) }
-    let began = ClusterNode.now()
+    let began = machine.now()
     var pieces = 0
     while unsafe store.nextPiece(bytesMax: Self.pieceBytes, { unsafe image.append($0) }) {
       pieces += 1
-      let isLate: Bool = ClusterNode.now().saturatingMinus(began) > Self.turnNanoseconds
+      let isLate: Bool = machine.now().saturatingMinus(began) > Self.turnNanoseconds
       if pieces == Self.piecesMax || isLate || image.isBackedUp { return goOnLater(image) }
     }
     guard let done = snapshot.take() else { return }
@@ -63,7 +63,7 @@ extension ClusterSessions {
     do {
       unsafe try restorer.take(parts.sessions)
       snapshot = nil
-      owner.restore(try restorer.finish(), now: ClusterNode.now())
+      owner.restore(try restorer.finish(), now: machine.now())
     } catch {
       return nil
     }

@@ -22,6 +22,7 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
   package let store: SessionStore
   package let owner: SessionOwner
   package let limits: SessionLimits
+  let machine: Machine
   /// Makes texts of sessions' IDs; nil until the cluster has its secret.
   package internal(set) var keys: SessionKeys? {
     didSet { if let keys { relay.publish(keys) } }
@@ -43,7 +44,7 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
   var secret: [UInt8]?
   var isSecretProposed = false
   var isReportingService: Bool = false
-  @safe @exclusivity(unchecked) var ordered = OrderedWrites()
+  @safe @exclusivity(unchecked) var ordered: OrderedWrites
 
   // The receivers of the owner's answers, by token.
   @safe @exclusivity(unchecked) var pendingReplies: [ReplyTarget?] = []
@@ -63,7 +64,7 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
   /// The link to the leader has no room.
   var isBlocked = false
   /// What this node knew at its last two ticks.
-  private(set) var looks = (before: Look(), last: Look())
+  private(set) var looks: (before: Look, last: Look)
   /// No client leaves a silent node sooner: see `ClientOptions.silenceMs`.
   static let clientStaysNs: UInt64 = 200_000_000
   /// Counts changes of the leader: earlier results say nothing about entries that are sent now.
@@ -86,7 +87,7 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
   var owedAttachments = OwedAttachments()
   /// Programs of this node that are attached.
   var watching: [SessionID: [NodeSubscription]] = [:]
-  var deliveries: EventDeliveries = EventDeliveries()
+  var deliveries: EventDeliveries
   /// Those of them whose sessions are in the memory of another node.
   var watchingAfar: [ObjectIdentifier: NodeSubscription] = [:]
   /// Those that further readers can join.
@@ -108,7 +109,6 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
   private(set) var loadingSince: UInt64?
 
   @safe @exclusivity(unchecked) var randomWords: [UInt64] = []
-  static let randomWordsKept = 32
   var loadsAt: UInt64 = 0
   /// What the last count of the slots' loads has seen.
   var loadsSeen: (changes: UInt64, epoch: UInt64) = (0, 0)
@@ -118,16 +118,9 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
   @safe @exclusivity(unchecked) private var isTelling = false
   var epoch = Epoch(rawValue: 0)
   var snapshot: (any LogImage)?
-  /// Milliseconds since 1970 at the start, less those of the monotonic clock.
-  private static func wallOffset() -> UInt64 {
-    var wall = timespec()
-    unsafe clock_gettime(CLOCK_REALTIME, &wall)
-    let milliseconds = UInt64(wall.tv_sec) &* 1_000 &+ UInt64(wall.tv_nsec) / 1_000_000
-    return milliseconds &- ClusterNode.now() / 1_000_000
-  }
 
   struct Look {
-    var at = ClusterNode.now()
+    var at: UInt64
     var appliedIndex: UInt64 = 0
   }
 
@@ -138,11 +131,18 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
     var isSelf = false
   }
 
-  init(_ limits: SessionLimits, lease: UInt64, on loop: EventLoop) {
+  init(_ options: NodeOptions, on loop: EventLoop) {
+    let (limits, lease) = (options.sessionLimits, options.timing.core.lease)
     self.limits = limits
-    store = SessionStore(limits: limits)
+    machine = loop.machine
+    let now: UInt64 = machine.now()
+    looks = (Look(at: now), Look(at: now))
+    deliveries = EventDeliveries(machine)
+    ordered = OrderedWrites(writer: max(1, machine.randomWord()))
+    let milliseconds: UInt64 = machine.timeOfDayMs()
+    store = SessionStore(limits: limits, faults: options.faults)
     owner = SessionOwner(
-      store: store, limits: limits, wallOffsetMs: Self.wallOffset(), lease: lease)
+      store: store, limits: limits, wallOffsetMs: milliseconds &- now / 1_000_000, lease: lease)
     readCache = owner.makeReadCache()
     relay = SessionRelay(home: loop, readCache.cache)
     super.init()
@@ -173,9 +173,9 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
     isBlocked = false
     onTheirWay = 0
     isSecretProposed = false
-    owner.leaderChanged(now: ClusterNode.now())
+    owner.leaderChanged(now: machine.now())
     // It may hand out the former leader's slots before its next tick.
-    if now.isSelf { countLoads(now: ClusterNode.now()) }
+    if now.isSelf { countLoads(now: machine.now()) }
     due()
   }
 
@@ -186,14 +186,14 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
 
   /// That process has said that it serves nothing any more.
   func isGone(_ id: NodeID, _ incarnation: Incarnation) {
-    owner.isGone(id, incarnation, now: ClusterNode.now())
+    owner.isGone(id, incarnation, now: machine.now())
     slotsMoved()
   }
 
   /// An entry that belongs to the cluster was applied.
   func clusterApplied(index: UInt64) {
     guard node.core.state.epoch != epoch || node.core.identity != knownIdentity else {
-      owner.historyChanged(node.core.state.history, now: ClusterNode.now())
+      owner.historyChanged(node.core.state.history, now: machine.now())
       return owner.skip(to: index)
     }
     clusterChanged(index: index)
@@ -208,7 +208,7 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
     relay.nodeNumber.store(Int(core.identity.id.rawValue), ordering: .relaxed)
     owner.clusterChanged(
       core.state, index: index, identity: core.identity, leaseEnds: core.leaseEnds,
-      now: ClusterNode.now())
+      now: machine.now())
     publishLease(epoch: epoch, identity: knownIdentity)
     announce()
     slotsMoved()
@@ -237,7 +237,7 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
 
   /// Called at each tick of the node.
   func tick() {
-    let now = ClusterNode.now()
+    let now = machine.now()
     loadingSince = partitioned?.partition.absentSlots ?? 0 > 0 ? loadingSince ?? now : nil
     looks = (looks.last, Look(at: now, appliedIndex: knownIndex))
     relay.knownIndex.store(knownIndex, ordering: .relaxed)

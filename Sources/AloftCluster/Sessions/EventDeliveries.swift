@@ -1,3 +1,5 @@
+import AloftEngine
+
 /// How many events a node's own subscriptions have got in a turn of the loop, and which of them
 /// wait for a later turn: a burst for many subscribers must not keep the loop from its heartbeats.
 struct EventDeliveries {
@@ -14,17 +16,21 @@ struct EventDeliveries {
   var isScheduled: Bool = false
   private var waiting: ArraySlice<NodeSubscription> = []
 
+  let machine: Machine
+
+  init(_ machine: Machine) { self.machine = machine }
+
   var isEmpty: Bool { waiting.isEmpty }
 
   mutating func begin(_ turn: UInt64) {
     self.turn = turn
     events = 0
-    deadline = ClusterNode.now() + Self.turnNs
+    deadline = machine.now() + Self.turnNs
   }
 
   mutating func hasTime(in turn: UInt64) -> Bool {
     if turn != self.turn { begin(turn) }
-    return events < Self.eventsPerTurn && ClusterNode.now() < deadline
+    return events < Self.eventsPerTurn && machine.now() < deadline
   }
 
   mutating func append(_ subscription: NodeSubscription) { waiting.append(subscription) }

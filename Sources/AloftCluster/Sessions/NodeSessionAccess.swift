@@ -1,4 +1,5 @@
 package import AloftClientCore
+import AloftEngine
 package import AloftSession
 
 // MARK: A program at its own node
@@ -13,8 +14,8 @@ package struct NodeSessionAccess: SessionAccess {
     self.principal = principal
   }
 
-  private static func deadline(_ milliseconds: UInt32) -> UInt64 {
-    ClusterNode.now() + UInt64(milliseconds) * 1_000_000
+  private func deadline(_ milliseconds: UInt32) -> UInt64 {
+    sessions.machine.now() + UInt64(milliseconds) * 1_000_000
   }
 
   package func newID(
@@ -45,7 +46,7 @@ package struct NodeSessionAccess: SessionAccess {
     let request = SessionRequest(
       id: session, principal: principal, key: key, expected: expected,
       operation: operation)
-    sessions.writeInOrder(request, deadline: Self.deadline(milliseconds), answer)
+    sessions.writeInOrder(request, deadline: self.deadline(milliseconds), answer)
   }
 
   package func read(
@@ -57,7 +58,7 @@ package struct NodeSessionAccess: SessionAccess {
     case .peek: query(.peek, session, milliseconds, answer)
     case .atLeast(let token):
       sessions.read(
-        session, principal, atLeast: token, deadline: Self.deadline(milliseconds), answer)
+        session, principal, atLeast: token, deadline: self.deadline(milliseconds), answer)
     }
   }
 
@@ -66,7 +67,7 @@ package struct NodeSessionAccess: SessionAccess {
     _ answer: @escaping (SessionOutcome, [SessionID]) -> Void
   ) {
     sessions.list(
-      principal, after: last, max: SessionClientCore.pageMax, deadline: Self.deadline(milliseconds),
+      principal, after: last, max: SessionClientCore.pageMax, deadline: self.deadline(milliseconds),
       answer)
   }
 
@@ -92,7 +93,7 @@ package struct NodeSessionAccess: SessionAccess {
     _ query: SessionQuery, _ session: SessionID, _ milliseconds: UInt32,
     _ answer: @escaping Viewed
   ) {
-    sessions.query(query, session, principal, deadline: Self.deadline(milliseconds), answer)
+    sessions.query(query, session, principal, deadline: self.deadline(milliseconds), answer)
   }
 
   package func attach(
@@ -102,7 +103,7 @@ package struct NodeSessionAccess: SessionAccess {
   ) -> AnyObject? {
     let key = Attachment.Key(id: session, principal: principal, isPassive: !countsAsUse)
     let subscription = NodeSubscription(key, .events(told), ended: ended)
-    sessions.subscribe(subscription, from: from, deadline: Self.deadline(milliseconds), answer)
+    sessions.subscribe(subscription, from: from, deadline: self.deadline(milliseconds), answer)
     return subscription
   }
 
@@ -111,7 +112,7 @@ package struct NodeSessionAccess: SessionAccess {
     milliseconds: UInt32, _ answer: @escaping Wrote
   ) -> AnyObject? {
     let key = Attachment.Key(id: session, principal: principal, isPassive: !countsAsUse)
-    let deadline: UInt64 = Self.deadline(milliseconds)
+    let deadline: UInt64 = self.deadline(milliseconds)
     return sessions.follow(key, from: from, by: reader, deadline: deadline, answer)
   }
 

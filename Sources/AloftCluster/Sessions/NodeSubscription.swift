@@ -114,7 +114,7 @@ extension ClusterSessions {
   func endSubscriptions() {
     let all = watching.values.flatMap { $0 }
     (watching, watchingAfar) = ([:], [:])
-    deliveries = EventDeliveries()
+    deliveries = EventDeliveries(machine)
     for subscription in all where !subscription.isOver {
       subscription.isOver = true
       subscription.ended(.notAccepting)
@@ -268,7 +268,7 @@ extension ClusterSessions {
   private func poll(_ subscription: NodeSubscription) {
     guard !subscription.isOver, !subscription.isTelling, subscription.untold.isEmpty else { return }
     subscription.isTelling = true
-    let now = ClusterNode.now()
+    let now = machine.now()
     let from: UInt64 = subscription.next ?? .max
     let query: SessionQuery =
       subscription.isPassive
@@ -296,7 +296,7 @@ extension ClusterSessions {
       } else {
         noAnswer(subscription, since: now)
       }
-      subscription.askAt = ClusterNode.now() + subscription.pause
+      subscription.askAt = machine.now() + subscription.pause
     }
   }
 
@@ -304,7 +304,7 @@ extension ClusterSessions {
   /// ended when the others have declared it dead, and it hasn't returned.
   private func noAnswer(_ subscription: NodeSubscription, since now: UInt64) {
     if subscription.silentSince == 0 { subscription.silentSince = now }
-    let silence = ClusterNode.now().saturatingMinus(subscription.silentSince)
+    let silence = machine.now().saturatingMinus(subscription.silentSince)
     if owner.term(of: subscription.id) == 0, silence > 4_000_000_000 {
       end(subscription, .unknown)
     }

@@ -1,4 +1,5 @@
 import AloftClientCore
+import AloftEngine
 import AloftLinks
 import AloftSession
 
@@ -77,8 +78,8 @@ final class PendingRequest {
 
   /// Whether it may have been done before: it was repeated; or it has waited, here or in the
   /// socket of a stopped node, until its client may have sent it to another node.
-  var isRepeated: Bool {
-    lastOutcome.code == .uncertain || doubtedFrom != .max && ClusterNode.now() >= doubtedFrom
+  func isRepeated(_ machine: Machine) -> Bool {
+    lastOutcome.code == .uncertain || doubtedFrom != .max && machine.now() >= doubtedFrom
   }
 
   /// Whether it can be sent again when it may have been done.

@@ -1,4 +1,5 @@
 import AloftClientCore
+import AloftEngine
 import AloftSession
 
 /// One subscription of a session, which feeds many of a node's readers.
@@ -94,7 +95,7 @@ extension ClusterSessions {
     guard !hasStopped else { return unfollow(follower) }
     let known: SharedSubscription? = sharedSubscriptions[follower.key]
     if let known, known.version < request.version {
-      guard ClusterNode.now() < request.deadline else { return unfollow(follower) }
+      guard machine.now() < request.deadline else { return unfollow(follower) }
       keysWithNewcomers.insert(follower.key)
       return known.newcomers.append(follower)
     }

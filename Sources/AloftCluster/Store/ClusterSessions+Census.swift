@@ -103,7 +103,7 @@ extension ClusterSessions {
       guard missing == 0 else { return }
       sum.page = Array(sum.page.sorted { $0.precedes($1) }.prefix(question.max))
       sum.isComplete = isComplete
-      if isComplete || hasStopped || ClusterNode.now() >= deadline { return answer(sum) }
+      if isComplete || hasStopped || machine.now() >= deadline { return answer(sum) }
       let timer: TimerID? = node.loop.startTimer(afterMilliseconds: Self.censusPauseMs) { [self] in
         if hasStopped { answer(sum) } else { askOwners(question, deadline: deadline, answer) }
       }
@@ -116,7 +116,7 @@ extension ClusterSessions {
   /// Whether this node's memory has exactly its slots of that epoch.
   private func isSettled(in epoch: UInt64, isList: Bool) -> Bool {
     // Without a lease, others may have taken them over.
-    if isList, !owner.isServing || !isInTime(ClusterNode.now()) { return false }
+    if isList, !owner.isServing || !isInTime(machine.now()) { return false }
     return owner.epoch.rawValue == epoch && node.core.isMember
       && partitioned?.partition.isSettled != false
   }

@@ -31,7 +31,7 @@ final class PartitionedSessions: @unchecked Sendable {
 
   init(_ sessions: ClusterSessions, _ lanes: StoreLanes) {
     (self.sessions, self.lanes, loop) = (sessions, lanes, sessions.node.loop)
-    partition = Partition(sessions.owner, seed: UInt64.random(in: 0...UInt64.max))
+    partition = Partition(sessions.owner, seed: loop.machine.randomWord())
     events = RemoteEvents(sessions)
     reports = UsageReports(sessions, partition.usage)
   }
@@ -48,7 +48,7 @@ final class PartitionedSessions: @unchecked Sendable {
 
   /// Called at the end of a turn.
   func advance() {
-    let now: UInt64 = ClusterNode.now()
+    let now: UInt64 = loop.machine.now()
     if let call: JournalCall = partition.nextWrite(now: now) { write(call) }
     if !isWorkScheduled {
       if let call: JournalCall = partition.nextTransfer(now: now) { transfer(call) }
@@ -84,7 +84,7 @@ final class PartitionedSessions: @unchecked Sendable {
     } done: { [self] result in
       guard let (outcome, isReplicated) = try? result.get(), !sessions.hasStopped else { return }
       if case .append = call, outcome == .refused { sessions.statistics.entriesFailed += 1 }
-      partition.finishWrite(outcome, isReplicated: isReplicated, now: ClusterNode.now())
+      partition.finishWrite(outcome, isReplicated: isReplicated, now: loop.machine.now())
       // Writes that follow from the answers get into the next entry.
       sessions.deliverAnswers()
       if !sessions.hasStopped { sessions.due() }
@@ -96,7 +96,7 @@ final class PartitionedSessions: @unchecked Sendable {
       repeating: { _ in false }, { try self.perform(call, on: $0) },
       done: { [self] result in
         guard !sessions.hasStopped else { return }
-        partition.finishTransfer(try? result.get(), now: ClusterNode.now())
+        partition.finishTransfer(try? result.get(), now: loop.machine.now())
         sessions.slotsMoved()
       })
   }
@@ -119,7 +119,7 @@ final class PartitionedSessions: @unchecked Sendable {
   private func pass(_ rows: [JournalRow]) -> Bool {
     Promise<Bool>.wait(ended: false) { promise in
       loop.executeUnrefused { [self] in
-        let now: UInt64 = ClusterNode.now()
+        let now: UInt64 = loop.machine.now()
         promise.complete(!sessions.hasStopped && rows.allSatisfy { partition.take($0, now: now) })
       }
     }

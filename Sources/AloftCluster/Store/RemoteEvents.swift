@@ -69,7 +69,7 @@ final class RemoteEvents {
     inFlight += 1
     sessions.query(
       .follow(from: fetch.from), fetch.id, fetch.principal,
-      deadline: ClusterNode.now() + Self.patience
+      deadline: sessions.machine.now() + Self.patience
     ) { [self] outcome, view in
       inFlight -= 1
       if sessions.hasStopped { return }

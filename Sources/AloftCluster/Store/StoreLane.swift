@@ -32,11 +32,11 @@ final class StoreLane: @unchecked Sendable {
 
   deinit { thread.end() }
 
-  var health: LogHealth { times.health(now: ClusterNode.now()) }
+  var health: LogHealth { times.health(now: loop.machine.now()) }
 
   /// For how long all calls have failed.
   var failingMs: UInt64 {
-    failingSince.map { ClusterNode.now().saturatingMinus($0) / 1_000_000 } ?? 0
+    failingSince.map { loop.machine.now().saturatingMinus($0) / 1_000_000 } ?? 0
   }
 
   /// Runs `body` on the thread until it succeeds, or fails with an error that isn't to be repeated;
@@ -48,7 +48,7 @@ final class StoreLane: @unchecked Sendable {
   ) {
     precondition(!isBusy, "a call is in flight")
     isBusy = true
-    times.begin(now: ClusterNode.now())
+    times.begin(now: loop.machine.now())
     attempt(Call(repeats: repeats, body: body, done: done), pauseMs: 5)
   }
 
@@ -72,7 +72,7 @@ final class StoreLane: @unchecked Sendable {
     onAttempt?()
     if isClosed { return }
     if case .failure(let error) = result {
-      (failure, failures, failingSince) = (error, failures + 1, failingSince ?? ClusterNode.now())
+      (failure, failures, failingSince) = (error, failures + 1, failingSince ?? loop.machine.now())
       onFailure?(error)
       if call.repeats(error) {
         let again = { [self] in attempt(call, pauseMs: min(2 * pauseMs, Self.pauseMaxMs)) }
@@ -84,7 +84,7 @@ final class StoreLane: @unchecked Sendable {
       onFailure?(nil)
     }
     isBusy = false
-    times.end(now: ClusterNode.now())
+    times.end(now: loop.machine.now())
     if !isClosed { call.done(result) }
   }
 

@@ -34,7 +34,7 @@ final class StoreLanes: @unchecked Sendable {
 
   /// Whether this text hasn't been reported within the last minute; it counts as reported then.
   func isNews(_ text: String) -> Bool {
-    let now: UInt64 = ClusterNode.now()
+    let now: UInt64 = loop.machine.now()
     reportedAt = reportedAt.filter { now < $0.value + Self.reportInterval }
     guard reportedAt[text] == nil, reportedAt.count < 16 else { return false }
     reportedAt[text] = now

@@ -21,7 +21,8 @@ final class StoreLog: NodeLog, @unchecked Sendable {
   /// Nil once it has stopped.
   private var node: ClusterNode?
   private let lanes: StoreLanes
-  private let holder: UInt64 = UInt64.random(in: 1...UInt64.max)
+  private let machine: Machine
+  private let holder: UInt64
   /// As last reported to the node.
   private var leadership: ClusterSessions.Leadership = ClusterSessions.Leadership()
   private var waiting: [(entry: [UInt8], token: UInt64)] = []
@@ -43,7 +44,8 @@ final class StoreLog: NodeLog, @unchecked Sendable {
   private static let resignationMs: UInt64 = 400
 
   init(_ lanes: StoreLanes, of node: ClusterNode) {
-    (self.lanes, self.node) = (lanes, node)
+    (self.lanes, self.node, machine) = (lanes, node, node.loop.machine)
+    holder = max(1, machine.randomWord())
     election = StoreElection(
       heartbeat: UInt64(node.options.timing.heartbeatMilliseconds) * 1_000_000,
       timeout: UInt64(node.options.timing.raft.electionMilliseconds) * 1_000_000)
@@ -94,7 +96,7 @@ final class StoreLog: NodeLog, @unchecked Sendable {
     let isLoading: Bool = node?.sessions.partitioned?.partition.absentSlots ?? 0 > 0
     health.stalledMilliseconds = max(
       health.stalledMilliseconds, lanes.log.health.stalledMilliseconds,
-      isLoading ? lanes.transfers.failingMs : 0, agreement.doubtMs(nowNs: ClusterNode.now()))
+      isLoading ? lanes.transfers.failingMs : 0, agreement.doubtMs(nowNs: machine.now()))
     health.isLowOnSpace = lanes.writes.failure?.isDiskFull == true
     return health
   }
@@ -109,8 +111,7 @@ final class StoreLog: NodeLog, @unchecked Sendable {
     own.address = node.core.description.address
     own.peers = node.links.linkedPeers.count { $0.id.rawValue != 0 }
     if leadership.isSelf { return lead(as: own, node) }
-    switch election.next(isNewcomer: node.core.isNewcomer, peers: own.peers, now: ClusterNode.now())
-    {
+    switch election.next(isNewcomer: node.core.isNewcomer, peers: own.peers, now: machine.now()) {
     case .follow: send(LogCall(.follow, by: own), tokens: nil)
     case .seize(let beats): send(LogCall(.seize(beats: beats), by: own), tokens: nil)
     case nil: break
@@ -128,7 +129,7 @@ final class StoreLog: NodeLog, @unchecked Sendable {
 
   /// - Parameter tokens: of the proposed entries; nil if it is no proposal.
   private func send(_ call: LogCall, tokens: [UInt64]?) {
-    let (began, failures): (UInt64, UInt64) = (ClusterNode.now(), lanes.log.failures)
+    let (began, failures): (UInt64, UInt64) = (machine.now(), lanes.log.failures)
     lanes.log.call {
       try $0.perform(call)
     } done: { [self] result in
@@ -167,7 +168,7 @@ final class StoreLog: NodeLog, @unchecked Sendable {
     let term: Term = Term(rawValue: leader.term)
     let isStored: Bool = tokens != nil && leader.term == election.leader.term
     if leader.term != election.leader.term { agreement.leaderChanged() }
-    election.read(leader, began: began, now: ClusterNode.now())
+    election.read(leader, began: began, now: machine.now())
     if election.hasSeenLeaderWrite, namedTerm != leader.term {
       namedTerm = leader.term
       node.storeNamed(leaderAt: leader.address)
@@ -272,7 +273,7 @@ final class StoreLog: NodeLog, @unchecked Sendable {
   }
 
   private func compare(leadersServer server: UInt64?) {
-    if agreement.heard(server: server, nowNs: ClusterNode.now()), lanes.log.failure == nil {
+    if agreement.heard(server: server, nowNs: machine.now()), lanes.log.failure == nil {
       node?.report(
         storeTrouble: "the leader writes to another database than this node reads, so the node "
           + "serves nothing: give all nodes the same store, and stop a former primary")
@@ -291,7 +292,7 @@ final class StoreLog: NodeLog, @unchecked Sendable {
       return
     }
     if term >= election.leader.term { compare(leadersServer: try? reader.long()) }
-    election.heard(term: term, last: last, isHeir: flag == 1, now: ClusterNode.now())
+    election.heard(term: term, last: last, isHeir: flag == 1, now: machine.now())
     node?.sessions.partitioned?.partition.heard(index: index)
     // A former leader that can't reach the store learns of its successor only here.
     if term > leadership.term.rawValue { report(id, Term(rawValue: term), isSelf: false) }

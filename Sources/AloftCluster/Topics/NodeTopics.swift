@@ -42,7 +42,7 @@ package final class NodeTopics {
   ) {
     let publisher: TopicPublisher = publishers[spec.sessionName] ?? TopicPublisher(spec, sessions)
     publishers[spec.sessionName] = publisher
-    publisher.add(events, key: key, deadline: Self.deadline(milliseconds), answer)
+    publisher.add(events, key: key, deadline: deadline(milliseconds), answer)
   }
 
   /// Finds the topic's bounds, which include all that was acknowledged before this call.
@@ -52,7 +52,7 @@ package final class NodeTopics {
   ) {
     let isAsking: Bool = openings[spec.sessionName] != nil
     openings[spec.sessionName, default: []].append(
-      Opening(wantsFeed: wantsFeed, deadline: Self.deadline(milliseconds), answer: answer))
+      Opening(wantsFeed: wantsFeed, deadline: deadline(milliseconds), answer: answer))
     if !isAsking { openWaiting(spec) }
   }
 
@@ -68,8 +68,8 @@ package final class NodeTopics {
 
   // MARK: The topic's session
 
-  private static func deadline(_ milliseconds: UInt32) -> UInt64 {
-    ClusterNode.now() + UInt64(milliseconds) * 1_000_000
+  private func deadline(_ milliseconds: UInt32) -> UInt64 {
+    sessions.machine.now() + UInt64(milliseconds) * 1_000_000
   }
 
   /// Why nothing can be sent.
@@ -80,7 +80,7 @@ package final class NodeTopics {
 
   /// Passes the cluster's keys once it can have topics; nil at the deadline.
   func whenAvailable(deadline: UInt64, _ answer: @escaping (SessionKeys?) -> Void) {
-    let left: UInt64 = deadline.saturatingMinus(ClusterNode.now())
+    let left: UInt64 = deadline.saturatingMinus(sessions.machine.now())
     sessions.whenReady(
       within: UInt32(clamping: left / 1_000_000 + 1), { $0.topics.areAvailable ? $0.keys : nil },
       answer: answer)
@@ -95,7 +95,7 @@ package final class NodeTopics {
     _ spec: TopicSpec, _ id: SessionID, deadline: UInt64,
     _ answer: @escaping (SessionOutcome?) -> Void
   ) {
-    guard ClusterNode.now() < deadline else { return answer(SessionOutcome(.notAccepting)) }
+    guard sessions.machine.now() < deadline else { return answer(SessionOutcome(.notAccepting)) }
     let request = SessionRequest(
       id: id, principal: .anyone, key: sessions.newKey(),
       operation: .create(spec.options, name: spec.sessionName, state: []))
@@ -115,7 +115,7 @@ package final class NodeTopics {
     openings[name] = []
     let wantsFeed: Bool = waiting.contains(where: \.wantsFeed)
     find(spec, wantsFeed: wantsFeed, deadline: deadline) { [sessions] outcome, opened in
-      let now: UInt64 = ClusterNode.now()
+      let now: UInt64 = sessions.machine.now()
       for one in waiting {
         if opened == nil, now >= deadline, now < one.deadline {
           self.openings[name]?.append(one)
@@ -168,7 +168,7 @@ package final class NodeTopics {
       sessions?.unsubscribe(source)
       if sessions?.topics.feeds[id]?.feed == nil { sessions?.topics.feeds[id] = nil }
     }
-    let deadline: UInt64 = ClusterNode.now() + ClusterSessions.cutOffNs
+    let deadline: UInt64 = sessions.machine.now() + ClusterSessions.cutOffNs
     sessions.subscribe(source, from: 0, deadline: deadline) { [weak feed] outcome, _ in
       if !outcome.isDone { feed?.end(outcome.code) }
     }

@@ -83,7 +83,7 @@ final class ReaderGroup: @unchecked Sendable {
     self.loop = loop
   }
 
-  fileprivate var isTimeUp: Bool { ClusterNode.now() >= sliceEnd }
+  fileprivate var isTimeUp: Bool { loop.machine.now() >= sliceEnd }
 
   /// Any thread: the feed has changed.
   func wake() {
@@ -110,7 +110,7 @@ final class ReaderGroup: @unchecked Sendable {
 
   private func serveSome() {
     isScheduled = true
-    sliceEnd = ClusterNode.now() + Self.sliceNs
+    sliceEnd = loop.machine.now() + Self.sliceNs
     for _ in 0..<Self.readersPerSlice {
       guard let reader = due.popFirst() else { break }
       serve(reader)

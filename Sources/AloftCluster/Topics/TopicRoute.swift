@@ -56,7 +56,7 @@ package final class SessionEndWatch: @unchecked Sendable {
       let key = Attachment.Key(id: id, principal: principal, isPassive: true)
       let made = NodeSubscription(key, .batches { _ in }, ended: pass)
       subscription = made
-      let deadline: UInt64 = ClusterNode.now() + UInt64(route.milliseconds) * 1_000_000
+      let deadline: UInt64 = sessions.machine.now() + UInt64(route.milliseconds) * 1_000_000
       sessions.subscribe(made, from: nil, deadline: deadline) { outcome, _ in
         first.complete(outcome.code)
       }

@@ -12,4 +12,14 @@ package enum SessionFault: String, Hashable, CaseIterable, Sendable {
   case outboxTrimmedTooFar
   /// A new owner doesn't wait for the end of the former one's lease.
   case servedTooEarly
+  /// The time that a forwarded request has left comes from two readings of the clock.
+  case clockReadTwice
+  /// The router repeats a write without saying that it may have been done.
+  case repetitionUnmarked
+  /// A reader's position counts as the future although the owner may be behind the log.
+  case positionUnconfirmed
+  /// A reader isn't told of its session's end if the name has been taken again.
+  case endUntold
+  /// Lost reports of service count as lost changes of the cluster.
+  case reportsAreChanges
 }

@@ -120,7 +120,7 @@ package final class SessionStore {
   }
 
   @inline(__always)
-  func has(_ fault: SessionFault) -> Bool { hasFaults && faults.contains(fault) }
+  package func has(_ fault: SessionFault) -> Bool { hasFaults && faults.contains(fault) }
 
   // MARK: Finding
 
