@@ -17,6 +17,8 @@ package struct Slab<Element: SlabElement>: ~Copyable {
   private(set) var last: UInt32 = 0
   private var free: UInt32 = 0
   private(set) var count = 0
+  /// Of the elements in use.
+  var bytes: Int { count &* MemoryLayout<Element>.stride }
 
   init(max: Int) {
     precondition(max > 0 && max < 1 << 31)

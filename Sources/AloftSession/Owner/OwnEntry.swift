@@ -11,6 +11,8 @@ package struct PendingOperation {
   var isCreate: Bool
   /// A caller waits for the answer: it isn't an operation of the owner's own.
   package var isAwaited: Bool
+  /// It is one of the two that make a tombstone one of the ``RetiredNames``, which is no news.
+  var retiresName: Bool
 }
 
 /// An entry of this node whose result isn't known yet.

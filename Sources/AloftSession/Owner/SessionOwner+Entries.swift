@@ -194,10 +194,11 @@ extension SessionOwner {
       if !operation.isAwaited { store.records[operation.number].flags &= ~SessionRecord.ending }
       store.operationApplied(operation.number)
     }
-    stateChanged(evaluation, id)
+    if !operation.retiresName { stateChanged(evaluation, id) }
     if operation.isAwaited {
-      answers.add(SessionAnswer(token: operation.token, outcome: evaluation.outcome))
-    } else if evaluation.effect == .none {
+      let outcome: SessionOutcome = store.visible(evaluation.outcome, of: id)
+      answers.add(SessionAnswer(token: operation.token, outcome: outcome))
+    } else if evaluation.effect == .none || operation.retiresName {
       ownOperationReturned(id, evaluation.outcome)
     }
   }

@@ -98,7 +98,7 @@ extension SessionOwner {
     let number = store.number(of: head.id)
     if let outcome = unsafe check(head, body, number) {
       if outcome.isDone { touched(number) }
-      return outcome
+      return store.visible(outcome, of: head.id)
     }
     if head.id.isLocal { return unsafe performLocal(head, body, number) }
     guard pendingBytes + body.count <= limits.queuedBytesMax else {
@@ -219,7 +219,7 @@ extension SessionOwner {
       return SessionOutcome(.tooLarge, number: UInt64(options.stateMax))
     }
     if options.durability == .replicated, voters < 2 { return weaker }
-    if store.count + pendingCreates >= limits.sessionsMax {
+    if store.countedSessions + pendingCreates >= limits.sessionsMax {
       return SessionOutcome(.storeFull, number: UInt64(limits.sessionsMax))
     }
     return nil
@@ -248,14 +248,20 @@ extension SessionOwner {
     return nil
   }
 
+  /// Whether the entry that is being built lacks the room for these.
+  @inline(__always)
+  func isEntryFull(operations: Int, bytes: Int) -> Bool {
+    building.count + bytes > limits.entryBytesMax
+      || buildingOperations.count + operations > limits.entryOperationsMax
+  }
+
   /// Adds an operation to the entry that is being built.
   @inline(__always)
   func add(
     _ head: OperationHead, _ body: UnsafeRawBufferPointer, _ number: UInt32, token: UInt64,
     isAwaited: Bool
   ) {
-    let full = building.count > 0 && building.count + body.count > limits.entryBytesMax
-    if full || buildingOperations.count == limits.entryOperationsMax { closeEntry() }
+    if isEntryFull(operations: 1, bytes: body.count) { closeEntry() }
     if building.count == 0 { beginEntry() }
     var stored = head
     if head.kind == .create {
@@ -269,7 +275,8 @@ extension SessionOwner {
     let bytes = building.count - start
     var operation = PendingOperation(
       token: token, number: number, room: 0, bytes: UInt32(truncatingIfNeeded: bytes),
-      isCreate: head.kind == .create, isAwaited: isAwaited)
+      isCreate: head.kind == .create && isAwaited, isAwaited: isAwaited,
+      retiresName: !isAwaited && head.principal != nil)
     if head.kind.adds, let principal = head.principal, principal != .anyone {
       operation.growth = UInt32(truncatingIfNeeded: growth(head, body.count, number))
       operation.room = room.take(

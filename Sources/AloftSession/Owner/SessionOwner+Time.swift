@@ -27,6 +27,7 @@ extension SessionOwner {
   /// The time at which it ends if it isn't used, in milliseconds of the clock; nil for never.
   func end(_ number: UInt32) -> UInt64? {
     if store.records[number].phase == .closed {
+      if store.retired.contains(number) { return localTime(store.records[number].deadline) }
       return store.records[number].activeAt + limits.closedRetentionMs
     }
     guard store.records[number].idleMs != 0 else { return lifeEnd(number) }
@@ -146,7 +147,7 @@ extension SessionOwner {
     if record.id.isLocal {
       endLocal(OperationHead(kind: kind, id: record.id, key: 0, expected: nil, principal: nil))
     } else if mayPropose, record.inFlight == 0 {
-      propose(kind, number, expected: record.version)
+      if !retireName(number) { propose(kind, number, expected: record.version) }
     } else if mayPropose, forms >= EntryForm.fourth, isLifetimeOver(number) {
       guard record.inFlight < .max else { return false }
       // It ends behind the writes in flight, of which there may always be some.

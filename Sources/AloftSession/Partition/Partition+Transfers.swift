@@ -99,7 +99,7 @@ extension Partition {
       return postponeLoad(until: .max)
     }
     // Without snapshots, the memory for which the limit is made has room for three times as much.
-    if owner.store.count <= owner.limits.sessionsMax,
+    if owner.store.countedSessions <= owner.limits.sessionsMax,
       owner.store.countedBytes / 3 <= owner.limits.memoryBytesMax
     {
       return true

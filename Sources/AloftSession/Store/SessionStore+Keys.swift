@@ -9,6 +9,17 @@ extension SessionStore {
     return power &* keyBytes
   }
 
+  @inline(__always)
+  private func takeKeys(_ count: Int) -> UnsafeMutableRawPointer {
+    contentBytes &+= Self.room(count)
+    return unsafe slabs.take(Self.room(count))
+  }
+
+  private func giveKeys(_ keys: UnsafeMutableRawPointer, _ count: Int) {
+    contentBytes &-= Self.room(count)
+    unsafe slabs.give(keys, Self.room(count))
+  }
+
   /// The answer to the operation that had this key; nil when the key isn't known.
   @inline(__always)
   func answer(_ number: UInt32, to key: UInt64) -> SessionOutcome? {
@@ -35,10 +46,10 @@ extension SessionStore {
       unsafe keys.copyMemory(from: keys + Self.keyBytes, byteCount: (count - 1) * Self.keyBytes)
       count -= 1
     } else if count == 0 || Self.room(count) != Self.room(count &+ 1) {
-      let fresh = unsafe slabs.take(Self.room(count + 1))
+      let fresh = unsafe takeKeys(count + 1)
       if let keys = unsafe records[number].keys {
         unsafe fresh.copyMemory(from: keys, byteCount: count * Self.keyBytes)
-        unsafe slabs.give(keys, Self.room(count))
+        unsafe giveKeys(keys, count)
       }
       unsafe records[number].keys = fresh
     }
@@ -56,12 +67,12 @@ extension SessionStore {
     guard count > most, let keys = unsafe records[number].keys else { return }
     var fresh: UnsafeMutableRawPointer?
     if most > 0 {
-      let kept = unsafe slabs.take(Self.room(most))
+      let kept = unsafe takeKeys(most)
       let last = unsafe keys + (count - most) * Self.keyBytes
       unsafe kept.copyMemory(from: last, byteCount: most * Self.keyBytes)
       unsafe fresh = kept
     }
-    unsafe slabs.give(keys, Self.room(count))
+    unsafe giveKeys(keys, count)
     unsafe records[number].keys = fresh
     records[number].keyCount = UInt8(truncatingIfNeeded: most)
   }
@@ -76,7 +87,7 @@ extension SessionStore {
 
   func freeKeys(_ number: UInt32) {
     guard let keys = unsafe records[number].keys else { return }
-    unsafe slabs.give(keys, Self.room(Int(records[number].keyCount)))
+    unsafe giveKeys(keys, Int(records[number].keyCount))
     unsafe records[number].keys = nil
     records[number].keyCount = 0
   }

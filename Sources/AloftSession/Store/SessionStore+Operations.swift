@@ -277,7 +277,7 @@ extension SessionStore {
     let head = view.head
     records[number].phase = .closed
     if effect == .expired { records[number].flags |= SessionRecord.expired }
-    tombstones += 1
+    addTombstone(number)
     countOpen(number, -1)
     unsafe setState(number, keeping: 0, UnsafeRawBufferPointer(start: nil, count: 0))
     if view.form == EntryForm.first || effect == .expired && !records[number].isFirm {

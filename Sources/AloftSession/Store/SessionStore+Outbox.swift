@@ -26,6 +26,8 @@ extension SessionStore {
     var marks: UInt32 = 0
 
     var bytes: Int { Int(end &- begin) }
+    /// Only the events count against the limit of memory, so such a block has to shrink.
+    var isSparse: Bool { room > 1_024 && bytes < room / 4 }
   }
 
   /// Bytes of the events, with 4 additional bytes for each.
@@ -62,13 +64,15 @@ extension SessionStore {
     let old = unsafe records[number].outbox
     if let old = unsafe old {
       unsafe outbox = old.load(as: Outbox.self)
-      if Int(outbox.end) + needed <= Int(outbox.room) { return unsafe old }
+      if Int(outbox.end) + needed <= Int(outbox.room), !outbox.isSparse { return unsafe old }
     }
     let (bytes, begin) = (outbox.bytes, Int(outbox.begin))
     if outbox.marks != 0 { marks[outbox.marks].move(by: begin) }
     // Events are moved within their block only when half of it is free, so that it doesn't happen
     // each time.
-    if let old = unsafe old, bytes + needed <= Int(outbox.room), 2 * begin >= Int(outbox.room) {
+    if let old = unsafe old, bytes + needed <= Int(outbox.room), 2 * begin >= Int(outbox.room),
+      !outbox.isSparse
+    {
       let start = unsafe old + Self.outboxHead
       unsafe start.copyMemory(from: start + begin, byteCount: bytes)
       (outbox.begin, outbox.end) = (0, UInt32(bytes))
@@ -102,7 +106,8 @@ extension SessionStore {
     }
     addBytes(number, outbox.bytes - before)
     unsafe block.storeBytes(of: outbox, as: Outbox.self)
-    if records[number].eventCount == 0 { freeOutbox(number) }
+    if records[number].eventCount == 0 { return freeOutbox(number) }
+    if outbox.isSparse { _ = unsafe self.outbox(number, roomFor: 0) }
   }
 
   /// Deletes the outbox. The events' numbers stay in use, so the next number doesn't change.

@@ -48,6 +48,7 @@ extension SessionStore {
   func leavePrincipal(_ number: UInt32) {
     let owner = records[number].principal
     usage?.noteChange(of: principals[owner].principal)
+    if principals[owner].principal == RetiredNames.principal { retired.remove(number) }
     let (previous, next) = (
       records[number].previousOfPrincipal, records[number].nextOfPrincipal
     )

@@ -55,7 +55,7 @@ extension SessionStore {
   @inline(__always)
   func reading(_ number: UInt32, by principal: Principal) -> SessionReading {
     guard self.principal(of: number) == principal else {
-      return .refused(SessionOutcome(.forbidden))
+      return .refused(visible(SessionOutcome(.forbidden), of: records[number].id))
     }
     if records[number].phase == .closed {
       return .refused(SessionOutcome(.closed, version: records[number].version))

@@ -208,8 +208,9 @@ extension SessionStore {
     link(number, id)
     records[number].flags |= mixed &>> 4 & SessionRecord.expired
     markTimeless(number)
-    if phase == .closed { tombstones += 1 } else { countOpen(number, 1) }
     joinPrincipal(number, principal)
+    // Last, because it counts the writers; also after an error, because `unlink` undoes it.
+    defer { if phase == .closed { addTombstone(number) } else { countOpen(number, 1) } }
     unsafe setBlock(number, name: name, state: state)
     for _ in 0..<keyCount {
       let (key, version, value) = (try reader.long(), try reader.long(), try reader.long())

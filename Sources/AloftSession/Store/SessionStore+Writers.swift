@@ -22,20 +22,13 @@ extension SessionStore {
     if sequence.unanswered == 0 {
       writers.dropEarlier(index)
     } else {
-      keepLastOutcome(of: index, count: Int(sequence.unanswered))
+      let last: SessionOutcome = writers.records[index].outcome
+      writers.addEarlier(last, to: index, keeping: Int(sequence.unanswered))
     }
     writers.records[index].last = sequence.number
     writers.records[index].appliedAt = version
     writers.records[index].outcome = evaluation.outcome
     return evaluation
-  }
-
-  @inline(never)
-  private func keepLastOutcome(of index: UInt32, count: Int) {
-    var outcomes: ArraySlice<SessionOutcome> = writers.earlier.removeValue(forKey: index) ?? []
-    outcomes.append(writers.records[index].outcome)
-    writers.earlier[index] = outcomes.suffix(count)
-    writers.records[index].hasEarlier = true
   }
 
   @inline(__always)
@@ -114,8 +107,7 @@ extension SessionStore {
       writers.records[index].appliedAt = try reader.long()
       writers.records[index].outcome = try outcome()
       for _ in 0..<(try reader.byte()) {
-        writers.earlier[index, default: []].append(try outcome())
-        writers.records[index].hasEarlier = true
+        writers.addEarlier(try outcome(), to: index, keeping: .max)
       }
     }
   }

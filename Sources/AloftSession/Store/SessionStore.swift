@@ -57,12 +57,13 @@ package final class SessionStore {
   @safe @exclusivity(unchecked) package internal(set) var appliedIndex: UInt64 = 0
   /// Sessions in the index, including tombstones.
   @safe @exclusivity(unchecked) package internal(set) var count = 0
-  /// Bytes of the states, names and events of all sessions.
+  /// Bytes of the states, names, events and keys of all sessions.
   @safe @exclusivity(unchecked) var contentBytes: Int = 0
   /// The number of open sessions with that durability.
   @safe @exclusivity(unchecked) var replicated: Int = 0
   /// The number of tombstones.
   @safe @exclusivity(unchecked) package internal(set) var tombstones = 0
+  @safe @exclusivity(unchecked) var retired = RetiredNames()
   /// The number of malformed entries.
   @safe @exclusivity(unchecked) package internal(set) var malformed: UInt64 = 0
   /// Sessions with events that a client of this node may be waiting for.
@@ -108,6 +109,7 @@ package final class SessionStore {
     Swift.swap(&wheel, &other.wheel)
     Swift.swap(&unreportedReads, &other.unreportedReads)
     Swift.swap(&marks, &other.marks)
+    Swift.swap(&retired, &other.retired)
     Swift.swap(&eventKeys, &other.eventKeys)
     (appliedIndex, other.appliedIndex) = (other.appliedIndex, appliedIndex)
     (count, other.count) = (other.count, count)

@@ -42,7 +42,11 @@ struct WriterTable: ~Copyable {
   private var heads: Slab<Head>
   var records: Slab<WriterRecord>
   /// By writer: the outcomes before the last that it may still ask for, oldest first.
-  var earlier: [UInt32: ArraySlice<SessionOutcome>] = [:]
+  private(set) var earlier: [UInt32: ArraySlice<SessionOutcome>] = [:]
+  private var earlierBytes: Int = 0
+
+  /// What all writers count for against the limit of memory.
+  var bytes: Int { records.bytes &+ earlierBytes }
 
   /// For one session. Writers that have ended are forgotten first, as they write no more.
   static var writersMax: Int { 16 }
@@ -102,11 +106,39 @@ struct WriterTable: ~Copyable {
     return index
   }
 
+  /// What a session's writers count for.
+  func bytes(of session: UInt32) -> Int {
+    all(of: session).reduce(0) { $0 + MemoryLayout<WriterRecord>.stride + Self.bytes(earlier[$1]) }
+  }
+
+  /// A list has 128 bytes of dictionary and allocation, and room for up to twice its elements.
+  private static func bytes(_ outcomes: ArraySlice<SessionOutcome>?) -> Int {
+    outcomes.map { 128 + 2 * $0.count * MemoryLayout<SessionOutcome>.stride } ?? 0
+  }
+
+  /// Adds an outcome to a writer's earlier ones, and keeps the last `count` of them.
+  @inline(never)
+  mutating func addEarlier(_ outcome: SessionOutcome, to index: UInt32, keeping count: Int) {
+    var outcomes: ArraySlice<SessionOutcome> = takeEarlier(index) ?? []
+    outcomes.append(outcome)
+    outcomes = outcomes.suffix(count)
+    // A slice keeps the memory of the elements that it has dropped.
+    if outcomes.startIndex > max(outcomes.count, 8) { outcomes = Array(outcomes)[...] }
+    earlierBytes += Self.bytes(outcomes)
+    earlier[index] = outcomes
+    records[index].hasEarlier = true
+  }
+
   @inline(__always)
   mutating func dropEarlier(_ index: UInt32) {
-    guard records[index].hasEarlier else { return }
+    if records[index].hasEarlier { _ = takeEarlier(index) }
+  }
+
+  private mutating func takeEarlier(_ index: UInt32) -> ArraySlice<SessionOutcome>? {
+    let outcomes: ArraySlice<SessionOutcome>? = earlier.removeValue(forKey: index)
+    earlierBytes -= Self.bytes(outcomes)
     records[index].hasEarlier = false
-    earlier[index] = nil
+    return outcomes
   }
 
   mutating func removeAll(of session: UInt32) {

@@ -26,10 +26,12 @@ public enum SessionPhase: UInt8, Hashable, Sendable, CaseIterable, BitwiseCopyab
 public enum SessionDurability: UInt8, Hashable, Sendable, CaseIterable, BitwiseCopyable {
   /// Nothing: the session is in the memory of one node, and ends with it.
   case local
-  /// The end of the process: a write is on the disk of every node that votes, which may be one.
+  /// The end of the process: a write is on the disk of every node that votes, which may be one,
+  /// or on that of the database.
   case durable
   /// The loss of any minority of nodes: a write is on the disks of a majority of the nodes that
-  /// vote. This needs three nodes that may vote, because of two only one does.
+  /// vote. This needs three nodes that may vote, because of two only one does. On PostgreSQL it
+  /// survives the loss of the primary, and needs a synchronous standby.
   case replicated
 }
 

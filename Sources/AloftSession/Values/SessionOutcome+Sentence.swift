@@ -32,14 +32,15 @@ extension SessionOutcome {
       \(number == 1 ? "votes" : "vote"): add nodes until there are three, or ask for \(durable)
       """
     case .busy where number == Self.diskLow.number:
-      "the nodes' disks are nearly full: make room on them; reading and closing sessions still work"
+      "the nodes' or the database's disks are nearly full: make room on them; reading and closing "
+        + "sessions still work"
     case .busy where number >= UInt64(SessionLimits.memoryBytesMin):
       "the sessions have reached the node's memory limit of \(number >> 20) MiB: close some, or "
         + "raise the limit"
     case .busy: "\(number) operations are waiting, the maximum: try again later"
     case .moved, .notReady, .notAccepting:
-      "no node could answer for the session in time: check that a majority is up, or on "
-        + "PostgreSQL that the database is"
+      "no node could answer for the session in time: check that enough nodes are up and reach "
+        + "each other, and on PostgreSQL the database"
     case .uncertain: "there was no answer in time: the request may have been carried out"
     case .behind: "this node's copy is older than the requested version"
     }
