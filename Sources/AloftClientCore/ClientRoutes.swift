@@ -7,14 +7,18 @@ package struct ClientRoutes {
   private var given: [(address: SocketAddress, found: [SocketAddress])]
   package private(set) var all: [SocketAddress] = []
   private let isShuffled: Bool
+  private let random: () -> UInt64
   /// The index of the address that was tried last.
   private var last = 0
 
   /// - Parameter isShuffled: whether the addresses are tried in a random order. In the given one,
   ///   all clients of a node would go to the same other node when it dies.
-  package init(_ addresses: [SocketAddress], isShuffled: Bool) {
+  package init(
+    _ addresses: [SocketAddress], isShuffled: Bool,
+    random: @escaping () -> UInt64 = { .random(in: 0...UInt64.max) }
+  ) {
     given = addresses.map { ($0, $0.isName ? [] : [$0]) }
-    self.isShuffled = isShuffled
+    (self.isShuffled, self.random) = (isShuffled, random)
     gather()
   }
 
@@ -35,7 +39,7 @@ package struct ClientRoutes {
     let tried = all.indices.contains(last) ? all[last] : nil
     all = isShuffled ? all.filter { found.contains($0) } : []
     for address in found where !all.contains(address) {
-      all.insert(address, at: isShuffled ? Int.random(in: 0...all.count) : all.count)
+      all.insert(address, at: isShuffled ? Int(random() % UInt64(all.count + 1)) : all.count)
     }
     if let tried, let place = all.firstIndex(of: tried) { last = place }
   }

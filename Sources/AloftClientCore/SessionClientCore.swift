@@ -66,7 +66,7 @@ package final class SessionClientCore: @unchecked Sendable {
     self.options = options
     self.loop = loop
     self.hosts = hosts
-    routes = ClientRoutes(options.addresses, isShuffled: true)
+    routes = ClientRoutes(options.addresses, isShuffled: true, random: loop.machine.randomWord)
     guard !options.addresses.isEmpty else {
       throw ClientError("a client needs the address of at least one node")
     }

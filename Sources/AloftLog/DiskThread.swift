@@ -2,9 +2,19 @@ package import AloftEngine
 import AloftSystem
 import Synchronization
 
+/// Runs blocking jobs one after the other: a ``DiskThread``, or a simulated one.
+package protocol JobThread: Sendable {
+  /// Runs `work`, and then `done` on `loop`.
+  func run<Value: Sendable>(
+    _ work: @escaping @Sendable () -> Value, thenOn loop: EventLoop,
+    _ done: @escaping @Sendable (Value) -> Void)
+  /// It ends when all its jobs are done.
+  func end()
+}
+
 /// A thread that runs jobs one after the other, for a loop that can't wait for a disk.
 @safe
-package final class DiskThread: @unchecked Sendable {
+package final class DiskThread: JobThread, @unchecked Sendable {
   // @unchecked: `mutex` protects everything that the threads share.
   private let mutex = UnsafeMutablePointer<pthread_mutex_t>.allocate(capacity: 1)
   private let changed = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
@@ -38,8 +48,8 @@ package final class DiskThread: @unchecked Sendable {
     unsafe pthread_cond_signal(changed)
   }
 
-  /// Runs `work`, and then `done` on `loop`. The loop takes `done` away from this thread, which may
-  /// be preempted after its report, and must not keep a stopped owner alive meanwhile.
+  /// The loop takes `done` away from this thread, which may be preempted after its report, and must
+  /// not keep a stopped owner alive meanwhile.
   package func run<Value: Sendable>(
     _ work: @escaping @Sendable () -> Value, thenOn loop: EventLoop,
     _ done: @escaping @Sendable (Value) -> Void
@@ -51,7 +61,6 @@ package final class DiskThread: @unchecked Sendable {
     }
   }
 
-  /// It ends when all its jobs are done.
   package func end() {
     unsafe pthread_mutex_lock(mutex)
     isEnding = true

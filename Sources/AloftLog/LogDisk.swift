@@ -5,7 +5,7 @@ import AloftSystem
 /// others wait for, and one for snapshots, which take longer.
 ///
 /// Results are reported on those threads.
-final class LogDisk: Sendable {
+final class LogDisk: LogStorage {
   private let directory: LogDirectory
   private let room: LogRoom
   private let log: DiskThread
@@ -28,13 +28,15 @@ final class LogDisk: Sendable {
     }
   }
 
-  var isFounding: Bool { directory.isFounding }
   var freeBytes: UInt64? { room.freeBytes }
+
+  func memberOptions(_ options: RaftLogOptions) -> MemberOptions {
+    options.forMember(isFounding: directory.isFounding)
+  }
 
   private func thread(_ lane: DiskLane) -> DiskThread { lane == .log ? log : snapshots }
   private func files(_ lane: DiskLane) -> LogFiles { lane == .log ? logFiles : snapshotFiles }
 
-  /// Reads and checks the whole log. If it can't be used, a sentence says why.
   func read(_ told: @escaping @Sendable (LogRecovery?, String) -> Void) {
     log.run { [self] in
       do {
@@ -64,7 +66,6 @@ final class LogDisk: Sendable {
     }
   }
 
-  /// Runs after the job that wrote the snapshot, and before any that removes it.
   func load(
     _ snapshot: StoredSnapshot,
     _ told: @escaping @Sendable (Result<LoadedState, DiskFailure>) -> Void
@@ -78,12 +79,10 @@ final class LogDisk: Sendable {
     log.run { [self] in told(room.look(), directory.isDeleted ? directory.path : nil) }
   }
 
-  /// Writes the member's file again; see ``LogDirectory``.
   func renew() { log.run { [self] in directory.write("") } }
 
   func keep(_ mark: LogMark) { log.run { [self] in directory.write(mark) } }
 
-  /// Finishes the jobs under way, and then releases the directory.
   func close(_ told: @escaping @Sendable () -> Void) {
     log.run { [self] in
       snapshots.run { [self] in

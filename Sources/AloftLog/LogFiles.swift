@@ -178,11 +178,12 @@ final class LogFiles: DiskReader, @unchecked Sendable {
 
 /// A snapshot's state, valid for the lifetime of this object.
 @safe
-final class LoadedState: @unchecked Sendable {
+package final class LoadedState: @unchecked Sendable {
   // @unchecked: immutable.
   private let memory: UnsafeMutableRawBufferPointer
 
-  fileprivate init(_ memory: UnsafeMutableRawBufferPointer) { unsafe self.memory = memory }
+  /// Takes over memory from `malloc`.
+  package init(_ memory: UnsafeMutableRawBufferPointer) { unsafe self.memory = memory }
 
   deinit { unsafe free(memory.baseAddress) }
 

@@ -24,7 +24,7 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
   private var unheard: [(node: NodeID, message: [UInt8])] = []
   private var unheardBytes = 0
   /// Nil when the directory is free again.
-  private var disk: LogDisk?
+  private var disk: (any LogStorage)?
   private enum End { case stopping, closing }
   private var end: End?
 
@@ -63,12 +63,13 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
   /// Checks and locks the directory, which is then read. On the home loop. The client is retained
   /// until the log has stopped.
   package init(
-    _ options: RaftLogOptions, on loop: EventLoop, client: any ReplicatedLogClient
+    _ options: RaftLogOptions, on loop: EventLoop, client: any ReplicatedLogClient,
+    storage: (any LogStorage)? = nil
   ) throws(RaftLogError) {
     (self.options, self.loop, self.client) = (options, loop, client)
     renewed = (nil, loop.machine.now())
     if let complaint = options.complaint { throw RaftLogError(errno: 0, message: complaint) }
-    let disk = try LogDisk(options)
+    let disk: any LogStorage = if let storage { storage } else { try LogDisk(options) }
     self.disk = disk
     turnEnd = TurnEnd(self)
     disk.read { [self] found, reason in
@@ -88,10 +89,8 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
     }
     if end != nil { return close() }
     statistics.snapshots.bytes = found.snapshotHead?.length ?? 0
-    member = RaftMember(
-      found,
-      options: options.forMember(isFounding: disk.isFounding),
-      seed: loop.machine.randomWord())
+    let seed: UInt64 = loop.machine.randomWord()
+    member = RaftMember(found, options: disk.memberOptions(options), seed: seed)
     carryOut()
   }
 

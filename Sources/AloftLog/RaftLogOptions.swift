@@ -1,5 +1,5 @@
 package import AloftMembership
-import AloftRaft
+package import AloftRaft
 import CAloftRaft
 
 /// The time-out of elections, and the interval of a leader's heartbeats.
@@ -91,7 +91,7 @@ package struct RaftLogOptions: Sendable {
     return nil
   }
 
-  func forMember(isFounding: Bool) -> MemberOptions {
+  package func forMember(isFounding: Bool) -> MemberOptions {
     var options = MemberOptions(id: node)
     options.bootstraps = isFounding
     options.pace.election = UInt64(timing.electionMilliseconds) * 1_000_000

@@ -14,9 +14,12 @@ package final class OutboxReader: Sendable {
   private let state = Mutex(State())
   private let detach: @Sendable () -> Void
 
-  init(detach: @escaping @Sendable () -> Void) { self.detach = detach }
+  package init(detach: @escaping @Sendable () -> Void) { self.detach = detach }
 
   deinit { close() }
+
+  /// For a reader without a task. Nil before the beginning and after the end.
+  package var feed: EventFeed? { state.withLock(\.feed) }
 
   /// Returns false if the feed doesn't have the events from that position on.
   @discardableResult

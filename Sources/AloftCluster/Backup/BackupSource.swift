@@ -44,8 +44,8 @@ package final class BackupSource: @unchecked Sendable {
   private static let stepBytes = 128 << 10
 
   init(_ node: ClusterNode) throws(NodeError) {
-    stored = try node.storeLanes.map { lanes throws(NodeError) in
-      try StoreCopy(lanes.location, bytesMax: node.sessions.limits.memoryBytesMax / 4)
+    stored = try node.storeLanes?.location.map { location throws(NodeError) in
+      try StoreCopy(location, bytesMax: node.sessions.limits.memoryBytesMax / 4)
     }
     node.storeCopy = stored
     self.node = node

@@ -73,7 +73,7 @@ extension ClusterNode {
     then done: @escaping @Sendable (NodeError?) -> Void
   ) {
     writes.underWay += 1
-    if writes.thread == nil { writes.thread = try? DiskThread() }
+    if writes.thread == nil, !loop.machine.isSimulated { writes.thread = try? DiskThread() }
     let finish: @Sendable (NodeError?) -> Void = { [self] error in
       writes.underWay -= 1
       if writes.underWay == 0 { writes.thread.take()?.end() }

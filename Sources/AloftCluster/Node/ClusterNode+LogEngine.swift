@@ -39,7 +39,8 @@ extension ClusterNode {
 
   private func openLog(_ logOptions: RaftLogOptions, _ engine: LogEngine) {
     do throws(RaftLogError) {
-      log = try engine.open(logOptions, on: loop, client: self)
+      log = try options.simulation?.openLog(logOptions, on: loop, client: self)
+      if log == nil { log = try engine.open(logOptions, on: loop, client: self) }
       watchSpace()
     } catch {
       handle(.logEnded(reason: error.message))

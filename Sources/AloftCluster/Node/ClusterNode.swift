@@ -110,9 +110,7 @@ package final class ClusterNode: @unchecked Sendable {
     self.options = options
     certificateExpiry = options.tls.flatMap { CertificateExpiry($0.inner) }
     self.loop = loop
-    storeLanes = try options.storeLocation().map { location throws(NodeError) in
-      try StoreLanes(location, on: loop)
-    }
+    storeLanes = try StoreLanes(options, on: loop)
     store = storeLanes == nil ? try NodeStore(options.data) : nil
     let former = try store?.read()
     try store?.check(name: options.name)
@@ -218,6 +216,9 @@ package final class ClusterNode: @unchecked Sendable {
     linkOptions.plaintextOffLoopback = options.plaintextOffLoopback
     linkOptions.tls = options.tls?.inner
     linkOptions.answersStream = NodeStream.calls
+    if let simulation = options.simulation {
+      unsafe linkOptions.random = { unsafe simulation.fill($0) }
+    }
     do throws(LinkError) {
       return try LinkTable(loop: loop, options: linkOptions, client: self)
     } catch {

@@ -109,6 +109,7 @@ public struct NodeOptions: Sendable {
   package var snapshotEntries: UInt32?
   /// Seeded by the simulator, which must find them.
   package var faults: Set<SessionFault> = []
+  package var simulation: (any NodeSimulation)?
 
   /// Bytes that all sessions together may have: their states, names and events, and 256 for each.
   /// Beyond it, writes that need more fail as `busy`; reads, closing and other writes go on.

@@ -13,7 +13,7 @@ extension ClusterNode {
     passKeysToStore()
     for lane in lanes.all {
       lane.onFailure = { [self] in storeCallEnded($0, lanes) }
-      lane.onAttempt = { [self] in act(on: lanes.location.history.takeFindings()) }
+      lane.onAttempt = { [self] in act(on: lanes.history.takeFindings()) }
     }
     sessions.partitioned = PartitionedSessions(sessions, lanes)
     storeLog = StoreLog(lanes, of: self)
@@ -22,7 +22,7 @@ extension ClusterNode {
 
   func passKeysToStore() {
     let purpose: [UInt8] = Array("aloft: check value for the store".utf8)
-    storeLanes?.location.history.setKeyChecks(
+    storeLanes?.history.setKeyChecks(
       links.keys.keys.map { key in
         ClusterKeys.code(key, purpose).prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
       })
@@ -69,7 +69,7 @@ extension ClusterNode {
       let why: String = storeLanes.log.failure?.description ?? "it doesn't respond"
       let answers: Bool = storeLanes.log.failure?.state.isEmpty == false
       let verdict: String = answers ? "can't be used" : "is out of reach"
-      return "the store (\(storeLanes.location.database)) \(verdict): \(why)"
+      return "the store (\(storeLanes.name)) \(verdict): \(why)"
     }
     if core.state.member(named: options.name)?.isAlive == true {
       return ClusterEnd.notAdmitted(.nameTaken).text

@@ -22,7 +22,7 @@ extension NodeOptions {
   /// Checks the connection string, which may read files, and returns what gives it to a node.
   package func storeReplacement() throws(NodeError) -> @Sendable (ClusterNode) -> Void {
     guard let database: ConnectionString = try storeLocation()?.database else { return { _ in } }
-    return { $0.storeLanes?.location.source.replace(with: database) }
+    return { $0.storeLanes?.location?.source.replace(with: database) }
   }
 
   /// The checked store; nil without one.

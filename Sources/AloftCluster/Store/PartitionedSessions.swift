@@ -102,7 +102,7 @@ final class PartitionedSessions: @unchecked Sendable {
   }
 
   /// On the lane's thread, which reads on only when the loop has taken the rows before.
-  private func perform(_ call: JournalCall, on store: PostgresStore) throws -> JournalOutcome {
+  private func perform(_ call: JournalCall, on store: any StoreClient) throws -> JournalOutcome {
     var rows: [JournalRow] = []
     var bytes: Int = 0
     let outcome: JournalOutcome = try call.perform(on: store) { row in
@@ -117,12 +117,13 @@ final class PartitionedSessions: @unchecked Sendable {
   }
 
   private func pass(_ rows: [JournalRow]) -> Bool {
-    Promise<Bool>.wait(ended: false) { promise in
-      loop.executeUnrefused { [self] in
-        let now: UInt64 = loop.machine.now()
-        promise.complete(!sessions.hasStopped && rows.allSatisfy { partition.take($0, now: now) })
+    guard loop.isCurrent else {
+      return Promise<Bool>.wait(ended: false) { promise in
+        loop.executeUnrefused { [self] in promise.complete(pass(rows)) }
       }
     }
+    let now: UInt64 = loop.machine.now()
+    return !sessions.hasStopped && rows.allSatisfy { partition.take($0, now: now) }
   }
 
   private func report(_ trouble: Partition.Trouble) {

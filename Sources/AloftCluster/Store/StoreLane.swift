@@ -18,16 +18,14 @@ final class StoreLane: @unchecked Sendable {
   private var times: SyncTimes = SyncTimes()
   private var isClosed: Bool = false
   private let loop: EventLoop
-  private let store: PostgresStore
-  private let thread: DiskThread
+  private let store: any StoreClient
+  private let thread: any JobThread
 
   /// Short, because writes wait for the next attempt after a failover.
   private static let pauseMaxMs: UInt64 = 250
 
-  init(_ location: StoreLocation, silence: Duration, on loop: EventLoop) throws {
-    self.loop = loop
-    store = try PostgresStore(location, silence: silence)
-    thread = try DiskThread()
+  init(_ store: any StoreClient, _ thread: any JobThread, on loop: EventLoop) {
+    (self.store, self.thread, self.loop) = (store, thread, loop)
   }
 
   deinit { thread.end() }
@@ -43,7 +41,7 @@ final class StoreLane: @unchecked Sendable {
   /// then `done` on the loop, unless the lane was closed.
   func call<Value: Sendable>(
     repeating repeats: @escaping @Sendable (PostgresError) -> Bool = { _ in true },
-    _ body: @escaping @Sendable (PostgresStore) throws -> Value,
+    _ body: @escaping @Sendable (any StoreClient) throws -> Value,
     done: @escaping @Sendable (Result<Value, PostgresError>) -> Void
   ) {
     precondition(!isBusy, "a call is in flight")
@@ -54,7 +52,7 @@ final class StoreLane: @unchecked Sendable {
 
   private struct Call<Value>: Sendable {
     let repeats: @Sendable (PostgresError) -> Bool
-    let body: @Sendable (PostgresStore) throws -> Value
+    let body: @Sendable (any StoreClient) throws -> Value
     let done: @Sendable (Result<Value, PostgresError>) -> Void
   }
 
@@ -89,7 +87,9 @@ final class StoreLane: @unchecked Sendable {
   }
 
   /// Makes the next attempt on a new connection, to another host if there is one.
-  func leaveServer() { if !isClosed { thread.run { [store] in store.leaveServer() } } }
+  func leaveServer() {
+    if !isClosed { thread.run({ [store] in store.leaveServer() }, thenOn: loop, {}) }
+  }
 
   /// Abandons the call in flight. `closed` follows on the loop.
   func close(_ closed: @escaping @Sendable () -> Void) {

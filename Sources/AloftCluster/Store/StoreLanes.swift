@@ -6,7 +6,9 @@ import AloftPostgres
 /// images.
 final class StoreLanes: @unchecked Sendable {
   // @unchecked: used on the home loop only.
-  let location: StoreLocation
+  /// Nil in a simulation.
+  let location: StoreLocation?
+  let history: StoreHistory
   let log: StoreLane
   let writes: StoreLane
   let transfers: StoreLane
@@ -19,18 +21,29 @@ final class StoreLanes: @unchecked Sendable {
   /// A thread that is connecting can't be interrupted; it ends by itself.
   private static let closingMs: UInt64 = 500
 
-  init(_ location: StoreLocation, on loop: EventLoop) throws(NodeError) {
-    (self.location, self.loop) = (location, loop)
+  /// Nil for options without a store.
+  init?(_ options: NodeOptions, on loop: EventLoop) throws(NodeError) {
+    let location: StoreLocation? = try options.storeLocation()
+    guard let history = location?.history ?? options.simulation?.storeHistory else { return nil }
+    (self.location, self.history, self.loop) = (location, history, loop)
+    func lane(silence: Duration) throws -> StoreLane {
+      guard let location else {
+        let simulated = options.simulation!.connectToStore(silence: silence)
+        return StoreLane(simulated, simulated, on: loop)
+      }
+      return StoreLane(try PostgresStore(location, silence: silence), try DiskThread(), on: loop)
+    }
     do {
-      log = try StoreLane(location, silence: .seconds(5), on: loop)
-      writes = try StoreLane(location, silence: .seconds(5), on: loop)
-      transfers = try StoreLane(location, silence: .seconds(30), on: loop)
+      log = try lane(silence: .seconds(5))
+      writes = try lane(silence: .seconds(5))
+      transfers = try lane(silence: .seconds(30))
     } catch {
       throw NodeError("\(error)")
     }
   }
 
   var all: [StoreLane] { [log, writes, transfers] }
+  var name: String { location?.database.description ?? "simulated" }
 
   /// Whether this text hasn't been reported within the last minute; it counts as reported then.
   func isNews(_ text: String) -> Bool {

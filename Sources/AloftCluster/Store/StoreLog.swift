@@ -32,6 +32,7 @@ final class StoreLog: NodeLog, @unchecked Sendable {
   private var snapshot: [UInt8] = []
   private var isApplying: Bool = false
   private var appliedIndex: UInt64 = 0
+  private var continuity: LogContinuity
   /// The term whose leader the node has been told to dial.
   private var namedTerm: UInt64 = 0
   private var wasReplicated: Bool = false
@@ -46,6 +47,8 @@ final class StoreLog: NodeLog, @unchecked Sendable {
   init(_ lanes: StoreLanes, of node: ClusterNode) {
     (self.lanes, self.node, machine) = (lanes, node, node.loop.machine)
     holder = max(1, machine.randomWord())
+    let isStrict: Bool = node.options.faults.contains(.reportsAreChanges)
+    continuity = isStrict ? LogContinuity(harmlessMax: 0) : LogContinuity()
     election = StoreElection(
       heartbeat: UInt64(node.options.timing.heartbeatMilliseconds) * 1_000_000,
       timeout: UInt64(node.options.timing.raft.electionMilliseconds) * 1_000_000)
@@ -54,7 +57,7 @@ final class StoreLog: NodeLog, @unchecked Sendable {
 
   private func prepared(_ result: Result<Void, PostgresError>) {
     guard case .failure(let error) = result else { return advance() }
-    end("the store (\(lanes.location.database)) can't be used: \(error)")
+    end("the store (\(lanes.name)) can't be used: \(error)")
   }
 
   func end(_ reason: String) {
@@ -121,7 +124,10 @@ final class StoreLog: NodeLog, @unchecked Sendable {
   private func lead(as own: StoreLeader, _ node: ClusterNode) {
     guard !waiting.isEmpty || round != node.core.round else { return }
     round = node.core.round
-    if entriesSinceSnapshot >= Self.snapshotEntries { node.sessions.beginSnapshot(index: own.last) }
+    // After a loss of entries, the state is ahead of the log until the next one.
+    if entriesSinceSnapshot >= Self.snapshotEntries, own.last == appliedIndex {
+      node.sessions.beginSnapshot(index: own.last)
+    }
     let call: LogCall = LogCall(.propose(waiting.map(\.entry), snapshot: snapshot), by: own)
     send(call, tokens: waiting.map(\.token))
     (waiting, snapshot) = ([], [])
@@ -134,23 +140,16 @@ final class StoreLog: NodeLog, @unchecked Sendable {
       try $0.perform(call)
     } done: { [self] result in
       guard case .success(let reading) = result, let node else { return }
-      guard continues(reading) else { return endAfterLoss(node) }
+      let verdict: LogContinuity.Verdict = continuity.read(reading)
+      guard verdict != .lostChanges, reading.leader.term >= election.leader.term else {
+        return endAfterLoss(node)
+      }
       if lanes.log.failures != failures { election.interrupt() }
       isApplying = true
-      apply(reading, tokens: tokens, began: began, to: node)
+      apply(reading, verdict, tokens: tokens, began: began, to: node)
       isApplying = false
       advance()
     }
-  }
-
-  /// Whether the store still has all that this node has read from it.
-  private func continues(_ reading: LogReading) -> Bool {
-    var last: UInt64 = election.leader.last
-    for entry in reading.entries {
-      guard entry.previous ?? last == last, entry.index > last else { return false }
-      last = entry.index
-    }
-    return last == reading.leader.last && reading.leader.term >= election.leader.term
   }
 
   private func endAfterLoss(_ node: ClusterNode) {
@@ -162,11 +161,14 @@ final class StoreLog: NodeLog, @unchecked Sendable {
     }
   }
 
-  private func apply(_ reading: LogReading, tokens: [UInt64]?, began: UInt64, to node: ClusterNode)
-  {
+  private func apply(
+    _ reading: LogReading, _ verdict: LogContinuity.Verdict, tokens: [UInt64]?, began: UInt64,
+    to node: ClusterNode
+  ) {
     let leader: StoreLeader = reading.leader
     let term: Term = Term(rawValue: leader.term)
-    let isStored: Bool = tokens != nil && leader.term == election.leader.term
+    let isOwnTerm: Bool = leader.term == election.leader.term && leader.holder == holder
+    let isStored: Bool = tokens != nil && isOwnTerm && verdict == .continues
     if leader.term != election.leader.term { agreement.leaderChanged() }
     election.read(leader, began: began, now: machine.now())
     if election.hasSeenLeaderWrite, namedTerm != leader.term {
@@ -176,7 +178,6 @@ final class StoreLog: NodeLog, @unchecked Sendable {
     note(isReplicated: reading.isReplicated || node.options.isStoreReplicated, node)
     node.sessions.partitioned?.partition.heard(index: reading.clock)
     for entry in reading.entries where !node.isStopped {
-      precondition(entry.index > appliedIndex, "the log goes back")
       appliedIndex = entry.index
       entriesSinceSnapshot += 1
       unsafe entry.bytes.withUnsafeBytes { bytes in

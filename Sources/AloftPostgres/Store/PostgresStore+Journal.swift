@@ -1,6 +1,5 @@
 import AloftMembership
 package import AloftSession
-import Synchronization
 
 extension PostgresStore: SessionJournal {
   /// Whether commits wait for a standby's disk.
@@ -16,7 +15,7 @@ extension PostgresStore: SessionJournal {
         .bigint(stream.id), .bigint(stream.epoch.rawValue), .bits(stream.slots.bytes),
         .bigint(stream.former?.stream ?? 0), .bigint(stream.former?.number ?? 0),
       ])
-    try note(outcome, head: stream.slots.isEmpty ? nil : (stream.id, 0))
+    try history.note(outcome, head: stream.slots.isEmpty ? nil : (stream.id, 0))
     return outcome
   }
 
@@ -36,13 +35,8 @@ extension PostgresStore: SessionJournal {
       isLastEntryReplicated = try select(Self.hasStandby)[0].number != 0
     }
     let outcome: JournalOutcome = Self.outcome(row[0].number)
-    try note(outcome, head: (position.stream, position.number + 1))
+    try history.note(outcome, head: (position.stream, position.number + 1))
     return outcome
-  }
-
-  private func note(_ outcome: JournalOutcome, head: (stream: UInt64, number: UInt64)?) throws {
-    if case .stored(let index) = outcome { try history.note(index: index) }
-    if outcome != .refused { history.state.withLock { $0.head = outcome == .lost ? nil : head } }
   }
 
   package func checkpoint(

@@ -1,5 +1,4 @@
 package import AloftMembership
-import Synchronization
 
 /// A call on the log of members and slots. Each returns what the caller hasn't read yet, and may be
 /// repeated.
@@ -12,9 +11,9 @@ package struct LogCall: Sendable {
     case propose([[UInt8]], snapshot: [UInt8])
   }
 
-  let intent: Intent
+  package let intent: Intent
   /// The caller, with the term and the last entry that it knows.
-  let caller: StoreLeader
+  package let caller: StoreLeader
 
   package init(_ intent: Intent, by caller: StoreLeader) {
     (self.intent, self.caller) = (intent, caller)
@@ -28,14 +27,34 @@ package struct LogReading: Sendable {
     /// Nil for a snapshot.
     package let previous: UInt64?
     package let bytes: [UInt8]
+
+    package init(index: UInt64, previous: UInt64?, bytes: [UInt8]) {
+      (self.index, self.previous, self.bytes) = (index, previous, bytes)
+    }
+
+    /// False for a report of service and for a barrier: nodes agree with or without them.
+    package var isChange: Bool {
+      guard previous != nil, LogEntryOwner(kind: bytes.first) == .cluster else {
+        return !bytes.isEmpty
+      }
+      switch (try? ClusterProposal(bytes: bytes))?.command {
+      case .served: return false
+      case .assignSlots(let base, _): return base.rawValue != 0
+      default: return true
+      }
+    }
   }
 
-  package var leader: StoreLeader = StoreLeader()
+  package var leader: StoreLeader
   /// Whether commits wait for a standby's disk.
-  package var isReplicated: Bool = false
+  package var isReplicated: Bool
   /// For the leader, an index below those of all later writes.
-  package var clock: UInt64 = 0
+  package var clock: UInt64
   package var entries: [Entry] = []
+
+  package init(leader: StoreLeader = StoreLeader(), isReplicated: Bool = false, clock: UInt64 = 0) {
+    (self.leader, self.isReplicated, self.clock) = (leader, isReplicated, clock)
+  }
 }
 
 extension PostgresStore {
@@ -87,11 +106,7 @@ extension PostgresStore {
         LogReading.Entry(index: row[9].number, previous: previous, bytes: row[11].bytes))
       return true
     }
-    try history.note(index: max(reading.clock, reading.leader.last))
-    history.state.withLock { state in
-      state.term = max(state.term, reading.leader.term)
-      state.last = max(state.last, reading.leader.last)
-    }
+    try history.note(reading)
     return reading
   }
 }

@@ -54,11 +54,7 @@ extension PostgresStore {
         notice: "the sequence of indexes was behind the stored ones, as after logical replication: "
           + "the node has raised it, and nothing is left to do")
     }
-    history.state.withLock { state in
-      state.findings.server = found.verification.server
-      guard found.lacksEntries, state.head?.stream == known.head?.stream else { return }
-      state.findings.lostStream = state.head.take()?.stream
-    }
+    history.note(server: found.verification.server, lacks: found.lacksEntries ? known.head : nil)
     verification = found.verification
     recordedKeyChecks = []
     return found.verification

@@ -1,3 +1,5 @@
+import AloftMembership
+package import AloftSession
 import Synchronization
 
 /// What a node has seen in its database, and what each server that it connects to must still have.
@@ -13,15 +15,19 @@ package final class StoreHistory: Sendable {
     package var notices: [String] = []
   }
 
-  struct State {
-    var findings = Findings()
+  /// A stream, and the number of its entries.
+  package typealias Head = (stream: UInt64, number: UInt64)
+
+  /// All of it at one moment.
+  package struct State: Sendable {
+    package var findings = Findings()
     /// The greatest that was given out.
-    var index: UInt64 = 0
-    var term: UInt64 = 0
-    /// The last entry of the log of members.
-    var last: UInt64 = 0
-    /// The node's stream, and the number of its entries.
-    var head: (stream: UInt64, number: UInt64)?
+    package var index: UInt64 = 0
+    package var term: UInt64 = 0
+    /// The last entry of the log of members that is a change.
+    package var last: UInt64 = 0
+    /// Of the node's own stream.
+    package var head: Head?
     var keyChecks: [UInt64] = []
   }
 
@@ -30,7 +36,9 @@ package final class StoreHistory: Sendable {
   /// A server may warn with each statement.
   private static let noticesMax: Int = 8
 
-  var current: State { state.withLock { $0 } }
+  package init() {}
+
+  package var current: State { state.withLock { $0 } }
 
   /// Sets the check values of the keys that the node accepts.
   package func setKeyChecks(_ checks: [UInt64]) { state.withLock { $0.keyChecks = checks } }
@@ -46,6 +54,29 @@ package final class StoreHistory: Sendable {
   func add(notice: String) {
     state.withLock {
       if $0.findings.notices.count < Self.noticesMax { $0.findings.notices.append(notice) }
+    }
+  }
+
+  package func note(_ reading: LogReading) throws(PostgresError) {
+    try note(index: max(reading.clock, reading.leader.last))
+    let change: UInt64 = reading.entries.last(where: \.isChange)?.index ?? 0
+    state.withLock {
+      ($0.term, $0.last) = (max($0.term, reading.leader.term), max($0.last, change))
+    }
+  }
+
+  /// A write has ended, after which the node's stream has this head.
+  package func note(_ outcome: JournalOutcome, head: Head?) throws(PostgresError) {
+    if case .stored(let index) = outcome { try note(index: index) }
+    if outcome != .refused { state.withLock { $0.head = outcome == .lost ? nil : head } }
+  }
+
+  /// A server was verified, and may have been found to lack a head.
+  package func note(server: UInt64, lacks head: Head?) {
+    state.withLock { state in
+      state.findings.server = server
+      guard let head, state.head?.stream == head.stream else { return }
+      state.findings.lostStream = state.head.take()?.stream
     }
   }
 
