@@ -471,7 +471,9 @@ let checkPrograms: [Target] = [
 
 let suites: [Target] = [
   suite(
-    "AloftAtomicsTests", ["AloftAtomics", "Histories", "ModelFibers", "TestSupport"], tested),
+    "AloftAtomicsTests",
+    ["AloftAtomics", "AloftMembership", "AloftSession", "Histories", "ModelFibers", "TestSupport"],
+    tested),
   suite("AloftQueueTests", ["AloftAtomics", "AloftQueue", "Histories", "TestSupport"]),
   suite("AloftRegistryTests", ["AloftAtomics", "AloftRegistry", "Histories", "TestSupport"]),
   suite("AloftPoolTests", ["AloftAtomics", "AloftPool", "Histories", "TestSupport"]),

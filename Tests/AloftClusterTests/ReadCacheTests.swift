@@ -20,7 +20,7 @@ struct ReadCacheTests {
     let summary = SessionSummary(
       phase: .active, version: version, firstEvent: UInt64(number), nextEvent: UInt64(number))
     return state(version).withUnsafeBytes {
-      writer.insert(id(number), of: .anyone, summary, state: $0, endsAtMs: .max, usedAtMs: 0)
+      writer.core.insert(id(number), of: .anyone, summary, state: $0, endsAtMs: .max, usedAtMs: 0)
     }
   }
 
@@ -56,7 +56,7 @@ struct ReadCacheTests {
       let deadline: ContinuousClock.Instant = .now + .seconds(60)
       var version: UInt64 = 0
       while version < rounds || progress.hits.load(ordering: .relaxed) < 1_000 && .now < deadline {
-        if version >= 4 { _ = writer.remove(Self.id(Int(version % 4))) }
+        if version >= 4 { _ = writer.core.remove(Self.id(Int(version % 4))) }
         progress.oldest.store(max(version, 3) - 3, ordering: .releasing)
         _ = Self.insert(Int(version % 4), version, writer)
         if version < 5_000 { _ = Self.insert(4 + Int(version), version, writer) }
@@ -80,7 +80,7 @@ struct ReadCacheTests {
     #expect(count == (256 << 10) / 288)
     #expect(has(0) && !has(0, now: 10_000_000))
     for number in stride(from: 0, to: count, by: 2) {
-      #expect(writer.remove(Self.id(number)) == (number == 0 ? 9 : 0))
+      #expect(writer.core.remove(Self.id(number)) == (number == 0 ? 9 : 0))
     }
     #expect((0..<count).allSatisfy { has($0) == ($0 % 2 == 1) })
     #expect(Self.insert(count, 2, writer))

@@ -47,7 +47,7 @@ struct CacheStories {
     }
     #expect(world.ask(id, .close).isDone)
     home.owner.refreshCache()
-    #expect(read() == nil && writer.count == 0)
+    #expect(read() == nil && writer.core.count == 0)
   }
 
   @Test("Reads of the copy count as use, and a dormant session has none")
@@ -95,7 +95,7 @@ struct CacheStories {
   func snapshot() {
     create()
     home.owner.restore(SessionStore(limits: world.limits), now: world.now)
-    #expect(read() == nil && writer.count == 0)
+    #expect(read() == nil && writer.core.count == 0)
   }
 
   @Test("Nothing is read while a store may have lost entries")
@@ -112,9 +112,9 @@ struct CacheStories {
       node: home.identity.id, incarnation: home.identity.incarnation, number: 1)
     _ = home.owner.attach(id, by: .anyone, connection, now: world.now)
     world.sleep(ms: 61_000)
-    #expect(writer.count == 1)
+    #expect(writer.core.count == 1)
     home.owner.detach(id, connection, now: world.now)
     world.sleep(ms: 100)
-    #expect(writer.count == 0)
+    #expect(writer.core.count == 0)
   }
 }

@@ -12,7 +12,7 @@ extension SessionOwner {
   package func makeReadCache() -> ReadCacheWriter {
     precondition(store.readCache == nil, "a second cache")
     let writer = ReadCacheWriter(bytesMax: limits.memoryBytesMax / 4)
-    writer.setClock(wallOffsetMs: wallOffsetMs)
+    writer.core.setClock(wallOffsetMs: wallOffsetMs)
     store.readCache = writer
     slots.readCache = writer
     return writer
@@ -37,14 +37,14 @@ extension SessionOwner {
   private func cache(_ id: SessionID, usedAtMs: UInt64, bytesMax: Int) {
     guard serves(id), let writer = store.readCache, let ref = store.find(id) else { return }
     if store.records[ref.number].isCached {
-      if writer.isCurrent(id) { return }
+      if writer.core.isCurrent(id) { return }
       store.removeCopy(ref.number)
     }
     let record: SessionRecord = store.records[ref.number]
     // The owner has to see a read that wakes a session, or may come after its end.
     guard record.flags & (SessionRecord.ending | SessionRecord.dormant) == 0,
       record.phase != .closed, isClockSet || !record.isFirm, Int(record.stateLength) <= bytesMax,
-      unsafe writer.insert(
+      unsafe writer.core.insert(
         id, of: store.principal(of: ref.number), store.summary(ref),
         state: store.stateBytes(ref.number), endsAtMs: record.isFirm ? record.deadline : .max,
         usedAtMs: usedAtMs)
@@ -55,12 +55,14 @@ extension SessionOwner {
   /// Called at each tick, after the timers.
   func sweepCache() {
     refreshCache()
-    guard let writer = store.readCache, writer.count > 0, nowMs > Self.unusedCopyMs else { return }
+    guard let writer = store.readCache, writer.core.count > 0, nowMs > Self.unusedCopyMs else {
+      return
+    }
     let usedBeforeMs: UInt64 = nowMs.saturatingMinus(Self.unusedCopyMs)
-    for id in writer.sweep(positions: Self.sweptAtATime, usedBeforeMs: usedBeforeMs) {
+    for id in writer.core.sweep(positions: Self.sweptAtATime, usedBeforeMs: usedBeforeMs) {
       let number: UInt32 = store.number(of: id)
       precondition(number != 0, "a copy outlives its session")
-      if !store.isKeptAlive(number) || !writer.isCurrent(id) { store.removeCopy(number) }
+      if !store.isKeptAlive(number) || !writer.core.isCurrent(id) { store.removeCopy(number) }
     }
   }
 }
@@ -86,14 +88,14 @@ extension SessionStore {
     guard let readCache else { preconditionFailure("a copy without a cache") }
     assert(!records[number].isDormant, "a dormant session has a copy")
     let id: SessionID = records[number].id
-    let usedAtMs: UInt64 = readCache.remove(id)
+    let usedAtMs: UInt64 = readCache.core.remove(id)
     records[number].flags &= ~SessionRecord.cached
     records[number].activeAt = max(records[number].activeAt, usedAtMs)
     if isRefreshed { readCache.withdrawn.add((id, usedAtMs)) }
   }
 
   func removeAllCopies() {
-    for id in readCache?.sweep(positions: .max, usedBeforeMs: .max) ?? [] {
+    for id in readCache?.core.sweep(positions: .max, usedBeforeMs: .max) ?? [] {
       removeCopy(number(of: id))
     }
   }

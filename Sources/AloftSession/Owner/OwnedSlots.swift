@@ -61,7 +61,7 @@ package struct OwnedSlots {
   }
 
   mutating func lose(_ slot: Slot) {
-    readCache?.revoke(slot)
+    readCache?.core.revoke(slot)
     if standings[Int(slot.rawValue)] == .ready { events.add(.lost(slot)) }
     standings[Int(slot.rawValue)] = .foreign
     if loaded.remove(slot) { released.insert(slot) }

@@ -18,7 +18,7 @@ extension SessionOwner {
       // A journal may still store the entry in flight.
       if !slots.isPartitioned { dropAll(as: .moved) }
       for slot in slots.owned { slots.lose(slot) }
-      store.readCache?.revoke(nil)
+      store.readCache?.core.revoke(nil)
       self.identity = identity
     }
     let changed = store.clusterChanged(state, index: index)

@@ -17,7 +17,7 @@ package final class SessionOwner {
   /// Milliseconds since 1970 by the cluster's clock, less those of the clock: see
   /// ``clockReceived(_:now:)``. Not read again, so setting a machine's clock ends no session.
   @safe @exclusivity(unchecked) package var wallOffsetMs: UInt64 {
-    didSet { store.readCache?.setClock(wallOffsetMs: wallOffsetMs) }
+    didSet { store.readCache?.core.setClock(wallOffsetMs: wallOffsetMs) }
   }
   @safe @exclusivity(unchecked) package internal(set) var isClockSet = false
   let lease: UInt64

@@ -78,6 +78,7 @@ final class Model {
   private var finally: (([[UInt]]) -> String?) = { _ in nil }
   private var state: ModelState
   private var current = 0
+  private var isPreparing = false
   private var fault: Fault?
   private var trail: [Choice] = []
   private var steps: [(thread: Int, operation: Operation, place: Int, found: UInt)] = []
@@ -91,6 +92,14 @@ final class Model {
   // MARK: The case
 
   var memory: ModelMemory { ModelMemory(model: self, origin: 0) }
+
+  /// Runs an algorithm's own calls before the first step: what they store becomes ``initial``. For
+  /// an algorithm that has private state, too, which ``SetupMemory`` can't hand over.
+  func prepare(_ body: () -> Void) {
+    isPreparing = true
+    body()
+    isPreparing = false
+  }
 
   /// `mayRest`: it serves the others for ever, so that it is no fault if it sleeps in the end.
   func thread(_ name: String, mayRest: Bool = false, _ body: @escaping () -> Void) {
@@ -146,6 +155,11 @@ final class Model {
   // MARK: What the memory calls for the running thread
 
   func step(_ operation: Operation) -> UInt {
+    if isPreparing {
+      precondition([.load, .store].contains(operation.kind), "\(operation.kind) in a preparation")
+      if operation.kind == .store { initial[operation.word] = operation.value }
+      return initial[operation.word] ?? 0
+    }
     var operation = operation
     if operation.kind != .fence, constants.contains(operation.word) {
       if operation.kind == .load { return initial[operation.word] ?? 0 }
@@ -159,17 +173,20 @@ final class Model {
   }
 
   func plainRead(_ word: Int) -> UInt {
+    if isPreparing { return initial[word] ?? 0 }
     if let value = state.plainRead(word, by: current) { return value }
     stop(.race("\(threads[current].name) reads word \(word) while another writes it"))
     return 0
   }
 
   func plainWrite(_ word: Int, _ value: UInt) {
+    if isPreparing { return initial[word] = value }
     if state.plainWrite(word, value, by: current) { return }
     stop(.race("\(threads[current].name) writes word \(word) while another uses it"))
   }
 
   func loadOwn(_ word: Int) -> UInt {
+    if isPreparing { return initial[word] ?? 0 }
     if let value = state.loadOwn(word, by: current) { return value }
     stop(.failure("word \(word) is not \(threads[current].name)'s own"))
     return 0

@@ -1,0 +1,195 @@
+package import AloftAtomics
+package import AloftMembership
+
+/// The home loop's side of a ``ReadCacheCore``, which explains the memory orders.
+package struct ReadCacheWriterCore<Memory: AtomicMemory> {
+  private typealias Root = ReadCache.Root
+  private typealias Word = ReadCache.Word
+
+  /// For the readers.
+  package let cache: ReadCacheCore<Memory>
+  /// The number of copies.
+  package private(set) var count: Int = 0
+  /// Offsets of free blocks, by size class.
+  private var free: [[UInt32]] = Array(repeating: [], count: 128)
+  private let allocate: (_ words: Int) -> UInt
+  private let chunksMax: Int
+  private var chunks: Int = 0
+  private var nextOffset: Int = 0
+  private var sweepPosition: UInt = 0
+
+  /// With `bytesMax` of blocks in use, further sessions get no copy. `allocate` returns the address
+  /// of zeroed memory that lasts as long as `root`.
+  package init(root: Memory, bytesMax: Int, allocate: @escaping (_ words: Int) -> UInt) {
+    cache = ReadCacheCore(root: root)
+    self.allocate = allocate
+    chunksMax = min(max(bytesMax / (8 * ReadCache.chunkWords), 1), ReadCache.chunksMax)
+    publishIndex(size: 64) { _ in }
+  }
+
+  /// Copies may be read until this time of the owner's clock; 0 suspends all reads.
+  package func serve(until time: UInt64) {
+    // A store would take the line from all readers.
+    guard cache.root.loadOwn(Root.servesUntil) != UInt(time) else { return }
+    cache.root.storeSequential(Root.servesUntil, UInt(time))
+  }
+
+  /// Sets the cluster's clock, less the owner's.
+  package func setClock(wallOffsetMs: UInt64) {
+    cache.root.storeSequential(Root.wallOffsetMs, UInt(wallOffsetMs))
+  }
+
+  /// Invalidates a slot's copies; with nil, those of the sessions in this node's memory.
+  package func revoke(_ slot: Slot?) {
+    let word: Int = Root.generations + (slot.map { Int($0.rawValue) } ?? Slot.count)
+    cache.root.storeSequential(word, cache.root.loadOwn(word) + 1)
+  }
+
+  /// Whether the session has a copy that wasn't revoked.
+  func isCurrent(_ id: SessionID) -> Bool {
+    cache.find(id)?.block.loadOwn(Word.generation) == cache.generation(of: id)
+  }
+
+  /// Adds a copy of a session that has none. Returns false if there is no room.
+  /// `endsAtMs` is by the cluster's clock, and `usedAtMs` by the owner's.
+  package mutating func insert(
+    _ id: SessionID, of principal: Principal, _ summary: SessionSummary,
+    state: UnsafeRawBufferPointer, endsAtMs: UInt64, usedAtMs: UInt64
+  ) -> Bool {
+    assert(cache.find(id) == nil, "a second copy of a session")
+    guard state.count <= ReadCache.stateBytesMax, let offset = takeBlock(stateBytes: state.count)
+    else { return false }
+    let block: Memory = cache.block(offset)
+    let sequence: UInt = block.loadOwn(Word.sequence)
+    precondition(sequence & 1 == 0, "a free block is in use")
+    var shape: UInt = UInt(state.count) << 40 | UInt(id.place)
+    shape |= UInt(UInt16(summary.nextEvent - summary.firstEvent)) << 16
+    shape |= UInt(summary.phase.rawValue) << 32
+    block.storeRelease(Word.high, UInt(id.high))
+    block.storeRelease(Word.low, UInt(id.low))
+    block.storeRelease(Word.shape, shape)
+    block.storeRelease(Word.principalHigh, UInt(principal.high))
+    block.storeRelease(Word.principalLow, UInt(principal.low))
+    block.storeRelease(Word.generation, cache.generation(of: id))
+    block.storeRelease(Word.endsAtMs, UInt(endsAtMs))
+    block.storeRelease(Word.usedAtMs, UInt(usedAtMs))
+    block.storeRelease(Word.version, UInt(summary.version))
+    block.storeRelease(Word.firstEvent, UInt(summary.firstEvent))
+    unsafe Self.store(state, in: block.advanced(by: Word.state))
+    block.storeRelease(Word.sequence, sequence + 1)
+    count += 1
+    if 2 * count > Int(cache.index.read(0)) { growIndex() }
+    Self.add(ReadCache.hash(id) << 32 | offset, to: cache.index)
+    return true
+  }
+
+  private static func store(_ bytes: UnsafeRawBufferPointer, in words: Memory) {
+    let whole: Int = bytes.count / 8
+    for word in 0..<whole {
+      words.storeRelease(word, unsafe bytes.loadUnaligned(fromByteOffset: 8 &* word, as: UInt.self))
+    }
+    guard 8 * whole < bytes.count else { return }
+    var last: UInt = 0
+    for at in (8 * whole..<bytes.count).reversed() { last = unsafe last << 8 | UInt(bytes[at]) }
+    words.storeRelease(whole, last.littleEndian)
+  }
+
+  /// Removes a session's copy, and returns the time of its last use.
+  package mutating func remove(_ id: SessionID) -> UInt64 {
+    guard let (position, block, sequence) = cache.find(id) else {
+      preconditionFailure("a cached session has no copy")
+    }
+    block.storeSequential(Word.sequence, sequence + 1)
+    let sizeClass: Int = Self.sizeClass(stateBytes: Int(block.loadOwn(Word.shape) >> 40)).number
+    free[sizeClass].append(UInt32(truncatingIfNeeded: cache.index.loadOwn(1 + Int(position))))
+    closeGap(at: position)
+    count -= 1
+    return UInt64(block.loadSequential(Word.usedAtMs))
+  }
+
+  /// Looks at further positions of the index, and returns those copies that were last used before
+  /// that time.
+  mutating func sweep(positions: Int, usedBeforeMs: UInt64) -> [SessionID] {
+    let index: Memory = cache.index
+    let mask: UInt = index.read(0)
+    var ids: [SessionID] = []
+    for _ in 0..<min(positions, Int(mask) + 1) {
+      sweepPosition = (sweepPosition + 1) & mask
+      let entry: UInt = index.loadOwn(1 + Int(sweepPosition))
+      if entry == 0 { continue }
+      let block: Memory = cache.block(entry)
+      guard block.loadRelaxed(Word.usedAtMs) < UInt(usedBeforeMs),
+        let id = SessionID(
+          high: UInt64(block.loadOwn(Word.high)), low: UInt64(block.loadOwn(Word.low)),
+          place: UInt16(truncatingIfNeeded: block.loadOwn(Word.shape)))
+      else { continue }
+      ids.append(id)
+    }
+    return ids
+  }
+
+  // MARK: Blocks
+
+  /// Eight classes for each power of two.
+  private static func sizeClass(stateBytes: Int) -> (number: Int, words: Int) {
+    let last: Int = Word.state + (stateBytes + 7) / 8 - 1
+    let shift: Int = Int.bitWidth - last.leadingZeroBitCount - 4
+    let steps: Int = last &>> shift
+    return (8 * shift + steps, (steps + 1) &<< shift)
+  }
+
+  private mutating func takeBlock(stateBytes: Int) -> UInt? {
+    let size: (number: Int, words: Int) = Self.sizeClass(stateBytes: stateBytes)
+    if let offset: UInt32 = free[size.number].popLast() { return UInt(offset) }
+    if nextOffset + size.words > chunks * ReadCache.chunkWords {
+      guard chunks < chunksMax else { return nil }
+      cache.root.storeRelease(Root.chunks + chunks, allocate(ReadCache.chunkWords))
+      nextOffset = chunks * ReadCache.chunkWords
+      chunks += 1
+    }
+    nextOffset += size.words
+    return UInt(nextOffset - size.words)
+  }
+
+  // MARK: The index, with linear probing
+
+  private static func add(_ entry: UInt, to index: Memory) {
+    let mask: UInt = index.read(0)
+    var position: UInt = entry >> 32 & mask
+    while index.loadOwn(1 + Int(position)) != 0 { position = (position + 1) & mask }
+    index.storeRelease(1 + Int(position), entry)
+  }
+
+  /// Moves later entries back, so that no tombstone is needed.
+  private func closeGap(at start: UInt) {
+    let index: Memory = cache.index
+    let mask: UInt = index.read(0)
+    var gap: UInt = start
+    var position: UInt = (start + 1) & mask
+    while case let entry = index.loadOwn(1 + Int(position)), entry != 0 {
+      let distance: UInt = (position &- entry >> 32) & mask
+      if distance >= (position &- gap) & mask {
+        index.storeRelease(1 + Int(gap), entry)
+        gap = position
+      }
+      position = (position + 1) & mask
+    }
+    index.storeRelease(1 + Int(gap), 0)
+  }
+
+  /// Readers may still be in the old index, so it stays. All old ones are smaller than the new one.
+  private func growIndex() {
+    let old: Memory = cache.index
+    let size: Int = Int(old.read(0)) + 1
+    publishIndex(size: 2 * size) { index in
+      for word in 1...size where old.loadOwn(word) != 0 { Self.add(old.loadOwn(word), to: index) }
+    }
+  }
+
+  private func publishIndex(size: Int, _ fill: (Memory) -> Void) {
+    let address: UInt = allocate(1 + size)
+    cache.root.block(at: address).write(0, UInt(size - 1))
+    fill(cache.root.block(at: address))
+    cache.root.storeRelease(Root.index, address)
+  }
+}
