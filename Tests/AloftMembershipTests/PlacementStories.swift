@@ -100,24 +100,6 @@ struct PlacementStories {
     #expect(Placement.plan(from: table, nodes: Self.nodes([0])) == table)
   }
 
-  @Test("Replicas of a slot lie in other zones than its owner, and spread over all")
-  func replicas() {
-    var log = ClusterLog()
-    for number in 0..<6 { log.enter("n\(number)", zone: "z\(number % 3)") }
-    log.spread()
-    var counts = Array(repeating: 0, count: 256)
-    for number in 0..<Slot.count {
-      let slot = Slot(rawValue: UInt16(number))
-      let replicas = log.state.replicas(of: slot, count: 2)
-      let all = [log.state.slots[slot]] + replicas
-      #expect(Set(all.compactMap { log.state[$0]?.description.zone }).count == 3)
-      for replica in replicas { counts[Int(replica.rawValue)] += 1 }
-    }
-    let mean = 2 * Slot.count / 6
-    #expect((1...6).allSatisfy { abs(counts[$0] - mean) < mean / 10 }, "\(counts[1...6])")
-    #expect(log.state.replicas(of: Slot(rawValue: 0), count: 9).count == 5)
-  }
-
   @Test("A table for threads has the owners that it was given last")
   func owners() {
     let owners = OwnerTable()

@@ -47,6 +47,7 @@ package final class SessionRelay: @unchecked Sendable {
   private let sharedKeys = AtomicLazyReference<SharedKeys>()
   private let hasEnded = Atomic<Bool>(false)
   private let readsAtLeast = Atomic<UInt64>(0)
+  private let turn = Atomic<UInt16>(.random(in: 0...UInt16.max))
 
   init(home: EventLoop, _ cache: ReadCache) {
     self.home = home
@@ -157,7 +158,7 @@ package final class SessionRelay: @unchecked Sendable {
   }
 
   /// An ID for a new session, without a wait. Only the home loop knows which node has the fewest
-  /// sessions, so each call orders an ID for a later one, and the first calls get random slots.
+  /// sessions, so each call orders an ID for a later one, and other calls take all slots in turn.
   package func newID() -> SessionID {
     if let lane = lane(of: EventLoop.current) {
       lane.toHome.execute { [self] in
@@ -170,7 +171,7 @@ package final class SessionRelay: @unchecked Sendable {
     }
     return SessionID(
       high: .random(in: 0...UInt64.max), low: .random(in: 0...UInt64.max),
-      slot: Slot(rawValue: .random(in: 0..<UInt16(Slot.count))))
+      slot: Slot(inTurn: turn.wrappingAdd(1, ordering: .relaxed).newValue))
   }
 
   /// An ID for a session in this node's memory; nil until the node is a member.

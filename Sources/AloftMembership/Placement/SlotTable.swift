@@ -74,6 +74,10 @@ package struct SlotTable: Hashable, Sendable {
 }
 
 extension Slot {
+  /// All slots take turns, in steps of their number divided by the golden ratio. So any series of
+  /// turns is spread evenly over them, and over their owners by weight.
+  package init(inTurn turn: UInt16) { self.init(rawValue: turn &* 10_125 % UInt16(Self.count)) }
+
   /// Calls `body` with each slot's number, in order. Without an iterator: in a debug build that
   /// looks types up at each step, which can delay a node until it is taken for dead.
   @inlinable @inline(__always)

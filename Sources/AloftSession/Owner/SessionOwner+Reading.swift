@@ -170,8 +170,13 @@ extension SessionOwner {
   /// words must be random, and used once.
   package func mint(high: UInt64, low: UInt64) -> SessionID? {
     let hasRoom: Bool = !slots.isPartitioned || store.countedBytes < limits.memoryBytesMax / 2
-    let slot: Slot? = placer.next(own: identity.id, hasRoom: hasRoom, usage: store.usage) {
-      store.slots.count($0)
+    let slot: Slot? = placer.next(own: identity.id, hasRoom: hasRoom, nowMs: nowMs) { node, slots in
+      guard let usage = store.usage else {
+        return slots.reduce(0) { $0 + store.slots.count(Int($1)) }
+      }
+      // As the others report theirs: without those that are closed.
+      return node == identity.id
+        ? store.count - store.tombstones : usage.sessions[Int(node.rawValue)]
     }
     return slot.map { SessionID(high: high, low: low, slot: $0) }
   }

@@ -54,7 +54,7 @@ extension SessionOwner {
     slots.gain(gained, epoch)
     for slot in gained { idle.handovers[Int(slot.rawValue)] = nowMs..<nowMs }
     historyChanged(state.history, now: now)
-    placer.change(to: state)
+    placer.change(to: state.slots, nodes: Placement.nodes(state.members), epoch: state.epoch)
     settleSlots()
   }
 

@@ -1,98 +1,127 @@
 internal import AloftAtomics
-internal import AloftMembership
+package import AloftMembership
 
 /// Chooses the slot of the next session: at the node that has the fewest for its weight, the slot
-/// whose turn it is.
-struct SlotPlacer {
-  private struct Node {
-    var number: Int
-    var weight: Int
-    var slots: [UInt16] = []
-    var turn = 0
-    /// Sessions that were placed since they were last counted.
-    var given = 0
-    var counted = 0
+/// whose turn it is. The placing node is preferred where that costs no balance, because each write
+/// to another node's session costs a round trip.
+package struct SlotPlacer {
+  /// What became of a node's number of sessions in one period.
+  private struct Change {
+    /// Sessions that were placed there.
+    var placed: Int = 0
+    /// Sessions that other nodes placed there, less those that ended.
+    var drift: Int = 0
   }
 
+  private struct Node {
+    let id: NodeID
+    let weight: Int
+    var slots: [UInt16] = []
+    var turn: Int = 0
+    /// Counts lag behind, so this includes the sessions that were placed in the last two periods.
+    var sessions: Int = 0
+    var current = Change()
+    var former = Change()
+
+    var placed: Int { current.placed + former.placed }
+    var drift: Int { current.drift + former.drift }
+  }
+
+  /// The sessions are counted again after so many placements, or milliseconds.
+  private static let span: Int = 512
+  private static let spanMs: UInt64 = 100
+  /// A creation, and its owner's report of it, take less time.
+  private static let periodMs: UInt64 = 500
+
   private var nodes: [Node] = []
-  /// The sessions are counted again after this number.
-  private static let span = 512
-  private var left = 0
+  private var change: (table: SlotTable, nodes: [Placement.Node], epoch: Epoch)?
+  private var left: Int = 0
+  private var countedAtMs: UInt64 = 0
+  private var period: UInt64 = 0
 
-  private var state: ClusterState?
+  /// A placer that knows no node yet.
+  package init() {}
 
-  mutating func change(to state: ClusterState) { self.state = state }
+  /// Slots have other owners, or other nodes may own sessions.
+  package mutating func change(to table: SlotTable, nodes: [Placement.Node], epoch: Epoch) {
+    change = (table, nodes, epoch)
+  }
 
-  private mutating func take(_ state: ClusterState, own: NodeID) {
-    var places = Array(repeating: -1, count: 256)
-    nodes = []
-    for member in state.members where member.takesSlots {
-      places[Int(member.id.rawValue)] = nodes.count
-      nodes.append(
-        Node(number: Int(member.id.rawValue), weight: Int(member.description.weight)))
-    }
+  private mutating func takeChange(own: NodeID) {
+    guard let (table, owners, epoch) = change else { return }
+    change = nil
+    nodes = owners.filter { table.owns($0.id) }.map { Node(id: $0.id, weight: Int($0.weight)) }
+    var places: [Int] = Array(repeating: -1, count: 256)
+    for (place, node) in nodes.enumerated() { places[Int(node.id.rawValue)] = place }
     Slot.forEachNumber { slot in
-      let place: Int = places[Int(state.slots.owners[slot])]
+      let place: Int = places[Int(table.owners[slot])]
       if place >= 0 { nodes[place].slots.append(UInt16(slot)) }
     }
-    nodes.removeAll { $0.slots.isEmpty }
     // If all nodes began at the first slot after each change, sessions would pile up there.
-    var random = SplitMix64(seed: state.epoch.rawValue &<< 8 | UInt64(own.rawValue))
+    var random = SplitMix64(seed: epoch.rawValue &<< 8 | UInt64(own.rawValue))
     for index in nodes.indices {
       nodes[index].turn = Int(random.next() % UInt64(nodes[index].slots.count))
     }
     left = 0
   }
 
-  /// Nil when no node may own sessions. `count`: sessions by slot.
-  ///
-  /// `own` gets the session, too, as long as it has at most 1/64 of its sessions, or 1,024, more
-  /// than the node with the fewest: each write to another node's session costs a round trip, and
-  /// nodes learn of each other's sessions only when these are created. The remaining imbalance is
-  /// small compared with what a node holds, and slots move when it isn't. That preference needs
-  /// `hasRoom`, because a few large sessions may fill a node.
-  mutating func next(
-    own: NodeID, hasRoom: Bool, usage: ClusterUsage? = nil, _ count: (Int) -> Int
+  /// Nil when no node may own sessions. `count` returns the sessions of a node with these slots.
+  /// `own` is preferred only if it `hasRoom`, because a few large sessions may fill a node.
+  package mutating func next(
+    own: NodeID, hasRoom: Bool, nowMs: UInt64, count: (NodeID, [UInt16]) -> Int
   ) -> Slot? {
-    if let state {
-      take(state, own: own)
-      self.state = nil
-    }
+    takeChange(own: own)
     guard !nodes.isEmpty else { return nil }
-    if left == 0 {
-      left = Self.span
-      for index in nodes.indices {
-        nodes[index].given = 0
-        nodes[index].counted = nodes[index].slots.reduce(0) { $0 + count(Int($1)) }
-        nodes[index].counted += usage?.sessions[nodes[index].number] ?? 0
-      }
-    }
+    if left == 0 || nowMs >= countedAtMs + Self.spanMs { recount(nowMs: nowMs, count) }
     left -= 1
-    var best = 0
+    var best: Int = 0
     for index in nodes.indices.dropFirst() where isBefore(nodes[index], nodes[best]) {
       best = index
     }
-    if hasRoom, let mine = nodes.firstIndex(where: { $0.number == Int(own.rawValue) }),
+    if hasRoom, let mine = nodes.firstIndex(where: { $0.id == own }),
       isNear(nodes[mine], nodes[best])
     {
       best = mine
     }
-    nodes[best].given += 1
-    let slot = nodes[best].slots[nodes[best].turn]
-    nodes[best].turn += 1
-    if nodes[best].turn == nodes[best].slots.count { nodes[best].turn = 0 }
-    return Slot(rawValue: slot)
+    nodes[best].sessions += 1
+    nodes[best].current.placed += 1
+    nodes[best].turn = (nodes[best].turn + 1) % nodes[best].slots.count
+    return Slot(rawValue: nodes[best].slots[nodes[best].turn])
   }
 
-  private func isNear(_ a: Node, _ least: Node) -> Bool {
-    let count = a.counted + a.given
-    let leeway = max(Rebalancer.leeway, count >> 6)
-    return (count - leeway) * least.weight <= (least.counted + least.given) * a.weight
+  private mutating func recount(nowMs: UInt64, _ count: (NodeID, [UInt16]) -> Int) {
+    let periods: UInt64 = (nowMs / Self.periodMs).saturatingMinus(period)
+    (left, countedAtMs, period) = (Self.span, nowMs, period + periods)
+    for index in nodes.indices {
+      var node: Node = nodes[index]
+      if periods > 0 {
+        (node.former, node.current) = (periods > 1 ? Change() : node.current, Change())
+      }
+      let counted: Int = count(node.id, node.slots)
+      node.sessions = min(max(node.sessions, counted), counted + node.placed)
+      node.current.drift += node.sessions - nodes[index].sessions
+      nodes[index] = node
+    }
+  }
+
+  /// A node keeps its first sessions, and may then be 1/256 ahead of the node with the fewest.
+  private func isNear(_ own: Node, _ least: Node) -> Bool {
+    var lead: Int = max(16, own.sessions / 256)
+    // Sessions that end hide as many of those that arrive, which still count as under way.
+    lead += 2 * max(min(least.drift, 0) - own.drift, 0)
+    // The other node grows about as fast as this one creates, so it creates its own. Nodes learn of
+    // each other's sessions late, and would send them back and forth for nothing.
+    let placed: Int = nodes.reduce(0) { $0 + $1.placed }
+    if 3 * (least.placed + least.drift) * own.weight >= 2 * placed * least.weight {
+      lead += min(2 * max(least.drift, 0), Rebalancer.leeway)
+    }
+    return own.sessions < Rebalancer.leeway
+      || (own.sessions - lead) * least.weight <= least.sessions * own.weight
   }
 
   /// Compares the counts by weight as they would be with half a session more (Sainte-Laguë's
   /// method, 1910).
   private func isBefore(_ a: Node, _ b: Node) -> Bool {
-    (2 * (a.counted + a.given) + 1) * b.weight < (2 * (b.counted + b.given) + 1) * a.weight
+    (2 * a.sessions + 1) * b.weight < (2 * b.sessions + 1) * a.weight
   }
 }
