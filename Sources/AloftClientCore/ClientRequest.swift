@@ -72,6 +72,8 @@ package final class ClientSubscription {
   /// Called when it ends.
   let ended: (SessionCode) -> Void
   var number: UInt32 = 0
+  /// The session's version when it was first attached.
+  var version: UInt64 = .max
   /// Whether it is attached on the present connection.
   var isAttached = false
   var countsAsUse: Bool = true

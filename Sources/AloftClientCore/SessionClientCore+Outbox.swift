@@ -72,6 +72,8 @@ extension SessionClientCore {
       [weak self] outcome, rest in
       guard let self else { return answer(outcome, nil) }
       attached(subscription, outcome, isFirst: isFirst)
+      var outcome: SessionOutcome = outcome
+      if outcome.isDone { outcome.number = 0 }
       unsafe Self.view(outcome, rest, answer)
     }
     if !subscription.isOver { subscriptions[subscription.number] = subscription }
@@ -80,11 +82,19 @@ extension SessionClientCore {
   private func attached(
     _ subscription: ClientSubscription, _ outcome: SessionOutcome, isFirst: Bool
   ) {
-    if outcome.code == .done || subscription.isOver { return }
+    if subscription.isOver { return }
+    if outcome.code == .done {
+      if isFirst { subscription.version = outcome.version }
+      // The number is the session's creation. A later one means that the name was taken again.
+      guard outcome.number > subscription.version else { return }
+      sendUnsubscribe(subscription.number)
+      return over(subscription, .closed)
+    }
     // The node may still attach it, although the caller doesn't wait any more.
     if outcome.code == .uncertain { sendUnsubscribe(subscription.number) }
     switch outcome.code {
-    case .unknown, .closed, .forbidden: over(subscription, outcome.code, tells: !isFirst)
+    case .unknown: over(subscription, .unknown, tells: !isFirst)
+    case .closed, .forbidden: over(subscription, .closed, tells: !isFirst)
     default:
       // The caller is notified of the first attempt's failure; later ones are repeated.
       if isFirst { return over(subscription, outcome.code, tells: false) }

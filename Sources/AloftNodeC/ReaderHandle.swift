@@ -65,7 +65,7 @@ final class ReaderHandle: OpaqueObject, TopicConsumer, @unchecked Sendable {
 
   private func open(after cursor: TopicCursor?) {
     state = .opening
-    route.open(spec, on: loop) { [self] outcome, opened in
+    route.open(spec, after: cursor.map { [$0] } ?? [], on: loop) { [self] outcome, opened in
       guard case .opening = state else { return }
       guard let opened, let feed = opened.feed else { return fail(outcome) }
       let first: TopicCursor = opened.bounds.resolve(cursor, else: .oldest)

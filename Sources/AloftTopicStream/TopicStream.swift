@@ -58,7 +58,8 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
   func open(on loop: EventLoop) {
     guard case .opening(let opening) = state else { return }
     for (index, source) in opening.response.sources.enumerated() {
-      source.route.open(source.spec, on: loop) { [self] outcome, opened in
+      source.route.open(source.spec, after: opening.response.cursors ?? [], on: loop) {
+        [self] outcome, opened in
         guard case .opening(let opening) = state else { return }
         guard let opened else { return end(outcome) }
         opening.topics[index] = opened

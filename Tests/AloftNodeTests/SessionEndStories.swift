@@ -146,7 +146,9 @@ struct SessionEndStories {
   @Test("Who is attached is told of the last event, and of the end, in each mode")
   func toldOfTheEnd() async throws {
     try await Self.withNode { node in
-      _ = await node.sessions.here { $0.formsMin = 2 }
+      try await eventually("last events are kept") {
+        await node.sessions.here { $0.owner.forms >= 2 } == true
+      }
       let made = try await node.sessions.create(options: Self.durable)
       let told = Mutex<[String]>([])
       for (name, from) in [("events", 0), ("quiet", nil)] as [(String, UInt64?)] {
@@ -195,7 +197,7 @@ struct SessionEndStories {
       }
       try await eventually("the event has come") { heard.all == [1] }
       await nodes[2].end()
-      #expect(await told.value == .unknown)
+      #expect(await told.value == .closed)
     }
   }
 
@@ -245,7 +247,7 @@ struct SessionEndStories {
     let node = try await TestNode("a", seeds: [], data: data["a"])
     _ = try await node.node.sessions.create(options: Self.durable)
     _ = await node.node.sessions.here { inner in
-      inner.node.log?.propose([kind, 1, 2], token: ClusterSessions.Token.secret)
+      inner.node.log?.propose([kind, 1, 2], token: SessionToken.secret)
     }
     try await eventually("it has ended") {
       node.events.all.contains { event in

@@ -92,10 +92,15 @@ struct FormStories {
     world.settle()
     for store in world.nodes.map(\.store) {
       #expect(store.read(id, by: Self.ann).refusal == .closed)
-      let ref = try #require(store.read(id, by: Self.ann, toldUntil: 1).ref)
-      #expect(store.isClosed(ref) && store.events(ref, from: 1).events == [[1]])
-      #expect(store.read(id, by: Self.ann, toldUntil: 2).refusal == .closed)
-      #expect(store.read(id, by: .anyone, toldUntil: 1).refusal == .forbidden)
+      func follow(_ principal: Principal, from: UInt64) -> String {
+        switch store.follow(id, by: principal, from: from, version: 0, upTo: .oneMessage) {
+        case .found(let batch): "\(batch.session.phase) \(batch.events.events)"
+        case .refused(let outcome): "\(outcome.code)"
+        }
+      }
+      #expect(follow(Self.ann, from: 1) == "closed [[1]]")
+      #expect(follow(Self.ann, from: 2) == "closed")
+      #expect(follow(.anyone, from: 1) == "forbidden")
     }
     world.sleep(ms: 6_000)
     #expect(world.nodes.allSatisfy { $0.store.bytes(principal: Self.ann) == 0 })

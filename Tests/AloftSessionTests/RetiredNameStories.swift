@@ -65,7 +65,8 @@ struct RetiredNameStories {
       #expect(world.ask(id, .put([1]), by: principal) == SessionOutcome(.unknown))
       #expect(owner.read(id, by: principal, now: world.now).refusal == .unknown)
       for store in world.nodes.map(\.store) {
-        #expect(store.read(id, by: principal, toldUntil: 1).refusal == .unknown)
+        let events = store.follow(id, by: principal, from: 1, version: 0, upTo: .oneMessage)
+        #expect(events == .refused(SessionOutcome(.unknown)))
         #expect(store.count(principal: principal) == 0 && store.bytes(principal: principal) == 0)
         #expect(store.countedBytes == 0 && store.count == store.tombstones)
       }

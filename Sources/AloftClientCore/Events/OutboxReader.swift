@@ -102,11 +102,3 @@ extension SessionAccess {
       ended: ended)
   }
 }
-
-extension SessionView {
-  /// Whether a subscriber can't have this number from this session, but from an earlier one of the
-  /// same name: waiting for it would skip events in silence.
-  package func isBefore(_ from: UInt64?) -> Bool {
-    from.map { $0 > nextEvent && $0 != .max } ?? false
-  }
-}

@@ -1,53 +1,5 @@
-import AloftMembership
+package import AloftMembership
 package import AloftSession
-
-/// Requests to a session's owner that write nothing to the log.
-package enum SessionQuery: Hashable, Sendable {
-  /// Returns the session.
-  case read
-  /// The same without counting as use. The outcome's number is the remaining lifetime.
-  case peek
-  /// Marks the session as used.
-  case touch
-  /// A connection of the requesting node uses the session, or no longer does; with that node's
-  /// number for it. `since`: the entry since which the requesting node knows the session's owner.
-  /// An owner that hasn't applied that yet would forget the attachment.
-  case attach(number: UInt64, since: UInt64)
-  case detach(number: UInt64)
-  /// Events from that number on, up to the limits.
-  case events(from: UInt64, countMax: UInt32, bytesMax: UInt32)
-  /// The next events for a subscriber, also the last ones of a closed session. Only with a store.
-  case follow(from: UInt64)
-}
-
-/// A session as its owner describes it: valid until the closure that gets it returns.
-@safe
-@usableFromInline
-package struct SessionView {
-  package var phase: SessionPhase
-  package var version: UInt64
-  /// The first unacknowledged event in the outbox, and the number of the next event.
-  package var firstEvent: UInt64
-  package var nextEvent: UInt64
-  /// The state; for a query of events, the events from `firstEvent` on, each preceded by its length
-  /// in four bytes.
-  package var bytes: UnsafeRawBufferPointer
-
-  package init(
-    phase: SessionPhase, version: UInt64, firstEvent: UInt64, nextEvent: UInt64,
-    bytes: UnsafeRawBufferPointer
-  ) {
-    (self.phase, self.version) = (phase, version)
-    (self.firstEvent, self.nextEvent) = (firstEvent, nextEvent)
-    unsafe self.bytes = bytes
-  }
-
-  package init(_ summary: SessionSummary, _ bytes: UnsafeRawBufferPointer) {
-    unsafe self.init(
-      phase: summary.phase, version: summary.version, firstEvent: summary.firstEvent,
-      nextEvent: summary.nextEvent, bytes: bytes)
-  }
-}
 
 /// The form of queries and answers between nodes.
 package enum SessionWire {
@@ -69,7 +21,8 @@ package enum SessionWire {
         (3, number, UInt32(truncatingIfNeeded: since), UInt32(truncatingIfNeeded: since >> 32))
       case .detach(let number): (4, number, 0, 0)
       case .events(let from, let countMax, let bytesMax): (5, from, countMax, bytesMax)
-      case .follow(let from): (6, from, 0, 0)
+      case .follow(let from, let version):
+        (6, from, UInt32(truncatingIfNeeded: version), UInt32(truncatingIfNeeded: version >> 32))
       }
     return ByteWriter.array(capacity: queryBytes) { writer in
       writer.put(kind)
@@ -108,7 +61,7 @@ package enum SessionWire {
     case 3: query = .attach(number: a, since: UInt64(c) << 32 | UInt64(b))
     case 4: query = .detach(number: a)
     case 5: query = .events(from: a, countMax: b, bytesMax: c)
-    case 6: query = .follow(from: a)
+    case 6: query = .follow(from: a, version: UInt64(c) << 32 | UInt64(b))
     case 7: query = .peek
     default: return nil
     }
@@ -162,7 +115,57 @@ package enum SessionWire {
     return (outcome, view)
   }
 
-  /// Events, each preceded by its length in four bytes.
+  /// Passes the answer to a query of events.
+  package static func answer(_ batch: OutboxBatch, _ body: PendingRequest.Answer) {
+    let session: SessionSummary = batch.session
+    var writer = ByteWriter()
+    put(batch.events.events[...], &writer)
+    unsafe writer.withBytes { bytes in
+      var view = unsafe SessionView(session, bytes)
+      view.firstEvent = batch.events.first
+      body(SessionOutcome(.done, version: session.version, number: session.firstEvent), view)
+    }
+  }
+
+  /// What such an answer says.
+  package static func reading(_ outcome: SessionOutcome, _ view: SessionView?) -> OutboxReading {
+    guard let view else { return .refused(outcome) }
+    let session = SessionSummary(
+      phase: view.phase, version: view.version, firstEvent: outcome.number,
+      nextEvent: view.nextEvent)
+    let found = SessionEvents(first: view.firstEvent, events: unsafe events(view.bytes))
+    return .found(OutboxBatch(found, of: session))
+  }
+
+  /// IDs without a count or a separator.
+  package static func ids(_ ids: [SessionID]) -> [UInt8] {
+    ByteWriter.array(capacity: 18 * ids.count) { writer in
+      for id in ids {
+        writer.put(id.high)
+        writer.put(id.low)
+        writer.put(id.place)
+      }
+    }
+  }
+
+  /// All IDs up to the end.
+  package static func ids(_ reader: inout ByteReader) -> [SessionID] {
+    var ids: [SessionID] = []
+    while let id = try? SessionID(high: reader.long(), low: reader.long(), place: reader.short()) {
+      ids.append(id)
+    }
+    return ids
+  }
+
+  /// Writes events, each preceded by its length in four bytes.
+  package static func put(_ events: ArraySlice<[UInt8]>, _ writer: inout ByteWriter) {
+    for event in events {
+      writer.put(UInt32(event.count))
+      writer.put(raw: event)
+    }
+  }
+
+  /// Reads such events.
   package static func events(_ bytes: UnsafeRawBufferPointer) -> [[UInt8]] {
     var reader = unsafe ByteReader(bytes)
     var events: [[UInt8]] = []

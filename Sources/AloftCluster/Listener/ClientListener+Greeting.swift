@@ -84,7 +84,7 @@ extension ClientListener {
     var frame = ByteWriter(.welcome)
     frame.put(node?.core.identity.id.rawValue ?? 0)
     frame.put(UInt32(options.frameMax))
-    connection.welcomeIndex = sessions?.knownIndex ?? 0
+    connection.welcomeIndex = sessions?.owner.knownIndex ?? 0
     frame.put(connection.welcomeIndex)
     connection.channel.send(frame.finish())
     if case .sibling(let channel) = connection.channel { channel.admit(as: connection.principal) }

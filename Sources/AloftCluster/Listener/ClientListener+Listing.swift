@@ -17,8 +17,9 @@ extension ClientListener {
       return nil
     }
     begin(call)
-    sessions.list(call.connection.principal, after: after, max: Int(max), deadline: call.deadline) {
-      [weak self] outcome, ids in
+    CensusTaker(sessions).list(
+      call.connection.principal, after: after, max: Int(max), deadline: call.deadline
+    ) { [weak self] outcome, ids in
       let texts: [UInt8] = ids.flatMap { keys.text($0).utf8 }
       unsafe texts.withUnsafeBytes { bytes in
         let view = unsafe SessionView(

@@ -18,7 +18,9 @@ extension ClientListener {
       send(connection, frame.finish())
       return reader.remaining == 0 ? nil : .malformed
     case .unsubscribe:
-      if let subscription = connection.subscriptions[number] { drop(subscription) }
+      if let follower = connection.subscriptions.removeValue(forKey: number) {
+        sessions?.followers.unsubscribe(follower)
+      }
       return reader.remaining == 0 ? nil : .malformed
     case .newID, .write, .repeatedWrite, .query, .subscribe, .list: break
     default: return .malformed
@@ -66,7 +68,7 @@ extension ClientListener {
     }
     var frame = ByteWriter(.answer)
     frame.put(call.number)
-    frame.put(sessions.knownIndex)
+    frame.put(sessions.owner.knownIndex)
     frame.put(raw: SessionOutcome(.done).bytes)
     frame.put(raw: Array(keys.text(id).utf8))
     send(call.connection, frame.finish())
@@ -88,10 +90,12 @@ extension ClientListener {
     request.principal = call.connection.principal
     begin(call)
     // A write that had to wait may have been done elsewhere meanwhile, if its client has changed to
-    // another node.
-    sessions.writeForClient(
-      request, deadline: call.deadline, repeatedSince: since ?? call.connection.waitsSince,
-      welcomeIndex: call.connection.welcomeIndex
+    // another node. Any other wasn't sent before the client's welcome.
+    let repeated: UInt64? = since ?? call.connection.waitsSince
+    sessions.write(
+      request, deadline: call.deadline,
+      repeatedSince: repeated ?? max(ticks.earlier.index, call.connection.welcomeIndex),
+      doubtedFrom: repeated == nil ? ticks.earlier.at + Self.clientStaysNs : nil
     ) { [weak self] outcome in
       self?.end(call, outcome, nil)
     }
@@ -132,6 +136,36 @@ extension ClientListener {
     return nil
   }
 
+  private func subscribe(
+    _ call: ClientCall, _ id: SessionID, _ sessions: ClusterSessions, _ reader: inout ByteReader
+  ) -> ClientRefusal? {
+    let connection = call.connection
+    guard let from: UInt64 = try? reader.number(), connection.subscriptions[call.number] == nil
+    else { return .malformed }
+    let isPassive: Bool = reader.remaining > 0
+    guard !isPassive || (try? reader.byte()) == ClientSubscription.passive, reader.remaining == 0
+    else { return .malformed }
+    guard connection.subscriptions.count < options.subscriptionsMax else {
+      answer(call, SessionOutcome(.attachmentsFull, number: UInt64(options.subscriptionsMax)))
+      return nil
+    }
+    let key = Attachment.Key(id: id, principal: connection.principal, isPassive: isPassive)
+    let follower = OutboxFollower(key, from: from, to: ConnectionSink(call, at: self))
+    connection.subscriptions[call.number] = follower
+    begin(call)
+    sessions.followers.subscribe(follower, deadline: call.deadline) { [weak self] outcome, view in
+      guard let view else {
+        if follower.stage != .over { connection.subscriptions[call.number] = nil }
+        self?.end(call, outcome, nil)
+        return
+      }
+      self?.end(call, SessionOutcome(.done, version: view.version, number: follower.creation), view)
+      // Not as the answer: a client that has come from another node would repeat its request.
+      if !outcome.isDone, follower.stage != .over { follower.sink.end(outcome.code) }
+    }
+    return nil
+  }
+
   // MARK: Answers
 
   func answer(_ call: ClientCall, _ outcome: SessionOutcome, _ view: SessionView? = nil) {
@@ -139,7 +173,7 @@ extension ClientListener {
     var frame = ByteWriter(.answer, capacity: unsafe 64 + (view?.bytes.count ?? 0))
     frame.put(call.number)
     // For the client's next requests, which must not see an older state.
-    frame.put(sessions?.knownIndex ?? 0)
+    frame.put(sessions?.owner.knownIndex ?? 0)
     frame.put(raw: SessionWire.answer(outcome, view))
     send(call.connection, frame.finish())
   }

@@ -76,7 +76,7 @@ extension ClientListener {
       return false
     }
     if connection.waitsSince == nil {
-      connection.waitsSince = max(sessions?.looks.before.appliedIndex ?? 0, connection.welcomeIndex)
+      connection.waitsSince = max(ticks.earlier.index, connection.welcomeIndex)
     }
     held[connection.channel.id] = connection
     connection.channel.pauseReading()

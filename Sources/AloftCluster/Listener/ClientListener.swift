@@ -72,27 +72,29 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
   /// The cluster's keys when they were last read, and the tag of each.
   private var keys: [[UInt8]] = []
   private(set) var keyTags: [UInt32] = []
-  /// Attached connections, by session.
-  var watching: [SessionID: [ListenerSubscription]] = [:]
-  /// Subscriptions with more events than their connection takes at the moment, or whose session is
-  /// in the memory of another node.
-  var waiting: [ListenerSubscription] = []
+  /// What this node knew at its last two ticks. A request that was just read from a connection may
+  /// have been sent long ago, if this process was stopped, but not before the earlier of them.
+  private(set) var ticks: (earlier: (at: UInt64, index: UInt64), last: (at: UInt64, index: UInt64))
   private var acceptedUntil: UInt64 = 0
   private(set) var isStopped = false
 
   static let greetingFrameMax = 512
+  /// No client leaves a silent node sooner: see `ClientOptions.silenceMs`.
+  static let clientStaysNs: UInt64 = 200_000_000
 
   init(_ node: ClusterNode, _ options: ClientListenerOptions) throws(LinkError) {
     self.node = node
     self.options = options
     loop = node.loop
+    let now: UInt64 = loop.machine.now()
+    ticks = ((now, 0), (now, 0))
     gate = ClientGate(
       node.loop, options,
       isOpenToAll: node.options.tls != nil || node.options.plaintextOffLoopback)
     tls = try ClientListener.context(node.options.tls?.inner)
     super.init(settings: ClientListener.settings(options))
     isInternal = true
-    acceptedUntil = node.loop.machine.now() + options.waitMs * 1_000_000
+    acceptedUntil = now + options.waitMs * 1_000_000
     keys = node.links.keys.keys
     keyTags = keys.map { ClientToken.tag(of: $0) }
   }
@@ -300,7 +302,9 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
     if let timer = connection.timer { loop.cancelTimer(timer) }
     connection.timer = nil
     if connection.isUp { leaveShare(connection) } else { gate.leave() }
-    for subscription in Array(connection.subscriptions.values) { drop(subscription) }
+    for follower in exchange(&connection.subscriptions, with: [:]).values {
+      node?.sessions.followers.unsubscribe(follower)
+    }
   }
 
   // MARK: Time
@@ -309,6 +313,7 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
   func tick() {
     guard let node, !isStopped else { return }
     let now = loop.machine.now()
+    ticks = (ticks.last, (now, node.sessions.owner.knownIndex))
     if node.core.isAccepting {
       acceptedUntil = now + options.waitMs * 1_000_000
       gate.served(at: now)
@@ -322,7 +327,6 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
     }
     checkKeys(node)
     assure(now)
-    goOn(now)
   }
 
   /// Ends the connections whose token was made with a key that was removed: a token for another key

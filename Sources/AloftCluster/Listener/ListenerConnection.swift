@@ -40,7 +40,7 @@ final class ListenerConnection: Turn {
   var waitsSince: UInt64?
   /// The index in its welcome: every write that is first sent here gets a higher one.
   var welcomeIndex: UInt64 = 0
-  var subscriptions: [UInt32: ListenerSubscription] = [:]
+  var subscriptions: [UInt32: OutboxFollower] = [:]
 
   init(_ channel: ListenerChannel) { self.channel = channel }
 }

@@ -2,6 +2,7 @@ import AloftEngine
 import AloftLinks
 import AloftLog
 import AloftMembership
+import AloftSession
 import AloftSystem
 
 /// Carries out the core's actions.
@@ -80,7 +81,7 @@ extension ClusterNode {
     logOptions.returns = isReturning && identity.incarnation.rawValue != 0
     logOptions.timing = options.timing.raft
     logOptions.reserveBytes = options.diskReserve
-    logOptions.entryBytesMax = sessions.logEntryBytesMax
+    logOptions.entryBytesMax = UInt32(sessions.limits.logEntryBytesMax)
     if let entries = options.snapshotEntries { logOptions.snapshotEntries = entries }
     openLog(logOptions)
   }

@@ -39,7 +39,7 @@ extension ClusterNode {
   func noteSpace(of node: NodeID, isLow: Bool) {
     guard storeLanes == nil else { return }
     if isLow { space.low.insert(node) } else { space.low.remove(node) }
-    sessions.owner.isDiskLow = space.refusesWrites(under: sessions.leader.id)
+    sessions.owner.isDiskLow = space.refusesWrites(under: sessions.announcer.leader.id)
   }
 
   /// Proposes an entry of the sessions, which may use the disk's reserve if it needs no room.

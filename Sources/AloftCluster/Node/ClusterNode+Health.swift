@@ -12,8 +12,7 @@ extension ClusterNode {
     core.progress = LogProgress(
       stalledMs: UInt32(clamping: health.stalledMilliseconds),
       applied: max(sessions.store.appliedIndex, core.state.appliedIndex))
-    sessions.entryTimeoutMs = max(
-      ClusterSessions.entryTimeoutMinMs, UInt32(clamping: 6 * health.syncMicroseconds / 1_000))
+    syncMicroseconds = health.syncMicroseconds
   }
 
   package var snapshotFigures: SnapshotFigures { log?.statistics.snapshots ?? SnapshotFigures() }

@@ -37,8 +37,8 @@ enum NodeKind {
   static let channel: UInt8 = 10
   /// On the sessions' stream: the time by the cluster's clock.
   static let clock: UInt8 = 20
-  /// On the sessions' stream, between nodes with a store: sessions that have news, what the sender
-  /// holds, and a request for counts and lists.
+  /// On the sessions' stream: sessions that have news, what the sender holds in a store, and
+  /// a request for counts and lists.
   static let wake: UInt8 = 21
   static let usage: UInt8 = 22
   static let census: UInt8 = 23
@@ -81,9 +81,7 @@ extension ClusterNode: LinkClient {
     if core.identity.id.rawValue != 0 { greet(peer) }
     openGateway(to: peer)
     updateNames(of: peer)
-    sessions.writable(peer.id)
-    sessions.partitioned?.events.linkUp(to: peer.id)
-    sessions.partitioned?.reports.linkUp(to: peer.id)
+    sessions.linkUp(to: peer.id)
     handle(.linkUp(peer.id, peer.incarnation))
     offerLog(to: peer)
   }
@@ -105,7 +103,7 @@ extension ClusterNode: LinkClient {
     nameCluster(to: peer)
     tellSpace(to: peer)
     names.greet(peer)
-    sessions.announce(to: peer)
+    sessions.announcer.announce(to: peer)
   }
 
   func nameCluster(to peer: LinkPeer) {
@@ -119,7 +117,7 @@ extension ClusterNode: LinkClient {
     names.forget(peer)
     guard peer.id.rawValue != 0 else { return }
     noteSpace(of: peer.id, isLow: false)
-    sessions.partitioned?.reports.linkDown(to: peer.id)
+    sessions.backend.linkDown(to: peer.id)
     channelTaker?.linkDown(to: peer.id)
     if let gateway = gateways[peer.id], gateway.peer === peer {
       gateways[peer.id] = nil
@@ -186,10 +184,10 @@ extension ClusterNode: LinkClient {
       guard isOfThisCluster(peer) else { return }
       noteSpace(of: peer.id, isLow: unsafe message.first == 1)
     case NodeKind.names: unsafe names.received(peer, message)
-    case NodeKind.epoch: unsafe sessions.announced(peer, message)
-    case NodeKind.clock: unsafe sessions.timeReceived(peer, message)
-    case NodeKind.wake: unsafe sessions.partitioned?.events.woken(message)
-    case NodeKind.usage: unsafe sessions.partitioned?.reports.received(message, from: peer.id)
+    case NodeKind.epoch, NodeKind.clock:
+      unsafe sessions.announcer.received(message, kind: kind, from: peer)
+    case NodeKind.wake: unsafe sessions.followers.woken(message)
+    case NodeKind.usage: unsafe sessions.backend.received(usage: message, from: peer.id)
     case NodeKind.channel:
       guard peer.id.rawValue != 0, let channel = Self.channel(stream) else { return }
       unsafe channelTaker?.received(from: peer.id, channel: channel, message)
@@ -200,8 +198,11 @@ extension ClusterNode: LinkClient {
   package func called(
     _ peer: LinkPeer, _ call: IncomingCall, message: UnsafeRawBufferPointer
   ) {
-    if call.stream == NodeStream.entries || call.stream == NodeStream.sessions {
-      return unsafe sessions.called(peer, call, message)
+    if call.stream == NodeStream.sessions {
+      return unsafe sessions.service.called(peer, call, message)
+    }
+    if call.stream == NodeStream.entries {
+      return unsafe sessions.backend.called(call, entry: message)
     }
     guard let onCall = unsafe onCall else {
       _ = unsafe links.fail(call, code: 1, UnsafeRawBufferPointer(start: nil, count: 0))
@@ -227,22 +228,20 @@ extension ClusterNode: ReplicatedLogClient {
     case .cluster:
       handle(.applied(index: index, entry: unsafe Array(entry)))
       if !isStopped { sessions.clusterApplied(index: index) }
-    case .sessions: unsafe sessions.apply(index: index, entry)
+    case .sessions:
+      // The other nodes apply the entry. Without it, this node would have other sessions than they,
+      // and pass them to clients, and to the others with its next snapshot.
+      if unsafe !sessions.apply(index: index, entry) { fallthrough }
     case .unknown: handle(.logEnded(reason: LogEntryOwner.unreadable(index: index)))
     }
   }
 
   package func restore(index: UInt64, snapshot: UnsafeRawBufferPointer) {
-    guard let cluster = unsafe sessions.restore(index: index, snapshot) else {
+    guard let cluster = unsafe sessions.restore(snapshot) else {
       return handle(.logEnded(reason: "the snapshot is damaged, or of a later version"))
     }
     handle(.restored(index: index, snapshot: cluster))
-    if isStopped { return }
-    sessions.restored(index: index)
-    clientListener?.restored()
-    sessions.deliverNews()
-    sessions.dispatcher?.restored()
-    sessions.deliverAll()
+    if !isStopped { sessions.restored(index: index) }
   }
 
   package func makeSnapshot(index: UInt64) -> [UInt8]? {
@@ -255,7 +254,8 @@ extension ClusterNode: ReplicatedLogClient {
   }
 
   package func proposed(token: UInt64, _ outcome: LogOutcome) {
-    if token & ClusterSessions.Token.isOurs != 0 { return sessions.proposed(token, outcome) }
+    if token == SessionToken.secret { return sessions.announcer.secretProposed() }
+    if token & SessionToken.isOurs != 0 { return sessions.backend.proposed(token: token, outcome) }
     handle(.proposed(token: token, outcome))
   }
 
@@ -284,8 +284,8 @@ extension ClusterNode: ReplicatedLogClient {
 
   package func membersChanged(_ members: [LogMember]) {
     send(pacer.setMembers(members))
-    sessions.votersChanged(members)
     space.voters = members.filter { $0.role == .voter }.map(\.id)
+    sessions.owner.voters = space.voters.count
     handle(.logMembers(members))
   }
 

@@ -11,8 +11,9 @@ extension ClusterNode {
   func addingStore(to status: ClusterStatus) -> ClusterStatus {
     var status: ClusterStatus = status
     status.storeFailure = storeLanes?.all.compactMap(\.failure).first?.description
-    guard let since: UInt64 = sessions.loadingSince, loop.machine.now() >= since + Self.loadingMax,
-      let absent: Int = sessions.partitioned?.partition.absentSlots, absent > 0
+    guard let since: UInt64 = storeBackend?.loadingSince,
+      loop.machine.now() >= since + Self.loadingMax,
+      let absent: Int = storeBackend?.partition.absentSlots, absent > 0
     else { return status }
     status.degradation = "\(absent) slots aren't served: \(status.storeFailure ?? absenceReason)"
     return status

@@ -34,6 +34,9 @@ package final class ClusterNode: @unchecked Sendable {
   let store: NodeStore?
   let storeLanes: StoreLanes?
   var storeLog: StoreLog?
+  private(set) var storeBackend: StoreBackend?
+  /// How long the log's disk takes for a write.
+  var syncMicroseconds: UInt64 = 0
   weak var storeCopy: StoreCopy?
   package internal(set) var links: LinkTable!
   package var log: (any NodeLog)?
@@ -255,8 +258,8 @@ package final class ClusterNode: @unchecked Sendable {
     keeper = self
     departure.attach(to: self)
     names.node = self
-    sessions.node = self
-    sessions.relay.begin(sessions)
+    storeBackend = storeLanes.map { StoreBackend(sessions, $0) }
+    sessions.begin(on: self, with: storeBackend ?? LogBackend(sessions))
     // If this node's disk was lost, the others have it as a member and dial it, every 10
     // heartbeats: their messages are read first. They can't know a port that the kernel chooses.
     guard core.start.isFounding, options.listen.port != 0 else { return go() }

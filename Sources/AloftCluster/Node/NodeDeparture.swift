@@ -1,6 +1,7 @@
 import AloftEngine
 import AloftLinks
 import AloftMembership
+import AloftSession
 
 /// Ends a node when its runtime shuts down, after the work that needs its sessions. Used on the
 /// node's home loop only.
@@ -66,8 +67,7 @@ package final class NodeDeparture: DepartingNode {
 
   private func awaitWrites(until deadline: UInt64, then next: @escaping () -> Void) {
     guard let node, !node.isStopped else { return }
-    let writes: OrderedWrites = node.sessions.ordered
-    let isIdle: Bool = writes.queues.isEmpty && writes.singles.allSatisfy { $0 == nil }
+    let isIdle: Bool = node.sessions.router.isIdle
     if isIdle && hasAnsweredCalls || node.loop.machine.now() >= deadline { return next() }
     after(2) { [self] in awaitWrites(until: deadline, then: next) }
   }

@@ -1,5 +1,4 @@
 import AloftAtomics
-package import AloftClientCore
 import AloftEngine
 package import AloftSession
 

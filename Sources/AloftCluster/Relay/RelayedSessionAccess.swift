@@ -152,7 +152,8 @@ package final class RelayedSessionAccess: SessionAccess {
     subscription.told = nil
     subscription.ended = nil
     relay.execute { [relay] in
-      if let inner = subscription.inner as? NodeSubscription { relay.sessions?.unsubscribe(inner) }
+      guard let follower = subscription.inner as? OutboxFollower else { return }
+      relay.sessions?.followers.unsubscribe(follower)
     }
   }
 }

@@ -37,7 +37,7 @@ package final class SessionRelay: @unchecked Sendable {
   /// Nil after the node's end.
   @safe @exclusivity(unchecked) private(set) var sessions: ClusterSessions?
   let cache: ReadCache
-  /// Never ahead of `ClusterSessions.knownIndex`.
+  /// Never ahead of `SessionOwner.knownIndex`.
   let knownIndex = Atomic<UInt64>(0)
   /// This node's ID, or 0 until it has one.
   let nodeNumber = Atomic<Int>(0)
@@ -124,7 +124,7 @@ package final class SessionRelay: @unchecked Sendable {
   private func readLatest(
     _ id: SessionID, _ principal: Principal, _ body: (SessionView) -> Void
   ) -> Bool {
-    if home.isCurrent { return sessions?.viewHere(id, principal, body) ?? false }
+    if home.isCurrent { return sessions?.service.reader.view(id, principal, body) ?? false }
     // A write to one of those takes effect at once, and a read behind it must not overtake it.
     if id.isLocal { return false }
     return unsafe cache.read(id, by: principal, now: home.machine.now()) {
@@ -151,7 +151,7 @@ package final class SessionRelay: @unchecked Sendable {
     _ request: SessionRequest, milliseconds: UInt32, _ answer: @escaping HomeRequest.Answer
   ) {
     let write: HomeRequest.Request = { sessions, call in
-      let deadline: UInt64 = sessions.machine.now() + UInt64(milliseconds) * 1_000_000
+      let deadline: UInt64 = sessions.now() + UInt64(milliseconds) * 1_000_000
       sessions.writeInOrder(request, deadline: deadline) { call.finish($0) }
     }
     call(write, answer: answer)
@@ -176,10 +176,12 @@ package final class SessionRelay: @unchecked Sendable {
 
   /// An ID for a session in this node's memory; nil until the node is a member.
   package func newLocalID() -> SessionID? {
+    localID(high: home.machine.randomWord(), low: home.machine.randomWord())
+  }
+
+  func localID(high: UInt64, low: UInt64) -> SessionID? {
     let number: Int = nodeNumber.load(ordering: .relaxed)
-    guard number != 0 else { return nil }
-    return SessionID(
-      high: .random(in: 0...UInt64.max), low: .random(in: 0...UInt64.max),
-      localTo: NodeID(rawValue: numericCast(number)))
+    let node = NodeID(rawValue: numericCast(number))
+    return number == 0 ? nil : SessionID(high: high, low: low, localTo: node)
   }
 }

@@ -12,6 +12,4 @@ struct AttachmentTable {
     get { shards[Self.shard(number)][number] }
     set { shards[Self.shard(number)][number] = newValue }
   }
-
-  var values: some Sequence<Attachment> { shards.lazy.flatMap { $0.values } }
 }

@@ -1,10 +1,11 @@
 import AloftAtomics
-package import AloftClientCore
 import AloftEngine
 package import AloftSession
 
 /// Answers that don't have to come from the owner, or not at once.
 extension ClusterSessions {
+  private static let touchPatienceNs: UInt64 = 5_000_000_000
+
   /// The session as this node knows it, unless that is older than `token`, the greatest version of
   /// all answers that the caller has received; otherwise as its owner knows it. So no caller sees
   /// an older state than before, and one that reads where it wrote, or where the log is applied
@@ -14,18 +15,18 @@ extension ClusterSessions {
     _ answer: @escaping (SessionOutcome, SessionView?) -> Void
   ) {
     // Only the owner has a copy, and only its lease shows that to be a recent one.
-    if partitioned != nil { return query(.read, id, principal, deadline: deadline, answer) }
+    guard backend.hasAllSessions else {
+      return query(.read, id, principal, deadline: deadline, answer)
+    }
     switch store.read(id, by: principal, token: token) {
     case .found(let ref):
-      let now = machine.now()
+      let now: UInt64 = now()
       if owner.needsOwner(ref, now: now) {
         return query(.read, id, principal, deadline: deadline, answer)
       }
       statistics.readsHere += 1
-      if owner.used(ref, now: now) {
-        query(.touch, id, principal, deadline: now + 5_000_000_000) { _, _ in }
-      }
-      view(ref, answer)
+      if owner.used(ref, now: now) { touch(id, principal, now: now) }
+      store.withView(ref) { answer(SessionOutcome(.done, version: $0.version), $0) }
     case .refused(let outcome):
       switch outcome.code {
       // A session that this node doesn't know may have been created a moment ago.
@@ -33,6 +34,11 @@ extension ClusterSessions {
       default: answer(outcome, nil)
       }
     }
+  }
+
+  /// Tells the session's owner of a read that this node has answered.
+  func touch(_ id: SessionID, _ principal: Principal, now: UInt64) {
+    query(.touch, id, principal, deadline: now + Self.touchPatienceNs) { _, _ in }
   }
 
   /// Calls `attempt` until it returns a value, and passes that to `answer`: now, and whenever slots
@@ -45,7 +51,7 @@ extension ClusterSessions {
     if hasStopped { return answer(nil) }
     if let value = attempt(self) { return answer(value) }
     let promise = Promise<Value?>(ended: nil, answer)
-    _ = node.loop.startTimer(
+    _ = loop.startTimer(
       afterMilliseconds: UInt64(milliseconds)
     ) { promise.complete(nil) }
     readyWaiters.append { [unowned self] in

@@ -1,19 +1,16 @@
+import AloftAtomics
 package import AloftEngine
 import AloftLinks
 import AloftLog
 import AloftMembership
 package import AloftSession
-import AloftSystem
 import Synchronization
 
-/// A node's part in the cluster's sessions: the store that all nodes share, the owner of this
-/// node's slots, and the connections between them, the log and the other nodes.
+/// A node's part in the cluster's sessions. It passes the node's events to the parts, in order.
 ///
-/// A write goes to the node that owns the session's slot. All writes that arrive there in one turn
-/// of the loop become one entry of the log, and several entries are in flight at a time. Only the
-/// log's leader can propose, so other owners send it their entries, and get the outcome as soon as
-/// the leader has applied them. A node that gets a request for another node's session forwards it
-/// to that node.
+/// The `RequestRouter` sends a request to the node that owns the session's slot, whose
+/// ``OwnerService`` accepts it. The writes of one turn of the loop become one entry, which the
+/// `SessionBackend` stores. ``OutboxFollowers`` brings events to this node's readers.
 ///
 /// Used on the node's home loop only.
 package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
@@ -21,242 +18,213 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
   // for exclusive access, as in the store.
   package let store: SessionStore
   package let owner: SessionOwner
-  package let limits: SessionLimits
-  let machine: Machine
-  /// Makes texts of sessions' IDs; nil until the cluster has its secret.
-  package internal(set) var keys: SessionKeys? {
-    didSet { if let keys { relay.publish(keys) } }
-  }
   /// The way here from other threads.
   package let relay: SessionRelay
+  let loop: EventLoop
   let readCache: ReadCacheWriter
-  /// Called with the events of this node's sessions.
-  package var onNews: ((SessionNews) -> Void)? {
-    didSet { owner.reportsNews = onNews != nil }
-  }
-  /// The form of entries that is written at least, even if not all members can read it: for tests.
-  package var formsMin: UInt8 = 1
-  @safe @exclusivity(unchecked) package internal(set) var statistics = SessionStatistics()
   package unowned var node: ClusterNode!
-  /// With a store: entries go there, not to the leader, and this node has only its own sessions.
-  @safe @exclusivity(unchecked) var partitioned: PartitionedSessions?
+  /// Makes texts of sessions' IDs; nil until the cluster has its secret.
+  package private(set) var keys: SessionKeys?
+  private(set) var secret: [UInt8]?
+  @safe @exclusivity(unchecked) package internal(set) var statistics = SessionStatistics()
   @safe @exclusivity(unchecked) package private(set) var hasStopped = false
-  var secret: [UInt8]?
-  var isSecretProposed = false
-  var isReportingService: Bool = false
-  @safe @exclusivity(unchecked) var ordered: OrderedWrites
 
-  // The receivers of the owner's answers, by token.
-  @safe @exclusivity(unchecked) var pendingReplies: [ReplyTarget?] = []
-  @safe @exclusivity(unchecked) var freePendingReplies: [Int] = []
-
-  /// As of the core's last event. Reading it from the core would copy the core.
-  @safe @exclusivity(unchecked) var acceptsUntil: UInt64 = 0
-
-  // Entries in flight.
-  @safe @exclusivity(unchecked) var lastVerdict: SessionVerdict?
-  /// Entries of other nodes that this node has proposed, by token.
-  @safe @exclusivity(unchecked) var forwarded: [UInt64: IncomingCall] = [:]
-  @safe @exclusivity(unchecked) var forwardedMade: UInt64 = 0
-  @safe @exclusivity(unchecked) var onTheirWay = 0
-  /// The time for the leader's verdict: more with slow disks.
-  @safe @exclusivity(unchecked) var entryTimeoutMs: UInt32 = ClusterSessions.entryTimeoutMinMs
-  /// The link to the leader has no room.
-  var isBlocked = false
-  /// What this node knew at its last two ticks.
-  private(set) var looks: (before: Look, last: Look)
-  /// No client leaves a silent node sooner: see `ClientOptions.silenceMs`.
-  static let clientStaysNs: UInt64 = 200_000_000
-  /// Counts changes of the leader: earlier results say nothing about entries that are sent now.
-  @safe @exclusivity(unchecked) var leadership: UInt64 = 0
-  @safe @exclusivity(unchecked) var leader = Leadership()
-
-  /// None of them has a deadline before this time.
-  @safe @exclusivity(unchecked) var pendingRepliesUntil = UInt64.max
-  /// Answers to other nodes that wait for room on the link, by the peer's number there.
-  var owedReplies: [UInt32: [OwedReply]] = [:]
-
-  // Requests of this node that can't be answered at present.
-  @safe @exclusivity(unchecked) var parked: [PendingRequest] = []
-  /// None of them has a deadline before this time.
-  var parkedUntil = UInt64.max
-  var bytesHeld = 0
-  var attachments = AttachmentTable()
-  var sharedAttachments: [Attachment.Key: UInt64] = [:]
-  var attachmentsMade: UInt64 = 0
-  var owedAttachments = OwedAttachments()
-  /// Programs of this node that are attached.
-  var watching: [SessionID: [NodeSubscription]] = [:]
-  var deliveries: EventDeliveries
-  /// Those of them whose sessions are in the memory of another node.
-  var watchingAfar: [ObjectIdentifier: NodeSubscription] = [:]
-  /// Those that further readers can join.
-  var sharedSubscriptions: [Attachment.Key: SharedSubscription] = [:]
-  var keysWithNewcomers: Set<Attachment.Key> = []
-  /// Since when this node has accepted no request.
-  var refusingSince: UInt64?
+  @safe @exclusivity(unchecked) var router: RequestRouter
+  @safe @exclusivity(unchecked) package private(set) var service: OwnerService!
+  @safe @exclusivity(unchecked) private(set) var backend: (any SessionBackend)!
+  package private(set) lazy var attachments = Attachments(self)
+  package private(set) lazy var followers = OutboxFollowers(self)
   package private(set) lazy var topics = NodeTopics(self)
-  /// An entry has been applied that only a later version can read.
-  @safe @exclusivity(unchecked) var isOutdated = false
+  private(set) lazy var feeds = SharedFeeds(followers)
+  private(set) lazy var announcer = Announcer(self)
   /// Notifies the program of the sessions that this node serves.
-  var dispatcher: SessionHandlerDispatcher?
-  private var isNewsPostponed: Bool = false
-  /// By number, whether this node serves the slot.
-  private(set) var readySlots = [Bool](repeating: false, count: Slot.count)
+  private var dispatcher: SessionHandlerDispatcher?
+
   /// Callers that wait for the secret, or for a slot.
   var readyWaiters: [() -> Bool] = []
-  /// Since when it has owned slots that aren't in its memory.
-  private(set) var loadingSince: UInt64?
-
   @safe @exclusivity(unchecked) var randomWords: [UInt64] = []
-  var loadsAt: UInt64 = 0
-  /// What the last count of the slots' loads has seen.
-  var loadsSeen: (changes: UInt64, epoch: UInt64) = (0, 0)
-  /// As the owner has it: reading another module's property costs a check of exclusivity.
-  @safe @exclusivity(unchecked) var hasFourthForm: Bool = false
+  /// The router's actions are being carried out further up the stack.
+  @safe @exclusivity(unchecked) var isRouting: Bool = false
   @safe @exclusivity(unchecked) private var isDue = false
-  @safe @exclusivity(unchecked) private var isTelling = false
-  var epoch = Epoch(rawValue: 0)
-  var snapshot: (any LogImage)?
-
-  struct Look {
-    var at: UInt64
-    var appliedIndex: UInt64 = 0
-  }
-
-  /// The node to which entries are sent.
-  struct Leadership: Equatable {
-    var id: NodeID?
-    var term = Term(rawValue: 0)
-    var isSelf = false
-  }
 
   init(_ options: NodeOptions, on loop: EventLoop) {
-    let (limits, lease) = (options.sessionLimits, options.timing.core.lease)
-    self.limits = limits
-    machine = loop.machine
-    let now: UInt64 = machine.now()
-    looks = (Look(at: now), Look(at: now))
-    deliveries = EventDeliveries(machine)
-    ordered = OrderedWrites(writer: max(1, machine.randomWord()))
-    let milliseconds: UInt64 = machine.timeOfDayMs()
+    let limits: SessionLimits = options.sessionLimits
+    let milliseconds: UInt64 = loop.machine.timeOfDayMs()
+    self.loop = loop
     store = SessionStore(limits: limits, faults: options.faults)
     owner = SessionOwner(
-      store: store, limits: limits, wallOffsetMs: milliseconds &- now / 1_000_000, lease: lease)
+      store: store, limits: limits, wallOffsetMs: milliseconds &- loop.machine.now() / 1_000_000,
+      lease: options.timing.core.lease)
+    router = RequestRouter(for: owner, writer: max(1, loop.machine.randomWord()))
     readCache = owner.makeReadCache()
     relay = SessionRelay(home: loop, readCache.cache)
     super.init()
+    service = OwnerService(self)
   }
 
-  /// The size that the log has to accept as one entry.
-  var logEntryBytesMax: UInt32 { UInt32(limits.logEntryBytesMax) }
+  package var limits: SessionLimits { owner.limits }
+
+  /// In this node's memory.
+  var openSessions: Int { store.count - store.tombstones }
+
+  /// In the cluster: with a store, by the owners' last reports.
+  package var reportedSessions: Int { openSessions + backend.sessionsElsewhere }
+
+  func now() -> UInt64 { loop.machine.now() }
 
   // MARK: Events of the node
+
+  func begin(on node: ClusterNode, with backend: any SessionBackend) {
+    self.node = node
+    self.backend = backend
+    relay.begin(self)
+  }
 
   /// Called after each of the core's events, which may have changed anything.
   func coreChanged() {
     let core = node.core
-    acceptsUntil = core.acceptsUntil
-    owner.forms = max(core.state.forms, formsMin)
-    hasFourthForm = owner.forms >= EntryForm.fourth
-    let isAccepting = core.isAccepting
-    if owner.isAccepting != isAccepting {
-      owner.isAccepting = isAccepting
-      if isAccepting { retryParked() }
-      due()
-    }
-    publishLease(epoch: core.state.epoch, identity: core.identity)
-    let now = Leadership(id: core.leader, term: core.term, isSelf: core.isLeader)
-    guard now != leader else { return }
-    leader = now
-    leadership += 1
-    isBlocked = false
-    onTheirWay = 0
-    isSecretProposed = false
-    owner.leaderChanged(now: machine.now())
-    // It may hand out the former leader's slots before its next tick.
-    if now.isSelf { countLoads(now: machine.now()) }
+    service.reader.acceptsUntil = core.acceptsUntil
+    owner.forms = core.state.forms
+    let wasAccepting: Bool = exchange(&owner.isAccepting, with: core.isAccepting)
+    // A founder accepts requests a moment before it has raised the version, and those must wait.
+    router.needsUpgrade =
+      core.isAccepting && !owner.hasFourthForm
+      && (core.state.members.count > 1 || core.description.forms < EntryForm.fourth)
+    publishLease()
+    announcer.leaderIs(Leadership(id: core.leader, term: core.term, isSelf: core.isLeader))
+    guard wasAccepting != core.isAccepting else { return }
+    reviewRequests()
     due()
   }
 
-  /// The voters of the log have changed.
-  func votersChanged(_ members: [LogMember]) {
-    owner.voters = members.count { $0.role == .voter }
+  /// Tells other threads until when they may read. The core applies a change before the owner
+  /// does, and a lease that comes with it isn't one for the slots of before.
+  private func publishLease() {
+    let isServing: Bool = isOwnerCurrent && owner.isServing && !hasStopped
+    readCache.serve(until: isServing ? service.reader.acceptsUntil : 0)
+  }
+
+  private var isOwnerCurrent: Bool {
+    node.core.state.epoch == owner.epoch && node.core.identity == owner.identity
   }
 
   /// That process has said that it serves nothing any more.
   func isGone(_ id: NodeID, _ incarnation: Incarnation) {
-    owner.isGone(id, incarnation, now: machine.now())
+    owner.isGone(id, incarnation, now: now())
+    followers.endAll(localTo: id)
     slotsMoved()
   }
 
-  /// An entry that belongs to the cluster was applied.
-  func clusterApplied(index: UInt64) {
-    guard node.core.state.epoch != epoch || node.core.identity != knownIdentity else {
-      owner.historyChanged(node.core.state.history, now: machine.now())
-      return owner.skip(to: index)
-    }
-    clusterChanged(index: index)
+  /// The link to that node has room again.
+  func writable(_ id: NodeID) {
+    service.sendOwedReplies()
+    backend.writable(to: id)
+    router.reachable(id)
+    reviewRequests()
   }
 
-  private var knownIdentity = NodeIdentity.none
-
-  func clusterChanged(index: UInt64) {
-    let core = node.core
-    epoch = core.state.epoch
-    knownIdentity = core.identity
-    relay.nodeNumber.store(Int(core.identity.id.rawValue), ordering: .relaxed)
-    owner.clusterChanged(
-      core.state, index: index, identity: core.identity, leaseEnds: core.leaseEnds,
-      now: machine.now())
-    publishLease(epoch: epoch, identity: knownIdentity)
-    announce()
-    slotsMoved()
+  /// There is a new link to that node.
+  func linkUp(to id: NodeID) {
+    writable(id)
+    followers.linkUp(to: id)
+    backend.linkUp(to: id)
   }
 
   /// Slots may have become ready, or have another owner.
   func slotsMoved() {
-    while let event = owner.nextSlotEvent() { slotEvent(event) }
-    attachAgain()
-    retryParked()
+    while let event: SlotEvent = owner.nextSlotEvent() { dispatcher?.handle(event) }
+    attachments.reportOwed()
+    reviewRequests()
     becameReady()
     due()
   }
 
-  private func slotEvent(_ event: SlotEvent) {
-    switch event {
-    case .ready(let slot):
-      readySlots[Int(slot.rawValue)] = true
-      dispatcher?.ready(slot)
-    case .lost(let slot):
-      readySlots[Int(slot.rawValue)] = false
-      deliverNews()
-      dispatcher?.lost(slot)
-    }
-  }
-
   /// Called at each tick of the node.
   func tick() {
-    let now = machine.now()
-    loadingSince = partitioned?.partition.absentSlots ?? 0 > 0 ? loadingSince ?? now : nil
-    looks = (looks.last, Look(at: now, appliedIndex: knownIndex))
-    relay.knownIndex.store(knownIndex, ordering: .relaxed)
-    partitioned?.tick(now: now)
+    let now: UInt64 = now()
+    relay.knownIndex.store(owner.knownIndex, ordering: .relaxed)
+    backend.tick(now: now)
     owner.noteOutages(now: now)
     _ = owner.tick(now: now)
-    if leader.isSelf {
-      proposeSecret()
-      countTime()
-      countLoads(now: now)
-    }
+    announcer.tick(now: now)
     slotsMoved()
-    reportUse(now: now)
-    endOverdue(now)
-    sendOwedReplies()
-    pollOthers(now)
-    seatNewcomers()
+    service.tick(now: now)
+    followers.tick(now: now)
     topics.tick(now: now)
-    endSubscriptionsIfCutOff(now: now)
+  }
+
+  // MARK: Entries of the log
+
+  /// An entry that belongs to the cluster was applied.
+  func clusterApplied(index: UInt64) {
+    guard isOwnerCurrent else { return clusterChanged(index: index) }
+    owner.historyChanged(node.core.state.history, now: now())
+    owner.skip(to: index)
+  }
+
+  private func clusterChanged(index: UInt64) {
+    let core = node.core
+    relay.nodeNumber.store(Int(core.identity.id.rawValue), ordering: .relaxed)
+    owner.clusterChanged(
+      core.state, index: index, identity: core.identity, leaseEnds: core.leaseEnds, now: now())
+    publishLease()
+    announcer.announce()
+    slotsMoved()
+  }
+
+  /// Applies an entry that belongs to the sessions. Returns false if only a later version can.
+  func apply(index: UInt64, _ entry: UnsafeRawBufferPointer) -> Bool {
+    switch unsafe entry.first {
+    case LogEntryKind.session:
+      let verdict: SessionVerdict = unsafe owner.apply(index: index, entry: entry, now: now())
+      if verdict.kind == .unreadable { return false }
+      backend.applied(verdict)
+      due()
+    case LogEntryKind.sessionSecret where entry.count == 1 + SessionKeys.secretBytes:
+      owner.skip(to: index)
+      if secret == nil { set(secret: unsafe Array(entry.dropFirst())) }
+    case nil: owner.skip(to: index)
+    default: return false
+    }
+    return true
+  }
+
+  private func set(secret bytes: [UInt8]) {
+    secret = bytes
+    keys = SessionKeys(secret: bytes)
+    if let keys { relay.publish(keys) }
+    becameReady()
+  }
+
+  /// Begins a snapshot of the whole node; the log may get the bytes later.
+  func beginSnapshot(index: UInt64) {
+    guard !hasStopped, let log: any NodeLog = node.log else { return }
+    let head: [UInt8] = SnapshotForm.snapshotHead(secret: secret, cluster: node.core.state.snapshot)
+    backend.makeSnapshot(index: index, after: head, for: log)
+  }
+
+  /// Returns the cluster's part of a snapshot, after the sessions have been replaced by the other
+  /// part; nil when it is malformed.
+  func restore(_ bytes: UnsafeRawBufferPointer) -> [UInt8]? {
+    guard let parts = unsafe SnapshotForm.parts(ofSnapshot: bytes) else { return nil }
+    var restorer = SessionRestorer(limits: limits)
+    do {
+      unsafe try restorer.take(parts.sessions)
+      backend.cancelSnapshot()
+      owner.restore(try restorer.finish(), now: now())
+    } catch {
+      return nil
+    }
+    if let secret = unsafe parts.secret { set(secret: secret) }
+    return unsafe parts.cluster
+  }
+
+  /// The core has restored its part, too.
+  func restored(index: UInt64) {
+    clusterChanged(index: index)
+    dispatcher?.deliverNews()
+    dispatcher?.restored()
+    followers.restored()
   }
 
   // MARK: The turn's end
@@ -265,66 +233,53 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
   func due() {
     guard !isDue else { return }
     isDue = true
-    node.loop.whenTurnEnds(self)
+    loop.whenTurnEnds(self)
   }
 
   package override func turnEnds() {
     isDue = false
     // The node may have ended in the same turn in which it stopped.
     guard !hasStopped else { return }
-    if let partitioned { partitioned.advance() } else { sendEntries() }
+    backend.advance()
     deliverAnswers()
-    published()
-    partitioned?.events.send()
+    if !hasStopped, store.watched.isOn || owner.hasWakes { followers.turnEnds() }
   }
 
-  /// Delivers the owner's answers. A receiver may make further requests.
+  /// Delivers the owner's answers and news. A receiver may make further requests.
   func deliverAnswers() {
-    if isTelling { return }
-    isTelling = true
-    owner.refreshCache()
-    while let answer = owner.nextAnswer() { deliver(answer) }
-    isTelling = false
-    guard owner.newsCount > 0, !isNewsPostponed else { return }
-    deliverNews()
-    guard owner.newsCount > 0, !hasStopped else { return }
-    // A handler that answers each event with a local write would never let this turn end.
-    isNewsPostponed = true
-    node.loop.executeUnrefused { [self] in
-      isNewsPostponed = false
-      if !hasStopped { due() }
-    }
+    service.deliverAnswers()
+    if owner.newsCount > 0 { dispatcher?.deliverSomeNews() }
   }
 
-  /// Passes the queued events to the handler. They precede a slot's starts and stops.
-  func deliverNews() {
-    for _ in 0..<owner.newsCount {
-      if let news: SessionNews = owner.nextNews() { onNews?(news) }
-    }
+  /// Runs `body` after a pause in which the loop serves its sockets, unless the node has ended.
+  func after(milliseconds: UInt64, _ body: @escaping () -> Void) {
+    nonisolated(unsafe) let body: () -> Void = body
+    let run: @Sendable () -> Void = { [self] in if !hasStopped { unsafe body() } }
+    if milliseconds > 0, loop.startTimer(afterMilliseconds: milliseconds, run) != nil { return }
+    loop.executeUnrefused(run)
+  }
+
+  /// Reports the sessions that this node serves to `told`, beginning with those that it serves
+  /// already. Nil ends the reports.
+  package func serve(_ told: ((SessionHandling) -> Void)?) {
+    dispatcher.take()?.stop()
+    owner.reportsNews = told != nil && !hasStopped
+    guard let told, !hasStopped else { return }
+    dispatcher = SessionHandlerDispatcher(self, told)
+    dispatcher?.restored()
   }
 
   /// The node has ended: all waiting callers are answered.
   func stop() {
     hasStopped = true
     relay.end()
-    partitioned = nil
-    onNews = nil
-    dispatcher?.stop()
-    dispatcher = nil
-    let waiting = pendingReplies
-    pendingReplies = []
-    freePendingReplies = []
-    for case .local(let pending)? in waiting { conclude(pending, SessionOutcome(.uncertain), nil) }
-    let requests = parked
-    parked = []
-    for pending in requests { conclude(pending, pending.lastOutcome, nil) }
-    endOverdueInQueues(.max)
-    attachments = AttachmentTable()
-    sharedAttachments = [:]
-    owedReplies = [:]
-    endSubscriptions()
-    let waiters = readyWaiters
-    readyWaiters = []
-    for attempt in waiters { _ = attempt() }
+    backend.stop()
+    serve(nil)
+    router.stop()
+    service.stop()
+    carryOut(nil)
+    attachments.stop()
+    followers.stop()
+    becameReady()
   }
 }

@@ -15,7 +15,7 @@ package struct NodeSessionAccess: SessionAccess {
   }
 
   private func deadline(_ milliseconds: UInt32) -> UInt64 {
-    sessions.machine.now() + UInt64(milliseconds) * 1_000_000
+    sessions.now() + UInt64(milliseconds) * 1_000_000
   }
 
   package func newID(
@@ -46,7 +46,7 @@ package struct NodeSessionAccess: SessionAccess {
     let request = SessionRequest(
       id: session, principal: principal, key: key, expected: expected,
       operation: operation)
-    sessions.writeInOrder(request, deadline: self.deadline(milliseconds), answer)
+    sessions.writeInOrder(request, deadline: deadline(milliseconds), answer)
   }
 
   package func read(
@@ -58,7 +58,7 @@ package struct NodeSessionAccess: SessionAccess {
     case .peek: query(.peek, session, milliseconds, answer)
     case .atLeast(let token):
       sessions.read(
-        session, principal, atLeast: token, deadline: self.deadline(milliseconds), answer)
+        session, principal, atLeast: token, deadline: deadline(milliseconds), answer)
     }
   }
 
@@ -66,8 +66,8 @@ package struct NodeSessionAccess: SessionAccess {
     after last: SessionID?, milliseconds: UInt32,
     _ answer: @escaping (SessionOutcome, [SessionID]) -> Void
   ) {
-    sessions.list(
-      principal, after: last, max: SessionClientCore.pageMax, deadline: self.deadline(milliseconds),
+    CensusTaker(sessions).list(
+      principal, after: last, max: SessionClientCore.pageMax, deadline: deadline(milliseconds),
       answer)
   }
 
@@ -93,7 +93,7 @@ package struct NodeSessionAccess: SessionAccess {
     _ query: SessionQuery, _ session: SessionID, _ milliseconds: UInt32,
     _ answer: @escaping Viewed
   ) {
-    sessions.query(query, session, principal, deadline: self.deadline(milliseconds), answer)
+    sessions.query(query, session, principal, deadline: deadline(milliseconds), answer)
   }
 
   package func attach(
@@ -102,9 +102,11 @@ package struct NodeSessionAccess: SessionAccess {
     ended: @escaping (SessionCode) -> Void
   ) -> AnyObject? {
     let key = Attachment.Key(id: session, principal: principal, isPassive: !countsAsUse)
-    let subscription = NodeSubscription(key, .events(told), ended: ended)
-    sessions.subscribe(subscription, from: from, deadline: self.deadline(milliseconds), answer)
-    return subscription
+    let follower = OutboxFollower(key, from: from, to: CallbackSink(told: told, ended: ended))
+    sessions.followers.subscribe(follower, deadline: deadline(milliseconds)) {
+      answer($0, $0.isDone ? $1 : nil)
+    }
+    return follower
   }
 
   package func follow(
@@ -112,13 +114,13 @@ package struct NodeSessionAccess: SessionAccess {
     milliseconds: UInt32, _ answer: @escaping Wrote
   ) -> AnyObject? {
     let key = Attachment.Key(id: session, principal: principal, isPassive: !countsAsUse)
-    let deadline: UInt64 = self.deadline(milliseconds)
-    return sessions.follow(key, from: from, by: reader, deadline: deadline, answer)
+    return sessions.feeds.join(
+      key, from: from, by: reader, deadline: deadline(milliseconds), answer)
   }
 
   package func detach(_ attachment: AnyObject) {
-    if let follower = attachment as? Follower { sessions.unfollow(follower) }
-    if let subscription = attachment as? NodeSubscription { sessions.unsubscribe(subscription) }
+    if let share = attachment as? SharedFeeds.Share { sessions.feeds.leave(share) }
+    if let follower = attachment as? OutboxFollower { sessions.followers.unsubscribe(follower) }
   }
 }
 

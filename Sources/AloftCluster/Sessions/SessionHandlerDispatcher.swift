@@ -1,4 +1,3 @@
-package import AloftClientCore
 import AloftEngine
 import AloftMembership
 package import AloftSession
@@ -33,6 +32,9 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
   private var stopping: [SessionID] = []
   private var isStarting = false
   private var isOver = false
+  private var isNewsPostponed: Bool = false
+  /// By number, whether this node serves the slot, as of the last event.
+  private var readySlots: [Bool]
 
   /// Maximum number that is reported in one turn of the loop.
   private static let startsPerTurn = 256
@@ -41,19 +43,26 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
     self.sessions = sessions
     self.told = told
     ids = sessions.store.listLocal()
+    readySlots = (0..<UInt16(Slot.count)).map { sessions.owner.isReady(Slot(rawValue: $0)) }
   }
 
   // MARK: Slots
 
-  func ready(_ slot: Slot) {
-    slots.append(slot)
-    goOnLater()
+  func handle(_ event: SlotEvent) {
+    switch event {
+    case .ready(let slot):
+      readySlots[Int(slot.rawValue)] = true
+      slots.append(slot)
+      goOnLater()
+    case .lost(let slot):
+      readySlots[Int(slot.rawValue)] = false
+      deliverNews()
+      stopping += running.removeValue(forKey: slot.rawValue) ?? []
+      reportStops()
+    }
   }
 
-  func lost(_ slot: Slot) {
-    stopping += running.removeValue(forKey: slot.rawValue) ?? []
-    reportStops()
-  }
+  private func isReady(_ slot: Slot) -> Bool { readySlots[Int(slot.rawValue)] }
 
   /// If the handler removes itself meanwhile, it gets the rest before that call returns.
   private func reportStops() {
@@ -63,8 +72,7 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
   private func goOnLater() {
     if isStarting || isOver { return }
     isStarting = true
-    sessions.node.loop.executeUnrefused { [weak self] in
-      guard let self else { return }
+    sessions.after(milliseconds: 0) { [self] in
       isStarting = false
       goOn()
     }
@@ -72,18 +80,18 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
 
   private func goOn() {
     if isOver { return }
-    sessions.deliverNews()
+    deliverNews()
     var left = Self.startsPerTurn
     while left > 0, !isOver {
       if let id = ids.popLast() {
         left -= 1
         // The slot may have been lost in between, or the session may have ended.
-        if !isRunning(id), id.slot.map(sessions.isReady) ?? true {
-          sessions.look(id) { start(id, $0, $1, isNew: false) }
+        if !isRunning(id), id.slot.map(isReady) ?? true {
+          look(id) { start(id, $0, $1, isNew: false) }
         }
       } else if let slot = slots.popLast() {
         // Thousands may be lost at once, so they stay in the list until their turn.
-        if sessions.isReady(slot) { ids = sessions.store.list(slot: slot) }
+        if isReady(slot) { ids = sessions.store.list(slot: slot) }
       } else {
         return
       }
@@ -98,19 +106,56 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
 
   // MARK: Sessions
 
-  func handle(_ news: SessionNews) {
+  /// At the end of a turn.
+  func deliverSomeNews() {
+    if isNewsPostponed { return }
+    // A handler that answers each event with a local write would never let this turn end.
+    isNewsPostponed = true
+    deliverNews()
+    isNewsPostponed = sessions.owner.newsCount > 0
+    guard isNewsPostponed else { return }
+    sessions.after(milliseconds: 0) { [self] in
+      isNewsPostponed = false
+      sessions.due()
+    }
+  }
+
+  /// Passes the queued events to the handler. They precede a slot's starts and stops.
+  func deliverNews() {
+    for _ in 0..<sessions.owner.newsCount where !isOver {
+      if let news: SessionNews = sessions.owner.nextNews() { handle(news) }
+    }
+  }
+
+  private func handle(_ news: SessionNews) {
     switch news {
     case .created(let id, let principal, let summary, let state):
       unsafe state.withUnsafeBytes {
         start(id, principal, unsafe SessionView(summary, $0), isNew: true)
       }
-    case .changed(let id): if isRunning(id) { sessions.look(id) { told(.changed(id, $0, $1)) } }
+    case .changed(let id): if isRunning(id) { look(id) { told(.changed(id, $0, $1)) } }
     case .published(let id, let number): if isRunning(id) { told(.published(id, number)) }
     case .closed(let id, let isExpired): end(id, isExpired: isExpired)
     }
   }
 
   private func isRunning(_ id: SessionID) -> Bool { running[id.place]?.contains(id) == true }
+
+  /// Whether it is known here, and hasn't ended.
+  private func isThere(_ id: SessionID) -> Bool {
+    sessions.store.find(id).map { !sessions.store.isClosed($0) } ?? false
+  }
+
+  /// Passes an open session of this node, with its principal; nothing if there is none.
+  private func look(_ id: SessionID, _ body: (Principal, SessionView) -> Void) {
+    let store: SessionStore = sessions.store
+    guard let ref = store.find(id), !store.isClosed(ref) else { return }
+    let principal: Principal = store.info(ref).principal
+    guard id.isLocal else { return store.withView(ref) { body(principal, $0) } }
+    // A handler's write takes effect at once, and may free the stored bytes.
+    let summary: SessionSummary = store.summary(ref)
+    unsafe store.state(ref).withUnsafeBytes { body(principal, unsafe SessionView(summary, $0)) }
+  }
 
   private func end(_ id: SessionID, isExpired: Bool) {
     guard running[id.place]?.remove(id) != nil else { return }
@@ -120,12 +165,12 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
 
   /// The store was replaced: some sessions have ended, and others are new.
   func restored() {
-    for id in running.values.flatMap({ $0 }) where !sessions.isThere(id) {
+    for id in running.values.flatMap({ $0 }) where !isThere(id) {
       end(id, isExpired: false)
     }
     for number in 0..<UInt16(Slot.count) {
       let slot = Slot(rawValue: number)
-      if sessions.isReady(slot) { slots.append(slot) }
+      if isReady(slot) { slots.append(slot) }
     }
     goOnLater()
   }
@@ -136,41 +181,5 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
     stopping += running.values.joined()
     running = [:]
     reportStops()
-  }
-}
-
-extension ClusterSessions {
-  /// Reports the sessions that this node serves to `told`, beginning with those that it serves
-  /// already. Nil ends the reports.
-  package func serve(_ told: ((SessionHandling) -> Void)?) {
-    dispatcher?.stop()
-    dispatcher = nil
-    onNews = nil
-    guard let told, !hasStopped else { return deliverNews() }
-    let made = SessionHandlerDispatcher(self, told)
-    dispatcher = made
-    onNews = { [weak made] in made?.handle($0) }
-    made.restored()
-  }
-
-  func isReady(_ slot: Slot) -> Bool { readySlots[Int(slot.rawValue)] }
-
-  /// Whether it is known here, and hasn't ended.
-  func isThere(_ id: SessionID) -> Bool {
-    guard let ref = store.find(id) else { return false }
-    return store.info(ref).phase != .closed
-  }
-
-  /// Passes an open session of this node, with its principal; nothing if there is none.
-  fileprivate func look(_ id: SessionID, _ body: (Principal, SessionView) -> Void) {
-    guard let ref = store.find(id), !store.isClosed(ref) else { return }
-    let principal: Principal = store.info(ref).principal
-    let summary: SessionSummary = store.summary(ref)
-    if id.isLocal {
-      // A handler's write takes effect at once, and may free the stored bytes.
-      unsafe store.state(ref).withUnsafeBytes { body(principal, unsafe SessionView(summary, $0)) }
-    } else {
-      unsafe store.withState(ref) { body(principal, unsafe SessionView(summary, $0)) }
-    }
   }
 }

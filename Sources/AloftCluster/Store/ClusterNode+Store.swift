@@ -15,7 +15,6 @@ extension ClusterNode {
       lane.onFailure = { [self] in storeCallEnded($0, lanes) }
       lane.onAttempt = { [self] in act(on: lanes.history.takeFindings()) }
     }
-    sessions.partitioned = PartitionedSessions(sessions, lanes)
     storeLog = StoreLog(lanes, of: self)
     log = storeLog
   }
@@ -34,7 +33,7 @@ extension ClusterNode {
 
   private func act(on findings: StoreHistory.Findings) {
     if let stream: UInt64 = findings.lostStream {
-      sessions.partitioned?.partition.noteLoss(of: stream)
+      storeBackend?.partition.noteLoss(of: stream)
       sessions.due()
     }
     storeLog?.agreement.own = findings.server
@@ -91,7 +90,7 @@ package struct StoreFigures: Sendable {
     guard let lanes: StoreLanes = node.storeLanes else { return nil }
     failures = lanes.all.reduce(0) { $0 + $1.failures }
     isReplicated = node.sessions.owner.voters > 1
-    absentSlots = node.sessions.partitioned?.partition.absentSlots ?? 0
+    absentSlots = node.storeBackend?.partition.absentSlots ?? 0
     sessions = node.sessions.openSessions
   }
 }

@@ -16,7 +16,7 @@ final class StoreLog: NodeLog, @unchecked Sendable {
   private(set) var statistics: RaftLogStatistics = RaftLogStatistics()
   private(set) var election: StoreElection
   var agreement = ServerAgreement() {
-    didSet { node?.sessions.partitioned?.partition.isInDoubt = agreement.isInDoubt }
+    didSet { node?.storeBackend?.partition.isInDoubt = agreement.isInDoubt }
   }
   /// Nil once it has stopped.
   private var node: ClusterNode?
@@ -24,7 +24,7 @@ final class StoreLog: NodeLog, @unchecked Sendable {
   private let machine: Machine
   private let holder: UInt64
   /// As last reported to the node.
-  private var leadership: ClusterSessions.Leadership = ClusterSessions.Leadership()
+  private var leadership: Leadership = .init()
   private var waiting: [(entry: [UInt8], token: UInt64)] = []
   /// The round of heartbeats for which it has written last.
   private var round: UInt64?
@@ -96,7 +96,7 @@ final class StoreLog: NodeLog, @unchecked Sendable {
 
   var health: LogHealth {
     var health: LogHealth = lanes.writes.health
-    let isLoading: Bool = node?.sessions.partitioned?.partition.absentSlots ?? 0 > 0
+    let isLoading: Bool = node?.storeBackend?.partition.absentSlots ?? 0 > 0
     health.stalledMilliseconds = max(
       health.stalledMilliseconds, lanes.log.health.stalledMilliseconds,
       isLoading ? lanes.transfers.failingMs : 0, agreement.doubtMs(nowNs: machine.now()))
@@ -153,7 +153,7 @@ final class StoreLog: NodeLog, @unchecked Sendable {
   }
 
   private func endAfterLoss(_ node: ClusterNode) {
-    let known: UInt64 = node.sessions.knownIndex
+    let known: UInt64 = node.sessions.owner.knownIndex
     lanes.log.call {
       try $0.skipIndexes(beyond: known)
     } done: { [self] _ in
@@ -176,7 +176,7 @@ final class StoreLog: NodeLog, @unchecked Sendable {
       node.storeNamed(leaderAt: leader.address)
     }
     note(isReplicated: reading.isReplicated || node.options.isStoreReplicated, node)
-    node.sessions.partitioned?.partition.heard(index: reading.clock)
+    node.storeBackend?.partition.heard(index: reading.clock)
     for entry in reading.entries where !node.isStopped {
       appliedIndex = entry.index
       entriesSinceSnapshot += 1
@@ -212,7 +212,7 @@ final class StoreLog: NodeLog, @unchecked Sendable {
     let leader: NodeID? = id.rawValue == 0 ? nil : id
     guard term > leadership.term || term == leadership.term && !isSelf && leader != leadership.id
     else { return }
-    leadership = ClusterSessions.Leadership(id: leader, term: term, isSelf: isSelf)
+    leadership = Leadership(id: leader, term: term, isSelf: isSelf)
     for proposal in waiting { answer(proposal.token, .notLeader(leader: leader)) }
     (waiting, round) = ([], nil)
     node?.leaderChanged(leader: leader, term: term, isSelf: isSelf)
@@ -265,7 +265,7 @@ final class StoreLog: NodeLog, @unchecked Sendable {
       writer.put(UInt8(isHeir ? 1 : 0))
       writer.put(election.leader.term)
       writer.put(election.leader.last)
-      writer.put(node.sessions.knownIndex)
+      writer.put(node.sessions.owner.knownIndex)
       writer.put(agreement.own)
     }
     _ = unsafe message.withUnsafeBytes {
@@ -294,7 +294,7 @@ final class StoreLog: NodeLog, @unchecked Sendable {
     }
     if term >= election.leader.term { compare(leadersServer: try? reader.long()) }
     election.heard(term: term, last: last, isHeir: flag == 1, now: machine.now())
-    node?.sessions.partitioned?.partition.heard(index: index)
+    node?.storeBackend?.partition.heard(index: index)
     // A former leader that can't reach the store learns of its successor only here.
     if term > leadership.term.rawValue { report(id, Term(rawValue: term), isSelf: false) }
     advance()

@@ -4,7 +4,7 @@ import AloftSession
 
 /// Tells the other owners how many sessions this one has, and what its principals use.
 final class UsageReports {
-  private let sessions: ClusterSessions
+  private unowned let sessions: ClusterSessions
   private let usage: ClusterUsage
   /// By node, the principals that its next report has to name; no entry if it needs none.
   private var owed: [NodeID: Set<Principal>] = [:]
@@ -54,7 +54,7 @@ final class UsageReports {
         writer.put(UInt64(clamping: used.bytes))
       }
     }
-    guard sessions.send(message, kind: NodeKind.usage, to: node) != .wouldBlock else { return }
+    guard sessions.send(message, kind: NodeKind.usage, to: node) else { return }
     owed[node]?.subtract(principals)
     if owed[node]?.isEmpty == true { owed[node] = nil }
   }

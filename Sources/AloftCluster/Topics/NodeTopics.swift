@@ -15,6 +15,7 @@ package final class NodeTopics {
 
   private struct Opening {
     let wantsFeed: Bool
+    let cursors: [TopicCursor]
     let deadline: UInt64
     let answer: (SessionOutcome, Opened?) -> Void
   }
@@ -33,7 +34,13 @@ package final class NodeTopics {
   init(_ sessions: ClusterSessions) { self.sessions = sessions }
 
   /// Whether all members can read `publishAll`.
-  package var areAvailable: Bool { sessions.hasFourthForm }
+  package var areAvailable: Bool { sessions.owner.hasFourthForm }
+
+  /// The cluster's keys once it can have topics. Epochs need the cluster's ID, which a node that
+  /// reads a store's log learns only when it is admitted.
+  private var keys: SessionKeys? {
+    areAvailable && sessions.owner.identity.cluster != 0 ? sessions.keys : nil
+  }
 
   /// Stores events behind all that this node was given before. `answer` gets the last one's cursor.
   package func publish(
@@ -45,14 +52,17 @@ package final class NodeTopics {
     publisher.add(events, key: key, deadline: deadline(milliseconds), answer)
   }
 
-  /// Finds the topic's bounds, which include all that was acknowledged before this call.
+  /// Finds the topic's bounds, which include all that was acknowledged before this call, and the
+  /// reader's cursor if any node has given it. Those of other topics don't matter.
   package func open(
-    _ spec: TopicSpec, wantsFeed: Bool = true, milliseconds: UInt32,
+    _ spec: TopicSpec, after cursors: [TopicCursor] = [], wantsFeed: Bool = true,
+    milliseconds: UInt32,
     _ answer: @escaping (SessionOutcome, Opened?) -> Void
   ) {
     let isAsking: Bool = openings[spec.sessionName] != nil
     openings[spec.sessionName, default: []].append(
-      Opening(wantsFeed: wantsFeed, deadline: deadline(milliseconds), answer: answer))
+      Opening(
+        wantsFeed: wantsFeed, cursors: cursors, deadline: deadline(milliseconds), answer: answer))
     if !isAsking { openWaiting(spec) }
   }
 
@@ -69,7 +79,7 @@ package final class NodeTopics {
   // MARK: The topic's session
 
   private func deadline(_ milliseconds: UInt32) -> UInt64 {
-    sessions.machine.now() + UInt64(milliseconds) * 1_000_000
+    sessions.now() + UInt64(milliseconds) * 1_000_000
   }
 
   /// Why nothing can be sent.
@@ -80,10 +90,9 @@ package final class NodeTopics {
 
   /// Passes the cluster's keys once it can have topics; nil at the deadline.
   func whenAvailable(deadline: UInt64, _ answer: @escaping (SessionKeys?) -> Void) {
-    let left: UInt64 = deadline.saturatingMinus(sessions.machine.now())
+    let left: UInt64 = deadline.saturatingMinus(sessions.now())
     sessions.whenReady(
-      within: UInt32(clamping: left / 1_000_000 + 1), { $0.topics.areAvailable ? $0.keys : nil },
-      answer: answer)
+      within: UInt32(clamping: left / 1_000_000 + 1), { $0.topics.keys }, answer: answer)
   }
 
   func epoch(of id: SessionID, version: UInt64) -> UInt64 {
@@ -95,7 +104,7 @@ package final class NodeTopics {
     _ spec: TopicSpec, _ id: SessionID, deadline: UInt64,
     _ answer: @escaping (SessionOutcome?) -> Void
   ) {
-    guard sessions.machine.now() < deadline else { return answer(SessionOutcome(.notAccepting)) }
+    guard sessions.now() < deadline else { return answer(SessionOutcome(.notAccepting)) }
     let request = SessionRequest(
       id: id, principal: .anyone, key: sessions.newKey(),
       operation: .create(spec.options, name: spec.sessionName, state: []))
@@ -114,8 +123,9 @@ package final class NodeTopics {
     guard let deadline = waiting.lazy.map(\.deadline).min() else { return }
     openings[name] = []
     let wantsFeed: Bool = waiting.contains(where: \.wantsFeed)
-    find(spec, wantsFeed: wantsFeed, deadline: deadline) { [sessions] outcome, opened in
-      let now: UInt64 = sessions.machine.now()
+    find(spec, after: waiting.flatMap(\.cursors), wantsFeed: wantsFeed, deadline: deadline) {
+      [sessions] outcome, opened in
+      let now: UInt64 = sessions.now()
       for one in waiting {
         if opened == nil, now >= deadline, now < one.deadline {
           self.openings[name]?.append(one)
@@ -128,7 +138,7 @@ package final class NodeTopics {
   }
 
   private func find(
-    _ spec: TopicSpec, wantsFeed: Bool, deadline: UInt64,
+    _ spec: TopicSpec, after cursors: [TopicCursor], wantsFeed: Bool, deadline: UInt64,
     _ answer: @escaping (SessionOutcome, Opened?) -> Void
   ) {
     whenAvailable(deadline: deadline) { [self] keys in
@@ -137,6 +147,12 @@ package final class NodeTopics {
         guard !sessions.hasStopped else { return answer(unavailable, nil) }
         if let view {
           let epoch: UInt64 = epoch(of: id, version: view.version)
+          if cursors.contains(where: { $0.epoch == epoch && $0.number >= view.nextEvent }) {
+            return sessions.awaitOwner(of: id, .anyone, deadline: deadline) { [self] isCurrent in
+              guard isCurrent else { return answer(unavailable, nil) }
+              find(spec, after: [], wantsFeed: wantsFeed, deadline: deadline, answer)
+            }
+          }
           let bounds = TopicBounds(epoch: epoch, events: view.firstEvent..<view.nextEvent)
           let feed: TopicFeed? = wantsFeed ? feed(of: id, spec.name, epoch, view.version) : nil
           return answer(outcome, Opened(bounds: bounds, feed: feed))
@@ -146,7 +162,7 @@ package final class NodeTopics {
         }
         create(spec, id, deadline: deadline) { [self] refusal in
           if let refusal { return answer(refusal, nil) }
-          find(spec, wantsFeed: wantsFeed, deadline: deadline, answer)
+          find(spec, after: cursors, wantsFeed: wantsFeed, deadline: deadline, answer)
         }
       }
     }
@@ -156,20 +172,20 @@ package final class NodeTopics {
     of id: SessionID, _ name: String, _ epoch: UInt64, _ version: UInt64
   ) -> TopicFeed {
     if let known = feeds[id]?.feed, known.epoch == epoch, !known.events.hasEnded { return known }
-    let feed = TopicFeed(name: name, epoch: epoch, home: sessions.node.loop)
+    let feed = TopicFeed(name: name, epoch: epoch, home: sessions.loop)
     feeds[id] = WeakFeed(feed: feed)
-    let receiver = NodeSubscription.Receiver.batches { [weak feed] batch in
-      if batch.version == version { feed?.append(batch) } else { feed?.end(.closed) }
+    let sink = FeedSink { [weak feed] batch in
+      if batch.session.version == version { feed?.append(batch) } else { feed?.end(.closed) }
+    } ended: { [weak feed] in
+      feed?.end($0)
     }
-    let source = NodeSubscription(Attachment.Key(id: id, principal: .anyone), receiver) {
-      [weak feed] in feed?.end($0)
-    }
+    let source = OutboxFollower(Attachment.Key(id: id, principal: .anyone), from: 0, to: sink)
     feed.unsubscribe = { [weak sessions] in
-      sessions?.unsubscribe(source)
+      sessions?.followers.unsubscribe(source)
       if sessions?.topics.feeds[id]?.feed == nil { sessions?.topics.feeds[id] = nil }
     }
-    let deadline: UInt64 = sessions.machine.now() + ClusterSessions.cutOffNs
-    sessions.subscribe(source, from: 0, deadline: deadline) { [weak feed] outcome, _ in
+    let deadline: UInt64 = sessions.now() + OutboxFollowers.cutOffNs
+    sessions.followers.subscribe(source, deadline: deadline) { [weak feed] outcome, _ in
       if !outcome.isDone { feed?.end(outcome.code) }
     }
     return feed

@@ -39,7 +39,7 @@ package final class TopicFeed: @unchecked Sendable {
 
   func append(_ batch: OutboxBatch) {
     guard !batch.events.events.isEmpty else { return }
-    events.append(batch.events, keepingFrom: batch.oldest)
+    events.append(batch.events, keepingFrom: batch.session.firstEvent)
     wakeGroups()
   }
 

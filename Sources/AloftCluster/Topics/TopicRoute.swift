@@ -19,14 +19,16 @@ package struct TopicRoute: Sendable {
 
   /// Opens a topic with its feed, and calls `answer` later, on `loop`.
   package func open(
-    _ spec: TopicSpec, on loop: EventLoop,
+    _ spec: TopicSpec, after cursors: [TopicCursor], on loop: EventLoop,
     _ answer: @escaping @Sendable (SessionOutcome, NodeTopics.Opened?) -> Void
   ) {
     let promise = Promise<(SessionOutcome, NodeTopics.Opened?)>(
       ended: (SessionOutcome(.notAccepting), nil)
     ) { result in loop.executeUnrefused { answer(result.0, result.1) } }
     home.executeUnrefused {
-      sessions()?.topics.open(spec, milliseconds: milliseconds) { promise.complete(($0, $1)) }
+      sessions()?.topics.open(spec, after: cursors, milliseconds: milliseconds) {
+        promise.complete(($0, $1))
+      }
     }
   }
 }
@@ -39,7 +41,7 @@ package final class SessionEndWatch: @unchecked Sendable {
   package typealias Finder = @Sendable (SessionKeys) -> (SessionID, Principal)?
 
   private let route: TopicRoute
-  private var subscription: NodeSubscription?
+  private var subscription: OutboxFollower?
 
   /// `report` is called on `loop`: with `done` if the session exists, and with why it has ended or
   /// can't be watched.
@@ -54,10 +56,10 @@ package final class SessionEndWatch: @unchecked Sendable {
       guard let sessions = route.sessions(), let keys = sessions.keys else { return }
       guard let (id, principal) = find(keys) else { return first.complete(.unknown) }
       let key = Attachment.Key(id: id, principal: principal, isPassive: true)
-      let made = NodeSubscription(key, .batches { _ in }, ended: pass)
+      let made = OutboxFollower(key, from: nil, to: FeedSink(receive: { _ in }, ended: pass))
       subscription = made
-      let deadline: UInt64 = sessions.machine.now() + UInt64(route.milliseconds) * 1_000_000
-      sessions.subscribe(made, from: nil, deadline: deadline) { outcome, _ in
+      let deadline: UInt64 = sessions.now() + UInt64(route.milliseconds) * 1_000_000
+      sessions.followers.subscribe(made, deadline: deadline) { outcome, _ in
         first.complete(outcome.code)
       }
     }
@@ -66,7 +68,7 @@ package final class SessionEndWatch: @unchecked Sendable {
   /// On the thread that made it.
   package func cancel() {
     route.home.executeUnrefused { [self] in
-      if let made = subscription.take() { route.sessions()?.unsubscribe(made) }
+      if let made = subscription.take() { route.sessions()?.followers.unsubscribe(made) }
     }
   }
 }

@@ -134,6 +134,6 @@ public struct SessionAttachment: Sendable {
     let number: UInt64
 
     /// Ends the attachment. Any thread; idempotent.
-    public func detach() { node.relay.execute { node.sessionsHere?.detach(number) } }
+    public func detach() { node.relay.execute { node.sessionsHere?.attachments.detach(number) } }
   }
 }

@@ -36,7 +36,8 @@ extension Sessions {
     _ answer: @escaping (SessionAttachment?, SessionFailure?) -> Void
   ) {
     node.relay.call { sessions, call in
-      sessions.attach(id, principal, deadline: deadline()) { number, outcome, view in
+      let key = Attachment.Key(id: id, principal: principal)
+      sessions.attachments.attach(key, deadline: deadline()) { number, outcome, view in
         call.finish(view == nil ? outcome : SessionOutcome(.done, number: number), view)
       }
     } answer: { outcome, view in

@@ -152,7 +152,8 @@ public struct Sessions: Sendable {
     let deadline: UInt64 = ClusterNode.monotonicNow() + UInt64(milliseconds) * 1_000_000
     return await Promise.value(ended: SessionCensus()) { [node] promise in
       node.eventLoop.engineLoop.executeUnrefused {
-        node.sessionsHere?.census(of: principal, after: after, max: max, deadline: deadline) {
+        guard let inner: ClusterSessions = node.sessionsHere else { return }
+        CensusTaker(inner).census(of: principal, after: after, max: max, deadline: deadline) {
           promise.complete($0)
         }
       }

@@ -53,7 +53,7 @@ extension Topic {
 
       /// Returns a gap if there is one.
       private mutating func open() async throws -> Item? {
-        let opened: NodeTopics.Opened = try await topic.open(wantsFeed: true)
+        let opened: NodeTopics.Opened = try await topic.open(after: cursor, wantsFeed: true)
         let first: Cursor = opened.bounds.resolve(cursor, else: start)
         feed = opened.feed
         defer { cursor = first }

@@ -111,13 +111,14 @@ public struct Topic: Sendable {
     Events(topic: self, cursor: nil, start: start)
   }
 
-  func open(wantsFeed: Bool) async throws -> NodeTopics.Opened {
+  func open(after cursor: Cursor? = nil, wantsFeed: Bool) async throws -> NodeTopics.Opened {
     let spec: TopicSpec = try spec.get()
     let route: TopicRoute = sessions.topicRoute
     return try await sessions.route(.anyone).ask { _, promise in
-      route.sessions()?.topics.open(spec, wantsFeed: wantsFeed, milliseconds: route.milliseconds) {
-        promise.complete(($0, $1))
-      }
+      route.sessions()?.topics.open(
+        spec, after: cursor.map { [$0] } ?? [], wantsFeed: wantsFeed,
+        milliseconds: route.milliseconds
+      ) { promise.complete(($0, $1)) }
     }
   }
 }

@@ -207,7 +207,7 @@ extension SessionOwner {
   @inline(__always)
   func stateChanged(_ evaluation: Evaluation, _ id: SessionID) {
     let number = evaluation.number
-    if slots.isPartitioned, !id.isLocal { wakeAttached(evaluation, id) }
+    if slots.isPartitioned || id.isLocal { wakeAttached(evaluation, id) }
     switch evaluation.effect {
     case .removed: return
     case .none:

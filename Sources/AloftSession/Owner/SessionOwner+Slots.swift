@@ -121,6 +121,13 @@ extension SessionOwner {
     return NodeID(rawValue: store.fence.lives[Int(owner)] == 0 ? 0 : owner)
   }
 
+  /// The node that serves the session; nil while there is none.
+  package func server(of id: SessionID) -> NodeID? {
+    guard let slot: Slot = id.slot else { return id.localNode }
+    let owner: NodeID = server(of: slot)
+    return owner.rawValue == 0 ? nil : owner
+  }
+
   /// Increases when a session gets another owner, or its owner another incarnation.
   package func term(of id: SessionID) -> UInt64 {
     if let slot = id.slot { return store.fence.since[Int(slot.rawValue)] }

@@ -32,7 +32,9 @@ package final class SessionOwner {
   /// The number of nodes that vote. A store counts as 3 if it is replicated, and as 0 otherwise.
   @safe @exclusivity(unchecked) package var voters = 1
   /// Events for ``nextNews()`` are kept.
-  @safe @exclusivity(unchecked) package var reportsNews = false
+  @safe @exclusivity(unchecked) package var reportsNews = false {
+    didSet { if !reportsNews { news = Drain() } }
+  }
 
   /// This node and its incarnation.
   @safe @exclusivity(unchecked) package internal(set) var identity = NodeIdentity.none
@@ -55,6 +57,8 @@ package final class SessionOwner {
   @safe @exclusivity(unchecked) var servedFrom: UInt64 = 0 {
     didSet { if !isServing { store.readCache?.serve(until: 0) } }
   }
+  /// In a partition: the greatest index that the journal is known to have given out.
+  @safe @exclusivity(unchecked) var journalIndex: UInt64 = 0
   /// By slot: the number of operations in flight.
   @safe @exclusivity(unchecked) var slotInFlight = Array(repeating: UInt32(0), count: Slot.count)
 
@@ -75,7 +79,7 @@ package final class SessionOwner {
 
   @safe @exclusivity(unchecked) var answers = Drain<SessionAnswer>()
   @safe @exclusivity(unchecked) var news = Drain<SessionNews>()
-  /// In a partition: sessions with news for subscribers at other nodes.
+  /// Sessions that only this node has, with news for subscribers at other nodes.
   @safe @exclusivity(unchecked) var wakes: [NodeID: Set<SessionID>] = [:]
   @safe @exclusivity(unchecked) var scratch = ByteWriter()
   /// Slots whose sessions have no timers yet.
@@ -122,6 +126,12 @@ package final class SessionOwner {
 
   /// A session that was read here, and whose owner has to be told now. Call it after `tick`.
   package func nextTouch() -> (id: SessionID, principal: Principal)? { dueTouches.next() }
+
+  /// An index below that of every write which is requested from now on.
+  package var knownIndex: UInt64 { max(store.appliedIndex, journalIndex) }
+
+  /// Whether all members read format version 4.
+  package var hasFourthForm: Bool { forms >= EntryForm.fourth }
 
   var nowMs: UInt64 { now / 1_000_000 }
 }

@@ -40,8 +40,6 @@ package final class Partition {
   package var loadBytesMin: Int = 4 << 20
   /// Nothing is served while its node doesn't know whether the journal has lost entries.
   package var isInDoubt: Bool = false { didSet { suspendOrResume() } }
-  /// The greatest index that the journal is known to have given out.
-  package private(set) var knownIndex: UInt64 = 0
   /// Whether `nextTransfer` has paused in its work, and wants to be called again soon.
   package internal(set) var hasWork: Bool = false
 
@@ -87,7 +85,7 @@ package final class Partition {
 
   package func nextTrouble() -> Trouble? { troubles.next() }
 
-  package func heard(index: UInt64) { knownIndex = max(knownIndex, index) }
+  package func heard(index: UInt64) { owner.journalIndex = max(owner.journalIndex, index) }
 
   package func heard(version: UInt64) { heard(index: version >> SessionStore.versionShift) }
 

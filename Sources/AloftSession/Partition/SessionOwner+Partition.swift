@@ -85,11 +85,14 @@ extension SessionOwner {
     }
   }
 
+  /// Whether other nodes have to be told of news.
+  package var hasWakes: Bool { !wakes.isEmpty }
+
   /// Passes the sessions that each node has to be told of; they are kept unless `send` returns
   /// true.
   package func sendWakes(atATime: Int, _ send: (NodeID, [SessionID]) -> Bool) {
     if wakes.isEmpty { return }
-    for (node, ids) in wakes {
+    for (node, ids) in wakes.sorted(by: { $0.key < $1.key }) {
       var rest: ArraySlice<SessionID> = ArraySlice(ids)
       while !rest.isEmpty, send(node, Array(rest.prefix(atATime))) {
         rest = rest.dropFirst(atATime)

@@ -14,7 +14,7 @@ package enum SessionFault: String, Hashable, CaseIterable, Sendable {
   case servedTooEarly
   /// The time that a forwarded request has left comes from two readings of the clock.
   case clockReadTwice
-  /// The router repeats a write without saying that it may have been done.
+  /// The router repeats a write as if it were a new one.
   case repetitionUnmarked
   /// A reader's position counts as the future although the owner may be behind the log.
   case positionUnconfirmed

@@ -156,6 +156,7 @@ extension SessionStore {
       copy?.passOver(number)
       link(number, id)
     }
+    if unsafe tombstone != 0 || !body.name.isEmpty { lineage[number] = version }
     records[number].phase = body.options.phase
     records[number].durability = body.options.durability
     countOpen(number, 1)
@@ -177,6 +178,13 @@ extension SessionStore {
   /// may still be repeated, and clients may wait for the next event: so the second form keeps the
   /// keys and continues the numbers.
   private func bury(_ number: UInt32, for view: OperationView) {
+    if records[number].eventCount > 0 {
+      let last = SessionLineage.Predecessor(
+        principal: principal(of: number),
+        versions: min(lineage[number], records[number].version)...records[number].version,
+        events: events(SessionRef(number: number)))
+      lineage.add(last, of: view.head.id)
+    }
     freeBlock(number)
     freeOutbox(number)
     freeEventKeys(number)

@@ -63,17 +63,39 @@ extension SessionStore {
     return .found(SessionRef(number: number))
   }
 
-  /// For a reader that waits for event `next`: also returns a closed session, as long as it keeps
-  /// events that weren't delivered.
-  package func read(
-    _ id: SessionID, by principal: Principal, toldUntil next: UInt64, token: UInt64 = 0
-  ) -> SessionReading {
-    let number = number(of: id)
-    guard number != 0, records[number].phase == .closed, records[number].eventCount > 0,
-      records[number].nextEvent > next, self.principal(of: number) == principal
-    else { return read(id, by: principal, token: token) }
-    return .found(SessionRef(number: number))
+  /// The events from `next` on for a reader of the session that has had `version`, also the last
+  /// ones of a session that is closed or has been replaced. Version 0 stands for any session.
+  package func follow(
+    _ id: SessionID, by principal: Principal, from next: UInt64, version: UInt64,
+    upTo limit: OutboxBatch.Limit
+  ) -> OutboxReading {
+    let ref = SessionRef(number: number(of: id))
+    if ref.number == 0 { return .refused(SessionOutcome(.unknown)) }
+    if version != 0, lineage[ref.number] > version, !has(.endUntold) {
+      guard let last = lineage.predecessor(of: id, at: version), last.principal == principal else {
+        return .refused(SessionOutcome(.closed))
+      }
+      let end: UInt64 = last.events.first + UInt64(last.events.events.count)
+      let first: UInt64 = min(max(next, last.events.first), end)
+      let events = SessionEvents(first: first, events: last.events.events.suffix(Int(end - first)))
+      let session = SessionSummary(
+        phase: .closed, version: last.versions.upperBound, firstEvent: first, nextEvent: end)
+      return .found(OutboxBatch(events, of: session))
+    }
+    let session: SessionSummary = summary(ref)
+    let hasEvents: Bool = max(next, session.firstEvent) < session.nextEvent
+    if case .refused(let outcome) = reading(ref.number, by: principal),
+      outcome.code != .closed || !hasEvents
+    {
+      return .refused(outcome)
+    }
+    let found = events(ref, from: next, countMax: limit.events, bytesMax: limit.bytes)
+    return .found(OutboxBatch(found, of: session))
   }
+
+  /// The version with which a named session was created. It is 1, which is below all versions, if
+  /// the session has no name, or this node hasn't seen its creation.
+  package func creation(_ ref: SessionRef) -> UInt64 { max(1, lineage[ref.number]) }
 
   package func isClosed(_ ref: SessionRef) -> Bool { records[ref.number].phase == .closed }
 
@@ -107,6 +129,12 @@ extension SessionStore {
     _ ref: SessionRef, _ body: (UnsafeRawBufferPointer) -> Result
   ) -> Result {
     unsafe body(stateBytes(ref.number))
+  }
+
+  /// Calls `body` with the session, without a copy of its state.
+  @inline(__always)
+  package func withView(_ ref: SessionRef, _ body: (SessionView) -> Void) {
+    body(unsafe SessionView(summary(ref), stateBytes(ref.number)))
   }
 
   /// Its fields, if the state is a list of fields.

@@ -45,6 +45,7 @@ package final class SessionStore {
   @safe @exclusivity(unchecked) var marks = OutboxMarkTable()
   /// By record, for outboxes that are histories.
   @safe @exclusivity(unchecked) var eventKeys: [UInt32: EventKeys] = [:]
+  @safe @exclusivity(unchecked) var lineage = SessionLineage()
   @safe @exclusivity(unchecked) package internal(set) var work = StoreWork()
   /// The snapshot's next piece: sessions that were about to be changed, in their former state.
   @safe @exclusivity(unchecked) var piece = ByteWriter()
@@ -110,6 +111,7 @@ package final class SessionStore {
     Swift.swap(&unreportedReads, &other.unreportedReads)
     Swift.swap(&marks, &other.marks)
     Swift.swap(&retired, &other.retired)
+    Swift.swap(&lineage, &other.lineage)
     Swift.swap(&eventKeys, &other.eventKeys)
     (appliedIndex, other.appliedIndex) = (other.appliedIndex, appliedIndex)
     (count, other.count) = (other.count, count)
@@ -187,6 +189,7 @@ package final class SessionStore {
       slotChanges &+= 1
     }
     records[number].flags = SessionRecord.linked
+    lineage[number] = 0
     count &+= 1
   }
 

@@ -1,5 +1,3 @@
-import AloftSession
-
 /// This node's unanswered writes to one session, in the order in which they were requested.
 ///
 /// It works by go-back-N. The first write is repeated until it has an outcome, like any request.
@@ -30,25 +28,30 @@ final class WriteQueue {
   private var isInterrupted: Bool
   /// The number of outcomes that the session was last asked to keep.
   private(set) var outcomesKept: Int = 0
-  /// Its actions are being carried out further up the stack.
-  var isRunning: Bool = false
+  /// The router is about to ask for its next action.
+  var isScheduled: Bool = false
+  let id: SessionID
+  let principal: Principal
 
   /// After an interruption, so that a series of them doesn't multiply the traffic.
   private static let windowMin: Int = 8
 
   /// Begins with a write that is in flight, or about to be.
   init(_ first: PendingRequest) {
+    (id, principal) = (first.id, first.principal)
+    first.isQueued = true
     items = [Item(request: first, bytes: 0, isInFlight: true)]
     nextNumber = first.sequence.number + 1
     sent = 1
     inFlight = 1
-    isInterrupted = first.wasParked
+    isInterrupted = first.waits > 0
   }
 
   var count: Int { items.count }
   var isEmpty: Bool { items.isEmpty }
 
   func append(_ request: PendingRequest, bytes: Int) {
+    request.isQueued = true
     request.sequence.number = nextNumber
     nextNumber += 1
     items.append(Item(request: request, bytes: bytes))
@@ -115,8 +118,8 @@ final class WriteQueue {
 
   /// Gives up the waiting writes whose time is over, and returns their answers.
   /// - Parameter next: lowered to the earliest deadline that is left.
-  func takeOverdue(now: UInt64, next: inout UInt64) -> [Action] {
-    var answers: [Action] = []
+  func takeOverdue(now: UInt64, next: inout UInt64) -> [(PendingRequest, SessionOutcome)] {
+    var answers: [(PendingRequest, SessionOutcome)] = []
     for index in items.indices where !items[index].isAnswered {
       let item: Item = items[index]
       guard item.request.deadline <= now, !item.isInFlight else {
@@ -127,7 +130,7 @@ final class WriteQueue {
       let outcome: SessionOutcome = known ?? item.request.lastOutcome
       items[index].outcome = outcome
       items[index].isAnswered = true
-      answers.append(.answer(item.request, outcome))
+      answers.append((item.request, outcome))
     }
     return answers
   }

@@ -1,17 +1,12 @@
-package import AloftClientCore
-import AloftEngine
 import AloftMembership
 package import AloftSession
 
 /// A connection of this node that uses a session, or all of its subscriptions of one.
-struct Attachment {
-  var id: SessionID
-  var principal: Principal
+package struct Attachment {
+  let key: Key
   /// The owner's term when it last learned of the attachment.
   var told: Term
   let isShared: Bool
-  /// It doesn't count as use.
-  let isPassive: Bool
   /// Including those that wait for the owner's answer.
   var users: Int = 0
   /// Whether the owner may have learned of it.
@@ -21,10 +16,16 @@ struct Attachment {
   var isOver = false
 
   /// What subscriptions that share an attachment have in common.
-  struct Key: Hashable {
+  package struct Key: Hashable {
     let id: SessionID
     let principal: Principal
-    var isPassive: Bool = false
+    /// It doesn't count as use.
+    let isPassive: Bool
+
+    /// The key with these parts.
+    package init(id: SessionID, principal: Principal, isPassive: Bool = false) {
+      (self.id, self.principal, self.isPassive) = (id, principal, isPassive)
+    }
   }
 
   /// Changes when the session has another owner, or when the incarnation of the owner's node or of
@@ -36,7 +37,7 @@ struct Attachment {
 }
 
 /// Attachments that owners don't know yet.
-struct OwedAttachments {
+private struct OwedAttachments {
   /// The owner's term for which attachments to report again were last searched.
   var term = Attachment.Term(incarnation: Incarnation(rawValue: 0), owner: 0)
   /// Attachments to be reported as soon as possible, some at a time.
@@ -55,31 +56,45 @@ struct OwedAttachments {
 ///
 /// Only the session's owner stores the attachment. So whenever the owner may have forgotten it, it
 /// is reported again, until the owner has answered.
-extension ClusterSessions {
+package final class Attachments {
+  private static let patienceNs: UInt64 = 5_000_000_000
+
+  private unowned let sessions: ClusterSessions
+  private var table: AttachmentTable = .init()
+  private var shared: [Attachment.Key: UInt64] = [:]
+  private var lastNumber: UInt64 = 0
+  private var owed: OwedAttachments = .init()
+
+  init(_ sessions: ClusterSessions) { self.sessions = sessions }
+
+  private var owner: SessionOwner { sessions.owner }
+
+  func stop() { (table, shared, owed) = (AttachmentTable(), [:], OwedAttachments()) }
+
   /// Attaches a connection: the session doesn't expire until `detach`. Returns the attachment's
   /// number, and the session.
   ///
   /// Those that are `isShared` have one number, and are one attachment for the owner, however many
   /// they are. Each of them must be detached exactly once, at the latest when the session ends.
   package func attach(
-    _ id: SessionID, _ principal: Principal, isShared: Bool = false, isPassive: Bool = false,
-    deadline: UInt64, _ answer: @escaping (UInt64, SessionOutcome, SessionView?) -> Void
+    _ key: Attachment.Key, isShared: Bool = false, deadline: UInt64,
+    _ answer: @escaping (UInt64, SessionOutcome, SessionView?) -> Void
   ) {
+    let id: SessionID = key.id
     let term = term(of: id)
-    let key = Attachment.Key(id: id, principal: principal, isPassive: isPassive)
     let number: UInt64 = addUser(key, isShared, term)
     let query = SessionQuery.attach(number: number, since: term.owner)
-    self.query(query, id, principal, deadline: deadline) { [self] outcome, view in
+    sessions.query(query, id, key.principal, deadline: deadline) { [self] outcome, view in
       // Without an answer, the owner may still know of the attachment.
       if outcome.code == .done || outcome.code == .uncertain {
-        attachments[number]?.mayBeKnown = true
+        table[number]?.mayBeKnown = true
       }
       if outcome.code != .done {
-        if removeUser(number) { owedAttachments.now.append(number) }
-      } else if !hasStopped {
-        if !isPassive, relay.hasOtherLoops { owner.cache(id) }
-        attachments[number]?.told = term
-        if self.term(of: id) != term { owedAttachments.now.append(number) }
+        if removeUser(number) { owed.now.append(number) }
+      } else if !sessions.hasStopped {
+        if !key.isPassive, sessions.relay.hasOtherLoops { owner.cache(id) }
+        table[number]?.told = term
+        if self.term(of: id) != term { owed.now.append(number) }
       }
       answer(number, outcome, view)
     }
@@ -90,30 +105,24 @@ extension ClusterSessions {
   }
 
   private func addUser(_ key: Attachment.Key, _ isShared: Bool, _ term: Attachment.Term) -> UInt64 {
-    if isShared, let number: UInt64 = sharedAttachments[key] {
-      attachments[number]?.users += 1
+    if isShared, let number: UInt64 = shared[key] {
+      table[number]?.users += 1
       return number
     }
-    attachmentsMade += 1
-    let number: UInt64 = attachmentsMade | (key.isPassive ? SessionConnection.passiveBit : 0)
-    attachments[number] = Attachment(
-      id: key.id, principal: key.principal, told: term, isShared: isShared,
-      isPassive: key.isPassive, users: 1)
-    if isShared { sharedAttachments[key] = number }
+    lastNumber += 1
+    let number: UInt64 = lastNumber | (key.isPassive ? SessionConnection.passiveBit : 0)
+    table[number] = Attachment(key: key, told: term, isShared: isShared, users: 1)
+    if isShared { shared[key] = number }
     return number
   }
 
   /// Returns true when that was the last one, and the owner has to be told.
   private func removeUser(_ number: UInt64) -> Bool {
-    guard var attachment: Attachment = attachments[number], !attachment.isOver else { return false }
+    guard var attachment: Attachment = table[number], !attachment.isOver else { return false }
     attachment.users -= 1
     attachment.isOver = attachment.users == 0
-    if attachment.isOver, attachment.isShared {
-      let key = Attachment.Key(
-        id: attachment.id, principal: attachment.principal, isPassive: attachment.isPassive)
-      sharedAttachments[key] = nil
-    }
-    attachments[number] = attachment.isOver && !attachment.mayBeKnown ? nil : attachment
+    if attachment.isOver, attachment.isShared { shared[attachment.key] = nil }
+    table[number] = attachment.isOver && !attachment.mayBeKnown ? nil : attachment
     return attachment.isOver && attachment.mayBeKnown
   }
 
@@ -123,51 +132,51 @@ extension ClusterSessions {
 
   /// When slots or incarnations have changed, searches for attachments that the owner may have
   /// forgotten; and reports some of those that are due.
-  func attachAgain() {
+  func reportOwed() {
     let term = Attachment.Term(
       incarnation: owner.identity.incarnation, owner: owner.epoch.rawValue)
-    if owedAttachments.term != term {
-      owedAttachments.term = term
-      owedAttachments.unsearched = 0..<AttachmentTable.shardCount
-      owedAttachments.now = []
-      owedAttachments.later = []
+    if owed.term != term {
+      owed.term = term
+      owed.unsearched = 0..<AttachmentTable.shardCount
+      owed.now = []
+      owed.later = []
     }
     searchSome()
-    let now = machine.now()
-    if now >= owedAttachments.laterAt, !owedAttachments.later.isEmpty {
-      owedAttachments.now += owedAttachments.later
-      owedAttachments.later = []
-      owedAttachments.laterAt = now + OwedAttachments.pause
+    let now = sessions.now()
+    if now >= owed.laterAt, !owed.later.isEmpty {
+      owed.now += owed.later
+      owed.later = []
+      owed.laterAt = now + OwedAttachments.pause
     }
     for _ in 0..<OwedAttachments.atATime {
-      guard let number = owedAttachments.now.popLast() else { return }
+      guard let number = owed.now.popLast() else { return }
       notifyOwner(number)
     }
   }
 
   private func searchSome() {
     var left: Int = OwedAttachments.searchedAtATime
-    while left > 0, let shard: Int = owedAttachments.unsearched.popFirst() {
-      left -= attachments.shards[shard].count
-      for (number, attachment) in attachments.shards[shard]
-      where attachment.isOver || attachment.told != term(of: attachment.id) {
-        owedAttachments.now.append(number)
+    while left > 0, let shard: Int = owed.unsearched.popFirst() {
+      left -= table.shards[shard].count
+      for (number, attachment) in table.shards[shard]
+      where attachment.isOver || attachment.told != term(of: attachment.key.id) {
+        owed.now.append(number)
       }
     }
   }
 
   private func notifyOwner(_ number: UInt64) {
-    guard let attachment = attachments[number], attachment.mayBeKnown, !attachment.isAsking else {
+    guard let attachment = table[number], attachment.mayBeKnown, !attachment.isAsking else {
       return
     }
-    attachments[number]?.isAsking = true
-    let term = term(of: attachment.id)
+    table[number]?.isAsking = true
+    let term = term(of: attachment.key.id)
     let query =
       attachment.isOver
       ? SessionQuery.detach(number: number) : .attach(number: number, since: term.owner)
-    self.query(
-      query, attachment.id, attachment.principal, deadline: soon()
-    ) { [self] outcome, _ in
+    let deadline: UInt64 = sessions.now() + Self.patienceNs
+    sessions.query(query, attachment.key.id, attachment.key.principal, deadline: deadline) {
+      [self] outcome, _ in
       ownerTold(number, isDetached: attachment.isOver, term, outcome.code)
     }
   }
@@ -175,25 +184,23 @@ extension ClusterSessions {
   private func ownerTold(
     _ number: UInt64, isDetached: Bool, _ term: Attachment.Term, _ code: SessionCode
   ) {
-    guard !hasStopped, attachments[number] != nil else { return }
-    attachments[number]?.isAsking = false
+    guard !sessions.hasStopped, table[number] != nil else { return }
+    table[number]?.isAsking = false
     switch code {
     // The session may have ended meanwhile, or be another one.
     case .done, .unknown, .closed, .forbidden: break
-    default: return owedAttachments.later.append(number)
+    default: return owed.later.append(number)
     }
     // Until now this owner has woken nobody here.
-    if !isDetached, let id = attachments[number]?.id { partitioned?.events.wake(id) }
+    if !isDetached, let id = table[number]?.key.id { sessions.followers.wake(id) }
     // Subscriptions of a new session with the same name may share it by now.
-    if isDetached || code != .done && attachments[number]?.isShared == false {
-      attachments[number] = nil
+    if isDetached || code != .done && table[number]?.isShared == false {
+      table[number] = nil
     }
-    attachments[number]?.told = term
-    guard let attachment = attachments[number] else { return }
-    if attachment.isOver || attachment.told != self.term(of: attachment.id) {
-      owedAttachments.now.append(number)
+    table[number]?.told = term
+    guard let attachment = table[number] else { return }
+    if attachment.isOver || attachment.told != self.term(of: attachment.key.id) {
+      owed.now.append(number)
     }
   }
-
-  private func soon() -> UInt64 { machine.now() + 5_000_000_000 }
 }

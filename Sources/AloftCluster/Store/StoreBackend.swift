@@ -1,15 +1,15 @@
 import AloftAtomics
 import AloftEngine
+import AloftLog
 import AloftMembership
 import AloftPostgres
 import AloftSession
 
 /// Carries out a `Partition`'s calls on the store, for a node that has only its own sessions.
-final class PartitionedSessions: @unchecked Sendable {
+final class StoreBackend: SessionBackend, @unchecked Sendable {
   // @unchecked: used on the home loop; the thread of a load only passes rows there.
   let partition: Partition
-  let events: RemoteEvents
-  let reports: UsageReports
+  private let reports: UsageReports
   /// The last change of slots that the others may be told of.
   private(set) var confirmedEpoch: Epoch = Epoch(rawValue: 0)
   private var handingOverSince: UInt64?
@@ -17,8 +17,11 @@ final class PartitionedSessions: @unchecked Sendable {
   private var isWorkScheduled: Bool = false
   /// Indexes up to this one must not be given out again before anything else is written.
   private var lostIndex: UInt64?
-  /// Lets go of this object when it stops.
-  private let sessions: ClusterSessions
+  /// Since when it has owned slots that aren't in its memory.
+  private(set) var loadingSince: UInt64?
+  /// Calls may return when the sessions are gone.
+  private var isStopped: Bool = false
+  private unowned let sessions: ClusterSessions
   private let lanes: StoreLanes
   private let loop: EventLoop
 
@@ -30,23 +33,44 @@ final class PartitionedSessions: @unchecked Sendable {
   private static let rowBytes: Int = 256 << 10
 
   init(_ sessions: ClusterSessions, _ lanes: StoreLanes) {
-    (self.sessions, self.lanes, loop) = (sessions, lanes, sessions.node.loop)
+    (self.sessions, self.lanes, loop) = (sessions, lanes, sessions.loop)
     partition = Partition(sessions.owner, seed: loop.machine.randomWord())
-    events = RemoteEvents(sessions)
     reports = UsageReports(sessions, partition.usage)
   }
 
-  /// Before the owner's own tick, which ends idle sessions.
+  var hasAllSessions: Bool { false }
+  var sessionsElsewhere: Int { partition.usage.sessions.reduce(0, +) }
+  var isSettled: Bool { partition.isSettled }
+
+  func stop() { isStopped = true }
+  func heard(version: UInt64) { partition.heard(version: version) }
+  func linkUp(to node: NodeID) { reports.linkUp(to: node) }
+  func linkDown(to node: NodeID) { reports.linkDown(to: node) }
+
+  func received(usage: UnsafeRawBufferPointer, from node: NodeID) {
+    unsafe reports.received(usage, from: node)
+  }
+
+  func countLoads() {
+    var counts: [Int] = partition.usage.sessions
+    counts[Int(sessions.owner.identity.id.rawValue)] = sessions.openSessions
+    sessions.node.core.sessionCounts = partition.absentSlots == 0 ? counts : []
+  }
+
+  /// The log has members and slots, and no sessions.
+  func makeSnapshot(index: UInt64, after head: [UInt8], for log: any NodeLog) {
+    log.giveSnapshot(index: index, head + sessions.store.snapshotOfFence)
+  }
+
   func tick(now: UInt64) {
+    if partition.absentSlots == 0 { loadingSince = nil } else { loadingSince = loadingSince ?? now }
     if sessions.owner.isAccepting {
       if now > acceptedAt + Self.outageMin { sessions.owner.resumed(now: now) }
       acceptedAt = now
     }
-    events.tick()
     reports.tick(now: now)
   }
 
-  /// Called at the end of a turn.
   func advance() {
     let now: UInt64 = loop.machine.now()
     if let call: JournalCall = partition.nextWrite(now: now) { write(call) }
@@ -55,15 +79,15 @@ final class PartitionedSessions: @unchecked Sendable {
       if partition.hasWork { continueLater() }
     }
     confirmEpoch(now: now)
-    while !sessions.hasStopped, let trouble = partition.nextTrouble() { report(trouble) }
+    while !isStopped, let trouble = partition.nextTrouble() { report(trouble) }
   }
 
   private func continueLater() {
-    let timer: TimerID? = loop.startTimer(afterMilliseconds: 1) { [self] in
+    isWorkScheduled = true
+    sessions.after(milliseconds: 1) { [self] in
       isWorkScheduled = false
-      if !sessions.hasStopped { sessions.due() }
+      sessions.due()
     }
-    isWorkScheduled = timer != nil
   }
 
   private func confirmEpoch(now: UInt64) {
@@ -72,7 +96,7 @@ final class PartitionedSessions: @unchecked Sendable {
       handingOverSince.map({ now >= $0 + Self.handoverMax }) ?? true
     else { return }
     confirmedEpoch = sessions.owner.epoch
-    sessions.announce()
+    sessions.announcer.announce()
   }
 
   private func write(_ call: JournalCall) {
@@ -82,12 +106,12 @@ final class PartitionedSessions: @unchecked Sendable {
       if let lostIndex { try store.skipIndexes(beyond: lostIndex) }
       return (try call.perform(on: store), store.isLastEntryReplicated)
     } done: { [self] result in
-      guard let (outcome, isReplicated) = try? result.get(), !sessions.hasStopped else { return }
+      guard let (outcome, isReplicated) = try? result.get(), !isStopped else { return }
       if case .append = call, outcome == .refused { sessions.statistics.entriesFailed += 1 }
       partition.finishWrite(outcome, isReplicated: isReplicated, now: loop.machine.now())
       // Writes that follow from the answers get into the next entry.
       sessions.deliverAnswers()
-      if !sessions.hasStopped { sessions.due() }
+      if !isStopped { sessions.due() }
     }
   }
 
@@ -95,7 +119,7 @@ final class PartitionedSessions: @unchecked Sendable {
     lanes.transfers.call(
       repeating: { _ in false }, { try self.perform(call, on: $0) },
       done: { [self] result in
-        guard !sessions.hasStopped else { return }
+        guard !isStopped else { return }
         partition.finishTransfer(try? result.get(), now: loop.machine.now())
         sessions.slotsMoved()
       })
@@ -123,13 +147,13 @@ final class PartitionedSessions: @unchecked Sendable {
       }
     }
     let now: UInt64 = loop.machine.now()
-    return !sessions.hasStopped && rows.allSatisfy { partition.take($0, now: now) }
+    return !isStopped && rows.allSatisfy { partition.take($0, now: now) }
   }
 
   private func report(_ trouble: Partition.Trouble) {
     switch trouble {
     case .lost:
-      lostIndex = sessions.knownIndex
+      lostIndex = sessions.owner.knownIndex
       sessions.node.report(
         storeTrouble: "it has lost writes that it had acknowledged, as after the promotion of an "
           + "asynchronous standby: the node joins again, and serves what is left")
@@ -143,15 +167,5 @@ final class PartitionedSessions: @unchecked Sendable {
         reason: "the sessions at index \(index) of the store are damaged, or of a later version: "
           + "run that version, or restore a backup")
     }
-  }
-}
-
-extension ClusterSessions {
-  /// An index below that of every write which is requested from now on.
-  var knownIndex: UInt64 { max(store.appliedIndex, partitioned?.partition.knownIndex ?? 0) }
-
-  /// Whether only a request to its owner can tell what has become of a stored session.
-  func isElsewhere(_ id: SessionID) -> Bool {
-    partitioned != nil && id.slot.map { !owner.isReady($0) } ?? false
   }
 }

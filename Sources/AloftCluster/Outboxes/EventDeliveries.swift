@@ -1,9 +1,10 @@
 import AloftEngine
 
-/// How many events a node's own subscriptions have got in a turn of the loop, and which of them
+/// How many events a node's followers have got in a turn of the loop, and which of them
 /// wait for a later turn: a burst for many subscribers must not keep the loop from its heartbeats.
 struct EventDeliveries {
-  /// Some milliseconds of work. A look for events counts as one.
+  /// Some milliseconds of work. A look for events counts as one, and so does a whole batch for a
+  /// feed or a connection.
   static let eventsPerTurn: Int = 4_096
   /// For callbacks that are slow.
   private static let turnNs: UInt64 = 2_000_000
@@ -14,13 +15,13 @@ struct EventDeliveries {
   var events: Int = 0
   /// Whether a job is under way for those that wait.
   var isScheduled: Bool = false
-  private var waiting: ArraySlice<NodeSubscription> = []
+  private var waiting: ArraySlice<OutboxFollower> = []
 
-  let machine: Machine
+  private let machine: Machine
 
   init(_ machine: Machine) { self.machine = machine }
 
-  var isEmpty: Bool { waiting.isEmpty }
+  var count: Int { waiting.count }
 
   mutating func begin(_ turn: UInt64) {
     self.turn = turn
@@ -33,9 +34,9 @@ struct EventDeliveries {
     return events < Self.eventsPerTurn && machine.now() < deadline
   }
 
-  mutating func append(_ subscription: NodeSubscription) { waiting.append(subscription) }
+  mutating func append(_ follower: OutboxFollower) { waiting.append(follower) }
 
-  mutating func popFirst() -> NodeSubscription? {
+  mutating func popFirst() -> OutboxFollower? {
     defer { if waiting.isEmpty { waiting = [] } }
     return waiting.popFirst()
   }

@@ -18,7 +18,7 @@ package struct SessionCensus: Sendable {
 }
 
 /// Lists come from all owners. Counts come from this node's copy, or with a store from all owners.
-extension ClusterSessions {
+package struct CensusTaker {
   private struct Question {
     let principal: Principal
     let after: SessionID?
@@ -29,13 +29,12 @@ extension ClusterSessions {
   private static var pageMax: Int { 16_384 }
   private static var censusPauseMs: UInt64 { 20 }
 
-  /// In this node's memory.
-  var openSessions: Int { store.count - store.tombstones }
+  private let sessions: ClusterSessions
+  private var node: ClusterNode { sessions.node }
+  private var owner: SessionOwner { sessions.owner }
 
-  /// In the cluster, by the owners' last reports.
-  package var reportedSessions: Int {
-    (partitioned?.partition.usage.sessions ?? []).reduce(openSessions, +)
-  }
+  /// Made for one question.
+  package init(_ sessions: ClusterSessions) { self.sessions = sessions }
 
   /// Asks again while slots move. After the deadline, it answers with what it has got.
   package func census(
@@ -43,15 +42,15 @@ extension ClusterSessions {
     _ answer: @escaping (SessionCensus) -> Void
   ) {
     let question: Question = Question(principal: principal, after: after, max: Swift.max(0, max))
-    guard partitioned != nil || max > 0 && owner.isAccepting && hasFourthForm
+    guard !sessions.backend.hasAllSessions || max > 0 && owner.isAccepting && owner.hasFourthForm
     else { return answer(ownCensus(question, isWholeCopy: true)) }
     let first: Question = Question(
       principal: principal, after: after, max: min(question.max, Self.pageMax))
-    askOwners(first, deadline: deadline) { [self] found in
-      if !found.isComplete, partitioned == nil, !hasStopped {
+    askOwners(first, deadline: deadline) { found in
+      if !found.isComplete, sessions.backend.hasAllSessions, !sessions.hasStopped {
         return answer(ownCensus(question, isWholeCopy: true))
       }
-      guard max > Self.pageMax, found.page.count == Self.pageMax, !hasStopped else {
+      guard max > Self.pageMax, found.page.count == Self.pageMax, !sessions.hasStopped else {
         return answer(found)
       }
       census(of: principal, after: found.page.last, max: max - Self.pageMax, deadline: deadline) {
@@ -67,8 +66,8 @@ extension ClusterSessions {
     _ principal: Principal, after: SessionID?, max: Int, deadline: UInt64,
     _ answer: @escaping (SessionOutcome, [SessionID]) -> Void
   ) {
-    if hasStopped { return answer(SessionOutcome(.notAccepting), []) }
-    if needsUpgrade { return answer(.needsUpgrade, []) }
+    if sessions.hasStopped { return answer(SessionOutcome(.notAccepting), []) }
+    if sessions.router.needsUpgrade { return answer(.needsUpgrade, []) }
     askOwners(Question(principal: principal, after: after, max: max), deadline: deadline) {
       answer(SessionOutcome($0.isComplete ? .done : .notAccepting), $0.isComplete ? $0.page : [])
     }
@@ -76,11 +75,12 @@ extension ClusterSessions {
 
   private func ownCensus(_ question: Question, isWholeCopy: Bool = false) -> SessionCensus {
     var census: SessionCensus = SessionCensus()
-    (census.open, census.ofPrincipal) = (openSessions, store.count(principal: question.principal))
+    census.open = sessions.openSessions
+    census.ofPrincipal = owner.store.count(principal: question.principal)
     guard question.max > 0 else { return census }
-    census.page = store.sortedList(
+    census.page = owner.store.sortedList(
       principal: question.principal, after: question.after, max: question.max
-    ) { isWholeCopy || server(of: $0) == owner.identity.id }
+    ) { isWholeCopy || owner.server(of: $0) == owner.identity.id }
     return census
   }
 
@@ -103,9 +103,13 @@ extension ClusterSessions {
       guard missing == 0 else { return }
       sum.page = Array(sum.page.sorted { $0.precedes($1) }.prefix(question.max))
       sum.isComplete = isComplete
-      if isComplete || hasStopped || machine.now() >= deadline { return answer(sum) }
-      let timer: TimerID? = node.loop.startTimer(afterMilliseconds: Self.censusPauseMs) { [self] in
-        if hasStopped { answer(sum) } else { askOwners(question, deadline: deadline, answer) }
+      if isComplete || sessions.hasStopped || sessions.now() >= deadline { return answer(sum) }
+      let timer: TimerID? = node.loop.startTimer(afterMilliseconds: Self.censusPauseMs) {
+        if sessions.hasStopped {
+          answer(sum)
+        } else {
+          askOwners(question, deadline: deadline, answer)
+        }
       }
       if timer == nil { answer(sum) }
     }
@@ -116,9 +120,11 @@ extension ClusterSessions {
   /// Whether this node's memory has exactly its slots of that epoch.
   private func isSettled(in epoch: UInt64, isList: Bool) -> Bool {
     // Without a lease, others may have taken them over.
-    if isList, !owner.isServing || !isInTime(machine.now()) { return false }
+    if isList, !owner.isServing || !sessions.service.reader.isInTime(sessions.now()) {
+      return false
+    }
     return owner.epoch.rawValue == epoch && node.core.isMember
-      && partitioned?.partition.isSettled != false
+      && sessions.backend.isSettled
   }
 
   private func ask(_ id: NodeID, _ question: Question, _ done: @escaping (SessionCensus?) -> Void) {
@@ -147,7 +153,7 @@ extension ClusterSessions {
   }
 
   /// The answer is empty if this node can't give one now.
-  func censusCalled(_ call: IncomingCall, _ message: UnsafeRawBufferPointer) {
+  func called(_ call: IncomingCall, _ message: UnsafeRawBufferPointer) {
     var reader: ByteReader = unsafe ByteReader(message)
     var writer: ByteWriter = ByteWriter()
     if let epoch: UInt64 = try? reader.long(),

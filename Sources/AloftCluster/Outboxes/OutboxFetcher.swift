@@ -1,0 +1,69 @@
+import AloftClientCore
+import AloftMembership
+import AloftSession
+
+/// The messages of followers that have no copy of their outbox: an owner's wakes, and the requests
+/// for events.
+final class OutboxFetcher {
+  /// Followers that wait for the same event share a request.
+  private struct Fetch: Hashable {
+    let id: SessionID
+    let principal: Principal
+    let query: SessionQuery
+  }
+
+  /// Of requests in flight and followers that wait for a turn, together. Each may hold a batch.
+  private static let backlogMax: Int = 1_024
+  private static let wakesPerMessage: Int = 1_024
+  private static let patienceNs: UInt64 = 5_000_000_000
+
+  private unowned let sessions: ClusterSessions
+  private var queue: ArraySlice<Fetch> = []
+  private var waiting: [Fetch: [(OutboxReading) -> Void]] = [:]
+  private var inFlight: Int = 0
+
+  init(_ sessions: ClusterSessions) { self.sessions = sessions }
+
+  var isEmpty: Bool { queue.isEmpty }
+
+  /// Asks the owner when the turn ends. `done` isn't called after the node's end.
+  func fetch(for follower: OutboxFollower, _ done: @escaping (OutboxReading) -> Void) {
+    let key: Attachment.Key = follower.key
+    let limit: OutboxBatch.Limit = .oneMessage
+    // Owners of the first releases know only `events`, which counts as use.
+    let query: SessionQuery =
+      key.id.isLocal && !key.isPassive
+      ? .events(from: follower.next, countMax: UInt32(limit.events), bytesMax: UInt32(limit.bytes))
+      : .follow(from: follower.next, version: follower.version)
+    let fetch = Fetch(id: key.id, principal: key.principal, query: query)
+    if waiting[fetch] == nil { queue.append(fetch) }
+    waiting[fetch, default: []].append(done)
+    sessions.due()
+  }
+
+  func turnEnds(backlog: Int) {
+    sessions.owner.sendWakes(atATime: Self.wakesPerMessage) { node, ids in
+      sessions.send(SessionWire.ids(ids), kind: NodeKind.wake, to: node)
+    }
+    // An answer may come at once, so the round is bounded, too.
+    for _ in 0..<max(0, Self.backlogMax - inFlight - backlog) {
+      guard let fetch: Fetch = queue.popFirst() else { break }
+      send(fetch, for: waiting.removeValue(forKey: fetch) ?? [])
+    }
+    if queue.isEmpty { queue = [] }
+  }
+
+  func stop() { (queue, waiting) = ([], [:]) }
+
+  private func send(_ fetch: Fetch, for followers: [(OutboxReading) -> Void]) {
+    inFlight += 1
+    let deadline: UInt64 = sessions.now() + Self.patienceNs
+    sessions.query(fetch.query, fetch.id, fetch.principal, deadline: deadline) {
+      [self] outcome, view in
+      inFlight -= 1
+      let reading: OutboxReading = SessionWire.reading(outcome, view)
+      for done in followers where !sessions.hasStopped { done(reading) }
+      if !queue.isEmpty { sessions.due() }
+    }
+  }
+}

@@ -1,0 +1,293 @@
+import AloftAtomics
+import AloftClientCore
+import AloftEngine
+import AloftLinks
+import AloftMembership
+import AloftSession
+
+/// Brings sessions' events and ends to all readers at this node: callbacks, feeds and clients.
+///
+/// A follower reads this node's copy of the outbox if there is one, so with the embedded log it
+/// makes no difference which node serves the session. Otherwise the owner wakes each attached node
+/// once a turn, and the follower fetches. It also fetches whenever it may have missed a wake: after
+/// attaching, and after a new link.
+package final class OutboxFollowers {
+  /// A node that is cut off hears of no event and no logout. After this time, which is much longer
+  /// than a failover, its readers are told, so that their clients move to another node.
+  static let cutOffNs: UInt64 = 10_000_000_000
+  private static let endsPerTick: Int = 1_024
+  /// Owners of earlier releases wake nobody for their `local` sessions.
+  private static let pollNs: UInt64 = 250_000_000
+  /// A node that was declared dead may only be slow, and return with its `local` sessions.
+  private static let absenceMaxNs: UInt64 = 4_000_000_000
+
+  private unowned let sessions: ClusterSessions
+  private let store: SessionStore
+  private let fetcher: OutboxFetcher
+  private var bySession: [SessionID: [OutboxFollower]] = [:]
+  private var deliveries: EventDeliveries
+  private var paused: [OutboxFollower] = []
+  /// Other nodes whose `local` sessions have had followers, and when each was last a member.
+  private var keepers: [NodeID: UInt64] = [:]
+  /// The first tick since which this node has accepted no request.
+  private var refusingSince: UInt64?
+
+  init(_ sessions: ClusterSessions) {
+    self.sessions = sessions
+    store = sessions.store
+    fetcher = OutboxFetcher(sessions)
+    deliveries = EventDeliveries(sessions.loop.machine)
+  }
+
+  // MARK: Subscribing
+
+  /// Attaches to the session, so that it doesn't expire unless the follower is passive, and then
+  /// delivers its unacknowledged events.
+  ///
+  /// `answer` is called first. It gets the session with `done`, and with `badNumber` if the
+  /// position is beyond the next event: that is from an earlier session of the same name, and
+  /// waiting for it would skip events in silence.
+  func subscribe(
+    _ follower: OutboxFollower, deadline: UInt64, isOwnerCurrent: Bool = false,
+    _ answer: @escaping PendingRequest.Answer
+  ) {
+    sessions.attachments.attach(follower.key, isShared: true, deadline: deadline) {
+      [self] attachment, outcome, view in
+      guard outcome.code == .done, let view else { return answer(outcome, nil) }
+      guard follower.stage == .attaching, !sessions.hasStopped else {
+        sessions.attachments.detach(attachment)
+        return answer(SessionOutcome(.notAccepting), nil)
+      }
+      (follower.version, follower.creation) = (view.version, outcome.number)
+      guard follower.next <= view.nextEvent || follower.next == .max else {
+        sessions.attachments.detach(attachment)
+        if isOwnerCurrent { return answer(SessionOutcome(.badNumber), view) }
+        return sessions.awaitOwner(of: follower.key.id, follower.key.principal, deadline: deadline)
+        {
+          guard $0 else { return answer(SessionOutcome(.notAccepting), nil) }
+          self.subscribe(follower, deadline: deadline, isOwnerCurrent: true, answer)
+        }
+      }
+      follower.attachment = attachment
+      follower.next = max(follower.next, view.firstEvent)
+      answer(SessionOutcome(.done, version: view.version), view)
+      if follower.stage == .attaching { begin(follower) }
+    }
+  }
+
+  private func begin(_ follower: OutboxFollower) {
+    if sessions.hasStopped { return end(follower, .notAccepting) }
+    store.watched.isOn = true
+    bySession[follower.key.id, default: []].add(subscriber: follower)
+    if let keeper: NodeID = keeper(of: follower.key.id) { keepers[keeper] = sessions.now() }
+    schedule(follower)
+  }
+
+  /// Ends it without a word to its sink.
+  package func unsubscribe(_ follower: OutboxFollower) {
+    guard exchange(&follower.stage, with: .over) != .over else { return }
+    follower.found = nil
+    bySession[follower.key.id]?.remove(subscriber: follower)
+    if bySession[follower.key.id]?.isEmpty == true { bySession[follower.key.id] = nil }
+    if follower.attachment != 0 { sessions.attachments.detach(follower.attachment) }
+  }
+
+  private func end(_ follower: OutboxFollower, _ reason: SessionCode) {
+    guard follower.stage != .over else { return }
+    unsubscribe(follower)
+    follower.sink.end(reason)
+  }
+
+  /// The other node that has the session in its memory alone.
+  private func keeper(of id: SessionID) -> NodeID? {
+    id.localNode == sessions.owner.identity.id ? nil : id.localNode
+  }
+
+  private func hasCopy(of id: SessionID) -> Bool {
+    guard let slot: Slot = id.slot else { return keeper(of: id) == nil }
+    return sessions.backend.hasAllSessions || sessions.owner.isReady(slot)
+  }
+
+  // MARK: Events of the node
+
+  /// The session's followers look for events when the turn ends.
+  func wake(_ id: SessionID) {
+    store.watched.add(id)
+    sessions.due()
+  }
+
+  /// A message in which an owner names sessions with news.
+  func woken(_ message: UnsafeRawBufferPointer) {
+    var reader = unsafe ByteReader(message)
+    for id in SessionWire.ids(&reader) { wake(id) }
+  }
+
+  func linkUp(to node: NodeID) {
+    for id in bySession.keys where !hasCopy(of: id) && sessions.owner.server(of: id) == node {
+      wake(id)
+    }
+  }
+
+  /// A snapshot has replaced the store.
+  func restored() {
+    for follower in bySession.values.joined() { follower.needsOwner = !follower.key.id.isLocal }
+    for id in bySession.keys { wake(id) }
+  }
+
+  func turnEnds() {
+    for id in store.watched.take() {
+      for follower in bySession[id] ?? [] {
+        follower.isWoken = true
+        if follower.stage == .idle { schedule(follower) }
+      }
+    }
+    store.watched.isOn = !bySession.isEmpty || !fetcher.isEmpty
+    if !sessions.hasStopped { fetcher.turnEnds(backlog: deliveries.count) }
+  }
+
+  func tick(now: UInt64) {
+    for follower in exchange(&paused, with: []) where follower.stage != .over {
+      if follower.resumeAt ?? 0 > now {
+        paused.append(follower)
+      } else {
+        follower.resumeAt = nil
+        if follower.stage == .idle { schedule(follower) }
+      }
+    }
+    for (keeper, seenAt) in keepers {
+      if sessions.node.core.state[keeper]?.isAlive == true {
+        keepers[keeper] = now
+      } else if now.saturatingMinus(seenAt) > Self.absenceMaxNs {
+        endAll(localTo: keeper)
+      }
+    }
+    refusingSince = sessions.service.reader.isInTime(now) ? nil : refusingSince ?? now
+    if let refusingSince, now >= refusingSince + Self.cutOffNs { endCutOff(now: now) }
+  }
+
+  /// That node has ended, and with it the sessions in its memory.
+  func endAll(localTo node: NodeID) {
+    guard keepers.removeValue(forKey: node) != nil else { return }
+    for (id, followers) in bySession where id.localNode == node {
+      for follower in followers { end(follower, .closed) }
+    }
+  }
+
+  /// An attachment that only keeps its session alive stays.
+  private func endCutOff(now: UInt64) {
+    // When the database is away, all nodes wait alike: there is nothing to miss, and nowhere to go.
+    let since: UInt64 = now.saturatingMinus(Self.cutOffNs / 2)
+    guard sessions.backend.hasAllSessions || sessions.node.core.hasLostMost(since: since) else {
+      return
+    }
+    let own: NodeID = sessions.owner.identity.id
+    let deaf = bySession.values.joined().lazy.filter {
+      ($0.next != .max || $0.key.isPassive) && $0.key.id.localNode != own
+    }
+    for follower in Array(deaf.prefix(Self.endsPerTick)) { end(follower, .notAccepting) }
+  }
+
+  /// The node has ended, and with it the access to the sessions.
+  func stop() {
+    for follower in exchange(&bySession, with: [:]).values.joined() { end(follower, .notAccepting) }
+    fetcher.stop()
+    deliveries = EventDeliveries(sessions.loop.machine)
+    paused = []
+  }
+
+  // MARK: Delivering
+
+  /// Serves it at once, unless this turn has had its share of events.
+  private func schedule(_ follower: OutboxFollower) {
+    if deliveries.hasTime(in: sessions.loop.turnTime) {
+      serve(follower)
+    } else {
+      postpone(follower)
+    }
+  }
+
+  private func postpone(_ follower: OutboxFollower) {
+    follower.stage = .due
+    deliveries.append(follower)
+    serveLater()
+  }
+
+  /// When the loop has checked its sockets again.
+  private func serveLater() {
+    guard deliveries.count > 0, !exchange(&deliveries.isScheduled, with: true) else { return }
+    sessions.loop.endTurnEarly()
+    sessions.after(milliseconds: 0) { [self] in
+      deliveries.begin(sessions.loop.turnTime)
+      while deliveries.hasTime(in: sessions.loop.turnTime), let follower = deliveries.popFirst() {
+        if follower.stage == .due { serve(follower) }
+      }
+      deliveries.isScheduled = false
+      serveLater()
+      if !fetcher.isEmpty { sessions.due() }
+    }
+  }
+
+  private func pause(_ follower: OutboxFollower, until time: UInt64 = 0) {
+    if follower.resumeAt == nil { paused.append(follower) }
+    follower.resumeAt = min(follower.resumeAt ?? .max, time)
+    follower.stage = .idle
+  }
+
+  private func serve(_ follower: OutboxFollower) {
+    follower.stage = .busy
+    // What it has fetched is dropped without room, so that a slow reader costs only its position.
+    let found: OutboxReading? = follower.found.take()
+    guard follower.sink.hasRoom else { return pause(follower) }
+    switch found ?? look(follower) {
+    case nil: break
+    case .found(let batch): deliver(batch, to: follower)
+    case .refused(let outcome):
+      switch outcome.code {
+      // Forbidden: another principal has created a new session with this ID.
+      case .closed, .forbidden: end(follower, .closed)
+      case .unknown: end(follower, .unknown)
+      // This node's copy is behind the follower, or no owner has answered.
+      default: pause(follower)
+      }
+    }
+  }
+
+  /// Returns nil if the owner is being asked.
+  private func look(_ follower: OutboxFollower) -> OutboxReading? {
+    let (id, principal): (SessionID, Principal) = (follower.key.id, follower.key.principal)
+    follower.isWoken = false
+    guard hasCopy(of: id), !exchange(&follower.needsOwner, with: false) else {
+      fetcher.fetch(for: follower) { [self] reading in
+        guard follower.stage == .busy else { return }
+        follower.found = reading
+        schedule(follower)
+      }
+      return nil
+    }
+    sessions.statistics.looksForEvents += 1
+    deliveries.events += 1
+    let mayLag: Bool = sessions.backend.hasAllSessions && !id.isLocal
+    if mayLag, store.read(id, by: principal, token: follower.version).refusal == .behind {
+      return .refused(SessionOutcome(.behind))
+    }
+    return store.follow(
+      id, by: principal, from: follower.next, version: follower.version, upTo: follower.sink.limit)
+  }
+
+  private func deliver(_ batch: OutboxBatch, to follower: OutboxFollower) {
+    follower.version = max(follower.version, batch.session.version)
+    // Others may have acknowledged events meanwhile.
+    follower.next = max(follower.next, batch.events.first)
+    repeat {
+      deliveries.events += 1
+      follower.next = follower.sink.take(batch, from: follower.next)
+      guard follower.stage == .busy else { return }
+    } while follower.next < batch.end && deliveries.hasTime(in: sessions.loop.turnTime)
+    if follower.next < batch.end { follower.found = .found(batch) }
+    if follower.next < batch.end || batch.hasMore { return postpone(follower) }
+    if batch.session.phase == .closed { return end(follower, .closed) }
+    if follower.isWoken { return postpone(follower) }
+    follower.stage = .idle
+    if keeper(of: follower.key.id) != nil { pause(follower, until: sessions.now() + Self.pollNs) }
+  }
+}

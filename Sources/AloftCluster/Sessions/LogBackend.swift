@@ -1,0 +1,219 @@
+import AloftAtomics
+import AloftEngine
+import AloftLinks
+import AloftLog
+import AloftMembership
+import AloftSession
+
+/// Stores an owner's entries in the replicated log. Several are in flight at a time. Only the
+/// leader can propose, so other owners send it their entries, and get the verdict as soon as the
+/// leader has applied them.
+final class LogBackend: SessionBackend {
+  /// An answer to an entry that isn't its verdict.
+  private enum Refusal: UInt8 {
+    case notLeader = 2
+    case busy, unknown
+  }
+
+  /// Each entry has a cost for all nodes, however small it is. So only this number is in flight,
+  /// unless `worthwhileBytes` wait; operations that arrive meanwhile are gathered.
+  private static let eagerEntries: Int = 2
+  private static let worthwhileBytes: Int = 64 << 10
+  private static let verdictTimeoutMinMs: UInt64 = 2_000
+  /// Limits for a snapshot's work between two turns of the loop: this number of pieces, and no
+  /// further one after this time. Memory that is used for the first time costs 0.1 to 1 us a KiB.
+  private static let piecesMax: Int = 8
+  private static let pieceBytes: Int = 16 << 10
+  private static let turnNs: UInt64 = 300_000
+
+  private unowned let sessions: ClusterSessions
+  private let owner: SessionOwner
+  // Variables that are used for each entry aren't checked for exclusive access.
+  @safe @exclusivity(unchecked) private var leader: Leadership = .init()
+  /// Entries that were sent to that leader. Earlier results say nothing about them.
+  @safe @exclusivity(unchecked) private var inFlight: Int = 0
+  /// The link to the leader has no room.
+  @safe @exclusivity(unchecked) private var isBlocked: Bool = false
+  @safe @exclusivity(unchecked) private var lastVerdict: SessionVerdict?
+  /// Entries of other nodes that this node has proposed, by their tokens' numbers.
+  @safe @exclusivity(unchecked) private var forwarded: [UInt64: IncomingCall] = [:]
+  @safe @exclusivity(unchecked) private var forwardedCount: UInt64 = 0
+  /// The time for the leader's verdict: more with slow disks.
+  private var verdictTimeoutMs: UInt64 = verdictTimeoutMinMs
+  private var snapshot: (any LogImage)?
+  /// What the last count of the slots' loads has seen.
+  private var counted: (changes: UInt64, epoch: Epoch) = (0, Epoch(rawValue: 0))
+
+  init(_ sessions: ClusterSessions) {
+    self.sessions = sessions
+    owner = sessions.owner
+  }
+
+  var hasAllSessions: Bool { true }
+  var sessionsElsewhere: Int { 0 }
+  var isSettled: Bool { true }
+  var confirmedEpoch: Epoch { owner.epoch }
+
+  func tick(now: UInt64) {
+    let syncMs: UInt64 = sessions.node.syncMicroseconds / 1_000
+    verdictTimeoutMs = max(Self.verdictTimeoutMinMs, 6 * syncMs)
+  }
+
+  func stop() { cancelSnapshot() }
+
+  // MARK: The owner's entries
+
+  func advance() {
+    guard leader.id != nil || leader.isSelf else { return }
+    let now: UInt64 = sessions.now()
+    while !isBlocked, inFlight < Self.eagerEntries || owner.waitingBytes >= Self.worthwhileBytes,
+      let entry: SessionEntry = owner.takeEntry(now: now)
+    {
+      sessions.statistics.entries += 1
+      let isSent: Bool = leader.isSelf ? propose(entry) : send(entry)
+      if isSent { inFlight += 1 } else { failed(entry.sequence) }
+    }
+  }
+
+  private func propose(_ entry: SessionEntry) -> Bool {
+    guard let node: ClusterNode = sessions.node, let log: any NodeLog = node.log else {
+      return false
+    }
+    let token: UInt64 = SessionToken.isOurs | entry.sequence
+    if node.space.isLow {
+      unsafe entry.bytes.withUnsafeBytes {
+        unsafe node.propose(sessions: $0, token: token, to: log)
+      }
+    } else {
+      log.propose(entry.bytes, token: token)
+    }
+    return true
+  }
+
+  private func send(_ entry: SessionEntry) -> Bool {
+    guard let id: NodeID = leader.id else { return false }
+    let start = unsafe entry.bytes.withUnsafeBytes { bytes in
+      unsafe sessions.node.links.call(
+        to: id, stream: NodeStream.entries, kind: NodeKind.entry, bytes,
+        timeout: UInt32(clamping: verdictTimeoutMs)
+      ) { [self, sessions, asked = leader, sequence = entry.sequence] reply in
+        guard !sessions.hasStopped else { return }
+        if asked == leader { inFlight = max(0, inFlight - 1) }
+        if case .reply(let bytes) = reply,
+          let verdict = try? SessionVerdict(bytes: unsafe Array(bytes))
+        {
+          owner.entryDone(sequence, verdict, now: sessions.now())
+        } else if asked == leader {
+          failed(sequence)
+        }
+        sessions.due()
+      }
+    }
+    if case .wouldBlock = start { isBlocked = true }
+    return if case .started = start { true } else { false }
+  }
+
+  private func failed(_ sequence: UInt64) {
+    sessions.statistics.entriesFailed += 1
+    owner.entryFailed(sequence, now: sessions.now())
+  }
+
+  func leaderChanged(to leader: Leadership) {
+    self.leader = leader
+    (inFlight, isBlocked) = (0, false)
+  }
+
+  func writable(to node: NodeID) {
+    if node == leader.id, exchange(&isBlocked, with: false) { sessions.due() }
+  }
+
+  // MARK: As leader
+
+  func called(_ call: IncomingCall, entry: UnsafeRawBufferPointer) {
+    guard leader.isSelf, let log = sessions.node.log, unsafe entry.first == LogEntryKind.session,
+      // An entry that this node can't read would end it, and all others of its version.
+      entry.count > 1, unsafe EntryForm.read.contains(entry[1])
+    else { return refuse(call, .notLeader) }
+    forwardedCount += 1
+    forwarded[forwardedCount] = call
+    let token: UInt64 = SessionToken.isOurs | SessionToken.isForwarded | forwardedCount
+    unsafe sessions.node.propose(sessions: entry, token: token, to: log)
+  }
+
+  func applied(_ verdict: SessionVerdict) { lastVerdict = verdict }
+
+  func proposed(token: UInt64, _ outcome: LogOutcome) {
+    let number: UInt64 = token & SessionToken.numberMask
+    if token & SessionToken.isForwarded == 0 {
+      inFlight = max(0, inFlight - 1)
+      // For a committed entry, applying it has reported the result.
+      if case .committed = outcome {} else { failed(number) }
+    } else if let call: IncomingCall = forwarded.removeValue(forKey: number) {
+      answer(call, outcome)
+    }
+    sessions.due()
+  }
+
+  private func answer(_ call: IncomingCall, _ outcome: LogOutcome) {
+    switch outcome {
+    case .committed(let index):
+      guard let lastVerdict, lastVerdict.index == index else { return refuse(call, .unknown) }
+      _ = unsafe lastVerdict.bytes.withUnsafeBytes {
+        unsafe sessions.node.links.reply(to: call, $0)
+      }
+    case .notLeader: refuse(call, .notLeader)
+    case .busy: refuse(call, .busy)
+    case .unknown, .failed: refuse(call, .unknown)
+    }
+  }
+
+  private func refuse(_ call: IncomingCall, _ why: Refusal) {
+    _ = unsafe sessions.node.links.fail(call, code: why.rawValue, .init(start: nil, count: 0))
+  }
+
+  func countLoads() {
+    let node: ClusterNode = sessions.node
+    guard counted != (owner.store.slotChanges, node.core.state.epoch) else { return }
+    counted = (owner.store.slotChanges, node.core.state.epoch)
+    let loads: [UInt32] = owner.store.slotLoads
+    let owners: [UInt8] = node.core.state.slots.owners
+    var counts: [Int] = Array(repeating: 0, count: 256)
+    Slot.forEachNumber { if loads[$0] > 0 { counts[Int(owners[$0])] += Int(loads[$0]) } }
+    node.core.slotLoads = loads
+    node.core.sessionCounts = counts
+  }
+
+  // MARK: Snapshots
+
+  /// There may be many sessions. The store writes them piece by piece, as they were at this moment,
+  /// while writes continue.
+  func makeSnapshot(index: UInt64, after head: [UInt8], for log: any NodeLog) {
+    cancelSnapshot()
+    let bytes: Int = owner.store.bytes
+    let image: any LogImage = log.beginSnapshot(
+      index: index, expected: head.count + bytes + bytes / 8)
+    unsafe head.withUnsafeBytes { unsafe image.append($0) }
+    owner.store.beginSnapshot()
+    snapshot = image
+    writePieces(of: image)
+  }
+
+  func cancelSnapshot() { if snapshot.take() != nil { owner.store.cancelSnapshot() } }
+
+  /// Writes some pieces, and the rest when the loop has done its other work.
+  private func writePieces(of image: any LogImage) {
+    let began: UInt64 = sessions.now()
+    for piece in 0..<Self.piecesMax {
+      // Writes go on adding to the next piece, which must stay small however slow the disk is.
+      if image.isBackedUp, piece > 0 || owner.store.pendingPieceBytes < Self.pieceBytes { break }
+      guard unsafe owner.store.nextPiece(bytesMax: Self.pieceBytes, { unsafe image.append($0) })
+      else {
+        snapshot = nil
+        sessions.statistics.snapshots += 1
+        return image.finish()
+      }
+      if sessions.now().saturatingMinus(began) > Self.turnNs { break }
+    }
+    sessions.after(milliseconds: 1) { [self] in if snapshot === image { writePieces(of: image) } }
+  }
+}

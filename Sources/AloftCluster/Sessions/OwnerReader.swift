@@ -1,0 +1,169 @@
+import AloftClientCore
+import AloftEngine
+import AloftMembership
+package import AloftSession
+
+/// Answers queries from the committed state of this node's slots, as long as its lease runs.
+package final class OwnerReader {
+  /// Gets a read's outcome and the state, which is valid until the closure returns.
+  package typealias StateReceiver = (SessionOutcome, UnsafeRawBufferPointer) -> Void
+
+  /// As of the core's last event. Reading it from the core would copy the core.
+  @safe @exclusivity(unchecked) var acceptsUntil: UInt64 = 0
+  private unowned let sessions: ClusterSessions
+  private let owner: SessionOwner
+  private let store: SessionStore
+  private let machine: Machine
+
+  /// Sessions that are looked up as of one moment.
+  private static let groupSize: Int = 16
+
+  init(_ sessions: ClusterSessions) {
+    self.sessions = sessions
+    owner = sessions.owner
+    store = sessions.store
+    machine = sessions.loop.machine
+  }
+
+  /// Whether the lease still runs by the present clock. The loop's last reading isn't enough,
+  /// because the process may have been stopped since.
+  func isInTime(_ now: UInt64) -> Bool { now < acceptsUntil }
+
+  // MARK: Reads without a request
+
+  /// Passes the session's state, if this node owns it and it may be read now; otherwise returns
+  /// false, and the caller has to use `query`. Nothing is allocated.
+  package func read(_ id: SessionID, _ principal: Principal, _ body: StateReceiver) -> Bool {
+    let now: UInt64 = machine.now()
+    guard isInTime(now) else { return false }
+    return unsafe report(owner.read(id, by: principal, now: now), body)
+  }
+
+  @inline(__always)
+  private func report(_ reading: SessionReading, _ body: StateReceiver) -> Bool {
+    switch reading {
+    case .found(let ref):
+      let outcome = SessionOutcome(.done, version: store.version(ref))
+      unsafe store.withState(ref) { unsafe body(outcome, $0) }
+    case .refused(let outcome):
+      switch outcome.code {
+      case .moved, .notReady, .notAccepting: return false
+      default: unsafe body(outcome, UnsafeRawBufferPointer(start: nil, count: 0))
+      }
+    }
+    return true
+  }
+
+  /// The same for many sessions, each with its index; `elsewhere` is called for those that need
+  /// `query`.
+  ///
+  /// They are looked up in groups as of one moment, for which the clock is read once, and their
+  /// memory is prefetched together. Later entries of the log are not applied before all of them
+  /// have been passed.
+  package func read(
+    _ ids: [SessionID], _ principal: Principal,
+    _ body: (Int, SessionOutcome, UnsafeRawBufferPointer) -> Void, elsewhere: (Int) -> Void
+  ) {
+    unsafe withUnsafeTemporaryAllocation(of: SessionReading.self, capacity: Self.groupSize) {
+      readings in
+      for start in stride(from: 0, to: ids.count, by: Self.groupSize) {
+        let places: Range<Int> = start..<min(start + Self.groupSize, ids.count)
+        store.lookAhead(ids[places])
+        let now: UInt64 = machine.now()
+        let isInTime: Bool = isInTime(now)
+        for place in places {
+          let reading: SessionReading =
+            isInTime
+            ? owner.read(ids[place], by: principal, now: now)
+            : .refused(SessionOutcome(.notAccepting))
+          unsafe readings.initializeElement(at: place - start, to: reading)
+        }
+        for place in places {
+          let reading: SessionReading = unsafe readings[place - start]
+          // The receiver of the previous one may have closed this one, if it is in this node's
+          // memory.
+          if case .found(let ref) = reading, !store.isStill(ref, ids[place]) {
+            elsewhere(place)
+          } else if unsafe !report(reading, { unsafe body(place, $0, $1) }) {
+            elsewhere(place)
+          }
+        }
+      }
+    }
+  }
+
+  /// Passes a session that this node serves, unless its read has to wait or fails.
+  func view(_ id: SessionID, _ principal: Principal, _ body: (SessionView) -> Void) -> Bool {
+    let now: UInt64 = machine.now()
+    guard isInTime(now), case .found(let ref) = owner.read(id, by: principal, now: now),
+      !owner.needsOwner(ref, now: now)
+    else { return false }
+    store.withView(ref, body)
+    return true
+  }
+
+  // MARK: Queries
+
+  /// - Parameter sender: the node that asks, to which attached connections belong.
+  func answer(
+    _ query: SessionQuery, _ id: SessionID, _ principal: Principal, from sender: NodeIdentity,
+    _ body: PendingRequest.Answer
+  ) {
+    let now: UInt64 = machine.now()
+    guard isInTime(now) else { return body(SessionOutcome(.notAccepting), nil) }
+    if query.isUse, owner.isStoringUse(of: id, by: principal, now: now) {
+      sessions.due()
+      return body(SessionOutcome(.notReady), nil)
+    }
+    func connection(_ number: UInt64) -> SessionConnection {
+      SessionConnection(node: sender.id, incarnation: sender.incarnation, number: number)
+    }
+    switch query {
+    case .read: pass(owner.read(id, by: principal, now: now), number: { _ in 0 }, body)
+    case .peek:
+      pass(owner.peek(id, by: principal, now: now), number: owner.remainingLifetimeMs, body)
+    case .touch: body(owner.touch(id, by: principal, now: now), nil)
+    case .attach(let number, let since):
+      guard owner.term(of: id) >= since else { return body(SessionOutcome(.notReady), nil) }
+      let reading: SessionReading = owner.attach(id, by: principal, connection(number), now: now)
+      pass(reading, number: store.creation, body)
+    case .detach(let number):
+      owner.detach(id, connection(number), now: now)
+      body(SessionOutcome(.done), nil)
+    case .follow(let from, let version):
+      if case .refused(let why) = owner.peek(id, by: principal, now: now), why.code.isOfNode {
+        return body(why, nil)
+      }
+      pass(store.follow(id, by: principal, from: from, version: version, upTo: .oneMessage), body)
+    case .events(let from, let countMax, let bytesMax):
+      // A reader that is attached elsewhere to a session in this node's memory gets the last ones.
+      let isFollowing: Bool = id.isLocal && sender.id != owner.identity.id
+      if case .refused(let why) = owner.read(id, by: principal, now: now),
+        why.code != .closed || !isFollowing
+      {
+        return body(why, nil)
+      }
+      let limit = OutboxBatch.Limit(events: Int(countMax), bytes: Int(bytesMax))
+      pass(store.follow(id, by: principal, from: from, version: 0, upTo: limit), body)
+    }
+  }
+
+  @inline(__always)
+  private func pass(
+    _ reading: SessionReading, number: (SessionRef) -> UInt64, _ body: PendingRequest.Answer
+  ) {
+    switch reading {
+    case .refused(let outcome): body(outcome, nil)
+    case .found(let ref):
+      let number: UInt64 = number(ref)
+      store.withView(ref) { body(SessionOutcome(.done, version: $0.version, number: number), $0) }
+    }
+  }
+
+  private func pass(_ reading: OutboxReading, _ body: PendingRequest.Answer) {
+    switch reading {
+    case .refused(let outcome): body(outcome, nil)
+    case .found(let batch): SessionWire.answer(batch, body)
+    }
+  }
+}

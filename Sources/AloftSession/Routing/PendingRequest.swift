@@ -1,0 +1,98 @@
+import AloftMembership
+
+/// A request of this node that is under way, or waits until its session has an owner that may
+/// answer.
+package final class PendingRequest {
+  /// What it asks for.
+  package enum Body {
+    case write(SessionRequest)
+    case query(SessionQuery)
+  }
+
+  /// Gets the outcome, and for a query the session, which is valid until the closure returns.
+  package typealias Answer = (SessionOutcome, SessionView?) -> Void
+
+  /// The session.
+  package let id: SessionID
+  /// The principal to which the session must belong.
+  package let principal: Principal
+  /// What it asks for.
+  package let body: Body
+  /// When it stops waiting.
+  package let deadline: UInt64
+  /// Called once.
+  package let answer: Answer
+
+  /// The last entry that this node had applied when it was first requested.
+  @safe @exclusivity(unchecked) var since: UInt64?
+  /// The answer if no better one comes.
+  @safe @exclusivity(unchecked) var lastOutcome: SessionOutcome = .init(.notAccepting)
+  /// The number is 0 unless it is a write in order.
+  @safe @exclusivity(unchecked) var sequence: WriteSequence = .init()
+  /// It is in a ``WriteQueue``.
+  @safe @exclusivity(unchecked) var isQueued: Bool = false
+  /// The node of its last attempt; nil if there was none to ask.
+  @safe @exclusivity(unchecked) var server: NodeID?
+  /// How often it has had to wait.
+  @safe @exclusivity(unchecked) var waits: Int = 0
+  /// Its bytes, while it waits for room on the link to the owner.
+  var bytesHeld: Int = 0
+  /// The time from which on another node may have done it.
+  private var doubtedFrom: UInt64 = .max
+
+  /// A request that hasn't been sent yet.
+  package init(
+    _ id: SessionID, _ principal: Principal, _ body: Body, deadline: UInt64,
+    _ answer: @escaping Answer
+  ) {
+    self.id = id
+    self.principal = principal
+    self.body = body
+    self.deadline = deadline
+    self.answer = answer
+  }
+
+  /// Marks a write that may have been done elsewhere from that time on, because a client that gets
+  /// no answer changes to another node. With no time, that may have happened already.
+  /// - Parameter index: an index of the log from before its first attempt at any node.
+  package func doubt(since index: UInt64, from time: UInt64?) {
+    since = index
+    if let time { doubtedFrom = time } else { lastOutcome = SessionOutcome(.uncertain) }
+  }
+
+  /// For a write without a sequence that may have been done before: the index from before its
+  /// first attempt.
+  package func repeatedSince(now: UInt64) -> UInt64? {
+    let isRepeated: Bool = lastOutcome.code == .uncertain || now >= doubtedFrom
+    return isRepeated && !sequence.isSet ? since ?? 0 : nil
+  }
+
+  /// The sequence for this attempt.
+  package var attempt: WriteSequence {
+    var attempt: WriteSequence = sequence
+    if lastOutcome.code == .uncertain { attempt.repeatedSince = since ?? 0 }
+    return attempt
+  }
+
+  /// Whether it was last sent behind an unanswered write.
+  var isPipelined: Bool { sequence.unanswered != 0 }
+
+  var needsFourthForm: Bool {
+    switch body {
+    case .write(let request): request.operation.needsFourthForm
+    case .query(let query): query == .peek
+    }
+  }
+
+  /// Whether it can be sent again when it may have been done.
+  var isRepeatable: Bool {
+    guard case .write(let request) = body else { return true }
+    return request.key != 0 || sequence.isSet || request.operation == .barrier
+  }
+}
+
+extension SessionOperation {
+  /// Changes nothing. When it is answered, the owner has applied all that it had in flight for the
+  /// session.
+  package static var barrier: SessionOperation { .acknowledge(through: 0) }
+}

@@ -1,0 +1,240 @@
+package import AloftMembership
+
+/// Decides where a node's requests go, and when they are repeated, wait or end. Events in, actions
+/// out: it sends nothing and reads no clock. The owner that it is given says who serves a session.
+///
+/// An event of one request returns that request's next action, if it has one. What follows for
+/// other requests comes from ``nextAction(at:)``. Each request is answered exactly once, and a
+/// write that may have been done is repeated only if it has a key or a sequence.
+package struct RequestRouter: ~Copyable {
+  /// What the node has to do. After `serve` and `forward` it reports the attempt's end.
+  package enum Action {
+    case serve(PendingRequest)
+    case forward(PendingRequest, to: NodeID)
+    case answer(PendingRequest, SessionOutcome)
+  }
+
+  private enum Step {
+    case route(PendingRequest)
+    case answer(PendingRequest, SessionOutcome)
+    case advance(WriteQueue)
+  }
+
+  /// Whether an older member keeps the cluster from format version 4.
+  package var needsUpgrade: Bool = false
+  /// Whether members are about to get the votes that replicated sessions need.
+  package var expectsVoters: Bool = false
+  /// How often a request has had to wait.
+  package private(set) var waits: UInt64 = 0
+
+  /// What a queued write costs beside its bytes.
+  private static let overheadBytes: Int = 128
+  /// A session may keep this number of outcomes until the writer's next write.
+  private static let idleOutcomesMax: Int = 8
+  private static let releasePatienceNs: UInt64 = 1_000_000_000
+
+  private let heldBytesMax: Int
+  private let forgetsAttempts: Bool
+  private var waiting: WaitingRequests = .init()
+  private var ordered: OrderedWrites
+  private var queuedBytes: Int = 0
+  /// No queued write has a deadline before this time.
+  private var queuedDeadline: UInt64 = .max
+  private var steps: Drain<Step> = .init()
+  /// The time of the last review.
+  private var now: UInt64 = 0
+  private var hasStopped: Bool = false
+
+  /// - Parameter writer: a random number for this start of the node; not 0.
+  package init(for owner: SessionOwner, writer: UInt64) {
+    heldBytesMax = owner.limits.queuedBytesMax
+    forgetsAttempts = owner.store.has(.repetitionUnmarked)
+    ordered = OrderedWrites(writer: writer)
+  }
+
+  /// Whether all writes in order have been answered.
+  package var isIdle: Bool { ordered.isEmpty }
+
+  // MARK: Events of one request
+
+  /// A new request.
+  package mutating func route(_ request: PendingRequest, at owner: SessionOwner) -> Action? {
+    if hasStopped { return finish(request, SessionOutcome(.notAccepting)) }
+    if !owner.hasFourthForm, request.needsFourthForm {
+      request.server = nil
+      return returned(request, needsUpgrade ? .needsUpgrade : SessionOutcome(.notAccepting))
+    }
+    if request.since == nil { request.since = owner.knownIndex }
+    let server: NodeID? = owner.server(of: request.id)
+    request.server = server
+    guard let server else { return hold(request, SessionOutcome(.notAccepting)) }
+    return server == owner.identity.id ? .serve(request) : .forward(request, to: server)
+  }
+
+  /// A new write, which takes effect after all that were given here for its session.
+  package mutating func routeInOrder(
+    _ write: PendingRequest, hasSequence: Bool, at owner: SessionOwner
+  ) -> Action? {
+    if hasSequence { write.sequence.writer = ordered.writer }
+    guard let queue: WriteQueue = ordered.admit(write) else { return route(write, at: owner) }
+    return append(write, to: queue)
+  }
+
+  /// An attempt has this outcome. If that only says that the owner can't serve the session at the
+  /// moment, it is kept from the caller as long as there is time.
+  package mutating func returned(_ request: PendingRequest, _ outcome: SessionOutcome) -> Action? {
+    switch outcome.code {
+    case .moved, .notReady, .notAccepting: return hold(request, outcome)
+    case .behind where request.isPipelined: return returnToQueue(request, nil)
+    case .uncertain where request.isRepeatable && !outcome.isFinalDoubt:
+      if forgetsAttempts { request.sequence.writer &+= request.sequence.isSet ? 1 : 0 }
+      return hold(request, outcome)
+    case .weaker where expectsVoters: return hold(request, outcome)
+    default:
+      if request.waits > 0, let server: NodeID = request.server { waiting.noteRecovery(of: server) }
+      return finish(request, outcome)
+    }
+  }
+
+  /// The link to the owner has no room. The request waits for it, unless too many wait already.
+  package mutating func blocked(_ request: PendingRequest, bytes: Int) -> Action? {
+    guard waiting.bytes + bytes <= heldBytesMax else {
+      return finish(request, SessionOutcome(.busy))
+    }
+    if !request.isPipelined { request.bytesHeld = bytes }
+    return hold(request, SessionOutcome(.busy))
+  }
+
+  /// The request isn't to be repeated.
+  @inline(__always)
+  package mutating func finish(_ request: PendingRequest, _ outcome: SessionOutcome) -> Action? {
+    // It may have been done the first time.
+    let isDoubtful: Bool = request.lastOutcome.code == .uncertain && outcome.code.isOfNode
+    let outcome: SessionOutcome = isDoubtful ? SessionOutcome(.uncertain) : outcome
+    if request.isQueued { return returnToQueue(request, outcome) }
+    if request.sequence.number != 0 { ordered.remove(single: request) }
+    return .answer(request, outcome)
+  }
+
+  // MARK: Events of the node
+
+  /// The link to that node has room again, or is a new one. A review should follow.
+  package mutating func reachable(_ node: NodeID) { waiting.noteRecovery(of: node) }
+
+  /// Time has passed, or the cluster has changed.
+  package mutating func review(at owner: SessionOwner, now: UInt64) {
+    self.now = now
+    endOverdue(now: now)
+    for request in waiting.takeDue(at: owner, now: now) { steps.add(.route(request)) }
+  }
+
+  /// The node has ended: no request waits any more.
+  package mutating func stop() {
+    hasStopped = true
+    endOverdue(now: .max)
+  }
+
+  /// Call it until it returns nil, after every event.
+  package mutating func nextAction(at owner: SessionOwner) -> Action? {
+    while let step: Step = steps.next() {
+      let action: Action? =
+        switch step {
+        case .route(let request): route(request, at: owner)
+        case .answer(let request, let outcome): .answer(request, outcome)
+        case .advance(let queue): advance(queue, at: owner)
+        }
+      if let action { return action }
+    }
+    return nil
+  }
+
+  // MARK: Waiting
+
+  @inline(never)
+  private mutating func hold(_ request: PendingRequest, _ outcome: SessionOutcome) -> Action? {
+    if request.lastOutcome.code != .uncertain { request.lastOutcome = outcome }
+    if request.isPipelined { return returnToQueue(request, nil) }
+    if request.isQueued { ordered.queues[request.id]?.interrupt() }
+    guard !hasStopped, now < request.deadline, waiting.count < WaitingRequests.countMax else {
+      return finish(request, request.lastOutcome)
+    }
+    waits += 1
+    waiting.add(request, now: now)
+    return nil
+  }
+
+  private mutating func endOverdue(now: UInt64) {
+    for request in waiting.takeOverdue(now: now) {
+      guard case .answer(_, let outcome) = finish(request, request.lastOutcome) else { continue }
+      steps.add(.answer(request, outcome))
+    }
+    // Each queue has a write in flight, whose end moves it on.
+    guard now >= queuedDeadline else { return }
+    queuedDeadline = .max
+    for queue in ordered.queues.values {
+      for (write, outcome) in queue.takeOverdue(now: now, next: &queuedDeadline) {
+        steps.add(.answer(write, outcome))
+      }
+    }
+  }
+
+  // MARK: Queues of writes
+
+  @inline(never)
+  private mutating func append(_ write: PendingRequest, to queue: WriteQueue) -> Action? {
+    guard case .write(let request) = write.body else { preconditionFailure("a queued query") }
+    if hasStopped { return .answer(write, SessionOutcome(.notAccepting)) }
+    let bytes: Int = request.bytes.count + Self.overheadBytes
+    guard queuedBytes + bytes <= 2 * heldBytesMax else {
+      return .answer(write, SessionOutcome(.busy, number: UInt64(queue.count)))
+    }
+    queuedBytes += bytes
+    queuedDeadline = min(queuedDeadline, write.deadline)
+    queue.append(write, bytes: bytes)
+    schedule(queue)
+    return nil
+  }
+
+  /// Without an outcome, its queue sends it again.
+  @inline(never)
+  private mutating func returnToQueue(_ write: PendingRequest, _ outcome: SessionOutcome?)
+    -> Action?
+  {
+    guard let queue: WriteQueue = ordered.queues[write.id] else {
+      preconditionFailure("a queued write without a queue")
+    }
+    queue.returned(write, outcome)
+    schedule(queue)
+    return nil
+  }
+
+  private mutating func schedule(_ queue: WriteQueue) {
+    if !exchange(&queue.isScheduled, with: true) { steps.add(.advance(queue)) }
+  }
+
+  /// One action at a time, because its result decides on the next.
+  private mutating func advance(_ queue: WriteQueue, at owner: SessionOwner) -> Action? {
+    queue.isScheduled = false
+    if let action: WriteQueue.Action = queue.nextAction(queuedBytes: &queuedBytes) {
+      schedule(queue)
+      switch action {
+      case .send(let write): return route(write, at: owner)
+      case .answer(let write, let outcome): return .answer(write, outcome)
+      }
+    }
+    guard queue.isEmpty else { return nil }
+    ordered.remove(queue)
+    guard queue.outcomesKept > Self.idleOutcomesMax else { return nil }
+    let body = SessionRequest(id: queue.id, principal: queue.principal, operation: .releaseOutcomes)
+    let release = PendingRequest(
+      queue.id, queue.principal, .write(body), deadline: now + Self.releasePatienceNs
+    ) { _, _ in }
+    return routeInOrder(release, hasSequence: true, at: owner)
+  }
+}
+
+extension SessionOutcome {
+  /// Whether it is an `uncertain` that a repetition can't resolve, as when the key may be
+  /// forgotten.
+  fileprivate var isFinalDoubt: Bool { number != 0 }
+}

@@ -1,0 +1,58 @@
+/// Requests to a session's owner that write nothing to the log.
+package enum SessionQuery: Hashable, Sendable {
+  /// Returns the session.
+  case read
+  /// The same without counting as use. The outcome's number is the remaining lifetime.
+  case peek
+  /// Marks the session as used.
+  case touch
+  /// A connection of the requesting node uses the session, or no longer does; with that node's
+  /// number for it. `since`: the entry since which the requesting node knows the session's owner.
+  /// An owner that hasn't applied that yet would forget the attachment. The outcome's number is
+  /// ``SessionStore/creation(_:)``, or 0 from an owner of an earlier release.
+  case attach(number: UInt64, since: UInt64)
+  case detach(number: UInt64)
+  /// Events from that number on, up to the limits.
+  case events(from: UInt64, countMax: UInt32, bytesMax: UInt32)
+  /// The next events for a subscriber, also the last ones of a closed session. `version` is one
+  /// that the subscriber's session has had; owners of earlier releases ignore it, and send 0.
+  case follow(from: UInt64, version: UInt64)
+
+  /// Whether the session's idle time begins again.
+  package var isUse: Bool {
+    switch self {
+    case .read, .touch, .events: true
+    case .attach(let number, _): number & SessionConnection.passiveBit == 0
+    default: false
+    }
+  }
+}
+
+/// A session as its owner describes it: valid until the closure that gets it returns.
+@safe
+@usableFromInline
+package struct SessionView {
+  package var phase: SessionPhase
+  package var version: UInt64
+  /// The first unacknowledged event in the outbox, and the number of the next event.
+  package var firstEvent: UInt64
+  package var nextEvent: UInt64
+  /// The state; for a query of events, the events from `firstEvent` on, each preceded by its length
+  /// in four bytes.
+  package var bytes: UnsafeRawBufferPointer
+
+  package init(
+    phase: SessionPhase, version: UInt64, firstEvent: UInt64, nextEvent: UInt64,
+    bytes: UnsafeRawBufferPointer
+  ) {
+    (self.phase, self.version) = (phase, version)
+    (self.firstEvent, self.nextEvent) = (firstEvent, nextEvent)
+    unsafe self.bytes = bytes
+  }
+
+  package init(_ summary: SessionSummary, _ bytes: UnsafeRawBufferPointer) {
+    unsafe self.init(
+      phase: summary.phase, version: summary.version, firstEvent: summary.firstEvent,
+      nextEvent: summary.nextEvent, bytes: bytes)
+  }
+}
