@@ -205,8 +205,17 @@ let modules: [Target] = [
   module(
     "AloftCluster",
     ["AloftAtomics", "AloftEngine", "AloftPostgres", "AloftSystem"] + nodeParts + logic),
+  // Whole nodes and their clients in a simulated world, with simulated disks or a database.
+  module(
+    "AloftNodeSim",
+    [
+      "AloftClientCore", "AloftCluster", "AloftEngine", "AloftLog", "AloftMembership",
+      "AloftPostgres", "AloftRaft", "AloftSession", "AloftSim", "AloftSystem",
+    ]),
   // Simulates clusters from seeds, and replays one.
-  program("aloft-sim", ["AloftRaft", "AloftSession", "AloftSim", argumentParser]),
+  program(
+    "aloft-sim",
+    ["AloftNodeSim", "AloftRaft", "AloftSession", "AloftSim", "AloftSystem", argumentParser]),
 
   // Floor 5: the rim.
   module("Aloft", ["AloftAtomics", "AloftEngine", "AloftSystem", "AloftUV"] + loopLogic, spans),
@@ -482,6 +491,12 @@ let suites: [Target] = [
   suite(
     "AloftSessionTests",
     ["AloftMembership", "AloftPostgres", "AloftSession", "AloftSim", "Histories", "TestSupport"]),
+  suite(
+    "AloftNodeSimTests",
+    [
+      "AloftCluster", "AloftLog", "AloftMembership", "AloftNodeSim", "AloftPostgres",
+      "AloftSession", "AloftSim", "aloft-sim", "TestSupport",
+    ]),
   suite("AloftRaftCoreTests", ["AloftMembership", "AloftRaft", "AloftSim"], tested),
   suite("AloftEngineTests", ["AloftAtomics", "AloftEngine", "AloftSim", "Histories"] + logic),
   suite(

@@ -96,7 +96,8 @@ extension SimDriver {
   ) -> DriverResult<UInt32> {
     guard process.descriptorsUsed < process.descriptorsMax else { return .failure(-24) }
     guard slots.count - held.count < connectionsMax else { return .failure(-28) }
-    let socket = world.startConnect(from: local, to: address)
+    guard !isKilled else { return .failure(-101) }
+    let socket = world.startConnect(from: local, to: address, by: process)
     guard let slot = open(socket, .connecting) else { return .failure(-28) }
     process.descriptorsUsed += 1
     return .success(slot)

@@ -41,6 +41,9 @@ package final class SimDriver: Driver {
   package var whileHeld: (() -> Void)?
   /// While another program has the thread's core, no turn begins.
   package var hasLostCore = false
+  /// Called after each turn, outside of the loop.
+  package var afterTurn: (() -> Void)?
+  package private(set) var isKilled: Bool = false
 
   private var token: UInt64 = 0
   private var turnAt: UInt64?
@@ -83,7 +86,27 @@ package final class SimDriver: Driver {
     for own in listeners.values { own.listener.changed = nil }
     slots = [:]
     listeners = [:]
-    eventLoop = nil
+    (eventLoop, afterTurn) = (nil, nil)
+  }
+
+  /// To its peers the process has ended: the kernel has closed its sockets. The loop goes on
+  /// without a network, so that it can free its memory.
+  package func kill() {
+    isKilled = true
+    for (_, slot) in slots.sorted(by: { $0.key < $1.key }) {
+      world.close(slot.socket, reset: false)
+      slot.socket.error = -104
+    }
+    for (_, own) in listeners.sorted(by: { $0.key < $1.key }) { world.close(own.listener) }
+    poke()
+  }
+
+  /// Runs `body` as a part of the loop, between its turns: in place of another thread that waits
+  /// for the loop.
+  package func onThread<Value>(of loop: EventLoop, _ body: () -> Value) -> Value {
+    loop.enterThread()
+    defer { loop.leaveThread() }
+    return body()
   }
 
   // MARK: The turn
@@ -107,6 +130,11 @@ package final class SimDriver: Driver {
     guard let loop = eventLoop else { return }
     turnAt = nil
     guard !hasLostCore else { return schedule(at: world.now + 1_000_000) }
+    if case let time = process.running(from: world.now), time > world.now, !isKilled {
+      process.heldUntil = time
+      return schedule(at: time)
+    }
+    defer { afterTurn?() }
     isPolling = true
     loop.enterThread()
     poll()
@@ -193,4 +221,19 @@ package final class SimDriver: Driver {
     _ = unsafe memset(pages, 0xDD, bytes)
     unsafe pages.deallocate()
   }
+}
+
+extension SimDriver: SimulatedMachine {
+  /// Each reading takes time, and now and then the thread has lost its processor before it.
+  package func bootTime() -> UInt64 {
+    let period: Int = process.readingsPerPreemption
+    let isPreempted: Bool = period > 0 && world.random.below(period) == 0
+    world.spend(
+      nanoseconds: UInt64(world.random.in(isPreempted ? 100_000...4_000_000 : 20...1_500)))
+    return world.now + process.bootOffset
+  }
+
+  package func timeOfDayMs() -> UInt64 { (world.now + process.wallOffset) / 1_000_000 }
+
+  package func randomWord() -> UInt64 { world.random.word() }
 }

@@ -1,4 +1,4 @@
-import AloftMembership
+package import AloftMembership
 package import AloftSession
 
 /// A model of the storage that owners share, with the rules of its SQL.
@@ -25,7 +25,8 @@ package final class SimJournal: SessionJournal {
   private var streams: [UInt64: Stream] = [:]
   private var images: [Slot: [JournalRow]] = [:]
   private var epoch: UInt64 = 0
-  private var lastIndex: UInt64 = 0
+  /// The sequence of indexes.
+  package var lastIndex: UInt64 = 0
 
   package init(fault: Fault? = nil) { self.fault = fault }
 
@@ -36,13 +37,23 @@ package final class SimJournal: SessionJournal {
     return copy
   }
 
-  private func nextIndex() -> UInt64 {
+  package func nextIndex() -> UInt64 {
     lastIndex += 1
     return lastIndex
   }
 
+  /// Whether it lacks the stream, or has fewer entries of it.
+  package func lacks(stream: UInt64, number: UInt64) -> Bool {
+    streams[stream].map { $0.number < number } ?? true
+  }
+
+  /// Whether it lacks an image of the slot that is at least as new.
+  package func lacksImage(of slot: Slot, index: UInt64) -> Bool {
+    images[slot]?.first?.index ?? 0 < index
+  }
+
   private func hasLost(_ position: StreamPosition) -> Bool {
-    streams[position.stream].map { $0.number < position.number } ?? true
+    lacks(stream: position.stream, number: position.number)
   }
 
   package func open(_ opening: StreamOpening) -> JournalOutcome {

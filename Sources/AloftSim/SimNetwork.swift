@@ -8,7 +8,28 @@ extension SimWorld {
 
   func delay() -> UInt64 { UInt64(random.in(options.delay)) }
 
+  /// For what this socket sends.
+  private func delay(from socket: SimSocket) -> UInt64 {
+    let other: SimProcess? = socket.peer?.process ?? hosts[socket.remote]
+    return delay() + (socket.process?.distance ?? 0) + (other?.distance ?? 0)
+  }
+
   // MARK: Set-up and faults
+
+  /// Breaks the path between two processes in both directions, or with nil heals it.
+  package func setPath(_ one: SimProcess, _ other: SimProcess, _ fault: SimPathFault?) {
+    guard one !== other, one.pathFault(to: other) != fault else { return }
+    one.pathFaults[ObjectIdentifier(other)] = fault
+    other.pathFaults[ObjectIdentifier(one)] = fault
+    for link in links {
+      let ends: [SimProcess?] = link.sockets.map(\.process)
+      guard ends.contains(where: { $0 === one }), ends.contains(where: { $0 === other }) else {
+        continue
+      }
+      if fault == .silent { stall(link, nanoseconds: nil) } else { heal(link) }
+      if fault == .rejected { link.sockets.forEach(resetArrives) }
+    }
+  }
 
   /// Connection attempts to this address are never answered.
   package func makeBlackHole(_ address: SocketAddress) { blackHoles.insert(address) }
@@ -44,6 +65,7 @@ extension SimWorld {
     let listener = SimListener(
       address: address, backlog: Int(request.backlog), isShared: !request.first, process: process)
     listeners[address, default: []].append(listener)
+    hosts[address] = process
     return .success(listener)
   }
 
@@ -57,12 +79,16 @@ extension SimWorld {
 
   // MARK: Connecting
 
-  func startConnect(from local: SocketAddress?, to address: SocketAddress) -> SimSocket {
+  func startConnect(
+    from local: SocketAddress?, to address: SocketAddress, by process: SimProcess? = nil
+  ) -> SimSocket {
     let own = local ?? .ip(host: "127.0.0.1", port: nextPort)
     nextPort &+= 1
     let socket = SimSocket(state: .connecting, local: own, remote: address)
+    socket.process = process
     if !blackHoles.contains(address) {
-      add(.connectArrives(SimConnect(socket: socket, address: address)), at: now + delay())
+      let connect = SimConnect(socket: socket, address: address)
+      add(.connectArrives(connect), at: now + delay(from: socket))
     }
     return socket
   }
@@ -70,8 +96,10 @@ extension SimWorld {
   func connectArrives(_ connect: SimConnect) {
     let client = connect.socket
     guard client.state == .connecting, !blackHoles.contains(connect.address) else { return }
-    guard let group = listeners[connect.address], !group.isEmpty else {
-      add(.connectAnswered(client, status: Self.refusedByPeer), at: now + delay())
+    let fault: SimPathFault? = client.process?.pathFault(to: hosts[connect.address])
+    if fault == .silent { return add(.connectArrives(connect), at: now + Self.connectRetry) }
+    guard fault == nil, let group = listeners[connect.address], !group.isEmpty else {
+      add(.connectAnswered(client, status: Self.refusedByPeer), at: now + delay(from: client))
       return
     }
     let listener = group[random.below(group.count)]
@@ -82,7 +110,7 @@ extension SimWorld {
     note(2, UInt64(links.count))
     let link = SimLink(number: links.count, world: self)
     let server = SimSocket(state: .open, local: connect.address, remote: client.local)
-    (server.link, server.side) = (link, 1)
+    (server.link, server.side, server.process) = (link, 1, listener.process)
     (client.link, client.side) = (link, 0)
     link.sockets = [client, server]
     link.pipes = [
@@ -91,7 +119,7 @@ extension SimWorld {
     ]
     links.append(link)
     // Nothing that the server sends arrives before the answer to the connection attempt.
-    let answered = now + delay()
+    let answered = now + delay(from: server)
     link.pipes[1].lastArrival = answered
     listener.queue.append(server)
     listener.changed?()
@@ -123,7 +151,7 @@ extension SimWorld {
     var left = count
     while left > 0 {
       let part = min(left, random.in(options.fragmentBytes))
-      pipe.lastArrival = max(pipe.lastArrival + 1, now + delay())
+      pipe.lastArrival = max(pipe.lastArrival + 1, now + delay(from: socket))
       add(.arrive(pipe, bytes: part), at: pipe.lastArrival)
       left -= part
     }
@@ -187,7 +215,7 @@ extension SimWorld {
     guard let pipe = socket.outgoing else { return -107 }
     guard !pipe.endSent else { return 0 }
     pipe.endSent = true
-    pipe.lastArrival = max(pipe.lastArrival + 1, now + delay())
+    pipe.lastArrival = max(pipe.lastArrival + 1, now + delay(from: socket))
     add(.end(pipe), at: pipe.lastArrival)
     return 0
   }

@@ -59,17 +59,6 @@ package enum SimFault: Sendable, CaseIterable {
   case keepArena
 }
 
-/// A process of the world: the state that its loops share.
-package final class SimProcess {
-  /// Maximum number of open sockets.
-  package var descriptorsMax: Int
-  package internal(set) var descriptorsUsed = 0
-  /// One descriptor is reserved, to answer connections when there is no other.
-  package var hasSpare = true
-
-  package init(descriptorsMax: Int = .max) { self.descriptorsMax = descriptorsMax }
-}
-
 /// A digest of everything that has happened (FNV-1a of words), to compare histories.
 package struct SimDigest: Equatable, Sendable {
   package private(set) var value: UInt64 = 0xcbf2_9ce4_8422_2325

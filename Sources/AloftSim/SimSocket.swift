@@ -100,6 +100,8 @@ package final class SimSocket {
   var isConnected = false
   package internal(set) var link: SimLink?
   package internal(set) var side = 0
+  /// Nil for a test's own.
+  var process: SimProcess?
   let local: SocketAddress
   let remote: SocketAddress
   /// Notifies the socket's owner of a change.

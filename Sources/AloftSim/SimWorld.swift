@@ -27,6 +27,8 @@ package final class SimWorld {
   var agenda = SimAgenda()
   package internal(set) var drivers: [SimDriver] = []
   var listeners: [SocketAddress: [SimListener]] = [:]
+  /// The process that has listened last at each address.
+  var hosts: [SocketAddress: SimProcess] = [:]
   var blackHoles: Set<SocketAddress> = []
   package internal(set) var links: [SimLink] = []
   var nextPort: UInt16 = 20_000
@@ -129,7 +131,7 @@ package final class SimWorld {
     let end = now + UInt64(milliseconds) * 1_000_000
     while !condition() {
       guard step(until: end) else {
-        now = end
+        now = max(now, end)
         return condition()
       }
     }
@@ -144,6 +146,13 @@ package final class SimWorld {
       violations.append("loop \(driver.number) did not end")
     }
     forget()
+  }
+
+  /// Lets go of a loop that has ended, so that its number is free again.
+  package func release(_ loop: EventLoop) {
+    precondition(driver(of: loop).hasEnded, "the loop still runs")
+    loop.forgetSiblings()
+    driver(of: loop).forget()
   }
 
   /// Breaks the reference cycles, whatever state the world is in.

@@ -1,3 +1,4 @@
+internal import AloftNodeSim
 internal import AloftRaft
 internal import AloftSession
 internal import AloftSim
@@ -19,20 +20,26 @@ struct AloftSimCommand: ParsableCommand {
   @Option(help: "Starts no further history after this number of seconds; 0 for no limit.")
   var seconds: UInt64 = 0
 
-  @Option(help: "Number of nodes, 1 to 100. Default: 1 to 9, depending on the seed.")
+  @Flag(help: "Start no further history after one that has failed.")
+  var stopAtFailure: Bool = false
+
+  @Option(help: "Number of nodes, 1 to 100. Default: 1 to 9 by the seed; with sessions, 1 to 5.")
   var nodes: Int?
 
-  @Option(help: "Events of each history before all faults are healed.")
+  @Option(help: "Events of each history before all faults are healed; with sessions, 0.5 ms each.")
   var events = 8_000
 
   @Option(help: "A fault to be injected into the nodes.")
   var fault: SeededFault?
 
-  @Option(help: "Number of sessions that clients use; 0 for none.")
+  @Option(help: "Number of sessions that whole nodes and their clients use; 0 for none.")
   var sessions = 0
 
-  @Option(help: "Number of these clients, each of which makes one request at a time.")
+  @Option(help: "Number of these clients, and of writers that are busy at a time.")
   var clients = 4
+
+  @Flag(help: "Keep the cluster in a simulated database, with --sessions.")
+  var store: Bool = false
 
   @Option(help: "Maximum latency of the network, in milliseconds.")
   var delayMs = 2
@@ -60,6 +67,14 @@ struct AloftSimCommand: ParsableCommand {
       try run(total: LogWorldResult(seed: 0)) { seed in
         LogWorld(seed: seed, options: try logOptions(seed)).run()
       }
+    } else if try runsWholeNodes() {
+      if let seed: UInt64 = IsolatedHistory.ownSeed {
+        return IsolatedHistory.report(NodeSim(seed: seed, options: try nodeOptions(seed)).run())
+      }
+      try run(total: IsolatedHistory()) { seed in
+        _ = try nodeOptions(seed)
+        return IsolatedHistory(seed: seed)
+      }
     } else {
       try run(total: ClusterSimResult(seed: 0)) { seed in
         ClusterSim(seed: seed, options: try options(seed)).run()
@@ -75,7 +90,7 @@ struct AloftSimCommand: ParsableCommand {
     var failed = 0
     let end = ContinuousClock.now + .seconds(Int64(seconds))
     for seed in try range() {
-      if seconds > 0, ContinuousClock.now >= end { break }
+      if seconds > 0 && ContinuousClock.now >= end || stopAtFailure && failed > 0 { break }
       let result = try history(seed)
       total.add(result)
       if let violation = result.violation {
@@ -99,7 +114,7 @@ struct AloftSimCommand: ParsableCommand {
     return ends[0]...ends[1]
   }
 
-  private func options(_ seed: UInt64) throws -> ClusterSimOptions {
+  func options(_ seed: UInt64) throws -> ClusterSimOptions {
     var options = ClusterSimOptions()
     options.nodes = nodes ?? Int(1 + seed % 9)
     guard (1...100).contains(options.nodes) else {
@@ -111,13 +126,10 @@ struct AloftSimCommand: ParsableCommand {
       options.misfortune = 20_000_000...2_000_000_000
     }
     options.isTraced = self.seed != nil
-    options.sessions = sessions
-    options.clients = clients
     guard (1...1_000).contains(delayMs), clients > 0 else {
       throw ValidationError("--delay-ms must be between 1 and 1000, and --clients at least 1")
     }
     options.delay = 20_000...(delayMs * 1_000_000)
-    options.sessionFaults = Set([sessionFault].compactMap(\.self))
     options.faults = Set([fault].compactMap(\.self))
     return options
   }

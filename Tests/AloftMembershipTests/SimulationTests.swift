@@ -28,10 +28,9 @@ struct SimulationTests {
     var options = ClusterSimOptions()
     options.nodes = nodes
     options.events = 40_000
-    options.sessions = 20
     let result = ClusterSim(seed: UInt64(nodes), options: options).run()
     #expect(result.violation == nil, "\(result.violation ?? "")")
-    #expect(result.convictions > 0 && result.writes > 0)
+    #expect(result.convictions > 0)
   }
 
   @Test("The same seed gives the same history")
@@ -57,28 +56,13 @@ struct SimulationTests {
     #expect(found != nil, "\(fault) goes unnoticed")
   }
 
-  @Test("A slot served before its last owner's lease is over is seen", arguments: [false, true])
-  func twoOwners(isWrong: Bool) {
-    let violations = (1...8).map(UInt64.init).compactMap { seed in
-      var options = Self.options(seed)
-      options.nodes = 5
-      options.sessions = 20
-      options.sessionFaults = isWrong ? [.servedTooEarly] : []
-      return ClusterSim(seed: seed, options: options).run().violation
-    }
-    #expect(violations.contains { $0.contains("serves slot") } == isWrong, "\(violations)")
-    #expect(isWrong || violations.isEmpty, "\(violations)")
-  }
-
-  @Test(
-    "A refused connection that ends a lease is seen, a leader's or a follower's",
-    arguments: [false, true], [0, 1])
-  func rejected(isWrong: Bool, node: Int) {
-    var options: ClusterSimOptions = Self.options(1, isWrong ? [.refusalIsProof] : [])
-    (options.nodes, options.sessions) = (3, 20)
-    let result: ClusterSimResult = ClusterSim(seed: 1, options: options).runRejecting(node)
-    #expect(isWrong ? result.violation?.contains("serves slot") == true : result.violation == nil)
-    #expect(result.convictions > 0, "\(result.violation ?? "")")
+  @Test("Nothing goes wrong with random hardships", arguments: [1, 2] as [UInt64])
+  func hardships(seed: UInt64) {
+    var options: ClusterSimOptions = ClusterSimOptions()
+    (options.nodes, options.events) = (seed % 2 == 0 ? 3 : 5, 40_000)
+    (options.hasHardships, options.rest) = (true, 24_000_000_000)
+    options.misfortune = 20_000_000...2_000_000_000
+    #expect(ClusterSim(seed: seed, options: options).run().violation == nil)
   }
 
   @Test("Nodes that expect each other found one cluster, whichever of them are replaced")

@@ -59,7 +59,9 @@ struct ImportTests {
     case "AloftTLSSession": ["AloftEngine", "AloftSystem", "COpenSSL"]
     case "AloftUV": belowWings.union(system).union(["CAloftLoop", "Dispatch"])
     case "AloftSim": belowWings.union(system)
-    case "aloft-sim": ["AloftRaft", "AloftSession", "AloftSim", "ArgumentParser"]
+    case "AloftNodeSim": node.union(["AloftPostgres", "AloftSim"])
+    case "aloft-sim":
+      ["AloftNodeSim", "AloftRaft", "AloftSession", "AloftSim", "AloftSystem", "ArgumentParser"]
     case "AloftPostgres": system.union(["AloftMembership", "AloftSession"])
     case "AloftLinks":
       belowWings.union(system).union(["AloftTLSSession", "COpenSSL"])

@@ -1,6 +1,5 @@
 internal import AloftMembership
 internal import AloftRaft
-internal import AloftSession
 
 /// The log of a simulated node: the engine and the storage that real nodes have.
 extension ClusterSim {
@@ -38,24 +37,18 @@ extension ClusterSim {
       send(packet, node.number, to)
     case .leader(let leader, let term, let isSelf):
       if isSelf { lead(node, Term(rawValue: term)) }
-      node.sessions?.owner.leaderChanged(now: now)
       handle(node, .leaderChanged(leader: leader, term: Term(rawValue: term), isSelf: isSelf))
     case .apply(let index, let term, let bytes):
       apply(node, index, LogEntry(term: term, kind: .command, bytes: bytes))
     case .makeSnapshot(let index):
       // A snapshot must not contain anything behind the last entry that changed the state.
-      let isThere = node.core.map { core in
-        (node.sessions?.owner.store.appliedIndex ?? core.state.appliedIndex) == index
-      }
-      let image = isThere == true ? node.core.map { snapshot(node, $0.state) } : nil
+      let image = node.core?.state.appliedIndex == index ? node.core?.state.snapshot : nil
       node.raft?.snapshotMade(index, image, now: now)
     case .restore(let snapshot):
       let bytes = node.disk.files.read(
         snapshot.name, at: UInt64(SnapshotHead.bytes), count: Int(snapshot.head.length))
-      restore(node, snapshot.head.index, bytes)
-    case .outcome(let token, let outcome):
-      if token & SimSessions.tokenBit != 0 { return proposed(node, token, outcome) }
-      handle(node, .proposed(token: token, outcome))
+      handle(node, .restored(index: snapshot.head.index, snapshot: bytes))
+    case .outcome(let token, let outcome): handle(node, .proposed(token: token, outcome))
     case .members(let members): handle(node, .logMembers(members))
     case .ended(let reason):
       if !reason.hasPrefix("The disk") { violate("n\(node.number): \(reason)") }
@@ -86,13 +79,12 @@ extension ClusterSim {
     }
     let isFirst = committed.updateValue(entry, forKey: index) == nil
     switch LogEntryOwner(kind: entry.bytes.first) {
-    case .sessions: applySession(node, index, entry.bytes)
+    case .sessions: break
     case .unknown: handle(node, .logEnded(reason: LogEntryOwner.unreadable(index: index)))
     case .cluster:
       let sends = node.core.map { $0.state }
       node.core?.handle(.applied(index: index, entry: entry.bytes), now: now)
       if isFirst, let state = sends { applied(state, index, entry.bytes) }
-      clusterApplied(node, index)
     }
   }
 }

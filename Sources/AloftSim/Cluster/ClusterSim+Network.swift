@@ -25,7 +25,6 @@ extension ClusterSim {
       handle(node, .received(from: source, envelope))
     case .log(let message, let from, let at, let to, let cluster):
       guard to == core.identity.id, cluster == core.identity.cluster else { return }
-      if node.hardships.missesLog { return }
       node.origins[from] = at
       node.raft?.received(message, from: from, now: now)
       drain(node)
@@ -36,7 +35,6 @@ extension ClusterSim {
       guard core.identity.id == to, core.identity.incarnation == incarnation else { return }
       take(node, core, number, slot, sender, epoch)
     case .dataTaken(let number): node.waitsForData[number] = nil
-    case .session(let packet): arrive(node, core, packet)
     }
   }
 

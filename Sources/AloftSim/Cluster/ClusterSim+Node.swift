@@ -1,6 +1,5 @@
 internal import AloftMembership
 internal import AloftRaft
-internal import AloftSession
 
 extension ClusterSim {
   func handle(_ node: SimNode, _ event: ClusterEvent) {
@@ -20,7 +19,7 @@ extension ClusterSim {
         for action in actions where node.life == life { perform(node, action) }
       } else if node.raft?.hasGathered == true {
         node.raft?.flush(now: now)
-      } else if !pumpSessions(node) {
+      } else {
         return
       }
     }
@@ -68,7 +67,7 @@ extension ClusterSim {
     case .joined(let identity):
       trace("n\(number) is \(identity.id.rawValue)/\(identity.incarnation.rawValue)")
       // A node that dies shortly after joining leaves unfinished work behind.
-      if !isHealed, !options.sparesNewcomers, random.chance(10) {
+      if !isHealed, random.chance(10) {
         later(.strike(number, life: node.life), 0...20_000_000)
       }
     case .memberDown(let id, let incarnation): down(number, id, incarnation)

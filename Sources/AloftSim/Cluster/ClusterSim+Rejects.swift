@@ -1,6 +1,4 @@
 internal import AloftMembership
-internal import AloftRaft
-internal import AloftSession
 
 /// Firewalls that answer with resets: to the others, a living node looks like a killed one.
 extension ClusterSim {
@@ -17,25 +15,6 @@ extension ClusterSim {
           later(closed, options.delay)
         }
       }
-    }
-  }
-
-  /// A history with one fault: the links of this node of a stable cluster are rejected.
-  package func runRejecting(_ number: Int) -> ClusterSimResult {
-    isHealed = true
-    for node in nodes { agenda.add(.restart(node.number), at: now) }
-    guard pass(2_500_000_000) else { return result }
-    if let unrest: String = unrest() { violate("no rest: \(unrest)") }
-    reject(nodes[number])
-    _ = pass(1_000_000_000)
-    return result
-  }
-
-  /// A probe was refused: that may start an election.
-  func refused(_ node: SimNode, by id: NodeID, _ incarnation: Incarnation) {
-    node.raft?.isGone(id, now: now)
-    if options.faults.contains(.refusalIsProof) {
-      node.sessions?.owner.isGone(id, incarnation, now: now)
     }
   }
 }

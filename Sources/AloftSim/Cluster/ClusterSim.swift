@@ -1,6 +1,5 @@
 internal import AloftMembership
 internal import AloftRaft
-internal import AloftSession
 
 /// A simulated cluster: up to 100 nodes, each with the core that real nodes have and a log, with
 /// faults and changes from one seed. After each step its invariants are checked; at the end all
@@ -41,7 +40,6 @@ package final class ClusterSim {
   var convictedAt: [Incarnation: UInt64] = [:]
   var leaseOverAt: [Incarnation: UInt64] = [:]
   var effects: [UInt16: UInt64] = [:]
-  var clients = SimSessionClients()
 
   package init(seed: UInt64, options: ClusterSimOptions = ClusterSimOptions()) {
     self.seed = seed
@@ -61,7 +59,6 @@ package final class ClusterSim {
     }
     later(.misfortune, options.misfortune)
     later(.client, 1_000_000...20_000_000)
-    startClients()
     while result.violation == nil, result.events < options.events, step() {}
     heal()
     let end = now + options.rest
@@ -75,7 +72,6 @@ package final class ClusterSim {
       for node in nodes { trace(standing(of: node)) }
       violate("no rest: \(unrest)")
     }
-    if result.violation == nil { checkSessions() }
     return result
   }
 
@@ -116,7 +112,7 @@ package final class ClusterSim {
       .dial(let number, _, _), .closed(let number, _, _, _, _), .probed(let number, _, _, _, _),
       .retry(let number, _, _, _), .strike(let number, _):
       number
-    case .restart, .misfortune, .client, .session: nil
+    case .restart, .misfortune, .client: nil
     }
   }
 
@@ -139,7 +135,7 @@ package final class ClusterSim {
       let isRejected: Bool = !isReachable && rejects.contains(number << 8 | peer)
       let outcome: ProbeResult =
         isRejected ? .refused : !isReachable ? .unknown : nodes[peer].isUp ? .accepted : .refused
-      if outcome == .refused { refused(nodes[number], by: id, incarnation) }
+      if outcome == .refused { nodes[number].raft?.isGone(id, now: now) }
       handle(nodes[number], .probed(id, incarnation, outcome))
     case .retry(let number, let life, let data, let slot):
       retry(nodes[number], life, data, slot)
@@ -148,7 +144,6 @@ package final class ClusterSim {
       if nodes[number].life == life { replace(nodes[number]) }
     case .misfortune: misfortune()
     case .client: client()
-    case .session(let event): happen(event)
     }
   }
 
@@ -175,7 +170,6 @@ package final class ClusterSim {
       forms: isNew ? Forms.newest : Forms.first)
     if options.expectsAll { node.core?.expected = UInt8(nodes.count) }
     node.core?.forgetAfter = options.forgetAfter
-    startSessions(node)
     handle(node, .started)
     later(.tick(node.number, life: node.life), 0...10_000_000)
   }
@@ -191,7 +185,6 @@ package final class ClusterSim {
     }
     if random.chance(50) { node.disk.files.losePower(&random) }
     (node.isUp, node.core, node.raft, node.work, node.pausedUntil) = (false, nil, nil, [:], 0)
-    node.sessions = nil
     for peer in nodes where peer.isUp {
       for (id, link) in peer.linked where link.node == node.number && link.life == node.life {
         if passes(node.number, peer.number) {
@@ -210,7 +203,6 @@ package final class ClusterSim {
     agenda.add(.tick(node.number, life: life), at: now + 10_000_000)
     noteProgress(node)
     handle(node, .tick)
-    tickSessions(node)
     if let deadline = node.raft?.deadline, now >= deadline { node.raft?.tick(now: now) }
     drain(node)
     guard now >= node.heartbeatAt, let identity = node.core?.identity else { return }

@@ -1,16 +1,9 @@
-package import AloftSession
-
 /// Options of a simulated cluster. Times in nanoseconds.
 package struct ClusterSimOptions: Sendable {
   package var nodes = 5
   /// The number of events before all faults are healed and the cluster must become stable.
   package var events = 8_000
   package var faults: Set<SeededFault> = []
-  /// The number of sessions that clients use; 0 for none.
-  package var sessions = 0
-  /// The number of clients, each of which makes one request at a time.
-  package var clients = 4
-  package var sessionFaults: Set<SessionFault> = []
   /// The percentage of lost packets.
   package var loss = 1
   package var duplicates = 1
@@ -21,8 +14,6 @@ package struct ClusterSimOptions: Sendable {
   package var rest: UInt64 = 8_000_000_000
   /// Half of the faults are hung disks, distance, throttling and partial partitions.
   package var hasHardships: Bool = false
-  /// Nothing happens to nodes that join.
-  package var sparesNewcomers: Bool = false
   package var versions = Versions.new
   /// All nodes begin alike, and expect all others; otherwise the first one founds the cluster.
   package var expectsAll: Bool = false
@@ -62,9 +53,6 @@ package struct ClusterSimResult: SimResult {
   package var convictions = 0
   package var leaders = 0
   package var requests = 0
-  /// Acknowledged writes to sessions, and reads.
-  package var writes = 0
-  package var reads = 0
   /// Nil if no invariant was violated.
   package var violation: String?
   package var trace: [String] = []
@@ -77,12 +65,10 @@ package struct ClusterSimResult: SimResult {
     convictions += other.convictions
     leaders += other.leaders
     requests += other.requests
-    writes += other.writes
-    reads += other.reads
   }
 
   package var summary: String {
     "events=\(events) messages=\(taken) convictions=\(convictions) leaders=\(leaders) "
-      + "requests=\(requests) writes=\(writes) reads=\(reads)"
+      + "requests=\(requests)"
   }
 }

@@ -1,4 +1,4 @@
-internal import AloftRaft
+package import AloftRaft
 
 /// Faults that can be injected into a simulated cluster, to see that they are detected.
 package enum SeededFault: String, CaseIterable, Sendable {
@@ -8,7 +8,7 @@ package enum SeededFault: String, CaseIterable, Sendable {
   case commitByHalf
   /// A proposal that is sent again gets a new number.
   case retryNotDeduplicated
-  /// A refused connection ends the lease of the node that was dialled.
+  /// A refused connection ends the lease of the node that was dialled. Only with sessions.
   case refusalIsProof
 
   // Former faults, with which the cluster doesn't become stable.
@@ -23,7 +23,7 @@ package enum SeededFault: String, CaseIterable, Sendable {
   case demotionTold
 
   /// The corresponding fault of the log, if it is one.
-  var ofLog: RaftFault? {
+  package var ofLog: RaftFault? {
     switch self {
     case .commitByHalf: .countsHalf
     case .installForgets: .installForgets

@@ -1,6 +1,5 @@
 internal import AloftMembership
 internal import AloftRaft
-internal import AloftSession
 
 /// What makes a simulated node slow or useless without ending it. Times in nanoseconds.
 package struct SimHardships {
@@ -10,8 +9,6 @@ package struct SimHardships {
   package var distance: UInt64 = 0
   /// It runs for 20 ms of each 100 only, beginning at this offset.
   package var throttle: UInt64?
-  /// The log's messages don't reach it; all others do.
-  package var missesLog: Bool = false
   /// When each piece of work on its disk began.
   var workAt: [DiskLane: UInt64] = [:]
 
@@ -27,8 +24,7 @@ extension ClusterSim {
   /// Tells the core how far the log has come.
   func noteProgress(_ node: SimNode) {
     let since: UInt64 = node.work.keys.compactMap { node.hardships.workAt[$0] }.min() ?? now
-    let applied: UInt64 =
-      max(node.sessions?.owner.store.appliedIndex ?? 0, node.core?.state.appliedIndex ?? 0)
+    let applied: UInt64 = node.core?.state.appliedIndex ?? 0
     node.core?.progress = LogProgress(
       stalledMs: UInt32(clamping: (now - since) / 1_000_000), applied: applied)
   }
@@ -52,24 +48,5 @@ extension ClusterSim {
 
   package func relieve(_ node: SimNode) {
     node.hardships = SimHardships(workAt: node.hardships.workAt)
-  }
-
-  // MARK: Histories with chosen faults
-
-  /// Starts all nodes and clients, without random faults.
-  package func startCalmly() {
-    for node in nodes { agenda.add(.restart(node.number), at: now) }
-    startClients()
-  }
-
-  /// Runs for this number of milliseconds, or until the condition holds; returns whether it does.
-  @discardableResult
-  package func run(ms: UInt64, until isSo: () -> Bool = { false }) -> Bool {
-    let end: UInt64 = now + ms * 1_000_000
-    while result.violation == nil, now < end, !isSo() {
-      let look: UInt64 = now + 10_000_000
-      while result.violation == nil, now < look { guard step() else { return false } }
-    }
-    return isSo()
   }
 }

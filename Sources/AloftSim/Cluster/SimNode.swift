@@ -47,7 +47,6 @@ package final class SimNode {
   /// The numbers of accepted messages.
   var taken: Set<UInt64> = []
   var waitsForData: [UInt64: (to: NodeID, Incarnation, tries: Int)] = [:]
-  package var sessions: SimSessions?
   /// The node has ended for good.
   var end: ClusterEnd?
 
@@ -64,7 +63,6 @@ package enum SimPacket {
   case heartbeat(NodeID, Incarnation, from: Int, gapMax: UInt64)
   case data(UInt64, slot: Slot, NodeIdentity, Epoch, to: NodeID, Incarnation)
   case dataTaken(UInt64)
-  case session(SimSessionPacket)
 }
 
 package enum SimEvent {
@@ -80,5 +78,4 @@ package enum SimEvent {
   case strike(Int, life: Int)
   case misfortune
   case client
-  case session(SimSessionEvent)
 }

@@ -210,7 +210,7 @@ extension DiskStep {
 
 extension BlockLayout {
   /// For the small files of simulators. A block has two sectors, so that it can tear.
-  static var simulated: BlockLayout {
+  package static var simulated: BlockLayout {
     var layout = BlockLayout()
     layout.blockBytes = 1_024
     layout.fileBytesMin = 1_800

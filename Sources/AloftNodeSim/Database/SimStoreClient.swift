@@ -1,0 +1,203 @@
+import AloftEngine
+import AloftLog
+import AloftMembership
+import AloftPostgres
+import AloftSession
+import AloftSim
+
+/// One connection to a simulated database, and its thread. A job reaches the server after a delay,
+/// and takes effect there at one moment.
+final class SimStoreClient: StoreClient, JobThread, @unchecked Sendable {
+  // @unchecked: a world has one thread.
+
+  /// What becomes of the calls of the present job.
+  private enum Fate { case answered, answerLost, failed }
+
+  private let database: SimDatabase
+  private let history: StoreHistory
+  private let host: Int
+  private let driver: SimDriver
+  private let silence: UInt64
+  /// Each runs its work, and returns what reports the result.
+  private var jobs: [() -> () -> Void] = []
+  private var fate: Fate = .answered
+  private var isInterrupted: Bool = false
+  /// The server that the connection leads to; nil without one.
+  private var verified: UInt64?
+  private var lastImage: (slot: Slot, index: UInt64)?
+
+  /// As the schema's functions set it.
+  private static let lockTimeout: UInt64 = 1_000_000_000
+  private static let broken = PostgresError("the connection has broken")
+
+  init(
+    _ database: SimDatabase, _ history: StoreHistory, from host: Int, _ driver: SimDriver,
+    silenceMs: Int
+  ) {
+    (self.database, self.history, self.host, self.driver) = (database, history, host, driver)
+    silence = UInt64(silenceMs) * 1_000_000
+  }
+
+  private var world: SimWorld { driver.world }
+
+  // MARK: The thread
+
+  func run<Value: Sendable>(
+    _ work: @escaping @Sendable () -> Value, thenOn loop: EventLoop,
+    _ done: @escaping @Sendable (Value) -> Void
+  ) {
+    jobs.append { [driver] in
+      let value: Value = driver.onThread(of: loop, work)
+      return { loop.executeUnrefused { done(value) } }
+    }
+    if jobs.count == 1 { send() }
+  }
+
+  func end() {}
+
+  private func send() {
+    // What a process has sent before it was killed still arrives.
+    let (isSent, sentAt): (Bool, UInt64) = (!driver.isKilled, world.now)
+    travel { [self] in arrive(isSent: isSent, sentAt: sentAt) }
+  }
+
+  private func travel(_ then: @escaping () -> Void) {
+    world.after(nanoseconds: world.random.in(database.latency) + Int(driver.process.distance), then)
+  }
+
+  private func arrive(isSent: Bool, sentAt: UInt64) {
+    let isAway: Bool = world.now < database.unreachableUntil[host] ?? 0
+    let isHeld: Bool = isAway || world.now < database.lockedUntil
+    let patience: UInt64 = isAway ? silence : Self.lockTimeout
+    if isHeld, isSent, !isInterrupted, world.now < sentAt + patience {
+      return database.sim.after(ms: 5...15) { self.arrive(isSent: isSent, sentAt: sentAt) }
+    }
+    if isHeld || !isSent || world.now < database.downUntil {
+      fate = .failed
+    } else {
+      fate = world.random.chance(database.lostAnswers) ? .answerLost : .answered
+    }
+    let report: () -> Void = jobs[0]()
+    travel { [self] in
+      report()
+      jobs.removeFirst()
+      if !jobs.isEmpty { send() }
+    }
+  }
+
+  // MARK: The connection
+
+  func interrupt() { isInterrupted = true }
+
+  func close() { verified = nil }
+
+  func leaveServer() { verified = nil }
+
+  /// Runs a statement on the verified server.
+  private func statement<Value>(_ body: (SimTables) -> Value) throws -> Value {
+    do {
+      guard fate != .failed else { throw Self.broken }
+      if verified != history.current.findings.server { try verify() }
+      guard verified == database.server, database.tables.journal.lastIndex >= history.current.index
+      else { throw Self.broken }
+      let value: Value = body(database.tables)
+      guard fate == .answered else { throw Self.broken }
+      return value
+    } catch {
+      verified = nil
+      throw error
+    }
+  }
+
+  private func verify() throws {
+    let (known, tables): (StoreHistory.State, SimTables) = (history.current, database.tables)
+    let lacksEntries: Bool =
+      known.head.map { tables.journal.lacks(stream: $0.stream, number: $0.number) } ?? false
+    let lacksChanges: Bool = tables.lacksChanges(known)
+    let hasGoneBack: Bool = tables.journal.lastIndex < known.index || lacksEntries || lacksChanges
+    if hasGoneBack || database.server != known.findings.server {
+      raiseSequence(above: known.index, mayHaveGoneBack: hasGoneBack)
+    }
+    if lacksChanges { throw PostgresError.lostChanges }
+    history.note(server: database.server, lacks: lacksEntries ? known.head : nil)
+    verified = database.server
+  }
+
+  private func raiseSequence(above floor: UInt64, mayHaveGoneBack: Bool) {
+    let wallMs: UInt64 = (NodeSim.wallOffset + world.now) / 1_000_000
+    database.tables.raiseSequence(
+      above: floor, mayHaveGoneBack: mayHaveGoneBack, wallMs: wallMs, &world.random)
+  }
+
+  // MARK: The log of members
+
+  func prepare() throws { try statement { _ in } }
+
+  func skipIndexes(beyond known: UInt64) throws {
+    try statement { _ in raiseSequence(above: known, mayHaveGoneBack: true) }
+  }
+
+  func perform(_ request: LogCall) throws -> LogReading {
+    let caller: StoreLeader = request.caller
+    if case .seize = request.intent, caller.node.rawValue == 0, caller.term != 0 {
+      try skipIndexes(beyond: caller.last)
+    }
+    var reading: LogReading = try statement { $0.perform(request) }
+    reading.isReplicated = isLastEntryReplicated
+    try history.note(reading)
+    return reading
+  }
+
+  // MARK: Sessions
+
+  var isLastEntryReplicated: Bool { database.standby == .synchronous }
+
+  func open(_ stream: StreamOpening) throws -> JournalOutcome {
+    let outcome: JournalOutcome = try statement { $0.journal.open(stream) }
+    try history.note(outcome, head: stream.slots.isEmpty ? nil : (stream.id, 0))
+    return outcome
+  }
+
+  func append(_ entry: [UInt8], after position: StreamPosition) throws -> JournalOutcome {
+    let outcome: JournalOutcome = try statement { tables in
+      tables.appends += 1
+      return tables.journal.append(entry, after: position)
+    }
+    try history.note(outcome, head: (position.stream, position.number + 1))
+    return outcome
+  }
+
+  func load(_ slots: SlotMask, below end: UInt64, _ take: (JournalRow) -> Bool) throws {
+    try statement { tables in
+      tables.journal.load(slots, below: end) { row in
+        if case .image = row { database.sim.restores += 1 }
+        return take(row)
+      }
+    }
+  }
+
+  func measure(_ slots: SlotMask) throws -> SlotSizes {
+    try statement { $0.journal.measure(slots) }
+  }
+
+  func checkpoint(_ images: [SlotImage], at position: StreamPosition) throws -> JournalOutcome {
+    let outcome: JournalOutcome = try afterImages { $0.checkpoint(images, at: position) }
+    if outcome != .lost, let last = images.last { lastImage = (last.slot, position.index) }
+    return outcome
+  }
+
+  func trim(_ slots: SlotMask, at position: StreamPosition, isWhole: Bool) throws -> JournalOutcome
+  {
+    try afterImages { $0.trim(slots, at: position, isWhole: isWhole) }
+  }
+
+  /// Only on a server that has the images which this connection has stored.
+  private func afterImages(_ body: (SimJournal) -> JournalOutcome) throws -> JournalOutcome {
+    let outcome: JournalOutcome = try statement { tables in
+      let lacks: Bool? = lastImage.map { tables.journal.lacksImage(of: $0.slot, index: $0.index) }
+      return lacks == true ? .lost : body(tables.journal)
+    }
+    if outcome == .lost { lastImage = nil }
+    return outcome
+  }
+}

@@ -1,0 +1,75 @@
+package import AloftSession
+package import AloftSim
+
+/// Options of a simulated cluster of whole nodes.
+package struct NodeSimOptions: Sendable {
+  /// How the database's standby follows it.
+  package enum Standby: Sendable {
+    case synchronous
+    /// It may lack the last seconds when it is promoted.
+    case asynchronous
+  }
+
+  package var nodes: Int = 3
+  /// The cluster is in a database with such a standby; nil for the embedded log.
+  package var store: Standby?
+  /// The number of sessions whose states are written and read.
+  package var sessions: Int = 20
+  /// The number of client processes, and of writers that are busy at a time.
+  package var clients: Int = 4
+  /// For how long faults happen.
+  package var durationMs: Int = 4_000
+  /// The latency of the network, in nanoseconds.
+  package var delay: ClosedRange<Int> = 20_000...2_000_000
+  /// Half of the faults are hung disks, distance and throttling.
+  package var hasHardships: Bool = false
+  /// Those for which ``canSeed(_:)`` holds.
+  package var faults: Set<SeededFault> = []
+  package var sessionFaults: Set<SessionFault> = []
+  package var isTraced: Bool = false
+
+  package init() {}
+
+  /// Whether whole nodes can have this fault.
+  package static func canSeed(_ fault: SeededFault) -> Bool {
+    fault.ofLog != nil || fault == .refusalIsProof
+  }
+}
+
+/// The result of a history of whole nodes.
+package struct NodeSimResult: SimResult {
+  package var events: Int = 0
+  /// Incarnations that were declared dead.
+  package var convictions: Int = 0
+  /// Acknowledged writes, and answered reads.
+  package var writes: Int = 0
+  package var reads: Int = 0
+  /// Events that readers of outboxes and topics got.
+  package var deliveries: Int = 0
+  /// Readers that were told of their session's end.
+  package var ends: Int = 0
+  /// Promotions of a standby that lacked entries of the log of members, but no change.
+  package var shortLags: Int = 0
+  /// Of all that has happened in the world.
+  package var digest: UInt64 = 0
+  package var violation: String?
+  package var trace: [String] = []
+
+  package init() {}
+
+  package mutating func add(_ other: NodeSimResult) {
+    events += other.events
+    convictions += other.convictions
+    writes += other.writes
+    reads += other.reads
+    deliveries += other.deliveries
+    ends += other.ends
+    shortLags += other.shortLags
+    digest &+= other.digest
+  }
+
+  package var summary: String {
+    "events=\(events) convictions=\(convictions) writes=\(writes) reads=\(reads) "
+      + "deliveries=\(deliveries) ends=\(ends) short-lags=\(shortLags) digest=\(digest)"
+  }
+}

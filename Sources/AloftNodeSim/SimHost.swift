@@ -1,0 +1,188 @@
+package import AloftCluster
+import AloftEngine
+import AloftMembership
+import AloftPostgres
+import AloftSession
+package import AloftSim
+
+/// A simulated machine that runs one node at a time, and starts it again when it has ended.
+package final class SimHost: CustomStringConvertible {
+  private struct Running {
+    let node: ClusterNode
+    let caller: SimCaller
+    let hardware: SimHardware
+    let startedAt: UInt64
+  }
+
+  package let number: Int
+  package let process: SimProcess
+  package private(set) var disk = SimVolume()
+  /// An operator has asked for it to be drained at some time.
+  var isDrained: Bool = false
+  /// It has asked to leave.
+  var isLeaving: Bool = false
+  private unowned let sim: NodeSim
+  private var running: Running?
+  /// The former process still has the data directory.
+  private var isDying: Bool = false
+  private var isEnded: Bool = false
+  /// Counts the nodes that have had this machine, each with a name and a directory of its own.
+  private var generation: Int = 1
+  private let snapshotEntries: UInt32
+  /// The sampled slots that it served after its last turn, and until when it may.
+  private var served: (slots: UInt64, until: UInt64) = (0, 0)
+
+  /// Slots move in runs that are mostly longer than the distance between two of these.
+  private static let sample: [Slot] = (0..<64).map { Slot(rawValue: $0 * 257) }
+
+  init(_ number: Int, in sim: NodeSim) {
+    (self.number, self.sim, process) = (number, sim, sim.makeProcess())
+    snapshotEntries = 32 << UInt32(sim.world.random.below(7))
+  }
+
+  package var description: String { "n\(number)" }
+  /// Nil while none runs.
+  package var node: ClusterNode? { running?.node }
+  var caller: SimCaller? { running?.caller }
+  var name: String { "n\(number).\(generation)" }
+  var address: SocketAddress { .ip(host: "127.0.0.1", port: UInt16(7_000 + number)) }
+  var sessionAddress: SocketAddress { .ip(host: "127.0.0.1", port: UInt16(8_000 + number)) }
+
+  // MARK: Processes
+
+  /// Starts a node after a random number of milliseconds, unless one runs then.
+  package func start(afterMs delay: ClosedRange<Int>) {
+    sim.after(ms: delay) { [self] in
+      guard running == nil, !isEnded else { return }
+      if isDying { return start(afterMs: 1...1) }
+      do { try launch() } catch { sim.violate("\(self) doesn't start: \(error)") }
+    }
+  }
+
+  private func launch() throws {
+    if sim.database != nil { generation += 1 }
+    sim.trace("\(self) starts as \(name)")
+    var names: Names?
+    // The loop calls its names until it ends.
+    let loop: EventLoop = try sim.makeLoop(in: process) { [unowned self] in
+      withExtendedLifetime(names) { checkSlots() }
+    }
+    let hardware = SimHardware(self, on: loop, in: sim)
+    let node: ClusterNode = try sim.world.driver(of: loop).onThread(of: loop) {
+      Result {
+        let made = Names(loops: [loop])
+        names = made
+        return try ClusterNode(
+          options(with: hardware), on: loop, names: made, listener: 0, clientListenerNumber: 1)
+      }
+    }.get()
+    let caller = SimCaller(description, .node(node), on: loop, in: sim)
+    running = Running(node: node, caller: caller, hardware: hardware, startedAt: sim.world.now)
+    node.onEvent = { [unowned self] event in if !caller.isGone { handle(event) } }
+  }
+
+  private func options(with hardware: SimHardware) -> NodeOptions {
+    var options = NodeOptions(name: name, keys: [NodeSim.key], data: "")
+    (options.listen, options.sessionListen, options.zone) = (
+      address, sessionAddress, "z\(number % 3)"
+    )
+    (options.simulation, options.faults) = (hardware, sim.options.sessionFaults)
+    // Neither may depend on the real machine.
+    (options.sessionMemoryMax, options.diskReserve) = (64 << 20, 0)
+    guard sim.database == nil else { return options }
+    (options.data, options.logEngine) = ("\(sim.directory.path)/\(name)", .aloft)
+    options.snapshotEntries = snapshotEntries
+    let isFounder: Bool = number == 0 && generation == 1
+    if !isFounder { options.seeds = sim.hosts.filter { $0 !== self }.map(\.address) }
+    return options
+  }
+
+  /// Kills the process. Writes in progress may be on the disk in part.
+  package func kill(_ why: String) {
+    guard let (node, caller, hardware) = running.take().map({ ($0.node, $0.caller, $0.hardware) })
+    else { return }
+    sim.trace("\(self) ends: \(why)")
+    (caller.isGone, isDying, served, process.frozenUntil) = (true, true, (0, 0), 0)
+    hardware.crash()
+    sim.world.driver(of: node.loop).kill()
+    sim.world.perform(on: node.loop) { [self] in
+      node.stop {
+        self.isDying = false
+        node.loop.requestStop()
+      }
+    }
+  }
+
+  /// The node dies and loses its disk; one with another name takes its place.
+  func replace(_ why: String) {
+    kill(why)
+    (disk, generation, isLeaving) = (SimVolume(), generation + 1, false)
+    start(afterMs: 0...300)
+  }
+
+  func end() {
+    isEnded = true
+    kill("the history is over")
+  }
+
+  /// Calls `body` in a turn of the node's loop, if one runs.
+  package func perform(_ body: @escaping (ClusterNode) -> Void) {
+    if let node { sim.world.perform(on: node.loop) { body(node) } }
+  }
+
+  // MARK: Events
+
+  private func handle(_ event: NodeEvent) {
+    sim.trace("\(self) \(event)")
+    switch event {
+    case .down(_, let incarnation): sim.noteConviction(of: incarnation)
+    case .accepting(let isAccepting): caller?.note(isAccepting: isAccepting)
+    case .dead(let id, let incarnation) where sim.options.faults.contains(.refusalIsProof):
+      perform { $0.sessions.owner.isGone(id, incarnation, now: $0.loop.machine.now()) }
+    case .stopped(let end):
+      let ended: SimCaller? = caller
+      sim.after(ms: 0...0) { [self] in if caller === ended { stopped(end) } }
+    default: break
+    }
+  }
+
+  /// The node has ended by itself, which needs a cause.
+  private func stopped(_ end: ClusterEnd) {
+    let lostAt: UInt64 = sim.database?.changesLostAt ?? 0
+    switch end {
+    case .left where isLeaving: return replace("it has left")
+    case .logEnded(let reason) where reason.hasPrefix("The disk") && disk.wasFull: break
+    case .logEnded(PostgresError.lostChanges.description) where lostAt > running?.startedAt ?? 0:
+      break
+    default: sim.violate("\(self) ends without a cause: \(end)")
+    }
+    kill("\(end)")
+    start(afterMs: 100...900)
+  }
+
+  // MARK: Slots
+
+  /// Whether these nodes serve all slots between them.
+  package static func serveAllSlots(_ hosts: [SimHost]) -> Bool {
+    hosts.reduce(0) { $0 | $1.slotsServed } == UInt64.max
+  }
+
+  private var slotsServed: UInt64 {
+    sim.world.now + process.bootOffset < served.until ? served.slots : 0
+  }
+
+  private func checkSlots() {
+    guard let node, !node.isStopped else {
+      served = (0, 0)
+      return
+    }
+    let owner: SessionOwner = node.sessions.owner
+    let slots: UInt64 = Self.sample.reduce(0) { $0 << 1 | (owner.isReady($1) ? 1 : 0) }
+    served = (slots, node.core.acceptsUntil)
+    guard !sim.workload.isSuspended,
+      let other = sim.hosts.first(where: { $0 !== self && $0.slotsServed & slotsServed != 0 })
+    else { return }
+    let slot: Slot = Self.sample[(other.slotsServed & slotsServed).leadingZeroBitCount]
+    sim.violate("\(self) serves slot \(slot.rawValue), and so does \(other)")
+  }
+}

@@ -1,0 +1,30 @@
+internal import AloftNodeSim
+internal import AloftSession
+internal import AloftSim
+internal import ArgumentParser
+
+/// Simulates whole nodes, with sessions and clients.
+extension AloftSimCommand {
+  /// Three and four nodes are the most common sizes.
+  private static let sizes: [Int] = [3, 4, 3, 5, 3, 2, 4, 3, 1]
+
+  /// Faults that the simulator of membership makes by itself are simulated there, without sessions.
+  func runsWholeNodes() throws -> Bool {
+    guard sessions > 0 || !store else {
+      throw ValidationError("--store needs sessions: add --sessions 20")
+    }
+    return sessions > 0 && fault.map(NodeSimOptions.canSeed) != false
+  }
+
+  func nodeOptions(_ seed: UInt64) throws -> NodeSimOptions {
+    let checked: ClusterSimOptions = try options(seed)
+    var options = NodeSimOptions()
+    options.nodes = nodes ?? Self.sizes[Int(seed % UInt64(Self.sizes.count))]
+    if store { options.store = seed % 2 == 0 ? .synchronous : .asynchronous }
+    (options.sessions, options.clients, options.durationMs) = (sessions, clients, events / 2)
+    (options.delay, options.hasHardships) = (checked.delay, hardships)
+    (options.faults, options.isTraced) = (checked.faults, checked.isTraced)
+    options.sessionFaults = Set([sessionFault].compactMap(\.self))
+    return options
+  }
+}

@@ -1,0 +1,86 @@
+import AloftSession
+import Foundation
+import TestSupport
+import Testing
+
+/// Random histories of whole nodes. They run in `aloft-sim`, which gives each a process of its
+/// own.
+struct HistoryTests {
+  private struct Run {
+    let status: Int32
+    let output: String
+
+    /// A figure of the summary.
+    subscript(name: String) -> UInt64 {
+      let word: Substring? = output.split(whereSeparator: \.isWhitespace).last {
+        $0.hasPrefix("\(name)=")
+      }
+      return word.flatMap { UInt64($0.dropFirst(name.count + 1)) } ?? 0
+    }
+  }
+
+  private static func simulate(_ arguments: String) throws -> Run {
+    let scratch: URL = FileManager.default.temporaryDirectory.appending(path: "sim-\(UUID())")
+    try FileManager.default.createDirectory(at: scratch, withIntermediateDirectories: true)
+    defer { try? FileManager.default.removeItem(at: scratch) }
+    let (process, pipe) = (Process(), Pipe())
+    process.executableURL = productsUnderTest.appending(path: "aloft-sim")
+    process.arguments = "--sessions 20 \(arguments)".split(separator: " ").map(String.init)
+    process.environment = ProcessInfo.processInfo.environment.merging(["TMPDIR": scratch.path]) {
+      $1
+    }
+    process.standardOutput = pipe
+    try process.run()
+    let output: Data = pipe.fileHandleForReading.readDataToEndOfFile()
+    process.waitUntilExit()
+    return Run(status: process.terminationStatus, output: String(decoding: output, as: UTF8.self))
+  }
+
+  @Test("Nothing goes wrong, and a seed gives the same history again", arguments: ["", "--store"])
+  func sound(store: String) throws {
+    let all: Run = try Self.simulate("--seeds 1...2 \(store)")
+    #expect(all.status == 0, "\(all.output)")
+    for figure in ["writes", "reads", "deliveries", "ends", "convictions"] {
+      #expect(all[figure] > 0, "\(all.output)")
+    }
+    let digests: [UInt64] = try (1...2).map { try Self.simulate("--seed \($0) \(store)")["digest"] }
+    #expect(digests.reduce(0, &+) == all["digest"])
+    #expect(Set(digests).count == 2)
+  }
+
+  @Test(
+    "The same holds with more nodes than monitors",
+    arguments: [12, 16].prefix(testSize(1, long: 2)))
+  func large(nodes: Int) throws {
+    let run: Run = try Self.simulate("--seed \(nodes) --nodes \(nodes) --events 4000")
+    #expect(run.status == 0, "\(run.output)")
+    #expect(run["convictions"] > 0 && run["writes"] > 0)
+  }
+
+  @Test("And with hung disks, distance and throttling", arguments: ["", "--store"])
+  func hardships(store: String) throws {
+    let seeds: Int = testSize(2, long: 40)
+    let run: Run = try Self.simulate("--seeds 2...\(1 + seeds) --hardships --events 20000 \(store)")
+    #expect(run.status == 0, "\(run.output)")
+  }
+
+  @Test(
+    "A fault put in is found within 200 seeds",
+    arguments: [
+      (SessionFault.clockReadTwice, "", "has trapped"),
+      (.repetitionUnmarked, "", "ledger"),
+      (.positionUnconfirmed, "", "badNumber|false gap"),
+      (.endUntold, "", "next session|isn't told"),
+      (.endUntold, "--store", "next session|isn't told"),
+      (.reportsAreChanges, "--store", "ends without a cause"),
+      (.servedTooEarly, "", "serves slot"),
+      (.servedTooEarly, "--store", "serves slot"),
+      (.retryNotDeduplicated, "", "twice|as its event|is told|free name"),
+    ])
+  func seeded(fault: SessionFault, store: String, symptom: String) throws {
+    let run: Run = try Self.simulate(
+      "--seeds 1...200 --stop-at-failure --session-fault \(fault) \(store)")
+    #expect(run.status == 1)
+    #expect(try run.output.contains(Regex(symptom)), "\(run.output)")
+  }
+}
