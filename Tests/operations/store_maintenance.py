@@ -105,4 +105,45 @@ def dead_rows(cluster):
     Sessions(cluster, [node]).write(ids, b"a")
 
 
-ALL = [altered_schema, rewritten_table, failed_backup, dead_rows]
+def foreign_objects(cluster):
+    """An administrator keeps other things in the schema. They would fail each of the node's checks
+    if they were its own."""
+    server = Server()
+    cluster.start(url(server), RELAXED, count=1)
+    ids = spread(cluster, 5, b"a")
+    server.sql("""
+        create unlogged table aloft.images_before as table aloft.images;
+        create view aloft.terms as select term from aloft.leader;
+        create sequence aloft.tickets cache 100;
+        create function aloft.append(text) returns int set search_path = public return 1;
+        create function aloft.revision(int) returns int language sql as 'select 99';
+        create subscription feed connection '' publication feed with (connect = false);
+        insert into pg_subscription_rel
+        select oid, 'aloft.images_before'::regclass, 'i' from pg_subscription""")
+    server.backends("pg_terminate_backend(pid, 60000)")
+    Sessions(cluster, [cluster.launch().serves()]).verify(ids, b"a")
+    server.sql(run(cluster.program, "store-schema", "--upgrade"))
+    settings = server.sql(
+        "select proconfig from pg_proc where oid = 'aloft.append(text)'::regprocedure"
+    )
+    expect(
+        settings == "{search_path=public}", f"the upgrade has set {settings} for another function"
+    )
+
+
+def locked_tables(cluster):
+    """Tables that writes don't need are locked, as by VACUUM FULL. Then the nodes' connections are
+    replaced, as a proxy does. They serve what they have."""
+    server = Server()
+    cluster.start(url(server), RELAXED, count=2)
+    ids, client = spread(cluster, 10), Sessions(cluster, cluster.nodes)
+    for tables in "images", "images, streams, cluster":
+        client.write(ids, b"a")
+        psql = open_transaction(server, f"begin; set local search_path = aloft; lock {tables}")
+        server.backends("pg_terminate_backend(pid, 60000)")
+        client.write(ids, tables.encode())
+        client.verify(ids, tables.encode())
+        psql.communicate(timeout=PATIENCE_S)
+
+
+ALL = [altered_schema, rewritten_table, failed_backup, dead_rows, foreign_objects, locked_tables]

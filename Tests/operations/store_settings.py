@@ -78,20 +78,33 @@ def refusals(cluster):
 
 
 def rights(cluster):
-    """An administrator makes the schema, whose name stays data, for a role without CREATE."""
+    """An administrator makes the schema, whose name stays data, for a role without CREATE.
+    Each missing right gets the advice that fits it."""
     server, name = Server(), "--cluster=A\"$$;'b"
     schema, store = '"A""$$;\'b"', url(server, user="plain")
     server.sql(f"create role plain login password '{PASSWORD}'")
-    refuses(cluster, "store-schema", store, PLAIN, name)
+    refuses(cluster, "CREATE on the database", store, PLAIN, name)
     server.sql(run(cluster.program, "store-schema", name))
     for right in (
         "usage on",
         "select, insert, update, delete on all tables in",
         "all on all sequences in",
     ):
-        refuses(cluster, "permission denied", store, PLAIN, name)
+        refuses(cluster, "grant the role USAGE", store, PLAIN, name)
         server.sql(f"grant {right} schema {schema} to plain")
     works(cluster, store, name).stop()
+    server.sql(f"revoke execute on all functions in schema {schema} from public")
+    refuses(cluster, "and the functions", store, PLAIN, name)
+    server.sql(f"grant all on all functions in schema {schema} to plain")
+
+    # Hardened servers hide catalogs.
+    server.sql("revoke select on pg_subscription_rel from public")
+    works(cluster, store, name).says("may not read pg_subscription_rel").stop()
+    catalogs = "pg_class, pg_index, pg_locks, pg_proc, pg_sequence, pg_subscription"
+    server.sql(f"revoke select on {catalogs} from public")
+    works(cluster, store, name).says(f"may not read {catalogs}").stop()
+    server.sql("revoke select on pg_tables from public")
+    refuses(cluster, "pg_tables: grant the role the use of that", store, PLAIN, name)
 
 
 def neighbours(cluster):

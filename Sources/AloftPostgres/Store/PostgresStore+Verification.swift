@@ -72,20 +72,25 @@ extension PostgresStore {
     precondition(connection.isInTransaction, "a verification could span two servers")
     try connection.execute(
       "set local search_path = \(schema.quoted), pg_temp; set local lock_timeout = '1s'")
-    try checkWhole()
-    try checkUnaltered()
+    let checks = try SchemaChecks(connection, schema: schema)
+    try checks.checkCopied()
+    try checks.checkUnaltered()
     let place: PostgresConnection.Row = try connection.row(
       """
       select \(fingerprint), \(sequence)::oid,
-        has_sequence_privilege(\(sequence), 'select, usage'), \(declaration)
-      """, columns: 4)
+        has_sequence_privilege(\(sequence), 'select, usage'), \(declaration),
+        \(checks.isRowCheckBlocked), exists (select from heads)
+      """, columns: 6)
+    // On the same server, the connection that this one replaces wouldn't have checked them either.
+    if place[4].number == 0 || place[0].number != known.findings.server { try checks.checkRows() }
+    // A statement locks each table that it names, and writes don't need `images`.
+    let indexed: String = place[5].number == 0 ? "images" : "heads"
     let reader: String = place[2].number == 0 ? "nextval" : "pg_sequence_last_value"
     let lastIndex: String = "coalesce(\(reader)(\(place[1].number)), 0)"
     let own: [UInt64] = [known.head?.stream ?? 0, known.head?.number ?? 0, known.term, known.last]
     let row: PostgresConnection.Row = try connection.row(
       """
-      select \(lastIndex), greatest(last, coalesce(
-          (select max(index) from heads), (select max(index) from images))),
+      select \(lastIndex), greatest(last, (select max(index) from \(indexed))),
         has_lost($1, $2),
         term < $3 or last < $4 or $4 > (select min(previous) from log)
           and not exists (select from log where index = $4)
@@ -129,56 +134,5 @@ extension PostgresStore {
         else greatest(clock, reached + \(UInt64.random(in: 1 << 16..<1 << 17))) end)
       from found where \(mayHaveGoneBack) or clock > reached + \(IndexClock.indexesPerSecond)
       """)
-  }
-
-  /// Checks that nothing is still being copied into the schema. `pg_restore` makes a table's key
-  /// after its rows.
-  func checkWhole() throws {
-    let name: String = schema.quoted
-    let catalog: PostgresConnection.Row = try connection.row(
-      """
-      select (
-        select min(name) from unnest(array['log', 'heads', 'streams', 'journal', 'images']) as name
-        where not exists (
-          select from pg_index
-          where indrelid = to_regclass($1::text || '.' || name) and indisprimary and indisvalid)
-      ), (
-        select min(subname::text) from pg_subscription_rel join pg_class c on c.oid = srrelid
-          join pg_subscription s on s.oid = srsubid
-        where relnamespace = to_regnamespace($1::text)
-          and (subenabled or srsubstate not in ('r', 's')))
-      """, [.text(name)], columns: 2)
-    guard catalog[0].bytes.isEmpty else {
-      throw incomplete("the table \(catalog[0].text) or its primary key is missing")
-    }
-    guard catalog[1].bytes.isEmpty else {
-      throw PostgresError.unfit(
-        "the schema \(name) still follows another database: when the subscription "
-          + "\(catalog[1].text) has caught up and no node writes there, drop it")
-    }
-    let fault: PostgresValue = try connection.row(
-      """
-      select case
-        when (select count(*) from \(name).cluster) <> 1
-          or (select count(*) from \(name).leader) <> 1
-          or (select count(*) from \(name).snapshot) <> 1
-          then 'the tables cluster, leader and snapshot must have one row each'
-        when (select last from \(name).leader) <> (select coalesce(max(index), 0) from \(name).log)
-          or exists (
-            select from (select previous, lag(index) over (order by index) from \(name).log) as l
-            where previous <> lag)
-          then 'the entries in the table log do not follow each other'
-        when exists (
-          select from \(name).streams full join \(name).heads on id = stream
-          where stream is null or id is null and sealed is null)
-          then 'the tables heads and streams do not match' end
-      """)[0]
-    guard fault.bytes.isEmpty else { throw incomplete(fault.text) }
-  }
-
-  private func incomplete(_ fault: String) -> PostgresError {
-    .unfit(
-      "the schema \(schema.quoted) isn't whole (\(fault)), so the node writes nothing: let a "
-        + "running restore finish, or stop all nodes, drop the schema and restore it again")
   }
 }

@@ -42,6 +42,8 @@ package final class PostgresStore: @unchecked Sendable {
   private static let serverVersionMin: UInt64 = 140_000
   /// Then the node starts without the migrations, and leaves them to the next one.
   private static let migrationAttemptsMax: Int = 5
+  /// A table, function or type has one of the cluster's names, or a table lacks its column.
+  private static let foreignSchemaStates: [String] = ["42P07", "42723", "42710", "42703"]
 
   /// Doesn't connect yet.
   /// - Parameter silence: how long the database may take before it begins to respond.
@@ -147,21 +149,21 @@ package final class PostgresStore: @unchecked Sendable {
   /// Checks the server, its settings and the role's rights, and makes or migrates the schema.
   package func prepare() throws {
     try connection.connect(isStarting: true)
+    var isCreating: Bool = true
     do {
       let revision: UInt64 = try connection.transaction {
         try connection.execute(
           "set local lock_timeout = '2s'; set local idle_in_transaction_session_timeout = '10s'")
         try create()
+        isCreating = false
         return try check()
       }
       if revision < StoreSchema.revision { try migrate(from: revision) }
       try verify()
     } catch let error as PostgresError where error.state == "42501" {
       throw PostgresError(
-        "\(error): grant the role CREATE on the database, or make it the owner of the schema "
-          + "\(schema.quoted) and its contents (`aloft-node store-schema` prints them)",
-        isLasting: true)
-    } catch let error as PostgresError where ["42P07", "42703"].contains(error.state) {
+        "\(error): \(advice(onDenial: error, isCreating: isCreating))", isLasting: true)
+    } catch let error as PostgresError where Self.foreignSchemaStates.contains(error.state) {
       throw PostgresError(
         "the schema \(schema.quoted) belongs to another program (\(error)): give the cluster "
           + "another name", isLasting: true)
@@ -189,29 +191,49 @@ package final class PostgresStore: @unchecked Sendable {
     try connection.execute(schema.contents)
   }
 
-  /// Returns the schema's revision.
+  /// Returns the schema's revision, or the latest if the role may not read it.
   private func check() throws -> UInt64 {
-    let found: PostgresConnection.Row = try connection.row(
+    let checks = try SchemaChecks(connection, schema: schema)
+    let missingRight: String = """
+      (select min(privilege || ' on ' || own::regclass)
+      from (\(SchemaChecks.tables)) as tables (own),
+        unnest(array['select', 'insert', 'update', 'delete']) as privilege
+      where not has_table_privilege(own, privilege))
       """
-      select max(version), \(StoreSchema.revisionQuery(schema: "$1::text")), (
-        select min(privilege || ' on ' || relname)
-        from pg_class, unnest(array['select', 'insert', 'update', 'delete']) as privilege
-        where relnamespace = $1::text::regnamespace and case
-          when relname = 'indexes' then not has_sequence_privilege(oid, 'update')
-          else relkind = 'r' and not has_table_privilege(oid, privilege) end)
-      from \(schema.quoted).cluster
-      """, [.text(schema.quoted)], columns: 3)
+    let found: PostgresConnection.Row = try checks.values(
+      "(select max(version) from \(schema.quoted).cluster)",
+      checks.reading("pg_proc", query: StoreSchema.revisionQuery(schema: "$1::text")), missingRight,
+      "not has_sequence_privilege(to_regclass($1::text || '.indexes'), 'update')")
     guard found[0].bytes.isEmpty || found[0].number == StoreSchema.version else {
       throw PostgresError(
         "the schema \(schema.quoted) has version \(found[0].number), and this release reads "
           + "version \(StoreSchema.version): run the release that made it, or a later one",
         isLasting: true)
     }
-    guard found[2].bytes.isEmpty else {
-      throw PostgresError("permission denied for \(found[2].text)", state: "42501")
+    guard found[2].bytes.isEmpty, found[3].number == 0 else {
+      let right: String = found[2].bytes.isEmpty ? "update on the sequence indexes" : found[2].text
+      throw PostgresError("permission denied for \(right)", state: "42501")
     }
-    try checkWhole()
-    return found[1].number
+    try checks.checkCopied()
+    try checks.checkRows()
+    // A node that can't load slots yet must not take any from those that serve them.
+    try connection.execute("lock table \(schema.quoted).images in access share mode")
+    if !checks.hiddenCatalogs.isEmpty {
+      history.add(
+        notice: "the role may not read \(checks.hiddenCatalogs.joined(separator: ", ")), so the "
+          + "node works without the checks of the schema that need that: grant it SELECT there")
+    }
+    return found[1].bytes.isEmpty ? StoreSchema.revision : found[1].number
+  }
+
+  /// What to do about a refusal. Only the names in its text are the same in every language.
+  private func advice(onDenial error: PostgresError, isCreating: Bool) -> String {
+    if error.description.contains(" pg_") { return "grant the role the use of that system object" }
+    return isCreating
+      ? "grant the role CREATE on the database, or have an administrator run the output of "
+        + "`aloft-node store-schema`"
+      : "grant the role USAGE on the schema \(schema.quoted), and all rights on the tables, the "
+        + "sequence and the functions that `aloft-node store-schema` prints"
   }
 
   /// A node works without the migrations, so it also starts if it can't apply them.

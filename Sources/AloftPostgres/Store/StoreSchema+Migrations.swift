@@ -14,9 +14,9 @@ extension StoreSchema {
 
   /// Whether a row of `pg_proc` is one of the functions that have the schema's name as a setting.
   static let isBoundFunction: String = """
-    proname in ('confirm', 'unblock', 'skip_indexes', 'follow', 'seize', 'propose', 'has_lost',
-      'lacks_image', 'open_stream', 'append', 'put_images', 'store_images', 'trim_journal',
-      'load_slots')
+    proname || '/' || pronargs in ('confirm/1', 'unblock/0', 'skip_indexes/1', 'follow/3',
+      'seize/7', 'propose/7', 'has_lost/2', 'lacks_image/2', 'open_stream/5', 'append/3',
+      'put_images/4', 'store_images/8', 'trim_journal/7', 'load_slots/1')
     """
 
   private static let rebinding: String = """
@@ -57,7 +57,7 @@ extension StoreSchema {
   static func revisionQuery(schema: String) -> String {
     """
     coalesce((select substring(prosrc from '[0-9]+')::bigint from pg_proc
-      where proname = 'revision' and pronamespace = \(schema)::regnamespace), 1)
+      where proname = 'revision' and pronargs = 0 and pronamespace = \(schema)::regnamespace), 1)
     """
   }
 
