@@ -8,7 +8,8 @@ from pathlib import Path
 
 from harness import PATIENCE_S, until
 from store_cluster import RELAXED, expect
-from store_servers import Server, SlowLink, run, url
+from store_embedded import WITNESS, EmbeddedNode
+from store_servers import Relay, Server, run, url
 from store_sessions import Sessions, are_done, spread
 
 
@@ -66,7 +67,8 @@ def statement_timeout(cluster):
     """A dead node's 60 MB take three seconds to load, and a statement may take two."""
     server, state = Server(), os.urandom(60_000)
     server.sql("alter role aloft set statement_timeout = '2s'")
-    cluster.start(url(SlowLink(server, rate=20e6)), "--session-memory=1GiB", RELAXED, count=2)
+    link = Relay(server.host, server.port, rate=20e6)
+    cluster.start(url(link), "--session-memory=1GiB", RELAXED, count=2)
     ids = spread(cluster, 1000, state)
     cluster.nodes[1].kill()
     Sessions(cluster, cluster.nodes, patience_s=3).verify(ids[::20], state)
@@ -87,4 +89,27 @@ def slow_backup(cluster):
     expect(backup.returncode == 0 and size > 600 * 50_000, f"the backup ends at {size} bytes")
 
 
-ALL = [statement_timeout, backup_memory, add_nodes, ready_unserved, slow_backup]
+def writers(cluster):
+    """Nodes come, write to each session and end, as in deploys. What the sessions remember of them
+    counts as their memory."""
+    store = url(Server())
+    cluster.start(store, RELAXED, count=1)
+    node, ids = cluster.nodes[0], spread(cluster, 2000 if cluster.is_long else 50, b"a small state")
+
+    def sizes():
+        run(cluster.program, "backup", "backup", node.control)
+        return os.path.getsize("backup"), node.metric("aloft_session_memory_bytes")
+
+    before, count = sizes(), 16 if cluster.is_long else 3
+    for _ in range(count):
+        writer = EmbeddedNode(cluster, store, role=WITNESS).joins()
+        writer.write([each for each in ids for _ in range(2)], b"a small state")
+        writer.stop()
+    stored, counted = ((new - old) / len(ids) for old, new in zip(before, sizes(), strict=True))
+    print(
+        f"  {count} writers add {stored:.0f} bytes to a session's backup, and {counted:.0f} count"
+    )
+    expect(counted >= stored > 40 * count, "the writers don't count, or aren't stored")
+
+
+ALL = [statement_timeout, backup_memory, add_nodes, ready_unserved, slow_backup, writers]

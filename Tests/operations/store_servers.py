@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import queue
 import shutil
 import signal
 import socket
@@ -30,6 +31,10 @@ def run(*words, **options):
 def spawn(name, *words, **options):
     with open(FOLDER / f"{name}.log", "ab") as log:
         return subprocess.Popen(words, stdout=log, stderr=log, **options)
+
+
+def in_background(work, *arguments):
+    threading.Thread(target=work, args=arguments, daemon=True).start()
 
 
 def private_file(name, text):
@@ -153,29 +158,42 @@ class Server:
         self.kill()
 
 
-class SlowLink:
-    """A way to a server on which each connection receives so many bytes a second."""
+class Relay:
+    """A way to a port, with a round trip, on which each connection receives so many bytes a
+    second. It listens `at` an address, by default on the same host."""
 
-    def __init__(self, server, rate):
-        self.host, self.port = server.host, server.port + 2000
-        listener = socket.create_server((self.host, self.port))
-        threading.Thread(target=self.accept, args=(listener, server, rate), daemon=True).start()
+    def __init__(self, host, port, at=None, round_trip_s=0, rate=float("inf")):
+        self.host, self.port = at or (host, port + 2000)
+        self.target, self.delay_s, self.rate = (host, port), round_trip_s / 2, rate
+        in_background(self.accept, socket.create_server((self.host, self.port)))
 
-    def accept(self, listener, server, rate):
+    def accept(self, listener):
         while True:
             near, _ = listener.accept()
-            far = socket.create_connection((server.host, server.port))
-            for way in (near, far, float("inf")), (far, near, rate):
-                threading.Thread(target=self.carry, args=way, daemon=True).start()
+            try:
+                far = socket.create_connection(self.target)
+            except OSError:
+                near.close()
+                continue
+            for source, target, rate in (near, far, float("inf")), (far, near, self.rate):
+                under_way = queue.SimpleQueue()
+                in_background(self.receive, source, under_way, rate)
+                in_background(self.deliver, under_way, target)
+
+    def receive(self, source, under_way, rate):
+        with contextlib.suppress(OSError):
+            while data := source.recv(1 << 18):
+                under_way.put((time.monotonic() + self.delay_s, data))
+                time.sleep(len(data) / rate)
+        under_way.put(None)
 
     @staticmethod
-    def carry(source, target, rate):
+    def deliver(under_way, target):
         with contextlib.suppress(OSError):
             target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            while data := source.recv(1 << 18):
+            for due, data in iter(under_way.get, None):
+                time.sleep(max(0, due - time.monotonic()))
                 target.sendall(data)
-                time.sleep(len(data) / rate)
-        with contextlib.suppress(OSError):
             target.shutdown(socket.SHUT_RDWR)
 
 

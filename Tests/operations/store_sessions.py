@@ -88,24 +88,28 @@ class Sessions:
             addresses=(c_char_p * len(doors))(*map(str.encode, doors)),
             addresses_count=len(doors),
             token=(token or cluster.token).encode(),
-            timeout_ms=patience_s * 1000,
+            timeout_ms=round(patience_s * 1000),
             flags=PLAINTEXT_OFF_LOOPBACK,
         )
         pointers = ctypes.byref(options), ctypes.byref(self.handle)
         expect(self.library.aloft_client_connect(runtime, *pointers) == 0, "no client")
 
     def receive(self, status, pointer, place):
+        if status:
+            self.library.aloft_last_error_message.restype = c_char_p
+            self.failure = self.library.aloft_last_error_message().decode()
         result = pointer.contents if pointer else Result()
         state = ctypes.string_at(result.state, result.length) if result.state else b""
         self.answers.put((place, Answer(status, result.id, result.version, state)))
 
-    def call(self, name, requests, size=0):
+    def call(self, name, requests, size=0, last=()):
+        """`last` has the arguments that follow the callback and its context."""
         function, answers = getattr(self.library, f"aloft_session_{name}"), []
         count = max(1, min(IN_FLIGHT_MAX, IN_FLIGHT_BYTES_MAX // (size + 1)))
         numbered = enumerate(requests)
         while batch := list(itertools.islice(numbered, count)):
             for place, arguments in batch:
-                if status := function(self.handle, *arguments, self.done, c_size_t(place)):
+                if status := function(self.handle, *arguments, self.done, c_size_t(place), *last):
                     self.receive(status, None, place)
             answers += [self.answers.get(timeout=2 * PATIENCE_S) for _ in batch]
         return [answer for _, answer in sorted(answers)]
