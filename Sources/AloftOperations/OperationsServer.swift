@@ -167,17 +167,21 @@ public final class OperationsServer: Sendable {
     }
   }
 
-  /// Clients are spread over all loops, so a single one that hangs leaves some unanswered.
   private func unlessHung(_ response: HTTPResponse) async -> HTTPResponse {
-    guard response.status == .ok else { return response }
-    for loop in instruments.runtime.eventLoops {
+    guard response.status == .ok, let reason: String = await Self.hungLoop(of: instruments.runtime)
+    else { return response }
+    return .line(.serviceUnavailable, reason)
+  }
+
+  /// A sentence about a loop that doesn't answer; nil if all do. Clients are spread over all loops,
+  /// so a single one that hangs leaves some unanswered.
+  package static func hungLoop(of runtime: Runtime) async -> String? {
+    for loop in runtime.eventLoops {
       // A loop that has ended answers at once, with an error.
-      let answer: Void? = await soon(Self.answerMax) { _ = try? await loop.run {} }
-      guard answer == nil else { continue }
-      let reason: String = "event loop \(loop.index) hasn't answered for \(Self.answerMax)"
-      return .line(.serviceUnavailable, reason)
+      let answer: Void? = await soon(answerMax) { _ = try? await loop.run {} }
+      if answer == nil { return "event loop \(loop.index) hasn't answered for \(answerMax)" }
     }
-    return response
+    return nil
   }
 
   private static let stuck = "the node's event loop hasn't answered for \(answerMax)"

@@ -1,10 +1,13 @@
+import Aloft
 import AloftFigures
 import AloftHTTP
 import AloftJWT
 import AloftMCP
+import AloftOperations
 
 /// What the gateway's listener answers at which path, on any loop.
 struct Routes: Sendable {
+  private let runtime: Runtime
   private let gateway: Gateway
   private let cluster: GatewayCluster?
   private let endpoints: Endpoints
@@ -16,8 +19,9 @@ struct Routes: Sendable {
 
   init(
     _ gateway: Gateway, _ cluster: GatewayCluster?, _ endpoints: Endpoints, path: String,
-    isDiscoverable: Bool
+    isDiscoverable: Bool, on runtime: Runtime
   ) {
+    self.runtime = runtime
     self.isDiscoverable = isDiscoverable
     self.gateway = gateway
     self.cluster = cluster
@@ -37,6 +41,9 @@ struct Routes: Sendable {
     case path: return try await endpoints[endpoints.mainTarget].respond(to: request)
     case "/health":
       gateway.onLoop { gateway.lastHealthCheck = gateway.now }
+      if let reason: String = await OperationsServer.hungLoop(of: runtime) {
+        return .text("\(reason)\n", .serviceUnavailable)
+      }
       let ofCluster: String? = await cluster?.problem
       let problem: String? = try await gateway.run { ofCluster ?? gateway.problem }
       guard let problem else { return .text("ok\n") }

@@ -108,7 +108,8 @@ struct Service: Sendable {
   private func listen(_ cluster: GatewayCluster?) async throws {
     let endpoints =
       try await cluster?.open(on: web) ?? Endpoints(gateway, http, keeper: nil, cluster: nil)
-    let routes = Routes(gateway, cluster, endpoints, path: path, isDiscoverable: isDiscoverable)
+    let routes = Routes(
+      gateway, cluster, endpoints, path: path, isDiscoverable: isDiscoverable, on: web)
     var options = ConnectionOptions()
     options.security = tls.map { .tls($0.server) }
     options.trustedProxies = trustedProxies

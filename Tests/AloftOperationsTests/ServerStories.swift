@@ -237,6 +237,38 @@ struct ServerStories {
     }
   }
 
+  @Test("With a node, they see its home loop hang, and each other loop", arguments: [0, 2])
+  func hungLoopOfNode(index: Int) async throws {
+    let data: URL = FileManager.default.temporaryDirectory
+      .appendingPathComponent("aloft-operations-\(UUID().uuidString)")
+    defer { try? FileManager.default.removeItem(at: data) }
+    try await Runtime.with(.init(eventLoops: 3, connectionsMax: 64), drain: .zero) { looked in
+      var options = NodeOptions(
+        name: "one", keys: [Array("a key of enough bytes".utf8)], data: data.path)
+      options.timing = .relaxed
+      let node: Node = try await looked.join(options)
+      try await Runtime.with(.init(eventLoops: 1, connectionsMax: 64), drain: .zero) { runtime in
+        let server = OperationsServer(Instruments(looked, node: node), servedBy: runtime)
+        let address: SocketAddress = try await server.listen(on: .init("127.0.0.1", 0)).address
+        @Sendable func get(_ path: String) async throws -> String {
+          try await ask(address, "GET \(path) HTTP/1.1\r\nHost: a\r\n\r\n")
+        }
+        while try await !get("/ready").hasPrefix("HTTP/1.1 200") {}
+        let gate = DispatchSemaphore(value: 0)
+        try looked.eventLoops[index].execute { _ = gate.wait(timeout: .now() + 100) }
+        async let (health, ready) = (get("/health"), get("/ready"))
+        let culprit: String = index == 0 ? "the node's event loop" : "event loop \(index)"
+        for response in try await [health, ready] {
+          #expect(response.hasPrefix("HTTP/1.1 503") && response.contains("\(culprit) hasn't"))
+        }
+        gate.signal()
+        while try await !get("/ready").hasPrefix("HTTP/1.1 200") {}
+        #expect(try await get("/health").hasPrefix("HTTP/1.1 200"))
+      }
+      await node.shutdown()
+    }
+  }
+
   @Test("The page is fed by events, and they end with the runtime")
   func events() async throws {
     var peer: RawClient?

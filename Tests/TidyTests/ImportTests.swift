@@ -19,7 +19,7 @@ struct ImportTests {
 
   private static let gateway: Set<String> = tools.union([
     "AloftNode", "AloftNodeMCP", "NodeCommands", "AloftTLS", "ArgumentParser",
-    "AloftFigures", "CAloftLoop", "UnixSignals", "AloftJWT", "CCurl",
+    "AloftFigures", "AloftOperations", "CAloftLoop", "UnixSignals", "AloftJWT", "CCurl",
   ])
   private static let nodeProgram: Set<String> = system.union(nodeParts).union([
     "Aloft", "AloftAtomics", "AloftCluster", "AloftMembership", "AloftNode", "AloftOperations",

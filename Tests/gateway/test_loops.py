@@ -1,7 +1,10 @@
 """A gateway whose clients' connections are spread over several event loops."""
 
+import contextlib
+import ctypes
+import os
 import re
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, as_completed
 from pathlib import Path
 
 from harness import MODERN, Case, Client, Gateway, command, entry, token, until
@@ -17,7 +20,43 @@ def listening_sockets(gateway: Gateway) -> int:
     )
 
 
+def polling_threads(gateway: Gateway) -> list[int]:
+    """The threads that wait for events at present, oldest first."""
+    threads = Path(f"/proc/{gateway.process.pid}/task").iterdir()
+    waits = {int(each.name): (each / "wchan").read_text() for each in threads}
+    return sorted(
+        thread
+        for thread, wait in waits.items()
+        if re.search("epoll|ep_poll|io_cqring|io_uring", wait)
+    )
+
+
+@contextlib.contextmanager
+def frozen(thread: int):
+    """Stops one thread of a child process."""
+    ptrace, seize, interrupt, detach = ctypes.CDLL(None).ptrace, 0x4206, 0x4207, 17
+    if ptrace(seize, thread, None, None) or ptrace(interrupt, thread, None, None):
+        raise OSError("the thread can't be stopped")
+    os.waitpid(thread, 0x40000000)  # __WALL
+    try:
+        yield
+    finally:
+        ptrace(detach, thread, None, None)
+
+
 class Loops(Case):
+    def test_health_sees_a_loop_that_hangs(self) -> None:
+        gateway = self.gateway(*command("legacy"), *LOOPS)
+        # Dispatch's thread may precede the loops, so the third is one of the four, not the first.
+        thread = until("waiting loops", lambda: (t := polling_threads(gateway))[4:] and t[2])
+        with ThreadPoolExecutor(16) as pool, frozen(thread):
+            # The hung loop gets some of the connections.
+            requests = [pool.submit(gateway.get, "/health") for _ in range(16)]
+            first = next(as_completed(requests)).result()
+        self.assertEqual(first.status, 503)
+        self.assertRegex(first.text, "event loop [123] hasn't answered")
+        self.assertEqual(gateway.get("/health").status, 200)
+
     def test_the_option_sets_the_number(self) -> None:
         gateway = self.gateway(*command("legacy"), "--loops", "3")
         until("three listeners", lambda: listening_sockets(gateway) == 3)
