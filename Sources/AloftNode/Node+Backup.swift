@@ -40,8 +40,8 @@ extension Node {
   /// only in the memory of one node. The file appears only when it is complete, and replaces an
   /// older one then. Any thread. The node's loop works on it for a third of a millisecond at a
   /// time.
-  /// - Throws: ``NodeFailure`` when the disk is full, no majority is in reach, or another backup of
-  ///   this node is under way.
+  /// - Throws: ``NodeFailure`` when the disk is full, the cluster doesn't answer, or another backup
+  ///   of this node is under way.
   public func backup(to path: String) async throws -> Backup {
     let summary: BackupSummary = try await result { node, promise in
       BackupJob.start(node, to: path) { promise.complete($0) }

@@ -34,11 +34,11 @@ extension Runtime {
 
 /// This process's part in a cluster of nodes.
 ///
-/// Members agree, through a log that a majority of them keeps on disk, on the cluster's members, on
-/// the leader, and on the owner of each slot. The death of a node is detected (a closed socket
-/// within milliseconds, silence by heartbeats), and the other nodes take over its slots. A node
-/// that is cut off from the majority stops accepting requests (`Event.accepting`), and resumes by
-/// itself when it is connected again.
+/// Members agree, through a log, on the cluster's members, on the leader, and on the owner of each
+/// slot. The log is in PostgreSQL, or else on the disks of a majority of them. The death of a node
+/// is detected (a closed socket within milliseconds, silence by heartbeats), and the other nodes
+/// take over its slots. A node that is cut off from the log or the leader stops accepting requests
+/// (`Event.accepting`), and resumes by itself when it is connected again.
 ///
 /// **Names** that are registered in the runtime's registry on any node can be sent to from all; the
 /// message takes one hop, in order for each sender, at most once. **Threads**: any, unless a
@@ -300,7 +300,8 @@ public final class Node: Sendable {
     case left(Peer)
     /// Slots have new owners.
     case slotsChanged
-    /// Whether this node accepts requests: false while no majority is in reach.
+    /// Whether this node accepts requests: false while no majority is in reach, or on PostgreSQL
+    /// while the database or the leader isn't.
     case accepting(Bool)
     /// A link to another node could not be set up. Reported once for each address and reason.
     /// Faults of a store have the address `the store`.

@@ -10,6 +10,16 @@ public struct NodeFailure: Error, Hashable, Sendable, CustomStringConvertible {
 }
 
 extension Node {
+  /// The event ``Event/accepting(_:)`` as a sentence for logs.
+  package static func acceptance(_ isAccepting: Bool, hasStore: Bool) -> String {
+    switch (isAccepting, hasStore) {
+    case (true, true): "accepting: the store is in reach"
+    case (true, false): "accepting: a majority is in reach"
+    case (false, true): "not accepting: the store or the leader is out of reach"
+    case (false, false): "not accepting: no majority is in reach"
+    }
+  }
+
   /// The state of a cluster, as seen by one of its nodes.
   public struct Status: Sendable, Hashable {
     /// This node's number, 1 to 254; 0 before it has first joined.
@@ -18,7 +28,8 @@ extension Node {
     public var incarnation: UInt64
     /// Whether it is a member of the cluster.
     public var isMember: Bool
-    /// Whether a majority is in reach.
+    /// Whether it accepts requests: a majority is in reach, or on PostgreSQL the database and the
+    /// leader are.
     public var isAccepting: Bool
     /// The leader's number; nil while none is known.
     public var leader: Int?

@@ -30,6 +30,7 @@ struct LiveState {
     return .object([
       ("name", .text(name(of: status.node))), ("number", .whole(Int64(status.node))),
       ("member", .bool(status.isMember)), ("accepting", .bool(status.isAccepting)),
+      ("acceptance", .text(acceptance(status.isAccepting))),
       ("leader", status.leader.map { .text(name(of: $0)) } ?? .null),
       ("term", .whole(Int64(clamping: status.term))),
       ("epoch", .whole(Int64(clamping: status.epoch))),
@@ -84,11 +85,16 @@ struct LiveState {
     case .down(let peer): ("warning", "\(name(of: peer.node)) is down, as the cluster has agreed")
     case .left(let peer): ("notice", "\(name(of: peer.node)) has left")
     case .slotsChanged: ("info", "slots have changed owners")
-    case .accepting(true): ("info", "accepting: a majority is in reach")
-    case .accepting(false): ("error", "not accepting: no majority is in reach")
+    case .accepting(true): ("info", acceptance(true))
+    case .accepting(false): ("error", acceptance(false))
     case .refused(let address, let reason): ("warning", "link to \(address) refused: \(reason)")
     case .stopped(let reason): ("error", "stopped: \(reason)")
     }
+  }
+
+  private func acceptance(_ isAccepting: Bool) -> String {
+    guard let status else { return isAccepting ? "accepting" : "not accepting" }
+    return Node.acceptance(isAccepting, hasStore: status.hasStore)
   }
 
   private func failover(_ failover: Journal.Failover) -> JSONOutput {

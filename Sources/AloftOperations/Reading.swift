@@ -28,7 +28,7 @@ extension Reading {
       .level("node_term", Int(clamping: status.term), "Increases with each election."),
       .level(
         "cluster_deaths_borne", status.deathsBorne,
-        "Voters that may still die while a majority remains."),
+        "Voters, or on a store members, that may still die without stopping the cluster."),
       .level(
         "node_suspects", status.members.count { $0.isSuspected },
         "Members that are silent, as seen by this node."),
@@ -66,7 +66,8 @@ extension Reading {
 }
 
 extension Node.Status {
-  /// The number of voters that may die now, one after the other, while a majority remains.
+  /// The number of voters, or on a store of members, that may die now, one after the other,
+  /// without stopping the cluster.
   package var deathsBorne: Int {
     let voters = hasStore ? members : members.filter(\.isVoter)
     let living = voters.count { $0.state == .up && !$0.isSuspected && !stalled.contains($0.node) }

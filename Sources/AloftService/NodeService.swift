@@ -50,8 +50,9 @@ public struct NodeService: Service {
     let (stream, stops) = AsyncStream.makeStream(of: String.self)
     stopped = stream
     runtime.logUncaughtErrors(to: logger)
+    let hasStore: Bool = options.store != nil
     node = try await runtime.join(options, within: limit) { [named] event in
-      named.log(event)
+      named.log(event, hasStore: hasStore)
       if case .stopped(let reason) = event {
         stops.yield(reason)
         stops.finish()
@@ -112,7 +113,7 @@ public struct NodeService: Service {
   }
 
   /// Gives it its share of the slots again, because it may have been drained when it stopped last.
-  /// That needs a majority, which may not be there yet when many nodes are restarted.
+  /// The cluster may not be able to agree on that yet when many nodes are restarted.
   private func takeSlotsAgain() async {
     guard case .drain = ending else { return }
     while await own?.isDraining == true, !Task.isCancelled {
@@ -197,7 +198,7 @@ public struct NodeStopped: Error, Hashable, Sendable, CustomStringConvertible {
 
 extension Logger {
   /// Logs an event of a cluster, with its details as metadata.
-  func log(_ event: Node.Event) {
+  func log(_ event: Node.Event, hasStore: Bool) {
     switch event {
     case .joined: info("joined the cluster")
     case .up(let peer): info("a node is up", metadata: .init(peer))
@@ -207,8 +208,8 @@ extension Logger {
     case .down(let peer): warning("the cluster has declared a node down", metadata: .init(peer))
     case .left(let peer): notice("a node has left", metadata: .init(peer))
     case .slotsChanged: debug("slots have changed owners")
-    case .accepting(true): notice("accepting: a majority is in reach")
-    case .accepting(false): error("not accepting: no majority is in reach")
+    case .accepting(true): notice("\(Node.acceptance(true, hasStore: hasStore))")
+    case .accepting(false): error("\(Node.acceptance(false, hasStore: hasStore))")
     case .refused(let address, let reason):
       warning("a link was refused", metadata: ["address": "\(address)", "why": "\(reason)"])
     case .stopped(let reason): critical("the node has stopped", metadata: ["why": "\(reason)"])

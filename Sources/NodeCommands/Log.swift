@@ -97,7 +97,7 @@ struct Log: Sendable {
 
 extension Log {
   /// An event of the cluster.
-  func write(_ event: Node.Event) {
+  func write(_ event: Node.Event, hasStore: Bool) {
     switch event {
     case .joined: write(.info, "joined the cluster")
     case .up(let peer): write(.info, "a node is up", Self.of(peer))
@@ -107,8 +107,8 @@ extension Log {
     case .down(let peer): write(.warning, "the cluster has declared a node down", Self.of(peer))
     case .left(let peer): write(.notice, "a node has left", Self.of(peer))
     case .slotsChanged: write(.debug, "slots have changed owners")
-    case .accepting(true): write(.notice, "accepting: a majority is in reach")
-    case .accepting(false): write(.error, "not accepting: no majority is in reach")
+    case .accepting(let isAccepting):
+      write(isAccepting ? .notice : .error, Node.acceptance(isAccepting, hasStore: hasStore))
     case .refused(ClusterNode.storeAddress, let reason):
       write(.error, "the store has a fault", [("why", reason)])
     case .refused(let address, let reason):

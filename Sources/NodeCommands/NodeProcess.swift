@@ -121,15 +121,12 @@ final class NodeProcess: Sendable {
         log.write(.error, "the node has given up its work until a fault passes", [("why", ailment)])
       }
     }
-    if case .accepting(let isAccepting) = event, options.node.store != nil {
-      if isAccepting { return log.write(.notice, "accepting: the store is in reach") }
-      return log.write(.error, "not accepting: the store or the leader is out of reach")
-    }
-    guard case .stopped(let reason) = event else { return log.write(event) }
+    let hasStore: Bool = options.node.store != nil
+    guard case .stopped(let reason) = event else { return log.write(event, hasStore: hasStore) }
     if reason == ClusterEnd.left.text {
       log.write(.notice, "left the cluster for good")
     } else {
-      log.write(event)
+      log.write(event, hasStore: hasStore)
       end.withLock { $0 = reason }
       place.end(reason)
     }

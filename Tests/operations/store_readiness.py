@@ -1,8 +1,11 @@
 """Scenarios of store.py about nodes that can't serve, not yet, or not their share."""
 
+import http.client
 import re
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
-from harness import ROOT, until
+from harness import PATIENCE_S, ROOT, until
 from store_cluster import RELAXED, expect
 from store_servers import SECRET, Server, url
 from store_sessions import Sessions, are_done, spread, tally
@@ -65,4 +68,38 @@ def uneven_closing(cluster):
     first.verify(kept, b"a")
 
 
-ALL = [ready_cause, writes_at_newcomer, uneven_closing]
+def outage_texts(cluster):
+    """All that a node and its clients say while the database is down is about the store: there is
+    no majority to look for."""
+    server = Server()
+    cluster.start(url(server), RELAXED, count=1)
+    node, ids = cluster.nodes[0], spread(cluster, 1)
+    server.stop()
+    node.says("not accepting")
+
+    def command(*words):
+        result = subprocess.run([cluster.program, *words, node.control], capture_output=True)
+        expect(result.returncode > 0, f"{words} succeeds without a database")
+        return result.stderr.decode()
+
+    def live_state():
+        connection = http.client.HTTPConnection(node.host, 9464, timeout=PATIENCE_S)
+        connection.request("GET", "/events")
+        return connection.getresponse().readline().decode()
+
+    with ThreadPoolExecutor() as pool:
+        errors = [
+            pool.submit(command, *each) for each in (["backup", "file"], ["drain", node.name])
+        ]
+        client = Sessions(cluster, [node], patience_s=1)
+        expect(not are_done(client.get(ids)), "a read succeeds without a database")
+        texts = [node.page(path)[1] for path in ("/", "/health", "/ready", "/metrics")]
+        texts += [node.ask("status"), node.ask("members"), state := live_state(), client.failure]
+    texts += [each.result() for each in errors] + [node.log()]
+    expect("not accepting: the store" in state, f"the live page has {state}")
+    expect(all(texts), "a text is missing")
+    wrong = re.findall(r".{0,60}(?:majority|quorum).{0,60}", "\n".join(texts))
+    expect(not wrong, f"a user of PostgreSQL reads {wrong}")
+
+
+ALL = [ready_cause, writes_at_newcomer, uneven_closing, outage_texts]

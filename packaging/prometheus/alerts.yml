@@ -9,8 +9,8 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: >-
-            {{ $labels.instance }} reaches no majority, or not its store, and acknowledges nothing:
-            its /ready says why.
+            {{ $labels.instance }} is cut off from its cluster or its store, and acknowledges
+            nothing: its /ready says why.
       - alert: AloftNotReady
         expr: aloft_node_ready == 0
         for: 15m
@@ -33,7 +33,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            The next death of a voter stops the cluster: add a node.
+            The death of one more node can stop the cluster: add a node.
       - alert: AloftDiskStalled
         expr: aloft_log_stalled_seconds > 5
         for: 1m

@@ -57,7 +57,7 @@ package enum ClientRefusal: UInt8, Hashable, Sendable, CaseIterable {
   case tooMany
   /// Connecting or authenticating took too long.
   case timedOut
-  /// The node is in no cluster that has a majority; another node may be.
+  /// The node accepts no requests at present; another node may.
   case notReady
   /// Plain text is allowed on loopback only.
   case plaintext
@@ -74,7 +74,7 @@ package enum ClientRefusal: UInt8, Hashable, Sendable, CaseIterable {
     case .expired: "the token has expired, by the node's clock: make a new one"
     case .tooMany: "the node, or the principal, has its maximum number of connections"
     case .timedOut: "connecting or authenticating took too long"
-    case .notReady: "the node is no member of a cluster, or its cluster has no majority"
+    case .notReady: "the node is no member of a cluster, or is cut off from it or its database"
     case .plaintext:
       "plain text to another machine is not allowed: give the client the authorities' certificates"
     case .encryption: "no encrypted connection could be made: check that the certificates match"

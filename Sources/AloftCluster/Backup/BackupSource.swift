@@ -140,8 +140,8 @@ extension ClusterNode {
     // Everything that was agreed on before this request has been applied here when the barrier is
     // answered.
     request(.barrier) { [self] outcome in
-      if case .unknown = outcome, space.isLow { return answer(.failure(diskIsFull)) }
-      if let reason = Self.refusal(outcome) { return answer(.failure(NodeError(reason))) }
+      if case .unknown = outcome { return answer(.failure(unanswered)) }
+      if let reason = outcome.text { return answer(.failure(NodeError(reason))) }
       // The sessions are notified of it after this call.
       loop.executeUnrefused { [self] in
         if isStopped { return answer(.failure(Self.stopped)) }
@@ -158,20 +158,17 @@ extension ClusterNode {
 
   private static let stopped = NodeError("the node has stopped: ask another one")
 
-  private var diskIsFull: NodeError {
-    NodeError(
-      "no majority answered in time, and the disk of \(options.data) is nearly full: a backup "
-        + "needs \(options.diskReserve >> 21) MiB on most voters' disks. Make room and try again, "
-        + "or stop the node: `aloft-node recover` uses what it has")
-  }
-
-  private static func refusal(_ outcome: RequestOutcome) -> String? {
-    if case .unknown = outcome {
-      return
-        "no majority answered in time, and this node alone may lack acknowledged writes: try again "
-        + "when there is one. If it is lost for good, stop the node: `aloft-node recover` uses "
-        + "what this node has"
+  private var unanswered: NodeError {
+    if options.store != nil {
+      return NodeError("the store or the leader didn't answer in time: try again when it is back")
     }
-    return outcome.text
+    let advice: String =
+      space.isLow
+      ? "the disk of \(options.data) is nearly full: a backup needs \(options.diskReserve >> 21) "
+        + "MiB on most voters' disks. Make room and try again, or stop the node: `aloft-node "
+        + "recover` uses what it has"
+      : "this node alone may lack acknowledged writes: try again when there is one. If it is lost "
+        + "for good, stop the node: `aloft-node recover` uses what this node has"
+    return NodeError("no majority answered in time, and \(advice)")
   }
 }

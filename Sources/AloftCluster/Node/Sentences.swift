@@ -89,7 +89,7 @@ extension RequestOutcome {
       "without this node fewer than two voters would be up, and replicated sessions would accept "
         + "no writes: add a node first, or close those sessions. To end the cluster, stop its nodes"
     case .busy: "too many requests are under way, or the node is not a member"
-    case .unknown: "no majority answered in time: it may be done now or later"
+    case .unknown: "the cluster didn't answer in time: it may be done now or later"
     }
   }
 }

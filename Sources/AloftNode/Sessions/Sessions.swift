@@ -11,8 +11,8 @@ extension Node {
   public var sessions: Sessions { Sessions(self) }
 }
 
-/// Access to the sessions of a cluster: states that outlive a connection, a process and a machine,
-/// kept by all nodes.
+/// Access to the sessions of a cluster: states that outlive a connection, a process and a machine.
+/// They are kept in PostgreSQL, or with the embedded log by all nodes.
 ///
 /// Any node accepts requests for any session, and forwards them to the node that serves it. When
 /// that node dies, others take its sessions over, with everything that was acknowledged, and
