@@ -11,6 +11,7 @@ from pathlib import Path
 import store_capacity
 import store_copies
 import store_faults
+import store_handovers
 import store_maintenance
 import store_manifests
 import store_outages
@@ -27,9 +28,11 @@ BUSY = [
     *store_settings.ALL,
     *store_capacity.ALL,
     *store_schema.ALL,
+    *store_handovers.BUSY,
 ]
 # These mostly wait, so they run beside the others.
 WAITING = [
+    *store_handovers.ALL,
     *store_outages.ALL,
     *store_copies.ALL,
     *store_runbooks.ALL,
@@ -75,7 +78,7 @@ def run_apart(name, options):
 
 def main():
     parser = argparse.ArgumentParser(prog="script/check store", description=__doc__)
-    parser.add_argument("--long", action="store_true", help="20 failovers, and 1,000 nodes")
+    parser.add_argument("--long", action="store_true", help="20 failovers, 1,000 nodes, and more")
     parser.add_argument("--programs", type=Path, default=ROOT / ".build/release")
     parser.add_argument("--jobs", type=int, default=3, help="busy scenarios at a time")
     parser.add_argument("--skip", choices=SCENARIOS, metavar="SCENARIO", help="leave this one out")
