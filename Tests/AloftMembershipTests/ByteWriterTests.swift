@@ -17,8 +17,7 @@ struct ByteWriterTests {
   func take() {
     var writer = ByteWriter(capacity: 1)
     writer.put(raw: [1, 2, 3])
-    writer.cut(to: 2)
-    #expect(writer.take() == [1, 2])
+    #expect(writer.take() == [1, 2, 3])
     writer.put(4 as UInt32)
     #expect(writer.take() == [4, 0, 0, 0])
     #expect(writer.take().isEmpty)

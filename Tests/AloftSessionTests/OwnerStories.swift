@@ -97,11 +97,11 @@ struct OwnerStories {
     // The other node's life ends, and with it its connections.
     world.propose(.declareDead(other.identity.incarnation))
     world.settle()
-    #expect(owner.hold(id, by: .anyone, now: world.now).ref != nil)
     #expect(owner.connections(ref) == [])
+    #expect(owner.attach(id, by: .anyone, near, now: world.now).ref != nil)
     world.sleep(ms: 3_000)
     #expect(Self.phase(world, id) == .active)
-    owner.release(id, now: world.now)
+    owner.detach(id, near, now: world.now)
     world.sleep(ms: 2_000)
     #expect(Self.phase(world, id) == .closed)
   }
@@ -166,7 +166,7 @@ struct OwnerStories {
       #expect(world.ask(id, operation, by: bob).code == .forbidden, "\(operation)")
     }
     for reading in [
-      owner.read(id, by: bob, now: world.now), owner.hold(id, by: bob, now: world.now),
+      owner.read(id, by: bob, now: world.now), owner.peek(id, by: bob, now: world.now),
       owner.store.read(id, by: bob), owner.store.read(id, by: .anyone),
       owner.attach(
         id, by: bob,

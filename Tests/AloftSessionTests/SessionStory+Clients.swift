@@ -153,7 +153,7 @@ extension SessionStory {
     let id = ids[world.random.below(ids.count)]
     let principal = plain.sessions[id]?.principal ?? .anyone
     switch world.random.below(5) {
-    case 0, 1:
+    case 0, 1, 2:
       let other = world.nodes[world.random.below(world.nodes.count)].owner.identity
       let connection = SessionConnection(
         node: other.id, incarnation: other.incarnation, number: UInt64(world.random.below(3)))
@@ -162,17 +162,10 @@ extension SessionStory {
       else { return }
       count("attached")
       attached[number, default: [:]][id, default: []].append(connection)
-    case 2:
+    default:
       guard let connection = attached[number]?[id]?.last else { return }
       node.owner.detach(id, connection, now: world.now)
       attached[number]?[id]?.removeAll { $0 == connection }
-    case 3:
-      guard node.owner.hold(id, by: principal, now: world.now).ref != nil else { return }
-      held[number, default: [:]][id, default: 0] += 1
-    default:
-      guard let count = held[number]?[id], count > 0 else { return }
-      node.owner.release(id, now: world.now)
-      held[number]?[id] = count - 1
     }
   }
 
@@ -184,11 +177,10 @@ extension SessionStory {
       let living = (attached[number]?[id] ?? []).filter { connection in
         node.store.fence.isCurrent(connection.node, connection.incarnation)
       }
-      if !living.isEmpty || (held[number]?[id] ?? 0) > 0 {
+      if !living.isEmpty {
         violate("\(id) ends by its time while somebody uses it")
       }
     }
     attached[number]?[id] = nil
-    held[number]?[id] = nil
   }
 }

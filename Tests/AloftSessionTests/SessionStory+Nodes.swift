@@ -48,7 +48,7 @@ extension SessionStory {
     }
     world.spread()
     catchUpPlain()
-    (attached[number], held[number], snapshots[number]) = ([:], [:], nil)
+    (attached[number], snapshots[number]) = ([:], nil)
     for node in world.nodes where node !== old {
       node.owner.isGone(former.id, former.incarnation, now: world.now)
     }

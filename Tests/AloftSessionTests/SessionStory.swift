@@ -33,9 +33,8 @@ final class SessionStory {
   var floors: [SessionID: UInt64] = [:]
   var values: [UInt64: [UInt8]] = [:]
   var transit: [[UInt8]] = []
-  /// By node and session: what is attached or held.
+  /// By node and session: what is attached.
   var attached: [Int: [SessionID: [SessionConnection]]] = [:]
-  var held: [Int: [SessionID: Int]] = [:]
   var convictedAt: [Incarnation: UInt64] = [:]
   /// Snapshots under way.
   var snapshots: [Int: (index: UInt64, plain: [SessionID: PlainSessions.Session], [[UInt8]])] =
@@ -114,7 +113,6 @@ final class SessionStory {
       while let event = node.owner.nextSlotEvent() {
         guard case .lost(let slot) = event else { continue }
         attached[number]?.keys.filter { $0.slot == slot }.forEach { attached[number]?[$0] = nil }
-        held[number]?.keys.filter { $0.slot == slot }.forEach { held[number]?[$0] = nil }
       }
       let life = node.owner.identity.incarnation
       let over = convictedAt[life].map { world.now > $0 + SessionWorld.lease } ?? false

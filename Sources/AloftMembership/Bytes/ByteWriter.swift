@@ -99,12 +99,6 @@ package struct ByteWriter: ~Copyable {
 
   package mutating func removeAll() { length = 0 }
 
-  /// Removes what was written last.
-  package mutating func cut(to count: Int) {
-    precondition(count <= length)
-    length = count
-  }
-
   @inlinable
   package func withBytes<Result>(_ body: (UnsafeRawBufferPointer) -> Result) -> Result {
     unsafe body(UnsafeRawBufferPointer(start: memory, count: length))

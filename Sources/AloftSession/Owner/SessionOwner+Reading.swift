@@ -142,28 +142,6 @@ extension SessionOwner {
     arm(number)
   }
 
-  // MARK: Requests of the application
-
-  /// A request is under way: the session doesn't end by itself until it is released as often as it
-  /// was held.
-  package func hold(_ id: SessionID, by principal: Principal, now: UInt64) -> SessionReading {
-    let reading = read(id, by: principal, now: now)
-    guard let ref = reading.ref else { return reading }
-    guard store.records[ref.number].holds < .max else {
-      return .refused(SessionOutcome(.busy, number: UInt64(UInt16.max)))
-    }
-    store.records[ref.number].holds += 1
-    return reading
-  }
-
-  package func release(_ id: SessionID, now: UInt64) {
-    self.now = now
-    let number = store.number(of: id)
-    guard number != 0, store.records[number].holds > 0 else { return }
-    store.records[number].holds -= 1
-    rest(number)
-  }
-
   // MARK: New IDs
 
   /// An ID for a new session, in the slot whose turn it is; nil when no node may own sessions. The

@@ -199,11 +199,9 @@ extension SessionOwner {
         if let ref: SessionRef = store.find(record.id) { arm(ref.number) }
         continue
       }
-      guard record.attachment != 0 || record.holds > 0 else { continue }
+      guard record.attachment != 0 else { continue }
       let fresh = store.number(of: record.id)
-      guard fresh != 0 else { continue }
-      store.records[fresh].holds = record.holds
-      guard old.holdSince(number) == store.holdSince(fresh) else { continue }
+      guard fresh != 0, old.holdSince(number) == store.holdSince(fresh) else { continue }
       for connection in old.connections(number) { _ = store.attach(fresh, connection) }
     }
   }

@@ -56,30 +56,6 @@ extension SessionOwner {
     return newer + Int(records[number].inFlight) >= Int(records[number].keysMax)
   }
 
-  /// Creates a session as `submit` does, without arrays.
-  package func submitCreate(
-    _ id: SessionID, principal: Principal, key: UInt64, options: SessionOptions,
-    name: RawSpan, state: RawSpan, token: UInt64, now: UInt64
-  ) -> SessionOutcome? {
-    scratch.removeAll()
-    CreateBody.write(options, nameLength: name.byteCount, to: &scratch)
-    scratch.put(raw: name)
-    scratch.put(raw: state)
-    let head = OperationHead(
-      kind: .create, id: id, key: key, expected: nil, principal: principal)
-    return unsafe scratch.withBytes { unsafe submit(head, $0, token: token, now: now) }
-  }
-
-  /// Replaces a state as `submit` does, without an array.
-  package func submitPut(
-    _ id: SessionID, principal: Principal, key: UInt64, expected: UInt64?, state: RawSpan,
-    token: UInt64, now: UInt64
-  ) -> SessionOutcome? {
-    let head = OperationHead(
-      kind: .put, id: id, key: key, expected: expected, principal: principal)
-    return unsafe state.withUnsafeBytes { unsafe submit(head, $0, token: token, now: now) }
-  }
-
   /// `head.principal` is the principal to which the session must belong.
   @inline(__always)
   private func submit(

@@ -178,13 +178,13 @@ extension SessionOwner {
     return takenOverAt[Int(slot.rawValue)] + limits.graceMs
   }
 
-  /// Whether a connection is attached or the application holds it.
+  /// Whether a connection is attached.
   private func isInUse(_ number: UInt32) -> Bool {
     if store.has(.expiredWhileAttached) || store.records[number].phase == .closed {
       return false
     }
     dropStale(number)
-    return store.isKeptAlive(number) || store.records[number].holds > 0
+    return store.isKeptAlive(number)
   }
 
   private func endLocal(_ head: OperationHead) {

@@ -39,8 +39,6 @@ package struct SessionRecord: SlabElement {
   package var stateMax: UInt32 = 0
   var keyCount: UInt8 = 0
   package var keysMax: UInt8 = 0
-  /// The application's requests that are under way; known to the owner.
-  var holds: UInt16 = 0
   var previousOfPrincipal: UInt32 = 0
   var nextOfPrincipal: UInt32 = 0
   /// The first of its attachments.

@@ -97,6 +97,4 @@ extension SessionStore {
     unsafe UnsafeRawBufferPointer(
       start: records[number].keys, count: Int(records[number].keyCount) * Self.keyBytes)
   }
-
-  static func keyCount(_ bytes: Int) -> Int { bytes / keyBytes }
 }

@@ -6,9 +6,6 @@ extension SessionStore {
   /// In the size of an image's events: their keys follow them.
   static var hasEventKeysBit: UInt32 { 1 << 31 }
 
-  /// The number of the oldest event, or of the next one if there is none.
-  package func firstEvent(_ ref: SessionRef) -> UInt64 { records[ref.number].firstEvent }
-
   @inline(never)
   func publishAll(_ view: OperationView, _ number: UInt32, _ own: UInt64) -> Evaluation {
     let version: UInt64 = records[number].version

@@ -108,9 +108,10 @@ extension World {
     for number in 0..<count {
       guard let id: SessionID = owner.mint(high: word(), low: word()) else { fatalError("no slot") }
       ids.append(id)
-      let refusal: SessionOutcome? = owner.submitCreate(
-        id, principal: .anyone, key: word() | 1, options: SessionOptions(), name: noName.span.bytes,
-        state: state.span.bytes, token: 0, now: Probe.now())
+      let request = SessionRequest(
+        id: id, principal: .anyone, key: word() | 1,
+        operation: .create(SessionOptions(), name: [], state: state))
+      let refusal: SessionOutcome? = owner.submit(request, token: 0, now: Probe.now())
       precondition(refusal == nil)
       if number % 1_000 == 999 { _ = turn() }
     }
@@ -120,9 +121,10 @@ extension World {
   fileprivate mutating func put(_ count: Int) -> UInt64 {
     let (began, now): (UInt64, UInt64) = (threadTime(), Probe.now())
     for number in 0..<count {
-      let refusal: SessionOutcome? = owner.submitPut(
-        ids[number &* 7_919 % ids.count], principal: .anyone, key: word() | 1, expected: nil,
-        state: state.span.bytes, token: 0, now: now)
+      let request = SessionRequest(
+        id: ids[number &* 7_919 % ids.count], principal: .anyone, key: word() | 1,
+        operation: .put(state))
+      let refusal: SessionOutcome? = owner.submit(request, token: 0, now: now)
       precondition(refusal == nil)
       if number % 1_000 == 999 { _ = turn() }
     }

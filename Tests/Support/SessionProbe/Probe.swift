@@ -60,7 +60,6 @@ struct World {
   var index: UInt64 = 1
   var ids: [SessionID] = []
   let state = [UInt8](repeating: 7, count: Probe.stateBytes)
-  let noName: [UInt8] = []
   var random: UInt64 = 1
 
   init() {
@@ -117,9 +116,10 @@ struct World {
       for position in 0..<half {
         let id = ids[isPrincipals ? half + position : position]
         let principal = isPrincipals ? Principal(high: id.high, low: id.low) : .anyone
-        let outcome = owner.submitCreate(
-          id, principal: principal, key: id.low | 1, options: options, name: noName.span.bytes,
-          state: state.span.bytes, token: UInt64(position), now: Probe.now())
+        let request = SessionRequest(
+          id: id, principal: principal, key: id.low | 1,
+          operation: .create(options, name: [], state: state))
+        let outcome = owner.submit(request, token: UInt64(position), now: Probe.now())
         precondition(outcome == nil, "\(String(describing: outcome))")
         if position % Probe.batch == Probe.batch - 1 || position == half - 1 {
           let begin = Probe.now()
@@ -141,9 +141,9 @@ struct World {
       let id = ids[Int(truncatingIfNeeded: word() >> 32) % ids.count]
       let principal =
         owner.store.find(id).map { owner.store.info($0).principal } ?? .anyone
-      let outcome = owner.submitPut(
-        id, principal: principal, key: word() | 1, expected: nil, state: state.span.bytes,
-        token: UInt64(position), now: begin)
+      let request = SessionRequest(
+        id: id, principal: principal, key: word() | 1, operation: .put(state))
+      let outcome = owner.submit(request, token: UInt64(position), now: begin)
       precondition(outcome == nil, "\(String(describing: outcome))")
       if position % Probe.batch == Probe.batch - 1 { _ = turn() }
     }
@@ -202,9 +202,8 @@ struct World {
       // Writes go on.
       for _ in 0..<200 {
         let id = ids[Int(truncatingIfNeeded: word() >> 32) % (ids.count / 2)]
-        _ = owner.submitPut(
-          id, principal: .anyone, key: 0, expected: nil, state: state.span.bytes, token: 0,
-          now: start)
+        let request = SessionRequest(id: id, principal: .anyone, operation: .put(state))
+        _ = owner.submit(request, token: 0, now: start)
       }
       _ = turn()
     }
