@@ -77,6 +77,8 @@ package final class ClientSubscription {
   /// Whether it is attached on the present connection.
   var isAttached = false
   var countsAsUse: Bool = true
+  /// Its session has ended, and the last events are being fetched.
+  var isEnding: Bool = false
   var isOver = false
 
   init(

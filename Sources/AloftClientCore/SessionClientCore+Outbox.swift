@@ -5,6 +5,9 @@ package import AloftSession
 /// The sessions to which a client is attached. They are attached again on each new connection,
 /// where their events continue.
 extension SessionClientCore {
+  /// The time-out of one attempt to resume a subscription.
+  private static let resumeMs: UInt32 = 10_000
+
   /// Attaches to the session, so that it doesn't expire, and reports its unacknowledged events from
   /// number `from` on, in order, each once; none if `from` is nil.
   ///
@@ -50,7 +53,7 @@ extension SessionClientCore {
   /// Attaches on a new connection.
   func attach(_ subscription: ClientSubscription) {
     guard !subscription.isAttached, !subscription.isOver else { return }
-    attach(subscription, deadline(10_000)) { _, _ in }
+    attach(subscription, deadline(Self.resumeMs)) { _, _ in }
   }
 
   private func attach(
@@ -73,7 +76,7 @@ extension SessionClientCore {
       guard let self else { return answer(outcome, nil) }
       attached(subscription, outcome, isFirst: isFirst)
       var outcome: SessionOutcome = outcome
-      if outcome.isDone { outcome.number = 0 }
+      if !outcome.code.isOfNode { outcome.number = 0 }
       unsafe Self.view(outcome, rest, answer)
     }
     if !subscription.isOver { subscriptions[subscription.number] = subscription }
@@ -83,28 +86,49 @@ extension SessionClientCore {
     _ subscription: ClientSubscription, _ outcome: SessionOutcome, isFirst: Bool
   ) {
     if subscription.isOver { return }
-    if outcome.code == .done {
-      if isFirst { subscription.version = outcome.version }
-      // The number is the session's creation. A later one means that the name was taken again.
-      guard outcome.number > subscription.version else { return }
-      sendUnsubscribe(subscription.number)
-      return over(subscription, .closed)
-    }
     // The node may still attach it, although the caller doesn't wait any more.
     if outcome.code == .uncertain { sendUnsubscribe(subscription.number) }
     switch outcome.code {
-    case .unknown: over(subscription, .unknown, tells: !isFirst)
-    case .closed, .forbidden: over(subscription, .closed, tells: !isFirst)
-    default:
-      // The caller is notified of the first attempt's failure; later ones are repeated.
-      if isFirst { return over(subscription, outcome.code, tells: false) }
-      subscription.isAttached = false
-      _ = loop.startTimer(
-        afterMilliseconds: UInt64(options.backoffMaxMs)
-      ) { [weak self] in
-        guard let self, !isOver, connection?.isUp == true else { return }
-        attach(subscription)
+    case .done where isFirst: subscription.version = outcome.version
+    // The number is the session's creation. A later one means that the name was taken again.
+    case .done where outcome.number > subscription.version:
+      sendUnsubscribe(subscription.number)
+      fetchLastEvents(subscription)
+    case .done: break
+    // The caller is notified of the first attempt's failure; later ones are repeated.
+    case _ where isFirst: over(subscription, outcome.code, tells: false)
+    case .closed, .forbidden:
+      if outcome.number == 0 { over(subscription, .closed) } else { fetchLastEvents(subscription) }
+    case .unknown: over(subscription, .unknown)
+    default: attachLater(subscription)
+    }
+  }
+
+  private func attachLater(_ subscription: ClientSubscription) {
+    subscription.isAttached = false
+    _ = loop.startTimer(afterMilliseconds: UInt64(options.backoffMaxMs)) { [weak self] in
+      guard let self, !isOver, connection?.isUp == true else { return }
+      attach(subscription)
+    }
+  }
+
+  /// The session has ended while the client was between two nodes.
+  private func fetchLastEvents(_ subscription: ClientSubscription) {
+    subscription.isEnding = true
+    query(
+      subscription.session, .follow, subscription.next,
+      UInt32(truncatingIfNeeded: subscription.version),
+      UInt32(truncatingIfNeeded: subscription.version >> 32), milliseconds: Self.resumeMs
+    ) { [weak self] outcome, view in
+      guard let self, !subscription.isOver else { return }
+      if outcome.code.isOfNode || outcome.code == .uncertain { return attachLater(subscription) }
+      guard case .found(let batch) = SessionWire.reading(outcome, view),
+        batch.session.phase == .closed
+      else { return over(subscription, .closed) }
+      for (number, event) in zip(batch.events.first..., batch.events.events) {
+        tell(subscription, number, event)
       }
+      if batch.hasMore { fetchLastEvents(subscription) } else { over(subscription, .closed) }
     }
   }
 
@@ -117,21 +141,24 @@ extension SessionClientCore {
 
   func events(_ number: UInt32, _ reader: inout ByteReader) -> Bool {
     guard let first: UInt64 = try? reader.number() else { return false }
-    guard let subscription = subscriptions[number] else { return true }
+    guard let subscription = subscriptions[number], !subscription.isEnding else { return true }
     var at = first
     while reader.remaining > 0 {
       guard let length: UInt32 = try? reader.number(), let event = try? reader.array(Int(length))
       else {
         return false
       }
-      // Events that were reported on an earlier connection are skipped.
-      if at >= subscription.next, !subscription.isOver {
-        subscription.next = at + 1
-        statistics.events += 1
-        subscription.told(at, event)
-      }
+      tell(subscription, at, event)
       at += 1
     }
     return true
+  }
+
+  /// Events that were reported on an earlier connection are skipped.
+  private func tell(_ subscription: ClientSubscription, _ number: UInt64, _ event: [UInt8]) {
+    guard number >= subscription.next, !subscription.isOver else { return }
+    subscription.next = number + 1
+    statistics.events += 1
+    subscription.told(number, event)
   }
 }

@@ -106,7 +106,7 @@ extension SessionClientCore {
     }
   }
 
-  private func query(
+  func query(
     _ session: String, _ query: ClientQuery, _ word: UInt64, _ countMax: UInt32 = 0,
     _ bytesMax: UInt32 = 0, milliseconds: UInt32, _ answer: @escaping Viewed
   ) {

@@ -90,8 +90,7 @@ struct ReaderEndStories {
     for at in 0..<(end == .localNodeStopped ? 2 : 3) {
       readers += try await attach(to: session, at: nodes.nodes[at], clients[at])
     }
-    let steps: [(Principal, SessionOperation)] = try await steps(end, name: name, home)
-    #expect(await write([(alice, .publish([1])), (alice, .publish([2]))] + steps, to: session))
+    #expect(await write(try await steps(end, name: name, home), to: session))
     if end == .localNodeStopped {
       try await eventually("all have the events") { readers.allSatisfy { $0.all.count == 2 } }
       await nodes.end(2)
@@ -110,14 +109,16 @@ struct ReaderEndStories {
       let create: SessionOperation = .create(Self.stored, name: Array(name.utf8), state: [])
       return [(alice, .close), (principal, create), (principal, .publish([9]))]
     }
-    switch end {
-    case .closed, .localClosed: return [(alice, .close)]
-    case .lifetimeOver: return [(alice, .setLifetime(milliseconds: 1, isFirm: true))]
-    case .reopened: return reopen(by: alice)
-    case .reopenedTwice: return reopen(by: alice) + reopen(by: alice)
-    case .takenByAnother: return reopen(by: try await sessions.principal("bob"))
-    case .localNodeStopped: return []
-    }
+    let ending: [(Principal, SessionOperation)] =
+      switch end {
+      case .closed, .localClosed: [(alice, .close)]
+      case .lifetimeOver: [(alice, .setLifetime(milliseconds: 1, isFirm: true))]
+      case .reopened: reopen(by: alice)
+      case .reopenedTwice: reopen(by: alice) + reopen(by: alice)
+      case .takenByAnother: reopen(by: try await sessions.principal("bob"))
+      case .localNodeStopped: []
+      }
+    return [(alice, .publish([1])), (alice, .publish([2]))] + ending
   }
 
   /// Requests all in one turn, and returns whether all were done.
@@ -173,7 +174,7 @@ struct ReaderEndStories {
     }
   }
 
-  @Test("A client is told of an end that it has missed between two nodes")
+  @Test("A client gets the last events and the end that it has missed between two nodes")
   func betweenNodes() async throws {
     let runtime = try Runtime(.init(eventLoops: 1, connectionsMax: 16))
     try await withClientListeners { nodes in
@@ -181,11 +182,14 @@ struct ReaderEndStories {
         runtime, nodes.options("alice", at: [1, 2]), within: .seconds(20))
       let home: Sessions = nodes.nodes[0].sessions
       let alice: Principal = try await home.principal("alice")
-      let session: Session = try await home.open(
-        named: "a", principal: alice, options: Self.stored
-      ).session
-      let reader = Transcript("the client")
-      reader.read(try await client.session(session.text).subscribe()) { ($0.number, $0.bytes) }
+      var cases: [(end: End, session: Session, reader: Transcript)] = []
+      for end: End in [.closed, .reopened, .reopenedTwice, .takenByAnother] {
+        let (session, _) = try await home.open(
+          named: "\(end)", principal: alice, options: Self.stored)
+        let reader = Transcript("\(end)")
+        reader.read(try await client.session(session.text).subscribe()) { ($0.number, $0.bytes) }
+        cases.append((end, session, reader))
+      }
       let (isHeld, mayGoOn) = (Transcript("its loop"), DispatchSemaphore(value: 0))
       try runtime.eventLoops[0].execute {
         isHeld.end(nil)
@@ -193,11 +197,14 @@ struct ReaderEndStories {
       }
       try await eventually("the client's loop is held") { isHeld.hasEnded }
       await nodes.end(await nodes.nodes[1].clientStatistics()?.connections == 1 ? 1 : 2)
-      let steps: [(Principal, SessionOperation)] = try await steps(.reopened, name: "a", home)
-      #expect(await write(steps, to: session))
+      for (end, session, _) in cases {
+        #expect(await write(try await steps(end, name: "\(end)", home), to: session))
+      }
       mayGoOn.signal()
-      try await eventually("the client is told") { !reader.all.isEmpty }
-      #expect(reader.all == ["end: closed"])
+      for (_, _, reader) in cases {
+        try await eventually("\(reader.reader): the client is told") { reader.hasEnded }
+        #expect(reader.all == Self.told, "\(reader.reader)")
+      }
       await client.close()
     }
     await runtime.shutdown(within: .seconds(1))

@@ -44,6 +44,9 @@ package enum ClientQuery: UInt8 {
   case events
   case readAtLeast
   case peek
+  /// The last events of a session that has ended. Only for nodes that have answered a subscription
+  /// with a number other than 0, because earlier releases would close the connection.
+  case follow
 }
 
 /// Why a node refuses or closes a client's connection.

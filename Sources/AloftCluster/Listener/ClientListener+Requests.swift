@@ -118,6 +118,7 @@ extension ClientListener {
     case .touch: query = .touch
     case .events:
       query = .events(from: word, countMax: countMax, bytesMax: min(bytesMax, bytesAllowed))
+    case .follow: query = .follow(from: word, version: UInt64(bytesMax) << 32 | UInt64(countMax))
     case .readAtLeast:
       begin(call)
       sessions.read(id, principal, atLeast: word, deadline: call.deadline) { [weak self] in
@@ -156,6 +157,9 @@ extension ClientListener {
     sessions.followers.subscribe(follower, deadline: call.deadline) { [weak self] outcome, view in
       guard let view else {
         if follower.stage != .over { connection.subscriptions[call.number] = nil }
+        var outcome: SessionOutcome = outcome
+        // See `ClientQuery.follow`.
+        if outcome.code == .closed || outcome.code == .forbidden { outcome.number = 1 }
         self?.end(call, outcome, nil)
         return
       }

@@ -161,7 +161,7 @@ package final class OutboxFollowers {
         endAll(localTo: keeper)
       }
     }
-    refusingSince = sessions.service.reader.isInTime(now) ? nil : refusingSince ?? now
+    refusingSince = sessions.reader.isInTime(now) ? nil : refusingSince ?? now
     if let refusingSince, now >= refusingSince + Self.cutOffNs { endCutOff(now: now) }
   }
 

@@ -124,7 +124,7 @@ package final class SessionRelay: @unchecked Sendable {
   private func readLatest(
     _ id: SessionID, _ principal: Principal, _ body: (SessionView) -> Void
   ) -> Bool {
-    if home.isCurrent { return sessions?.service.reader.view(id, principal, body) ?? false }
+    if home.isCurrent { return sessions?.reader.view(id, principal, body) ?? false }
     // A write to one of those takes effect at once, and a read behind it must not overtake it.
     if id.isLocal { return false }
     return unsafe cache.read(id, by: principal, now: home.machine.now()) {

@@ -120,7 +120,7 @@ package struct CensusTaker {
   /// Whether this node's memory has exactly its slots of that epoch.
   private func isSettled(in epoch: UInt64, isList: Bool) -> Bool {
     // Without a lease, others may have taken them over.
-    if isList, !owner.isServing || !sessions.service.reader.isInTime(sessions.now()) {
+    if isList, !owner.isServing || !sessions.reader.isInTime(sessions.now()) {
       return false
     }
     return owner.epoch.rawValue == epoch && node.core.isMember

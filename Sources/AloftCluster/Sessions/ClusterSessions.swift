@@ -20,6 +20,8 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
   package let owner: SessionOwner
   /// The way here from other threads.
   package let relay: SessionRelay
+  /// Answers what needs no entry.
+  package let reader: OwnerReader
   let loop: EventLoop
   let readCache: ReadCacheWriter
   package unowned var node: ClusterNode!
@@ -30,7 +32,7 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
   @safe @exclusivity(unchecked) package private(set) var hasStopped = false
 
   @safe @exclusivity(unchecked) var router: RequestRouter
-  @safe @exclusivity(unchecked) package private(set) var service: OwnerService!
+  @safe @exclusivity(unchecked) private(set) var service: OwnerService!
   @safe @exclusivity(unchecked) private(set) var backend: (any SessionBackend)!
   package private(set) lazy var attachments = Attachments(self)
   package private(set) lazy var followers = OutboxFollowers(self)
@@ -56,6 +58,7 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
       store: store, limits: limits, wallOffsetMs: milliseconds &- loop.machine.now() / 1_000_000,
       lease: options.timing.core.lease)
     router = RequestRouter(for: owner, writer: max(1, loop.machine.randomWord()))
+    reader = OwnerReader(owner, on: loop.machine)
     readCache = owner.makeReadCache()
     relay = SessionRelay(home: loop, readCache.cache)
     super.init()
@@ -83,7 +86,7 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
   /// Called after each of the core's events, which may have changed anything.
   func coreChanged() {
     let core = node.core
-    service.reader.acceptsUntil = core.acceptsUntil
+    reader.acceptsUntil = core.acceptsUntil
     owner.forms = core.state.forms
     let wasAccepting: Bool = exchange(&owner.isAccepting, with: core.isAccepting)
     // A founder accepts requests a moment before it has raised the version, and those must wait.
@@ -101,7 +104,7 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
   /// does, and a lease that comes with it isn't one for the slots of before.
   private func publishLease() {
     let isServing: Bool = isOwnerCurrent && owner.isServing && !hasStopped
-    readCache.serve(until: isServing ? service.reader.acceptsUntil : 0)
+    readCache.serve(until: isServing ? reader.acceptsUntil : 0)
   }
 
   private var isOwnerCurrent: Bool {

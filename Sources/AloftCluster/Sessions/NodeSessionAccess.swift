@@ -146,14 +146,12 @@ package final class NamedSessionAccess: SessionAccess {
     return (NodeSessionAccess(sessions, principal), keys)
   }
 
-  /// Runs `body` with the session's ID; `refuse`, if there is no such session.
-  private func find(
-    _ session: String, _ body: (NodeSessionAccess, SessionID) -> Void,
-    else refuse: (SessionOutcome) -> Void
-  ) {
-    guard let found else { return refuse(SessionOutcome(.notAccepting)) }
-    guard let id = found.keys.id(text: session) else { return refuse(SessionOutcome(.unknown)) }
-    body(found.access, id)
+  /// Returns nil after `refuse`, if there can't be such a session.
+  private func find(_ session: String, else refuse: Wrote) -> (NodeSessionAccess, SessionID)? {
+    let found: Found? = found
+    if let found, let id = found.keys.id(text: session) { return (found.access, id) }
+    refuse(SessionOutcome(found == nil ? .notAccepting : .unknown))
+    return nil
   }
 
   package func newID(
@@ -175,22 +173,16 @@ package final class NamedSessionAccess: SessionAccess {
     milliseconds: UInt32,
     _ answer: @escaping Wrote
   ) {
-    find(session) {
-      $0.write($1, operation, expected: expected, key: key, milliseconds: milliseconds, answer)
-    } else: {
-      answer($0)
-    }
+    guard let (access, id) = find(session, else: answer) else { return }
+    access.write(id, operation, expected: expected, key: key, milliseconds: milliseconds, answer)
   }
 
   package func read(
     _ session: String, _ consistency: SessionClientCore.Consistency, milliseconds: UInt32,
     _ answer: @escaping Viewed
   ) {
-    find(session) {
-      $0.read($1, consistency, milliseconds: milliseconds, answer)
-    } else: {
-      answer($0, nil)
-    }
+    guard let (access, id) = find(session, else: { answer($0, nil) }) else { return }
+    access.read(id, consistency, milliseconds: milliseconds, answer)
   }
 
   package func page(
@@ -204,22 +196,16 @@ package final class NamedSessionAccess: SessionAccess {
   }
 
   package func touch(_ session: String, milliseconds: UInt32, _ answer: @escaping Wrote) {
-    find(session) {
-      $0.touch($1, milliseconds: milliseconds, answer)
-    } else: {
-      answer($0)
-    }
+    guard let (access, id) = find(session, else: answer) else { return }
+    access.touch(id, milliseconds: milliseconds, answer)
   }
 
   package func events(
     _ session: String, from number: UInt64, max: UInt32, milliseconds: UInt32,
     _ answer: @escaping (SessionOutcome, UInt64, [[UInt8]]) -> Void
   ) {
-    find(session) {
-      $0.events($1, from: number, max: max, milliseconds: milliseconds, answer)
-    } else: {
-      answer($0, 0, [])
-    }
+    guard let (access, id) = find(session, else: { answer($0, 0, []) }) else { return }
+    access.events(id, from: number, max: max, milliseconds: milliseconds, answer)
   }
 
   package func attach(
@@ -227,15 +213,10 @@ package final class NamedSessionAccess: SessionAccess {
     _ answer: @escaping Viewed, told: @escaping (UInt64, [UInt8]) -> Void,
     ended: @escaping (SessionCode) -> Void
   ) -> AnyObject? {
-    var attachment: AnyObject?
-    find(session) {
-      attachment = $0.attach(
-        $1, from: from, countsAsUse: countsAsUse, milliseconds: milliseconds, answer, told: told,
-        ended: ended)
-    } else: {
-      answer($0, nil)
-    }
-    return attachment
+    guard let (access, id) = find(session, else: { answer($0, nil) }) else { return nil }
+    return access.attach(
+      id, from: from, countsAsUse: countsAsUse, milliseconds: milliseconds, answer, told: told,
+      ended: ended)
   }
 
   package func detach(_ attachment: AnyObject) { found?.access.detach(attachment) }

@@ -10,7 +10,6 @@ package final class OwnerReader {
 
   /// As of the core's last event. Reading it from the core would copy the core.
   @safe @exclusivity(unchecked) var acceptsUntil: UInt64 = 0
-  private unowned let sessions: ClusterSessions
   private let owner: SessionOwner
   private let store: SessionStore
   private let machine: Machine
@@ -18,11 +17,10 @@ package final class OwnerReader {
   /// Sessions that are looked up as of one moment.
   private static let groupSize: Int = 16
 
-  init(_ sessions: ClusterSessions) {
-    self.sessions = sessions
-    owner = sessions.owner
-    store = sessions.store
-    machine = sessions.loop.machine
+  init(_ owner: SessionOwner, on machine: Machine) {
+    self.owner = owner
+    self.machine = machine
+    store = owner.store
   }
 
   /// Whether the lease still runs by the present clock. The loop's last reading isn't enough,
@@ -104,6 +102,7 @@ package final class OwnerReader {
 
   // MARK: Queries
 
+  /// After `notReady` the owner may have an entry to send.
   /// - Parameter sender: the node that asks, to which attached connections belong.
   func answer(
     _ query: SessionQuery, _ id: SessionID, _ principal: Principal, from sender: NodeIdentity,
@@ -112,7 +111,6 @@ package final class OwnerReader {
     let now: UInt64 = machine.now()
     guard isInTime(now) else { return body(SessionOutcome(.notAccepting), nil) }
     if query.isUse, owner.isStoringUse(of: id, by: principal, now: now) {
-      sessions.due()
       return body(SessionOutcome(.notReady), nil)
     }
     func connection(_ number: UInt64) -> SessionConnection {

@@ -6,7 +6,7 @@ import AloftSession
 
 /// Passes requests for this node's slots to the owner, from this node and from others, and brings
 /// each answer back to its caller.
-package final class OwnerService {
+final class OwnerService {
   private enum Caller {
     case local(PendingRequest)
     case remote(IncomingCall)
@@ -28,8 +28,7 @@ package final class OwnerService {
     let deadline: UInt64
   }
 
-  /// Answers what needs no entry.
-  package let reader: OwnerReader
+  private let reader: OwnerReader
   private unowned let sessions: ClusterSessions
   private let owner: SessionOwner
   private let machine: Machine
@@ -46,7 +45,7 @@ package final class OwnerService {
     self.sessions = sessions
     owner = sessions.owner
     machine = sessions.loop.machine
-    reader = OwnerReader(sessions)
+    reader = sessions.reader
   }
 
   // MARK: Requests
@@ -66,6 +65,7 @@ package final class OwnerService {
       if let outcome { sessions.returned(request, outcome) }
     case .query(let query):
       reader.answer(query, request.id, request.principal, from: owner.identity) {
+        if $0.code == .notReady { sessions.due() }
         sessions.returned(request, $0, $1)
       }
     }
@@ -193,6 +193,7 @@ package final class OwnerService {
   private func send(_ reply: Reply, to call: IncomingCall) -> Bool {
     var isSent: Bool = true
     func send(_ outcome: SessionOutcome, _ view: SessionView?) {
+      if outcome.code == .notReady { sessions.due() }
       isSent = unsafe SessionWire.answer(outcome, view).withUnsafeBytes {
         unsafe sessions.node.links.reply(to: call, $0) != .wouldBlock
       }

@@ -70,7 +70,7 @@ extension Sessions {
   ) {
     guard isHome else { return readFromAfar(id, principal, answer) }
     guard let inner else { return Self.fail(Self.ended, answer) }
-    let isHere = unsafe inner.service.reader.read(id, principal) { outcome, state in
+    let isHere = unsafe inner.reader.read(id, principal) { outcome, state in
       unsafe answer(state.bytes, outcome.version, SessionFailure(outcome))
     }
     if isHere { return }
@@ -95,7 +95,7 @@ extension Sessions {
       }
       return
     }
-    unsafe inner.service.reader.read(ids, principal) { place, outcome, state in
+    unsafe inner.reader.read(ids, principal) { place, outcome, state in
       unsafe answer(place, state.bytes, outcome.version, SessionFailure(outcome))
     } elsewhere: { place in
       read(ids[place], principal: principal) { answer(place, $0, $1, $2) }
