@@ -18,6 +18,9 @@ struct ShareStories {
     var counts: [Int] = Array(repeating: 0, count: 6)
     var reported: [Int] = Array(repeating: 0, count: 6)
     var nowMs: UInt64 = 0
+    /// A node that stores nothing for now, and the sessions that wait for it.
+    var stalled: NodeID?
+    var waiting: [Slot] = []
     /// The sessions that were placed, and those of them that stayed with their creator.
     var (placed, kept): (Int, Int) = (0, 0)
 
@@ -71,7 +74,8 @@ struct ShareStories {
         let laterMs: UInt64 = nowMs + 2 + UInt64(random.below(19))
         if laterMs / 100 != nowMs / 100 { reported = counts }
         nowMs = laterMs
-        for slot in created {
+        waiting += created.filter { table[$0] == stalled }
+        for slot in created where table[slot] != stalled {
           if churns {
             sessions.swapAt(random.below(sessions.count), sessions.count - 1)
             count(sessions.removeLast(), -1)
@@ -107,6 +111,26 @@ struct ShareStories {
     #expect(cluster.deviation <= 1)
   }
 
+  @Test("A node that stalls for two seconds gets no more than its share", arguments: [false, true])
+  func stall(hasStore: Bool) {
+    var cluster = Cluster(hasStore: hasStore, seed: 4)
+    cluster.create(60_000, at: [1], writers: 16)
+    cluster.stalled = NodeID(rawValue: 3)
+    cluster.create(3_000, at: [1], writers: 16)
+    for slot in cluster.waiting { cluster.count(slot, 1) }
+    #expect(cluster.deviation <= 0.6)
+  }
+
+  @Test("Sessions that end and are replaced at one node: within 0.6 %", arguments: [false, true])
+  func churn(hasStore: Bool) {
+    var cluster = Cluster(hasStore: hasStore, seed: 5)
+    cluster.create(100_000, at: [1], writers: 256)
+    for _ in 0..<8 {
+      cluster.create(5_000, at: [1], writers: 64, churns: true)
+      #expect(cluster.deviation <= 0.6)
+    }
+  }
+
   @Test("Shares follow the weights", arguments: [false, true])
   func weighted(hasStore: Bool) {
     var cluster = Cluster(hasStore: hasStore, seed: 1, weights: [50, 100, 150, 200])
@@ -126,8 +150,8 @@ struct ShareStories {
     var cluster = Cluster(hasStore: hasStore, seed: 3)
     cluster.create(60_000, at: [1, 2, 3, 4], writers: 16)
     #expect(cluster.keptPercent >= 95 && cluster.deviation <= 1)
-    // A placer needs a second to notice that sessions end.
-    cluster.create(10_000, at: [1, 2, 3, 4], writers: 16, churns: true)
+    // A placer needs some seconds to notice that sessions end.
+    cluster.create(20_000, at: [1, 2, 3, 4], writers: 16, churns: true)
     cluster.create(30_000, at: [1, 2, 3, 4], writers: 16, churns: true)
     #expect(cluster.keptPercent >= 95 && cluster.deviation <= 2)
   }

@@ -11,6 +11,8 @@ package struct SlotPlacer {
     var placed: Int = 0
     /// Sessions that other nodes placed there, less those that ended.
     var drift: Int = 0
+    /// Whether all counts were the same.
+    var isStill: Bool = true
   }
 
   private struct Node {
@@ -22,9 +24,22 @@ package struct SlotPlacer {
     var sessions: Int = 0
     var current = Change()
     var former = Change()
+    var lastCounted: Int = 0
 
     var placed: Int { current.placed + former.placed }
     var drift: Int { current.drift + former.drift }
+
+    mutating func correct(by counted: Int, endsPeriod: Bool) {
+      if counted != lastCounted { (current.isStill, lastCounted) = (false, counted) }
+      if endsPeriod {
+        // A node that stands still keeps its placements, or it would attract all new sessions.
+        if current.isStill { current.placed += former.placed }
+        (former, current) = (current, Change())
+      }
+      let corrected: Int = min(max(sessions, counted), counted + placed)
+      current.drift += corrected - sessions
+      sessions = corrected
+    }
   }
 
   /// The sessions are counted again after so many placements, or milliseconds.
@@ -37,7 +52,7 @@ package struct SlotPlacer {
   private var change: (table: SlotTable, nodes: [Placement.Node], epoch: Epoch)?
   private var left: Int = 0
   private var countedAtMs: UInt64 = 0
-  private var period: UInt64 = 0
+  private var periodEndsAtMs: UInt64 = 0
 
   /// A placer that knows no node yet.
   package init() {}
@@ -90,25 +105,20 @@ package struct SlotPlacer {
   }
 
   private mutating func recount(nowMs: UInt64, _ count: (NodeID, [UInt16]) -> Int) {
-    let periods: UInt64 = (nowMs / Self.periodMs).saturatingMinus(period)
-    (left, countedAtMs, period) = (Self.span, nowMs, period + periods)
+    (left, countedAtMs) = (Self.span, nowMs)
+    let endsPeriod: Bool = nowMs >= periodEndsAtMs
+    if endsPeriod { periodEndsAtMs = nowMs + Self.periodMs }
     for index in nodes.indices {
-      var node: Node = nodes[index]
-      if periods > 0 {
-        (node.former, node.current) = (periods > 1 ? Change() : node.current, Change())
-      }
-      let counted: Int = count(node.id, node.slots)
-      node.sessions = min(max(node.sessions, counted), counted + node.placed)
-      node.current.drift += node.sessions - nodes[index].sessions
-      nodes[index] = node
+      nodes[index].correct(by: count(nodes[index].id, nodes[index].slots), endsPeriod: endsPeriod)
     }
   }
 
   /// A node keeps its first sessions, and may then be 1/256 ahead of the node with the fewest.
   private func isNear(_ own: Node, _ least: Node) -> Bool {
     var lead: Int = max(16, own.sessions / 256)
-    // Sessions that end hide as many of those that arrive, which still count as under way.
-    lead += 2 * max(min(least.drift, 0) - own.drift, 0)
+    // Sessions that end hide as many of those that arrive, which still count as under way. That
+    // matters only if this node has far more of them: a difference of a quarter may be chance.
+    lead += 2 * max(min(least.drift, 0) * 5 / 4 - own.drift, 0)
     // The other node grows about as fast as this one creates, so it creates its own. Nodes learn of
     // each other's sessions late, and would send them back and forth for nothing.
     let placed: Int = nodes.reduce(0) { $0 + $1.placed }
