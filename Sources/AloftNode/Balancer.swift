@@ -1,7 +1,7 @@
 internal import AloftMembership
 
-/// Distributes things among nodes by counting instead of hashing, as a cluster does with its
-/// sessions, for use with anything else that a program has to distribute.
+/// Distributes a program's own things among nodes, by counting instead of hashing. It is exact
+/// because one caller does all the counting. A cluster's nodes don't use it to place sessions.
 ///
 /// ```swift
 /// var balancer = Balancer([.init(1, weight: 100), .init(2, weight: 200)])

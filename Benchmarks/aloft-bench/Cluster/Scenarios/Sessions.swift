@@ -133,18 +133,25 @@ package struct SessionsScenario: Scenario {
 /// Processes that are one cluster, with sessions.
 final class SessionCluster {
   private let data: ScratchDirectory
+  private let machine: Machine
   private(set) var nodes: [NodeProcess] = []
 
-  init(_ context: RunContext, nodes count: Int = 4) throws {
+  /// - Parameter options: more of a node's own, by its index.
+  init(_ context: RunContext, nodes count: Int = 4, options: (Int) -> [String] = { _ in [] }) throws
+  {
     data = try ScratchDirectory()
-    for index in 0..<count {
-      let node = try NodeProcess(
-        .aloft, index: index, machine: context.machine, data: data.path,
-        seed: nodes.first?.address, cpu: nil)
-      nodes.append(node)
-      try node.waitUntilReady()
-    }
+    machine = context.machine
+    for index in 0..<count { try add(options: options(index)) }
     for node in nodes { _ = try node.order("settled \(count)", "settled") }
+  }
+
+  /// Starts a node, and waits until it is a member.
+  func add(options: [String] = []) throws {
+    let node = try NodeProcess(
+      .aloft, index: nodes.count, machine: machine, data: data.path, seed: nodes.first?.address,
+      cpu: nil, options: options)
+    nodes.append(node)
+    try node.waitUntilReady()
   }
 
   // They have nothing to save: their files go with the directory.

@@ -93,6 +93,8 @@ package struct RoleNode: ParsableCommand {
     work.parts.withLock {
       $0 = [history, SessionChurn(node), SessionClients(runtime), SessionWork(node)]
       $0.append(ChaosOrders(node: node))
+      let folder: URL = URL(fileURLWithPath: data).deletingLastPathComponent()
+      $0.append(SessionShares(node, runtime, folder: folder))
     }
     work.parts.withLock { $0.append(EndToEndServer(node, runtime)) }
     let chaos = try work.chaos(node)

@@ -77,9 +77,10 @@ private let memoryRows: [Expectation] = [
 ]
 
 private let balanceRows: [Expectation] = [
-  .init(
-    scenario: "6-balance", config: "churn", figure: "max_deviation_pct", bar: .atMost(0.1)),
-  .init(scenario: "6-balance", figure: "max_deviation_pct", bar: .atMost(0.01)),
+  .init(scenario: "6-balance", config: "churn", figure: "max_deviation_pct", bar: .atMost(1)),
+  .init(scenario: "6-balance", config: "nodes=4", figure: "max_deviation_pct", bar: .atMost(0.6)),
+  // After a join or a leave.
+  .init(scenario: "6-balance", figure: "max_deviation_pct", bar: .atMost(1)),
   .init(scenario: "6-balance", figure: "moved_pct_of_optimum", bar: .atMost(101)),
 ]
 
