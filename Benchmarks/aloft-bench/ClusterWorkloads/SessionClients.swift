@@ -34,7 +34,6 @@ final class SessionClients: NodePart {
     var options = SessionClientOptions(
       addresses: doors, token: try Node.clientToken(for: "bench", key: RoleNode.key))
     options.plaintextOffLoopback = true
-    options.silence = .milliseconds(250)
     let (given, runtime) = (options, runtime)
     let opened = try await withThrowingTaskGroup(of: Member.self) { group in
       for _ in 0..<count {

@@ -107,9 +107,7 @@ private final class WorkerChaos: Sendable {
   func run() async throws -> ChaosOutcome {
     let runtime = try Runtime(.init(eventLoops: 1))
     let board = ChaosBoard(count: all)
-    var options = SupervisorOptions(intensity: .init(fraction: 0.25, window: .seconds(1)))
-    options.inFlightMax = all
-    options.backoff.base = .zero
+    let options = SupervisorOptions(intensity: .init(fraction: 0.25, window: .seconds(1)))
     let supervisor = try await runtime.supervise(options, on: runtime.eventLoops[0]) { [all] in
       for index in 0..<all {
         try .worker(on: runtime.eventLoops[0]) { ChaosWorker(index, board) }

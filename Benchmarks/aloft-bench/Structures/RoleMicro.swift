@@ -7,7 +7,7 @@ package struct RoleMicro: ParsableCommand {
     commandName: "role-micro", abstract: "A brick under test.", shouldDisplay: false)
 
   @Argument(
-    help: "ids, names, queue, pool-owner, pool-thread or slots; how many; a core and another one.")
+    help: "ids, names, queue, pool-owner or pool-thread; how many; a core and another one.")
   var words: [String]
 
   package init() {}
@@ -24,7 +24,6 @@ package struct RoleMicro: ParsableCommand {
     case "queue": MicroQueue.serve(pairs: Int(numbers[0]), cores: cores)
     case "pool-owner": try PoolBench.serve(.ownLoop)
     case "pool-thread": try PoolBench.serve(numbers[0] == 2 ? .twoThreads : .oneThread)
-    case "slots": MicroSlots(count: Int(numbers[0])).serve(cores: cores)
     default: throw BenchError("role-micro does not know `\(words[0])`")
     }
   }

@@ -26,8 +26,8 @@ struct InstructionProbe {
 
   private static func run(_ name: String?) async throws {
     switch name {
-    case "look-up": SlotLookups().run()
-    case "order": SlotLookups().run(looking: false)
+    case "look-up": try await HandleLookups.run()
+    case "order": try await HandleLookups.run(looking: false)
     case "hop": try await MailboxHops.run()
     case "lease": try await PoolLeases.run()
     case "leases": try await PoolLeases.run(inArray: true)

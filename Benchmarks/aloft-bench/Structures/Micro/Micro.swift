@@ -54,7 +54,7 @@ package struct MicroScenario: Scenario {
 
   package func run(_ context: RunContext) throws -> [Figure] {
     context.progress.step(Self.id)
-    let shapes = Self.tables(context) + Self.queues + Self.pools + [Self.slots]
+    let shapes = Self.tables(context) + Self.queues + Self.pools
     return try measureEach(shapes, name: \.config) { shape in
       try shape.figures(context, rounds: context.size(context.isChosen ? 5 : 3, quick: 1))
     }
@@ -96,8 +96,4 @@ package struct MicroScenario: Scenario {
       config: config, words: words,
       measurements: [.init(order: "cycle", config: "size=16", figure: "cycle_ns")])
   }
-
-  private static let slots = MicroShape(
-    config: "slots=1000", words: ["slots", "1000"],
-    measurements: [.init(order: "lookup", config: "one-thread", figure: "lookup_ns")])
 }

@@ -14,12 +14,11 @@ enum PoolBench {
   typealias ResourcePool = Pool<Resource>
 
   /// Pools of which each has all of its resources open.
-  static func pools(_ runtime: Runtime, count: Int, size: Int, kept: Int? = nil) throws
+  static func pools(_ runtime: Runtime, count: Int, size: Int) throws
     -> [ResourcePool]
   {
     var options = PoolOptions(size: size)
     options.sizeMin = size
-    options.keptPerLoop = kept
     options.waitMax = .seconds(60)
     let pools = try (0..<count).map { _ in
       let numbers = Numbers()

@@ -170,7 +170,7 @@ package struct PoolScenario: Scenario {
   private func owners(_ callers: Int, _ context: RunContext) throws -> [Line] {
     if callers > 64 { return try waiting(callers, .tasksOnLoops, context) }
     let runtime = try Runtime(.init(eventLoops: 2, connectionsMax: 64))
-    let pools = try PoolBench.pools(runtime, count: Self.pools, size: Self.size, kept: 8)
+    let pools = try PoolBench.pools(runtime, count: Self.pools, size: Self.size)
     let loops = Array(runtime.eventLoops.prefix(callers))
     let each = context.size(15_000_000, quick: 1_500_000)
     let begin = PoolBench.now()
@@ -209,7 +209,7 @@ package struct PoolScenario: Scenario {
   private func foreigners(_ callers: Int, _ context: RunContext) throws -> [Line] {
     if callers > 64 { return try waiting(callers, .tasks, context) }
     let runtime = try Runtime(.init(eventLoops: 2, connectionsMax: 64))
-    let pools = try PoolBench.pools(runtime, count: Self.pools, size: Self.size, kept: 0)
+    let pools = try PoolBench.pools(runtime, count: Self.pools, size: Self.size)
     let threads = min(2, callers)
     let each = context.size(8_000_000, quick: 800_000)
     let team = PoolTeam(threads) { index in
