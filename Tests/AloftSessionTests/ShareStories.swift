@@ -131,6 +131,15 @@ struct ShareStories {
     }
   }
 
+  @Test("A change of the cluster gives the creating node no lead", arguments: [false, true])
+  func change(hasStore: Bool) {
+    var cluster = Cluster(hasStore: hasStore, seed: 6)
+    cluster.create(20_000, at: [1], writers: 16)
+    cluster.change(to: [1, 1, 1, 1])
+    cluster.create(600, at: [1], writers: 16)
+    #expect(cluster.deviation <= 0.6)
+  }
+
   @Test("Shares follow the weights", arguments: [false, true])
   func weighted(hasStore: Bool) {
     var cluster = Cluster(hasStore: hasStore, seed: 1, weights: [50, 100, 150, 200])

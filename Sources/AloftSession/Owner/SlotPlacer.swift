@@ -62,7 +62,7 @@ package struct SlotPlacer {
     change = (table, nodes, epoch)
   }
 
-  private mutating func takeChange(own: NodeID) {
+  private mutating func takeChange(own: NodeID, _ count: (NodeID, [UInt16]) -> Int) {
     guard let (table, owners, epoch) = change else { return }
     change = nil
     nodes = owners.filter { table.owns($0.id) }.map { Node(id: $0.id, weight: Int($0.weight)) }
@@ -76,6 +76,8 @@ package struct SlotPlacer {
     var random = SplitMix64(seed: epoch.rawValue &<< 8 | UInt64(own.rawValue))
     for index in nodes.indices {
       nodes[index].turn = Int(random.next() % UInt64(nodes[index].slots.count))
+      // What a node has already is no drift.
+      nodes[index].sessions = count(nodes[index].id, nodes[index].slots)
     }
     left = 0
   }
@@ -85,7 +87,7 @@ package struct SlotPlacer {
   package mutating func next(
     own: NodeID, hasRoom: Bool, nowMs: UInt64, count: (NodeID, [UInt16]) -> Int
   ) -> Slot? {
-    takeChange(own: own)
+    takeChange(own: own, count)
     guard !nodes.isEmpty else { return nil }
     if left == 0 || nowMs >= countedAtMs + Self.spanMs { recount(nowMs: nowMs, count) }
     left -= 1
