@@ -21,8 +21,9 @@ package final class NodeSim {
   package internal(set) var result = NodeSimResult()
   private(set) lazy var workload = SimWorkload(self)
   let directory = ScratchDirectory()
-  /// How often a node has got sessions from a snapshot or an image, and not entry by entry.
-  var restores: Int = 0
+  /// When a node last got sessions from a snapshot, and not entry by entry; the same for images.
+  var snapshotRestoredAt: UInt64 = 0
+  var imageLoadedAt: [Slot: UInt64] = [:]
   /// Loops that haven't ended yet.
   private var loops: Int = 0
   private var convicted: Set<Incarnation> = []
@@ -131,7 +132,7 @@ package final class NodeSim {
     let process = SimProcess()
     process.bootOffset = UInt64(world.random.below(1 << 50))
     process.wallOffset = Self.wallOffset + UInt64(world.random.below(2_000_000_000))
-    process.readingsPerPreemption = world.random.in(300...3_000)
+    process.readingsPerPreemption = 128 << world.random.below(5)
     return process
   }
 

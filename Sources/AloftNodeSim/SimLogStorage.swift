@@ -80,7 +80,7 @@ final class SimLogStorage: LogStorage, @unchecked Sendable {
       let memory = unsafe UnsafeMutableRawBufferPointer(
         start: malloc(bytes.count), count: bytes.count)
       unsafe memory.copyBytes(from: bytes)
-      sim.restores += 1
+      sim.snapshotRestoredAt = sim.world.now
       told(.success(unsafe LoadedState(memory)))
     }
   }

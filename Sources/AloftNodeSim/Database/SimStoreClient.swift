@@ -170,7 +170,7 @@ final class SimStoreClient: StoreClient, JobThread, @unchecked Sendable {
   func load(_ slots: SlotMask, below end: UInt64, _ take: (JournalRow) -> Bool) throws {
     try statement { tables in
       tables.journal.load(slots, below: end) { row in
-        if case .image = row { database.sim.restores += 1 }
+        if case .image(let slot, _, _) = row { database.sim.imageLoadedAt[slot] = world.now }
         return take(row)
       }
     }

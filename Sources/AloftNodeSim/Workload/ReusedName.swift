@@ -1,4 +1,6 @@
 import AloftClientCore
+import AloftCluster
+import AloftMembership
 import AloftSession
 import AloftSim
 
@@ -12,17 +14,17 @@ final class Tenancy {
   var published: UInt64 = 0
   /// What an event's number is greater than its place.
   var offset: UInt64?
-  /// The count of restores when its close was first requested; nil before that.
-  var restoresAtClose: Int?
+  /// When its close was first requested, and its slot.
+  var closing: (since: UInt64, slot: Slot?)?
   var isClosed: Bool = false
-  /// Another session gets its name, and its last events go with that.
+  /// Another session gets its name.
   var isSucceeded: Bool = false
 
   init(_ number: UInt64, of principal: String, text: String) {
     (self.number, self.principal, self.text) = (number, principal, text)
   }
 
-  var isClosing: Bool { restoresAtClose != nil }
+  var isClosing: Bool { closing != nil }
 }
 
 /// A named session that gets some events and is closed, after which its name is mostly taken again
@@ -31,6 +33,7 @@ final class ReusedName: Activity {
   private let era: Era
   private let number: Int
   private var names: Int = 0
+  private var slot: Slot?
   private var subscribers: [SimSubscriber] = []
   private var isWriting: Bool = true
   /// A creation may still arrive, which must not find the name free for a third session.
@@ -52,6 +55,7 @@ final class ReusedName: Activity {
     (names, hasDoubt) = (names + 1, false)
     era.withCaller(afterMs: 0...20, as: "alice", .node) { [self] caller in
       guard let text: String = caller.text(ofSessionNamed: name) else { return takeNewName() }
+      slot = caller.node?.sessions.keys?.id(named: name).slot
       create(tenancy(text), at: caller)
     }
   }
@@ -118,7 +122,8 @@ final class ReusedName: Activity {
 
   private func close(_ tenancy: Tenancy) {
     era.withCaller(afterMs: 0...30, as: tenancy.principal, .node) { [self] caller in
-      (tenancy.restoresAtClose, tenancy.isSucceeded) = (sim.restores, !hasDoubt && sim.chance(75))
+      tenancy.closing = (sim.world.now, slot)
+      tenancy.isSucceeded = !hasDoubt && sim.chance(75)
       write(.close, "closing", to: tenancy, key: sim.workload.unique(), at: caller) { [self] in
         // A repetition may find the successor.
         guard $0.isDone || tenancy.isSucceeded else {

@@ -1,4 +1,5 @@
 import AloftClientCore
+import AloftMembership
 import AloftSession
 import AloftSim
 
@@ -48,7 +49,10 @@ final class SimSubscriber: Activity {
   }
 
   /// A snapshot or an image doesn't say that another session has had the name.
-  private var mayMissEnd: Bool { tenancy.isSucceeded && tenancy.restoresAtClose != sim.restores }
+  private var mayMissEnd: Bool {
+    guard tenancy.isSucceeded, let (since, slot) = tenancy.closing else { return false }
+    return max(sim.snapshotRestoredAt, slot.flatMap { sim.imageLoadedAt[$0] } ?? 0) >= since
+  }
 
   // MARK: Subscriptions
 
@@ -164,7 +168,7 @@ final class SimSubscriber: Activity {
     let hasMoved: Bool = seat.connections != seat.caller.client?.statistics.connections
     if !tenancy.isClosing || code != .closed && !mayMissEnd {
       era.violate("\(name) ends as \(code) without that cause")
-    } else if got < tenancy.published, !tenancy.isSucceeded, !hasMoved {
+    } else if got < tenancy.published, !mayMissEnd, !hasMoved {
       era.violate("\(name) ends after \(got) of \(tenancy.published) events")
     }
     sim.result.ends += 1
