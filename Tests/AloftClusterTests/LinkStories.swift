@@ -1,6 +1,7 @@
 import AloftLinks
 import AloftMembership
 import Glibc
+import TestSupport
 import Testing
 
 /// The life of a link on real sockets: it comes up once, whoever dials; it goes down when its
@@ -101,10 +102,16 @@ struct LinkStories {
     }
     try a.connect(to: b)
     #expect(eventually { b.told.now.up == ["a"] && a.told.now.up == ["b"] })
+    let sender = Guarded<NodeID?>(nil)
+    try b.on { $0.onMessage = { _, peer, _, _ in sender.with { $0 = peer.id } } }
     try a.on { node in
       node.table.setIdentity(id: NodeID(rawValue: 9), incarnation: Incarnation(rawValue: 4))
       node.table.setEpoch(Epoch(rawValue: 77))
+      _ = [UInt8(1)].withUnsafeBytes {
+        node.table.send(to: NodeID(rawValue: 2), stream: 1, kind: 0, $0)
+      }
     }
+    #expect(eventually { sender.now == NodeID(rawValue: 9) })
     #expect(eventually { b.told.now.epochs.last == Epoch(rawValue: 77) })
     #expect(eventually { b.told.now.identified.last == NodeID(rawValue: 9) })
     let result = try b.on { node in

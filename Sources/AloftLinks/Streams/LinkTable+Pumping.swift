@@ -41,11 +41,6 @@ extension LinkTable {
 
   // MARK: Control
 
-  func owe(_ state: UnsafeMutablePointer<PeerState>, _ mark: (inout PeerState) -> Void) {
-    unsafe mark(&state.pointee)
-    unsafe makeDirty(state)
-  }
-
   /// Adds a record without a body; if there is no room for it, it is sent later.
   func writeControl(
     _ state: UnsafeMutablePointer<PeerState>, _ header: RecordHeader,

@@ -91,7 +91,8 @@ extension LinkTable {
     unsafe beginStreams(state)
     // Changes since our hello was sent.
     let said = connection.handshake?.own
-    unsafe state.pointee.owesIdentity = said?.id != id || said?.incarnation != incarnation
+    unsafe state.pointee.owesIdentity = false
+    if said?.id != id || said?.incarnation != incarnation { unsafe sendIdentity(state) }
     unsafe state.pointee.owesEpoch = said?.epoch != epoch
     connection.handshake = nil
     heard(peer)

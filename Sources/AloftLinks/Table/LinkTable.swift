@@ -167,7 +167,13 @@ package final class LinkTable: TurnEndHandler, @unchecked Sendable {
   package func setIdentity(id: NodeID, incarnation: Incarnation) {
     self.id = id
     self.incarnation = incarnation
-    for peer in linkedPeers { unsafe owe(peer.state) { $0.owesIdentity = true } }
+    for peer in linkedPeers { unsafe sendIdentity(peer.state) }
+  }
+
+  /// Ahead of all later messages, which the peer would otherwise take for a former incarnation's.
+  func sendIdentity(_ state: UnsafeMutablePointer<PeerState>) {
+    let header = RecordHeader(.identity, kind: id.rawValue, word: incarnation.rawValue)
+    unsafe writeControl(state, header, orElse: { $0.owesIdentity = true })
   }
 
   /// Sets the node's epoch. The receivers assign it to all messages that are sent from now on.
