@@ -37,8 +37,7 @@ final class Misfortunes {
     case 0, 1, 2:
       // One that is leaving wouldn't know that it has left.
       guard !host.isLeaving else { return }
-      host.kill("killed")
-      host.start(afterMs: 1...900)
+      restart(host)
     case 3, 4:
       host.process.frozenUntil = max(host.process.frozenUntil, time(inMs: 10...800))
       sim.trace("\(host) is stopped")
@@ -55,6 +54,18 @@ final class Misfortunes {
   // MARK: Machines and the network
 
   private var processes: [SimProcess] { sim.hosts.map(\.process) + sim.workload.clientProcesses }
+
+  private func restart(_ host: SimHost) {
+    let pauseMs: Int = sim.world.random.in(1...900)
+    host.kill("killed")
+    host.start(afterMs: pauseMs...pauseMs)
+    guard let database = sim.database, sim.chance(30) else { return }
+    // The node may have read the log by then, but not its own admission.
+    sim.after(ms: pauseMs + 20...pauseMs + 60) { [self] in
+      sim.trace("\(host) loses the database")
+      database.unreachableUntil[host.number] = time(inMs: 50...1_000)
+    }
+  }
 
   private func cut(_ host: SimHost, from others: [SimProcess], _ fault: SimPathFault) {
     sim.trace("\(others.count) paths of \(host) are \(fault)")
