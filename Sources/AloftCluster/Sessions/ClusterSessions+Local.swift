@@ -30,8 +30,27 @@ extension ClusterSessions {
     case .refused(let outcome):
       switch outcome.code {
       // A session that this node doesn't know may have been created a moment ago.
-      case .behind, .unknown: query(.read, id, principal, deadline: deadline, answer)
+      case .unknown: query(.read, id, principal, deadline: deadline, answer)
+      case .behind: readAtOwner(id, principal, atLeast: token, deadline: deadline, answer)
       default: answer(outcome, nil)
+      }
+    }
+  }
+
+  /// The owner may be behind, too: the caller may have read at a node that has applied more.
+  private func readAtOwner(
+    _ id: SessionID, _ principal: Principal, atLeast token: UInt64, deadline: UInt64,
+    _ answer: @escaping PendingRequest.Answer
+  ) {
+    query(.read, id, principal, deadline: deadline) { [self] outcome, view in
+      let hasFailed: Bool = outcome.code.isOfNode || outcome.code == .uncertain
+      if hasFailed || outcome.version >= token { return answer(outcome, view) }
+      guard store.read(id, by: principal, token: token).refusal == .behind else {
+        return read(id, principal, atLeast: token, deadline: deadline, answer)
+      }
+      awaitOwner(of: id, principal, deadline: deadline) { [self] isCurrent in
+        guard isCurrent else { return answer(SessionOutcome(.notAccepting), nil) }
+        query(.read, id, principal, deadline: deadline, answer)
       }
     }
   }

@@ -56,6 +56,7 @@ final class SimLedger {
       guard isMade else { return create(text, at: caller, then: next) }
       switch sim.world.random.below(10) {
       case 0..<5:
+        if sim.chance(15) { chase(readsLeft: 4) }
         var left: Int = sim.chance(60) ? 1 : sim.world.random.in(2...5)
         for _ in 0..<left {
           append(sim.workload.unique(), at: caller, patienceMs: era.patienceMs()) { _ in
@@ -159,6 +160,14 @@ final class SimLedger {
         version = max(version, view.version)
       }
       next(found)
+    }
+  }
+
+  /// Reads at one node after the other while a write is on its way, which some have before others.
+  private func chase(readsLeft: Int) {
+    guard readsLeft > 0 else { return }
+    era.withCaller(afterMs: 0...1, as: principal, .node) { [self] caller in
+      read(at: caller, isLocal: true, patienceMs: 500) { _ in self.chase(readsLeft: readsLeft - 1) }
     }
   }
 

@@ -70,7 +70,8 @@ final class SimTopic: Activity {
       let given: TopicCursor? = reader.cursor
       let call: SimCaller.Call = caller.begin(
         "a topic after \(given?.number ?? 0)", patienceMs: 1_000)
-      caller.node?.sessions.topics.open(spec, after: given.map { [$0] } ?? [], milliseconds: 1_000) {
+      let cursors: [TopicCursor] = given.map { [$0] } ?? []
+      caller.node?.sessions.topics.open(spec, after: cursors, milliseconds: 1_000) {
         [self] outcome, opened in
         let outcome: SessionOutcome = call.end(outcome)
         guard outcome.isDone, let opened, let feed: TopicFeed = opened.feed else {
