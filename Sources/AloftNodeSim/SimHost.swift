@@ -148,12 +148,13 @@ package final class SimHost: CustomStringConvertible {
 
   /// The node has ended by itself, which needs a cause.
   private func stopped(_ end: ClusterEnd) {
-    let lostAt: UInt64 = sim.database?.changesLostAt ?? 0
+    let hasSeenLoss: Bool = sim.database?.changesLostAt ?? 0 > running?.startedAt ?? 0
     switch end {
     case .left where isLeaving: return replace("it has left")
     case .logEnded(let reason) where reason.hasPrefix("The disk") && disk.wasFull: break
-    case .logEnded(PostgresError.lostChanges.description) where lostAt > running?.startedAt ?? 0:
-      break
+    case .logEnded(PostgresError.lostChanges.description) where hasSeenLoss: break
+    // Its own admission was lost, and the others have told it before the database.
+    case .notAdmitted(.unknownFormer) where hasSeenLoss: break
     default: sim.violate("\(self) ends without a cause: \(end)")
     }
     kill("\(end)")
