@@ -29,7 +29,8 @@ struct HistoryTests {
     process.environment = ProcessInfo.processInfo.environment.merging(["TMPDIR": scratch.path]) {
       $1
     }
-    process.standardOutput = pipe
+    // A seeded trap would print its backtrace.
+    (process.standardOutput, process.standardError) = (pipe, FileHandle.nullDevice)
     try process.run()
     let output: Data = pipe.fileHandleForReading.readDataToEndOfFile()
     process.waitUntilExit()
