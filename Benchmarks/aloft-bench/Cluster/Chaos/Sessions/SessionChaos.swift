@@ -12,6 +12,8 @@ struct SessionChaos {
   private let faults: Int
   private let engine: String
   private var account = Account()
+  /// Nil for nodes of another program, which may not know their orders.
+  private var readers: ChaosReaders?
   /// The sums of the histories that have ended before a restore, in the order of their words.
   private var closed: [Int] = []
   private var tallies: [ChaosFault: Tally] = [:]
@@ -108,6 +110,7 @@ struct SessionChaos {
       program: program,
       tools: tools,
       database: hasStore ? ChaosDatabase(nodes: SessionChaosCluster.sizeMax) : nil)
+    if program == nil { readers = ChaosReaders() }
     try beginHistory(cluster)
     let drawn: [ChaosFault] = ChaosFault.draw(faults, of: kinds, &random)
     var broken: [String] = []
@@ -130,19 +133,31 @@ struct SessionChaos {
       }
       let before = account.operations
       try goesOn(cluster, from: before, done, last, &broken)
-      if !broken.isEmpty { break }
+      try readers?.count(cluster)
+      if !broken.isEmpty || readers?.faults.isEmpty == false { break }
       snapshots = try cluster.snapshotsMade()
       try countCachedReads(cluster)
       if done < faults, done % 20 == 0 {
         tell("\(done) faults, \(snapshots) snapshots: \(account.text)")
       }
     }
+    if broken.isEmpty { try readers?.end(cluster) }
     account = try Account(judge(cluster), adding: closed)
+    return broken + report(kinds, snapshots: snapshots)
+  }
+
+  /// Tells what has happened, and returns what of it breaks a promise.
+  private func report(_ kinds: [ChaosFault], snapshots: Int) -> [String] {
+    var broken: [String] = readers?.faults ?? []
     for kind in kinds { tell("\(kind.rawValue): \(tallies[kind]?.text ?? "0")") }
     tell("\(snapshots) snapshots")
     if countsCachedReads {
       tell("\(cachedReads) reads were answered on the clients' own loops")
       if cachedReads == 0, faults > 0 { broken.append("all reads have needed a home loop") }
+    }
+    if let readers {
+      tell(readers.text)
+      if !readers.hasRead { broken.append("the readers have got nothing") }
     }
     tell(account.text)
     if account.faults.sum > 0 || account.missing > 0 { broken.append("see the counts above") }
@@ -157,7 +172,8 @@ struct SessionChaos {
     }
   }
 
-  private func beginHistory(_ cluster: SessionChaosCluster) throws {
+  private mutating func beginHistory(_ cluster: SessionChaosCluster) throws {
+    try readers?.begin(cluster)
     _ = try cluster.client.order("history \(sessions) \(max(1, sessions / 10)) 64", "going")
   }
 
@@ -167,6 +183,7 @@ struct SessionChaos {
 
   /// No history survives dropped commits: one is judged before them, and another begins after.
   private mutating func restore(_ cluster: SessionChaosCluster) throws {
+    try readers?.end(cluster)
     account = try Account(judge(cluster), adding: closed)
     closed = account.numbers
     let exits: Int = try DroppedCommits(cluster: cluster).run()
@@ -212,6 +229,7 @@ struct SessionChaos {
     let place: Int = harms[0].places[0]
     let door: Substring = try cluster.nodes[place].order("door", "door")[1]
     _ = try cluster.client.order("read-at \(try cluster.number(of: place)) \(door)", "reading")
+    try readers?.move(to: cluster.nodes[place], cluster)
     try harms[0].begin()
     let before = try Account(try cluster.client.order("progress", "progress"))
     _ = try cluster.client.order("read-count", "read")
