@@ -39,6 +39,11 @@ package final class ClientRequest {
     unsafe self.answer = unsafe answer
   }
 
+  /// Whether the next node may be too old to know it.
+  var isForOneNode: Bool {
+    kind == .query && body[SessionKeys.textLength] == ClientQuery.follow.rawValue
+  }
+
   func frame(now: UInt64) -> [UInt8] {
     let tellsSince = kind == .write && isRepeated
     var frame = ByteWriter(tellsSince ? .repeatedWrite : kind, capacity: body.count + 16)

@@ -94,6 +94,10 @@ extension SessionClientCore {
     case .done where outcome.number > subscription.version:
       sendUnsubscribe(subscription.number)
       fetchLastEvents(subscription)
+    // Its end is known, although this owner has nothing of the earlier session.
+    case .done where subscription.isEnding:
+      sendUnsubscribe(subscription.number)
+      over(subscription, .closed)
     case .done: break
     // The caller is notified of the first attempt's failure; later ones are repeated.
     case _ where isFirst: over(subscription, outcome.code, tells: false)

@@ -259,6 +259,9 @@ package final class SessionClientCore: @unchecked Sendable {
       request.isSent = false
     }
     (onTheirWay, bytesOnTheirWay) = (0, 0)
+    for request in requests.values where request.isForOneNode {
+      unsafe finish(request, SessionOutcome(.notAccepting), .init(start: nil, count: 0))
+    }
     for subscription in subscriptions.values where requests[subscription.number] == nil {
       subscription.isAttached = false
     }

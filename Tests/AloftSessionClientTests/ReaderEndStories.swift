@@ -174,6 +174,28 @@ struct ReaderEndStories {
     }
   }
 
+  @Test("Busy readers of a node's own sessions don't keep events of other nodes from it")
+  func busyNode() async throws {
+    try await withClientListeners { nodes in
+      let (home, far): (Sessions, Sessions) = (nodes.nodes[0].sessions, nodes.nodes[1].sessions)
+      let busy: Session = try await home.create(options: SessionOptions(durability: .local))
+      let quiet: Session = try await far.create(options: SessionOptions(durability: .local))
+      for _ in 0..<250 { try await busy.publish([0]) }
+      let reader = Transcript("the quiet session's reader")
+      reader.read(try await home.session(quiet.id).subscribe()) { ($0.number, $0.bytes) }
+      // More than may hold a fetched batch, and with work for minutes.
+      await home.here { (inner: ClusterSessions) in
+        for _ in 0..<1_100 {
+          _ = NodeSessionAccess(inner, .anyone).attach(
+            busy.id, from: 0, milliseconds: 60_000, { _, _ in },
+            told: { _, _ in if reader.all.isEmpty { usleep(1_000) } }, ended: { _ in })
+        }
+      }
+      try await quiet.publish([1])
+      try await eventually("its event arrives") { reader.all == ["1: [1]"] }
+    }
+  }
+
   @Test("A client gets the last events and the end that it has missed between two nodes")
   func betweenNodes() async throws {
     let runtime = try Runtime(.init(eventLoops: 1, connectionsMax: 16))

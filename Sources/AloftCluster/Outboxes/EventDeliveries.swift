@@ -15,13 +15,15 @@ struct EventDeliveries {
   var events: Int = 0
   /// Whether a job is under way for those that wait.
   var isScheduled: Bool = false
-  private var waiting: ArraySlice<OutboxFollower> = []
+  private var waiting: ArraySlice<(follower: OutboxFollower, hasFetched: Bool)> = []
+  /// How many of them hold a batch from another node.
+  private(set) var fetchedCount: Int = 0
 
   private let machine: Machine
 
   init(_ machine: Machine) { self.machine = machine }
 
-  var count: Int { waiting.count }
+  var isEmpty: Bool { waiting.isEmpty }
 
   mutating func begin(_ turn: UInt64) {
     self.turn = turn
@@ -34,10 +36,16 @@ struct EventDeliveries {
     return events < Self.eventsPerTurn && machine.now() < deadline
   }
 
-  mutating func append(_ follower: OutboxFollower) { waiting.append(follower) }
+  mutating func append(_ follower: OutboxFollower, hasFetched: Bool) {
+    waiting.append((follower, hasFetched))
+    if hasFetched { fetchedCount += 1 }
+  }
 
   mutating func popFirst() -> OutboxFollower? {
-    defer { if waiting.isEmpty { waiting = [] } }
-    return waiting.popFirst()
+    guard let (follower, hasFetched) = waiting.popFirst() else { return nil }
+    if hasFetched { fetchedCount -= 1 }
+    // A slice keeps what it has dropped.
+    if waiting.startIndex > waiting.count { waiting = ArraySlice(waiting.map { $0 }) }
+    return follower
   }
 }

@@ -12,7 +12,7 @@ final class OutboxFetcher {
     let query: SessionQuery
   }
 
-  /// Of requests in flight and followers that wait for a turn, together. Each may hold a batch.
+  /// Of requests in flight and their results that wait for a turn, together.
   private static let backlogMax: Int = 1_024
   private static let wakesPerMessage: Int = 1_024
   private static let patienceNs: UInt64 = 5_000_000_000

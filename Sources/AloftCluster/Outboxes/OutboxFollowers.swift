@@ -142,7 +142,7 @@ package final class OutboxFollowers {
       }
     }
     store.watched.isOn = !bySession.isEmpty || !fetcher.isEmpty
-    if !sessions.hasStopped { fetcher.turnEnds(backlog: deliveries.count) }
+    if !sessions.hasStopped { fetcher.turnEnds(backlog: deliveries.fetchedCount) }
   }
 
   func tick(now: UInt64) {
@@ -208,13 +208,13 @@ package final class OutboxFollowers {
 
   private func postpone(_ follower: OutboxFollower) {
     follower.stage = .due
-    deliveries.append(follower)
+    deliveries.append(follower, hasFetched: follower.found != nil && !hasCopy(of: follower.key.id))
     serveLater()
   }
 
   /// When the loop has checked its sockets again.
   private func serveLater() {
-    guard deliveries.count > 0, !exchange(&deliveries.isScheduled, with: true) else { return }
+    guard !deliveries.isEmpty, !exchange(&deliveries.isScheduled, with: true) else { return }
     sessions.loop.endTurnEarly()
     sessions.after(milliseconds: 0) { [self] in
       deliveries.begin(sessions.loop.turnTime)
@@ -238,10 +238,12 @@ package final class OutboxFollowers {
     // What it has fetched is dropped without room, so that a slow reader costs only its position.
     let found: OutboxReading? = follower.found.take()
     guard follower.sink.hasRoom else { return pause(follower) }
-    switch found ?? look(follower) {
-    case nil: break
+    guard let reading: OutboxReading = found ?? look(follower) else { return }
+    switch reading {
     case .found(let batch): deliver(batch, to: follower)
     case .refused(let outcome):
+      // Owners of the first releases don't know the query.
+      if outcome.code == .malformed { follower.needsOwner = false }
       switch outcome.code {
       // Forbidden: another principal has created a new session with this ID.
       case .closed, .forbidden: end(follower, .closed)
@@ -256,9 +258,12 @@ package final class OutboxFollowers {
   private func look(_ follower: OutboxFollower) -> OutboxReading? {
     let (id, principal): (SessionID, Principal) = (follower.key.id, follower.key.principal)
     follower.isWoken = false
-    guard hasCopy(of: id), !exchange(&follower.needsOwner, with: false) else {
+    guard hasCopy(of: id), !follower.needsOwner else {
       fetcher.fetch(for: follower) { [self] reading in
         guard follower.stage == .busy else { return }
+        if case .found(let batch) = reading, batch.session.phase != .closed {
+          follower.needsOwner = false
+        }
         follower.found = reading
         schedule(follower)
       }
@@ -275,6 +280,9 @@ package final class OutboxFollowers {
   }
 
   private func deliver(_ batch: OutboxBatch, to follower: OutboxFollower) {
+    // Only a copy can be behind. A store that has lost events gives their numbers out again.
+    let isAhead: Bool = follower.next > batch.session.nextEvent && follower.next != .max
+    if isAhead, !sessions.backend.hasAllSessions { return end(follower, .badNumber) }
     follower.version = max(follower.version, batch.session.version)
     // Others may have acknowledged events meanwhile.
     follower.next = max(follower.next, batch.events.first)

@@ -177,7 +177,8 @@ package final class NodeTopics {
     let sink = FeedSink { [weak feed] batch in
       if batch.session.version == version { feed?.append(batch) } else { feed?.end(.closed) }
     } ended: { [weak feed] in
-      feed?.end($0)
+      // If the store has lost events, its readers open the topic again, and get a gap.
+      feed?.end($0 == .badNumber ? .closed : $0)
     }
     let source = OutboxFollower(Attachment.Key(id: id, principal: .anyone), from: 0, to: sink)
     feed.unsubscribe = { [weak sessions] in

@@ -21,6 +21,7 @@ struct SchemaChecks {
       select name from unnest(array['pg_class', 'pg_index', 'pg_locks', 'pg_proc', 'pg_sequence',
         'pg_subscription', 'pg_subscription_rel']) as name
       where not has_any_column_privilege('pg_catalog.' || name, 'select')
+        or name = 'pg_locks' and not has_function_privilege('pg_lock_status()', 'execute')
       """
     hiddenCatalogs = try connection.rows(sql, columns: 1).map { $0[0].text }
   }

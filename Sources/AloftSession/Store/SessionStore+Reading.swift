@@ -77,7 +77,13 @@ extension SessionStore {
       }
       let end: UInt64 = last.events.first + UInt64(last.events.events.count)
       let first: UInt64 = min(max(next, last.events.first), end)
-      let events = SessionEvents(first: first, events: last.events.events.suffix(Int(end - first)))
+      var events = SessionEvents(first: first, events: [])
+      var bytes: Int = 0
+      for event in last.events.events.dropFirst(Int(first - last.events.first)).prefix(limit.events)
+      where bytes < limit.bytes {
+        events.events.append(event)
+        bytes += event.count
+      }
       let session = SessionSummary(
         phase: .closed, version: last.versions.upperBound, firstEvent: first, nextEvent: end)
       return .found(OutboxBatch(events, of: session))
