@@ -32,7 +32,7 @@ struct ChaosReaders {
   }
 
   mutating func count(_ cluster: SessionChaosCluster) throws {
-    for node in cluster.nodes + [cluster.client] {
+    for node: NodeProcess in cluster.nodes + [cluster.client] {
       let words: [Substring] = try node.order("readers", "readers")
       events += Int(words[1]) ?? 0
       ends += Int(words[2]) ?? 0
@@ -45,7 +45,7 @@ struct ChaosReaders {
     let last: Substring =
       try cluster.client.order("publish-end \(topic)", "published", within: .seconds(120))[1]
     let deadline: ContinuousClock.Instant = .now + .seconds(60)
-    for node in cluster.nodes + [cluster.client] {
+    for node: NodeProcess in cluster.nodes + [cluster.client] {
       while case let cursor = try node.order("topic-cursor", "cursor")[1], cursor != last,
         cursor != "none"
       {
