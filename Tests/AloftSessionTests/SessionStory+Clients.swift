@@ -153,7 +153,7 @@ extension SessionStory {
     let id = ids[world.random.below(ids.count)]
     let principal = plain.sessions[id]?.principal ?? .anyone
     switch world.random.below(5) {
-    case 0, 1, 2:
+    case 0, 1:
       let other = world.nodes[world.random.below(world.nodes.count)].owner.identity
       let connection = SessionConnection(
         node: other.id, incarnation: other.incarnation, number: UInt64(world.random.below(3)))
@@ -162,10 +162,11 @@ extension SessionStory {
       else { return }
       count("attached")
       attached[number, default: [:]][id, default: []].append(connection)
-    default:
+    case 2:
       guard let connection = attached[number]?[id]?.last else { return }
       node.owner.detach(id, connection, now: world.now)
       attached[number]?[id]?.removeAll { $0 == connection }
+    default: _ = node.owner.touch(id, by: principal, now: world.now)
     }
   }
 

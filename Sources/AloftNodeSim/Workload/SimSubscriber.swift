@@ -14,8 +14,6 @@ final class SimSubscriber: Activity {
     var attachment: AnyObject?
     var reader: OutboxReader?
     var isAttached: Bool = false
-    /// Of a client, when it got its last event.
-    var connections: UInt64?
 
     init(_ caller: SimCaller) { self.caller = caller }
   }
@@ -101,7 +99,7 @@ final class SimSubscriber: Activity {
       if !outcome.code.isTemporary { era.violate("\(name) is refused as \(outcome.code)") }
       return move(afterMs: 1...20)
     }
-    (seat.isAttached, seat.connections) = (true, seat.caller.client?.statistics.connections)
+    seat.isAttached = true
     if kind == .feed { poll(seat) }
   }
 
@@ -154,7 +152,6 @@ final class SimSubscriber: Activity {
     if words.last != got || number &- got != tenancy.offset {
       era.violate("\(name) gets \(words) with the number \(number) as its event \(got)")
     }
-    seat.connections = seat.caller.client?.statistics.connections
     sim.result.deliveries += 1
     if seat.isAttached, era.isActive, sim.chance(15) { move(afterMs: 0...0) }
   }
@@ -165,10 +162,9 @@ final class SimSubscriber: Activity {
     if seat.caller.isGone || code == .notAccepting && seat.caller.mayDropReaders {
       return move(afterMs: 0...20)
     }
-    let hasMoved: Bool = seat.connections != seat.caller.client?.statistics.connections
     if !tenancy.isClosing || code != .closed && !mayMissEnd {
       era.violate("\(name) ends as \(code) without that cause")
-    } else if got < tenancy.published, !mayMissEnd, !hasMoved {
+    } else if got < tenancy.published, !mayMissEnd {
       era.violate("\(name) ends after \(got) of \(tenancy.published) events")
     }
     sim.result.ends += 1
