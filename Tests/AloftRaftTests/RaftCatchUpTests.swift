@@ -49,12 +49,15 @@ struct RaftCatchUpTests {
     try world.form(3) { $0.timing = .patient }
     let (leader, away) = try world.leaderAndFollower()
     nonisolated(unsafe) var (large, lost) = (0, 0)
+    nonisolated(unsafe) var lostBehind: UInt64 = 0
     try world.on {
       world.filter = { from, to, message in
         guard from == leader.node, to == away.node, message.count > 10_000 else { return true }
         large += 1
         if lost == 3 || large % (nth + 1) != 0 { return true }
-        lost += 1
+        // A repetition that is lost, too, waits for an election time-out.
+        if lost > 0, away.lastIndex <= lostBehind { return true }
+        (lost, lostBehind) = (lost + 1, leader.lastIndex)
         return false
       }
     }
@@ -62,8 +65,8 @@ struct RaftCatchUpTests {
     for number in 0..<120 {
       let entry = [UInt8](repeating: UInt8(number), count: number % 4 == 0 ? 20_000 : 8)
       #expect(try world.outcome { $0.propose(entry, token: $1) }?.isCommitted == true)
+      if number % 4 == 3 { try #require(world.until { away.lastIndex == leader.lastIndex }) }
     }
-    try #require(world.until { away.lastIndex == leader.lastIndex })
     try world.on {
       #expect(lost == 3)
       #expect(away.applied == leader.applied)
