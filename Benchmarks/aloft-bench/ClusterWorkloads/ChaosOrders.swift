@@ -44,7 +44,16 @@ struct ChaosOrders: NodePart {
     let sessions: Sessions = node.sessions
     switch (words.first, words.count) {
     case ("probe-create", 1):
-      return try await sessions.text(of: sessions.create(state: Array("kept".utf8)).id)
+      // Only its owner loses a write to it. A node that has more than its share places none here.
+      let own: Int? = await node.status()?.node
+      for _ in 0..<200 {
+        let name: String = String(UInt64.random(in: 0...UInt64.max))
+        let (session, _) = try await sessions.open(named: name, state: Array("kept".utf8))
+        if session.id.slot.map({ node.owners[Int($0.rawValue)] }) == own {
+          return try await session.text
+        }
+      }
+      return "failed to create a session of its own"
     case ("probe-put", 3):
       Self.hasReportedLoss.store(false, ordering: .releasing)
       return String(try await sessions.resume(words[1]).put(Array(words[2].utf8)))
