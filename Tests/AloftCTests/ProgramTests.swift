@@ -115,27 +115,4 @@ struct ProgramTests {
       #expect(output.contains("a is dead, and \(node) has all of them\n"), "\(output)")
     }
   }
-
-  @Test("The example of docs/guides/EMBEDDING.md echoes, and stops on SIGTERM")
-  func example() throws {
-    let page = try String(
-      contentsOf: Workbench.root.appendingPathComponent("docs/guides/EMBEDDING.md"), encoding: .utf8
-    )
-    let block = try #require(page.components(separatedBy: "```c\n").dropFirst().first)
-    let text = try #require(block.components(separatedBy: "\n```").first) + "\n"
-    let source = try Workbench.write(text, to: "example.c")
-    let server = Process()
-    server.executableURL = try Workbench.make(source, with: Workbench.compilers[0])
-    let output = Pipe()
-    server.standardInput = FileHandle.nullDevice
-    server.standardOutput = output
-    try server.run()
-    let line = String(decoding: output.fileHandleForReading.availableData, as: UTF8.self)
-    let port = try #require(Int(line.filter { $0.isNumber }))
-    let talk = "exec 3<>/dev/tcp/127.0.0.1/\(port); echo hello >&3; head -n 1 <&3"
-    #expect(try Workbench.run("bash", ["-c", talk]) == "hello\n")
-    server.terminate()
-    server.waitUntilExit()
-    #expect(server.terminationStatus == 0)
-  }
 }

@@ -4,7 +4,7 @@ import Testing
 import func TestSupport.freePorts
 import var TestSupport.productsUnderTest
 
-/// README's examples do what README says: each is started as a process of its own.
+/// The examples do what the manual says: each is started as a process of its own.
 struct ExampleTests {
   @Test("The Swift example echoes both ways, and stops on SIGTERM")
   func swift() throws {
@@ -52,14 +52,14 @@ struct ExampleTests {
     }
   }
 
-  @Test("The calculator for agents answers the call that README has for it")
+  @Test("The calculator for agents answers the call that MCP.md has for it")
   func calculator() throws {
     let port = try freePorts(1)[0]
     let server = try Server(
       productsUnderTest.appendingPathComponent("example-calculator"), ["\(port)"])
     // Until it listens.
     try Client(port: port) { server.process.isRunning }.close()
-    let page = try Checkout.current.text("README.md")
+    let page = try Checkout.current.text("docs/guides/MCP.md")
     let call = try #require(page.lines.first { $0.hasPrefix("curl ") })
     let answer = try Tool.output(
       "bash",

@@ -64,16 +64,12 @@ struct DocumentTests {
   }
 
   @Test(
-    "The examples of README and the manual are the files that are compiled",
+    "The examples of the manual are the files that are compiled",
     arguments: [
-      ("README.md", "Benchmarks/Examples/example-echo/EchoServer.swift"),
-      ("README.md", "Benchmarks/Examples/example-echo-c/echo_server.c"),
-      ("README.md", "Benchmarks/Examples/example-calculator/Calculator.swift"),
       ("docs/start/SWIFT.md", "Benchmarks/Examples/example-notes/NotesService.swift"),
       ("docs/guides/MCP-TUTORIAL.md", "Tests/ToolAuthorTests/Tutorial/OrderService.swift"),
       ("docs/guides/MCP-TUTORIAL.md", "Tests/ToolAuthorTests/Tutorial/OrderTests.swift"),
       ("docs/guides/MCP.md", "Benchmarks/Examples/example-tools/Orders.swift"),
-      ("docs/guides/MCP.md", hummingbirdTools + "Router+Tools.swift"),
       ("docs/guides/MCP.md", hummingbirdTools + "AccessToken.swift"),
       ("docs/guides/LOGINS.md", "Tests/AloftNodeTests/LoginSample.swift"),
       ("docs/guides/MCP.md", "Tests/AloftMCPTests/JWTSample.swift"),

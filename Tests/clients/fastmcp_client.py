@@ -9,11 +9,11 @@ from fastmcp.client.transports import StdioTransport
 from films import Films, PROGRAMS, check, free_ports, run, until
 
 
-async def call_as_readme_says():
-    """README's example is called by the line that stands there."""
+async def call_as_the_guide_says():
+    """The calculator is called by the line that stands in MCP.md."""
     port = free_ports(1)[0]
-    with open("README.md") as readme:
-        line = next(line for line in readme if line.startswith("fastmcp call "))
+    with open("docs/guides/MCP.md") as guide:
+        line = next(line for line in guide if line.startswith("fastmcp call "))
     server = await asyncio.create_subprocess_exec(
         f"{PROGRAMS}/example-calculator", str(port),
         stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.DEVNULL)
@@ -38,7 +38,7 @@ async def call_as_readme_says():
 
 
 async def main():
-    await call_as_readme_says()
+    await call_as_the_guide_says()
     async with Client(StdioTransport(f"{PROGRAMS}/example-tools", [])) as client:
         result = await client.call_tool("find_orders", {"customer": "Bo"})
         check(result.content[0].text == "a kettle", f"{result}")

@@ -8,7 +8,6 @@ from processes import ROOT
 # For each guide: a phrase, and the constant for each of its gaps, as `File.name`. A `#` stands for
 # a count and a `$` for a size. `[1]` chooses a file's second constant of that name.
 LIMITS: dict[str, dict[str, str]] = {
-    "HTTP.md": {"may have $, and its body $": "HTTPServer.headBytesMax HTTPServer.bodyBytesMax"},
     "MCP.md": {
         "a message | $, over HTTP $": "Lines.lengthMax HTTP.messageBytesMax",
         "nested up to # levels": "JSONScanner.depthMax",

@@ -17,6 +17,11 @@ from processes import ROOT
 
 BLOCK: re.Pattern = re.compile(r"^```(swift|c|json)\n(.*?)^```$", re.M | re.S)
 IMPORT: re.Pattern = re.compile(r"^import \w+\n", re.M)
+# The pages whose whole programs programs.py builds and runs.
+PROGRAM_PAGES: list[Path] = [
+    ROOT / "README.md",
+    *(ROOT / f"docs/guides/{n}.md" for n in ("POOLS", "MAILBOXES", "NAMES", "WORKERS", "NODES")),
+]
 
 # The modules and the values that the fragments of a page take for granted.
 SWIFT_CONTEXTS: dict[str, tuple[str, str]] = {
@@ -72,19 +77,24 @@ def swift_source(page: Path, code: str) -> str:
     return f"{''.join(imports)}{head} {{\n{body}}}\n"
 
 
-def check_swift(samples: list[tuple[Path, str]], products: Path, folder: Path) -> str:
-    files = {folder / "Types.swift": SWIFT_TYPES}
-    for number, (page, code) in enumerate(samples):
-        files[folder / f"{page.stem}-{number}.swift"] = swift_source(page, code)
-    for path, text in files.items():
-        path.write_text(text)
+def swift_flags(products: Path, folder: Path) -> list[str | Path]:
+    """What the compiler needs to import the modules of a finished build."""
     maps = [
         *ROOT.glob("CSources/*/module.modulemap"),
         *products.glob("CAloft*.build/module.modulemap"),
         *products.glob("../../checkouts/swift-system/Sources/*/include/module.modulemap"),
     ]
     flags = [word for path in maps for word in ("-Xcc", f"-fmodule-map-file={path}")]
-    flags += ["-I", products / "Modules", "-module-cache-path", folder / "cache"]
+    return [*flags, "-I", products / "Modules", "-module-cache-path", folder / "cache"]
+
+
+def check_swift(samples: list[tuple[Path, str]], products: Path, folder: Path) -> str:
+    files = {folder / "Types.swift": SWIFT_TYPES}
+    for number, (page, code) in enumerate(samples):
+        files[folder / f"{page.stem}-{number}.swift"] = swift_source(page, code)
+    for path, text in files.items():
+        path.write_text(text)
+    flags = swift_flags(products, folder)
     return run(["swiftc", "-typecheck", "-wmo", "-swift-version", "6", *flags, *files])
 
 
@@ -148,6 +158,7 @@ def main() -> None:
         for page in [ROOT / "README.md", *sorted(ROOT.glob("docs/**/*.md"))]
         for language, code in BLOCK.findall(page.read_text())
         if code not in compiled and not code.startswith("// swift-tools-version")
+        if not (page in PROGRAM_PAGES and f"`:\n\n```{language}\n{code}" in page.read_text())
     ]
     seeded = [
         (Path("Seeded.md"), "swift", "runtime.misspelt()\n"),

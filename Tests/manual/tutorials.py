@@ -51,7 +51,7 @@ def prepare(page: str, folder: Path) -> tuple[str, dict[int, str]]:
             commands.append(body)
         elif language == "text":
             outputs[len(commands) - 1] = body
-        else:
+        elif language != "swift":  # which samples.py compiles
             raise SystemExit(f"FAILED: {page}.md has a block that isn't checked:\n{body}")
     return f"echo '{SEPARATOR}'\n".join(commands), outputs
 
@@ -91,7 +91,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("products", type=Path)
     parser.add_argument("--build", action="store_true")
-    parser.add_argument("pages", nargs="*", default=["SWIFT", "C", "GATEWAY"])
+    parser.add_argument("pages", nargs="*", default=["SWIFT", "C", "DEPLOY", "GATEWAY"])
     given = parser.parse_intermixed_args()
     for page in given.pages:
         with tempfile.TemporaryDirectory() as home:

@@ -12,14 +12,14 @@ struct NotesService: AsyncProgram {
       return print("usage: notes NAME HTTP-PORT NODE-PORT [SEED-PORT]")
     }
     let key: [UInt8] = Array("in production, read a secret".utf8)
-    var options: NodeOptions = NodeOptions(name: name, keys: [key], data: "data-\(name)")
+    var options = NodeOptions(name: name, keys: [key], data: "data-\(name)")
     options.listen = SocketAddress("127.0.0.1", ports[1])
     options.seeds = ports.dropFirst(2).map { SocketAddress("127.0.0.1", $0) }
 
-    let runtime: Runtime = try Runtime()
+    let runtime = try Runtime()
     let node: Node = try await runtime.join(options)
-    let http: HTTPServer = HTTPServer { try await respond(to: $0, with: node.sessions) }
-    let address: SocketAddress = SocketAddress("127.0.0.1", ports[0])
+    let http = HTTPServer { try await respond(to: $0, with: node.sessions) }
+    let address = SocketAddress("127.0.0.1", ports[0])
     let listener: Listener = try await runtime.listen(on: address, handler: http)
     print("\(name) serves http://\(listener.address)/")
 
