@@ -1,0 +1,47 @@
+"""Checks the manual's length, its links to sections, and that no guide links to a source file."""
+
+import re
+from pathlib import Path
+
+from processes import ROOT
+
+# Counted as `wc -w` does, with samples and generated pages. To make room, remove a repetition.
+WORDS_MAX: int = 55_000
+# Guides that still leave some of their facts to a source file. This set may only shrink.
+EXEMPT: set[str] = {"MCP-GATEWAY-TEAMS.md", "SESSIONS.md"}
+LINK: re.Pattern = re.compile(r"\]\((?!\w+://)([^)#\s]*)(?:#([^)]+))?\)")
+
+
+def anchors(text: str) -> set[str]:
+    prose = re.sub(r"^```.*?^```$", "", text, flags=re.M | re.S)
+    titles = re.findall(r"^#+ (.*)", prose, re.M)
+    return {re.sub(r"[^\w -]", "", title).lower().replace(" ", "-") for title in titles}
+
+
+def faults(pages: dict[Path, str]) -> list[str]:
+    found: list[str] = []
+    if (words := sum(len(text.split()) for text in pages.values())) > WORDS_MAX:
+        found.append(f"README and docs/ have {words:,} words, and may have {WORDS_MAX:,}")
+    for page, text in pages.items():
+        for name, section in LINK.findall(text):
+            target = (page.parent / name).resolve() if name else page
+            if section and target.suffix == ".md" and section not in anchors(target.read_text()):
+                found.append(f"{page.name}: {target.name} has no section {section}")
+            is_source = target.is_relative_to(ROOT / "Sources") and target.suffix != ".md"
+            if is_source and page.parent.name != "internals" and page.name not in EXEMPT:
+                found.append(f"{page.name}: say what {target.name} says, instead of linking to it")
+    return found
+
+
+def main() -> None:
+    pages = {page: page.read_text() for page in [ROOT / "README.md", *ROOT.glob("docs/**/*.md")]}
+    if found := faults(pages):
+        raise SystemExit("FAILED: " + "\n".join(found))
+    seeded = "[a](README.md#misspelt) [b](Sources/A.swift)" + " word" * WORDS_MAX
+    if len(faults({ROOT / "Seeded.md": seeded})) != 3:
+        raise SystemExit("FAILED: not every seeded fault is reported")
+    print(f"ok  {len(pages)} pages, {sum(len(text.split()) for text in pages.values()):,} words")
+
+
+if __name__ == "__main__":
+    main()
