@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from email.utils import formatdate
-from threading import Event
+from threading import Barrier, Event
 
 from harness import LIMIT, MODERN, PROGRAM, Case, Client, Gateway, command, entry, until
 from stub_server import Request, Stub, Web, event, response
@@ -36,6 +36,11 @@ def is_method(method: str) -> Callable[[Request], bool]:
 
 def is_modern(request: Request) -> bool:
     return request.headers["mcp-protocol-version"] == MODERN
+
+
+def without_session(request: Request) -> None:
+    """How the official SDK 1.x answers a modern request."""
+    request.reply(400, error(-32600, "Missing session ID", "server-error"))
 
 
 def without_stream(stub: Stub) -> Stub:
@@ -76,11 +81,80 @@ class Deploys(Case):
                 return stub.serve(request)
             if is_method("server/discover")(request) and former and former.pop():
                 return stub.serve(request)
-            return request.reply(400, error(-32600, "Missing session ID", "server-error"))
+            return without_session(request)
 
         stub.respond = respond
         self.assertEqual(gateway.client(MODERN).call("far__write"), "done")
         self.assertEqual(len(stub.calls), 2)
+
+    def test_a_request_that_returns_after_a_rollback_takes_the_older_revision(self) -> None:
+        """A balancer tries a stopped replica for seconds before it gives up."""
+        stub, arrived, released = Stub(self), Event(), Event()
+        gateway = self.start(stub)
+        self.assertEqual(gateway.client(MODERN).call("far__write"), "done")
+
+        def hold(request: Request) -> None:
+            front(stub, is_modern, without_session)
+            arrived.set()
+            released.wait(LIMIT)
+            request.reply(503, "<html>")
+
+        front(stub, is_method("resources/read"), hold)
+        reader = gateway.client(MODERN, path="/mcp/far")
+        with ThreadPoolExecutor() as pool:
+            held = pool.submit(lambda: reader.send("resources/read", uri="memo://a").first())
+            self.assertTrue(arrived.wait(LIMIT))
+            self.assertEqual(gateway.client(MODERN).call("far__write"), "done")
+            released.set()
+            self.assertNotIn("error", held.result())
+
+    def test_a_rollback_fails_no_call_when_every_probe_meets_a_former_replica(self) -> None:
+        stub, former = Stub(self), Event()
+        gateway = self.start(stub)
+        self.assertEqual(gateway.client(MODERN).call("far__write"), "done")
+
+        def respond(request: Request) -> None:
+            # A probe ends its legacy session, and then has one modern session.
+            if request.command == "DELETE":
+                former.set()
+            if is_modern(request) and (is_method("tools/call")(request) or not former.is_set()):
+                return without_session(request)
+            if is_modern(request) and is_method("tools/list")(request):
+                former.clear()
+            return stub.serve(request)
+
+        stub.respond = respond
+        self.assertEqual(gateway.client(MODERN).call("far__write"), "done")
+        self.assertEqual(len(stub.calls), 2)
+
+    def test_a_refusal_is_not_judged_by_a_former_replica(self) -> None:
+        """Connections from before a reload can still lead to one."""
+        stub, arrived = Stub(self), Barrier(4)
+        client = self.start(stub).client(MODERN)
+        stub.faults = [lambda r, call: (arrived.wait(LIMIT), r.reply(200, response(call)))] * 4
+        kept = set()
+        stub.respond = lambda request: kept.add(request.connection) or stub.serve(request)
+        with ThreadPoolExecutor(4) as pool:
+            self.assertEqual(set(pool.map(client.call, ["far__write"] * 4)), {"done"})
+
+        def is_refused(request: Request) -> bool:
+            is_former = request.connection in kept and not is_method("tools/call")(request)
+            return is_modern(request) and not is_former
+
+        front(stub, is_refused, without_session)
+        self.assertEqual((client.call("far__write"), len(stub.calls)), ("done", 5))
+
+    def test_the_first_call_after_an_outage_finds_the_older_revision(self) -> None:
+        stub = Stub(self)
+        gateway = self.start(stub)
+        self.assertEqual(gateway.client(MODERN).call("far__write"), "done")
+        stub.respond = lambda request: request.reply(404, "no route")
+        self.assertIn("has not run", gateway.client(MODERN).call("far__write"))
+        until("the outage", lambda: gateway.get("/health").status == 503)
+        # The pauses between the probes grow.
+        time.sleep(4)
+        front(stub, is_modern, without_session)
+        self.assertEqual(gateway.client(MODERN).call("far__write"), "done")
 
     def test_a_call_outlasts_sessions_that_begin_at_a_former_replica(self) -> None:
         for last in ["notifications/initialized", "tools/call"]:

@@ -2,7 +2,7 @@
 
 Two replicas with the official SDK run behind HAProxy, which is sticky by a cookie, and behind
 nginx with TLS, which hashes the client's address. A replica is replaced as operators do it: the
-balancer is reloaded without it, and it stops when its calls have ended.
+balancer is reloaded without it, and it stops when its calls have ended, after a second or more.
 """
 
 import collections
@@ -13,17 +13,20 @@ import signal
 import ssl
 import subprocess
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from threading import Event
 
 import httpx
 from crossings import ORDERS, Crossing, close_first
 from films import free_ports
-from harness import ENVIRONMENTS, HERE, LIMIT, Case, Gateway, until
-from stub_server import Stub, certificate
+from harness import ENVIRONMENTS, HERE, LIMIT, MODERN, Case, Gateway, until
+from stub_server import Request, Stub, certificate, event, response
 
 NEW, OLD = "servers", "mcp1"
 CROSSED = "the connection has ended without a response"
-WAYS = ["direct", "merged", "single"]
+# The last is a gateway whose entry has `Connection: close`.
+WAYS = ["direct", "merged", "single", "closing"]
 HAPROXY = """defaults
     mode http
     timeout connect 2s
@@ -73,13 +76,13 @@ class DeploysDirect(Case):
         return [json.loads(line) for line in self.log.read_text().split("\n")[:-1]]
 
     def settle(self) -> None:
-        """Waits until each of the nine clients has had some more successes."""
+        """Waits until each client has had some more successes."""
         start = len(self.outcomes())
 
         def has_settled() -> bool:
             time.sleep(0.2)
             counts = collections.Counter((o[0], o[1]) for o in self.outcomes()[start:] if not o[3])
-            return len(counts) == 9 and min(counts.values()) >= 3
+            return len(counts) == 3 * len(WAYS) and min(counts.values()) >= 3
 
         until("steady calls", has_settled)
 
@@ -91,15 +94,18 @@ class DeploysDirect(Case):
             return found.text == self.version
         return False
 
-    def reload(self) -> None:
+    def reload_balancer(self) -> None:
         self.configure()
-        start = len(self.outcomes())
         trust = ssl.create_default_context(cafile=self.pem)
         with httpx.Client(verify=trust, trust_env=False, timeout=LIMIT) as idle:
             stream = idle.get(f"{self.origin}/version").extensions["network_stream"]
             self.balancer.send_signal(self.reload_signal)
             until("the end of idle connections", lambda: stream.get_extra_info("is_readable"))
         until("the new configuration", self.is_current)
+
+    def reload(self) -> None:
+        start = len(self.outcomes())
+        self.reload_balancer()
         self.settle()
         self.at_reloads += self.outcomes()[start:]
 
@@ -113,33 +119,45 @@ class DeploysDirect(Case):
                 process.terminate()
             self.settle()
 
-    def judge(self, failures: list[list], gateway: Gateway) -> None:
+    def judge(self, failures: list[list]) -> None:
         """A balancer that reloads can close a connection in which a request waits unread.
 
         No client can tell that from a call that has run, and a direct one fails, too: see
-        `test_a_direct_call_survives_only_an_earlier_close`. All else must succeed.
+        `test_a_direct_call_survives_only_an_earlier_close`. All else must succeed, and so must
+        every call of the gateway that keeps no connections.
         """
         runs = Path(self.journal).read_text().split()
         unread = [o for o in failures if o in self.at_reloads and CROSSED in o[3]]
-        self.assertEqual(failures, [o for o in unread if o[2] not in runs], gateway.log.read_text())
+        excused = [o for o in unread if o[2] not in runs and o[0] != "closing"]
+        logs = "".join(f"\n== {log.name}\n{log.read_text()}" for log in self.evidence)
+        self.assertEqual(failures, excused, logs)
         self.unread += unread
-        self.assertLessEqual(len(self.unread), 2, gateway.log.read_text())
+        self.assertLessEqual(len(self.unread), 2, logs)
 
-    def trial(self, scheme: str, words: list[str]) -> None:
-        self.at_reloads, self.unread, self.versions = [], [], itertools.count()
-        self.journal, self.pem = self.write("journal", ""), certificate(self)
-        self.front, self.replicas = free_ports(1)[0], [self.replica(NEW), self.replica(NEW)]
-        self.balancer, _ = self.spawn([*words, self.configure()])
+    def balance(self, scheme: str, words: list[str]) -> str:
+        """Starts the balancer before the replicas, and returns its URL."""
+        self.front, self.pem, self.versions = free_ports(1)[0], certificate(self), itertools.count()
+        self.balancer, log = self.spawn([*words, self.configure()])
+        self.evidence = [log]
         self.addCleanup(self.balancer.wait, LIMIT)
         self.addCleanup(self.balancer.terminate)
         self.origin = f"{scheme}://127.0.0.1:{self.front}"
-        url = f"{self.origin}/mcp"
         until("the balancer", self.is_current)
-        gateway = self.gateway(
-            *self.config(far={"url": url}), "--ca-file", self.pem, "--call-log", "none"
-        )
-        own = f"http://127.0.0.1:{gateway.port}/mcp"
-        ways = [f"{way}={one}" for way, one in zip(WAYS, [url, own, own + "/far"], strict=True)]
+        return f"{self.origin}/mcp"
+
+    def serve(self, **entry: object) -> Gateway:
+        gateway = self.gateway(*self.config(far=entry), "--ca-file", self.pem, "--call-log", "none")
+        self.evidence.append(gateway.log)
+        return gateway
+
+    def trial(self, scheme: str, words: list[str]) -> None:
+        self.at_reloads, self.unread, self.journal = [], [], self.write("journal", "")
+        self.replicas = [self.replica(NEW), self.replica(NEW)]
+        url = self.balance(scheme, words)
+        gateways = [self.serve(url=url), self.serve(url=url, headers={"Connection": "close"})]
+        own, closing = (f"http://127.0.0.1:{gateway.port}/mcp" for gateway in gateways)
+        urls = [url, own, own + "/far", closing]
+        ways = [f"{way}={one}" for way, one in zip(WAYS, urls, strict=True)]
         python = ["env", f"SSL_CERT_FILE={self.pem}", ENVIRONMENTS / NEW / "bin/python3"]
         clients, self.log = self.spawn([*python, HERE / "steady_client.py", "stop", *ways])
         self.settle()
@@ -157,7 +175,7 @@ class DeploysDirect(Case):
             for way, kind, _, failure in seen:
                 if failure:
                     print(f"  {way}, {kind}: {failure[:150]}")
-            self.judge([one for one in seen if one[3] and one[0] != "direct"], gateway)
+            self.judge([one for one in seen if one[3] and one[0] != "direct"])
         self.write("stop", "")
         self.assertEqual(clients.wait(LIMIT), 0)
         runs = collections.Counter(Path(self.journal).read_text().split())
@@ -178,10 +196,45 @@ class DeploysDirect(Case):
                     survived.append(order)
         self.assertEqual(survived, [close_first])
 
-    def test_haproxy(self) -> None:
+    def haproxy(self) -> list[str]:
         self.template, self.reload_signal = HAPROXY, signal.SIGUSR2
         self.line = "    server s{port} 127.0.0.1:{port} cookie s{port}\n"
-        self.trial("http", ["/usr/sbin/haproxy", "-W", "-db", "-f"])
+        return ["/usr/sbin/haproxy", "-W", "-db", "-f"]
+
+    def test_no_call_takes_a_connection_to_a_former_process_of_haproxy(self) -> None:
+        """It keeps those that stream during its reload, and knows only the former replicas."""
+        former, released = Stub(self), Event()
+        self.replicas = [(former.server_port, None)]
+        url = self.balance("http", self.haproxy())
+        client = self.serve(url=url).client(MODERN, path="/mcp/far")
+
+        def stream(request: Request, call: dict) -> None:
+            first = event({"jsonrpc": "2.0", "method": "notifications/message"})
+            last = event(response(call))
+            fields = {"Content-Type": "text/event-stream", "Content-Length": len(first + last)}
+            request.reply(200, first, fields)
+            released.wait(LIMIT)
+            request.wfile.write(last.encode())
+
+        former.faults = [stream] * 2
+        direct = self.enterContext(httpx.Client(trust_env=False, timeout=LIMIT))
+        call = {"id": 1, "method": "tools/call"}
+        with direct.stream("POST", url, json=call) as streaming:
+            running = client.begin("write")
+            running.first("notifications/message")
+            self.replicas = [(Stub(self).server_port, None)]
+            self.reload_balancer()
+            time.sleep(1)
+            former.respond = lambda request: request.reply(503, "this replica has stopped")
+            released.set()
+            streaming.read()
+        print("directly, the next call gets status", direct.post(url, json=call).status_code)
+        self.assertEqual(running.value(), "done")
+        with ThreadPoolExecutor(8) as pool:
+            self.assertEqual(set(pool.map(client.call, ["write"] * 8)), {"done"})
+
+    def test_haproxy(self) -> None:
+        self.trial("http", self.haproxy())
 
     def test_nginx(self) -> None:
         self.template, self.reload_signal = NGINX, signal.SIGHUP

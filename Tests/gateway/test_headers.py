@@ -43,6 +43,18 @@ class Headers(Case):
         self.assertIn("claim 'org.teams'", gateway.client(bearer=bearer).call("far__read"))
         self.assertEqual(stub.calls, [])
 
+    def test_other_claims_give_a_principal_no_further_calls(self) -> None:
+        rules = {"*": {"headers": {"far": {"X-User": "${claim:name}"}}}, "group:a": {"deny": ["x"]}}
+        config = self.config(near=entry("legacy"), far=Stub(self).entry())
+        gateway = self.gateway(*config, *self.keys(), *self.policy(rules), "--client-calls", "1")
+        running = gateway.client(bearer=signed(name="first")).waiting("near__wait")
+        others = [gateway.client(MODERN, signed(name="next", groups=g)) for g in [[], ["a"]]]
+        for client in others:
+            self.assertIn("'jwt:ada' has 1 calls in flight", client.call("far__read"))
+        self.write("go", "")
+        running.first()
+        self.assertEqual([client.call("far__read") for client in others], ["done"] * 2)
+
     def test_a_server_without_a_common_account(self) -> None:
         stub, keys = Stub(self), {"Bearer key-of-ada", "Bearer key-of-bo"}
 

@@ -9,15 +9,17 @@ import os
 import socket
 import subprocess
 import time
+from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 from threading import Barrier, Event
 
 from crossings import ORDERS, PROVABLE, Crossing
 from films import free_ports
 from harness import HERE, LIMIT, Case, Gateway, entry, process_fields, until
-from stub_server import Request, Stub, Web, certificate, response
+from stub_server import Request, Stub, Web, certificate, event, response
 from together import load_tests  # noqa: F401
 
 PUBLIC = Path("/etc/ssl/certs/ca-certificates.crt")
@@ -102,6 +104,44 @@ class LibCurl(Case):
                 found = client.call("far__write")
                 self.assertRegex(found, "^done$" if order in PROVABLE else "may have done", order)
                 self.assertEqual(len(stub.calls), int(order in PROVABLE), (pem, order))
+
+    def test_an_entry_can_have_a_new_connection_for_each_request(self) -> None:
+        stub, connections = Stub(self), []
+
+        def keep_open(request: Request) -> None:
+            connections.append(request.connection)
+            request.close_connection = False
+            stub.serve(request)
+
+        stub.respond = keep_open
+        far = {"url": stub.url, "headers": {"Connection": "Close"}}
+        client = self.start(*self.config(far=far)).client()
+        self.assertEqual([client.call("far__write") for _ in range(3)], ["done"] * 3)
+        self.assertEqual({fields["connection"] for fields in stub.calls}, {"close"})
+        self.assertEqual(max(Counter(connections).values()), 1)
+
+    def test_a_connection_is_not_kept_long_after_the_head_of_a_stream(self) -> None:
+        """HAProxy's former process keeps one that has streamed during its reload."""
+        stub, connections = Stub(self), []
+
+        def stream(request: Request, message: dict, seconds: float) -> None:
+            connections.append(request.connection)
+            body = event(response(message)).encode()
+            fields = {"Content-Type": "text/event-stream", "Content-Length": len(body)}
+            request.reply(200, "", fields)
+            time.sleep(seconds)
+            request.wfile.write(body)
+
+        def is_kept(seconds: float) -> bool:
+            stub.faults = [partial(stream, seconds=seconds), partial(stream, seconds=0)]
+            self.assertEqual([client.call("far__write") for _ in range(2)], ["done"] * 2)
+            return connections[-1] is connections[-2]
+
+        stub.respond = keeping_one_connection(stub)
+        client = self.start(*self.config(far=stub.entry())).client()
+        self.assertFalse(is_kept(1.5))
+        until("a connection that is kept", lambda: is_kept(0))
+        until("the end of the old one", lambda: connections[0].fileno() == -1)
 
     def burst(self, stub: Stub, bundle: str, count: int = 30) -> float:
         """The gateway's processor time for calls that each need a new connection."""

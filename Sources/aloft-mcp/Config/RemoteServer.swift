@@ -13,6 +13,8 @@ struct RemoteServer: Equatable, Sendable {
   let usesSSE: Bool
   /// By their names in lower case.
   private(set) var headers: [String: String] = [:]
+  /// The entry has `Connection: close`, so no call can cross the close of a kept connection.
+  private(set) var closesConnections: Bool = false
 
   /// Errors quote no value, because any may be secret.
   init(_ entry: JSONText, _ variables: Variables) throws(Complaint) {
@@ -38,6 +40,7 @@ struct RemoteServer: Equatable, Sendable {
       guard OutboundRequest.isField(name: name, value: value) else {
         throw Complaint("\"headers\" must have names of HTTP fields, and values without line ends")
       }
+      if name.lowercased() == "connection" { closesConnections = value.lowercased() == "close" }
       if !Self.reserved.contains(name.lowercased()) { headers[name.lowercased()] = value }
     }
     if headers.isEmpty, let oauth = member("oauth", "auth"), oauth.boolean != false,

@@ -195,7 +195,7 @@ final class CurlClient: LoopBound, @unchecked Sendable {
       for cookie in head.cookies { request.cookies?.store(cookie, from: request.url) }
       if 300..<400 ~= head.status { redirect(request, by: head) } else { request.onEvent?(event) }
     case .body: request.onEvent?(event)
-    case .end where handle.hasMetClosedConnection: sendOnNewConnection(request)
+    case .end where handle.hasMetStaleConnection: sendOnNewConnection(request)
     case .end(let failure): end(request, failure)
     }
   }

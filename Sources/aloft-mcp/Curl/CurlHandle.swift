@@ -27,8 +27,8 @@ final class CurlHandle {
   var lookupTimer: LoopTimer?
   /// libcurl has reported its end.
   var hasEnded: Bool = false
-  /// The kept connection was closed, and nothing has been sent.
-  private(set) var hasMetClosedConnection: Bool = false
+  /// The kept connection was closed or too old, and nothing has been sent.
+  private(set) var hasMetStaleConnection: Bool = false
   /// That of the kept connection on which it is sent, until something is read from it.
   var keptSocket: Int32?
   private let library: LibCurl
@@ -43,6 +43,8 @@ final class CurlHandle {
   private var hasAddress: Bool = false
   /// The sockets that libcurl has opened for the next attempt.
   private var opened: [Int32] = []
+  /// That of the current attempt.
+  private var socket: Int32?
 
   /// Nil if libcurl refuses a value, or has no memory.
   init?(_ request: OutboundRequest, _ library: LibCurl, _ client: CurlClient) {
@@ -127,7 +129,8 @@ final class CurlHandle {
       (.httpVersion, Self.http11), (.noSignal, 1), (.tcpKeepAlive, 1), (.suppressConnectHeaders, 1),
       (.maxAgeConnection, Self.idleSecondsMax), (.maxLifetimeConnection, Self.connectionSecondsMax),
       (.dnsCacheTimeout, Self.lookupSecondsMax),
-      (.freshConnect, request.needsNewConnection ? 1 : 0),
+      (.freshConnect, request.needsNewConnection || request.closesConnection ? 1 : 0),
+      (.forbidReuse, request.closesConnection ? 1 : 0),
       // Without it, cancelling a transfer waits for the resolver's thread.
       (.quickExit, 1),
     ]
@@ -225,13 +228,12 @@ final class CurlHandle {
   private func maySend(on connection: KeptConnections.Ends) -> Bool {
     guard foundAddress() else { return false }
     keptSocket = nil
-    if !opened.isEmpty {
-      client.connections.add(connection, among: exchange(&opened, with: []))
-    } else if attemptCount == 0, !request.needsNewConnection,
-      let socket = client.connections.socket(of: connection)
-    {
-      hasMetClosedConnection = KeptConnections.hasEnded(socket)
-      if hasMetClosedConnection { return false }
+    let isKept: Bool = opened.isEmpty
+    if !isKept { client.connections.add(connection, among: exchange(&opened, with: [])) }
+    socket = client.connections.socket(of: connection)
+    if isKept, attemptCount == 0, !request.needsNewConnection, let socket {
+      hasMetStaleConnection = !client.connections.isUsable(socket)
+      if hasMetStaleConnection { return false }
       keptSocket = socket
       client.unanswered[socket] = key
     }
@@ -256,6 +258,7 @@ final class CurlHandle {
       head.fields[name] = String(value)
     } else if line.isEmpty, head.status >= 200 {
       hasHead = true
+      if let socket { client.connections.received(head, on: socket) }
       return client.record(.head(head), of: self)
     }
     return true

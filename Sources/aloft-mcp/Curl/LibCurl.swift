@@ -20,6 +20,7 @@ struct LibCurl: @unchecked Sendable {
   enum Option: Int32 {
     case postFieldSize = 60
     case freshConnect = 74
+    case forbidReuse = 75
     case httpVersion = 84
     case dnsCacheTimeout = 92
     case noSignal = 99

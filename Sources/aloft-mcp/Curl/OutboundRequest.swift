@@ -66,7 +66,7 @@ final class OutboundRequest {
   var timeout: Duration?
   var allowsProxy: Bool = true
   var cookies: CookieJar?
-  /// The connection that libcurl had kept for it was closed.
+  /// It takes none of the connections that libcurl has kept.
   var needsNewConnection: Bool = false
   /// Nil once it has ended or is cancelled.
   var onEvent: ((Event) -> Void)?
@@ -78,6 +78,9 @@ final class OutboundRequest {
     self.fields = fields
     self.body = body
   }
+
+  /// It has a connection to itself.
+  var closesConnection: Bool { fields["connection"] == "close" }
 
   /// RFC 9110, sections 5.1 and 5.5. libcurl would send a line end as it is.
   static func isField(name: String, value: String) -> Bool {

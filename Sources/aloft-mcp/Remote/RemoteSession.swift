@@ -208,6 +208,7 @@ final class RemoteSession: ServerTransport, LoopBound, @unchecked Sendable {
   private var fields: [String: String] {
     var all: [String: String] = remote.headers
     all["accept"] = "application/json, text/event-stream"
+    if remote.closesConnections { all["connection"] = "close" }
     all["mcp-session-id"] = sessionID
     all["mcp-protocol-version"] = revision
     return all
@@ -234,6 +235,8 @@ final class RemoteSession: ServerTransport, LoopBound, @unchecked Sendable {
     let target: RemoteURL = if case .sse(let endpoint?) = transport { endpoint } else { url }
     let request = OutboundRequest(.post, target, fields: all, body: exchange.message)
     if exchange.number == nil { request.timeout = Self.acceptTime }
+    // These ask what the server does now, and a kept connection may lead to a former replica.
+    request.needsNewConnection = check.isAsking(exchange) || isModern && phase == .greeting
     send(request, for: exchange)
   }
 

@@ -203,6 +203,9 @@ package struct LinkCore {
     return waiting
   }
 
+  /// Another session has begun at the same remote server, so the failed starts prove nothing.
+  mutating func forgetFailedStarts() { failedStarts = 0 }
+
   /// The process has exited, or is of no more use.
   package mutating func failed(_ reason: String, isFinal: Bool = false, now: Duration) {
     guard phase == .starting || phase == .ready else { return }

@@ -41,11 +41,19 @@ final class ProcessPool {
     watches = [:]
   }
 
-  /// Gives up the clients' calls that wait for a process, as they were before ``send(_:)``.
-  func takeWaiting() -> [Call] {
-    let waiting: [Call] = links.flatMap { $0.takeWaiting() }
-    for call in waiting { call.params = call.untranslated }
-    return waiting
+  /// The server speaks another revision now, so a call that needs a new process goes to the pool
+  /// that has taken this one's place.
+  func handOver() {
+    for link in links {
+      link.retire { [server] call in
+        guard !server.isRetired, let pool = server.pool(of: call.principal) else {
+          return call.finish(.lost("the server has been replaced: try again"))
+        }
+        call.params = call.untranslated
+        pool.send(call)
+      }
+    }
+    watches = [:]
   }
 
   func send(_ call: Call) {

@@ -26,6 +26,8 @@ final class ServerLink: LoopBound, @unchecked Sendable {
   var onListChange: ((String) -> Void)?
   /// Requests that each process gets after its handshake.
   var settings: (() -> [(method: String, params: JSON?)])?
+  /// Takes each call that would have to wait for a process, once the link has been superseded.
+  private var successor: ((Call) -> Void)?
   /// Its process serves no client.
   var isProbe: Bool = false
   /// For its session, at the merged endpoint.
@@ -48,6 +50,8 @@ final class ServerLink: LoopBound, @unchecked Sendable {
   private var lastNumber: Int = 0
   private var handshakeNumber: Int = 0
   private var wasReady: Bool = false
+  /// A remote server has refused the last handshake, and has then answered a probe.
+  private var disagreesWithProbe: Bool = false
   private var isActing: Bool = false
 
   init(
@@ -105,8 +109,12 @@ final class ServerLink: LoopBound, @unchecked Sendable {
     core.phase != .closed && (asker === process || draining.contains { $0 === asker })
   }
 
-  /// Gives up the calls that wait for a process, so that another link can send them.
-  func takeWaiting() -> [Call] { core.takeWaiting().compactMap(remove) }
+  /// Retires, and gives up the calls that wait for a process. That includes those in flight now
+  /// which a remote session hands back later.
+  func retire(for successor: @escaping (Call) -> Void) {
+    self.successor = successor
+    retire()
+  }
 
   private func nextNumber() -> Int {
     lastNumber += 1
@@ -133,6 +141,8 @@ extension ServerLink {
     isActing = true
     while let action = core.nextAction() { perform(action) }
     isActing = false
+    guard let successor else { return }
+    for call in core.takeWaiting().compactMap(remove) { successor(call) }
   }
 
   private func perform(_ action: LinkCore.Action) {
@@ -174,7 +184,7 @@ extension ServerLink {
       server.gateway.links[ObjectIdentifier(self)] = nil
       onGreeting.take()?(.lost("the server has been stopped"))
       onLoss.take()?(self)
-      (onMessage, onListChange, settings, tasks) = (nil, nil, nil, [:])
+      (onMessage, onListChange, settings, successor, tasks) = (nil, nil, nil, nil, [:])
     }
   }
 
@@ -230,7 +240,7 @@ extension ServerLink {
       onListChange?(list)
       for number in acknowledged { calls[number]?.listChanged(list) }
     }
-    wasReady = true
+    (wasReady, disagreesWithProbe) = (true, false)
     onGreeting.take()?(outcome)
   }
 }
@@ -297,14 +307,21 @@ extension ServerLink {
 
   /// A remote server may have changed its revision. The calls then wait for the probe, which finds
   /// them a link that speaks the other one. Each attempt waits, because a probe can meet a replica
-  /// that is about to go.
+  /// that is about to go. If a modern handshake is refused again after a probe that has succeeded,
+  /// replicas of both revisions run side by side, and the calls fall back as a client's would.
   private func handshakeFailed(_ reason: String) {
     guard server.isRemote, !isProbe, onGreeting == nil else {
       return update { $0.failed(reason, now: now) }
     }
     let attempt: Int = handshakeNumber
-    server.afterProbe { [self] in
+    let status: Int = refusal?.status ?? 200
+    // A principal's own headers may be at fault, unless they have worked before.
+    if isModern, disagreesWithProbe, status < 500, wasReady || environment.owner == nil {
+      server.isMixed = true
+    }
+    server.afterProbe(ofRefusal: status) { [self] hasSucceeded in
       guard handshakeNumber == attempt, core.phase == .starting else { return }
+      if hasSucceeded, !exchange(&disagreesWithProbe, with: true) { core.forgetFailedStarts() }
       update { $0.failed(reason, now: now) }
     }
   }

@@ -6,6 +6,8 @@ final class Upstream: LoopBound, @unchecked Sendable {
   private static let probePauseMax: Duration = .seconds(10)
   /// Between two probes of a remote server that has answered the first.
   private static let remoteProbePause: Duration = .seconds(2)
+  /// How long the legacy revision is used after some replicas have refused the modern one.
+  private static let fallbackTime: Duration = .seconds(60)
 
   let gateway: Gateway
   let definition: ServerDefinition
@@ -17,6 +19,8 @@ final class Upstream: LoopBound, @unchecked Sendable {
   private(set) var profile: ServerProbe.Profile?
   /// Why it doesn't start; nil if it does, or hasn't been tried yet.
   private(set) var problem: String?
+  /// Some replicas of a remote server refuse the modern revision, whatever the next probe finds.
+  var isMixed: Bool = false
   /// What the sessions with the entry's own headers have learnt of a remote server.
   let health: RemoteHealth
   /// A remote server refuses the entry's own headers, and serves principals who have theirs.
@@ -30,8 +34,11 @@ final class Upstream: LoopBound, @unchecked Sendable {
   private var probeAt: Duration? = .zero
   private var probePause: Duration = .milliseconds(500)
   private var probedAt: Duration = .zero
-  private var probeWaiters: [() -> Void] = []
-  private var isRetired: Bool = false
+  private var probeWaiters: [(_ hasSucceeded: Bool) -> Void] = []
+  /// The status with which a remote server has refused the last probe.
+  private var probeRefusal: Int?
+  private var fallbackEnd: Duration?
+  private(set) var isRetired: Bool = false
 
   init(_ definition: ServerDefinition, _ gateway: Gateway) {
     self.definition = definition
@@ -86,7 +93,7 @@ final class Upstream: LoopBound, @unchecked Sendable {
   func retire() {
     isRetired = true
     probe.take()?.cancel()
-    for waiter in exchange(&probeWaiters, with: []) { waiter() }
+    for waiter in exchange(&probeWaiters, with: []) { waiter(false) }
     lists.close()
     for link in links { link.retire() }
     for spare in spares { spare.finish() }
@@ -104,6 +111,10 @@ final class Upstream: LoopBound, @unchecked Sendable {
   }
 
   func tick(now: Duration) {
+    if let end = fallbackEnd, end <= now {
+      fallbackEnd = nil
+      checkHealth()
+    }
     if let due = probeAt, due <= now, !isRetired, !health.isLimited {
       probeAt = nil
       probe = ServerProbe(self)
@@ -150,19 +161,29 @@ final class Upstream: LoopBound, @unchecked Sendable {
     probeAt = hasAnswered ? probedAt + Self.remoteProbePause : gateway.now + probePause
   }
 
-  /// Runs `body` when the next probe has ended, or at once if none is coming soon.
-  func afterProbe(_ body: @escaping () -> Void) {
-    guard !isRetired, !health.isLimited, problem == nil else { return body() }
+  /// Runs `body` when the next probe has ended, or at once if that could tell nothing new.
+  /// - Parameter status: that with which a remote server has refused a handshake.
+  func afterProbe(ofRefusal status: Int, _ body: @escaping (_ hasSucceeded: Bool) -> Void) {
+    let isKnown: Bool = problem != nil && (status == probeRefusal || status >= 500)
+    guard !isRetired, !health.isLimited, !isKnown else { return body(false) }
     probeWaiters.append(body)
-    checkHealth()
+    // A server that was down may be back in another revision.
+    let soon: Duration = probedAt + Self.remoteProbePause
+    if probe == nil { probeAt = min(probeAt ?? soon, soon) }
   }
 
   private func probed(_ result: Result<ServerProbe.Profile, Complaint>) {
     let ended: ServerProbe? = probe.take()
     probedAt = gateway.now
-    let isDenied: Bool = [401, 403].contains(ended?.refusal?.status)
+    probeRefusal = ended?.refusal?.status
+    let isDenied: Bool = [401, 403].contains(probeRefusal)
+    let fallsBack: Bool = exchange(&isMixed, with: false)
     switch result {
-    case .success(let found):
+    case .success(var found):
+      if fallsBack, found.isLegacy, found.discovery.take() != nil {
+        report("some replicas refuse the modern revision: calls use the legacy one for now")
+        fallbackEnd = probedAt + Self.fallbackTime
+      }
       commonRefusal = nil
       adopt(found, ended?.lists ?? [:])
     case .failure(let complaint) where isDenied && gateway.team.hasHeaders(for: name):
@@ -179,7 +200,7 @@ final class Upstream: LoopBound, @unchecked Sendable {
     gateway.lintRules()
     probePause = min(probePause * 2, Self.probePauseMax)
     if isRemote, problem == nil { probePause = .milliseconds(500) }
-    for waiter in exchange(&probeWaiters, with: []) { waiter() }
+    for waiter in exchange(&probeWaiters, with: []) { waiter(problem == nil) }
   }
 
   private func adopt(
@@ -191,15 +212,7 @@ final class Upstream: LoopBound, @unchecked Sendable {
     lists.adopt(read, afterOutage: wasDown)
     for (owner, outdated) in pools where outdated.isModern != found.isModern {
       pools[owner] = nil
-      let waiting: [Call] = outdated.takeWaiting()
-      outdated.retire()
-      for call in waiting {
-        guard let pool = pool(of: call.principal) else {
-          call.finish(.lost("the server has been replaced: try again"))
-          continue
-        }
-        pool.send(call)
-      }
+      outdated.handOver()
     }
     if former == nil { gateway.serverIsReady(self) }
     if isShared, !isPersonal { _ = pool(of: nil) } else { refill() }

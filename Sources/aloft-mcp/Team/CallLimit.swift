@@ -4,6 +4,7 @@ struct CallLimit {
   private let countMax: Int
   private let principalMax: Int
   private var count: Int = 0
+  /// By the principals' names, because a user may get tokens with other groups and claims.
   private var counts: [String: Int] = [:]
 
   init(countMax: Int, principalMax: Int) {
@@ -13,8 +14,8 @@ struct CallLimit {
 
   /// Counts a request until ``end(of:)``, or returns why it is refused.
   mutating func begin(of principal: String?) -> String? {
-    if let principal, counts[principal, default: 0] >= principalMax {
-      let name: String = Memberships.name(of: principal)
+    let name: String? = principal.map(Memberships.name)
+    if let name, counts[name, default: 0] >= principalMax {
       return "'\(name)' has \(principalMax) calls in flight, the limit of --client-calls: "
         + "try again when one has ended"
     }
@@ -22,13 +23,13 @@ struct CallLimit {
       return "\(countMax) calls are in flight, the limit of --calls: try again later"
     }
     count += 1
-    if let principal { counts[principal, default: 0] += 1 }
+    if let name { counts[name, default: 0] += 1 }
     return nil
   }
 
   mutating func end(of principal: String?) {
     count -= 1
-    guard let principal, let own = counts[principal] else { return }
-    counts[principal] = own > 1 ? own - 1 : nil
+    guard let name = principal.map(Memberships.name), let own = counts[name] else { return }
+    counts[name] = own > 1 ? own - 1 : nil
   }
 }
