@@ -34,7 +34,8 @@ def given(members):
 
 def signed(algorithm="RS256", key=None, header=None, **claims):
     claims = {"iss": ISSUER, "aud": AUDIENCE, "sub": "ada", "exp": time.time() + 3600} | claims
-    header = given({"kid": algorithm} | (header or {}))
+    # PyJWT adds a `typ`, unless it is given as None.
+    header = {"typ": None} | given({"kid": algorithm, "typ": "JWT"} | (header or {}))
     payload = json.dumps(given(claims)).encode()
     return jwt.api_jws.encode(payload, key or KEYS[algorithm], algorithm, header)
 

@@ -79,7 +79,8 @@ def pyjwt_accepts(token: str, algorithm: str) -> bool:
         jwt.decode(token, key, [algorithm], options, audience=AUDIENCE, issuer=ISSUER, leeway=60)
     except jwt.InvalidTokenError:
         return False
-    return True
+    # OpenSSL takes a PSS signature without its leading zero, which RFC 8017, 8.1.2, forbids.
+    return algorithm[0] != "P" or len(decoded(token.split(".")[2])) == key.key_size // 8
 
 
 class PyJWT(Case):
