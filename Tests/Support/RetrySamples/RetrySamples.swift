@@ -8,6 +8,10 @@ private enum CallError: Error {
   case refused
 }
 
+private struct NoAnswer: Error, CustomStringConvertible {
+  let description: String = "no node could answer for the session in time"
+}
+
 private let isFirstRun: Bool = getenv("SAMPLE_RUN").map { String(cString: $0) } == "1"
 
 private func eventually(_ condition: () -> Bool) -> Bool { condition() }
@@ -25,6 +29,10 @@ struct RetrySamples {
 
   @Test func lateCall() throws {
     if isFirstRun { throw CallError.timedOut }
+  }
+
+  @Test func noAnswer() throws {
+    if isFirstRun { throw NoAnswer() }
   }
 
   @Test func alwaysLate() throws { throw TimedOut("the answer") }
