@@ -117,7 +117,7 @@ class LibCurl(Case):
         far = {"url": stub.url, "headers": {"Connection": "Close"}}
         client = self.start(*self.config(far=far)).client()
         self.assertEqual([client.call("far__write") for _ in range(3)], ["done"] * 3)
-        self.assertEqual({fields["connection"] for fields in stub.calls}, {"close"})
+        self.assertEqual({fields["connection"] for _, _, fields, _ in stub.seen}, {"close"})
         self.assertEqual(max(Counter(connections).values()), 1)
 
     def test_a_connection_is_not_kept_long_after_the_head_of_a_stream(self) -> None:
