@@ -32,14 +32,20 @@ struct aloft__process {
 
 // The child borrows the parent's memory until it has become the program, and the parent's thread
 // waits meanwhile: so there is no copy of page tables to pay for, and what went wrong can simply
-// be written down here.
+// be written down here. An emulator such as qemu forks instead, and doesn't wait. So the child also
+// writes its error to a pipe, which is closed when it becomes the program.
 typedef struct birth {
   const aloft__spawn *how;
   pid_t parent;
   int descriptors[ALOFT__SPAWN_DESCRIPTORS];
   sigset_t signals;
+  int report; // the child's end of the pipe
+  int shares_memory; // set by the child, so the parent sees it only if it is true
   int error;
 } birth;
+
+// For what takes a child moments: only one that hangs in the kernel gets there.
+#define CHILD_PATIENCE_MS 10000
 
 #define CHILD_STACK_BYTES (64u << 10)
 
@@ -62,6 +68,11 @@ static void reset_signals(void) {
 // the way first, or one would overwrite another.
 static int place_descriptors(birth *b) {
   int moved[ALOFT__SPAWN_DESCRIPTORS];
+  if (b->report < ALOFT__SPAWN_DESCRIPTORS) {
+    int report = (int)syscall(SYS_fcntl, b->report, F_DUPFD_CLOEXEC, ALOFT__SPAWN_DESCRIPTORS);
+    if (report < 0) return errno;
+    b->report = report;
+  }
   for (int i = 0; i < ALOFT__SPAWN_DESCRIPTORS; i++) {
     moved[i] = b->descriptors[i];
     if (moved[i] < 0) continue;
@@ -75,15 +86,20 @@ static int place_descriptors(birth *b) {
       return errno;
     }
   }
+  if (b->report != ALOFT__SPAWN_DESCRIPTORS) {
+    if (syscall(SYS_dup3, b->report, ALOFT__SPAWN_DESCRIPTORS, O_CLOEXEC) < 0) return errno;
+    b->report = ALOFT__SPAWN_DESCRIPTORS;
+  }
   // Whatever the application has open without O_CLOEXEC is not the worker's either.
   // Linux has the call since 5.9, and its flag since 5.11.
-  unsigned first = ALOFT__SPAWN_DESCRIPTORS;
+  unsigned first = ALOFT__SPAWN_DESCRIPTORS + 1;
   if (syscall(SYS_close_range, first, ~0u, CLOSE_RANGE_CLOEXEC) == 0) return 0;
   return errno == EINVAL && syscall(SYS_close_range, first, ~0u, 0) == 0 ? 0 : errno;
 }
 
 static int be_born(void *argument) {
   birth *b = argument;
+  b->shares_memory = 1;
   reset_signals();
   // Workers don't outlive the thread that runs their loop. Whoever comes too late to be told of
   // its parent's end has another parent already.
@@ -98,6 +114,7 @@ static int be_born(void *argument) {
     execve(b->how->path, b->how->arguments, b->how->environment);
     b->error = errno;
   }
+  syscall(SYS_write, b->report, &b->error, sizeof b->error);
   syscall(SYS_exit_group, 127);
   return 127;
 }
@@ -115,6 +132,28 @@ static int child_clone(birth *b, int *descriptor, pid_t *pid) {
   int status = *pid < 0 ? -errno : 0;
   pthread_sigmask(SIG_SETMASK, &b->signals, NULL);
   munmap(stack, CHILD_STACK_BYTES);
+  return status;
+}
+
+// The error that a child has written to its pipe; 0 if it has closed the pipe without one.
+static int reported_error(int report) {
+  struct pollfd told = {.fd = report, .events = POLLIN};
+  while (poll(&told, 1, CHILD_PATIENCE_MS) < 0 && errno == EINTR) {
+  }
+  int error;
+  return read(report, &error, sizeof error) == sizeof error ? error : 0;
+}
+
+// Returns the parent's error. The child's is in `b->error` afterwards.
+static int child_start(birth *b, int *descriptor, pid_t *pid) {
+  int ends[2];
+  if (pipe2(ends, O_CLOEXEC | O_NONBLOCK) != 0) return -errno;
+  b->report = ends[1];
+  int status = child_clone(b, descriptor, pid);
+  close(ends[1]);
+  // Waiting is the second choice: a fork of the application may hold the pipe open.
+  if (status == 0 && !b->shares_memory) b->error = reported_error(ends[0]);
+  close(ends[0]);
   return status;
 }
 
@@ -137,7 +176,7 @@ static int forgets_children(void) {
 // waitid heeds that; one that the kernel itself can't end within 10 s is left to it.
 static void reap(int descriptor) {
   struct pollfd ended = {.fd = descriptor, .events = POLLIN};
-  while (poll(&ended, 1, 10000) < 0 && errno == EINTR) {
+  while (poll(&ended, 1, CHILD_PATIENCE_MS) < 0 && errno == EINTR) {
   }
   siginfo_t info;
   while (waitid((idtype_t)P_PIDFD, (id_t)descriptor, &info, WEXITED) != 0 && errno == EINTR) {
@@ -157,7 +196,7 @@ static int spawn(const aloft__spawn *how, int child_end, int *descriptor, pid_t 
     }
     b.descriptors[i] = wanted;
   }
-  int status = child_clone(&b, descriptor, pid);
+  int status = child_start(&b, descriptor, pid);
   if (null >= 0) close(null);
   if (status != 0) return status;
   if (b.error == 0) return 0;

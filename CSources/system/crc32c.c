@@ -31,15 +31,33 @@ __attribute__((target("sse4.2"))) static uint32_t add(uint32_t sum, const uint8_
   for (; count > 0; bytes++, count--) value = __builtin_ia32_crc32qi((uint32_t)value, *bytes);
   return ~(uint32_t)value;
 }
+#elif defined(__AARCH64EL__)
+#include <arm_acle.h>
+#include <sys/auxv.h>
+
+// It is optional before Armv8.1.
+static bool has_instruction(void) { return (getauxval(AT_HWCAP) & HWCAP_CRC32) != 0; }
+
+__attribute__((target("+crc"))) static uint32_t add(uint32_t sum, const uint8_t *bytes,
+                                                    size_t count) {
+  uint32_t value = ~sum;
+  for (; count >= 8; bytes += 8, count -= 8) {
+    uint64_t word;
+    memcpy(&word, bytes, 8);
+    value = __crc32cd(value, word);
+  }
+  for (; count > 0; bytes++, count--) value = __crc32cb(value, *bytes);
+  return ~value;
+}
+#endif
 
 bool aloft__crc32c(uint32_t *sum, const void *bytes, size_t count) {
+#if defined(__x86_64__) || defined(__AARCH64EL__)
   if (!has_instruction()) return false;
   *sum = add(*sum, bytes, count);
   return true;
-}
 #else
-bool aloft__crc32c(uint32_t *sum, const void *bytes, size_t count) {
   (void)sum, (void)bytes, (void)count;
   return false;
-}
 #endif
+}

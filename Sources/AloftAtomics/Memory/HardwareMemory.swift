@@ -1,5 +1,8 @@
-public import CAloftSystem
 public import Synchronization
+
+#if arch(x86_64)
+  public import CAloftSystem
+#endif
 
 /// The real memory: each operation is one load, store or locked instruction.
 ///
