@@ -16,6 +16,8 @@ extension SessionClientCore {
     case atLeast(UInt64)
     /// Linearizable, and no use of the session.
     case peek
+    /// The same, with a `SessionDescription` in the place of the state.
+    case describe
     /// Linearizable, for a caller that creates the session if it is unknown. While its node or
     /// client has unanswered writes of the session, the answer is `unknown`, so that the creation
     /// takes its turn behind them.
@@ -65,10 +67,11 @@ extension SessionClientCore {
   /// A write; `key` belongs to it alone, so that it takes effect once.
   package func write(
     _ session: String, _ operation: SessionOperation, key: UInt64 = .random(in: 1...UInt64.max),
-    expected: UInt64? = nil, milliseconds: UInt32, _ answer: @escaping Wrote
+    isCallersKey: Bool = false, expected: UInt64? = nil, milliseconds: UInt32,
+    _ answer: @escaping Wrote
   ) {
     guard let text = Self.text(session) else { return answer(SessionOutcome(.unknown)) }
-    let nowhere = SessionID(high: 0, low: 0, place: 0)
+    let nowhere = SessionID(high: isCallersKey ? ClientWriteMark.callersKey : 0, low: 0, place: 0)
     guard let nowhere else { return answer(SessionOutcome(.malformed)) }
     let request = SessionRequest(
       id: nowhere, principal: .anyone, key: key, expected: expected, operation: operation)
@@ -94,6 +97,7 @@ extension SessionClientCore {
     case .linearizable, .beforeCreating:
       query(session, .read, 0, milliseconds: milliseconds, answer)
     case .peek: query(session, .peek, 0, milliseconds: milliseconds, answer)
+    case .describe: query(session, .describe, 0, milliseconds: milliseconds, answer)
     case .atLeast(let token):
       query(session, .readAtLeast, token, milliseconds: milliseconds, answer)
     }

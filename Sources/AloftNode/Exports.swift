@@ -2,6 +2,7 @@
 // alone can name them and use their members.
 @_exported public import protocol AloftClientCore.ClusterSession
 @_exported public import struct AloftClientCore.SessionCalls
+@_exported public import struct AloftClientCore.SessionDetails
 @_exported public import struct AloftClientCore.SessionFailure
 @_exported public import struct AloftCluster.NodeOptions
 @_exported public import struct AloftSession.ClientListenerStatistics
@@ -9,6 +10,7 @@
 @_exported public import struct AloftSession.SessionID
 @_exported public import struct AloftSession.SessionOptions
 @_exported public import struct AloftSession.SessionStatistics
+@_exported public import struct AloftSession.StreamCursor
 @_exported public import struct AloftSession.TopicCursor
 @_exported public import enum AloftSession.SessionDurability
 @_exported public import enum AloftSession.SessionPhase

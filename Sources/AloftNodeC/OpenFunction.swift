@@ -37,7 +37,7 @@ private struct Opening {
   func begin() {
     access.read(id, .beforeCreating, milliseconds: handle.milliseconds) { outcome, view in
       // Another principal's session may be closed, and then its name is free. The create tells.
-      guard Self.isAbsent(outcome) || outcome.code == .forbidden else {
+      guard outcome.code.isAbsent || outcome.code == .forbidden else {
         return finish(outcome, view)
       }
       create(until: handle.loop.machine.now() + UInt64(handle.milliseconds) * 1_000_000)
@@ -53,7 +53,7 @@ private struct Opening {
         return finish(made)
       }
       read { outcome, view in
-        guard Self.isAbsent(outcome) else { return finish(outcome, view) }
+        guard outcome.code.isAbsent else { return finish(outcome, view) }
         guard made.code == .exists, handle.loop.machine.now() < deadline else {
           return finish(made)
         }
@@ -77,9 +77,5 @@ private struct Opening {
 
   private func finish(_ outcome: SessionOutcome, _ view: SessionView? = nil) {
     handle.complete(promise, outcome, id: id, view)
-  }
-
-  private static func isAbsent(_ outcome: SessionOutcome) -> Bool {
-    outcome.code == .unknown || outcome.code == .closed
   }
 }

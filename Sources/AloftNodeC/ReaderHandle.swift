@@ -102,6 +102,10 @@ final class ReaderHandle: OpaqueObject, TopicConsumer, @unchecked Sendable {
         }
         reader.position = event.number
       }
+      if batch.revocations[event.number] != nil {
+        reader.position += 1
+        continue
+      }
       let cursor = aloft_cursor(epoch: reader.cursor.epoch, number: event.number)
       let status: Int32? = unsafe event.bytes.withUnsafeBytes {
         unsafe app.functions.on_event?(cursor, $0.baseAddress, $0.count, app.context)
@@ -116,7 +120,7 @@ final class ReaderHandle: OpaqueObject, TopicConsumer, @unchecked Sendable {
   func ended(_ reason: SessionCode) {
     guard case .reading(let reader) = state else { return }
     // The next topic of this name follows, behind a gap.
-    if reason == .closed || reason == .unknown { return open(after: reader.cursor) }
+    if reason.isAbsent { return open(after: reader.cursor) }
     fail(SessionOutcome(reason))
   }
 

@@ -103,9 +103,9 @@ public func aloft_topic_publish(
     let given: String? = unsafe try text(key, "key")
     if let given { _ = try validating { try IdempotencyKey.hash(given) } }
     let key: [UInt8]? = given.map { Array($0.utf8) }
-    let event: [UInt8] = unsafe try bytes(data, length)
+    let write = TopicWrite([unsafe try bytes(data, length)], key: key)
     unsafe try askForCursor(sessions, done, context) { topics, milliseconds, answer in
-      topics.publish([event], key: key, to: spec, milliseconds: milliseconds, answer)
+      topics.publish(write, to: spec, milliseconds: milliseconds, answer)
     }
   }
 }

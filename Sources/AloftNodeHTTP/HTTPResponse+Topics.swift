@@ -12,12 +12,14 @@ extension HTTPResponse {
   /// ```
   /// Each event is a `message`, and must be UTF-8. Where some may be missing there is an event
   /// `gap`, whose lines name the topics. A passing failure ends the stream with status 200, so that
-  /// the browser returns. Topics that aren't possible give status 500, with the reason.
+  /// the browser returns. Too many topics, or one that isn't possible, give status 400
+  /// with the reason.
   /// - Parameters:
   ///   - topics: 1 to 16 topics. Check the user's rights to them first.
   ///   - request: its `Last-Event-ID`, or else `after=` in its query, says where to resume.
   ///   - start: where a client begins that has neither.
-  ///   - login: the stream ends with this session, and doesn't keep it alive.
+  ///   - login: the stream ends with this session, and doesn't keep it alive. It also ends when
+  ///     `Topic.endStreams(of:)` names the session's principal.
   public static func events(
     of topics: [Topic], resuming request: HTTPRequest, from start: TopicStart = .latest,
     while login: Session? = nil
@@ -32,7 +34,7 @@ extension HTTPResponse {
         login: watched)
       return .events(deferred: response)
     } catch {
-      return HTTPResponse(HTTPError(.internalServerError, "\(error)"))
+      return HTTPResponse(HTTPError(.badRequest, "\(error)"))
     }
   }
 }

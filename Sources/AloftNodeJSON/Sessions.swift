@@ -32,9 +32,23 @@ extension ClusterSession {
   public func publish(json value: some Encodable) async throws -> UInt64 {
     try await publish(JSONCoding.bytes(value))
   }
+
+  /// Publishes `value` as JSON once for this key, as `publish(_:key:)` does.
+  @discardableResult
+  public func publish(json value: some Encodable, key: String) async throws -> UInt64 {
+    try await publish(JSONCoding.sortedBytes(value), key: key)
+  }
+
+  /// Changes the value that the state contains as JSON once for this key, as `update(key:_:)` does.
+  @discardableResult
+  public nonisolated(nonsending) func update<Value: Codable, Result>(
+    key: String, else initial: Value, _ body: (inout Value) throws -> Result
+  ) async throws -> (result: Result?, version: UInt64) {
+    try await update(key: key) { try change(&$0, else: initial, body) }
+  }
 }
 
-private func change<Value: Codable, Result>(
+func change<Value: Codable, Result>(
   _ state: inout [UInt8], else initial: Value, _ body: (inout Value) throws -> Result
 ) throws -> Result {
   var value = state.isEmpty ? initial : try JSONCoding.value(Value.self, state)

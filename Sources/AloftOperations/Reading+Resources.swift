@@ -15,6 +15,19 @@ extension Reading {
       .total(
         "session_refused_for_memory", resources.refusedForMemory,
         "Writes refused because of the memory limit."),
+      .level(
+        "session_key_bytes", resources.keyBytes,
+        "Bytes of callers' idempotency keys, which are part of the sessions' memory."),
+      .level("topics", resources.statistics.topics, "Topics in this node's memory."),
+      .level(
+        "topic_history_bytes", resources.statistics.historyBytes,
+        "Bytes of topics' histories: the part of the sessions' memory that can give way."),
+      .level(
+        "topic_reader_copy_bytes", resources.statistics.readerCopyBytes,
+        "Bytes of the events that this node has copied for its readers."),
+      .total(
+        "topic_evicted_events", resources.statistics.evictedEvents,
+        "Events that this node has dropped from its topics because memory was short."),
     ]
     if let log: LogHealth = resources.log { all += Self.all(of: log) }
     if let store: StoreFigures = resources.store { all += Self.all(of: store) }

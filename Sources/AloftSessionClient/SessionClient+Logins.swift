@@ -1,3 +1,4 @@
+internal import AloftAtomics
 internal import AloftClientCore
 
 extension SessionClient {
@@ -23,6 +24,18 @@ extension ClientSession {
   /// The same, and what is left of the lifetime; nil if it has none. Both come by one request.
   public func peekWithLifetime() async throws -> (contents: Contents, lifetime: Duration?) {
     try await caller.peekWithLifetime()
+  }
+
+  /// Closes the session, and returns one with a new ID that has its state, its options and what is
+  /// left of its lifetime. Events and keys don't move. Of several callers, only one succeeds.
+  /// - Throws: `SessionFailure`. After `uncertain` the session may have ended.
+  public func regenerate() async throws -> ClientSession {
+    let copy: String = try await client.route.ask {
+      [id, patience = client.patience] core, promise in
+      SessionRegeneration(of: id, from: core, to: core, milliseconds: patience)
+        .run { promise.complete(($0, $1)) }
+    }
+    return ClientSession(id: copy, client: client)
   }
 }
 

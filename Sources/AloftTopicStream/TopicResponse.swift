@@ -19,6 +19,8 @@ package final class TopicResponse: HTTPDeferredResponse {
   let login: Login?
   /// What the client resumes from; nil if it is new.
   let cursors: [TopicCursor]?
+  /// Whether a page has given them, which may know of fewer topics than its stream has.
+  let isFromPage: Bool
 
   /// - Throws: `SessionFailure` for a list of topics that isn't possible.
   package init(
@@ -31,6 +33,7 @@ package final class TopicResponse: HTTPDeferredResponse {
     self.login = login
     let after: Substring? = query?.split(separator: "&").first { $0.hasPrefix("after=") }
     let given: [Substring?] = [lastEventID?[...], after?.dropFirst("after=".count)]
+    isFromPage = lastEventID?.isEmpty ?? true
     cursors = given.compactMap { $0 }.first { !$0.isEmpty }?
       .split(separator: ".", maxSplits: Self.topicsMax).compactMap { TopicCursor(String($0)) }
   }

@@ -44,6 +44,8 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
   private let output: Output
   private var state: State
   private var login: SessionEndWatch?
+  /// That of the login.
+  private var principal: Principal?
 
   init(_ response: TopicResponse, _ fields: HTTPFields, to output: Output) {
     self.output = output
@@ -79,10 +81,18 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
     guard !opening.awaitsLogin, opening.topics.allSatisfy({ $0 != nil }) else { return }
     var readers: [TopicReader] = []
     var gaps: [String] = []
+    let epochs: [UInt64?] = opening.topics.map { $0?.bounds.epoch }
+    // If a page's cursors are all valid, any further topic is new to it, and has no gap.
+    let isPartial: Bool =
+      opening.response.isFromPage
+      && opening.response.cursors.map { !$0.isEmpty && $0.allSatisfy { epochs.contains($0.epoch) } }
+        == true
+    principal = opening.topics[0].flatMap { opening.response.login?.find($0.keys)?.1 }
     for case let topic? in opening.topics {
       guard let feed = topic.feed else { preconditionFailure("a route opens topics with feeds") }
-      let given: TopicCursor? = opening.response.cursors.map { cursors in
-        cursors.first { $0.epoch == feed.epoch } ?? TopicCursor(epoch: 0, number: 0)
+      let given: TopicCursor? = opening.response.cursors.flatMap { cursors in
+        cursors.first { $0.epoch == feed.epoch }
+          ?? (isPartial ? nil : TopicCursor(epoch: 0, number: 0))
       }
       let first: TopicCursor = topic.bounds.resolve(given, else: opening.response.start)
       if given != nil, given != first { gaps.append(feed.name) }
@@ -104,41 +114,64 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
   }
 
   func take(_ batch: TopicBatch, from reader: TopicReader) -> Bool {
+    let last: UInt64? = principal.flatMap { Self.lastNumber(for: $0, in: batch, of: reader) }
     let bytes: [UInt8]
     switch state {
-    case .one:
-      bytes = batch.framed ?? Self.frame(batch.events, of: reader, among: [])
+    case .one where last == nil:
+      bytes = batch.framed ?? Self.frame(batch, through: .max, of: reader, among: [])
       batch.framed = bytes
-    case .several(let readers): bytes = Self.frame(batch.events, of: reader, among: readers)
+    case .one, .several:
+      bytes = Self.frame(batch, through: last ?? .max, of: reader, among: state.readers)
     case .opening, .over: return false
     }
     guard output.send(bytes) else { return false }
-    reader.position = batch.events[batch.events.count - 1].number + 1
+    reader.position = (last ?? batch.events[batch.events.count - 1].number) + 1
+    if last != nil { draining() }
     return true
   }
 
+  /// Where a principal's stream has to end, so that the program checks its rights again: behind
+  /// its revocation, or behind a gap, which may have had one. Nil if it goes on.
+  private static func lastNumber(
+    for principal: Principal, in batch: TopicBatch, of reader: TopicReader
+  ) -> UInt64? {
+    let end: UInt64 = batch.events[batch.events.count - 1].number + 1
+    if batch.revocations.isEmpty, end - reader.position == batch.events.count { return nil }
+    for (expected, event) in zip(reader.position..., batch.events) {
+      if event.number != expected { return event.number - 1 }
+      if batch.revocations[event.number] == principal { return event.number }
+    }
+    return nil
+  }
+
   private static func frame(
-    _ events: [NumberedEvent], of reader: TopicReader, among readers: [TopicReader]
+    _ batch: TopicBatch, through last: UInt64, of reader: TopicReader, among readers: [TopicReader]
   ) -> [UInt8] {
     // Cursors are found by their epochs, so the one that changes can come last.
     let others: String = readers.lazy.filter { $0 !== reader }.map { "\($0.cursor)." }.joined()
     let zero = TopicCursor(epoch: reader.cursor.epoch, number: 0)
     let prefix: [UInt8] = Array("id: \(others)\(zero)".utf8.dropLast())
     var out: [UInt8] = []
-    out.reserveCapacity(events.reduce(0) { $0 + prefix.count + $1.bytes.count + 32 })
+    out.reserveCapacity(batch.events.reduce(0) { $0 + prefix.count + $1.bytes.count + 32 })
     func appendID(_ number: UInt64) {
       out += prefix
       out += String(number).utf8
       out.append(10)
     }
     var expected: UInt64 = reader.position
-    for event in events {
+    for event in batch.events where expected <= last {
       if event.number != expected {
         appendID(event.number - 1)
         appendGap([reader.name], to: &out)
       }
+      if event.number > last { break }
       appendID(event.number)
-      EventFraming.appendData(event.bytes, to: &out)
+      // An ID without data moves the browser's cursor, and is no message.
+      if batch.revocations[event.number] == nil {
+        EventFraming.appendData(event.bytes, to: &out)
+      } else {
+        out.append(10)
+      }
       expected = event.number + 1
     }
     return out

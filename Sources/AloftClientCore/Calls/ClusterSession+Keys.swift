@@ -2,11 +2,13 @@ import AloftSession
 
 /// Writes with the caller's own idempotency key.
 extension ClusterSession {
-  /// Replaces the state, unless a write with this key has succeeded before, at any node. Returns
+  /// Replaces the state, unless a `put` with this key has succeeded before, at any node. Returns
   /// the version of the write that took effect.
   ///
-  /// A session remembers its last `SessionOptions.keysMax` keys.
-  /// - Throws: ``SessionFailure``; `invalid` unless the key has 1 to 255 bytes.
+  /// Each kind of write has keys of its own, and a session keeps them for at least two minutes.
+  /// - Throws: ``SessionFailure``; `invalid` unless the key has 1 to 255 bytes; `exists` if the
+  ///   session has strict keys, and the earlier write had other bytes; `uncertain` if thousands of
+  ///   later writes have displaced the earlier one's result.
   @discardableResult
   public func put(_ state: [UInt8], expected: UInt64? = nil, key: String) async throws -> UInt64 {
     try await write(.put(state), expected: expected, key: key).version
@@ -30,6 +32,16 @@ extension ClusterSession {
     try await write(.publish(event), key: key).number
   }
 
+  /// Changes the state by a closure as `update(_:)` does, unless an update with this key has
+  /// succeeded before. Then the result is nil, and the version is that update's. The closure may be
+  /// called all the same, but neither its change nor its error counts.
+  @discardableResult
+  public nonisolated(nonsending) func update<Result>(
+    key: String, _ body: (inout [UInt8]) throws -> Result
+  ) async throws -> (result: Result?, version: UInt64) {
+    try await calls.caller.update(key: IdempotencyKey.hash(ofUpdate: key), body)
+  }
+
   private func write(
     _ operation: SessionOperation, expected: UInt64? = nil, key: String
   ) async throws -> SessionOutcome {
@@ -45,5 +57,10 @@ package enum IdempotencyKey {
       throw SessionFailure(.invalid, "a key must have 1 to 255 bytes, not \(key.utf8.count)")
     }
     return max(1, SipHash(key: (0, 0)).short(Array(key.utf8)))
+  }
+
+  /// The same for an update, which is stored as a `put` and must not share its keys.
+  package static func hash(ofUpdate key: String) throws(SessionFailure) -> UInt64 {
+    max(1, try hash(key) ^ 0x7570_6461_7465_0000)
   }
 }

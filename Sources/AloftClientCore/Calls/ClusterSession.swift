@@ -40,7 +40,11 @@ extension ClusterSession {
   public nonisolated(nonsending) func update<Result>(
     _ body: (inout [UInt8]) throws -> Result
   ) async throws -> (result: Result, version: UInt64) {
-    try await caller.update(body)
+    let (result, version): (Result?, UInt64) = try await caller.update(key: 0, body)
+    guard let result else {
+      preconditionFailure("an update without a key is taken for a repetition")
+    }
+    return (result, version)
   }
 
   /// Replaces the state, if the session still has the version `expected`, when that is given.

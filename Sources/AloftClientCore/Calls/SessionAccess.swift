@@ -56,8 +56,8 @@ extension SessionClientCore: SessionAccess {
     _ answer: @escaping Wrote
   ) {
     write(
-      session, operation, key: key != 0 ? key : .random(in: 1...UInt64.max), expected: expected,
-      milliseconds: milliseconds, answer)
+      session, operation, key: key != 0 ? key : .random(in: 1...UInt64.max), isCallersKey: key != 0,
+      expected: expected, milliseconds: milliseconds, answer)
   }
 
   @usableFromInline

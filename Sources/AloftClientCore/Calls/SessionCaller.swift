@@ -77,10 +77,12 @@ package protocol SessionCaller: Sendable {
   func write(
     _ operation: SessionOperation, expected: UInt64?, key: UInt64
   ) async throws -> SessionOutcome
-  /// Reads, calls `body` and writes, repeatedly until no other write comes in between.
+  /// Reads, calls `body` and writes, repeatedly until no other write comes in between. The result
+  /// is nil if an earlier update had the key, which is 0 for none.
   nonisolated(nonsending) func update<Result>(
-    _ body: (inout [UInt8]) throws -> Result
-  ) async throws -> (result: Result, version: UInt64)
+    key: UInt64, _ body: (inout [UInt8]) throws -> Result
+  ) async throws -> (result: Result?, version: UInt64)
+  func describe() async throws -> SessionDescription
   func touch() async throws
   /// 0 for none.
   func remainingLifetimeMs() async throws -> UInt64
@@ -142,8 +144,8 @@ package struct RoutedCaller<Route: SessionRoute>: SessionCaller {
   }
 
   package nonisolated(nonsending) func update<Result>(
-    _ body: (inout [UInt8]) throws -> Result
-  ) async throws -> (result: Result, version: UInt64) {
+    key: UInt64, _ body: (inout [UInt8]) throws -> Result
+  ) async throws -> (result: Result?, version: UInt64) {
     let turn = UpdateTurn(route.updateScope, id)
     var written: UpdateTurn.Written?
     defer { turn.leave(written) }
@@ -162,15 +164,45 @@ package struct RoutedCaller<Route: SessionRoute>: SessionCaller {
         state = before.state
         version = before.version
       }
-      let result = try body(&state)
+      let result: Result
+      do { result = try body(&state) } catch {
+        // It may have failed because of what an earlier attempt has done.
+        guard key != 0, let first = try await within(contention.patience).version(ofUpdate: key)
+        else { throw error }
+        return (nil, first)
+      }
       do {
         let sentAt = ContinuousClock.now
-        let outcome = try await within(contention.patience).write(.put(state), expected: version)
+        let outcome = try await within(contention.patience)
+          .write(.put(state), expected: version, key: key)
+        // The node's own repetition has this state, and came after the version that was read.
+        if key != 0, outcome.version <= version || outcome.number != 0 {
+          return (nil, outcome.version)
+        }
         written = UpdateTurn.Written(state: state, version: outcome.version, sentAt: sentAt)
         return (result, outcome.version)
+      } catch let failure as SessionFailure where failure.code == .exists {
+        return (nil, failure.version)
       } catch let failure as SessionFailure where failure.code == .conflict {
         turn.noteConflict()
         try await contention.wait(after: failure, isUrgent: turn.isStarving)
+      }
+    }
+  }
+
+  /// Nil if no update had this key. No session has the version 0, so this writes nothing.
+  private func version(ofUpdate key: UInt64) async throws -> UInt64? {
+    do {
+      return try await write(.put([]), expected: 0, key: key).version
+    } catch let failure as SessionFailure where [.conflict, .exists].contains(failure.code) {
+      return failure.code == .exists ? failure.version : nil
+    }
+  }
+
+  package func describe() async throws -> SessionDescription {
+    try await route.ask { [id, milliseconds] access, promise in
+      access.read(id, .describe, milliseconds: milliseconds) { outcome, view in
+        promise.complete((outcome, view.flatMap(SessionDescription.init)))
       }
     }
   }

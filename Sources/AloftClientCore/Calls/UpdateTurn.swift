@@ -15,12 +15,16 @@ package struct UpdateScope: Hashable, Sendable {
 
 /// One update's place among those of its scope and session. They run one at a time, in the order of
 /// their arrival: otherwise all but one would conflict in each round.
-struct UpdateTurn {
+package struct UpdateTurn {
   /// What an update has written, so that the next one needn't read it.
-  struct Written {
+  package struct Written {
     let state: [UInt8]
     let version: UInt64
     let sentAt: ContinuousClock.Instant
+
+    package init(state: [UInt8], version: UInt64, sentAt: ContinuousClock.Instant) {
+      (self.state, self.version, self.sentAt) = (state, version, sentAt)
+    }
   }
 
   private struct Key: Hashable, @unchecked Sendable {
@@ -54,7 +58,7 @@ struct UpdateTurn {
   private let arrivedAt = ContinuousClock.now
 
   /// `leave` must follow.
-  init(_ scope: UpdateScope, _ id: some Hashable & Sendable) {
+  package init(_ scope: UpdateScope, _ id: some Hashable & Sendable) {
     let key = Key(scope: scope, id: id)
     self.key = key
     ticket = Self.withQueue(key) { queue in
@@ -76,7 +80,7 @@ struct UpdateTurn {
 
   /// Waits for the turn, and returns the patience that is left: it counts from the last success of
   /// an update ahead. After half of it, the update goes ahead out of turn.
-  nonisolated(nonsending) func wait(patience: Duration) async throws -> Duration {
+  package nonisolated(nonsending) func wait(patience: Duration) async throws -> Duration {
     while true {
       try Task.checkCancellation()
       var waited = Duration.zero
@@ -99,7 +103,7 @@ struct UpdateTurn {
 
   /// The state that the update before has left, if it was current at some moment since this one
   /// arrived. After a long streak it pauses instead, or other nodes' updates would always lose.
-  nonisolated(nonsending) func takeOver(patience: Duration) async throws -> Written? {
+  package nonisolated(nonsending) func takeOver(patience: Duration) async throws -> Written? {
     var pause: Duration?
     let written: Written? = Self.withQueue(key) { queue in
       guard let written: Written = queue.written.take() else { return nil }
@@ -117,18 +121,18 @@ struct UpdateTurn {
 
   /// Whether it is its turn, and other nodes have won for so long that it must not miss their next
   /// pause.
-  var isStarving: Bool {
+  package var isStarving: Bool {
     Self.withQueue(key) { $0.current == ticket && .now - $0.succeededAt > Self.streakMax * 2 }
   }
 
-  func noteConflict() {
+  package func noteConflict() {
     Self.withQueue(key) { queue in
       queue.streakFrom = .now
       if !queue.hasFailed { queue.conflictAt = .now }
     }
   }
 
-  func leave(_ written: Written?) {
+  package func leave(_ written: Written?) {
     let successor: Task<Void, any Error>? = Self.withQueue(key) { queue in
       queue.present.remove(ticket)
       queue.sleeps[ticket] = nil

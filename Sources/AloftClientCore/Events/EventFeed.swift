@@ -29,12 +29,24 @@ package final class EventFeed: Sendable {
 
   package init(start: UInt64) { state = Mutex(State(ring: EventRing(start: start))) }
 
-  package var hasEnded: Bool { state.withLock { $0.end != nil } }
+  /// Nil until it has ended.
+  package var endReason: SessionCode? { state.withLock { $0.end } }
 
   package func append(_ batch: SessionEvents, keepingFrom oldest: UInt64 = .max) {
-    state.withLock { $0.ring.append(batch, keepingFrom: oldest) }
+    store(batch, keepingFrom: oldest)
     if !batch.events.isEmpty { wakeAll() }
   }
+
+  /// The same for a caller that holds a lock, and calls ``wakeAll()`` later.
+  package func store(_ batch: SessionEvents, keepingFrom oldest: UInt64) {
+    state.withLock { $0.ring.append(batch, keepingFrom: oldest) }
+  }
+
+  /// What its events count for.
+  package var byteCount: Int { state.withLock { $0.ring.byteCount } }
+
+  /// Drops all events, so that earlier ones can be appended. No reader may hold a position.
+  package func reset() { state.withLock { $0.ring = EventRing(start: 0) } }
 
   /// Readers learn of it behind the last event. The first reason counts.
   package func end(_ reason: SessionCode) {
@@ -95,7 +107,8 @@ package final class EventFeed: Sendable {
     if isReady { await Task.yield() }
   }
 
-  private func wakeAll() {
+  /// Ends all waits.
+  package func wakeAll() {
     let waiters: [UInt64: Promise<Void>] = state.withLock { exchange(&$0.waiters, with: [:]) }
     if !waiters.isEmpty { Self.wake(ArraySlice(waiters.values)) }
   }

@@ -47,6 +47,14 @@ package enum ClientQuery: UInt8 {
   /// The last events of a session that has ended. Only for nodes that have answered a subscription
   /// with a number other than 0, because earlier releases would close the connection.
   case follow
+  case describe
+}
+
+/// The ID within a client's write. Nodes take the session from the text before it, and earlier
+/// releases ignore this one, so it can say what those don't know.
+package enum ClientWriteMark {
+  /// Its upper bits when the key is the caller's own.
+  package static let callersKey: UInt64 = 1
 }
 
 /// Why a node refuses or closes a client's connection.

@@ -31,6 +31,8 @@ package enum SessionWire {
       case .events(let from, let countMax, let bytesMax):
         (5, from, UInt64(bytesMax) << 32 | UInt64(countMax))
       case .follow(let from, let version): (6, from, version)
+      case .topic(let part): (8, part.rawValue, 0)
+      case .describe: (9, 0, 0)
       }
     writer.put(kind)
     writer.put(id.high)
@@ -74,6 +76,10 @@ package enum SessionWire {
       query = .events(from: a, countMax: UInt32(truncatingIfNeeded: b), bytesMax: UInt32(b >> 32))
     case 6: query = .follow(from: a, version: b)
     case 7: query = .peek
+    case 8:
+      guard let part = SessionQuery.TopicPart(rawValue: a) else { return nil }
+      query = .topic(part)
+    case 9: query = .describe
     default: return nil
     }
     return id.map { (query, $0, principal) }

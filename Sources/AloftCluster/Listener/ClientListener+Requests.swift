@@ -85,6 +85,9 @@ extension ClientListener {
     if case .create(_, let name, _) = request.operation, !name.isEmpty, keys.id(named: name) != id {
       return .malformed
     }
+    request.hasCallersKey =
+      request.id.high == ClientWriteMark.callersKey && request.key != 0
+      && sessions.owner.hasFifthForm
     // The client's principal was authenticated; the one in the request is ignored.
     request.id = id
     request.principal = call.connection.principal
@@ -115,6 +118,7 @@ extension ClientListener {
     switch ClientQuery(rawValue: kind) {
     case .read: query = .read
     case .peek: query = .peek
+    case .describe: query = .describe
     case .touch: query = .touch
     case .events:
       query = .events(from: word, countMax: countMax, bytesMax: min(bytesMax, bytesAllowed))

@@ -1,7 +1,7 @@
 package import AloftLinks
 package import AloftLog
 import AloftMembership
-import AloftSession
+package import AloftSession
 
 /// What a node may run out of: its disk, its memory for sessions, and its certificates' time.
 package struct NodeResources: Sendable {
@@ -12,6 +12,8 @@ package struct NodeResources: Sendable {
   package let sessionBytes: Int
   package let sessionBytesMax: Int
   package let refusedForMemory: UInt64
+  package let keyBytes: Int
+  package let statistics: SessionStatistics
   package let certificates: CertificateExpiry?
   package let store: StoreFigures?
 
@@ -29,6 +31,8 @@ package struct NodeResources: Sendable {
     sessionBytes = node.sessions.store.countedBytes
     sessionBytesMax = node.sessions.limits.memoryBytesMax
     refusedForMemory = node.sessions.owner.refusedForMemory
+    keyBytes = node.sessions.store.callerKeys.bytes
+    statistics = node.sessions.statistics
     store = StoreFigures(node)
     certificates = node.certificateExpiry
   }

@@ -110,7 +110,7 @@ package final class SessionRelay: @unchecked Sendable {
   ) -> Bool {
     switch consistency {
     case .linearizable: return readLatest(id, principal, body)
-    case .peek, .beforeCreating: return false
+    case .peek, .describe, .beforeCreating: return false
     case .atLeast(let token):
       var isRecent: Bool = false
       _ = readLatest(id, principal) { view in
@@ -144,7 +144,8 @@ package final class SessionRelay: @unchecked Sendable {
       return NodeSessionAccess(sessions, principal)
         .read(id, consistency, milliseconds: milliseconds, answer)
     }
-    let wantsCopy: Bool = consistency != .peek && consistency != .beforeCreating
+    let wantsCopy: Bool =
+      consistency != .peek && consistency != .describe && consistency != .beforeCreating
     let request: HomeRequest.Request = { sessions, call in
       NodeSessionAccess(sessions, principal).read(id, consistency, milliseconds: milliseconds) {
         if wantsCopy, $1 != nil, !id.isLocal { sessions.owner.cache(id) }

@@ -67,7 +67,8 @@ package struct CensusTaker {
     _ answer: @escaping (SessionOutcome, [SessionID]) -> Void
   ) {
     if sessions.hasStopped { return answer(SessionOutcome(.notAccepting), []) }
-    if sessions.router.needsUpgrade { return answer(.needsUpgrade, []) }
+    let form: UInt8 = principal == .allTopics ? EntryForm.fifth : EntryForm.fourth
+    if sessions.router.needsUpgrade, owner.forms < form { return answer(.needsForm(form), []) }
     askOwners(Question(principal: principal, after: after, max: max), deadline: deadline) {
       answer(SessionOutcome($0.isComplete ? .done : .notAccepting), $0.isComplete ? $0.page : [])
     }

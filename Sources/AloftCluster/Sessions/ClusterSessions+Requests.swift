@@ -35,6 +35,7 @@ extension ClusterSessions {
     var hasSequence: Bool = owner.hasFourthForm
     // Nobody else knows its ID yet, so a key will do, which takes less memory.
     if case .create(_, let name, _) = request.operation, name.isEmpty { hasSequence = false }
+    request.hasCallersKey = request.key != 0 && owner.hasFifthForm
     if !hasSequence, request.key == 0 { request.key = newKey() }
     let id: SessionID = request.id
     let pending = PendingRequest(id, request.principal, .write(request), deadline: deadline) {

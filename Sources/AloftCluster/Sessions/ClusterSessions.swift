@@ -73,6 +73,8 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
     (all.requestsOut, all.requestsIn) = (forwarder.callCount, service.callCount)
     all.requestsHeld = router.waits
     (all.loans, all.recalls) = (borrower.loanCount, owner.lender.recallCount)
+    (all.topics, all.historyBytes) = (store.histories.topicCount, store.histories.bytes)
+    (all.readerCopyBytes, all.evictedEvents) = (topics.feeds.byteCount, owner.upkeep.evictedEvents)
     return all
   }
 
@@ -106,8 +108,8 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
     let wasAccepting: Bool = exchange(&owner.isAccepting, with: core.isAccepting)
     // A founder accepts requests a moment before it has raised the version, and those must wait.
     router.needsUpgrade =
-      core.isAccepting && !owner.hasFourthForm
-      && (core.state.members.count > 1 || core.description.forms < EntryForm.fourth)
+      core.isAccepting && !owner.hasFifthForm
+      && (core.state.members.count > 1 || core.description.forms < EntryForm.fifth)
     publishLease()
     announcer.leaderIs(Leadership(id: core.leader, term: core.term, isSelf: core.isLeader))
     guard wasAccepting != core.isAccepting else { return }
@@ -316,6 +318,7 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
     carryOut(nil)
     attachments.stop()
     followers.stop()
+    topics.stop()
     becameReady()
   }
 }

@@ -56,6 +56,7 @@ package struct NodeSessionAccess: SessionAccess {
       answer(SessionOutcome(.unknown), nil)
     case .linearizable, .beforeCreating: query(.read, session, milliseconds, answer)
     case .peek: query(.peek, session, milliseconds, answer)
+    case .describe: query(.describe, session, milliseconds, answer)
     case .atLeast(let token):
       sessions.read(
         session, principal, atLeast: token, deadline: deadline(milliseconds), answer)

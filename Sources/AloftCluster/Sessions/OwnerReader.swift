@@ -129,6 +129,7 @@ package final class OwnerReader {
   ) {
     let now: UInt64 = machine.now()
     guard isInTime(now) else { return body(SessionOutcome(.notAccepting), nil) }
+    if case .topic(let part) = query { return answer(part, ofTopic: id, now: now, body) }
     // A read, which is the most frequent, makes this check with its own look-up.
     if case .read = query {
     } else if query.isUse, owner.isStoringUse(of: id, by: principal, now: now) {
@@ -144,6 +145,12 @@ package final class OwnerReader {
       pass(waits ? .refused(SessionOutcome(.notReady)) : reading, number: { _ in 0 }, body)
     case .peek:
       pass(owner.peek(id, by: principal, now: now), number: owner.remainingLifetimeMs, body)
+    case .describe:
+      switch owner.peek(id, by: principal, now: now) {
+      case .refused(let outcome): body(outcome, nil)
+      case .found(let ref): pass(owner.description(of: ref), of: ref, number: 0, body)
+      }
+    case .topic: preconditionFailure("a topic's query is answered as a session's")
     case .touch: body(owner.touch(id, by: principal, now: now), nil)
     case .attach(let number, let since):
       guard owner.term(of: id) >= since else { return body(SessionOutcome(.notReady), nil) }
@@ -168,6 +175,30 @@ package final class OwnerReader {
       let limit = OutboxBatch.Limit(events: Int(countMax), bytes: Int(bytesMax))
       pass(store.follow(id, by: principal, from: from, version: 0, upTo: limit), body)
     }
+  }
+
+  @inline(never)
+  private func answer(
+    _ part: SessionQuery.TopicPart, ofTopic given: SessionID, now: UInt64,
+    _ body: PendingRequest.Answer
+  ) {
+    let id: SessionID = store.topicID(near: given)
+    if part != .description, owner.isStoringUse(of: id, by: .anyone, now: now) {
+      return body(SessionOutcome(.notReady), nil)
+    }
+    let reading: SessionReading = owner.peek(id, by: .anyone, now: now)
+    let number: UInt64 = id == given ? 0 : 1
+    guard let ref: SessionRef = reading.ref, part != .state else {
+      return pass(reading, number: { _ in number }, body)
+    }
+    pass(part == .description ? store.topicDescription(ref) : [], of: ref, number: number, body)
+  }
+
+  private func pass(
+    _ bytes: [UInt8], of ref: SessionRef, number: UInt64, _ body: PendingRequest.Answer
+  ) {
+    let outcome = SessionOutcome(.done, version: store.version(ref), number: number)
+    unsafe bytes.withUnsafeBytes { body(outcome, unsafe SessionView(store.summary(ref), $0)) }
   }
 
   @inline(__always)

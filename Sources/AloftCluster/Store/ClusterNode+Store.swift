@@ -36,6 +36,7 @@ extension ClusterNode {
       storeBackend?.partition.noteLoss(of: stream)
       sessions.due()
     }
+    storeBackend?.losses.connected(to: findings.identity, hasLossMark: findings.hasLossMark)
     storeLog?.agreement.own = findings.server
     for notice in findings.notices {
       // A warning may count down.

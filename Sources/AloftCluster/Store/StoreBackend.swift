@@ -9,6 +9,7 @@ import AloftSession
 final class StoreBackend: SessionBackend, @unchecked Sendable {
   // @unchecked: used on the home loop; the thread of a load only passes rows there.
   let partition: Partition
+  let losses: LossReporter
   private let reports: UsageReports
   /// The last change of slots that the others may be told of.
   private(set) var confirmedEpoch: Epoch = Epoch(rawValue: 0)
@@ -35,6 +36,7 @@ final class StoreBackend: SessionBackend, @unchecked Sendable {
   init(_ sessions: ClusterSessions, _ lanes: StoreLanes) {
     (self.sessions, self.lanes, loop) = (sessions, lanes, sessions.loop)
     partition = Partition(sessions.owner, seed: loop.machine.randomWord())
+    losses = LossReporter(sessions)
     reports = UsageReports(sessions, partition.usage)
   }
 
@@ -68,6 +70,7 @@ final class StoreBackend: SessionBackend, @unchecked Sendable {
       acceptedAt = now
     }
     reports.tick(now: now)
+    losses.tick(now: now)
   }
 
   func advance() {
@@ -176,6 +179,7 @@ final class StoreBackend: SessionBackend, @unchecked Sendable {
       sessions.node.report(
         storeTrouble: "it has lost writes that it had acknowledged, as after the promotion of an "
           + "asynchronous standby: the node joins again, and serves what is left")
+      losses.noteLoss()
       sessions.node.handle(.sessionsLost)
     case .full(let slots):
       sessions.node.report(

@@ -4,6 +4,16 @@ import AloftEngine
 import AloftMembership
 package import AloftSession
 
+/// Where a node sends its requests for a topic: see `TopicName`.
+struct TopicAddress {
+  /// The ID of its session's name, from which its epoch is made.
+  let named: SessionID
+  /// Whether requests go to the twin of that.
+  let isTwin: Bool
+
+  var id: SessionID { isTwin ? named.twin : named }
+}
+
 /// A node's use of topics. Used on its home loop only.
 package final class NodeTopics {
   /// A topic that was found or created for a reader.
@@ -11,6 +21,16 @@ package final class NodeTopics {
     package let bounds: TopicBounds
     /// Nil if none was asked for.
     package let feed: TopicFeed?
+    package let keys: SessionKeys
+  }
+
+  /// A topic as its owner has reported it, until the closure that gets it returns.
+  struct Found {
+    /// That of its session.
+    let id: SessionID
+    let bounds: TopicBounds
+    let view: SessionView
+    let keys: SessionKeys
   }
 
   private struct Opening {
@@ -20,18 +40,25 @@ package final class NodeTopics {
     let answer: (SessionOutcome, Opened?) -> Void
   }
 
-  private struct WeakFeed { weak var feed: TopicFeed? }
-
   unowned let sessions: ClusterSessions
+  let backlog: TopicBacklog
+  let feeds: TopicFeeds
   /// By the name of the session, while a publish waits.
   var publishers: [[UInt8]: TopicPublisher] = [:]
   /// What all waiting publishes count for.
   var queuedBytes: Int = 0
   /// While the owner is being asked: those who came later, and share the next request.
   private var openings: [[UInt8]: [Opening]] = [:]
-  private var feeds: [SessionID: WeakFeed] = [:]
+  /// No publisher and no opening has a deadline before this time.
+  private var deadline: UInt64 = .max
+  /// As of the last tick.
+  private var lossIndex: UInt64 = 0
 
-  init(_ sessions: ClusterSessions) { self.sessions = sessions }
+  init(_ sessions: ClusterSessions) {
+    self.sessions = sessions
+    backlog = TopicBacklog(sessions)
+    feeds = TopicFeeds(sessions)
+  }
 
   /// Whether all members can read `publishAll`.
   package var areAvailable: Bool { sessions.owner.hasFourthForm }
@@ -42,14 +69,31 @@ package final class NodeTopics {
     areAvailable && sessions.owner.identity.cluster != 0 ? sessions.keys : nil
   }
 
-  /// Stores events behind all that this node was given before. `answer` gets the last one's cursor.
+  /// Stores a write behind all that this node was given before. `answer` gets the cursor behind its
+  /// last event.
   package func publish(
-    _ events: [[UInt8]], key: [UInt8]?, to spec: TopicSpec, milliseconds: UInt32,
+    _ write: TopicWrite, to spec: TopicSpec, milliseconds: UInt32,
     _ answer: @escaping (SessionOutcome, TopicCursor?) -> Void
   ) {
-    let publisher: TopicPublisher = publishers[spec.sessionName] ?? TopicPublisher(spec, sessions)
-    publishers[spec.sessionName] = publisher
-    publisher.add(events, key: key, deadline: deadline(milliseconds), answer)
+    let (limit, bytes): (UInt32, Int) = (sessions.limits.outboxBytesMax, write.byteCount)
+    guard write.eventBytes <= limit, write.changeBytes <= TopicChange.stateBytesMax else {
+      return answer(SessionOutcome(.tooLarge, number: UInt64(limit)), nil)
+    }
+    guard queuedBytes + bytes <= sessions.limits.queuedBytesMax else {
+      let count: Int = backlog.count + (publishers[spec.sessionName]?.count ?? publishers.count)
+      return answer(SessionOutcome(.busy, number: UInt64(count)), nil)
+    }
+    queuedBytes += bytes
+    let deadline: UInt64 = sessions.deadline(inMs: milliseconds)
+    begin(deadline: deadline) { [self] isInTime in
+      guard isInTime else {
+        queuedBytes -= bytes
+        return answer(unavailable, nil)
+      }
+      let publisher: TopicPublisher = publishers[spec.sessionName] ?? TopicPublisher(spec, sessions)
+      publishers[spec.sessionName] = publisher
+      publisher.add(write, bytes: bytes, deadline: deadline, answer)
+    }
   }
 
   /// Finds the topic's bounds, which include all that was acknowledged before this call, and the
@@ -59,28 +103,66 @@ package final class NodeTopics {
     milliseconds: UInt32,
     _ answer: @escaping (SessionOutcome, Opened?) -> Void
   ) {
-    let isAsking: Bool = openings[spec.sessionName] != nil
-    openings[spec.sessionName, default: []].append(
-      Opening(
-        wantsFeed: wantsFeed, cursors: cursors, deadline: deadline(milliseconds), answer: answer))
-    if !isAsking { openWaiting(spec) }
+    let opening = Opening(
+      wantsFeed: wantsFeed, cursors: cursors, deadline: sessions.deadline(inMs: milliseconds),
+      answer: answer)
+    begin(deadline: opening.deadline) { [self] isInTime in
+      guard isInTime else { return answer(unavailable, nil) }
+      let isAsking: Bool = openings[spec.sessionName] != nil
+      openings[spec.sessionName, default: []].append(opening)
+      if !isAsking { openWaiting(spec) }
+    }
   }
 
-  /// Answers those that are overdue behind a more patient caller.
+  /// Finds the topic's state, and the cursor behind the events that have led to it.
+  package func read(
+    _ spec: TopicSpec, milliseconds: UInt32,
+    _ answer: @escaping (SessionOutcome, (state: [UInt8], cursor: TopicCursor)?) -> Void
+  ) {
+    find(.state, of: spec, deadline: sessions.deadline(inMs: milliseconds)) { outcome, found in
+      answer(
+        outcome, found.map { (unsafe Array($0.view.bytes), $0.bounds.resolve(nil, else: .latest)) })
+    }
+  }
+
+  private func begin(deadline: UInt64, _ run: @escaping (_ isInTime: Bool) -> Void) {
+    guard backlog.hasRoom else {
+      return backlog.add(deadline: deadline) { [self] in
+        self.deadline = min(self.deadline, deadline)
+        run($0)
+      }
+    }
+    self.deadline = min(self.deadline, deadline)
+    run(true)
+  }
+
   func tick(now: UInt64) {
-    for publisher in publishers.values { publisher.endOverdue(now: now) }
-    for name in openings.keys {
+    let index: UInt64 = sessions.node.core.state.lossIndex
+    if exchange(&lossIndex, with: index) != index { feeds.dropAll() }
+    feeds.tick(now: now)
+    backlog.tick(now: now)
+    if now >= deadline { endOverdue(now: now) }
+  }
+
+  /// The node has ended.
+  func stop() { backlog.stop() }
+
+  /// Answers those that are overdue behind a more patient caller.
+  private func endOverdue(now: UInt64) {
+    deadline = .max
+    for publisher in Array(publishers.values) {
+      if publisher.deadline <= now { publisher.endOverdue(now: now) }
+      deadline = min(deadline, publisher.deadline)
+    }
+    for (name, waiting) in openings where !waiting.isEmpty {
       let overdue: [Opening] = openings[name]?.filter { $0.deadline <= now } ?? []
       openings[name]?.removeAll { $0.deadline <= now }
+      deadline = openings[name]?.reduce(deadline) { min($0, $1.deadline) } ?? deadline
       for one in overdue { one.answer(SessionOutcome(.notAccepting), nil) }
     }
   }
 
   // MARK: The topic's session
-
-  private func deadline(_ milliseconds: UInt32) -> UInt64 {
-    sessions.deadline(inMs: milliseconds)
-  }
 
   /// Why nothing can be sent.
   var unavailable: SessionOutcome {
@@ -95,23 +177,64 @@ package final class NodeTopics {
       within: UInt32(clamping: left / 1_000_000 + 1), { $0.topics.keys }, answer: answer)
   }
 
-  func epoch(of id: SessionID, version: UInt64) -> UInt64 {
-    TopicCursor.epoch(of: id, version: version, cluster: sessions.owner.identity.cluster)
+  func address(of spec: TopicSpec, _ keys: SessionKeys) -> TopicAddress {
+    TopicAddress(named: keys.id(named: spec.sessionName), isTwin: sessions.owner.hasFifthForm)
   }
 
-  /// Passes nil if the topic exists now, and otherwise why not.
+  /// What all epochs are made with. It changes with a restore, and when the store loses commits.
+  var salt: UInt64 {
+    // An answer may still come when the node is gone.
+    sessions.owner.identity.cluster
+      ^ (sessions.hasStopped ? lossIndex : sessions.node.core.state.lossIndex)
+  }
+
+  func epoch(of address: TopicAddress, version: UInt64) -> UInt64 {
+    TopicCursor.epoch(of: address.named, version: version, cluster: salt)
+  }
+
+  /// Passes nil if the topic may exist now, and otherwise why not.
   func create(
-    _ spec: TopicSpec, _ id: SessionID, deadline: UInt64,
+    _ spec: TopicSpec, at address: TopicAddress, deadline: UInt64,
     _ answer: @escaping (SessionOutcome?) -> Void
   ) {
     guard sessions.now() < deadline else { return answer(SessionOutcome(.notAccepting)) }
+    guard address.isTwin || spec.ageSeconds == 0 else { return answer(.needsForm(EntryForm.fifth)) }
     let request = SessionRequest(
-      id: id, principal: .anyone, key: sessions.newKey(),
-      operation: .create(spec.options, name: spec.sessionName, state: []))
+      id: address.id, principal: .anyone, key: sessions.newKey(),
+      operation: address.isTwin
+        ? TopicName.creation(spec.sessionName, spec.options, ageSeconds: spec.ageSeconds)
+        : .create(spec.options, name: spec.sessionName, state: []))
     sessions.write(request, deadline: deadline) { outcome in
       // After a doubt, the caller's next request finds out.
       let mayExist: Bool = outcome.isDone || outcome.code == .exists || outcome.code == .uncertain
       answer(mayExist ? nil : outcome)
+    }
+  }
+
+  /// Asks the topic's owner. Only its description is found without creating it.
+  func find(
+    _ part: SessionQuery.TopicPart, of spec: TopicSpec, deadline: UInt64,
+    _ answer: @escaping (SessionOutcome, Found?) -> Void
+  ) {
+    whenAvailable(deadline: deadline) { [self] keys in
+      guard let keys else { return answer(unavailable, nil) }
+      let address: TopicAddress = address(of: spec, keys)
+      let query: SessionQuery = address.isTwin || part == .description ? .topic(part) : .read
+      sessions.query(query, address.id, .anyone, deadline: deadline) { [self] outcome, view in
+        guard !sessions.hasStopped else { return answer(unavailable, nil) }
+        if let view {
+          let bounds = TopicBounds(
+            epoch: epoch(of: address, version: view.version),
+            events: view.firstEvent..<view.nextEvent)
+          let id: SessionID = outcome.number == 0 ? address.id : address.id.twin
+          return answer(outcome, Found(id: id, bounds: bounds, view: view, keys: keys))
+        }
+        guard outcome.code.isAbsent, part != .description else { return answer(outcome, nil) }
+        create(spec, at: address, deadline: deadline) { [self] refusal in
+          if let refusal { return answer(refusal, nil) }
+          find(part, of: spec, deadline: deadline, answer)
+        }
+      }
     }
   }
 
@@ -123,7 +246,8 @@ package final class NodeTopics {
     guard let deadline = waiting.lazy.map(\.deadline).min() else { return }
     openings[name] = []
     let wantsFeed: Bool = waiting.contains(where: \.wantsFeed)
-    find(spec, after: waiting.flatMap(\.cursors), wantsFeed: wantsFeed, deadline: deadline) {
+    let ticket: TopicBacklog.Ticket = backlog.takeTicket()
+    open(spec, after: waiting.flatMap(\.cursors), wantsFeed: wantsFeed, deadline: deadline) {
       [sessions] outcome, opened in
       let now: UInt64 = sessions.now()
       for one in waiting {
@@ -133,62 +257,36 @@ package final class NodeTopics {
           one.answer(outcome, opened)
         }
       }
+      self.backlog.giveBack(ticket)
       sessions.topics.openWaiting(spec)
     }
   }
 
-  private func find(
+  private func open(
     _ spec: TopicSpec, after cursors: [TopicCursor], wantsFeed: Bool, deadline: UInt64,
-    _ answer: @escaping (SessionOutcome, Opened?) -> Void
+    isOwnerCurrent: Bool = false, _ answer: @escaping (SessionOutcome, Opened?) -> Void
   ) {
-    whenAvailable(deadline: deadline) { [self] keys in
-      guard let id = keys?.id(named: spec.sessionName) else { return answer(unavailable, nil) }
-      sessions.query(.read, id, .anyone, deadline: deadline) { [self] outcome, view in
-        guard !sessions.hasStopped else { return answer(unavailable, nil) }
-        if let view {
-          let epoch: UInt64 = epoch(of: id, version: view.version)
-          if cursors.contains(where: { $0.epoch == epoch && $0.number >= view.nextEvent }) {
-            return sessions.awaitOwner(of: id, .anyone, deadline: deadline) { [self] isCurrent in
-              guard isCurrent else { return answer(unavailable, nil) }
-              find(spec, after: [], wantsFeed: wantsFeed, deadline: deadline, answer)
-            }
-          }
-          let bounds = TopicBounds(epoch: epoch, events: view.firstEvent..<view.nextEvent)
-          let feed: TopicFeed? = wantsFeed ? feed(of: id, spec.name, epoch, view.version) : nil
-          return answer(outcome, Opened(bounds: bounds, feed: feed))
-        }
-        guard outcome.code == .unknown || outcome.code == .closed else {
-          return answer(outcome, nil)
-        }
-        create(spec, id, deadline: deadline) { [self] refusal in
-          if let refusal { return answer(refusal, nil) }
-          find(spec, after: cursors, wantsFeed: wantsFeed, deadline: deadline, answer)
+    find(.nothing, of: spec, deadline: deadline) { [self] outcome, found in
+      guard let found else { return answer(outcome, nil) }
+      let bounds: TopicBounds = found.bounds
+      let own: [TopicCursor] = cursors.filter { $0.epoch == bounds.epoch }
+      if !isOwnerCurrent, own.contains(where: { $0.number >= bounds.events.upperBound }) {
+        return sessions.awaitOwner(of: found.id, .anyone, deadline: deadline) { [self] isCurrent in
+          guard isCurrent else { return answer(unavailable, nil) }
+          open(
+            spec, after: own, wantsFeed: wantsFeed, deadline: deadline, isOwnerCurrent: true, answer
+          )
         }
       }
+      guard wantsFeed else {
+        return answer(outcome, Opened(bounds: bounds, feed: nil, keys: found.keys))
+      }
+      let start: UInt64 = own.reduce(bounds.events.upperBound) {
+        min($0, bounds.resolve($1, else: .latest).number + 1)
+      }
+      let feed: TopicFeed = feeds.feed(
+        of: found.id, spec.name, bounds, version: found.view.version, from: start, found.keys)
+      answer(outcome, Opened(bounds: bounds, feed: feed, keys: found.keys))
     }
-  }
-
-  private func feed(
-    of id: SessionID, _ name: String, _ epoch: UInt64, _ version: UInt64
-  ) -> TopicFeed {
-    if let known = feeds[id]?.feed, known.epoch == epoch, !known.events.hasEnded { return known }
-    let feed = TopicFeed(name: name, epoch: epoch, home: sessions.loop)
-    feeds[id] = WeakFeed(feed: feed)
-    let sink = FeedSink { [weak feed] batch in
-      if batch.session.version == version { feed?.append(batch) } else { feed?.end(.closed) }
-    } ended: { [weak feed] in
-      // If the store has lost events, its readers open the topic again, and get a gap.
-      feed?.end($0 == .badNumber ? .closed : $0)
-    }
-    let source = OutboxFollower(Attachment.Key(id: id, principal: .anyone), from: 0, to: sink)
-    feed.unsubscribe = { [weak sessions] in
-      sessions?.followers.unsubscribe(source)
-      if sessions?.topics.feeds[id]?.feed == nil { sessions?.topics.feeds[id] = nil }
-    }
-    let deadline: UInt64 = sessions.now() + OutboxFollowers.cutOffNs
-    sessions.followers.subscribe(source, deadline: deadline) { [weak feed] outcome, _ in
-      if !outcome.isDone { feed?.end(outcome.code) }
-    }
-    return feed
   }
 }

@@ -8,10 +8,19 @@ package final class TopicBatch {
   package let events: [NumberedEvent]
   /// The events as they are sent, left here by the first reader for the others.
   package var framed: [UInt8]?
+  /// By number, the events that no reader gets, and the principals whose streams they end.
+  package let revocations: [UInt64: Principal]
   fileprivate let position: UInt64
   fileprivate let hasMore: Bool
 
-  fileprivate init(_ events: [NumberedEvent], position: UInt64, hasMore: Bool) {
+  fileprivate init(_ events: [NumberedEvent], position: UInt64, hasMore: Bool, of feed: TopicFeed) {
+    var revocations: [UInt64: Principal] = [:]
+    for event in events {
+      if let whose = feed.revocation.principal(in: event.bytes) {
+        revocations[event.number] = whose
+      }
+    }
+    self.revocations = revocations
     self.events = events
     self.position = position
     self.hasMore = hasMore
@@ -132,13 +141,13 @@ final class ReaderGroup: @unchecked Sendable {
     if let lastBatch, lastBatch.position == reader.position {
       batch = lastBatch
     } else {
-      switch feed.events.read(from: reader.position, bytesMax: Self.batchBytesMax) {
+      switch feed.read(from: reader.position, bytesMax: Self.batchBytesMax) {
       case .nothing: return waiting.add(subscriber: reader)
       case .ended(let reason):
         reader.close()
         return consumer.ended(reason)
       case .events(let events, let hasMore):
-        batch = TopicBatch(events, position: reader.position, hasMore: hasMore)
+        batch = TopicBatch(events, position: reader.position, hasMore: hasMore, of: feed)
         lastBatch = batch
       }
     }

@@ -6,24 +6,26 @@ final class TopicPublisher {
   typealias Answer = (SessionOutcome, TopicCursor?) -> Void
 
   private struct Waiting {
-    let events: [[UInt8]]
-    let key: [UInt8]?
+    let write: TopicWrite
     let byteCount: Int
     let deadline: UInt64
-    /// Nil once it is overdue.
+    /// Nil once it has been answered ahead of its turn.
     var answer: Answer?
   }
 
   /// A larger publish goes by itself.
   private static let batchBytesMax: Int = 128 << 10
-  /// What a publish, and each of its events, counts for beside its bytes.
-  private static let overheadBytes: Int = 32
 
+  /// No publish that waits has a deadline before this time.
+  private(set) var deadline: UInt64 = .max
   private let spec: TopicSpec
   private let sessions: ClusterSessions
+  private let ticket: TopicBacklog.Ticket
   private var queue: ArraySlice<Waiting> = []
   /// So many at the front of the queue may be stored already.
   private var sent: Int = 0
+  /// The owner takes fewer at a time than the spec suggests if the topic has a shorter history.
+  private var batchCountMax: Int = .max
   private var isBusy: Bool = false
   private var isAdvancing: Bool = false
   private var topics: NodeTopics { sessions.topics }
@@ -31,28 +33,26 @@ final class TopicPublisher {
   init(_ spec: TopicSpec, _ sessions: ClusterSessions) {
     self.spec = spec
     self.sessions = sessions
+    ticket = sessions.topics.backlog.takeTicket()
   }
 
-  func add(_ events: [[UInt8]], key: [UInt8]?, deadline: UInt64, _ answer: @escaping Answer) {
-    defer { advance() }
-    let payload: Int = events.reduce(0) { $0 + $1.count }
-    let bytes: Int = payload + (key?.count ?? 0) + (events.count + 1) * Self.overheadBytes
-    let limit: UInt32 = sessions.limits.outboxBytesMax
-    guard payload <= limit else {
-      return answer(SessionOutcome(.tooLarge, number: UInt64(limit)), nil)
-    }
-    guard topics.queuedBytes + bytes <= sessions.limits.queuedBytesMax else {
-      return answer(SessionOutcome(.busy, number: UInt64(queue.count)), nil)
-    }
-    topics.queuedBytes += bytes
-    queue.append(
-      Waiting(events: events, key: key, byteCount: bytes, deadline: deadline, answer: answer))
+  var count: Int { queue.count }
+
+  /// - Parameter bytes: what the node has counted for it.
+  func add(_ write: TopicWrite, bytes: Int, deadline: UInt64, _ answer: @escaping Answer) {
+    self.deadline = min(self.deadline, deadline)
+    queue.append(Waiting(write: write, byteCount: bytes, deadline: deadline, answer: answer))
+    advance()
   }
 
   func endOverdue(now: UInt64) {
     var overdue: [(Answer, SessionOutcome)] = []
-    for index in queue.indices where queue[index].deadline <= now {
-      guard let answer = queue[index].answer.take() else { continue }
+    deadline = .max
+    for index in queue.indices where queue[index].answer != nil {
+      guard queue[index].deadline <= now, let answer = queue[index].answer.take() else {
+        deadline = min(deadline, queue[index].deadline)
+        continue
+      }
       let isSent: Bool = index - queue.startIndex < sent
       overdue.append((answer, isSent ? SessionOutcome(.uncertain) : topics.unavailable))
     }
@@ -74,35 +74,44 @@ final class TopicPublisher {
       }
     }
     isAdvancing = false
-    if queue.isEmpty, !isBusy { topics.publishers[spec.sessionName] = nil }
+    guard queue.isEmpty, !isBusy else { return }
+    topics.publishers[spec.sessionName] = nil
+    topics.backlog.giveBack(ticket)
   }
 
   private func send(_ keys: SessionKeys) {
+    let hasFifthForm: Bool = sessions.owner.hasFifthForm
     var batch: [EventPublication] = []
     var bytes: Int = 0
     var events: Int = 0
     var deadline: UInt64 = 0
     // A batch that overran the history would be a gap even for the quickest reader.
     let bytesMax: Int = min(Self.batchBytesMax, Int(spec.options.outboxBytesMax) / 8)
-    for waiting in queue {
+    for waiting in queue.prefix(batchCountMax) {
       bytes += waiting.byteCount
-      events += waiting.events.count
+      events += waiting.write.events.count
       let fits: Bool = bytes <= bytesMax && events <= spec.options.outboxEventsMax / 8
       guard waiting.answer != nil, fits || batch.isEmpty else { break }
-      let key: UInt64 = waiting.key.map { keys.id(named: $0).low } ?? sessions.newKey()
-      batch.append(EventPublication(key: key, events: waiting.events))
+      if !hasFifthForm, waiting.write.needsFifthForm {
+        if batch.isEmpty { return finish(failing: 1, .needsForm(EntryForm.fifth)) }
+        break
+      }
+      batch.append(waiting.write.publication(keys, salt: topics.salt, ownKey: sessions.newKey))
       deadline = max(deadline, waiting.deadline)
     }
     guard !batch.isEmpty else { return finish() }
     sent = batch.count
-    let id: SessionID = keys.id(named: spec.sessionName)
+    let address: TopicAddress = topics.address(of: spec, keys)
     let request = SessionRequest(
-      id: id, principal: .anyone, key: sessions.newKey(),
-      operation: .publishAll(EventPublication.body(batch)))
-    sessions.write(request, deadline: deadline) { [self] in answered($0, id, deadline: deadline) }
+      id: address.id, principal: .anyone, key: sessions.newKey(),
+      operation: hasFifthForm
+        ? EventPublication.topicWrite(batch) : .publishAll(EventPublication.body(batch)))
+    sessions.write(request, deadline: deadline) { [self] in
+      answered($0, address, deadline: deadline)
+    }
   }
 
-  private func answered(_ outcome: SessionOutcome, _ id: SessionID, deadline: UInt64) {
+  private func answered(_ outcome: SessionOutcome, _ address: TopicAddress, deadline: UInt64) {
     let count: Int = exchange(&sent, with: 0)
     switch outcome.code {
     case .done, .repeated:
@@ -110,19 +119,28 @@ final class TopicPublisher {
       guard 1...count ~= receipt.count else {
         return finish(failing: count, SessionOutcome(.uncertain))
       }
-      let epoch: UInt64 = topics.epoch(of: id, version: outcome.version)
-      var later: Int = queue.prefix(receipt.count).reduce(0) { $0 + $1.events.count }
+      batchCountMax = receipt.count < count ? 2 * receipt.count : max(batchCountMax, 2 * count)
+      let epoch: UInt64 = topics.epoch(of: address, version: outcome.version)
+      var later: Int = queue.prefix(receipt.count).reduce(0) { $0 + $1.write.events.count }
       for _ in 0..<receipt.count {
         let done: Waiting = removeFirst()
-        later -= done.events.count
+        later -= done.write.events.count
         done.answer?(outcome, TopicCursor(epoch: epoch, number: receipt.lastEvent - UInt64(later)))
       }
       finish()
     case .unknown, .closed:
-      topics.create(spec, id, deadline: deadline) { [self] refusal in
+      topics.create(spec, at: address, deadline: deadline) { [self] refusal in
         if let refusal { finish(failing: count, refusal) } else { finish() }
       }
-    case .tooLarge: finish(failing: 1, outcome)
+    // These concern the first one alone, and the others weren't looked at.
+    case .tooLarge, .conflict, .exists, .notFields, .malformed: finish(failing: 1, outcome)
+    case .uncertain where outcome == .outcomeForgotten: finish(failing: 1, outcome)
+    case .busy where outcome == .keysFull:
+      for index in queue.indices.prefix(count) where queue[index].write.hasCallersKey {
+        let answer: Answer? = queue[index].answer.take()
+        answer?(outcome, nil)
+      }
+      finish()
     default: finish(failing: count, outcome)
     }
   }

@@ -3,28 +3,41 @@ package import AloftSession
 
 /// A topic's name, and the options with which its first use creates it.
 package struct TopicSpec: Sendable {
-  /// What the name of a topic's session begins with.
-  private static let prefix: String = "topic/"
-  private static let nameBytesMax: Int = 255 - prefix.utf8.count
+  private static let nameBytesMax: Int = 255 - TopicName.prefix.count
 
   package let name: String
+  let sessionName: [UInt8]
   let options: SessionOptions
-
-  var sessionName: [UInt8] { Array((Self.prefix + name).utf8) }
+  /// 0 if its events don't age.
+  let ageSeconds: UInt32
 
   package init(
-    _ name: String, events: Int, bytes: Int, durability: SessionDurability, idleTimeoutMs: UInt32
+    _ name: String, events: Int, bytes: Int, ageMs: UInt64 = 0, durability: SessionDurability,
+    idleTimeoutMs: UInt32
   ) throws(SessionFailure) {
     try Self.check(name.utf8.count, Self.nameBytesMax, "the bytes of a topic's name")
-    try Self.check(events, Int(UInt16.max), "the events of a topic's history")
-    try Self.check(bytes, 1 << 20, "the bytes of a topic's history")
+    let history: TopicConfiguration.History = try Self.history(
+      events: events, bytes: bytes, ageMs: ageMs)
     guard durability != .local else {
       throw SessionFailure(.invalid, "a topic must be replicated or durable, not local")
     }
     self.name = name
+    sessionName = TopicName.prefix + name.utf8
+    ageSeconds = history.ageSeconds
     options = SessionOptions(
       durability: durability, idleTimeoutMs: idleTimeoutMs, stateMax: 0,
-      outboxEventsMax: UInt16(events), outboxBytesMax: UInt32(bytes), keysMax: 32)
+      outboxEventsMax: history.events, outboxBytesMax: history.bytes, keysMax: TopicName.keysMax)
+  }
+
+  /// Checks the limits of a history. The age is rounded up to seconds; 0 is none.
+  package static func history(
+    events: Int, bytes: Int, ageMs: UInt64
+  ) throws(SessionFailure) -> TopicConfiguration.History {
+    try check(events, Int(UInt16.max), "the events of a topic's history")
+    try check(bytes, 1 << 20, "the bytes of a topic's history")
+    let seconds = UInt32(clamping: ageMs / 1_000 + (ageMs % 1_000 == 0 ? 0 : 1))
+    return TopicConfiguration.History(
+      events: UInt16(events), bytes: UInt32(bytes), ageSeconds: seconds)
   }
 
   /// Checks the number of events that are published together.

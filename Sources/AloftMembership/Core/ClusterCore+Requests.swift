@@ -29,6 +29,8 @@ extension ClusterCore {
       return state.member(named: name).map { .declareDead($0.incarnation) }
     case .barrier: return .barrier
     case .served(let report): return state.forms >= Forms.extended ? .served(report) : nil
+    case .noteStore(let identity, let hasLost):
+      return state.forms >= Forms.timed ? .noteStore(identity: identity, hasLost: hasLost) : nil
     }
   }
 

@@ -68,6 +68,8 @@ package enum ClusterRequest: Hashable, Sendable {
   case barrier
   /// This node has served sessions in these periods.
   case served(ServiceHistory)
+  /// The cluster is in this database now, which may have lost commits.
+  case noteStore(identity: UInt64, hasLost: Bool)
 }
 
 package enum RequestOutcome: Hashable, Sendable {

@@ -38,6 +38,8 @@ package enum ClusterCommand: Hashable, Sendable {
   case setLeases(base: Epoch, [LeaseTerm])
   /// A node has served sessions in these periods. The epoch stays.
   case served(ServiceHistory)
+  /// The cluster is in this database now, which may have lost commits. The epoch stays.
+  case noteStore(identity: UInt64, hasLost: Bool)
 
   /// Changes nothing, in the first form: no cluster's state has epoch 0.
   static let barrier = ClusterCommand.assignSlots(base: Epoch(rawValue: 0), [])

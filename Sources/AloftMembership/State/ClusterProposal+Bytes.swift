@@ -18,6 +18,8 @@ extension ClusterProposal {
     case setLeases
     // From form 4 on.
     case served
+    // From form 5 on.
+    case noteStore
   }
 
   /// The entry for the log.
@@ -73,6 +75,10 @@ extension ClusterProposal {
     case .served(let history):
       put(.served)
       history.write(&writer)
+    case .noteStore(let identity, let hasLost):
+      put(.noteStore)
+      writer.put(identity)
+      writer.put(hasLost)
     case .setLeases(let base, let leases):
       put(.setLeases)
       writer.put(base)
@@ -125,6 +131,7 @@ extension ClusterProposal {
     case .raiseForms:
       .raiseForms(try reader.byte(), base: try reader.epoch(), try leases(&reader))
     case .served: .served(try ServiceHistory(&reader))
+    case .noteStore: .noteStore(identity: try reader.long(), hasLost: try reader.bool())
     case .setLeases: .setLeases(base: try reader.epoch(), try leases(&reader))
     }
   }

@@ -25,6 +25,11 @@ extension ClusterState {
       for period in report.periods { history.add(period) }
       // Neither members nor slots have changed.
       return false
+    case .noteStore(let identity, let hasLost):
+      guard forms >= Forms.timed else { throw .malformed }
+      storeIdentity = identity
+      if hasLost { lossIndex = index }
+      return false
     // `raise` handles it, because it isn't a node's request.
     case .raiseForms: throw .malformed
     }

@@ -22,6 +22,10 @@ extension ClusterState {
     }
     slots.write(&writer)
     if forms >= Forms.extended { history.write(&writer) }
+    if forms >= Forms.timed {
+      writer.put(storeIdentity)
+      writer.put(lossIndex)
+    }
     return writer.take()
   }
 
@@ -50,6 +54,7 @@ extension ClusterState {
     }
     slots = try SlotTable(&reader)
     if forms >= Forms.extended { history = try ServiceHistory(&reader) }
+    if forms >= Forms.timed { (storeIdentity, lossIndex) = try (reader.long(), reader.long()) }
     try reader.end()
   }
 }

@@ -21,6 +21,10 @@ package struct ClusterState: Hashable, Sendable {
   /// written before all members read them.
   package internal(set) var forms: UInt8 = 1
   package internal(set) var history = ServiceHistory()
+  /// Tells the cluster's database from its copies and its promoted standbys; 0 until it is noted.
+  package internal(set) var storeIdentity: UInt64 = 0
+  /// The last entry which says that the database may have lost commits; 0 for none.
+  package internal(set) var lossIndex: UInt64 = 0
 
   /// The last number that was assigned to a member.
   var lastID: UInt8 = 0

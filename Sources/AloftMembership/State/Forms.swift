@@ -13,7 +13,10 @@ package enum Forms {
   /// The state has a ``ServiceHistory``, and sessions have new operations. Written as soon as
   /// possible.
   package static let extended: UInt8 = 4
-  package static let newest: UInt8 = extended
+  /// The state knows when its store has lost commits, and sessions' entries have a time. Written as
+  /// soon as possible.
+  package static let timed: UInt8 = 5
+  package static let newest: UInt8 = timed
 }
 
 /// How long an incarnation of a node goes on accepting requests without a majority, in

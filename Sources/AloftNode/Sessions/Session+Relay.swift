@@ -35,7 +35,7 @@ extension Session: ReadableSession {
   nonisolated(nonsending) func find() async throws -> (session: Session, contents: Contents)? {
     let (outcome, contents): (SessionOutcome, Contents?) = await answer(to: .linearizable)
     if let contents { return (self, contents) }
-    guard outcome.code == .unknown || outcome.code == .closed else { throw Self.failure(outcome) }
+    guard outcome.code.isAbsent else { throw Self.failure(outcome) }
     return nil
   }
 

@@ -23,7 +23,12 @@ extension Sessions {
   nonisolated(nonsending) public func find(
     named name: String, principal: Principal = .anyone
   ) async throws -> (session: Session, contents: Session.Contents)? {
-    try await session(keys().id(named: Array(name.utf8)), principal: principal).find()
+    let bytes: [UInt8] = Array(name.utf8)
+    let id: SessionID = try await keys().id(named: bytes)
+    if let found = try await session(id, principal: principal).find() { return found }
+    // Programs of 0.3.0 find a topic by the name of its session, to delete it.
+    guard principal == .anyone, bytes.starts(with: TopicName.prefix) else { return nil }
+    return try await session(id.twin).find()
   }
 
   /// The same as ``open(named:state:principal:idleTimeout:options:)``, with the session's contents.

@@ -1,4 +1,6 @@
+internal import AloftAtomics
 internal import AloftClientCore
+internal import AloftCluster
 public import AloftSession
 
 extension Sessions {
@@ -26,6 +28,24 @@ extension Session {
   /// The same, and what is left of the lifetime; nil if it has none. Both come by one request.
   public func peekWithLifetime() async throws -> (contents: Contents, lifetime: Duration?) {
     try await sessions.caller(id, principal).peekWithLifetime()
+  }
+
+  /// Closes the session, and returns one with a new ID that has its state, its options and what is
+  /// left of its lifetime. Call it at sign-in, so that an ID from before is worth nothing.
+  ///
+  /// Events and keys don't move, and the new session has no name. Of several callers, only one
+  /// succeeds.
+  /// - Parameter principal: the new session's; by default the same.
+  /// - Throws: ``SessionFailure``. After `uncertain` the session may have ended.
+  public func regenerate(principal: Principal? = nil) async throws -> Session {
+    let heir: NodeRoute = sessions.route(principal ?? self.principal)
+    let milliseconds: UInt32 = sessions.milliseconds
+    let copy: SessionID = try await sessions.route(self.principal).ask { [id] access, promise in
+      guard let new: NodeSessionAccess = heir.access else { return }
+      SessionRegeneration(of: id, from: access, to: new, milliseconds: milliseconds)
+        .run { promise.complete(($0, $1)) }
+    }
+    return sessions.session(copy, principal: heir.principal)
   }
 }
 

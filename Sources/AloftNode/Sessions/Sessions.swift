@@ -81,7 +81,7 @@ public struct Sessions: Sendable {
   /// The session that was created with this name.
   /// - Throws: ``SessionFailure``; `forbidden` if it belongs to another principal.
   public func get(named name: String, principal: Principal = .anyone) async throws -> Session? {
-    try await get(keys().id(named: Array(name.utf8)), principal: principal)
+    try await find(named: name, principal: principal)?.session
   }
 
   /// An older name of ``get(named:principal:)``.

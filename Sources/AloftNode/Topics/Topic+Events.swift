@@ -44,9 +44,14 @@ extension Topic {
             let isNext: Bool = event.number == cursor.number + 1
             let behind = Cursor(epoch: feed.epoch, number: event.number - (isNext ? 0 : 1))
             self.cursor = behind
-            return isNext ? .event(taken.removeFirst().bytes, behind) : .gap(behind)
+            guard isNext else { return .gap(behind) }
+            taken.removeFirst()
+            if feed.revocation.principal(in: event.bytes) == nil {
+              return .event(event.bytes, behind)
+            }
+            continue
           }
-          try await refill(feed.events, from: cursor.number + 1)
+          try await refill(feed, from: cursor.number + 1)
         }
         return nil
       }
@@ -60,16 +65,18 @@ extension Topic {
         return cursor == nil || cursor == first ? nil : .gap(first)
       }
 
-      private mutating func refill(_ events: EventFeed, from position: UInt64) async throws {
+      private mutating func refill(_ source: TopicFeed, from position: UInt64) async throws {
         taken = []
-        await events.wait(for: position)
-        switch events.read(from: position, bytesMax: EventFeed.taskBatchBytes) {
-        case .events(let events, _): taken = events[...]
-        case .nothing: break
+        switch source.read(from: position, bytesMax: EventFeed.taskBatchBytes) {
+        case .events(let events, let hasMore):
+          taken = events[...]
+          // A replay must not keep its thread.
+          if hasMore { await Task.yield() }
+        case .nothing: await source.wait(for: position)
         case .ended(let reason):
           feed = nil
           // The next topic of this name follows, behind a gap.
-          if reason == .closed || reason == .unknown { return }
+          if reason.isAbsent { return }
           if let failure = SessionFailure(SessionOutcome(reason)) { throw failure }
         }
       }

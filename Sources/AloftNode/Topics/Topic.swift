@@ -13,19 +13,23 @@ extension Sessions {
   ///   - history: how much it keeps.
   ///   - durability: what its events survive. A cluster of fewer than three nodes needs `durable`.
   ///   - idleTimeout: it ends after this long without a publish or a reader, up to 49 days; nil for
-  ///     never.
+  ///     never. A topic that gets a state loses the default of a day, and then never ends.
+  ///   - hasStrictKeys: whether a publish fails with `exists` if an earlier one had the same key
+  ///     and other bytes. Otherwise it counts as a repetition. This belongs to the handle, not the
+  ///     topic.
   public func topic(
     _ name: String, history: Topic.History = Topic.History(),
-    durability: SessionDurability = .replicated, idleTimeout: Duration? = .seconds(86_400)
+    durability: SessionDurability = .replicated, idleTimeout: Duration? = .seconds(86_400),
+    hasStrictKeys: Bool = false
   ) -> Topic {
     let spec = Result<TopicSpec, any Error> {
       var options = SessionOptions()
       try options.setIdleTimeout(idleTimeout)
       return try TopicSpec(
-        name, events: history.events, bytes: history.bytes, durability: durability,
-        idleTimeoutMs: options.idleTimeoutMs)
+        name, events: history.events, bytes: history.bytes, ageMs: history.ageMs,
+        durability: durability, idleTimeoutMs: options.idleTimeoutMs)
     }
-    return Topic(name: name, spec: spec, sessions: self)
+    return Topic(name: name, spec: spec, sessions: self, hasStrictKeys: hasStrictKeys)
   }
 
   package var topicRoute: TopicRoute {
@@ -48,32 +52,45 @@ public struct Topic: Sendable {
   /// A place in a topic.
   public typealias Cursor = TopicCursor
 
-  /// How much a topic keeps. Beyond either limit the oldest events are dropped.
+  /// How much a topic keeps. Beyond any of these limits the oldest events are dropped, and also
+  /// when the memory for sessions is short.
   public struct History: Hashable, Sendable {
     /// The number of events, from 1 to 65,535.
     public var events: Int
     /// Their bytes together, from 1 to 1 MiB.
     public var bytes: Int
+    /// Events are dropped this long after they were published, to the second; nil for never.
+    public var age: Duration?
 
     /// By default 4,096 events of 1 MiB together.
     public init(events: Int = 4_096, bytes: Int = 1 << 20) {
       self.events = events
       self.bytes = bytes
     }
+
+    /// A history whose events are also dropped for their age.
+    public init(events: Int = 4_096, bytes: Int = 1 << 20, age: Duration?) {
+      self.init(events: events, bytes: bytes)
+      self.age = age
+    }
+
+    var ageMs: UInt64 { age?.limitMilliseconds ?? 0 }
   }
 
   /// Its name.
   public let name: String
   package let spec: Result<TopicSpec, any Error>
   package let sessions: Sessions
+  let hasStrictKeys: Bool
 
   /// Stores an event, and returns the cursor behind it.
   /// - Parameters:
   ///   - event: its bytes.
-  ///   - key: 1 to 255 bytes. While an event with this key is in the history, nothing is stored,
-  ///     and that event's cursor is returned.
+  ///   - key: 1 to 255 bytes. If an event had this key, nothing is stored, and its cursor is
+  ///     returned. A key is kept while its event is in the history, and for at least two minutes.
   /// - Throws: ``SessionFailure``: `limit` if it is larger than the history, `busy` if too many
-  ///   wait. After `uncertain`, repeat it with the same key.
+  ///   wait, `exists` if the key is that of another write. After `uncertain`, repeat it with the
+  ///   same key.
   @discardableResult
   public func publish(_ event: [UInt8], key: String? = nil) async throws -> Cursor {
     try await publish(contentsOf: [event], key: key)
@@ -84,14 +101,38 @@ public struct Topic: Sendable {
   @discardableResult
   public func publish(contentsOf events: [[UInt8]], key: String? = nil) async throws -> Cursor {
     if events.isEmpty { return try await cursor }
+    try spec.get().check(eventCount: events.count)
+    return try await store(
+      TopicWrite(events, key: Self.bytes(of: key), hasStrictKeys: hasStrictKeys))
+  }
+
+  static func bytes(of key: String?) throws -> [UInt8]? {
+    try key.map { key in
+      _ = try IdempotencyKey.hash(key)
+      return Array(key.utf8)
+    }
+  }
+
+  func store(_ write: TopicWrite, patience: Duration? = nil) async throws -> Cursor {
+    try await ask(patience: patience) { sessions, spec, milliseconds, answer in
+      sessions.topics.publish(write, to: spec, milliseconds: milliseconds, answer)
+    }
+  }
+
+  /// Runs `body` on the node's loop, and returns what it answers with `done`.
+  func ask<Value: Sendable>(
+    patience: Duration? = nil,
+    _ body:
+      @escaping @Sendable (
+        ClusterSessions, TopicSpec, _ milliseconds: UInt32,
+        @escaping (SessionOutcome, Value?) -> Void
+      ) -> Void
+  ) async throws -> Value {
     let spec: TopicSpec = try spec.get()
-    try spec.check(eventCount: events.count)
-    if let key { _ = try IdempotencyKey.hash(key) }
-    let route: TopicRoute = sessions.topicRoute
-    return try await sessions.route(.anyone).ask { _, promise in
-      route.sessions()?.topics.publish(
-        events, key: key.map { Array($0.utf8) }, to: spec, milliseconds: route.milliseconds
-      ) { promise.complete(($0, $1)) }
+    let milliseconds: UInt32 = (patience ?? sessions.patience).shortLimitMilliseconds ?? .max
+    return try await sessions.route(.anyone).ask { [node = sessions.node] _, promise in
+      guard let sessions: ClusterSessions = node.sessionsHere else { return }
+      body(sessions, spec, milliseconds) { promise.complete(($0, $1)) }
     }
   }
 
@@ -112,13 +153,10 @@ public struct Topic: Sendable {
   }
 
   func open(after cursor: Cursor? = nil, wantsFeed: Bool) async throws -> NodeTopics.Opened {
-    let spec: TopicSpec = try spec.get()
-    let route: TopicRoute = sessions.topicRoute
-    return try await sessions.route(.anyone).ask { _, promise in
-      route.sessions()?.topics.open(
-        spec, after: cursor.map { [$0] } ?? [], wantsFeed: wantsFeed,
-        milliseconds: route.milliseconds
-      ) { promise.complete(($0, $1)) }
+    try await ask { sessions, spec, milliseconds, answer in
+      sessions.topics.open(
+        spec, after: cursor.map { [$0] } ?? [], wantsFeed: wantsFeed, milliseconds: milliseconds,
+        answer)
     }
   }
 }

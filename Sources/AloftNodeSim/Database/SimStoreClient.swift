@@ -119,7 +119,9 @@ final class SimStoreClient: StoreClient, JobThread, @unchecked Sendable {
       raiseSequence(above: known.index, mayHaveGoneBack: hasGoneBack)
     }
     if lacksChanges { throw PostgresError.lostChanges }
-    history.note(server: database.server, lacks: lacksEntries ? known.head : nil)
+    history.note(
+      server: database.server, identity: database.server, hasLossMark: false,
+      lacks: lacksEntries ? known.head : nil)
     verified = database.server
   }
 

@@ -41,7 +41,7 @@ final class SimTopic: Activity {
       let (event, patienceMs): (UInt64, UInt32) = (sim.workload.unique(), era.patienceMs())
       let call: SimCaller.Call = caller.begin("publishing \(event)", patienceMs: patienceMs)
       caller.node?.sessions.topics.publish(
-        [SimWords.bytes(event)], key: nil, to: spec, milliseconds: patienceMs
+        TopicWrite([SimWords.bytes(event)]), to: spec, milliseconds: patienceMs
       ) { [self] outcome, cursor in
         let outcome: SessionOutcome = call.end(outcome)
         if outcome.isDone, let cursor {
@@ -91,7 +91,7 @@ final class SimTopic: Activity {
     sim.after(ms: 1...6) { [self] in
       guard !era.isVoid, let cursor: TopicCursor = reader.cursor else { return }
       guard !caller.isGone else { return open(reader, afterMs: 0...20) }
-      switch feed.events.read(from: cursor.number + 1, bytesMax: .max) {
+      switch feed.read(from: cursor.number + 1, bytesMax: .max) {
       case .events(let found, _):
         for (number, event) in zip((cursor.number + 1)..., found) {
           if event.number != number { era.violate("a topic's reader skips event \(number)") }

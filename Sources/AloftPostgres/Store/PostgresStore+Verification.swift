@@ -54,7 +54,9 @@ extension PostgresStore {
         notice: "the sequence of indexes was behind the stored ones, as after logical replication: "
           + "the node has raised it, and nothing is left to do")
     }
-    history.note(server: found.verification.server, lacks: found.lacksEntries ? known.head : nil)
+    history.note(
+      server: found.verification.server, identity: found.identity.value,
+      hasLossMark: found.identity.hasLossMark, lacks: found.lacksEntries ? known.head : nil)
     verification = found.verification
     recordedKeyChecks = []
     return found.verification
@@ -62,6 +64,7 @@ extension PostgresStore {
 
   private struct Comparison {
     let verification: Verification
+    let identity: StoreIdentity
     let isSequenceBehind: Bool
     let lacksEntries: Bool
     let lacksChanges: Bool
@@ -99,8 +102,10 @@ extension PostgresStore {
     let found = Comparison(
       verification: Verification(
         generation: connection.generation, server: place[0].number, lastIndex: lastIndex),
+      identity: try StoreIdentity(of: schema, on: connection),
       isSequenceBehind: row[0].number < row[1].number,
       lacksEntries: known.head != nil && row[2].number != 0, lacksChanges: row[3].number != 0)
+    if found.lacksChanges { try StoreIdentity.markLoss(in: schema, on: connection) }
     let floor: UInt64 = max(row[1].number, known.index)
     let hasGoneBack: Bool = row[0].number < floor || found.lacksEntries || found.lacksChanges
     if hasGoneBack || place[0].number != known.findings.server {

@@ -11,6 +11,10 @@ package final class StoreHistory: Sendable {
     package var server: UInt64 = 0
     /// The node's stream, if that server lacks entries of it.
     package var lostStream: UInt64?
+    /// That server's identity, which a restart doesn't change; 0 before the first verification.
+    package var identity: UInt64 = 0
+    /// Whether a node that has ended has left a mark there, because it lacked changes.
+    package var hasLossMark: Bool = false
     /// Sentences for the log.
     package var notices: [String] = []
   }
@@ -46,7 +50,9 @@ package final class StoreHistory: Sendable {
   /// Losses and notices are returned once.
   package func takeFindings() -> Findings {
     state.withLock { state in
-      defer { state.findings = Findings(server: state.findings.server) }
+      defer {
+        state.findings = Findings(server: state.findings.server, identity: state.findings.identity)
+      }
       return state.findings
     }
   }
@@ -72,9 +78,11 @@ package final class StoreHistory: Sendable {
   }
 
   /// A server was verified, and may have been found to lack a head.
-  package func note(server: UInt64, lacks head: Head?) {
+  package func note(server: UInt64, identity: UInt64, hasLossMark: Bool, lacks head: Head?) {
     state.withLock { state in
       state.findings.server = server
+      state.findings.identity = identity
+      state.findings.hasLossMark = state.findings.hasLossMark || hasLossMark
       guard let head, state.head?.stream == head.stream else { return }
       state.findings.lostStream = state.head.take()?.stream
     }

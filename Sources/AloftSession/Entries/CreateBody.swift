@@ -4,11 +4,13 @@ package import AloftMembership
 /// byte, the fields that the shape announces, the name, the state.
 @safe
 package struct CreateBody {
-  var options: SessionOptions
+  package var options: SessionOptions
+  /// Set for a topic with an ID of its own; 0 if its history doesn't age.
+  var topicAgeSeconds: UInt32?
   /// In milliseconds since 1970, or 0; in a request, the remaining time.
   package var deadline: UInt64
   let name: UnsafeRawBufferPointer
-  let state: UnsafeRawBufferPointer
+  package let state: UnsafeRawBufferPointer
 
   /// The defaults, for options that the body doesn't contain. The body is stored, so they must
   /// never change.
@@ -36,6 +38,8 @@ package struct CreateBody {
       let traits: UInt8 = try reader.byte()
       guard traits & ~CreateTraits.all == 0 else { throw MalformedBytes() }
       options.isLifetimeFirm = traits & CreateTraits.firm != 0
+      options.hasStrictKeys = traits & CreateTraits.strictKeys != 0
+      if traits & CreateTraits.topic != 0 { topicAgeSeconds = try reader.word() }
     }
     self.options = options
     unsafe name = try reader.raw(nameLength)
@@ -50,7 +54,8 @@ package struct CreateBody {
   }
 
   static func write(
-    _ options: SessionOptions, nameLength: Int, to writer: inout ByteWriter
+    _ options: SessionOptions, nameLength: Int, topicAgeSeconds: UInt32? = nil,
+    to writer: inout ByteWriter
   ) {
     var shape = options.phase.rawValue
     shape |= options.durability.rawValue &<< CreateShape.durabilityShift
@@ -60,7 +65,10 @@ package struct CreateBody {
       options.stateMax != limits.stateMax || options.outboxBytesMax != limits.outboxBytesMax
       || options.outboxEventsMax != limits.outboxEventsMax || options.keysMax != limits.keysMax
     if hasLimits { shape |= CreateShape.limits }
-    if options.hasFirmLifetime { shape |= CreateShape.traits }
+    var traits: UInt8 = options.hasFirmLifetime ? CreateTraits.firm : 0
+    if options.hasStrictKeys { traits |= CreateTraits.strictKeys }
+    if topicAgeSeconds != nil { traits |= CreateTraits.topic }
+    if traits != 0 { shape |= CreateShape.traits }
     writer.put(shape)
     writer.put(UInt8(truncatingIfNeeded: nameLength))
     if options.idleTimeoutMs != 0 { writer.put(options.idleTimeoutMs) }
@@ -71,6 +79,7 @@ package struct CreateBody {
       writer.put(options.outboxEventsMax)
       writer.put(options.keysMax)
     }
-    if options.hasFirmLifetime { writer.put(CreateTraits.firm) }
+    if traits != 0 { writer.put(traits) }
+    if let topicAgeSeconds { writer.put(topicAgeSeconds) }
   }
 }

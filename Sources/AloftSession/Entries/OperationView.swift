@@ -3,6 +3,8 @@ package import AloftMembership
 /// The part of an operation before its body.
 package struct OperationHead {
   package var kind: SessionOperationKind
+  /// The key is a caller's own, which ``CallerKeys`` keeps.
+  package var hasCallersKey: Bool = false
   package var id: SessionID
   package var key: UInt64
   package var expected: UInt64?
@@ -21,6 +23,7 @@ extension ByteWriter {
     reserve(96)
     var flags: UInt8 = 0
     if head.key != 0 { flags |= OperationFlags.key }
+    if head.hasCallersKey { flags |= OperationFlags.callersKey }
     if head.expected != nil { flags |= OperationFlags.expected }
     if head.principal != nil { flags |= OperationFlags.principal }
     if head.sequence.isSet { flags |= OperationFlags.sequence }
@@ -53,20 +56,24 @@ package struct OperationView {
   package let body: UnsafeRawBufferPointer
   /// The form of its entry.
   let form: UInt8
+  /// The time of its entry, by the cluster's clock; 0 before the fifth form.
+  let timeMs: UInt64
 
   /// An operation that is in no entry.
   init(_ head: OperationHead, body: UnsafeRawBufferPointer) {
     self.head = head
     form = EntryForm.second
+    timeMs = 0
     unsafe self.body = body
   }
 
   @inline(__always)
   package init(
-    _ reader: inout ByteReader, form: UInt8 = EntryForm.second
+    _ reader: inout ByteReader, form: UInt8 = EntryForm.second, timeMs: UInt64 = 0
   ) throws(MalformedBytes) {
     let start = reader.position
     self.form = form
+    self.timeMs = timeMs
     guard let kind = SessionOperationKind(rawValue: try reader.byte()) else {
       throw MalformedBytes()
     }
@@ -78,7 +85,10 @@ package struct OperationView {
       let id = SessionID(high: high, low: low, place: place)
     else { throw MalformedBytes() }
     var head = OperationHead(kind: kind, id: id, key: 0, expected: nil, principal: nil)
-    if flags & OperationFlags.key != 0 { head.key = try reader.long() }
+    if flags & OperationFlags.key != 0 {
+      head.key = try reader.long()
+      head.hasCallersKey = flags & OperationFlags.callersKey != 0
+    }
     if flags & OperationFlags.expected != 0 { head.expected = try reader.long() }
     if flags & OperationFlags.principal != 0 {
       head.principal = Principal(high: try reader.long(), low: try reader.long())

@@ -11,10 +11,12 @@ package struct SessionEntryHeader: Hashable, Sendable {
   package var operations: UInt32
   /// The meaning of its operations: see ``EntryForm``.
   package var form: UInt8
+  /// When its owner began it, by the cluster's clock; 0 before the fifth form.
+  package var timeMs: UInt64
 
   package init(
     origin: NodeID, incarnation: Incarnation, sequence: UInt64, epoch: Epoch, operations: UInt32,
-    form: UInt8 = EntryForm.first
+    form: UInt8 = EntryForm.first, timeMs: UInt64 = 0
   ) {
     self.origin = origin
     self.incarnation = incarnation
@@ -22,6 +24,7 @@ package struct SessionEntryHeader: Hashable, Sendable {
     self.epoch = epoch
     self.operations = operations
     self.form = form
+    self.timeMs = timeMs
   }
 
   package static let operationsOffset = 4
@@ -46,8 +49,8 @@ extension SessionEntryHeader {
     incarnation = Incarnation(rawValue: try reader.long())
     sequence = try reader.long()
     epoch = Epoch(rawValue: try reader.long())
-    // Reserved.
-    guard try reader.long() == 0 else { throw MalformedBytes() }
+    timeMs = try reader.long()
+    guard timeMs == 0 || form >= EntryForm.fifth else { throw MalformedBytes() }
   }
 
   package func write(_ writer: inout ByteWriter) {
@@ -59,7 +62,7 @@ extension SessionEntryHeader {
     writer.put(incarnation.rawValue)
     writer.put(sequence)
     writer.put(epoch.rawValue)
-    writer.put(UInt64(0))
+    writer.put(timeMs)
   }
 }
 

@@ -1,5 +1,6 @@
 /// The kind of an operation in an entry. Stored on disks: a number never gets another meaning.
-package enum SessionOperationKind: UInt8 {
+@usableFromInline
+package enum SessionOperationKind: UInt8, Sendable {
   case create = 1
   case put, append, patch, setPhase, publish, acknowledge, close
   // Written by owners only.
@@ -7,6 +8,8 @@ package enum SessionOperationKind: UInt8 {
   // From the fourth form on. Only owners write `markIdle`.
   case markIdle, setIdleTimeout, setLifetime, releaseOutcomes
   case publishAll = 20
+  // From the fifth form on. Only owners write `upkeep`.
+  case writeTopic, configureTopic, upkeep
 }
 
 /// The fields that follow an operation's head before its body, in this order.
@@ -16,7 +19,9 @@ enum OperationFlags {
   /// The owner couldn't check the principal, so it is checked when the operation is applied.
   static let principal: UInt8 = 4
   static let sequence: UInt8 = 8
-  static let all: UInt8 = 15
+  /// No field: the key is a caller's own.
+  static let callersKey: UInt8 = 16
+  static let all: UInt8 = 31
 }
 
 /// The form of an operation in an entry: kind 1 byte, flags 1, place 2, total length 4, ID 16, the

@@ -79,7 +79,7 @@ package final class Lender {
     // The record doesn't count the writes that were accepted while its creation was in flight.
     guard owner.slotInFlight[Int(id.place)] == 0 || store.has(.lentDuringWrite),
       Int(record.stateLength) <= stateBytesMax, !record.isDormant, record.phase != .closed,
-      record.stateMax > 0, store.eventKeys[number] == nil,
+      store.histories[number] == nil,
       Self.users(of: number, in: store) == .only(holder),
       store.fence.isCurrent(holder.node, holder.incarnation), !isOver(holder, at: owner),
       !paused.new.contains(LoanKey(id)), !paused.old.contains(LoanKey(id)),

@@ -13,6 +13,8 @@ package struct PendingOperation {
   package var isAwaited: Bool
   /// It is one of the two that make a tombstone one of the ``RetiredNames``, which is no news.
   var retiresName: Bool
+  /// It is the owner's ``Upkeep``, which is no use of the session, and holds up no read.
+  var isUpkeep: Bool
 }
 
 /// An entry of this node whose result isn't known yet.

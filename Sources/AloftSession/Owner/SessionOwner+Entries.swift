@@ -9,7 +9,8 @@ extension SessionOwner {
     SessionEntryHeader(
       origin: identity.id, incarnation: identity.incarnation, sequence: 0, epoch: epoch,
       operations: 0,
-      form: forms >= EntryForm.fourth ? EntryForm.fourth : min(forms, EntryForm.second)
+      form: hasFourthForm ? min(forms, EntryForm.fifth) : min(forms, EntryForm.second),
+      timeMs: hasFifthForm ? clusterNowMs : 0
     ).write(&building)
   }
 
@@ -190,6 +191,7 @@ extension SessionOwner {
       room.give(
         operation.room, sessions: operation.isCreate ? 1 : 0, bytes: Int(operation.growth))
     }
+    if operation.isUpkeep { return upkeep.returned(operation, at: self) }
     if operation.number != 0 {
       if !operation.isAwaited { store.records[operation.number].flags &= ~SessionRecord.ending }
       store.operationApplied(operation.number)
@@ -210,6 +212,9 @@ extension SessionOwner {
     if slots.isPartitioned || id.isLocal { wakeAttached(evaluation, id) }
     switch evaluation.effect {
     case .removed: return
+    case .evicted:
+      if reportsNews { news.add(.closed(id, isExpired: true)) }
+      return
     case .none:
       // It has removed the idle mark.
       if number != 0, store.records[number].activeAt == 0 { touched(number) }
@@ -236,7 +241,7 @@ extension SessionOwner {
     case .published: news.add(.published(id, PublicationReceipt(evaluation.outcome).lastEvent))
     case .closed: news.add(.closed(id, isExpired: false))
     case .expired: news.add(.closed(id, isExpired: true))
-    case .none, .trimmed, .removed: break
+    case .none, .trimmed, .removed, .evicted: break
     }
   }
 }

@@ -62,13 +62,13 @@ extension SessionOwner {
     wallOffsetMs &+ range.lowerBound..<wallOffsetMs &+ range.upperBound
   }
 
-  private func handover(_ number: UInt32) -> Range<UInt64> {
+  func handover(_ number: UInt32) -> Range<UInt64> {
     let place = Int(store.records[number].place)
     return place < Slot.count ? idle.handovers[place] : 0..<0
   }
 
   /// By the cluster's clock; never before the true time.
-  private func lastUse(_ number: UInt32) -> UInt64 {
+  func lastUse(_ number: UInt32) -> UInt64 {
     let activeAt: UInt64 = store.records[number].activeAt
     let servedFromMs: UInt64 = handover(number).upperBound
     guard store.records[number].isDormant else {
@@ -124,6 +124,7 @@ extension SessionOwner {
       return arm(number, at: min(nowMs + pauseMs, end(number) ?? .max))
     }
     idle.marks[store.records[number].id] = IdleTracking.Mark()
+    if hasFifthForm { upkeep.storeUse(of: number, at: self) }
     propose(.markIdle, number, time: lastUse(number))
   }
 

@@ -149,7 +149,9 @@ extension SessionOwner {
   /// An ID for a new session, in the slot whose turn it is; nil when no node may own sessions. The
   /// words must be random, and used once.
   package func mint(high: UInt64, low: UInt64) -> SessionID? {
-    let hasRoom: Bool = !slots.isPartitioned || store.countedBytes < limits.memoryBytesMax / 2
+    let hasRoom: Bool =
+      !slots.isPartitioned
+      || store.countedBytes - store.histories.bytes < limits.memoryBytesMax / 2
     let slot: Slot? = placer.next(own: identity.id, hasRoom: hasRoom, nowMs: nowMs) { node, slots in
       guard let usage = store.usage else {
         return slots.reduce(0) { $0 + store.slots.count(Int($1)) }

@@ -192,7 +192,7 @@ extension SessionOwner {
       entry.operations[position].number = number
       guard number != 0 else { continue }
       store.records[number].inFlight += 1
-      if !entry.operations[position].isAwaited {
+      if !entry.operations[position].isAwaited, !entry.operations[position].isUpkeep {
         store.records[number].flags |= SessionRecord.ending
       }
     }

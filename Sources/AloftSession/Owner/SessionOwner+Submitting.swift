@@ -36,9 +36,10 @@ extension SessionOwner {
     if let since {
       self.now = now
       let isServed = head.id.slot.map { standing($0) == nil } ?? true
-      if isServed, head.kind == .publishAll {
+      if isServed, head.kind.isPublication {
+        head.id = store.topicID(near: head.id)
         if let known = unsafe repeatedPublication(head, view.body, since: since) { return known }
-      } else if isServed, mayHaveForgotten(head, since: since) {
+      } else if isServed, unsafe mayHaveForgotten(head, view.body, since: since) {
         return SessionOutcome(.uncertain, number: 1)
       }
     }
@@ -47,11 +48,15 @@ extension SessionOwner {
 
   /// Whether its key may be forgotten when its turn comes, because of the other operations that
   /// were done since, or are in flight.
-  private func mayHaveForgotten(_ head: OperationHead, since: UInt64) -> Bool {
+  private func mayHaveForgotten(
+    _ head: OperationHead, _ body: UnsafeRawBufferPointer, since: UInt64
+  ) -> Bool {
     let number = store.number(of: head.id)
-    guard number != 0, head.key != 0, store.answer(number, to: head.key) == nil else {
+    guard number != 0, head.key != 0, unsafe store.formerAnswer(head, body, on: number) == nil
+    else {
       return false
     }
+    if head.hasCallersKey { return store.callerKeys[number]?.hasDropped(after: since) ?? false }
     let newer = store.keysNewer(number, than: since << 16 | 0xFFFF)
     return newer + Int(records[number].inFlight) >= Int(records[number].keysMax)
   }
@@ -68,12 +73,13 @@ extension SessionOwner {
       return SessionOutcome(.moved, number: UInt64(head.id.localNode?.rawValue ?? 0))
     }
     // The node that asks has heard of the new form first.
-    if forms < EntryForm.fourth, unsafe head.needsFourthForm(body) {
-      return SessionOutcome(.notReady)
-    }
+    if !hasFifthForm, unsafe head.formNeeded(body) > forms { return SessionOutcome(.notReady) }
     // Before any check, whose result may depend on the writes that wait already.
     if lender.isOut(head.id, at: self) { return .lent }
     let number = store.number(of: head.id)
+    if number == 0, head.kind != .create, let twin: OperationHead = twinHead(head) {
+      return unsafe submitToTwin(twin, body, token: token)
+    }
     if let outcome = unsafe check(head, body, number) {
       if outcome.isDone { touched(number) }
       return store.visible(outcome, of: head.id)
@@ -84,6 +90,28 @@ extension SessionOwner {
     }
     unsafe add(head, body, number, token: token, isAwaited: true)
     return nil
+  }
+
+  /// The same operation for the topic that has the twin of its ID; nil if that isn't meant.
+  @inline(never)
+  private func twinHead(_ head: OperationHead) -> OperationHead? {
+    guard head.principal == .anyone else { return nil }
+    var twin: OperationHead = head
+    switch head.kind {
+    case .writeTopic, .configureTopic: twin.id = store.topicID(near: head.id)
+    // Programs of 0.3.0 delete a topic by closing the session with its name.
+    case .close where store.histories.isTopic(store.number(of: head.id.twin)):
+      twin.id = head.id.twin
+    default: return nil
+    }
+    return twin.id == head.id ? nil : twin
+  }
+
+  @inline(never)
+  private func submitToTwin(
+    _ head: OperationHead, _ body: UnsafeRawBufferPointer, token: UInt64
+  ) -> SessionOutcome? {
+    unsafe submit(head, body, token: token, now: now)
   }
 
   /// The outcome as far as it is known at once: if nothing of the session is in flight, everything
@@ -98,9 +126,11 @@ extension SessionOwner {
       }
       if records[number].isFirm, endIfOverdue(number) { return SessionOutcome(.notReady) }
       if records[number].inFlight == 0 {
-        if let refusal = store.refusal(head, on: number) { return repeated(refusal, of: number) }
+        if let refusal = unsafe store.refusal(head, body, on: number) {
+          return repeated(refusal, of: number)
+        }
         if !store.isNext(head.sequence, on: number) { return SessionOutcome(.behind) }
-      } else if let answer = answered(head, number) {
+      } else if let answer = unsafe answered(head, body, number) {
         return repeated(answer, of: number)
       }
       guard records[number].inFlight < .max else {
@@ -109,7 +139,7 @@ extension SessionOwner {
       if head.kind != .create {
         if records[number].durability == .replicated, voters < 2 { return weaker }
         if head.kind.adds, body.count > Int(records[number].stateMax),
-          body.count > Int(records[number].outboxBytesMax), head.kind != .publishAll
+          body.count > Int(records[number].outboxBytesMax), !head.kind.isPublication
         {
           return SessionOutcome(.tooLarge, number: UInt64(records[number].stateMax))
         }
@@ -129,30 +159,66 @@ extension SessionOwner {
       return .diskLow
     }
     if body.count > bodyMax { return SessionOutcome(.tooLarge, number: UInt64(bodyMax)) }
+    if head.hasCallersKey || head.kind == .writeTopic, unsafe !hasRoomForKey(head, body, number) {
+      refusedForMemory &+= 1
+      return .keysFull
+    }
     let bytes: Int = growth(head, body.count, number)
-    return checkMemory(bytes) ?? checkRoom(head, bytes)
+    return unsafe checkMemory(head, body, number, growth: bytes) ?? checkRoom(head, bytes)
   }
 
   /// Checks the limit for all sessions. Only the owner does, before it proposes: what is in the log
   /// is applied by every node, whatever its limit. So other owners may exceed the limit by what
   /// they have in flight.
   @inline(__always)
-  private func checkMemory(_ growth: Int) -> SessionOutcome? {
+  private func checkMemory(
+    _ head: OperationHead, _ body: UnsafeRawBufferPointer, _ number: UInt32, growth: Int
+  ) -> SessionOutcome? {
     let inFlight: Int = pendingBytes &+ pendingCreates &* SessionStore.overheadBytes
     guard growth > 0, store.countedBytes &+ inFlight &+ growth > limits.memoryBytesMax else {
       return nil
     }
+    return unsafe checkBeyondLimit(head, body, number, growth: growth, inFlight: inFlight)
+  }
+
+  @inline(never)
+  private func checkBeyondLimit(
+    _ head: OperationHead, _ body: UnsafeRawBufferPointer, _ number: UInt32, growth: Int,
+    inFlight: Int
+  ) -> SessionOutcome? {
+    var need: HistoryBudget.Need = .session
+    if head.kind.isPublication, number == 0 || store.histories.isTopic(number) { need = .events }
+    if head.kind == .create, (try? unsafe CreateBody(body))?.topicAgeSeconds != nil {
+      need = .topic
+    }
+    let verdict: HistoryBudget.Verdict =
+      hasFifthForm ? HistoryBudget(store).admit(need, growth: growth, inFlight: inFlight) : .refuse
+    if verdict == .accept { return nil }
+    if verdict == .wait, !upkeep.isStalled { return SessionOutcome(.notReady) }
     refusedForMemory &+= 1
     return SessionOutcome(.busy, number: UInt64(limits.memoryBytesMax))
   }
 
+  /// A repetition needs no room.
+  @inline(never)
+  private func hasRoomForKey(
+    _ head: OperationHead, _ body: UnsafeRawBufferPointer, _ number: UInt32
+  ) -> Bool {
+    if number == 0 || store.hasRoomForKey(number) { return true }
+    guard head.kind == .writeTopic else { return false }
+    guard let all = unsafe PublicationView.all(in: body, of: head.kind) else { return true }
+    return all.allSatisfy { $0.fingerprint == 0 } || store.earlierOutcome(of: all, number) != nil
+  }
+
   /// The answer of the time when it was done before. Operations in flight can't change it, but
   /// might cause the key to be forgotten before the log is applied.
-  private func answered(_ head: OperationHead, _ number: UInt32) -> SessionOutcome? {
-    guard head.key != 0, store.principal(of: number) == head.principal ?? .anyone,
-      !store.has(.retryNotDeduplicated)
-    else { return nil }
-    return store.answer(number, to: head.key)
+  private func answered(
+    _ head: OperationHead, _ body: UnsafeRawBufferPointer, _ number: UInt32
+  ) -> SessionOutcome? {
+    guard head.key != 0, store.principal(of: number) == head.principal ?? .anyone else {
+      return nil
+    }
+    return unsafe store.formerAnswer(head, body, on: number)
   }
 
   /// The longest body that fits into an entry with the longest head.
@@ -254,7 +320,7 @@ extension SessionOwner {
     var operation = PendingOperation(
       token: token, number: number, room: 0, bytes: UInt32(truncatingIfNeeded: bytes),
       isCreate: head.kind == .create && isAwaited, isAwaited: isAwaited,
-      retiresName: !isAwaited && head.principal != nil)
+      retiresName: !isAwaited && head.principal != nil, isUpkeep: head.kind == .upkeep)
     if head.kind.adds, let principal = head.principal, principal != .anyone {
       operation.growth = UInt32(truncatingIfNeeded: growth(head, body.count, number))
       operation.room = room.take(
@@ -267,7 +333,7 @@ extension SessionOwner {
     slotInFlight[Int(head.id.place)] &+= 1
     if number != 0 {
       store.records[number].inFlight &+= 1
-      touched(number)
+      if !operation.isUpkeep { touched(number) }
     }
   }
 
@@ -301,7 +367,7 @@ extension SessionOwner {
     unsafe write(head, body, to: &writer)
     let evaluation = unsafe writer.withBytes { bytes in
       var reader = unsafe ByteReader(bytes)
-      guard let view = try? OperationView(&reader) else {
+      guard let view = try? OperationView(&reader, timeMs: clusterNowMs) else {
         return Evaluation(SessionOutcome(.malformed))
       }
       return store.perform(view, version: store.localVersion)
@@ -313,15 +379,19 @@ extension SessionOwner {
 
 extension SessionOperationKind {
   /// Whether it can be requested, and isn't the owner's own.
-  var isUsers: Bool { self != .expire && self != .remove && self != .markIdle }
+  var isUsers: Bool { self != .expire && self != .remove && self != .markIdle && self != .upkeep }
+
+  /// Whether its body is a series of publications.
+  var isPublication: Bool { self == .publishAll || self == .writeTopic }
 
   /// Whether it may need more room.
   @inline(__always)
   var adds: Bool {
     switch self {
-    case .create, .put, .append, .patch, .publish, .publishAll: true
+    case .create, .put, .append, .patch, .publish, .publishAll, .writeTopic: true
     case .setPhase, .acknowledge, .close, .expire, .remove: false
     case .markIdle, .setIdleTimeout, .setLifetime, .releaseOutcomes: false
+    case .configureTopic, .upkeep: false
     }
   }
 }

@@ -73,6 +73,7 @@ extension SessionOwner {
       expire(due.payload)
     }
     sweepCache()
+    if hasFifthForm { upkeep.tick(at: self) }
     var next = store.wheel.nextDeadline().map { max($0 * 1_000_000, now + 1_000_000) }
     if !unarmed.isEmpty || slots.isWaiting { next = min(next ?? .max, now + 1_000_000) }
     if nextToSend < entries.count, retryAt > now { next = min(next ?? .max, retryAt) }
@@ -177,7 +178,7 @@ extension SessionOwner {
   }
 
   /// Until when clients may return to a session that another node has served.
-  private func returnEnd(_ id: SessionID) -> UInt64 {
+  func returnEnd(_ id: SessionID) -> UInt64 {
     guard let slot = id.slot, takenOverAt[Int(slot.rawValue)] != 0 else { return 0 }
     return takenOverAt[Int(slot.rawValue)] + limits.graceMs
   }

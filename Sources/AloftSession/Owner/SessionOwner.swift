@@ -16,6 +16,8 @@ package final class SessionOwner {
   package let limits: SessionLimits
   /// The copies that other nodes have of its sessions.
   package let lender: Lender = .init()
+  /// Ages histories and keys, and makes room when memory is short.
+  package let upkeep: Upkeep = .init()
   /// Milliseconds since 1970 by the cluster's clock, less those of the clock: see
   /// ``clockReceived(_:now:)``. Not read again, so setting a machine's clock ends no session.
   @safe @exclusivity(unchecked) package var wallOffsetMs: UInt64 {
@@ -141,6 +143,9 @@ package final class SessionOwner {
 
   /// Whether all members read format version 4.
   package var hasFourthForm: Bool { forms >= EntryForm.fourth }
+
+  /// Whether all members read format version 5.
+  package var hasFifthForm: Bool { forms >= EntryForm.fifth }
 
   var nowMs: UInt64 { now / 1_000_000 }
 }

@@ -130,8 +130,8 @@ extension SessionStore {
     for event in other.events(SessionRef(number: old)).events {
       unsafe event.withUnsafeBytes { unsafe addEvent(number, $0) }
     }
+    if let keys: EventKeys = other.histories[old]?.keys { restoreHistory(keys, number) }
     copyExtras(of: old, from: other, to: number)
-    setEventKeys(other.eventKeys[old], number)
     for connection in other.connections(old) { _ = attach(number, connection) }
   }
 }

@@ -13,6 +13,7 @@ extension SessionStore {
     principal: Principal, after last: SessionID?, max: Int,
     where isListed: (SessionID) -> Bool = { _ in true }
   ) -> [SessionID] {
+    if principal == .allTopics { return topicList(after: last, max: max, where: isListed) }
     let owner: UInt32 = number(of: principal)
     var ids: [SessionID] = []
     func add(_ number: UInt32) {

@@ -36,7 +36,7 @@ extension SessionEntry {
       let header: SessionEntryHeader = try SessionEntryHeader(&reader)
       for position in 0..<UInt64(header.operations) {
         let version: UInt64 = index &<< SessionStore.versionShift | (position &+ 1)
-        body(try OperationView(&reader, form: header.form), version)
+        body(try OperationView(&reader, form: header.form, timeMs: header.timeMs), version)
       }
       try reader.end()
     }

@@ -79,10 +79,10 @@ package final class PendingRequest {
   /// Whether it was last sent behind an unanswered write.
   var isPipelined: Bool { sequence.unanswered != 0 }
 
-  var needsFourthForm: Bool {
+  var formNeeded: UInt8 {
     switch body {
-    case .write(let request): request.operation.needsFourthForm
-    case .query(let query): query == .peek
+    case .write(let request): request.operation.formNeeded
+    case .query(let query): query.formNeeded
     }
   }
 

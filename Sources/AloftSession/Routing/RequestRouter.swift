@@ -20,7 +20,7 @@ package struct RequestRouter: ~Copyable {
     case advance(WriteQueue)
   }
 
-  /// Whether an older member keeps the cluster from format version 4.
+  /// Whether an older member keeps the cluster from the newest format version.
   package var needsUpgrade: Bool = false
   /// Whether members are about to get the votes that replicated sessions need.
   package var expectsVoters: Bool = false
@@ -63,9 +63,9 @@ package struct RequestRouter: ~Copyable {
   /// A new request.
   package mutating func route(_ request: PendingRequest, at owner: SessionOwner) -> Action? {
     if hasStopped { return finish(request, SessionOutcome(.notAccepting)) }
-    if !owner.hasFourthForm, request.needsFourthForm {
+    if !owner.hasFifthForm, case let form:UInt8 = request.formNeeded, form > owner.forms {
       request.server = nil
-      return returned(request, needsUpgrade ? .needsUpgrade : SessionOutcome(.notAccepting))
+      return returned(request, needsUpgrade ? .needsForm(form) : SessionOutcome(.notAccepting))
     }
     if request.since == nil { request.since = owner.knownIndex }
     let server: NodeID? = owner.server(of: request.id)

@@ -58,9 +58,9 @@ extension SessionOwner {
   /// Replaces a tombstone that is due by a retired name, if it needs one and there is room.
   func retireName(_ number: UInt32) -> Bool {
     let record: SessionRecord = store.records[number]
-    let isTopic: Bool = record.stateMax == 0 && store.eventKeys[number] != nil
     let inFlight: Int = room.taken(by: RetiredNames.principal).operations
-    guard record.phase == .closed, record.nameLength > 0, record.nextEvent > 1, !isTopic,
+    guard record.phase == .closed, record.nameLength > 0, record.nextEvent > 1,
+      !store.histories.isTopic(number),
       forms >= EntryForm.fourth, !isDiskLow, store.countedBytes < limits.memoryBytesMax,
       store.retired.hasRoom(inFlight: inFlight, limits: limits)
     else { return false }

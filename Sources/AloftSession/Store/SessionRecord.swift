@@ -39,6 +39,7 @@ package struct SessionRecord: SlabElement {
   package var stateMax: UInt32 = 0
   var keyCount: UInt8 = 0
   package var keysMax: UInt8 = 0
+  var hasStrictKeys: Bool = false
   var previousOfPrincipal: UInt32 = 0
   var nextOfPrincipal: UInt32 = 0
   /// The first of its attachments.

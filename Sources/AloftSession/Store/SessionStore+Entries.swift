@@ -42,7 +42,8 @@ extension SessionStore {
     guard isWhole else { return unsafe unread(entry, verdict) }
     var nextRefused = 0
     for position in 0..<header.operations {
-      guard let view = try? OperationView(&reader, form: header.form) else { break }
+      guard let view = try? OperationView(&reader, form: header.form, timeMs: header.timeMs)
+      else { break }
       let isRefused: Bool
       if let given {
         isRefused = nextRefused < given.refused.count && given.refused[nextRefused] == position

@@ -1,10 +1,12 @@
 internal import AloftMembership
 
-/// What entries of the fourth form add to a session in a snapshot: tagged parts behind its events.
-/// A session that has none is written as before.
+/// What entries of the fourth and the fifth form add to a session in a snapshot: tagged parts
+/// behind its events. A session that has none is written as before.
 extension SessionStore {
   private enum ExtraTag: UInt8 {
     case end, firm, idleSince, writers
+    // From the fifth form on.
+    case created, used, strictKeys, callerKeys, topic
   }
 
   /// Set in the byte of the durability, where older versions refuse it.
@@ -12,6 +14,8 @@ extension SessionStore {
 
   func hasExtras(_ number: UInt32) -> Bool {
     records[number].isFirm || records[number].isDormant || writers.first(of: number) != 0
+      || times[number] != SessionTimes() || records[number].hasStrictKeys
+      || callerKeys[number] != nil || histories[number]?.hasFifthForm == true
   }
 
   func writeExtras(_ number: UInt32, _ writer: inout ByteWriter) {
@@ -24,7 +28,29 @@ extension SessionStore {
       writer.put(ExtraTag.writers.rawValue)
       writeWriters(number, &writer)
     }
+    writeFifthExtras(number, &writer)
     writer.put(ExtraTag.end.rawValue)
+  }
+
+  private func writeFifthExtras(_ number: UInt32, _ writer: inout ByteWriter) {
+    let known: SessionTimes = times[number]
+    if known.createdAtMs != 0 {
+      writer.put(ExtraTag.created.rawValue)
+      writer.put(known.createdAtMs)
+    }
+    if known.usedAtMs != 0 {
+      writer.put(ExtraTag.used.rawValue)
+      writer.put(known.usedAtMs)
+    }
+    if records[number].hasStrictKeys { writer.put(ExtraTag.strictKeys.rawValue) }
+    if let history: EventHistory = histories[number], history.hasFifthForm {
+      writer.put(ExtraTag.topic.rawValue)
+      history.writeTopic(to: &writer)
+    }
+    if let keys: CallerKeys = callerKeys[number] {
+      writer.put(ExtraTag.callerKeys.rawValue)
+      keys.write(to: &writer)
+    }
   }
 
   func restoreExtras(_ number: UInt32, _ reader: inout ByteReader) throws(MalformedBytes) {
@@ -36,6 +62,14 @@ extension SessionStore {
         records[number].flags |= SessionRecord.dormant
         records[number].activeAt = try reader.long()
       case .writers: try restoreWriters(number, &reader)
+      case .created: times[number].createdAtMs = try reader.long()
+      case .used: times[number].usedAtMs = try reader.long()
+      case .strictKeys: records[number].hasStrictKeys = true
+      case .callerKeys: callerKeys.set(try CallerKeys(&reader), for: number)
+      case .topic:
+        guard let history: EventHistory = histories[number] else { throw MalformedBytes() }
+        try history.readTopic(&reader)
+        recount(number)
       case nil: throw MalformedBytes()
       }
     }

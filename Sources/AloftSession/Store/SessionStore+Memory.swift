@@ -7,7 +7,7 @@ extension SessionStore {
   /// pages it shrinks with each session that is closed.
   package var countedBytes: Int {
     contentBytes &+ count &* Self.overheadBytes &+ writers.bytes &+ attachments.bytes
-      &- retired.bytes
+      &+ callerKeys.bytes &- retired.bytes
   }
 
   /// The number that counts against ``SessionLimits/sessionsMax``.

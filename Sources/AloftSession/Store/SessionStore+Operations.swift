@@ -3,6 +3,8 @@ internal import AloftMembership
 /// The effect of an operation, for the session's owner.
 enum OperationEffect: UInt8 {
   case none, created, changed, published, trimmed, closed, expired, removed
+  /// An empty topic was removed while it was open.
+  case evicted
 }
 
 /// The result of an operation.
@@ -41,8 +43,10 @@ extension SessionStore {
   @inline(never)
   private func perform(_ view: OperationView, on number: UInt32, version: UInt64) -> Evaluation {
     let head = view.head
-    if let refusal = refusal(head, on: number) { return Evaluation(refusal, .none, number) }
-    if records[number].isDormant { removeIdleMark(number) }
+    if let refusal = unsafe refusal(head, view.body, on: number) {
+      return Evaluation(refusal, .none, number)
+    }
+    if records[number].isDormant, head.kind != .upkeep { removeIdleMark(number) }
     let was = SessionOutcome(.done, version: records[number].version)
     switch head.kind {
     case .create: return create(view, over: number, version)
@@ -61,9 +65,11 @@ extension SessionStore {
       capture(number)
       if next == .closed { return close(number, view, version, .closed) }
       records[number].phase = next
-      return changed(number, head, version)
+      return changed(number, view, version)
     case .publish: return publish(view, number, version)
-    case .publishAll: return publishAll(view, number, version)
+    case .publishAll, .writeTopic: return publishAll(view, number, version)
+    case .configureTopic: return configureTopic(view, number)
+    case .upkeep: return performUpkeep(view, number)
     case .acknowledge: return acknowledge(view, number, version)
     case .close:
       capture(number)
@@ -79,15 +85,18 @@ extension SessionStore {
       capture(number)
       return close(number, view, version, .expired)
     case .remove:
+      let effect: OperationEffect = records[number].phase == .closed ? .removed : .evicted
       capture(number)
       unlink(number)
-      return Evaluation(was, .removed, 0)
+      return Evaluation(was, effect, 0)
     }
   }
 
   /// The reason why the operation isn't possible, or its answer if it was done before.
   @inline(__always)
-  func refusal(_ head: OperationHead, on number: UInt32) -> SessionOutcome? {
+  func refusal(
+    _ head: OperationHead, _ body: UnsafeRawBufferPointer, on number: UInt32
+  ) -> SessionOutcome? {
     let version = records[number].version
     let isClosed = records[number].phase == .closed
     if let principal = head.kind == .create ? head.principal ?? .anyone : head.principal,
@@ -96,13 +105,14 @@ extension SessionStore {
       // A session that is over doesn't keep its name from others.
       return isClosed && head.kind == .create ? nil : SessionOutcome(.forbidden)
     }
-    if head.key != 0, let answer = answer(number, to: head.key), !has(.retryNotDeduplicated) {
-      return answer
-    }
+    if head.key != 0, let answer = unsafe formerAnswer(head, body, on: number) { return answer }
     switch head.kind {
     case .create: return isClosed ? nil : SessionOutcome(.exists, version: version)
     case .remove:
-      guard isClosed else { return SessionOutcome(.conflict, version: version) }
+      guard isClosed || isEmptyTopic(number) else {
+        return SessionOutcome(.conflict, version: version)
+      }
+    case .upkeep: break
     default: if isClosed { return SessionOutcome(.closed, version: version) }
     }
     if let expected = head.expected, expected != version, !has(.versionUnchecked) {
@@ -114,11 +124,11 @@ extension SessionStore {
   /// The session has changed: stores its version, and the answer under the key.
   @inline(__always)
   func changed(
-    _ number: UInt32, _ head: OperationHead, _ version: UInt64,
+    _ number: UInt32, _ view: OperationView, _ version: UInt64,
     _ effect: OperationEffect = .changed
   ) -> Evaluation {
     records[number].version = version
-    if head.key != 0 { remember(number, head.key, version: version, 0) }
+    if view.head.key != 0 { remember(view, number, version: version, 0) }
     return Evaluation(SessionOutcome(.done, version: version), effect, number)
   }
 
@@ -133,6 +143,9 @@ extension SessionStore {
     else { return Evaluation(SessionOutcome(.malformed)) }
     guard unsafe body.state.count <= Int(body.options.stateMax) else {
       return Evaluation(SessionOutcome(.tooLarge, number: UInt64(body.options.stateMax)))
+    }
+    if unsafe !body.name.isEmpty, wouldDoubleTopic(view, body) {
+      return Evaluation(SessionOutcome(.exists))
     }
     var number = tombstone
     if tombstone != 0 {
@@ -168,10 +181,13 @@ extension SessionStore {
     records[number].outboxBytesMax = body.options.outboxBytesMax
     records[number].outboxEventsMax = body.options.outboxEventsMax
     records[number].keysMax = body.options.keysMax
+    records[number].hasStrictKeys = body.options.hasStrictKeys
+    if view.timeMs != 0 { times[number] = SessionTimes(createdAtMs: view.timeMs) }
     keepKeys(number, Int(body.options.keysMax))
     joinPrincipal(number, view.head.principal ?? .anyone)
     unsafe setBlock(number, name: body.name, state: body.state)
-    return changed(number, view.head, version, .created)
+    if body.options.stateMax == 0 { beginTopic(number, ageSeconds: body.topicAgeSeconds) }
+    return changed(number, view, version, .created)
   }
 
   /// Removes the rest of a closed session, for a new one with its name. Requests of its principal
@@ -187,8 +203,10 @@ extension SessionStore {
     }
     freeBlock(number)
     freeOutbox(number)
-    freeEventKeys(number)
     let isHeirs = principal(of: number) == view.head.principal ?? .anyone
+    // A topic's keys stand for cursors, which end with it.
+    if !isHeirs || histories.isTopic(number) { callerKeys.remove(number) }
+    freeHistory(number)
     if view.form == EntryForm.first || !isHeirs { freeKeys(number) }
     if view.form == EntryForm.first { records[number].firstEvent = 1 }
   }
@@ -201,7 +219,7 @@ extension SessionStore {
     }
     capture(number)
     unsafe setState(number, keeping: kept, view.body)
-    return changed(number, view.head, version)
+    return changed(number, view, version)
   }
 
   private func tooLarge(_ number: UInt32) -> Evaluation {
@@ -224,7 +242,7 @@ extension SessionStore {
     }
     capture(number)
     unsafe state.rest.withUnsafeBytes { unsafe setState(number, keeping: state.kept, $0) }
-    return changed(number, view.head, version)
+    return changed(number, view, version)
   }
 
   private func publish(
@@ -248,8 +266,9 @@ extension SessionStore {
     unsafe addEvent(number, view.body)
     watched.add(view.head.id)
     if view.head.key != 0 {
-      remember(number, view.head.key, version: isFirstForm ? version : own, event)
+      remember(view, number, version: isFirstForm ? version : own, event)
     }
+    recount(number)
     return Evaluation(SessionOutcome(.done, version: version, number: event), .published, number)
   }
 
@@ -268,6 +287,7 @@ extension SessionStore {
     }
     capture(number)
     trim(number, through: has(.outboxTrimmedTooFar) ? last + 1 : last)
+    recount(number)
     let first = records[number].firstEvent
     if view.head.key != 0 {
       let isFirstForm = view.form == EntryForm.first
@@ -291,8 +311,9 @@ extension SessionStore {
     if view.form == EntryForm.first || effect == .expired && !records[number].isFirm {
       freeOutbox(number)
     }
+    recount(number)
     records[number].flags &= ~SessionRecord.firm
     watched.add(head.id)
-    return changed(number, head, version, effect)
+    return changed(number, view, version, effect)
   }
 }

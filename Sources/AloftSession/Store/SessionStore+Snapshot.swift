@@ -162,7 +162,7 @@ extension SessionStore {
     writer.put(record.nameLength)
     writer.put(record.stateLength)
     let events = unsafe eventBytes(number)
-    let keys: EventKeys? = eventKeys.isEmpty ? nil : eventKeys[number]
+    let keys: EventKeys? = histories[number]?.storedKeys
     writer.put(UInt32(events.count) | (keys == nil ? 0 : Self.hasEventKeysBit))
     unsafe writer.put(raw: nameBytes(number))
     unsafe writer.put(raw: stateBytes(number))
@@ -222,7 +222,7 @@ extension SessionStore {
       unsafe addEvent(number, try reader.raw(length))
     }
     guard reader.remaining == end else { throw MalformedBytes() }
-    if eventsWord & Self.hasEventKeysBit != 0 { setEventKeys(try EventKeys(&reader), number) }
+    restoreHistory(eventsWord & Self.hasEventKeysBit != 0 ? try EventKeys(&reader) : nil, number)
     if mixed & Self.extrasBit != 0 { try restoreExtras(number, &reader) }
   }
 }

@@ -14,10 +14,15 @@ extension SessionStore {
       if isFirm, deadline != 0 { records[number].flags |= SessionRecord.firm }
     default: return unchanged(number, .malformed)
     }
+    timeoutChanged(number)
+    return changed(number, view, version)
+  }
+
+  func timeoutChanged(_ number: UInt32) {
     records[number].flags &= ~SessionRecord.timeless
     markTimeless(number)
     cancelTimer(number)
-    return changed(number, view.head, version)
+    recount(number)
   }
 
   /// The body is the time of the last use, or 0 if the session is in use again.

@@ -13,7 +13,7 @@ extension SessionStore {
     }
     guard isNext(sequence, on: number) else { return Evaluation(SessionOutcome(.behind)) }
     let evaluation: Evaluation = perform(view, found: number, version: version)
-    if evaluation.effect == .removed { return evaluation }
+    if evaluation.effect == .removed || evaluation.effect == .evicted { return evaluation }
     let session: UInt32 = number != 0 ? number : evaluation.number
     if session == 0 { return evaluation }
     // Refusals are kept, too: a repetition must not succeed behind a later write.

@@ -43,8 +43,9 @@ package final class SessionStore {
   /// The number of copies that were begun.
   @safe @exclusivity(unchecked) var copies: UInt64 = 0
   @safe @exclusivity(unchecked) var marks = OutboxMarkTable()
-  /// By record, for outboxes that are histories.
-  @safe @exclusivity(unchecked) var eventKeys: [UInt32: EventKeys] = [:]
+  @safe @exclusivity(unchecked) package internal(set) var histories: HistoryTable = .init()
+  @safe @exclusivity(unchecked) package internal(set) var callerKeys: CallerKeyTable = .init()
+  @safe @exclusivity(unchecked) var times: RecordTable<SessionTimes> = .init(blank: .init())
   @safe @exclusivity(unchecked) var lineage = SessionLineage()
   @safe @exclusivity(unchecked) package internal(set) var work = StoreWork()
   /// The snapshot's next piece: sessions that were about to be changed, in their former state.
@@ -112,7 +113,9 @@ package final class SessionStore {
     Swift.swap(&marks, &other.marks)
     Swift.swap(&retired, &other.retired)
     Swift.swap(&lineage, &other.lineage)
-    Swift.swap(&eventKeys, &other.eventKeys)
+    Swift.swap(&histories, &other.histories)
+    Swift.swap(&callerKeys, &other.callerKeys)
+    Swift.swap(&times, &other.times)
     (appliedIndex, other.appliedIndex) = (other.appliedIndex, appliedIndex)
     (count, other.count) = (other.count, count)
     (contentBytes, other.contentBytes) = (other.contentBytes, contentBytes)
@@ -237,7 +240,9 @@ package final class SessionStore {
     freeBlock(number)
     freeKeys(number)
     freeOutbox(number)
-    freeEventKeys(number)
+    freeHistory(number)
+    callerKeys.remove(number)
+    times.reset(number)
   }
 
   // MARK: States

@@ -7,6 +7,10 @@ struct EventKeys {
     let lastEvent: UInt64
     /// The version of the operation that stored it.
     let version: UInt64
+    /// When it was published to a topic, by the cluster's clock; 0 before the fifth form.
+    var seconds: UInt32 = 0
+    /// A ``KeyFingerprint``; 0 unless the key is known to be a caller's.
+    var fingerprint: UInt32 = 0
   }
 
   /// What a key counts for against the limits of memory.
@@ -20,7 +24,22 @@ struct EventKeys {
 
   init() {}
 
-  func lastEvent(of key: UInt64) -> UInt64? { lastEvents[key] }
+  func entry(of key: UInt64) -> Entry? {
+    lastEvents[key].map { last in entries[entries.partitionPoint { $0.lastEvent < last }] }
+  }
+
+  /// Changes what the fifth form has added to each entry.
+  mutating func stamp<Failure>(
+    _ body: (_ seconds: inout UInt32, _ fingerprint: inout UInt32) throws(Failure) -> Void
+  ) throws(Failure) {
+    for index in entries.indices {
+      var entry: Entry = entries[index]
+      var (seconds, fingerprint): (UInt32, UInt32) = (entry.seconds, entry.fingerprint)
+      try body(&seconds, &fingerprint)
+      (entry.seconds, entry.fingerprint) = (seconds, fingerprint)
+      entries[index] = entry
+    }
+  }
 
   mutating func append(_ entry: Entry) {
     assert(entry.lastEvent > entries.last?.lastEvent ?? 0 && lastEvents[entry.key] == nil)
@@ -28,16 +47,18 @@ struct EventKeys {
     lastEvents[entry.key] = entry.lastEvent
   }
 
-  /// Drops the keys that have no event from this one on, and returns how many.
-  mutating func drop(before event: UInt64) -> Int {
-    let before: Int = entries.count
+  /// Drops the keys that have no event from this one on, and passes each.
+  mutating func drop(before event: UInt64, _ dropped: (Entry) -> Void) {
     while let oldest = entries.first, oldest.lastEvent < event {
       entries.removeFirst()
       lastEvents[oldest.key] = nil
       droppedVersion = oldest.version
+      dropped(oldest)
     }
-    if entries.startIndex > entries.count { entries = Array(entries)[...] }
-    return before - entries.count
+    guard entries.startIndex > entries.count else { return }
+    entries = Array(entries)[...]
+    // A dictionary keeps its room.
+    if lastEvents.capacity > 4 * lastEvents.count { lastEvents = lastEvents.filter { _ in true } }
   }
 
   func write(to writer: inout ByteWriter) {

@@ -48,12 +48,7 @@ package struct EventRing: Sendable {
 
   /// The next events, until they have `bytesMax` with their overhead.
   package func read(from position: UInt64, bytesMax: Int) -> [NumberedEvent] {
-    var low: Int = events.startIndex
-    var high: Int = events.endIndex
-    while low < high {
-      let middle: Int = (low + high) / 2
-      if events[middle].number < position { low = middle + 1 } else { high = middle }
-    }
+    let low: Int = events.partitionPoint { $0.number < position }
     var found: [NumberedEvent] = []
     var bytes: Int = 0
     for index in low..<events.endIndex {

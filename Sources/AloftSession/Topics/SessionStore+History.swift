@@ -1,95 +1,199 @@
 internal import AloftMembership
 
-/// An outbox as a history: `publishAll` drops the oldest events where `publish` would be refused,
-/// and remembers a key for as long as its events.
+/// An outbox as a history: `publishAll` and `writeTopic` drop the oldest events where `publish`
+/// would be refused, and remember a key for as long as its events.
+///
+/// No operation of a topic changes its session's version, from which its epoch is made.
 extension SessionStore {
   /// In the size of an image's events: their keys follow them.
   static var hasEventKeysBit: UInt32 { 1 << 31 }
 
   @inline(never)
   func publishAll(_ view: OperationView, _ number: UInt32, _ own: UInt64) -> Evaluation {
-    let version: UInt64 = records[number].version
-    guard let all = unsafe PublicationView.all(in: view.body) else {
-      return Evaluation(SessionOutcome(.malformed, version: version), .none, number)
+    guard let all = unsafe PublicationView.all(in: view.body, of: view.head.kind) else {
+      return unchanged(number, .malformed)
     }
+    // Before the fifth form, a session that had taken a topic's name became that topic.
+    let isAdopted: Bool = !histories.isTopic(number) && hasTopicName(number)
+    let isForTopic: Bool =
+      view.head.kind == .writeTopic || isAdopted && view.form >= EntryForm.fifth
+    if isForTopic, !histories.isTopic(number) { return unchanged(number, .unknown) }
     if let earlier = earlierOutcome(of: all, number) { return Evaluation(earlier, .none, number) }
-    guard fits(all[0], number) else {
-      let limit = UInt64(records[number].outboxBytesMax)
-      return Evaluation(SessionOutcome(.tooLarge, version: version, number: limit), .none, number)
-    }
-    capture(number)
-    var count: Int = 0
+    let countMax: Int = isForTopic ? Int(records[number].outboxEventsMax) / 8 : .max
+    let bytesMax: Int = isForTopic ? Int(records[number].outboxBytesMax) / 8 : .max
+    var (count, events, bytes): (Int, Int, Int) = (0, 0, 0)
     for one in all {
-      guard fits(one, number), eventKeys[number]?.lastEvent(of: one.key) == nil else { break }
-      add(one, number, version: own)
+      (events, bytes) = (events + one.count, bytes + one.byteCount)
+      // An operation that overran the history would be a gap even for the quickest reader.
+      if count > 0, events > countMax || bytes > bytesMax || isKnown(one, number) { break }
+      if let refusal: SessionOutcome = add(one, number, version: own, seconds: view.seconds) {
+        if count == 0 { return Evaluation(refusal, .none, number) }
+        break
+      }
       count += 1
     }
+    if isAdopted { makeTopic(number, ageSeconds: 0) }
+    recount(number)
     let receipt = PublicationReceipt(count: count, lastEvent: records[number].nextEvent - 1)
     watched.add(view.head.id)
     if view.head.key != 0 { remember(number, view.head.key, version: own, receipt.number) }
-    let outcome = SessionOutcome(.done, version: version, number: receipt.number)
+    let outcome = SessionOutcome(.done, version: records[number].version, number: receipt.number)
     return Evaluation(outcome, .published, number)
   }
 
-  /// Nil unless the first publication is in the history.
+  /// Nil unless the key of the first publication is known.
   func earlierOutcome(of all: [PublicationView], _ number: UInt32) -> SessionOutcome? {
-    guard let keys = eventKeys[number], let last = keys.lastEvent(of: all[0].key) else {
-      return nil
+    let version: UInt64 = records[number].version
+    var receipt = PublicationReceipt(count: 0, lastEvent: 0)
+    for one in all {
+      let finding: CallerKeys.Finding = find(one, number)
+      if case .keyAlone = finding, receipt.count == 0 { return .outcomeForgotten }
+      guard case .entry(let entry) = finding else { break }
+      let isSame: Bool = KeyFingerprint.isRepetition(
+        one.fingerprint, of: entry.fingerprint, isStrict: one.isStrict)
+      if receipt.count == 0, !isSame {
+        return SessionOutcome(.exists, version: version, number: entry.number)
+      }
+      guard isSame, receipt.count == 0 || entry.number == receipt.lastEvent + UInt64(one.count)
+      else { break }
+      receipt = PublicationReceipt(count: receipt.count + 1, lastEvent: entry.number)
     }
-    var receipt = PublicationReceipt(count: 1, lastEvent: last)
-    for one in all.dropFirst() {
-      guard keys.lastEvent(of: one.key) == receipt.lastEvent + UInt64(one.count) else { break }
-      receipt.count += 1
-      receipt.lastEvent += UInt64(one.count)
-    }
-    return SessionOutcome(.repeated, version: records[number].version, number: receipt.number)
+    if receipt.count == 0 { return nil }
+    return SessionOutcome(.repeated, version: version, number: receipt.number)
   }
 
-  private func fits(_ publication: PublicationView, _ number: UInt32) -> Bool {
-    publication.count <= Int(records[number].outboxEventsMax)
-      && publication.byteCount <= Int(records[number].outboxBytesMax)
+  private func find(_ publication: PublicationView, _ number: UInt32) -> CallerKeys.Finding {
+    if let entry: EventKeys.Entry = histories[number]?.keys.entry(of: publication.key) {
+      return .entry(CallerKeys.Entry(entry))
+    }
+    return callerKeys[number]?.find(publication.key) ?? .nothing
   }
 
-  private func add(_ publication: PublicationView, _ number: UInt32, version: UInt64) {
+  private func isKnown(_ publication: PublicationView, _ number: UInt32) -> Bool {
+    if case .nothing = find(publication, number) { false } else { true }
+  }
+
+  /// Stores all of it and returns nil, or changes nothing and says why.
+  private func add(
+    _ publication: PublicationView, _ number: UInt32, version: UInt64, seconds: UInt32
+  ) -> SessionOutcome? {
     let countMax: Int = Int(records[number].outboxEventsMax) - publication.count
     let bytesMax: Int = Int(records[number].outboxBytesMax) - publication.byteCount
+    guard countMax >= 0, bytesMax >= 0 else {
+      let limit = UInt64(records[number].outboxBytesMax)
+      return SessionOutcome(.tooLarge, version: records[number].version, number: limit)
+    }
+    if let refusal: SessionOutcome = changeState(publication, number) { return refusal }
+    capture(number)
+    trim(number, toCount: countMax, bytes: bytesMax)
+    unsafe publication.forEachEvent { unsafe addEvent(number, $0) }
+    let history: EventHistory = histories.make(number)
+    history.keys.append(
+      EventKeys.Entry(
+        key: publication.key, lastEvent: records[number].nextEvent - 1, version: version,
+        seconds: history.topic == nil ? 0 : seconds, fingerprint: publication.fingerprint))
+    addBytes(number, EventKeys.entryBytes)
+    dropEventKeys(number, seconds: seconds)
+    return nil
+  }
+
+  func trim(_ number: UInt32, toCount countMax: Int, bytes bytesMax: Int) {
     while case let count = Int(records[number].eventCount),
       count > countMax || outboxBytes(number) - 4 * count > bytesMax
     {
       trim(number, through: records[number].firstEvent)
     }
-    unsafe publication.forEachEvent { unsafe addEvent(number, $0) }
-    let entry = EventKeys.Entry(
-      key: publication.key, lastEvent: records[number].nextEvent - 1, version: version)
-    eventKeys[number, default: EventKeys()].append(entry)
-    let dropped: Int = eventKeys[number]?.drop(before: records[number].firstEvent) ?? 0
-    addBytes(number, (1 - dropped) * EventKeys.entryBytes)
   }
 
-  func setEventKeys(_ keys: EventKeys?, _ number: UInt32) {
-    let growth: Int = (keys?.entries.count ?? 0) - (eventKeys[number]?.entries.count ?? 0)
-    eventKeys[number] = keys
-    addBytes(number, growth * EventKeys.entryBytes)
+  /// Drops the keys whose events are gone. Those of callers stay elsewhere for their time.
+  func dropEventKeys(_ number: UInt32, seconds: UInt32) {
+    histories[number]?.keys.drop(before: records[number].firstEvent) { entry in
+      addBytes(number, -EventKeys.entryBytes)
+      guard entry.fingerprint != 0,
+        UInt64(entry.seconds) + Upkeep.keySecondsMax > UInt64(seconds)
+      else { return }
+      callerKeys.add(CallerKeys.Entry(entry), to: number, keeping: 0)
+    }
+  }
+
+  // MARK: Beginning and end
+
+  /// Called for a session without room for a state that has just been created.
+  func beginTopic(_ number: UInt32, ageSeconds: UInt32?) {
+    guard hasTopicShape(number), !records[number].id.isLocal else { return }
+    makeTopic(number, ageSeconds: ageSeconds ?? 0)
+    recount(number)
+  }
+
+  /// Called for a session that is read from a snapshot, with the keys that it has there.
+  @inline(__always)
+  func restoreHistory(_ keys: EventKeys?, _ number: UInt32) {
+    guard let keys else {
+      return records[number].stateMax == 0 ? beginTopic(number, ageSeconds: nil) : ()
+    }
+    histories.make(number).keys = keys
+    addBytes(number, keys.entries.count * EventKeys.entryBytes)
+    if hasTopicName(number), !records[number].id.isLocal { makeTopic(number, ageSeconds: 0) }
+    recount(number)
+  }
+
+  private func makeTopic(_ number: UInt32, ageSeconds: UInt32) {
+    histories.makeTopic(number, inSlot: Int(records[number].place), ageSeconds: ageSeconds)
+    contentBytes += HistoryTable.topicOverheadBytes
   }
 
   @inline(__always)
-  func freeEventKeys(_ number: UInt32) {
-    if !eventKeys.isEmpty { setEventKeys(nil, number) }
+  func freeHistory(_ number: UInt32) {
+    guard let history: EventHistory = histories[number] else { return }
+    addBytes(number, -history.keys.entries.count * EventKeys.entryBytes)
+    if history.topic != nil { contentBytes -= HistoryTable.topicOverheadBytes }
+    histories.remove(number, inSlot: Int(records[number].place))
+  }
+
+  /// Called after each change of a session that may be a topic.
+  @inline(__always)
+  func recount(_ number: UInt32) {
+    if let history: EventHistory = histories[number] { recount(history, number) }
+  }
+
+  @inline(never)
+  private func recount(_ history: EventHistory, _ number: UInt32) {
+    guard let topic: EventHistory.Topic = history.topic else { return }
+    let isSpare: Bool =
+      records[number].stateLength == 0 && records[number].idleMs != 0 && !topic.hasChosenHistory
+      && !topic.hasChosenTimeout
+    let bytes: Int = outboxBytes(number) + history.keys.entries.count * EventKeys.entryBytes
+    histories.note(history, of: number, bytes: bytes, isSpare: isSpare)
+  }
+
+  /// Whether a topic would lose nothing but its epoch if it were removed.
+  func isEmptyTopic(_ number: UInt32) -> Bool {
+    guard let history: EventHistory = histories[number] else { return false }
+    return history.isSpare && history.countedBytes == 0 && callerKeys[number] == nil
+  }
+}
+
+extension CallerKeys.Entry {
+  fileprivate init(_ entry: EventKeys.Entry) {
+    self.init(
+      key: entry.key, version: entry.version, number: entry.lastEvent,
+      fingerprint: entry.fingerprint, seconds: entry.seconds)
   }
 }
 
 extension SessionOwner {
-  /// The answer to a `publishAll` that may have been done since that entry; nil if it can be
+  /// The answer to a publication that may have been done since that entry; nil if it can be
   /// submitted without being done twice.
   func repeatedPublication(
     _ head: OperationHead, _ body: UnsafeRawBufferPointer, since: UInt64
   ) -> SessionOutcome? {
     let number: UInt32 = store.number(of: head.id)
     guard number != 0, store.principal(of: number) == head.principal,
-      store.answer(number, to: head.key) == nil, let all = unsafe PublicationView.all(in: body)
+      store.answer(number, to: head.key) == nil,
+      let all = unsafe PublicationView.all(in: body, of: head.kind)
     else { return nil }
     if let earlier = store.earlierOutcome(of: all, number) { return repeated(earlier, of: number) }
-    let dropped: UInt64 = store.eventKeys[number]?.droppedVersion ?? 0
+    let dropped: UInt64 = store.histories[number]?.keys.droppedVersion ?? 0
     if dropped >> SessionStore.versionShift > since { return SessionOutcome(.uncertain, number: 1) }
     // If the first attempt is in flight, the operation's own key must outlast those behind it.
     let isCrowded: Bool = store.records[number].inFlight > store.records[number].keysMax

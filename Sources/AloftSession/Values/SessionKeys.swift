@@ -113,6 +113,10 @@ package struct SessionKeys: Sendable {
     return SessionID(high: high, low: low, slot: Slot(rawValue: UInt16(slot)))
   }
 
+  /// Bytes that begin the events by which a topic ends its readers' streams. Readers never get
+  /// them, so nobody can publish such an event who doesn't have the secret.
+  var revocationTag: (UInt64, UInt64) { sip(0x7265_766f).long([]) }
+
   /// The principal with this name: a user's name, for instance, or a token's subject.
   package func principal(named name: [UInt8]) -> Principal {
     let (low, high) = sip(0x7072_696e).long(name)

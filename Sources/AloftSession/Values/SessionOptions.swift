@@ -47,14 +47,17 @@ public struct SessionOptions: Hashable, Sendable {
   public var lifetimeMs: UInt64
   /// Whether the lifetime ends it even while clients are attached, as a login's should.
   public var isLifetimeFirm: Bool = false
+  /// Whether a write fails with `exists` if an earlier one of its kind had the same key and other
+  /// bytes. Otherwise it counts as a repetition of that write.
+  public var hasStrictKeys: Bool = false
   /// Maximum number of bytes of its state.
   public var stateMax: UInt32
   /// Maximum number of unacknowledged events in its outbox.
   public var outboxEventsMax: UInt16
   /// Maximum number of bytes of those events together, without their headers.
   public var outboxBytesMax: UInt32
-  /// Number of keys of its last writes that are remembered, so that a repeated write takes effect
-  /// once.
+  /// Number of keys of its clients' last writes that are remembered, so that a repeated write takes
+  /// effect once. As many of the callers' own keys are kept beyond their time.
   public var keysMax: UInt8
 
   /// By default: 64 KiB of state, 256 events of 64 KiB together, 8 keys; active, and no time-outs.

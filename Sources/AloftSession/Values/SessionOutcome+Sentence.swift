@@ -4,6 +4,8 @@ extension SessionOutcome {
   package func sentence(durable: String) -> String? {
     switch code {
     case .done, .repeated: nil
+    case .exists where number != 0:
+      "an earlier write with other contents has this key: give each write a key of its own"
     case .exists: "a session with that name exists already"
     case .unknown: "there is no such session"
     case .closed: "the session is closed"
@@ -18,7 +20,7 @@ extension SessionOutcome {
     case .notFields: "the session's state is not a list of fields"
     case .badTransition: "the session can't change from its present phase to that one"
     case .badNumber: "the session never had an event with that number"
-    case .malformed where self == .needsUpgrade:
+    case .malformed where number >= Self.needsUpgrade.number:
       "the request needs format version \(number), which not all members of the cluster read: "
         + "upgrade them, and forget those that won't return"
     case .malformed: "the request is malformed"
@@ -34,6 +36,9 @@ extension SessionOutcome {
     case .busy where number == Self.diskLow.number:
       "the nodes' or the database's disks are nearly full: make room on them; reading and closing "
         + "sessions still work"
+    case .busy where number == Self.keysFull.number:
+      "the idempotency keys of the last two minutes have used up their memory: try again later, "
+        + "or raise the node's memory limit for sessions"
     case .busy where number >= UInt64(SessionLimits.memoryBytesMin):
       "the sessions have reached the node's memory limit of \(number >> 20) MiB: close some, or "
         + "raise the limit"
@@ -41,6 +46,8 @@ extension SessionOutcome {
     case .moved, .notReady, .notAccepting:
       "no node could answer for the session in time: check that enough nodes are up and reach "
         + "each other, and on PostgreSQL the database"
+    case .uncertain where self == .outcomeForgotten:
+      "an earlier write has this key, but the session has had too many since to keep its result"
     case .uncertain: "there was no answer in time: the request may have been carried out"
     case .behind: "this node's copy is older than the requested version"
     }

@@ -8,6 +8,7 @@ package enum SessionCode: UInt8, Hashable, Sendable, CaseIterable, BitwiseCopyab
   case repeated
 
   // Certainly not done, because of the session's state.
+  /// With a `number` other than 0: the key is that of another write.
   case exists
   case unknown
   case closed
@@ -54,6 +55,9 @@ package enum SessionCode: UInt8, Hashable, Sendable, CaseIterable, BitwiseCopyab
     default: false
     }
   }
+
+  /// Whether there is no such session, or it has ended.
+  package var isAbsent: Bool { self == .unknown || self == .closed }
 
   /// Whether it says nothing about the session, so that a later request may find out more.
   package var isInconclusive: Bool { isOfNode || self == .uncertain }

@@ -17,11 +17,32 @@ package enum SessionQuery: Hashable, Sendable {
   /// The next events for a subscriber, also the last ones of a closed session. `version` is one
   /// that the subscriber's session has had; owners of earlier releases ignore it, and send 0.
   case follow(from: UInt64, version: UInt64)
+  /// The bytes are a ``SessionDescription``. This is no use.
+  case describe
+  /// A topic, which may have the twin of the ID: then the outcome's number is 1.
+  case topic(TopicPart)
+
+  /// What a query of a topic returns as its bytes.
+  package enum TopicPart: UInt64, Sendable {
+    case nothing, state
+    /// A ``TopicDescription``. This is no use.
+    case description
+  }
+
+  /// It can be sent only once all members read this ``EntryForm``.
+  var formNeeded: UInt8 {
+    switch self {
+    case .describe, .topic: EntryForm.fifth
+    case .peek: EntryForm.fourth
+    default: EntryForm.first
+    }
+  }
 
   /// Whether the session's idle time begins again.
   package var isUse: Bool {
     switch self {
     case .read, .touch, .events: true
+    case .topic(let part): part != .description
     case .attach(let number, _): number & SessionConnection.passiveBit == 0
     default: false
     }

@@ -15,6 +15,7 @@ extension SessionOperation {
     case .publishAll: .publishAll
     case .acknowledge: .acknowledge
     case .close: .close
+    case .encoded(let kind, _): kind
     }
   }
 
@@ -24,7 +25,8 @@ extension SessionOperation {
       CreateBody.write(options, nameLength: min(name.count, 255), to: &writer)
       writer.put(raw: Array(name.prefix(255)))
       writer.put(raw: state)
-    case .put(let bytes), .append(let bytes), .publish(let bytes), .publishAll(let bytes):
+    case .put(let bytes), .append(let bytes), .publish(let bytes), .publishAll(let bytes),
+      .encoded(_, let bytes):
       writer.put(raw: bytes)
     case .patch(let fields): for field in fields { FieldList.write(field, to: &writer) }
     case .setPhase(let phase): writer.put(phase.rawValue)
@@ -68,7 +70,8 @@ extension SessionOperation {
       self = .setLifetime(milliseconds: try reader.long(), isFirm: try reader.byte() != 0)
       try reader.end()
     // Only nodes write these.
-    case .expire, .remove, .markIdle, .releaseOutcomes: throw MalformedBytes()
+    case .expire, .remove, .markIdle, .releaseOutcomes, .writeTopic, .configureTopic, .upkeep:
+      throw MalformedBytes()
     }
   }
 }
@@ -76,7 +79,7 @@ extension SessionOperation {
 extension SessionRequest {
   var head: OperationHead {
     OperationHead(
-      kind: operation.kind, id: id, key: key, expected: expected,
+      kind: operation.kind, hasCallersKey: hasCallersKey, id: id, key: key, expected: expected,
       principal: principal == .anyone ? nil : principal, sequence: sequence)
   }
 

@@ -33,6 +33,8 @@ package enum SessionOperation: Hashable, Sendable {
   /// All events up to this number have arrived. `number` of the outcome is the first one left.
   case acknowledge(through: UInt64)
   case close
+  /// An operation of the fifth form that only nodes make, with its body.
+  case encoded(SessionOperationKind, [UInt8])
 
   /// A patch of fields by name, in the names' order.
   package static func patch(_ fields: [String: [UInt8]?]) -> SessionOperation {
@@ -49,6 +51,8 @@ package struct SessionRequest: Hashable, Sendable {
   package var principal: Principal
   /// Unique for each write, so that it may be repeated; 0 if it won't be.
   package var key: UInt64
+  /// The key is a caller's own, which is kept for a time. Needs the fifth form.
+  package var hasCallersKey: Bool = false
   /// The version that the session must have.
   package var expected: UInt64?
   package var operation: SessionOperation

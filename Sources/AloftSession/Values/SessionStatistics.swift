@@ -19,6 +19,14 @@ public struct SessionStatistics: Sendable, Hashable {
   public var loans: UInt64 = 0
   /// How often this node had to recall a copy that it had lent, before a write.
   public var recalls: UInt64 = 0
+  /// The topics in this node's memory at present. With the embedded log these are all.
+  public var topics: Int = 0
+  /// What their histories count for against the limit of memory at present.
+  public var historyBytes: Int = 0
+  /// Bytes of the events that this node has copied for the readers of topics at present.
+  public var readerCopyBytes: Int = 0
+  /// Events that this node has dropped from its topics because memory was short.
+  public var evictedEvents: UInt64 = 0
   /// How often the store was searched for new events of attached programs.
   package var looksForEvents: UInt64 = 0
 

@@ -1,0 +1,55 @@
+internal import AloftMembership
+
+/// What a session whose outbox is a history has beside the events.
+final class EventHistory {
+  /// What a topic has that a session's record has no room for.
+  struct Topic: Equatable {
+    /// Older events are dropped; 0 for never.
+    var ageSeconds: UInt32 = 0
+    /// The last event that came with a change of the state; 0 for none.
+    var stateEvent: UInt64 = 0
+    /// A program has set its history, or its idle time-out, after its creation.
+    var hasChosenHistory: Bool = false
+    var hasChosenTimeout: Bool = false
+  }
+
+  var keys = EventKeys()
+  /// Nil for the history of another session, which never gives way.
+  var topic: Topic?
+  /// Its part of ``HistoryTable/bytes``.
+  var countedBytes: Int = 0
+  /// Whether it is among ``HistoryTable/spareCount``.
+  var isSpare: Bool = false
+
+  /// Nil while it has had no publication, as earlier releases write it.
+  var storedKeys: EventKeys? { keys.entries.isEmpty && keys.droppedVersion == 0 ? nil : keys }
+
+  /// Whether a snapshot needs ``writeTopic(to:)``.
+  var hasFifthForm: Bool {
+    guard let topic else { return false }
+    return topic != Topic() || keys.entries.reversed().contains { $0.seconds != 0 }
+  }
+
+  func writeTopic(to writer: inout ByteWriter) {
+    guard let topic else { preconditionFailure("a history that is no topic is written as one") }
+    writer.put(topic.ageSeconds)
+    writer.put(topic.stateEvent)
+    writer.put(UInt8(topic.hasChosenHistory ? 1 : 0) | (topic.hasChosenTimeout ? 2 : 0))
+    for entry in keys.entries {
+      writer.put(entry.seconds)
+      writer.put(entry.fingerprint)
+    }
+  }
+
+  /// Reads that, behind the keys.
+  func readTopic(_ reader: inout ByteReader) throws(MalformedBytes) {
+    guard topic != nil else { throw MalformedBytes() }
+    var read = try Topic(ageSeconds: reader.word(), stateEvent: reader.long())
+    let chosen: UInt8 = try reader.byte()
+    (read.hasChosenHistory, read.hasChosenTimeout) = (chosen & 1 != 0, chosen & 2 != 0)
+    topic = read
+    try keys.stamp { seconds, fingerprint throws(MalformedBytes) in
+      (seconds, fingerprint) = try (reader.word(), reader.word())
+    }
+  }
+}

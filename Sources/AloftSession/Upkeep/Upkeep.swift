@@ -1,0 +1,207 @@
+import AloftAtomics
+internal import AloftMembership
+
+/// What an owner does for its sessions without a request: it drops the oldest events when memory is
+/// short, drops events and callers' keys for their age, and stores when logins were last used.
+///
+/// All of that goes through the log, a bounded part at each tick. One thread, as for the owner.
+package final class Upkeep {
+  /// Goes over all records, a part at each tick, and then pauses.
+  private struct Sweep {
+    let recordsPerTick: UInt32
+    let periodMs: UInt64
+    private var next: UInt32 = 1
+    private var dueAtMs: UInt64 = 0
+
+    init(recordsPerTick: UInt32, periodMs: UInt64) {
+      (self.recordsPerTick, self.periodMs) = (recordsPerTick, periodMs)
+    }
+
+    mutating func advance(upTo last: UInt32, nowMs: UInt64) -> Range<UInt32> {
+      if next == 1 {
+        guard nowMs >= dueAtMs else { return 1..<1 }
+        dueAtMs = nowMs + periodMs
+      }
+      let part: Range<UInt32> = min(next, last + 1)..<min(next + recordsPerTick, last + 1)
+      next = part.upperBound > last ? 1 : part.upperBound
+      return part
+    }
+  }
+
+  /// Callers' keys stay for the first time at least, and for the second while they have room.
+  package static let keySecondsMin: UInt64 = 120
+  package static let keySecondsMax: UInt64 = 600
+  /// A caller repeats a write when the session is served again, however long that has taken. So no
+  /// key is dropped for this time after a change of owner, or an outage of the second length.
+  private static let returnMs: UInt64 = 60_000
+  private static let outageMs: Int = 5_000
+  /// A login in steady use costs one write in this time.
+  private static let useIntervalMs: UInt64 = 15 * 60_000
+  private static let inFlightMax: Int = 1_024
+  /// If nothing gives way for this long, writes are refused instead of waiting for that.
+  private static let stallMs: UInt64 = 5_000
+
+  /// The number of events that it has dropped because memory was short.
+  package private(set) var evictedEvents: UInt64 = 0
+  /// Whether histories are over their budget, and no owner has dropped any for some time.
+  private(set) var isStalled: Bool = false
+  private var inFlight: Int = 0
+  private var progress: (trims: UInt64, atMs: UInt64) = (0, 0)
+  private var aging = Sweep(recordsPerTick: 1_024, periodMs: 1_000)
+  private var uses = Sweep(recordsPerTick: 256, periodMs: 60_000)
+
+  func tick(at owner: SessionOwner) {
+    let store: SessionStore = owner.store
+    let budget = HistoryBudget(store)
+    if budget.excess == 0 || progress.trims != store.histories.trims {
+      progress = (store.histories.trims, owner.nowMs)
+    }
+    isStalled = owner.nowMs > progress.atMs + Self.stallMs
+    // What is in flight would be decided a second time.
+    guard inFlight == 0, owner.isServing, owner.isClockSet else { return }
+    if budget.excess > 0 { evict(budget.excess, at: owner) }
+    if store.histories.topicCount > 0 || store.callerKeys.passingBytes > 0 {
+      let keySeconds: UInt32 = Self.keyCutoff(at: owner)
+      for number in aging.advance(upTo: store.records.last, nowMs: owner.nowMs)
+      where store.histories[number] != nil || store.callerKeys[number] != nil {
+        age(number, keySeconds: keySeconds, removes: budget.isShortOfRecords, at: owner)
+      }
+    }
+    for number in uses.advance(upTo: store.records.last, nowMs: owner.nowMs) {
+      storeUse(of: number, isDueAlone: true, at: owner)
+    }
+  }
+
+  /// One of its operations has come back from the log, or never will.
+  func returned(_ operation: PendingOperation, at owner: SessionOwner) {
+    inFlight -= 1
+    assert(inFlight >= 0)
+    if operation.number != 0 { owner.store.operationApplied(operation.number) }
+  }
+
+  private func isServed(_ number: UInt32, at owner: SessionOwner) -> Bool {
+    let record: SessionRecord = owner.store.records[number]
+    return record.isLinked && record.inFlight < .max && record.id.slot.map(owner.isReady) ?? true
+  }
+
+  private func propose(_ operation: UpkeepOperation, for number: UInt32, at owner: SessionOwner) {
+    let record: SessionRecord = owner.store.records[number]
+    // A topic's version says that it is still the same one.
+    let head = OperationHead(
+      kind: .upkeep, id: record.id, key: 0,
+      expected: operation.lastEvent == 0 ? nil : record.version, principal: nil)
+    var body = ByteWriter()
+    operation.write(to: &body)
+    unsafe body.withBytes { bytes in
+      if record.id.isLocal {
+        _ = owner.store.performUpkeep(unsafe OperationView(head, body: bytes), number)
+      } else {
+        inFlight += 1
+        unsafe owner.add(head, bytes, number, token: 0, isAwaited: false)
+      }
+    }
+  }
+
+  // MARK: Pressure
+
+  /// Chooses the oldest publications of all topics in this node's memory, and drops those of its
+  /// own. With the embedded log, each other owner makes the same choice and drops its part.
+  private func evict(_ excess: Int, at owner: SessionOwner) {
+    let store: SessionStore = owner.store
+    var counts: [UInt32: Int] = [:]
+    var left: Int = excess
+    for _ in 0..<Self.inFlightMax {
+      guard left > 0, let number: UInt32 = store.histories.byAge.first,
+        let history: EventHistory = store.histories[number]
+      else { break }
+      let entries: ArraySlice<EventKeys.Entry> = history.keys.entries
+      let each: Int = max(1, history.countedBytes / max(1, entries.count))
+      // An eighth at a time, or each event would cost a second operation.
+      let step: Int = max(1, min(entries.count / 8, (left + each - 1) / each))
+      let count: Int = counts[number, default: 0] + step
+      counts[number] = count
+      left -= step * each
+      store.histories.byAge.set(number, key: entries.dropFirst(count).first?.version)
+    }
+    for (number, count) in counts.sorted(by: { $0.key < $1.key }) {
+      store.recount(number)
+      guard isServed(number, at: owner), let history: EventHistory = store.histories[number] else {
+        continue
+      }
+      let (record, entries) = (store.records[number], history.keys.entries)
+      let last: UInt64 =
+        count < entries.count
+        ? entries[entries.startIndex + count - 1].lastEvent : record.nextEvent - 1
+      evictedEvents += (last + 1).saturatingMinus(record.firstEvent)
+      propose(UpkeepOperation(lastEvent: last), for: number, at: owner)
+    }
+  }
+
+  // MARK: Age
+
+  /// Keys from before this time may go, unless their session has had too many; 0 while none may.
+  private static func keyCutoff(at owner: SessionOwner) -> UInt32 {
+    let outage: Range<UInt64>? = owner.outages.periods.last { $0.count >= outageMs }
+    if let outage, owner.nowMs < outage.upperBound + returnMs { return 0 }
+    let hasRoom: Bool = owner.store.callerKeys.passingBytes < owner.limits.memoryBytesMax / 16
+    let seconds: UInt64 = hasRoom ? keySecondsMax : keySecondsMin
+    return UInt32(clamping: (owner.clusterNowMs / 1_000).saturatingMinus(seconds))
+  }
+
+  private func age(_ number: UInt32, keySeconds: UInt32, removes: Bool, at owner: SessionOwner) {
+    let store: SessionStore = owner.store
+    guard isServed(number, at: owner) else { return }
+    if removes, store.isEmptyTopic(number) { return removeIfUnused(number, at: owner) }
+    let now: UInt64 = owner.clusterNowMs / 1_000
+    var operation = UpkeepOperation()
+    if let history: EventHistory = store.histories[number], let age = history.topic?.ageSeconds,
+      age != 0, let oldest: UInt32 = history.keys.entries.first?.seconds,
+      // With some slack, one operation drops many events.
+      UInt64(oldest) + UInt64(age) + UInt64(age) / 64 < now
+    {
+      let old = history.keys.entries.prefix { UInt64($0.seconds) + UInt64(age) < now }
+      operation.lastEvent = old.last?.lastEvent ?? 0
+    }
+    if let keys: CallerKeys = store.callerKeys[number], let oldest: UInt32 = keys.oldestSeconds,
+      keySeconds != 0, owner.nowMs >= owner.handover(number).upperBound + Self.returnMs
+    {
+      let cutoff: UInt32 =
+        keys.hasRuns ? UInt32(clamping: now.saturatingMinus(Self.keySecondsMin)) : keySeconds
+      if UInt64(oldest) + Self.keySecondsMin / 8 < cutoff { operation.keySeconds = cutoff }
+    }
+    if operation != UpkeepOperation() { propose(operation, for: number, at: owner) }
+  }
+
+  /// As long as a closed session is remembered, a publish may still be repeated.
+  private func removeIfUnused(_ number: UInt32, at owner: SessionOwner) {
+    let record: SessionRecord = owner.store.records[number]
+    owner.dropStale(number)
+    guard record.inFlight == 0, record.phase != .closed, owner.mayPropose,
+      owner.store.records[number].attachment == 0,
+      owner.lastUse(number) + owner.limits.closedRetentionMs <= owner.clusterNowMs,
+      owner.returnEnd(record.id) <= owner.nowMs
+    else { return }
+    owner.propose(.remove, number, expected: record.version)
+  }
+
+  // MARK: The last use
+
+  /// Stores the last use of a principal's session, which only this node knows so far.
+  /// - Parameter isDueAlone: only if the stored time is far behind, or the use has ended long ago.
+  func storeUse(of number: UInt32, isDueAlone: Bool = false, at owner: SessionOwner) {
+    let store: SessionStore = owner.store
+    guard isServed(number, at: owner), store.records[number].phase != .closed,
+      !store.records[number].id.isLocal, store.principal(of: number) != .anyone, !owner.isDiskLow,
+      let usedAtMs: UInt64 = owner.knownUse(number)
+    else { return }
+    let storedMs: UInt64 = store.times[number].latestMs
+    // A use within a second of the creation, or of the stored one, is no news.
+    guard usedAtMs > storedMs + 1_000 else { return }
+    if isDueAlone, usedAtMs < storedMs + Self.useIntervalMs,
+      owner.clusterNowMs < usedAtMs + Self.useIntervalMs
+    {
+      return
+    }
+    propose(UpkeepOperation(usedAtMs: usedAtMs), for: number, at: owner)
+  }
+}

@@ -1,0 +1,40 @@
+internal import AloftMembership
+
+/// The body of `upkeep`. The owner has decided on all of it, so every node drops the same.
+struct UpkeepOperation: Equatable {
+  /// A topic's events up to this one are dropped; 0 for none.
+  var lastEvent: UInt64 = 0
+  /// Callers' keys from before this time are dropped; 0 for none.
+  var keySeconds: UInt32 = 0
+  /// The session was last used at this time; 0 if that isn't news.
+  var usedAtMs: UInt64 = 0
+
+  func write(to writer: inout ByteWriter) {
+    writer.put(lastEvent)
+    writer.put(keySeconds)
+    writer.put(usedAtMs)
+  }
+}
+
+extension SessionStore {
+  @inline(never)
+  func performUpkeep(_ view: OperationView, _ number: UInt32) -> Evaluation {
+    var reader = unsafe ByteReader(view.body)
+    guard
+      let wanted = try? UpkeepOperation(
+        lastEvent: reader.long(), keySeconds: reader.word(), usedAtMs: reader.long())
+    else { return unchanged(number, .malformed) }
+    capture(number)
+    if wanted.lastEvent != 0, histories.isTopic(number) {
+      trim(number, through: wanted.lastEvent)
+      dropEventKeys(number, seconds: view.seconds)
+      // A repetition of one of those operations finds that its events were dropped.
+      if records[number].eventCount == 0 { freeKeys(number) }
+      recount(number)
+      histories.trims &+= 1
+    }
+    callerKeys.drop(before: wanted.keySeconds, from: number)
+    if wanted.usedAtMs > times[number].usedAtMs { times[number].usedAtMs = wanted.usedAtMs }
+    return unchanged(number, .done)
+  }
+}
