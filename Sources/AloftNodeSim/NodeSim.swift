@@ -100,7 +100,8 @@ package final class NodeSim {
     return result
   }
 
-  private func expect(_ what: String, _ obstacle: () -> String?) {
+  /// Runs until there is no obstacle, and makes it a violation if there still is.
+  func expect(_ what: String, _ obstacle: () -> String?) {
     run(ms: Self.settlingMs) { obstacle() == nil }
     if result.violation == nil, let obstacle: String = obstacle() {
       violate("\(what): \(obstacle)")

@@ -19,6 +19,10 @@ package struct NodeSimOptions: Sendable {
   package var clients: Int = 4
   /// The number of programs that keep using a session to which they are attached.
   package var holders: Int = 0
+  /// Callers also repeat writes of all kinds with their own idempotency keys.
+  package var hasKeyedWrites: Bool = false
+  /// Each node's limit for the memory of sessions.
+  package var sessionMemoryMax: Int = 64 << 20
   /// The last node starts with a weight of 0.
   package var hasFrontNode: Bool = false
   /// Some starts of nodes behave like a release without loans.
@@ -52,6 +56,8 @@ package struct NodeSimResult: SimResult {
   /// Acknowledged writes, and answered reads.
   package var writes: Int = 0
   package var reads: Int = 0
+  /// Those of the writes whose key had succeeded before.
+  package var repetitions: Int = 0
   /// Events that readers of outboxes and topics got.
   package var deliveries: Int = 0
   /// Readers that were told of their session's end.
@@ -73,6 +79,7 @@ package struct NodeSimResult: SimResult {
     convictions += other.convictions
     writes += other.writes
     reads += other.reads
+    repetitions += other.repetitions
     deliveries += other.deliveries
     ends += other.ends
     loans += other.loans
@@ -84,6 +91,6 @@ package struct NodeSimResult: SimResult {
   package var summary: String {
     "events=\(events) convictions=\(convictions) writes=\(writes) reads=\(reads) "
       + "deliveries=\(deliveries) ends=\(ends) loans=\(loans) recalls=\(recalls) "
-      + "short-lags=\(shortLags) digest=\(digest)"
+      + "repetitions=\(repetitions) short-lags=\(shortLags) digest=\(digest)"
   }
 }

@@ -93,7 +93,7 @@ package final class SimHost: CustomStringConvertible {
     if sim.options.hasMixedReleases, sim.chance(40) { options.faults.insert(.loansUnknown) }
     if isFront { options.weight = 0 }
     // Neither may depend on the real machine.
-    (options.sessionMemoryMax, options.diskReserve) = (64 << 20, 0)
+    (options.sessionMemoryMax, options.diskReserve) = (sim.options.sessionMemoryMax, 0)
     guard sim.database == nil else { return options }
     (options.data, options.logEngine) = ("\(sim.directory.path)/\(name)", .aloft)
     options.snapshotEntries = snapshotEntries

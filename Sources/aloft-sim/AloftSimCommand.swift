@@ -53,6 +53,9 @@ struct AloftSimCommand: ParsableCommand {
   @Flag(help: "Move slots all the time, beside a far node and broken links; with --sessions.")
   var moves: Bool = false
 
+  @Flag(help: "Repeat writes of all kinds with callers' idempotency keys; with --sessions.")
+  var keys: Bool = false
+
   @Option(help: "A fault to be injected into the sessions.")
   var sessionFault: SessionFault?
 

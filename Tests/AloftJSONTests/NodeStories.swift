@@ -76,6 +76,26 @@ struct NodeStories {
     }
   }
 
+  @Test("A topic's events and its state are values, and equal values repeat a strict write")
+  func topics() async throws {
+    try await withNodes(["a"]) { _, nodes in
+      let room: Topic = nodes[0].sessions.topic("room", durability: .durable, hasStrictKeys: true)
+      let value: [String: Int] = ["e": 5, "d": 4, "c": 3, "b": 2, "a": 1]
+      for _ in 0..<2 { #expect(try await room.publish(json: value, key: "k").number == 1) }
+      let cursor: TopicCursor = try await room.update(else: Cart()) { cart in
+        cart.items["tea"] = 2
+        return ["tea"]
+      }
+      let items: [Topic.Item] = try await room.events(from: .oldest).prefix(2).reduce([]) {
+        $0 + [$1]
+      }
+      let first = TopicCursor(epoch: cursor.epoch, number: 1)
+      #expect(items[0] == .event(Array(#"{"a":1,"b":2,"c":3,"d":4,"e":5}"#.utf8), first))
+      #expect(items[1] == .event(Array(#"["tea"]"#.utf8), cursor))
+      #expect(try await room.read().decoded(as: Cart.self).items == ["tea": 2])
+    }
+  }
+
   @Test("Nodes call each other with values; what can't be understood or answered is refused")
   func calls() async throws {
     try await withNodes(["a", "b"]) { _, nodes in

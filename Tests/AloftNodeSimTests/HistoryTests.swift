@@ -67,6 +67,14 @@ struct HistoryTests {
     #expect(run.status == 0, "\(run.output)")
   }
 
+  @Test(
+    "And with keyed writes of all kinds that are repeated anywhere", arguments: ["", "--store"])
+  func keys(store: String) throws {
+    let run: Run = try Self.simulate("--seeds 1...\(testSize(4, long: 200)) --keys \(store)")
+    #expect(run.status == 0, "\(run.output)")
+    #expect(run["repetitions"] > 100)
+  }
+
   @Test("And with slots that move all the time, beside broken links", arguments: ["", "--store"])
   func moves(store: String) throws {
     let run: Run = try Self.simulate("--seeds 1...\(testSize(5, long: 200)) \(Self.moves) \(store)")
@@ -99,6 +107,7 @@ struct HistoryTests {
       (.reportsAreChanges, "--store", "ends without a cause"),
       (.servedTooEarly, "", "serves slot"),
       (.servedTooEarly, "--store", "serves slot"),
+      (.retryNotDeduplicated, "--keys", "Write.* is done twice"),
       (.retryNotDeduplicated, "", "twice|as its event|is told|free name"),
     ])
   func seeded(fault: SessionFault, store: String, symptom: String) throws {

@@ -105,6 +105,43 @@ struct TopicStories {
     }
   }
 
+  @Test("One user's streams of a topic end before its next event, and all other readers go on")
+  func revocation() async throws {
+    try await withVoters { nodes, _ in
+      let (here, there): (Sessions, Sessions) = (nodes[0].node.sessions, nodes[1].node.sessions)
+      let (room, inbox): (Topic, Topic) = (there.topic("room"), there.topic("inbox"))
+      // A page that was rendered with the cursor of one of its two topics.
+      let start: TopicCursor = try await room.cursor
+      func open(_ user: String, _ topics: [Topic], _ fields: HTTPFields = [:]) async throws -> Page
+      {
+        let login: Session = try await there.create(principal: there.principal(user))
+        let request = HTTPRequest(.get, "/?after=\(start)", fields: fields)
+        let page = Page(.events(of: topics, resuming: request, while: login))
+        try await page.shows("id: ")
+        return page
+      }
+      let (ada, bob): (Page, Page) = try await (open("ada", [room, inbox]), open("bob", [room]))
+      try await here.topic("room").publish(Array("open".utf8))
+      try await here.topic("room").endStreams(of: here.principal("ada"))
+      let secret: TopicCursor = try await here.topic("room").publish(Array("secret".utf8))
+      try await ada.task.value
+      try await bob.shows("data: secret")
+      #expect(ada.text.ranges(of: "data: ").count == 1 && !ada.text.contains("gap"))
+      #expect(bob.text.ranges(of: "data: ").count == 2)
+      let items: [Topic.Item] = try await room.events(after: start).prefix(2).reduce([]) {
+        $0 + [$1]
+      }
+      #expect(items.last == .event(Array("secret".utf8), secret))
+      // She is let in again.
+      let again: Page = try await open("ada", [room, inbox], ["last-event-id": ada.lastID])
+      try await again.shows("data: secret")
+      #expect(try await StreamCursor(again.lastID) == here.cursor(of: [inbox, room]))
+      for page in [bob, again] { page.task.cancel() }
+      let many: [Topic] = (0..<17).map { here.topic("\($0)") }
+      #expect(HTTPResponse.events(of: many, resuming: HTTPRequest(.get, "/")).status == .badRequest)
+    }
+  }
+
   @Test("A stream of two topics resumes at another node, and ends with its login")
   func stream() async throws {
     try await withVoters { nodes, _ in

@@ -19,7 +19,14 @@ struct ClientLoginStories {
 
       let version: UInt64 = try await kept.patch(["a": [1]], key: "k")
       #expect(try await second.session(kept.id).patch(["a": [2]], key: "k") == version)
+      for number in 0..<40 { try await kept.patch(["b": nil], key: "\(number)") }
+      #expect(try await kept.patch(["a": [3]], key: "k") == version)
+      #expect(try await kept.publish([1], key: "k") == 1)
+      try await kept.acknowledge(through: 1)
       #expect(try await kept.peek().fields() == ["a": [1]])
+      let renewed: ClientSession = try await foreign.regenerate()
+      #expect(try await renewed.details().state == [1] && renewed != foreign)
+      #expect(await failure { _ = try await foreign.details() } == .closed)
       #expect(await failure { try await kept.append([], key: "") } == .invalid)
       #expect(await failure { try await kept.setIdleTimeout(.seconds(50 * 86_400)) } == .invalid)
 

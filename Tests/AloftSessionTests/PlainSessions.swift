@@ -172,7 +172,7 @@ struct PlainSessions: Equatable {
       (number, next) = (session.next, session.version)
       if form == 1 { remembered = next }
       session.events.append(event)
-    case .publishAll: preconditionFailure("HistoryStories has the model of histories")
+    case .publishAll, .encoded: preconditionFailure("HistoryStories has the model of histories")
     case .acknowledge(let last):
       guard last < session.next else { return refused(.badNumber, session.next - 1) }
       while session.firstEvent <= last {

@@ -8,7 +8,7 @@ from processes import ROOT
 # Counted as `wc -w` does, with samples and generated pages. To make room, remove a repetition.
 WORDS_MAX: int = 55_000
 # Guides that still leave some of their facts to a source file. This set may only shrink.
-EXEMPT: set[str] = {"MCP-GATEWAY-TEAMS.md", "SESSIONS.md"}
+EXEMPT: set[str] = {"MCP-GATEWAY-TEAMS.md"}
 LINK: re.Pattern = re.compile(r"\]\((?!\w+://)([^)#\s]*)(?:#([^)]+))?\)")
 
 

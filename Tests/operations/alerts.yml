@@ -31,7 +31,9 @@ tests:
       - series: aloft_log_refused_for_disk_total
         values: 7+0x70
       - series: aloft_session_memory_bytes
-        values: 10+0x70
+        values: 87+0x70
+      - series: aloft_topic_history_bytes
+        values: 77+0x70
       - series: aloft_session_memory_limit_bytes
         values: 100+0x70
       - series: aloft_session_refused_for_memory_total
@@ -111,7 +113,9 @@ tests:
       - series: aloft_store_sessions_held{instance="faulty"}
         values: 9+0x30
       - series: aloft_session_memory_bytes{instance="sound"}
-        values: 60+0x30
+        values: 87+0x30
+      - series: aloft_topic_history_bytes{instance="sound"}
+        values: 27+0x30
       - series: aloft_session_memory_limit_bytes{instance="sound"}
         values: 100+0x30
       - series: aloft_cluster_members{instance="sound",state="up"}

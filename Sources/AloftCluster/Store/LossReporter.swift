@@ -4,12 +4,14 @@ import AloftMembership
 /// topics: the numbers of lost events are given out again.
 ///
 /// An owner finds by itself that its writes are missing. For owners that can't, the leader assumes
-/// a loss: when one dies at about the time of a failover, and when the cluster starts on another
-/// database than it had.
+/// a loss: when one dies at about the time of a failover to a standby that wasn't synchronous, and
+/// when the cluster starts on another database than it had.
 final class LossReporter {
   /// Longer than it takes to declare an owner dead that has ended with its database.
   private static let suspicionNs: UInt64 = 60_000_000_000
 
+  /// Whether the database's commits waited for a standby when its log was last read.
+  var hasSynchronousStandby: Bool = false
   private unowned let sessions: ClusterSessions
   /// Of the databases that this process has been connected to, the present one last.
   private var identities: [UInt64] = []
@@ -26,7 +28,7 @@ final class LossReporter {
   func connected(to identity: UInt64, hasLossMark isMarked: Bool) {
     if isMarked { hasLossMark = true }
     guard identity != 0, identity != identities.last else { return }
-    if !identities.isEmpty {
+    if !identities.isEmpty, !hasSynchronousStandby {
       suspicion = (sessions.now() + Self.suspicionNs, sessions.node.core.state.appliedIndex)
     }
     identities = identities.suffix(8) + [identity]

@@ -177,6 +177,7 @@ final class StoreLog: NodeLog, @unchecked Sendable {
     }
     note(isReplicated: reading.isReplicated || node.options.isStoreReplicated, node)
     node.storeBackend?.partition.heard(index: reading.clock)
+    node.storeBackend?.losses.hasSynchronousStandby = reading.isReplicated
     for entry in reading.entries where !node.isStopped {
       appliedIndex = entry.index
       entriesSinceSnapshot += 1

@@ -1,5 +1,6 @@
 import AloftClientCore
 import AloftCluster
+import AloftMembership
 import AloftSession
 import AloftSim
 
@@ -79,12 +80,17 @@ final class SimTopic: Activity {
           return open(reader, afterMs: 1...20)
         }
         reader.cursor = opened.bounds.resolve(given, else: .oldest)
-        if let given, given != reader.cursor {
+        if let given, given != reader.cursor, !mayHaveNewEpoch(after: given, at: opened.bounds) {
           era.violate("a topic's reader has a false gap at \(caller), after \(given.number)")
         }
         poll(reader, feed, at: caller)
       }
     }
+  }
+
+  /// Nodes can't always tell whether a promoted standby has all commits.
+  private func mayHaveNewEpoch(after given: TopicCursor, at bounds: TopicBounds) -> Bool {
+    given.epoch != bounds.epoch && sim.database?.server ?? 1 > 1
   }
 
   private func poll(_ reader: Reader, _ feed: TopicFeed, at caller: SimCaller) {
@@ -101,7 +107,8 @@ final class SimTopic: Activity {
         sim.result.deliveries += found.count
         if era.isActive, sim.chance(20) { return open(reader, afterMs: 0...0) }
       case .ended(let code):
-        if code != .notAccepting || !caller.mayDropReaders {
+        let isDropped: Bool = code == .closed && caller.node?.core.state.lossIndex ?? 0 != 0
+        if !isDropped, code != .notAccepting || !caller.mayDropReaders {
           era.violate("a topic's reader at \(caller) ends as \(code) without that cause")
         }
         return open(reader, afterMs: 1...20)

@@ -105,6 +105,7 @@ final class SimWorkload {
     ledgers = (0..<sim.options.sessions).map { SimLedger($0, era) }
     for _ in 0..<sim.options.clients { work(on: ledgers, era) }
     activities = [ReusedName(0, era), ReusedName(1, era), SimTopic(era), IdleSessions(era)]
+    if sim.options.hasKeyedWrites { activities.append(SimKeys(era)) }
     for _ in 0..<sim.options.holders { SimHolder(era) }
   }
 
@@ -169,6 +170,7 @@ final class SimWorkload {
     ledgers.first(where: \.isMade)?.writeOnce(at: callers)
     for ledger in ledgers + formerLedgers { ledger.audit(at: callers) }
     for case let idle as IdleSessions in activities { idle.audit() }
+    for case let keys as SimKeys in activities { keys.audit() }
   }
 
   func end() {

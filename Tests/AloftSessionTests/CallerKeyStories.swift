@@ -1,0 +1,146 @@
+import AloftMembership
+import AloftSession
+import Testing
+
+/// The idempotency keys of callers: their kinds, their time and their limits.
+struct CallerKeyStories {
+  private struct Write: Hashable {
+    let kind: Int
+    let key: UInt64
+  }
+
+  private static func session(in world: SessionWorld, isStrict: Bool = false) -> SessionID {
+    var options = SessionOptions(outboxEventsMax: .max, keysMax: 2)
+    options.hasStrictKeys = isStrict
+    #expect(world.ask(world.id(1), .create(options, name: [], state: [])).isDone)
+    return world.id(1)
+  }
+
+  /// Writes with so many new keys from that one on, and returns how many have succeeded.
+  private static func flood(_ world: SessionWorld, _ id: SessionID, _ keys: Range<UInt64>) -> Int {
+    let owner: SessionOwner = world.nodes[0].owner
+    var done: Int = 0
+    for key in keys {
+      var request = SessionRequest(id: id, principal: .anyone, key: key, operation: .put([]))
+      request.hasCallersKey = true
+      _ = owner.submit(request, token: 0, now: world.now)
+      guard key % 1_024 == 0 || key == keys.last else { continue }
+      world.settle()
+      while let answer: SessionAnswer = owner.nextAnswer() { done += answer.outcome.isDone ? 1 : 0 }
+    }
+    return done
+  }
+
+  @Test(
+    "With all kinds of writes, repetitions, restarts and time, none is dropped or done twice",
+    arguments: 1...4, [false, true])
+  func model(seed: UInt64, isStrict: Bool) throws {
+    let world: SessionWorld = .timed(seed: seed)
+    let id: SessionID = Self.session(in: world, isStrict: isStrict)
+    var known: [Write: (value: UInt8, outcome: SessionOutcome, at: UInt64)] = [:]
+    var forgotten: Int = 0
+    for _ in 0..<400 {
+      if world.random.chance(2) { try world.restart(world.nodes[world.random.below(3)]) }
+      if world.random.chance(3) { world.skip(seconds: UInt64(world.random.below(300))) }
+      let write = Write(kind: world.random.below(4), key: UInt64(1 + world.random.below(20)))
+      let value = UInt8(1 + world.random.below(2))
+      // A list of fields stays one whatever is written.
+      let field: [UInt8] = SessionField.state([SessionField(name: [value], value: [])])
+      let operation: SessionOperation =
+        [.put(field), .append(field), .patch(["a": [value]]), .publish(field)][write.kind]
+      let before: [SlotImage] = world.nodes[0].store.image(of: try #require(id.slot))
+      let outcome: SessionOutcome = world.ask(id, operation, callersKey: write.key)
+      let hasEffect: Bool = world.nodes[0].store.image(of: try #require(id.slot)) != before
+      #expect(hasEffect == (outcome.code == .done))
+      if outcome.code == .done {
+        let age: UInt64? = known[write].map { (world.now - $0.at) / 1_000_000_000 }
+        #expect(age ?? .max >= Upkeep.keySecondsMax)
+        forgotten += age == nil ? 0 : 1
+        known[write] = (value, outcome, world.now)
+        continue
+      }
+      let first = try #require(known[write])
+      #expect(outcome.code == (isStrict && first.value != value ? .exists : .repeated))
+      if write.kind < 3 { #expect(outcome.version == first.outcome.version) }
+      if write.kind == 3, outcome.isDone { #expect(outcome.number == first.outcome.number) }
+    }
+    #expect(forgotten > 0)
+    world.expectAgreement(on: try #require(id.slot))
+  }
+
+  @Test(
+    "A repetition without a result is uncertain, and a new key without room is refused"
+  )
+  func limits() throws {
+    let world: SessionWorld = .timed(nodes: 1)
+    let id: SessionID = Self.session(in: world)
+    let done: Int = Self.flood(world, id, 1..<540_000)
+    #expect((524_288..<534_000).contains(done))
+    #expect(world.nodes[0].store.callerKeys.bytes < 5 << 20)
+    try world.restart(world.nodes[0])
+    #expect(world.ask(id, .put([1]), callersKey: 1) == .outcomeForgotten)
+    #expect(world.ask(id, .put([1]), callersKey: UInt64(done)).code == .repeated)
+    world.skip(seconds: Upkeep.keySecondsMin - 10)
+    #expect(world.ask(id, .put([1]), callersKey: 1 << 40) == .keysFull)
+    #expect(world.ask(id, .put([1])).code == .done)
+    world.skip(seconds: 60)
+    #expect(world.ask(id, .put([1]), callersKey: 1 << 40).code == .done)
+    world.skip(seconds: 2 * Upkeep.keySecondsMax)
+    #expect(world.nodes[0].store.callerKeys.bytes < 256)
+    #expect(world.ask(id, .put([1]), callersKey: 1 << 40).code == .repeated)
+  }
+
+  @Test("Keys take a quarter of the memory at most, so sessions can still be created")
+  func share() {
+    let world: SessionWorld = .timed(nodes: 1, memoryBytesMax: 1 << 20)
+    #expect(Self.flood(world, Self.session(in: world), 1..<100_000) < 10_000)
+    #expect(world.nodes[0].store.callerKeys.bytes < 1 << 19)
+    #expect(world.ask(world.id(2), .create(SessionOptions(), name: [], state: [])).isDone)
+    #expect(world.ask(world.id(2), .put([]), callersKey: 1).code == .done)
+  }
+
+  @Test("After an outage of any length, a caller has a minute to repeat its write")
+  func outage() {
+    let world: SessionWorld = .timed(nodes: 1)
+    let id: SessionID = Self.session(in: world)
+    #expect(Self.flood(world, id, 1..<10) == 9)
+    world.nodes[0].owner.noteOutages(now: world.now)
+    world.now += 3_600_000_000_000
+    world.nodes[0].owner.noteOutages(now: world.now)
+    world.skip(seconds: 50)
+    #expect(world.ask(id, .put([]), callersKey: 1).code == .repeated)
+    world.skip(seconds: 20)
+    #expect(world.ask(id, .put([]), callersKey: 1).code == .done)
+  }
+
+  @Test(
+    "A key from before the fifth form is known after it, and so is a later one to an old client")
+  func upgrade() {
+    let world: SessionWorld = .timed(nodes: 1)
+    world.forms = EntryForm.fourth
+    let id: SessionID = Self.session(in: world)
+    #expect(world.ask(id, .append([1]), callersKey: 1).code == .notReady)
+    let first: SessionOutcome = world.ask(id, .append([1]), key: 1)
+    world.forms = EntryForm.fifth
+    #expect(world.ask(id, .append([1]), callersKey: 1) == .init(.repeated, version: first.version))
+    #expect(world.ask(id, .publish([1]), callersKey: 1).code == .done)
+    #expect(world.ask(id, .append([2]), callersKey: 2).code == .done)
+    #expect(world.ask(id, .append([2]), key: 2).code == .repeated)
+  }
+
+  @Test("A topic keeps a key as long as its event, and for its time when the event is gone")
+  func topic() throws {
+    let world: SessionWorld = .timed()
+    let id: SessionID = world.id(1)
+    world.createTopic(id, events: 2)
+    for key: UInt64 in 1...50 { #expect(world.publish(to: id, key: key).code == .done) }
+    for node in world.nodes { try world.restart(node) }
+    world.skip(seconds: Upkeep.keySecondsMin)
+    let first = PublicationReceipt(count: 1, lastEvent: 1)
+    #expect(PublicationReceipt(world.publish(to: id, key: 1)) == first)
+    world.skip(seconds: Upkeep.keySecondsMax)
+    #expect(world.nodes[0].store.callerKeys.bytes == 0)
+    #expect(world.publish(to: id, key: 50).code == .repeated)
+    world.expectAgreement(on: try #require(id.slot))
+  }
+}
