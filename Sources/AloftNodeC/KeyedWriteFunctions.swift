@@ -6,7 +6,7 @@ import AloftEngine
 import AloftSession
 public import CAloft
 
-// `aloft_node.h` is the manual of all of these.
+// `aloft_sessions.h` is the manual of all of these.
 
 /// The stored form of a caller's key; 0 for NULL.
 func idempotencyKey(_ key: UnsafePointer<CChar>?) throws -> UInt64 {

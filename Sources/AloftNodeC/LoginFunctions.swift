@@ -6,7 +6,7 @@ import AloftEngine
 import AloftSession
 public import CAloft
 
-// `aloft_node.h` is the manual of all of these.
+// `aloft_sessions.h` is the manual of all of these.
 
 @c @implementation
 public func aloft_session_peek(

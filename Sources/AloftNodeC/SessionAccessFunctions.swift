@@ -6,7 +6,7 @@ import AloftMembership
 import AloftSession
 public import CAloft
 
-// `aloft_node.h` is the manual of all of these.
+// `aloft_sessions.h` is the manual of all of these.
 
 private let defaultPatience: UInt32 = 10_000
 

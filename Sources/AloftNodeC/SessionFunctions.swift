@@ -5,7 +5,7 @@ import AloftEngine
 import AloftSession
 public import CAloft
 
-// `aloft_node.h` is the manual of all of these.
+// `aloft_sessions.h` is the manual of all of these.
 
 /// Bytes of a state or an event: as much as any session may have.
 private let bytesMax: UInt = 1 << 20

@@ -18,7 +18,7 @@ LIBRARIES = {
     "AloftC": CORE,
     "AloftTLSC": [*CORE, "aloft_tls.h"],
     "AloftMCPC": [*CORE, "aloft_mcp.h"],
-    "AloftNodeC": [*CORE, "aloft_tls.h", "aloft_node.h", "aloft_topics.h"],
+    "AloftNodeC": [*CORE, "aloft_tls.h", "aloft_node.h", "aloft_sessions.h", "aloft_topics.h"],
     "AloftNodeMCPC": ALL,
 }
 PRINTERS = r"""#include <stddef.h>
