@@ -16,3 +16,8 @@ extension LinkError: ErrorOfC {
 extension ClientError: ErrorOfC {
   package var asAloftError: AloftError { AloftError(ALOFT_EINVAL, description) }
 }
+
+/// Runs a check of arguments, whose failure becomes `ALOFT_EINVAL`.
+func validating<Value>(_ body: () throws -> Value) throws(AloftError) -> Value {
+  do { return try body() } catch { throw AloftError(ALOFT_EINVAL, "\(error)") }
+}

@@ -49,6 +49,17 @@ struct SessionReply {
   var view: SessionView?
 }
 
+extension SessionReply {
+  /// Throws `ALOFT_ESHUTDOWN` if the handle, the node or the runtime has ended before the answer.
+  init(_ result: Result<SessionReply, AloftError>) throws(AloftError) {
+    do { self = try result.get() } catch { throw AloftError(ALOFT_ESHUTDOWN, error.message) }
+  }
+}
+
+extension AloftError {
+  static let damaged = AloftError(ALOFT_EUNDECIDED, "the answer was damaged")
+}
+
 extension SessionPromise {
   convenience init(_ done: aloft_session_done?, _ context: UnsafeMutableRawPointer?) {
     self.init(ended: .failure(.runtimeClosed)) { result in

@@ -26,6 +26,15 @@ public func aloft_node_sessions_on(
   unsafe openSessions(node, on: loop, principal, timeout_ms, sessions)
 }
 
+/// Empty for NULL.
+func principalName(_ principal: UnsafePointer<CChar>?) throws(AloftError) -> [UInt8] {
+  guard let name: String = unsafe try text(principal, "principal") else { return [] }
+  guard (1...255).contains(name.utf8.count) else {
+    throw AloftError(ALOFT_EINVAL, "a principal's name must have 1 to 255 bytes")
+  }
+  return Array(name.utf8)
+}
+
 /// Without an index, on the node's own loop.
 private func openSessions(
   _ node: OpaquePointer?, on index: UInt32?, _ principal: UnsafePointer<CChar>?,
@@ -34,12 +43,8 @@ private func openSessions(
   unsafe ClusterHandle.with(node) { handle in
     let loop: EventLoop = try index.map { try handle.runtime.loop(at: $0) } ?? handle.loop
     guard let sessions = unsafe sessions else { throw AloftError.null("sessions") }
-    let name = unsafe try text(principal, "principal")
-    if let name, !(1...255).contains(name.utf8.count) {
-      throw AloftError(ALOFT_EINVAL, "a principal's name must have 1 to 255 bytes")
-    }
     let way = SessionsHandle(
-      .node(handle, principal: Array((name ?? "").utf8)), loop,
+      .node(handle, principal: unsafe try principalName(principal)), loop,
       milliseconds: timeout_ms == 0 ? defaultPatience : timeout_ms)
     unsafe sessions.pointee = unsafe way.handOut()
   }

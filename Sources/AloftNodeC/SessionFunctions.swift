@@ -46,9 +46,7 @@ func asking(
   _ body: @escaping @Sendable (SessionsHandle, any SessionAccess<String>, SessionPromise) -> Void
 ) throws {
   let handle = unsafe try SessionsHandle.of(sessions)
-  try unsafe SessionPromise(done, context).begin { promise in
-    try handle.loop.execute { handle.run(promise) { body(handle, $0, promise) } }
-  }
+  unsafe try handle.begin(SessionPromise(done, context), body)
 }
 
 func write(
@@ -121,6 +119,7 @@ private func readOptions(
   options.idleTimeoutMs = given.idle_timeout_ms == .max ? 0 : given.idle_timeout_ms
   options.lifetimeMs = given.lifetime_ms
   options.isLifetimeFirm = given.is_lifetime_firm != 0
+  options.hasStrictKeys = given.has_strict_keys != 0
   if given.state_max != 0 { options.stateMax = given.state_max }
   if given.outbox_bytes_max != 0 { options.outboxBytesMax = given.outbox_bytes_max }
   try AloftError.check(given.outbox_events_max, 0...65_535, "outbox_events_max")

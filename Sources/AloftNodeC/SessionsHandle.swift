@@ -36,6 +36,16 @@ final class SessionsHandle: OpaqueObject, @unchecked Sendable {
 
   static var parameter: StaticString { "sessions" }
 
+  /// Has `body` ask on the loop. If this throws, the promise is withdrawn.
+  func begin(
+    _ promise: SessionPromise,
+    _ body: @escaping @Sendable (SessionsHandle, any SessionAccess<String>, SessionPromise) -> Void
+  ) throws {
+    try promise.begin { promise in
+      try loop.execute { [self] in run(promise) { body(self, $0, promise) } }
+    }
+  }
+
   // MARK: On the loop
 
   private var access: (any SessionAccess<String>)? {
@@ -43,12 +53,18 @@ final class SessionsHandle: OpaqueObject, @unchecked Sendable {
     if let found { return found }
     switch way {
     case .client(let core): found = core
-    case .node(let handle, let principal) where loop !== handle.loop:
-      found = handle.relay.map { RelayedSessionAccess($0, principal: principal) }
-    case .node(let handle, let principal):
-      found = handle.node.map { NamedSessionAccess($0, principal: principal) }
+    case .node(_, let principal): found = access(as: principal)
     }
     return found
+  }
+
+  /// Access as any principal. Nil for a client, and after the node's end.
+  func access(as principal: [UInt8]) -> (any SessionAccess<String>)? {
+    guard case .node(let handle, _) = way else { return nil }
+    if loop === handle.loop {
+      return handle.node.map { NamedSessionAccess($0, principal: principal) }
+    }
+    return handle.relay.map { RelayedSessionAccess($0, principal: principal) }
   }
 
   /// Has `body` ask, and complete the promise by what comes of it.
@@ -63,6 +79,12 @@ final class SessionsHandle: OpaqueObject, @unchecked Sendable {
   ) {
     waiting[ObjectIdentifier(promise)] = nil
     promise.complete(.success(SessionReply(outcome: outcome, id: id, view: view)))
+  }
+
+  /// Answers a request for which the node has ended too soon.
+  func abandon(_ promise: SessionPromise) {
+    waiting[ObjectIdentifier(promise)] = nil
+    promise.complete(.failure(.stopped))
   }
 
   /// False once the promise is completed, as by the handle's end.
@@ -133,7 +155,7 @@ extension AloftError {
     let code =
       switch outcome.code {
       case .done, .repeated: ALOFT_OK
-      case .exists: ALOFT_ENAMETAKEN
+      case .exists: outcome.number == 0 ? ALOFT_ENAMETAKEN : ALOFT_EEXIST
       case .unknown: ALOFT_ENOENT
       case .closed: ALOFT_ECLOSED
       case .conflict: ALOFT_ESTALE

@@ -4,6 +4,7 @@ import AloftEngine
 import AloftLinks
 import AloftLog
 import AloftMembership
+import AloftSession
 public import CAloft
 
 // `aloft_node.h` is the manual of all of these.
@@ -111,13 +112,17 @@ public func aloft_node_statistics_get(
   _ node: OpaquePointer!, _ statistics: UnsafeMutablePointer<aloft_node_statistics>!
 ) -> Int32 {
   unsafe ClusterHandle.with(node) { handle in
-    let counts = try handle.ask { aloft_node_statistics($0.linkStatistics, $0.statistics) }
+    let counts = try handle.ask {
+      aloft_node_statistics($0.linkStatistics, $0.statistics, $0.sessions.statistics)
+    }
     unsafe try write(counts, to: statistics)
   }
 }
 
 extension aloft_node_statistics {
-  fileprivate init(_ links: LinkStatistics, _ messages: NodeStatistics) {
+  fileprivate init(
+    _ links: LinkStatistics, _ messages: NodeStatistics, _ sessions: SessionStatistics
+  ) {
     self.init()
     self.links = links.linksUp - links.linksDown
     links_up = links.linksUp
@@ -133,5 +138,9 @@ extension aloft_node_statistics {
     answers_late = links.answersLate
     heartbeats_sent = links.heartbeatsSent
     heartbeats_received = links.heartbeatsReceived
+    topics = UInt64(sessions.topics)
+    history_bytes = UInt64(sessions.historyBytes)
+    reader_copy_bytes = UInt64(sessions.readerCopyBytes)
+    evicted_events = sessions.evictedEvents
   }
 }

@@ -1,4 +1,3 @@
-import AloftAtomics
 import AloftC
 import AloftClientCore
 import AloftCluster
@@ -12,7 +11,7 @@ public import CAloft
 // `aloft_topics.h` is the manual of all of these.
 
 extension SessionsHandle {
-  fileprivate func topicRoute() throws(AloftError) -> TopicRoute {
+  func topicRoute() throws(AloftError) -> TopicRoute {
     guard case .node(let handle, _) = way else {
       throw AloftError(ALOFT_EINVAL, "topics need sessions of aloft_node_sessions, not a client's")
     }
@@ -27,67 +26,32 @@ extension SessionsHandle {
   }
 }
 
-private func validating<Value>(_ body: () throws -> Value) throws(AloftError) -> Value {
-  do { return try body() } catch { throw AloftError(ALOFT_EINVAL, "\(error)") }
-}
-
-private func readTopic(
+func readTopic(
   _ topic: UnsafePointer<CChar>?, _ options: UnsafePointer<aloft_topic_options>?
 ) throws(AloftError) -> TopicSpec {
   let name: String = unsafe try givenText(topic, "topic")
   let given: aloft_topic_options = unsafe try read(options, or: aloft_topic_options())
   let durability: SessionDurability = try given.durability.choice(
     "durability", [ALOFT_DURABILITY_REPLICATED: .replicated, ALOFT_DURABILITY_DURABLE: .durable])
-  let idleMs: UInt32 = given.idle_timeout_ms == 0 ? 86_400_000 : given.idle_timeout_ms
+  let idleMs: UInt32 =
+    given.idle_timeout_ms == 0 ? TopicName.usualIdleTimeoutMs : given.idle_timeout_ms
   return try validating {
     try TopicSpec(
-      name, events: given.events_max == 0 ? 4_096 : Int(given.events_max),
-      bytes: given.bytes_max == 0 ? 1 << 20 : Int(given.bytes_max), durability: durability,
-      idleTimeoutMs: idleMs == .max ? 0 : idleMs)
+      name, events: given.eventsMax, bytes: given.bytesMax, ageMs: given.age_ms,
+      durability: durability, idleTimeoutMs: idleMs == .max ? 0 : idleMs)
   }
 }
 
-/// Has `body` ask on the loop. The handle answers in its place if it is destroyed first.
-private func askForCursor(
-  _ sessions: OpaquePointer?, _ done: aloft_topic_done?, _ context: UnsafeMutableRawPointer?,
-  _ body:
-    @escaping @Sendable (NodeTopics, UInt32, @escaping (SessionOutcome, TopicCursor?) -> Void)
-    -> Void
-) throws {
-  let handle: SessionsHandle = unsafe try SessionsHandle.of(sessions)
-  let route: TopicRoute = try handle.topicRoute()
-  let promise = SessionPromise(ended: .failure(.runtimeClosed)) { result in
-    guard let reply = try? result.get() else {
-      return unsafe done?(Int32(ALOFT_ESHUTDOWN), aloft_cursor(), context) ?? ()
-    }
-    let outcome: SessionOutcome = reply.outcome
-    if let failure = AloftError(outcome) {
-      unsafe done?(Int32(failure.report()), aloft_cursor(), context)
-    } else {
-      unsafe done?(0, aloft_cursor(epoch: outcome.version, number: outcome.number), context)
-    }
-  }
-  try promise.begin { promise in
-    try handle.loop.execute {
-      func ask(_ sessions: ClusterSessions, _ answer: @escaping (SessionOutcome) -> Void) {
-        body(sessions.topics, route.milliseconds) { outcome, cursor in
-          let found = cursor.map { SessionOutcome(.done, version: $0.epoch, number: $0.number) }
-          answer(found ?? outcome)
-        }
-      }
-      if case .node(let node, _) = handle.way, handle.loop !== node.loop {
-        return handle.run(promise) { _ in
-          node.relay?.call { sessions, call in
-            ask(sessions) { call.finish($0) }
-          } answer: { outcome, _ in
-            handle.complete(promise, outcome, id: "")
-          }
-        }
-      }
-      guard let sessions = route.sessions() else { return }
-      handle.run(promise) { _ in ask(sessions) { handle.complete(promise, $0, id: "") } }
-    }
-  }
+extension aloft_topic_options {
+  var eventsMax: Int { events_max == 0 ? 4_096 : Int(events_max) }
+  var bytesMax: Int { bytes_max == 0 ? 1 << 20 : Int(bytes_max) }
+}
+
+/// The bytes of a caller's key for a write of a topic; nil for NULL.
+func topicKey(_ key: UnsafePointer<CChar>?) throws(AloftError) -> [UInt8]? {
+  guard let key: String = unsafe try text(key, "key") else { return nil }
+  _ = try validating { try IdempotencyKey.hash(key) }
+  return Array(key.utf8)
 }
 
 // swift-format-ignore: AlwaysUseLowerCamelCase
@@ -100,12 +64,11 @@ public func aloft_topic_publish(
 ) -> Int32 {
   completing {
     let spec: TopicSpec = unsafe try readTopic(topic, options)
-    let given: String? = unsafe try text(key, "key")
-    if let given { _ = try validating { try IdempotencyKey.hash(given) } }
-    let key: [UInt8]? = given.map { Array($0.utf8) }
-    let write = TopicWrite([unsafe try bytes(data, length)], key: key)
-    unsafe try askForCursor(sessions, done, context) { topics, milliseconds, answer in
-      topics.publish(write, to: spec, milliseconds: milliseconds, answer)
+    let isStrict: Bool = unsafe try read(options, or: aloft_topic_options()).has_strict_keys != 0
+    let write = unsafe try TopicWrite(
+      [bytes(data, length)], key: topicKey(key), hasStrictKeys: isStrict)
+    unsafe try TopicRequest(done, context).send(sessions) { sessions, milliseconds, answer in
+      sessions.topics.publish(write, to: spec, milliseconds: milliseconds, answer)
     }
   }
 }
@@ -119,8 +82,8 @@ public func aloft_topic_cursor(
 ) -> Int32 {
   completing {
     let spec: TopicSpec = unsafe try readTopic(topic, options)
-    unsafe try askForCursor(sessions, done, context) { topics, milliseconds, answer in
-      topics.open(spec, wantsFeed: false, milliseconds: milliseconds) {
+    unsafe try TopicRequest(done, context).send(sessions) { sessions, milliseconds, answer in
+      sessions.topics.open(spec, wantsFeed: false, milliseconds: milliseconds) {
         answer($0, $1?.bounds.resolve(nil, else: .latest))
       }
     }
@@ -139,7 +102,7 @@ public func aloft_topic_read(
     let cursor: aloft_cursor? = unsafe after?.pointee
     return unsafe try ReaderHandle(
       SessionsHandle.of(sessions).topicRoute(), readTopic(topic, options),
-      after: cursor.map { TopicCursor(epoch: $0.epoch, number: $0.number) },
+      after: cursor.map(TopicCursor.init),
       Callbacks(callbacks, aloft_reader_callbacks(), context))
   }
 }

@@ -38,7 +38,7 @@ struct ProgramTests {
 
   @Test(
     "Nodes, and clients of nodes of which one is killed, do what aloft_node.h says",
-    arguments: ["node", "session", "backup", "topics", "deadlines", "shutdown"],
+    arguments: ["node", "session", "backup", "topics", "topic_states", "deadlines", "shutdown"],
     Workbench.compilers)
   func node(name: String, compiler: Workbench.Compiler) throws {
     let source = Workbench.root.appendingPathComponent("Tests/c/\(name).c")

@@ -80,6 +80,7 @@ static int voters_of(aloft_node *node) {
 
 static void test_end(aloft_sessions *s);
 static void test_logins(aloft_sessions *s);
+static void test_sign_in(aloft_sessions *s, aloft_sessions *user, const char *name);
 static void test_other_loop(aloft_runtime *runtime, aloft_node *node, const char *name);
 
 static int run_node(const char *name, const char *seed) {
@@ -128,6 +129,7 @@ static int run_node(const char *name, const char *seed) {
   test_end(own);
   OK(aloft_node_sessions(node, name, 60000, &user));
   test_logins(user);
+  test_sign_in(own, user, name);
   test_other_loop(runtime, node, name);
   printf("ready\n");
   fflush(stdout);
@@ -554,6 +556,129 @@ static int count_field(const aloft_session_field *field, void *count) {
   return 1;
 }
 
+// Each kind of write has keys of its own, which no number of other keys displaces.
+static void test_keys(aloft_sessions *s) {
+  const aloft_session_options strict = {.struct_size = sizeof strict, .has_strict_keys = 1};
+  const uint64_t any = ALOFT_SESSION_ANY_VERSION;
+  answer made, first, a;
+  const char *id = made.id;
+  EXPECT(0, ASK(&made, aloft_session_create(s, NULL, NULL, 0, NULL, answered, &made)));
+  EXPECT(0, ASK(&first, aloft_session_put_once(s, id, "k", any, "p", 1, answered, &first)));
+  EXPECT(0, ASK(&a, aloft_session_append_once(s, id, "k", "a", 1, answered, &a)));
+  for (char other[] = "0"; other[0] <= '9'; other[0]++) {
+    EXPECT(0, ASK(&a, aloft_session_append_once(s, id, other, other, 1, answered, &a)));
+  }
+  EXPECT(0, ASK(&a, aloft_session_append_once(s, id, "k", "b", 1, answered, &a)));
+  EXPECT(0, ASK(&a, aloft_session_put_once(s, id, "k", any, "q", 1, answered, &a)));
+  CHECK(a.version == first.version);
+  EXPECT(0, ASK(&a, aloft_session_get(s, id, ALOFT_SESSION_LATEST, answered, &a)));
+  CHECK(strcmp(a.state, "pa0123456789") == 0);
+  EXPECT(0, ASK(&a, aloft_session_close(s, id, answered, &a)));
+
+  EXPECT(0, ASK(&made, aloft_session_create(s, NULL, NULL, 0, &strict, answered, &made)));
+  EXPECT(0, ASK(&a, aloft_session_append_once(s, id, "k", "a", 1, answered, &a)));
+  EXPECT(0, ASK(&a, aloft_session_append_once(s, id, "k", "a", 1, answered, &a)));
+  EXPECT(ALOFT_EEXIST, ASK(&a, aloft_session_append_once(s, id, "k", "b", 1, answered, &a)));
+  EXPECT(0, ASK(&a, aloft_session_get(s, id, ALOFT_SESSION_LATEST, answered, &a)));
+  CHECK(strcmp(a.state, "a") == 0);
+  EXPECT(0, ASK(&a, aloft_session_close(s, id, answered, &a)));
+}
+
+static void test_update(aloft_sessions *s, uint32_t is_strict) {
+  const aloft_session_options options = {.struct_size = sizeof options,
+                                         .has_strict_keys = is_strict};
+  answer made, put, first, a;
+  const char *id = made.id;
+  EXPECT(0, ASK(&made, aloft_session_create(s, NULL, "0", 1, &options, answered, &made)));
+  EXPECT(0, ASK(&put, aloft_session_put_once(s, id, "k", made.version, "1", 1, answered, &put)));
+  EXPECT(0, ASK(&a, aloft_session_find_update(s, id, "k", answered, &a)));
+  CHECK(a.number == 0 && a.version == 0);
+  EXPECT(ALOFT_ESTALE,
+         ASK(&a, aloft_session_update_once(s, id, "k", made.version, "1", 1, answered, &a)));
+  EXPECT(0, ASK(&first,
+                aloft_session_update_once(s, id, "k", put.version, "2", 1, answered, &first)));
+  CHECK(first.number == 0 && first.version > put.version);
+  // A caller that has read the result, with the same bytes and others; one that has read before.
+  const uint64_t read[] = {first.version, first.version, put.version};
+  for (int i = 0; i < 3; i++) {
+    EXPECT(0, ASK(&a, aloft_session_update_once(s, id, "k", read[i], &"234"[i], 1, answered, &a)));
+    CHECK(a.number == 1 && a.version == first.version);
+  }
+  EXPECT(0, ASK(&a, aloft_session_find_update(s, id, "k", answered, &a)));
+  CHECK(a.number == 1 && a.version == first.version);
+  EXPECT(0, ASK(&a, aloft_session_get(s, id, ALOFT_SESSION_LATEST, answered, &a)));
+  CHECK(strcmp(a.state, "2") == 0 && a.version == first.version);
+  EXPECT(0, ASK(&a, aloft_session_close(s, id, answered, &a)));
+  EXPECT(ALOFT_ECLOSED, ASK(&a, aloft_session_find_update(s, id, "other", answered, &a)));
+  EXPECT(ALOFT_EINVAL, aloft_session_update_once(s, id, NULL, 1, "x", 1, answered, &a));
+  EXPECT(ALOFT_EINVAL, aloft_session_update_once(s, id, "k", 1, NULL, 1, answered, &a));
+  EXPECT(ALOFT_EINVAL,
+         aloft_session_update_once(s, id, "k", ALOFT_SESSION_ANY_VERSION, "x", 1, answered, &a));
+  EXPECT(ALOFT_EINVAL, aloft_session_find_update(s, id, "", answered, &a));
+}
+
+static aloft_session_details details; // without its pointers
+
+static void described(int status, const aloft_session_details *found, void *context) {
+  aloft_session_result result = {.struct_size = sizeof result};
+  CHECK((found != NULL) == (status == 0));
+  if (found != NULL) {
+    CHECK(found->struct_size == sizeof *found);
+    details = *found;
+    result.id = found->id;
+    result.version = found->version;
+    result.state = found->state;
+    result.length = found->length;
+  }
+  answered(status, &result, context);
+}
+
+// A login's times, and a new ID for it.
+static void test_regenerate(aloft_sessions *s) {
+  const aloft_session_options options = {.struct_size = sizeof options, .lifetime_ms = 3600000,
+                                         .idle_timeout_ms = 600000};
+  const uint64_t now_ms = (uint64_t)time(NULL) * 1000;
+  answer old, new, a;
+  EXPECT(0, ASK(&old, aloft_session_create(s, NULL, "cart", 4, &options, answered, &old)));
+  EXPECT(0, ASK(&a, aloft_session_describe(s, old.id, described, &a)));
+  CHECK(!strcmp(a.state, "cart") && !strcmp(a.id, old.id) && a.version == old.version);
+  CHECK(details.created_at_ms > now_ms - 600000 && details.created_at_ms < now_ms + 600000);
+  const aloft_session_details first = details;
+  pause_ms(20);
+  EXPECT(0, ASK(&a, aloft_session_touch(s, old.id, answered, &a)));
+  EXPECT(0, ASK(&a, aloft_session_describe(s, old.id, described, &a)));
+  CHECK(details.created_at_ms == first.created_at_ms);
+  CHECK(details.last_used_at_ms >= first.last_used_at_ms);
+  CHECK(details.last_used_at_ms >= details.created_at_ms);
+
+  EXPECT(0, ASK(&new, aloft_session_regenerate(s, old.id, NULL, answered, &new)));
+  CHECK(strlen(new.id) == 32 && strcmp(new.id, old.id) != 0);
+  EXPECT(0, ASK(&a, aloft_session_describe(s, new.id, described, &a)));
+  CHECK(!strcmp(a.state, "cart") && a.version == new.version && details.idle_timeout_ms == 600000);
+  CHECK(details.remaining_lifetime_ms > 3000000 && details.remaining_lifetime_ms < 3700000);
+  EXPECT(ALOFT_ECLOSED, ASK(&a, aloft_session_describe(s, old.id, described, &a)));
+  EXPECT(ALOFT_ECLOSED, ASK(&a, aloft_session_regenerate(s, old.id, NULL, answered, &a)));
+  CHECK(a.id[0] == '\0');
+  EXPECT(ALOFT_ENOENT, ASK(&a, aloft_session_describe(s, "no ID", described, &a)));
+  EXPECT(0, ASK(&a, aloft_session_close(s, new.id, answered, &a)));
+  EXPECT(ALOFT_EINVAL, aloft_session_describe(s, new.id, NULL, NULL));
+  EXPECT(ALOFT_EINVAL, aloft_session_describe(NULL, new.id, described, &a));
+  EXPECT(ALOFT_EINVAL, aloft_session_regenerate(s, NULL, NULL, answered, &a));
+  EXPECT(ALOFT_EINVAL, aloft_session_regenerate(s, new.id, "", answered, &a));
+}
+
+// A session goes from one principal of a node's program to another, which has this name.
+static void test_sign_in(aloft_sessions *s, aloft_sessions *user, const char *name) {
+  answer old, new, a;
+  EXPECT(0, ASK(&old, aloft_session_create(s, NULL, "cart", 4, NULL, answered, &old)));
+  EXPECT(ALOFT_EACCES, ASK(&a, aloft_session_regenerate(user, old.id, NULL, answered, &a)));
+  EXPECT(0, ASK(&new, aloft_session_regenerate(s, old.id, name, answered, &new)));
+  EXPECT(ALOFT_EACCES, ASK(&a, aloft_session_describe(s, new.id, described, &a)));
+  EXPECT(0, ASK(&a, aloft_session_describe(user, new.id, described, &a)));
+  CHECK(strcmp(a.state, "cart") == 0);
+  EXPECT(0, ASK(&a, aloft_session_close(user, new.id, answered, &a)));
+}
+
 // For a principal that has no sessions yet.
 static void test_logins(aloft_sessions *s) {
   answer made, a;
@@ -573,8 +698,8 @@ static void test_logins(aloft_sessions *s) {
   EXPECT(ALOFT_ENOENT, ASK(&a, aloft_session_list(s, "no ID", answered, &a)));
 
   EXPECT(0, ASK(&a, aloft_session_patch_once(s, id, "k", &field, 1, answered, &a)));
-  EXPECT(0, ASK(&a, aloft_session_put_once(s, id, "k", made.version, "x", 1, answered, &a)));
-  EXPECT(0, ASK(&a, aloft_session_append_once(s, id, "k", "x", 1, answered, &a)));
+  EXPECT(ALOFT_ESTALE,
+         ASK(&a, aloft_session_put_once(s, id, "k", made.version, "x", 1, answered, &a)));
   for (int i = 0; i < 2; i++) {
     EXPECT(0, ASK(&a, aloft_session_publish_once(s, id, "event", "x", 1, answered, &a)));
     CHECK(a.number == 1);
@@ -592,6 +717,10 @@ static void test_logins(aloft_sessions *s) {
   CHECK(a.number == 0);
   EXPECT(0, ASK(&a, aloft_session_set_idle_timeout(s, id, 100, answered, &a)));
   EVENTUALLY(ASK(&a, aloft_session_peek(s, id, answered, &a)) == ALOFT_ECLOSED);
+  test_keys(s);
+  test_update(s, 0);
+  test_update(s, 1);
+  test_regenerate(s);
 }
 
 static void published(int status, aloft_cursor cursor, void *context) {
@@ -601,7 +730,7 @@ static void published(int status, aloft_cursor cursor, void *context) {
 
 // A node's own program, on another loop than the node's.
 static void test_other_loop(aloft_runtime *runtime, aloft_node *node, const char *name) {
-  aloft_sessions *s;
+  aloft_sessions *s, *guest;
   aloft_session_options options;
   answer made, a;
   char user[40];
@@ -613,6 +742,9 @@ static void test_other_loop(aloft_runtime *runtime, aloft_node *node, const char
   test_logins(s);
   test_end(s);
   test_open(s, user);
+  OK(aloft_node_sessions_on(node, 1, NULL, 60000, &guest));
+  test_sign_in(guest, s, user);
+  OK(aloft_sessions_destroy(guest));
   memset(&options, 0, sizeof options);
   options.struct_size = sizeof options;
   options.durability = ALOFT_DURABILITY_LOCAL; // this node is its owner
@@ -673,6 +805,8 @@ int main(int count, char **arguments) {
   test_strangers(runtime, alice.sessions);
   connect_as(runtime, "a new user", &carol);
   test_logins(carol.sessions);
+  EXPECT(ALOFT_EINVAL, aloft_session_regenerate(carol.sessions, "an ID", "alice", NULL, NULL));
+  EXPECT(ALOFT_EINVAL, aloft_topic_delete(carol.sessions, "topics need a node", NULL, NULL));
   OK(aloft_sessions_destroy(carol.sessions));
   test_bad_token(runtime);
   test_token_ends(runtime);

@@ -10,9 +10,10 @@
 enum { EVENTS = 300, HISTORY = 256, LARGE = 256 << 10 };
 
 static aloft_runtime *runtime;
+static aloft_node *node;
 static aloft_sessions *sessions;
 static const aloft_topic_options options = {
-    sizeof options, HISTORY, 0, ALOFT_DURABILITY_DURABLE, 0};
+    .struct_size = sizeof options, .events_max = HISTORY, .durability = ALOFT_DURABILITY_DURABLE};
 static char login[ALOFT_SESSION_ID_SIZE];
 static aloft_cursor last;
 
@@ -89,6 +90,9 @@ static void test_reader(void) {
   CHECK(start.number == 0 && last.number == EVENTS && last.epoch == start.epoch);
   on_loop(runtime, 1, begin_reading, &start);
   latch_wait(&has_all);
+  aloft_node_statistics counts = {.struct_size = sizeof counts};
+  OK(aloft_node_statistics_get(node, &counts));
+  CHECK(counts.reader_copy_bytes > 0);
   EXPECT(ALOFT_EWRONGTHREAD, aloft_reader_resume(reader));
   EXPECT(ALOFT_EWRONGTHREAD, aloft_reader_close(reader));
   EXPECT(ALOFT_EWRONGTHREAD,
@@ -106,7 +110,14 @@ static void on_request(aloft_exchange exchange, const aloft_http_request *reques
   aloft_topic_stream stream = {sizeof stream, &request->path, 17, 1, &options, login, &field, 1, 0};
   (void)context;
   EXPECT(ALOFT_EINVAL, aloft_http_respond_topics(exchange, sessions, &stream, NULL, NULL));
+  if (strcmp(request->path, "/many") == 0) {
+    const char *reason = aloft_last_error_message();
+    const aloft_http_response refusal = {sizeof refusal, 400, 0, NULL, reason, strlen(reason)};
+    OK(aloft_http_respond(exchange, &refusal));
+    return;
+  }
   stream.topics_count = 1;
+  if (request->query != NULL && strcmp(request->query, "public") == 0) stream.login = NULL;
   OK(aloft_http_respond_topics(exchange, sessions, &stream, NULL, request->query));
   EXPECT(ALOFT_ECLOSED, aloft_http_respond_topics(exchange, sessions, &stream, NULL, NULL));
 }
@@ -122,12 +133,14 @@ static void logged_out(int status, void *context) {
   latch_down(context);
 }
 
-// A client that doesn't read holds up no publisher. It gets a gap, and then the newest events.
+// A client that doesn't read holds up no publisher. It gets a gap, and then the newest events. The
+// stream of a login ends at its gap, in which the login's streams may have been ended.
 static void test_stalled(void) {
   static char line[LARGE + 16];
-  const int connection = send_body("GET /large", "");
+  const int connection = send_body("GET /large?public", ""), private = send_body("GET /large", "");
   int gaps = 0;
   receive_until(connection, "\nid: ");
+  receive_until(private, "\nid: ");
   memset(line, 'x', LARGE);
   for (int count = 0; count < 80; count++) publish("/large", NULL, line);
   publish("/large", NULL, "end");
@@ -138,6 +151,43 @@ static void test_stalled(void) {
   } while (strcmp(line, "data: end\n") != 0);
   CHECK(gaps > 0);
   fclose(input);
+  input = fdopen(private, "r");
+  for (gaps = 0; fgets(line, sizeof line, input) != NULL;) {
+    gaps += strcmp(line, "event: gap\n") == 0;
+    CHECK(strcmp(line, "data: end\n") != 0);
+  }
+  CHECK(gaps == 1);
+  fclose(input);
+}
+
+static void changed(int status, void *context) {
+  CHECK(status == 0);
+  latch_down(context);
+}
+
+static void end_streams(const char *topic, const char *principal) {
+  latch done = LATCH_INIT(1);
+  OK(aloft_topic_end_streams(sessions, topic, &options, principal, changed, &done));
+  latch_wait(&done);
+}
+
+// A page resumes behind its cursor, and its stream ends when its own principal is named.
+static void test_ended_stream(void) {
+  char line[32 + ALOFT_CURSORS_TEXT_SIZE] = "GET /team?after=";
+  publish("/team", NULL, "shown");
+  OK(aloft_cursors_format(&last, 1, line + strlen(line), ALOFT_CURSORS_TEXT_SIZE));
+  end_streams("/team", "bob");
+  end_streams("/team", NULL);
+  CHECK(publish("/team", NULL, "before") == 4);
+  const int connection = send_body(line, "");
+  receive_until(connection, "data: before\n\n");
+  CHECK(strstr(answer, "shown") == NULL && strstr(answer, "gap") == NULL);
+  end_streams("/team", "alice");
+  publish("/team", NULL, "secret");
+  CHECK(strstr(receive(connection), "secret") == NULL);
+  expect("0\r\n\r\n");
+  EXPECT(ALOFT_EINVAL, aloft_topic_end_streams(sessions, "/team", NULL, "", NULL, NULL));
+  EXPECT(ALOFT_EINVAL, aloft_topic_end_streams(sessions, NULL, NULL, "bob", NULL, NULL));
 }
 
 static void test_streams(void) {
@@ -154,6 +204,10 @@ static void test_streams(void) {
   OK(aloft_listener_address(runtime, listener, address, sizeof address));
   use_server(address);
   test_stalled();
+  test_ended_stream();
+  receive(send_body("GET /many", ""));
+  expect("HTTP/1.1 400");
+  expect("a stream must have between 1 and 16 topics, not 17");
 
   CHECK(publish("/room", "key", "hello") == 1 && publish("/room", "key", "again") == 1);
   const int connection = send_body("GET /room", "");
@@ -192,7 +246,6 @@ int main(void) {
   const aloft_node_options joining = {.struct_size = sizeof joining, .name = "a", .keys = &key,
                                       .keys_count = 1, .data_directory = root,
                                       .timing = ALOFT_TIMING_RELAXED, .join_timeout_ms = 60000};
-  aloft_node *node;
   alarm(240);
   memset(root + strlen(root), 'X', 6); // which mkdtemp replaces
   CHECK(mkdtemp(root) != NULL);
