@@ -35,7 +35,7 @@ package enum LogEngine: String, Sendable, CaseIterable {
   }
 
   /// Opens a log in a directory of its own: a ``RaftLog`` (RAFT.md), or a ``MemberLog``
-  /// (ENGINE.md), whose engine the simulator runs, too.
+  /// (RAFT.md), whose engine the simulator runs, too.
   package func open(
     _ options: RaftLogOptions, on loop: EventLoop, client: any ReplicatedLogClient
   ) throws(RaftLogError) -> any NodeLog {

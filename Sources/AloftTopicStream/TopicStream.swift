@@ -131,15 +131,17 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
   }
 
   /// Where a principal's stream has to end, so that the program checks its rights again: behind
-  /// its revocation, or behind a gap, which may have had one. Nil if it goes on.
+  /// its revocation, or behind a gap that may hide one. Nil if it goes on.
   private static func lastNumber(
     for principal: Principal, in batch: TopicBatch, of reader: TopicReader
   ) -> UInt64? {
     let end: UInt64 = batch.events[batch.events.count - 1].number + 1
     if batch.revocations.isEmpty, end - reader.position == batch.events.count { return nil }
-    for (expected, event) in zip(reader.position..., batch.events) {
-      if event.number != expected { return event.number - 1 }
+    var expected: UInt64 = reader.position
+    for event in batch.events {
+      if event.number != expected, reader.mayMissRevocation { return event.number - 1 }
       if batch.revocations[event.number] == principal { return event.number }
+      expected = event.number + 1
     }
     return nil
   }

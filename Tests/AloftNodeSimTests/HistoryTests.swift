@@ -55,7 +55,8 @@ struct HistoryTests {
     "The same holds with more nodes than monitors",
     arguments: [12, 16].prefix(testSize(1, long: 2)))
   func large(nodes: Int) throws {
-    let run: Run = try Self.simulate("--seed \(nodes) --nodes \(nodes) --events 4000")
+    let run: Run = try Self.simulate(
+      "--seeds \(nodes)...\(nodes + 1) --nodes \(nodes) --events 4000")
     #expect(run.status == 0, "\(run.output)")
     #expect(run["convictions"] > 0 && run["writes"] > 0)
   }

@@ -133,7 +133,7 @@ struct FormStories {
     let entry = try #require(node.owner.takeEntry(now: world.now)).bytes
     let (form, kind, flags) = (1, SessionEntryHeader.byteCount, SessionEntryHeader.byteCount + 1)
     for (place, value, expected) in [
-      (form, 3, .unreadable), (form, 5, .unreadable), (kind, 77, .unreadable),
+      (form, 3, .unreadable), (form, 6, .unreadable), (kind, 77, .unreadable),
       (flags, 0x81, .unreadable),
       (0, 9, .malformed), (kind + OperationLayout.lengthOffset, 1, .malformed),
       (SessionEntryHeader.operationsOffset, 2, .malformed),

@@ -131,7 +131,8 @@ struct UpkeepStories {
       #expect(world.nodes[0].owner.touch(id, by: user, now: world.now).isDone)
     }
     let usedAtMs: UInt64 = try #require(world.nodes[0].owner.clock(now: world.now))
-    #expect(try times() == (createdAtMs, usedAtMs) && world.log.count - entries == 3)
+    #expect(try times() == (createdAtMs, usedAtMs))
+    #expect(world.log.count - entries == 3)
     for _ in 0..<20 { world.skip(seconds: 60) }
     try world.restart(world.nodes[0])
     for _ in 0..<20 { world.skip(seconds: 60) }

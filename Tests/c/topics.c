@@ -117,7 +117,6 @@ static void on_request(aloft_exchange exchange, const aloft_http_request *reques
     return;
   }
   stream.topics_count = 1;
-  if (request->query != NULL && strcmp(request->query, "public") == 0) stream.login = NULL;
   OK(aloft_http_respond_topics(exchange, sessions, &stream, NULL, request->query));
   EXPECT(ALOFT_ECLOSED, aloft_http_respond_topics(exchange, sessions, &stream, NULL, NULL));
 }
@@ -133,17 +132,33 @@ static void logged_out(int status, void *context) {
   latch_down(context);
 }
 
-// A client that doesn't read holds up no publisher. It gets a gap, and then the newest events. The
-// stream of a login ends at its gap, in which the login's streams may have been ended.
+static void changed(int status, void *context) {
+  CHECK(status == 0);
+  latch_down(context);
+}
+
+static void end_streams(const char *topic, const char *principal) {
+  latch done = LATCH_INIT(1);
+  OK(aloft_topic_end_streams(sessions, topic, &options, principal, changed, &done));
+  latch_wait(&done);
+}
+
+// A client that doesn't read holds up no publisher. It gets a gap, and then the newest events. But a
+// stream ends at a gap in which its login's streams were ended.
 static void test_stalled(void) {
   static char line[LARGE + 16];
-  const int connection = send_body("GET /large?public", ""), private = send_body("GET /large", "");
+  const int connection = send_body("GET /large", ""), private = send_body("GET /closed", "");
   int gaps = 0;
   receive_until(connection, "\nid: ");
   receive_until(private, "\nid: ");
   memset(line, 'x', LARGE);
   for (int count = 0; count < 80; count++) publish("/large", NULL, line);
   publish("/large", NULL, "end");
+  for (int count = 0; count < 80; count++) {
+    publish("/closed", NULL, line);
+    if (count == 70) end_streams("/closed", "alice");
+  }
+  publish("/closed", NULL, "end");
   FILE *input = fdopen(connection, "r");
   do {
     CHECK(fgets(line, sizeof line, input) != NULL);
@@ -158,17 +173,6 @@ static void test_stalled(void) {
   }
   CHECK(gaps == 1);
   fclose(input);
-}
-
-static void changed(int status, void *context) {
-  CHECK(status == 0);
-  latch_down(context);
-}
-
-static void end_streams(const char *topic, const char *principal) {
-  latch done = LATCH_INIT(1);
-  OK(aloft_topic_end_streams(sessions, topic, &options, principal, changed, &done));
-  latch_wait(&done);
 }
 
 // A page resumes behind its cursor, and its stream ends when its own principal is named.

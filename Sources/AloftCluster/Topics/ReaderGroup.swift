@@ -59,6 +59,8 @@ package final class TopicReader: Subscriber {
   package var cursor: TopicCursor { TopicCursor(epoch: group.feed.epoch, number: position - 1) }
   /// Whether a consumer should leave the rest of its batch for later.
   package var isTimeUp: Bool { group.isTimeUp }
+  /// Whether a gap at its position may hide a revocation.
+  package var mayMissRevocation: Bool { group.feed.mayHaveRevoked(from: position) }
 
   package func resume() { if isPaused { group.enqueue(self) } }
 

@@ -22,6 +22,10 @@ package final class TopicFeed: @unchecked Sendable {
     var generation: UInt64 = 0
     /// The earliest position that a reader has had events for since the last trim.
     var lowestRead: UInt64 = .max
+    /// The number behind the last event that it has ever copied.
+    var seenEnd: UInt64
+    /// The last event that is a revocation, or that it has missed and so may be one.
+    var lastDoubt: UInt64 = 0
   }
 
   package let name: String
@@ -40,7 +44,8 @@ package final class TopicFeed: @unchecked Sendable {
     self.home = home
     epoch = bounds.epoch
     revocation = StreamRevocation(keys)
-    window = Mutex(Window(copied: start..<start, history: bounds.events))
+    window = Mutex(
+      Window(copied: start..<start, history: bounds.events, seenEnd: bounds.events.upperBound))
   }
 
   deinit {
@@ -86,6 +91,11 @@ package final class TopicFeed: @unchecked Sendable {
     return reading
   }
 
+  /// Whether the events from this position on may include a revocation.
+  package func mayHaveRevoked(from position: UInt64) -> Bool {
+    window.withLock { $0.lastDoubt >= position }
+  }
+
   /// Suspends until a read that has found nothing is worth repeating, or the task is cancelled.
   package func wait(for position: UInt64) async { await events.wait(for: position) }
 
@@ -111,6 +121,11 @@ package final class TopicFeed: @unchecked Sendable {
         window.copied = min(max(window.copied.lowerBound, first), end)..<end
         window.history = first..<max(window.history.upperBound, batch.session.nextEvent, end)
       }
+      if batch.events.first > window.seenEnd { window.lastDoubt = batch.events.first - 1 }
+      if let index: Int = batch.events.events.lastIndex(where: revocation.isOne) {
+        window.lastDoubt = max(window.lastDoubt, batch.events.first + UInt64(index))
+      }
+      window.seenEnd = max(window.seenEnd, end)
       events.store(batch.events, keepingFrom: max(window.copied.lowerBound, first))
       return batch.events.events.isEmpty && batch.end > window.copied.upperBound
     }

@@ -11,13 +11,16 @@ final class TopicFeeds {
     /// What its feed counts for.
     fileprivate var byteCount: Int = 0
     fileprivate var isQueued: Bool = false
-    private weak var feeds: TopicFeeds?
+    /// A reader may keep its feed beyond the node's end.
+    private weak var sessions: ClusterSessions?
     private var follower: OutboxFollower?
     private var generation: UInt64?
 
     fileprivate init(_ feed: TopicFeed, _ id: SessionID, version: UInt64, in feeds: TopicFeeds) {
-      (self.feed, self.id, self.version, self.feeds) = (feed, id, version, feeds)
+      (self.feed, self.id, self.version, sessions) = (feed, id, version, feeds.sessions)
     }
+
+    private var feeds: TopicFeeds? { sessions?.topics.feeds }
 
     /// Follows the topic from where the feed wants events, in the place of an earlier follower.
     func subscribe() {
@@ -39,7 +42,7 @@ final class TopicFeeds {
     }
 
     func unsubscribe() {
-      if let own: OutboxFollower = follower.take() { feeds?.sessions.followers.unsubscribe(own) }
+      if let own: OutboxFollower = follower.take() { sessions?.followers.unsubscribe(own) }
     }
 
     /// Its feed is gone.

@@ -46,7 +46,7 @@ extension Topic {
             self.cursor = behind
             guard isNext else { return .gap(behind) }
             taken.removeFirst()
-            if feed.revocation.principal(in: event.bytes) == nil {
+            if !feed.revocation.isOne(event.bytes) {
               return .event(event.bytes, behind)
             }
             continue

@@ -48,16 +48,16 @@ package struct ReadCacheWriterCore<Memory: AtomicMemory> {
   }
 
   /// Whether the session has a copy that wasn't revoked.
-  func isCurrent(_ id: SessionID) -> Bool {
-    cache.find(id)?.block.loadOwn(Word.generation) == cache.generation(of: id)
-  }
+  func isCurrent(_ id: SessionID) -> Bool { currentBlock(id) != nil }
 
   /// The last use of the session's copy; nil unless it has one that wasn't revoked.
   func usedAtMs(_ id: SessionID) -> UInt64? {
-    guard let block: Memory = cache.find(id)?.block,
-      block.loadOwn(Word.generation) == cache.generation(of: id)
-    else { return nil }
-    return UInt64(block.loadRelaxed(Word.usedAtMs))
+    currentBlock(id).map { UInt64($0.loadRelaxed(Word.usedAtMs)) }
+  }
+
+  private func currentBlock(_ id: SessionID) -> Memory? {
+    guard let block: Memory = cache.find(id)?.block else { return nil }
+    return block.loadOwn(Word.generation) == cache.generation(of: id) ? block : nil
   }
 
   /// Whether the session has a copy, revoked or not.

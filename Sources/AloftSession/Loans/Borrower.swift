@@ -35,12 +35,12 @@ package final class Borrower {
   private let store: SessionStore
   @safe @exclusivity(unchecked) private var incarnation: Incarnation = .init(rawValue: 0)
   private var hasOwnedSlots: Bool = false
-  @safe @exclusivity(unchecked) private var wish: Int?
+  @safe @exclusivity(unchecked) private var mayBorrow: Bool = false
   /// By slot: the owner's term for which it has copies.
   @safe @exclusivity(unchecked) private var terms: [UInt64]
   @safe @exclusivity(unchecked) private var held: [LoanKey: Held] = [:]
   /// Until that time it asks for no state that is as large as one that it couldn't keep.
-  private var full: (until: UInt64, stateBytes: Int)?
+  @safe @exclusivity(unchecked) private var full: (until: UInt64, stateBytes: Int)?
   /// Positions of the cache's index that may have revoked copies.
   private var unswept: Int = 0
 
@@ -54,7 +54,7 @@ package final class Borrower {
   package var count: Int { copies.core.count }
 
   /// The largest state that requests should ask to borrow; nil for none.
-  package var wantedBytesMax: Int? { wish }
+  package var wantedBytesMax: Int? { mayBorrow ? bytesMax : nil }
 
   /// Whether a read of the session may find a copy, or has to wait for one.
   package func mayAnswer(_ id: SessionID) -> Bool {
@@ -82,13 +82,13 @@ package final class Borrower {
     let ownsSlots: Bool = state.slots.owns(identity.id) || store.has(.holderNotAwaited)
     hasOwnedSlots =
       hasOwnedSlots && !isOtherLife || ownsSlots && state.isCurrent(identity.id, incarnation)
-    updateWish(at: owner)
+    follow(owner)
   }
 
   /// Called at each tick. Returns the reads that have waited long enough.
   package func tick(at owner: SessionOwner, now: UInt64) -> [PendingRequest] {
     if let until: UInt64 = full?.until, now >= until { full = nil }
-    updateWish(at: owner)
+    follow(owner)
     if unswept > 0 {
       let revoked: [SessionID] = copies.core.sweep(positions: Self.sweptAtATime, usedBeforeMs: .max)
         .filter { !copies.core.isCurrent($0) }
@@ -99,10 +99,10 @@ package final class Borrower {
     return held.filter { $0.value.until <= now }.keys.flatMap { releaseReads(of: $0.id) }
   }
 
-  private func updateWish(at owner: SessionOwner) {
+  /// Takes the clock and the right to borrow from the owner.
+  private func follow(_ owner: SessionOwner) {
     copies.core.setClock(wallOffsetMs: owner.wallOffsetMs)
-    let mayBorrow: Bool = hasOwnedSlots && owner.isClockSet && !store.has(.loansUnknown)
-    wish = mayBorrow ? bytesMax : nil
+    mayBorrow = hasOwnedSlots && owner.isClockSet && !store.has(.loansUnknown)
   }
 
   private var bytesMax: Int? {
@@ -127,7 +127,6 @@ package final class Borrower {
     if isKept { return }
     let bytes: Int = unsafe min(view.bytes.count, full?.stateBytes ?? .max)
     full = (full?.until ?? now + Self.fullPauseNs, bytes)
-    if wish != nil { wish = bytesMax }
   }
 
   /// Drops the session's copy. Returns the number of its loan, if that is of the present owner.

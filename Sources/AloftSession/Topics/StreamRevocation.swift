@@ -17,6 +17,9 @@ package struct StreamRevocation: Sendable {
     }
   }
 
+  /// Whether the event ends any principal's streams.
+  package func isOne(_ event: [UInt8]) -> Bool { principal(in: event) != nil }
+
   /// The principal whose streams the event ends; nil for an ordinary event.
   package func principal(in event: [UInt8]) -> Principal? {
     guard event.count == Self.byteCount else { return nil }

@@ -55,7 +55,9 @@ extension SessionOwner {
   func knownUse(_ number: UInt32) -> UInt64? {
     let record: SessionRecord = store.records[number]
     if store.isKeptAlive(number) { return clusterNowMs }
-    if record.isDormant { return nil }
+    if let usedAtMs: UInt64 = idle.marks[record.id]?.usedAtMs { return wallOffsetMs &+ usedAtMs }
+    // While an operation of the owner's own is in flight, the record has the time of that.
+    if record.isDormant || record.flags & SessionRecord.ending != 0 { return nil }
     let readAtMs: UInt64? = record.isCached ? store.readCache?.core.usedAtMs(record.id) : nil
     let activeAt: UInt64 = max(record.activeAt, readAtMs ?? 0)
     return activeAt == 0 ? nil : wallOffsetMs &+ activeAt

@@ -19,7 +19,8 @@ public struct SessionStatistics: Sendable, Hashable {
   public var loans: UInt64 = 0
   /// How often this node had to recall a copy that it had lent, before a write.
   public var recalls: UInt64 = 0
-  /// The topics in this node's memory at present. With the embedded log these are all.
+  /// The topics in this node's memory at present, which with the embedded log are all. Those that
+  /// were deleted less than half a minute ago count, too.
   public var topics: Int = 0
   /// What their histories count for against the limit of memory at present.
   public var historyBytes: Int = 0
