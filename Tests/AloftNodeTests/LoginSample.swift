@@ -1,10 +1,9 @@
 import AloftNode
 
 func logIn(_ user: String, _ sessions: Sessions) async throws -> String {
-  var options = SessionOptions(lifetimeMs: 30 * 86_400_000)
-  options.isLifetimeFirm = true
   let session = try await sessions.create(
-    principal: sessions.principal(user), idleTimeout: .seconds(14 * 86_400), options: options)
+    principal: sessions.principal(user), idleTimeout: .seconds(14 * 86_400),
+    options: SessionOptions(lifetime: .seconds(30 * 86_400)))
   return try await session.text + user
 }
 
