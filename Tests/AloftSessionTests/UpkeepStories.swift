@@ -58,18 +58,62 @@ struct UpkeepStories {
     #expect(world.nodes[0].store.countedBytes < Self.limit + Self.limit / 16)
   }
 
+  @Test("The states of topics leave half of the limit to sessions, and can always shrink")
+  func states() {
+    let world: SessionWorld = .timed(memoryBytesMax: Self.limit)
+    func write(_ number: Int, bytes: Int?) -> SessionOutcome {
+      var publication = EventPublication(key: UInt64(world.random.below(.max)), events: [[1]])
+      publication.change = TopicChange(.patch(["a": bytes.map { Array(repeating: 0, count: $0) }]))
+      return world.ask(Self.id(number, in: world), EventPublication.topicWrite([publication]))
+    }
+    for number in 0..<12 {
+      world.createTopic(Self.id(number, in: world))
+      #expect(write(number, bytes: 100_000).code == (number < 5 ? .done : .busy))
+    }
+    #expect((0..<500).allSatisfy { Self.logIn($0, world).isDone })
+    #expect(write(0, bytes: 100_000).isDone && write(0, bytes: nil).isDone)
+    #expect(write(5, bytes: 90_000).isDone && write(6, bytes: 90_000) == .statesFull)
+  }
+
+  @Test("A login isn't refused for histories whose owners haven't dropped them yet")
+  func foreignHistories() {
+    let world: SessionWorld = .timed(memoryBytesMax: Self.limit)
+    let owner: SessionOwner = world.nodes[0].owner
+    world.createTopic(Self.id(1, in: world))
+    for _ in 0..<100 { world.publish(to: Self.id(1, in: world), bytes: 9_000) }
+    #expect((0..<900).allSatisfy { Self.logIn($0, world).isDone })
+    #expect(owner.store.countedBytes > Self.limit * 3 / 2)
+  }
+
+  @Test("Many events that are old at once are dropped some thousands at a time")
+  func gradual() throws {
+    let world: SessionWorld = .timed(nodes: 1)
+    let rooms: [SessionID] = (0..<10).map { world.id($0 + 1) }
+    for room in rooms {
+      world.createTopic(room, events: .max, ageSeconds: 60)
+      let batch: [EventPublication] = (1...5_000).map { EventPublication(key: $0, events: [[]]) }
+      #expect(world.ask(room, EventPublication.topicWrite(batch)).isDone)
+    }
+    world.now += 100_000_000_000
+    for left in stride(from: 50_000 - 8_192, through: -8_192, by: -8_192) {
+      world.sleep(ms: 100)
+      #expect(rooms.compactMap(world.history).reduce(0) { $0 + $1.count } == max(0, left))
+    }
+  }
+
   @Test("Empty topics give way too, unless they have a state or chosen options")
   func emptyTopics() {
     let world: SessionWorld = .timed(memoryBytesMax: Self.limit)
-    var count: Int = 0
-    while world.createTopic(Self.id(2_000 + count, in: world), idleMs: 40 * 86_400_000).isDone {
-      count += 1
-    }
     let kept: [SessionID] = [Self.id(2_000, in: world), Self.id(2_001, in: world)]
+    for id in kept { world.createTopic(id, idleMs: 40 * 86_400_000) }
     #expect(world.ask(kept[0], TopicConfiguration(idleTimeoutMs: 30 * 86_400_000).operation).isDone)
     var stateful = EventPublication(key: 1, events: [[]])
     stateful.change = TopicChange(state: [1])
     #expect(world.ask(kept[1], EventPublication.topicWrite([stateful])).isDone)
+    var count: Int = kept.count
+    while world.createTopic(Self.id(2_000 + count, in: world), idleMs: 40 * 86_400_000).isDone {
+      count += 1
+    }
     for number in 0..<800 {
       #expect(Self.logIn(number, world).isDone)
       if number % 100 == 0 { world.skip(seconds: 10) }
@@ -123,6 +167,7 @@ struct UpkeepStories {
       }
       return try (#require(found).createdAtMs, #require(found).usedAtMs)
     }
+    world.sleep(ms: 100)
     let createdAtMs: UInt64? = world.nodes[0].owner.clock(now: world.now)
     #expect(world.ask(id, .create(options, name: [], state: []), by: user).isDone)
     let entries: Int = world.log.count

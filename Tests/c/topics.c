@@ -143,11 +143,12 @@ static void end_streams(const char *topic, const char *principal) {
   latch_wait(&done);
 }
 
-// A client that doesn't read holds up no publisher. It gets a gap, and then the newest events. But a
-// stream ends at a gap in which its login's streams were ended.
+// A client that doesn't read holds up no publisher. It gets a gap, and then the newest events. But
+// a stream ends at a gap in which its login's streams were ended.
 static void test_stalled(void) {
   static char line[LARGE + 16];
-  const int connection = send_body("GET /large", ""), private = send_body("GET /closed", "");
+  const int connection = send_body("GET /large", "");
+  const int private = send_body("GET /closed", "");
   int gaps = 0;
   receive_until(connection, "\nid: ");
   receive_until(private, "\nid: ");

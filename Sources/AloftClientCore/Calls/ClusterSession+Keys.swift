@@ -34,7 +34,8 @@ extension ClusterSession {
 
   /// Changes the state by a closure as `update(_:)` does, unless an update with this key has
   /// succeeded before. Then the result is nil, and the version is that update's. The closure may be
-  /// called all the same, but neither its change nor its error counts.
+  /// called all the same, but neither its change nor its error counts. Calls that run at the same
+  /// time, and compute the same state from the same version, may each return their result.
   @discardableResult
   public nonisolated(nonsending) func update<Result>(
     key: String, _ body: (inout [UInt8]) throws -> Result

@@ -135,8 +135,11 @@ final class TopicPublisher {
     // These concern the first one alone, and the others weren't looked at.
     case .tooLarge, .conflict, .exists, .notFields, .malformed: finish(failing: 1, outcome)
     case .uncertain where outcome == .outcomeForgotten: finish(failing: 1, outcome)
-    case .busy where outcome == .keysFull:
-      for index in queue.indices.prefix(count) where queue[index].write.hasCallersKey {
+    case .busy where outcome == .keysFull || outcome == .statesFull:
+      // The others of the batch need no such room, and are sent again.
+      for index in queue.indices.prefix(count) {
+        let write: TopicWrite = queue[index].write
+        guard outcome == .keysFull ? write.hasCallersKey : write.changeBytes > 0 else { continue }
         let answer: Answer? = queue[index].answer.take()
         answer?(outcome, nil)
       }

@@ -59,7 +59,8 @@ public struct Topic: Sendable {
     public var events: Int
     /// Their bytes together, from 1 to 1 MiB.
     public var bytes: Int
-    /// Events are dropped this long after they were published, to the second; nil for never.
+    /// Events are dropped this long after they were published, and at most 2 % and some seconds
+    /// later; nil for never.
     public var age: Duration?
 
     /// By default 4,096 events of 1 MiB together.

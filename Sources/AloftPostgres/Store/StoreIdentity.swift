@@ -1,5 +1,5 @@
 /// Tells a database from one that may lack some of its commits: a promoted standby, a point-in-time
-/// recovery, or a restored dump. A restart doesn't change it.
+/// recovery, a copy, or a restored dump. A restart doesn't change it.
 struct StoreIdentity {
   /// Never 0.
   let value: UInt64
@@ -25,11 +25,13 @@ struct StoreIdentity {
 
   /// Reads it within a transaction.
   init(of schema: StoreSchema, on connection: PostgresConnection) throws {
-    try connection.execute(Self.probe)
+    let mayProbe: String = "select has_language_privilege('plpgsql', 'usage')"
+    if try connection.row(mayProbe)[0].number != 0 { try connection.execute(Self.probe) }
     let row: PostgresConnection.Row = try connection.row(
       """
       select hashtextextended(concat(current_setting('aloft.system', true), '/',
-          current_setting('aloft.timeline', true), '/', \(schema.literal)::regnamespace::oid), 0),
+          current_setting('aloft.timeline', true), '/', current_database(), '/',
+          (\(schema.literal) || '.cluster')::regclass::oid), 0),
         exists (select from \(schema.quoted).marks where client = \(Self.lossMark))
       """, columns: 2)
     value = row[0].number | 1

@@ -53,6 +53,7 @@ final class CallerKeys {
   init(keeping count: Int) { keptCount = count }
 
   var isEmpty: Bool { entries.isEmpty && runs.isEmpty }
+  var entryCount: Int { entries.count }
   var hasRuns: Bool { !runs.isEmpty }
   var isFull: Bool { runs.count >= Self.runsMax }
   /// Whether a further key would have to go for its age one day.

@@ -163,6 +163,10 @@ extension SessionOwner {
       refusedForMemory &+= 1
       return .keysFull
     }
+    if head.kind == .writeTopic, unsafe !store.hasRoomForStates(in: body, number) {
+      refusedForMemory &+= 1
+      return .statesFull
+    }
     let bytes: Int = growth(head, body.count, number)
     return unsafe checkMemory(head, body, number, growth: bytes) ?? checkRoom(head, bytes)
   }
@@ -188,6 +192,7 @@ extension SessionOwner {
   ) -> SessionOutcome? {
     var need: HistoryBudget.Need = .session
     if head.kind.isPublication, number == 0 || store.histories.isTopic(number) { need = .events }
+    if head.kind == .writeTopic, unsafe store.stateGrowth(by: body, number) > 0 { need = .topic }
     if head.kind == .create, (try? unsafe CreateBody(body))?.topicAgeSeconds != nil {
       need = .topic
     }

@@ -18,6 +18,8 @@ final class EventHistory {
   var topic: Topic?
   /// Its part of ``HistoryTable/bytes``.
   var countedBytes: Int = 0
+  /// Its part of ``HistoryTable/stateBytes``.
+  var stateBytes: Int = 0
   /// Whether it is among ``HistoryTable/spareCount``.
   var isSpare: Bool = false
 

@@ -13,6 +13,8 @@ package struct HistoryTable {
   package private(set) var topicCount: Int = 0
   /// What the events of topics and their keys count for. All of it can give way.
   package private(set) var bytes: Int = 0
+  /// The bytes of the topics' states.
+  private(set) var stateBytes: Int = 0
   /// The number of topics that lose nothing but their epoch if they are removed once they are
   /// empty.
   private(set) var spareCount: Int = 0
@@ -48,7 +50,7 @@ package struct HistoryTable {
   mutating func remove(_ number: UInt32, inSlot slot: Int) {
     guard let history: EventHistory = self[number] else { return }
     if history.topic != nil {
-      note(history, of: number, bytes: 0, isSpare: false)
+      note(history, of: number, bytes: 0, stateBytes: 0, isSpare: false)
       slotTopics[slot] -= 1
       topicCount -= 1
     }
@@ -57,7 +59,11 @@ package struct HistoryTable {
   }
 
   /// A topic may have changed.
-  mutating func note(_ history: EventHistory, of number: UInt32, bytes size: Int, isSpare: Bool) {
+  mutating func note(
+    _ history: EventHistory, of number: UInt32, bytes size: Int, stateBytes state: Int,
+    isSpare: Bool
+  ) {
+    stateBytes += state - exchange(&history.stateBytes, with: state)
     bytes += size - exchange(&history.countedBytes, with: size)
     if exchange(&history.isSpare, with: isSpare) != isSpare { spareCount += isSpare ? 1 : -1 }
     byAge.set(number, key: size == 0 ? nil : history.keys.entries.first?.version ?? 0)

@@ -158,18 +158,25 @@ extension SessionStore {
 
   @inline(never)
   private func recount(_ history: EventHistory, _ number: UInt32) {
-    guard let topic: EventHistory.Topic = history.topic else { return }
-    let isSpare: Bool =
-      records[number].stateLength == 0 && records[number].idleMs != 0 && !topic.hasChosenHistory
-      && !topic.hasChosenTimeout
-    let bytes: Int = outboxBytes(number) + history.keys.entries.count * EventKeys.entryBytes
-    histories.note(history, of: number, bytes: bytes, isSpare: isSpare)
+    guard history.topic != nil else { return }
+    histories.note(
+      history, of: number,
+      bytes: outboxBytes(number) + history.keys.entries.count * EventKeys.entryBytes,
+      stateBytes: Int(records[number].stateLength), isSpare: isSpare(history, number))
   }
 
-  /// Whether a topic would lose nothing but its epoch if it were removed.
+  private func isSpare(_ history: EventHistory, _ number: UInt32) -> Bool {
+    guard let topic: EventHistory.Topic = history.topic else { return false }
+    return records[number].stateLength == 0 && records[number].idleMs != 0
+      && !topic.hasChosenHistory && !topic.hasChosenTimeout
+  }
+
+  /// Whether a topic would lose nothing but its epoch if it were removed. All nodes must agree on
+  /// this, so it doesn't depend on when the topic was last counted.
   func isEmptyTopic(_ number: UInt32) -> Bool {
     guard let history: EventHistory = histories[number] else { return false }
-    return history.isSpare && history.countedBytes == 0 && callerKeys[number] == nil
+    return isSpare(history, number) && records[number].eventCount == 0
+      && history.keys.entries.isEmpty && callerKeys[number] == nil
   }
 }
 

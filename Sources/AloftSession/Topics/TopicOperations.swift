@@ -36,6 +36,29 @@ extension SessionStore {
     return nil
   }
 
+  /// The most by which a body of `writeTopic` makes the topic's state grow.
+  func stateGrowth(by body: UnsafeRawBufferPointer, _ number: UInt32) -> Int {
+    guard histories.isTopic(number) else { return 0 }
+    return (unsafe PublicationView.all(in: body, of: .writeTopic) ?? []).reduce(0) { sum, one in
+      guard let change: UnsafeRawBufferPointer = unsafe one.change else { return sum }
+      var length: Int = change.count
+      if one.isPatch, let fields = try? unsafe FieldList.pieces(change),
+        let patched = unsafe FieldList.patched(stateBytes(number), fields)
+      {
+        length = patched.kept + patched.rest.count
+      }
+      return sum + max(0, length - Int(records[number].stateLength))
+    }
+  }
+
+  /// States never give way, and by default never end. So that they can't keep all users out, they
+  /// may take half of the limit of memory.
+  @inline(never)
+  func hasRoomForStates(in body: UnsafeRawBufferPointer, _ number: UInt32) -> Bool {
+    let room: Int = max(0, limits.memoryBytesMax / 2 - histories.stateBytes)
+    return unsafe body.count <= room || stateGrowth(by: body, number) <= room
+  }
+
   private func holds(_ condition: TopicCondition, _ topic: EventHistory.Topic, _ number: UInt32)
     -> Bool
   {
@@ -74,4 +97,9 @@ extension SessionStore {
     timeoutChanged(number)
     return Evaluation(SessionOutcome(.done, version: records[number].version), .trimmed, number)
   }
+}
+
+extension SessionOutcome {
+  /// The answer to a write that makes a topic's state grow while the states have no room.
+  package static let statesFull = SessionOutcome(.busy, number: UInt64(UInt32.max) - 2)
 }

@@ -1,7 +1,7 @@
 /// How a node's memory for sessions is divided at one moment. The histories of topics get what the
 /// rest leaves, so no session is refused because of them.
 struct HistoryBudget {
-  /// What a write needs memory for.
+  /// What a write needs memory for: `topic` is a new one, or the growth of its state.
   enum Need { case session, topic, events }
 
   enum Verdict {
@@ -44,18 +44,17 @@ struct HistoryBudget {
   /// Whether empty topics have to go, because histories have nothing left to give.
   var isShortOfRecords: Bool { spare > 0 && fixed > highWater }
 
-  /// Judges a write that would exceed the limit with all that is in flight. Memory may be a
-  /// quarter over the limit until histories have given way.
+  /// Judges a write that would exceed the limit with all that is in flight. Memory is over the
+  /// limit until histories have given way, and only events have to wait for that.
   func admit(_ need: Need, growth: Int, inFlight: Int) -> Verdict {
     guard hasTopics else { return .refuse }
-    let isFarOver: Bool = counted + inFlight - limit > limit / 4
     if need == .events {
       guard fixed - spare - limit <= floor else { return .refuse }
-      return isFarOver || histories + inFlight > 2 * floor ? .wait : .accept
+      return histories + inFlight > 2 * floor ? .wait : .accept
     }
     let needed: Int = fixed + growth - (need == .session ? spare : 0)
     guard needed <= limit else { return .refuse }
     // What is in flight may be events, which leave room after all.
-    return isFarOver || needed + inFlight > limit ? .wait : .accept
+    return needed + inFlight > limit ? .wait : .accept
   }
 }

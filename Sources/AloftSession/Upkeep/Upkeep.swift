@@ -26,6 +26,12 @@ package final class Upkeep {
       next = part.upperBound > last ? 1 : part.upperBound
       return part
     }
+
+    /// The next part begins with this record of the last one.
+    mutating func resume(at number: UInt32) {
+      next = number
+      if number == 1 { dueAtMs = 0 }
+    }
   }
 
   /// Callers' keys stay for the first time at least, and for the second while they have room.
@@ -38,6 +44,8 @@ package final class Upkeep {
   /// A login in steady use costs one write in this time.
   private static let useIntervalMs: UInt64 = 15 * 60_000
   private static let inFlightMax: Int = 1_024
+  /// The publications and keys that one tick's operations drop, which takes about 2 ms.
+  private static let droppedMax: Int = 8_192
   /// If nothing gives way for this long, writes are refused instead of waiting for that.
   private static let stallMs: UInt64 = 5_000
 
@@ -62,9 +70,14 @@ package final class Upkeep {
     if budget.excess > 0 { evict(budget.excess, at: owner) }
     if store.histories.topicCount > 0 || store.callerKeys.passingBytes > 0 {
       let keySeconds: UInt32 = Self.keyCutoff(at: owner)
+      var left: Int = Self.droppedMax
       for number in aging.advance(upTo: store.records.last, nowMs: owner.nowMs)
       where store.histories[number] != nil || store.callerKeys[number] != nil {
-        age(number, keySeconds: keySeconds, removes: budget.isShortOfRecords, at: owner)
+        if budget.isShortOfRecords, store.isEmptyTopic(number) { removeIfUnused(number, at: owner) }
+        left -= age(number, keySeconds: keySeconds, droppedMax: left, at: owner)
+        guard left <= 0 else { continue }
+        aging.resume(at: number)
+        break
       }
     }
     for number in uses.advance(upTo: store.records.last, nowMs: owner.nowMs) {
@@ -109,9 +122,9 @@ package final class Upkeep {
   private func evict(_ excess: Int, at owner: SessionOwner) {
     let store: SessionStore = owner.store
     var counts: [UInt32: Int] = [:]
-    var left: Int = excess
+    var (left, dropped): (Int, Int) = (excess, 0)
     for _ in 0..<Self.inFlightMax {
-      guard left > 0, let number: UInt32 = store.histories.byAge.first,
+      guard left > 0, dropped < Self.droppedMax, let number: UInt32 = store.histories.byAge.first,
         let history: EventHistory = store.histories[number]
       else { break }
       let entries: ArraySlice<EventKeys.Entry> = history.keys.entries
@@ -120,7 +133,7 @@ package final class Upkeep {
       let step: Int = max(1, min(entries.count / 8, (left + each - 1) / each))
       let count: Int = counts[number, default: 0] + step
       counts[number] = count
-      left -= step * each
+      (left, dropped) = (left - step * each, dropped + step)
       store.histories.byAge.set(number, key: entries.dropFirst(count).first?.version)
     }
     for (number, count) in counts.sorted(by: { $0.key < $1.key }) {
@@ -148,10 +161,13 @@ package final class Upkeep {
     return UInt32(clamping: (owner.clusterNowMs / 1_000).saturatingMinus(seconds))
   }
 
-  private func age(_ number: UInt32, keySeconds: UInt32, removes: Bool, at owner: SessionOwner) {
+  /// Returns about how many publications and keys that touches.
+  private func age(_ number: UInt32, keySeconds: UInt32, droppedMax: Int, at owner: SessionOwner)
+    -> Int
+  {
     let store: SessionStore = owner.store
-    guard isServed(number, at: owner) else { return }
-    if removes, store.isEmptyTopic(number) { return removeIfUnused(number, at: owner) }
+    guard isServed(number, at: owner) else { return 0 }
+    var work: Int = 0
     let now: UInt64 = owner.clusterNowMs / 1_000
     var operation = UpkeepOperation()
     if let history: EventHistory = store.histories[number], let age = history.topic?.ageSeconds,
@@ -159,21 +175,29 @@ package final class Upkeep {
       // With some slack, one operation drops many events.
       UInt64(oldest) + UInt64(age) + UInt64(age) / 64 < now
     {
-      let old = history.keys.entries.prefix { UInt64($0.seconds) + UInt64(age) < now }
+      let old = history.keys.entries.prefix(droppedMax).prefix {
+        UInt64($0.seconds) + UInt64(age) < now
+      }
       operation.lastEvent = old.last?.lastEvent ?? 0
+      work = old.count
     }
     if let keys: CallerKeys = store.callerKeys[number], let oldest: UInt32 = keys.oldestSeconds,
       keySeconds != 0, owner.nowMs >= owner.handover(number).upperBound + Self.returnMs
     {
       let cutoff: UInt32 =
         keys.hasRuns ? UInt32(clamping: now.saturatingMinus(Self.keySecondsMin)) : keySeconds
-      if UInt64(oldest) + Self.keySecondsMin / 8 < cutoff { operation.keySeconds = cutoff }
+      if UInt64(oldest) + Self.keySecondsMin / 8 < cutoff {
+        operation.keySeconds = cutoff
+        work += keys.entryCount
+      }
     }
     if operation != UpkeepOperation() { propose(operation, for: number, at: owner) }
+    return work
   }
 
   /// As long as a closed session is remembered, a publish may still be repeated.
   private func removeIfUnused(_ number: UInt32, at owner: SessionOwner) {
+    guard isServed(number, at: owner) else { return }
     let record: SessionRecord = owner.store.records[number]
     owner.dropStale(number)
     guard record.inFlight == 0, record.phase != .closed, owner.mayPropose,

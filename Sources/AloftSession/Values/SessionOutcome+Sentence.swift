@@ -39,6 +39,9 @@ extension SessionOutcome {
     case .busy where number == Self.keysFull.number:
       "the idempotency keys of the last two minutes have used up their memory: try again later, "
         + "or raise the node's memory limit for sessions"
+    case .busy where number == Self.statesFull.number:
+      "the states of topics take half of the node's memory limit for sessions: delete some topics, "
+        + "or raise the limit"
     case .busy where number >= UInt64(SessionLimits.memoryBytesMin):
       "the sessions have reached the node's memory limit of \(number >> 20) MiB: close some, or "
         + "raise the limit"
