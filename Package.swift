@@ -672,3 +672,14 @@ if let targets = chosenTargets {
     !needed.isSuperset(of: ($0 as? Product.Library)?.targets ?? [$0.name])
   }
 }
+
+// For other systems every target waits for one that stops the build with a sentence. The manifest
+// itself must load there, for packages that depend on this one for Linux alone.
+#if !os(Linux)
+  let unsupported: [Platform] = [.macOS, .macCatalyst, .iOS, .tvOS, .watchOS, .visionOS, .windows]
+  for target in package.targets where target.type != .system {
+    target.dependencies.append(
+      .target(name: "NeedsLinux", condition: .when(platforms: unsupported)))
+  }
+  package.targets.append(.target(name: "NeedsLinux", path: "packaging/unsupported"))
+#endif
