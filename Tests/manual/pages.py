@@ -7,8 +7,6 @@ from processes import ROOT
 
 # Counted as `wc -w` does, with samples and generated pages. To make room, remove a repetition.
 WORDS_MAX: int = 55_000
-# Guides that still leave some of their facts to a source file. This set may only shrink.
-EXEMPT: set[str] = {"MCP-GATEWAY-TEAMS.md"}
 LINK: re.Pattern = re.compile(r"\]\((?!\w+://)([^)#\s]*)(?:#([^)]+))?\)")
 
 
@@ -28,7 +26,7 @@ def faults(pages: dict[Path, str]) -> list[str]:
             if section and target.suffix == ".md" and section not in anchors(target.read_text()):
                 found.append(f"{page.name}: {target.name} has no section {section}")
             is_source = target.is_relative_to(ROOT / "Sources") and target.suffix != ".md"
-            if is_source and page.parent.name != "internals" and page.name not in EXEMPT:
+            if is_source and page.parent.name != "internals":
                 found.append(f"{page.name}: say what {target.name} says, instead of linking to it")
     return found
 
