@@ -65,7 +65,8 @@ package final class SimBoard {
     for period in 0..<periods where sim.result.violation == nil {
       sim.expect("no rest") { sim.unrest() }
       for _ in 0..<(days + 2) / 3 { addRoom() }
-      for page in pages where sim.chance(30) { open(page) }
+      // Some stay away for months.
+      for page in pages where sim.chance(page.room % 4 == 0 ? days : 30) { open(page) }
       for _ in 0..<12 * days { sim.after(ms: 0...200) { self.publish() } }
       for _ in 0..<3 * days { sim.after(ms: 0...200) { self.logIn() } }
       if period % 4 == 3, let host: SimHost = sim.pick(sim.hosts) {
