@@ -120,8 +120,8 @@ package final class SimBoard {
       let access: any SessionAccess<String> = caller.access(as: "user \(sim.workload.unique())")
       func finish(_ outcome: SessionOutcome) {
         done()
-        if outcome.isDone { return logins += 1 }
-        if !caller.isGone { sim.violate("a login is refused as \(outcome.code)") }
+        if outcome.isDone { logins += 1 }
+        if !outcome.isDone, !caller.isGone { sim.violate("a login is refused as \(outcome.code)") }
       }
       access.newID(name: nil, isLocal: false, milliseconds: Self.patienceMs) { outcome, id in
         guard let id else { return finish(outcome) }

@@ -44,7 +44,11 @@ final class SimKeys: Activity {
 
   private func create() {
     guard era.isActive else { return }
-    guard sessions.count < 3 else { return (0..<2).forEach { _ in write() } }
+    guard sessions.count < 3 else {
+      // Two callers at a time, whose keys meet.
+      write()
+      return write()
+    }
     let name: [UInt8] = Array("keyed \(era.number).\(sessions.count)".utf8)
     era.withCaller(afterMs: 0...5, as: Self.principal, .node) { [self] caller in
       guard let text: String = caller.text(ofSessionNamed: name) else { return create() }
