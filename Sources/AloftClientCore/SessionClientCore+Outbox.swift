@@ -75,9 +75,9 @@ extension SessionClientCore {
       [weak self] outcome, rest in
       guard let self else { return answer(outcome, nil) }
       attached(subscription, outcome, isFirst: isFirst)
-      var outcome: SessionOutcome = outcome
-      if !outcome.code.isOfNode { outcome.number = 0 }
-      unsafe Self.view(outcome, rest, answer)
+      // The session's creation and the offer of last events aren't for the caller.
+      let plain = SessionOutcome(outcome.code, version: outcome.version)
+      unsafe Self.view(outcome.code.isOfNode ? outcome : plain, rest, answer)
     }
     if !subscription.isOver { subscriptions[subscription.number] = subscription }
   }
@@ -90,8 +90,8 @@ extension SessionClientCore {
     if outcome.code == .uncertain { sendUnsubscribe(subscription.number) }
     switch outcome.code {
     case .done where isFirst: subscription.version = outcome.version
-    // The number is the session's creation. A later one means that the name was taken again.
-    case .done where outcome.number > subscription.version:
+    // A later creation means that the name was taken again.
+    case .done where outcome.result.creation > subscription.version:
       sendUnsubscribe(subscription.number)
       fetchLastEvents(subscription)
     // Its end is known, although this owner has nothing of the earlier session.
@@ -102,7 +102,8 @@ extension SessionClientCore {
     // The caller is notified of the first attempt's failure; later ones are repeated.
     case _ where isFirst: over(subscription, outcome.code, tells: false)
     case .closed, .forbidden:
-      if outcome.number == 0 { over(subscription, .closed) } else { fetchLastEvents(subscription) }
+      guard outcome.offersLastEvents else { return over(subscription, .closed) }
+      fetchLastEvents(subscription)
     case .unknown: over(subscription, .unknown)
     default: attachLater(subscription)
     }

@@ -77,7 +77,7 @@ extension SessionClientCore {
       id: nowhere, principal: .anyone, key: key, expected: expected, operation: operation)
     let bytes = request.bytes
     guard bytes.count < 2 << 20 - 64 else {
-      return answer(SessionOutcome(.tooLarge, number: 1 << 20))
+      return answer(SessionOutcome(because: .tooLarge(limit: 1 << 20)))
     }
     unsafe ask(
       .write, text + bytes, deadline: deadline(milliseconds), session: session
@@ -173,7 +173,7 @@ extension SessionClientCore {
       return number
     }
     guard requests.count + heldCount < options.requestsMax else {
-      unsafe answer(SessionOutcome(.busy, number: UInt64(requests.count)), none)
+      unsafe answer(SessionOutcome(because: .queueFull(count: UInt64(requests.count))), none)
       return number
     }
     statistics.requests += 1

@@ -80,7 +80,7 @@ public func aloft_session_update_once(
       access.write(id, put, expected: expected, key: key, milliseconds: handle.milliseconds) {
         // The node's own repetition has this state, and came after the version that was read.
         let isEarlier: Bool =
-          $0.code == .exists || $0.isDone && ($0.version <= expected || $0.number != 0)
+          $0.code == .exists || $0.isDone && ($0.version <= expected || $0.result.hasOtherContents)
         handle.complete(promise, isEarlier ? .earlierUpdate($0.version) : $0, id: id)
       }
     }
@@ -109,6 +109,6 @@ public func aloft_session_find_update(
 
 extension SessionOutcome {
   fileprivate static func earlierUpdate(_ version: UInt64) -> SessionOutcome {
-    SessionOutcome(.done, version: version, number: 1)
+    SessionOutcome(.done, version: version, result: .yes)
   }
 }

@@ -124,7 +124,7 @@ public func aloft_session_list(
         unsafe texts.withUnsafeBytes { bytes in
           let view = unsafe SessionView(
             phase: .negotiating, version: 0, firstEvent: 0, nextEvent: 0, bytes: bytes)
-          handle.complete(promise, SessionOutcome(.done, number: UInt64(ids.count)), id: next, view)
+          handle.complete(promise, SessionOutcome(.done, result: .count(ids.count)), id: next, view)
         }
       }
     }

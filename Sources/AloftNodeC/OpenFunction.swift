@@ -65,7 +65,7 @@ private struct Opening {
 
   private func readNew() {
     read { outcome, view in
-      if let view { return finish(SessionOutcome(.done, number: 1), view) }
+      if let view { return finish(SessionOutcome(.done, result: .yes), view) }
       // Other codes would claim that nothing was done.
       finish(outcome.code == .closed ? outcome : SessionOutcome(.uncertain))
     }

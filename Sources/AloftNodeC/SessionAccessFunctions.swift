@@ -196,7 +196,7 @@ extension Callbacks<aloft_session_handler> {
     case .changed(let id, _, let view):
       unsafe withResult(text(id), done, view) { unsafe functions.on_changed?(node, $0, context) }
     case .published(let id, let number):
-      unsafe withResult(text(id), SessionOutcome(.done, number: number), nil) {
+      unsafe withResult(text(id), SessionOutcome(.done, result: .event(number)), nil) {
         unsafe functions.on_published?(node, $0, context)
       }
     case .ended(let id, let isExpired):

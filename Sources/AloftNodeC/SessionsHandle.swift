@@ -133,7 +133,7 @@ func withResult(
   var result = unsafe aloft_session_result()
   unsafe result.struct_size = MemoryLayout<aloft_session_result>.size
   unsafe result.version = outcome.version
-  unsafe result.number = outcome.number
+  unsafe result.number = outcome.rawNumber
   if let view {
     unsafe result.version = view.version
     unsafe result.first_event = view.firstEvent
@@ -148,6 +148,13 @@ func withResult(
   }
 }
 
+/// Results that only C's functions have.
+extension SessionResult {
+  /// The answer to a function's question, such as whether it has created the session.
+  static var yes: Self { Self(rawValue: 1) }
+  static func count(_ count: Int) -> Self { Self(rawValue: UInt64(count)) }
+}
+
 extension AloftError {
   /// Nil for what was done.
   init?(_ outcome: SessionOutcome) {
@@ -155,7 +162,7 @@ extension AloftError {
     let code =
       switch outcome.code {
       case .done, .repeated: ALOFT_OK
-      case .exists: outcome.number == 0 ? ALOFT_ENAMETAKEN : ALOFT_EEXIST
+      case .exists: outcome.reason == nil ? ALOFT_ENAMETAKEN : ALOFT_EEXIST
       case .unknown: ALOFT_ENOENT
       case .closed: ALOFT_ECLOSED
       case .conflict: ALOFT_ESTALE

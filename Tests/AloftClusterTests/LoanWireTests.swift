@@ -30,7 +30,7 @@ struct LoanWireTests {
       let read: LoanWire.Answer? = LoanWire.answer(bytes)
       let holder = Incarnation(rawValue: 3)
       #expect(read?.loan == SessionLoan(number: 1, term: 2, holder: holder, endsAtMs: 4))
-      #expect(read?.outcome == SessionOutcome(.conflict, version: 5, number: 6))
+      #expect(read?.outcome == SessionOutcome(.conflict, version: 5, rawNumber: 6))
       #expect(read?.copy.summary == .init(phase: .active, version: 7, firstEvent: 8, nextEvent: 9))
       #expect(SessionWire.answer(bytes)?.0 == nil)
     }

@@ -36,7 +36,7 @@ struct WireFormTests {
 
   @Test("An answer with a session's state, and one without")
   func answer() {
-    let outcome = SessionOutcome(.done, version: 5, number: 6)
+    let outcome = SessionOutcome(.done, version: 5, result: .event(6))
     let head = [SessionCode.done.rawValue] + Self.long(5) + Self.long(6)
     #expect(SessionWire.answer(outcome, nil) == head)
     let bytes = ([1, 2, 3] as [UInt8]).withUnsafeBytes { state in

@@ -62,7 +62,7 @@ struct CallerKeyStories {
       let first = try #require(known[write])
       #expect(outcome.code == (isStrict && first.value != value ? .exists : .repeated))
       if write.kind < 3 { #expect(outcome.version == first.outcome.version) }
-      if write.kind == 3, outcome.isDone { #expect(outcome.number == first.outcome.number) }
+      if write.kind == 3, outcome.isDone { #expect(outcome.result == first.outcome.result) }
     }
     #expect(forgotten > 0)
     world.expectAgreement(on: try #require(id.slot))
@@ -78,10 +78,10 @@ struct CallerKeyStories {
     #expect((524_288..<534_000).contains(done))
     #expect(world.nodes[0].store.callerKeys.bytes < 5 << 20)
     try world.restart(world.nodes[0])
-    #expect(world.ask(id, .put([1]), callersKey: 1) == .outcomeForgotten)
+    #expect(world.ask(id, .put([1]), callersKey: 1).reason == .outcomeForgotten)
     #expect(world.ask(id, .put([1]), callersKey: UInt64(done)).code == .repeated)
     world.skip(seconds: Upkeep.keySecondsMin - 10)
-    #expect(world.ask(id, .put([1]), callersKey: 1 << 40) == .keysFull)
+    #expect(world.ask(id, .put([1]), callersKey: 1 << 40).reason == .keysFull)
     #expect(world.ask(id, .put([1])).code == .done)
     world.skip(seconds: 60)
     #expect(world.ask(id, .put([1]), callersKey: 1 << 40).code == .done)
@@ -137,7 +137,7 @@ struct CallerKeyStories {
     for node in world.nodes { try world.restart(node) }
     world.skip(seconds: Upkeep.keySecondsMin)
     let first = PublicationReceipt(count: 1, lastEvent: 1)
-    #expect(PublicationReceipt(world.publish(to: id, key: 1)) == first)
+    #expect(world.publish(to: id, key: 1).result.receipt == first)
     world.skip(seconds: Upkeep.keySecondsMax)
     #expect(world.nodes[0].store.callerKeys.bytes == 0)
     #expect(world.publish(to: id, key: 50).code == .repeated)

@@ -82,7 +82,7 @@ struct DamageTests {
         }
       }
     }
-    let outcome = SessionOutcome(.conflict, version: 1 << 40, number: 3)
+    let outcome = SessionOutcome(.conflict, version: 1 << 40, rawNumber: 3)
     #expect(try SessionOutcome(bytes: outcome.bytes) == outcome)
     let verdict = SessionVerdict(index: 9, kind: .applied, refused: [1, 5])
     #expect(try SessionVerdict(bytes: verdict.bytes) == verdict)

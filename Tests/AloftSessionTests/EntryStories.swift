@@ -107,7 +107,7 @@ struct EntryStories {
     #expect(node.owner.nextAnswer()?.outcome.code == .done)
     #expect(world.nodes.allSatisfy { $0.store.count == 1 })
     #expect(submit(node, 1, Self.create)?.code == .moved)
-    #expect(submit(node, 1, Self.create)?.number == UInt64(heir.identity.id.rawValue))
+    #expect(submit(node, 1, Self.create)?.reason == .moved(to: heir.identity.id))
     #expect(world.ask(world.id(1), Self.create).isDone)
   }
 
@@ -187,7 +187,7 @@ struct EntryStories {
       }
       answered += 1
     }
-    #expect(busy?.code == .busy && busy?.number == UInt64(answered))
+    #expect(busy?.reason == .queueFull(count: UInt64(answered)))
     #expect(answered > 200 && answered < 400)
     var taken: [SessionEntry] = []
     while let entry = node.owner.takeEntry(now: world.now) { taken.append(entry) }

@@ -33,15 +33,16 @@ struct FormStories {
   func publishOnce() throws {
     let id = make()
     let since = try owner().store.appliedIndex
-    #expect(world.ask(id, .publish([1]), key: 100, by: Self.ann).number == 1)
+    #expect(world.ask(id, .publish([1]), key: 100, by: Self.ann).result.event == 1)
     let answer = try again(id, .publish([1]), key: 100, since: since)
     let version = try owner().store.find(id).map { world.nodes[0].store.version($0) }
-    #expect(answer == SessionOutcome(.repeated, version: version ?? 0, number: 1))
+    #expect(answer == SessionOutcome(.repeated, version: version ?? 0, result: .event(1)))
     for key in 2...9 as ClosedRange<UInt64> {
       #expect(world.ask(id, .publish([2]), key: key, by: Self.ann).isDone)
     }
     #expect(
-      try again(id, .publish([1]), key: 100, since: since) == SessionOutcome(.uncertain, number: 1))
+      try again(id, .publish([1]), key: 100, since: since) == SessionOutcome(because: .unresolvable)
+    )
   }
 
   @Test("A write that was done is answered at once, though another one is on its way")
@@ -73,7 +74,7 @@ struct FormStories {
     let store = world.nodes[1].store
     let ref = try #require(store.read(id, by: Self.ann).ref)
     #expect(store.state(ref) == [7] && store.events(ref, from: 6).events.isEmpty)
-    #expect(world.ask(id, .publish([6]), by: Self.ann).number == 6)
+    #expect(world.ask(id, .publish([6]), by: Self.ann).result.event == 6)
     // What somebody else remembered of his session is no business of the next principal's.
     #expect(world.ask(id, .close, by: Self.ann).isDone)
     let (bob, other) = (Principal(high: 2, low: 2), SessionOperation.append([1]))

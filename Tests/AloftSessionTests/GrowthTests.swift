@@ -84,7 +84,7 @@ struct GrowthTests {
     }
     // Some go, and others come in their place, in the same memory.
     for last in stride(from: 8_000, through: 12_000, by: 2_000) as StrideThrough<UInt64> {
-      #expect(world.ask(id, .acknowledge(through: last)).number == last + 1)
+      #expect(world.ask(id, .acknowledge(through: last)).result.firstEvent == last + 1)
       try publish(upTo: last + 4_000)
       for number in [last + 1, last + 70, last + 3_990] {
         #expect(try passed(to: number) < 128, "event \(number)")

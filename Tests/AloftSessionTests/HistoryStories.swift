@@ -31,7 +31,7 @@ struct HistoryStories {
           key: random.next() % 12, events: Array(repeating: event, count: count))
       }
       while !batch.isEmpty {
-        let receipt = PublicationReceipt(world.ask(id, .publishAll(EventPublication.body(batch))))
+        let receipt = world.ask(id, .publishAll(EventPublication.body(batch))).result.receipt
         try #require(receipt.count > 0)
         var later: Int = batch.prefix(receipt.count).reduce(0) { $0 + $1.events.count }
         for one in batch.prefix(receipt.count) {
@@ -79,7 +79,7 @@ struct HistoryStories {
       }
     }
     for key: UInt64 in 1...12 { #expect(world.ask(id, publish(key: key), key: key).isDone) }
-    #expect(again(1).map(PublicationReceipt.init) == PublicationReceipt(count: 1, lastEvent: 1))
+    #expect(again(1)?.result.receipt == PublicationReceipt(count: 1, lastEvent: 1))
     #expect(again(13) == nil)
     world.settle()
     #expect(again(1)?.code == .uncertain)

@@ -81,7 +81,7 @@ struct OperationStories {
     // It's remembered to the last.
     #expect(again(1, since: since)?.code == .repeated)
     #expect(world.ask(id, .append([66]), key: 100).isDone)
-    #expect(again(1, since: since) == SessionOutcome(.uncertain, number: 1))
+    #expect(again(1, since: since) == SessionOutcome(because: .unresolvable))
     // Asked for so late that it can't have been among those that are forgotten.
     #expect(again(200, since: node.store.appliedIndex) == nil)
     // What is on its way counts as well.
@@ -108,7 +108,7 @@ struct OperationStories {
     }
     world.settle()
     let (one, two) = (node.owner.nextAnswer()?.outcome, node.owner.nextAnswer()?.outcome)
-    #expect(one?.code == .done && two?.code == .repeated && one?.number == two?.number)
+    #expect(one?.code == .done && two?.code == .repeated && one?.result == two?.result)
     // As many keys as the session has room for.
     for key in 10..<(10 + UInt64(SessionOptions().keysMax)) {
       #expect(world.ask(id, .append([65]), key: key).code == .done)
@@ -169,7 +169,7 @@ struct OperationStories {
     let version = world.ask(id, .put([1])).version
     for number in 1...3 as ClosedRange<UInt64> {
       let outcome = world.ask(id, .publish([UInt8(number)]))
-      #expect(outcome.isDone && outcome.number == number && outcome.version == version)
+      #expect(outcome.isDone && outcome.result.event == number && outcome.version == version)
     }
     for node in world.nodes {
       let ref = try #require(node.store.find(id))
@@ -179,14 +179,14 @@ struct OperationStories {
       #expect(node.store.events(ref, from: 9) == SessionEvents(first: 4, events: []))
     }
     #expect(world.ask(id, .acknowledge(through: 4)).code == .badNumber)
-    #expect(world.ask(id, .acknowledge(through: 2)).number == 3)
+    #expect(world.ask(id, .acknowledge(through: 2)).result.firstEvent == 3)
     let ref = try #require(world.nodes[0].store.find(id))
     #expect(world.nodes[0].store.events(ref, from: 1) == SessionEvents(first: 3, events: [[3]]))
-    #expect(world.ask(id, .acknowledge(through: 1)).number == 3)
+    #expect(world.ask(id, .acknowledge(through: 1)).result.firstEvent == 3)
     let tooLong = world.ask(id, .publish(Array(repeating: 0, count: 100)))
-    #expect(tooLong.code == .outboxFull && tooLong.number == 100)
-    #expect(world.ask(id, .publish(Array(repeating: 0, count: 99))).number == 4)
-    #expect(world.ask(id, .acknowledge(through: 4)).number == 5)
+    #expect(tooLong.reason == .outboxFull(limit: 100))
+    #expect(world.ask(id, .publish(Array(repeating: 0, count: 99))).result.event == 4)
+    #expect(world.ask(id, .acknowledge(through: 4)).result.firstEvent == 5)
     for _ in 0..<4 { #expect(world.ask(id, .publish([1])).isDone) }
     #expect(world.ask(id, .publish([1])).code == .outboxFull)
   }

@@ -206,10 +206,10 @@ struct OwnerStories {
       return owner.submit(request, token: number, now: world.now)
     }
     for number in 1...3 as ClosedRange<UInt64> { #expect(create(number, ann) == nil) }
-    #expect(create(4, ann) == SessionOutcome(.principalFull, number: 3))
+    #expect(create(4, ann) == SessionOutcome(because: .principalFull(limit: 3)))
     #expect(create(5, bob) == nil)
     world.settle()
-    #expect(create(6, ann) == SessionOutcome(.principalFull, number: 3))
+    #expect(create(6, ann) == SessionOutcome(because: .principalFull(limit: 3)))
     #expect(world.ask(world.id(1), .close, by: ann).isDone)
     #expect(owner.store.bytes(principal: ann) == 2)
     world.sleep(ms: 6_000)
@@ -235,7 +235,7 @@ struct OwnerStories {
         id: world.id(number), principal: .anyone,
         operation: .create(SessionOptions(), name: [], state: []))
       let outcome = owner.submit(request, token: number, now: world.now)
-      #expect(outcome == (number < 5 ? nil : SessionOutcome(.storeFull, number: 4)))
+      #expect(outcome == (number < 5 ? nil : SessionOutcome(because: .storeFull(limit: 4))))
     }
     world.settle()
     #expect(world.nodes.allSatisfy { $0.store.count == 4 })
@@ -250,7 +250,7 @@ struct OwnerStories {
     let id = Self.make(world, 1, SessionOptions(durability: .replicated))
     let durable = Self.make(world, 2, SessionOptions(durability: .durable))
     owner.voters = 1
-    #expect(world.ask(id, .put([2])) == SessionOutcome(.weaker, number: 1))
+    #expect(world.ask(id, .put([2])) == SessionOutcome(because: .weaker(voters: 1)))
     #expect(world.ask(durable, .put([2])).isDone)
     let create = SessionOperation.create(SessionOptions(), name: [], state: [])
     #expect(world.ask(world.id(3), create).code == .weaker)

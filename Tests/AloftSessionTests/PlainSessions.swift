@@ -26,7 +26,7 @@ struct PlainSessions: Equatable {
     func answer(to key: UInt64) -> SessionOutcome? {
       guard key != 0, let known = keys.first(where: { $0.key == key }) else { return nil }
       return SessionOutcome(
-        .repeated, version: min(known.version, version), number: known.number)
+        .repeated, version: min(known.version, version), rawNumber: known.number)
     }
   }
 
@@ -141,7 +141,7 @@ struct PlainSessions: Equatable {
     var number: UInt64 = 0
     var next = version
     func refused(_ code: SessionCode, _ number: UInt64 = 0) -> SessionOutcome {
-      SessionOutcome(code, version: session.version, number: number)
+      SessionOutcome(code, version: session.version, rawNumber: number)
     }
     switch view.operation {
     case .put(let state), .append(let state):
@@ -190,7 +190,7 @@ struct PlainSessions: Equatable {
     }
     session.version = next
     remember(&session, view.head.key, remembered, number)
-    return SessionOutcome(.done, version: next, number: number)
+    return SessionOutcome(.done, version: next, rawNumber: number)
   }
 
   private func end(_ session: inout Session, keepsEvents: Bool) {

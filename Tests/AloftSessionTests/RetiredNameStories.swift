@@ -26,7 +26,7 @@ struct RetiredNameStories {
   /// The number of the first event of a new session with that name.
   private func firstNumber(_ world: SessionWorld, _ id: SessionID) -> UInt64 {
     #expect(world.ask(id, Self.create).code == .done)
-    return world.ask(id, .publish([3])).number
+    return world.ask(id, .publish([3])).result.event
   }
 
   @Test("The numbers continue for a day, however often the owner changes", arguments: [23, 25])
@@ -89,7 +89,7 @@ struct RetiredNameStories {
     }
     world.settle()
     let outcomes: [SessionOutcome] = (0..<3).compactMap { _ in owner.nextAnswer()?.outcome }
-    #expect(outcomes.map(\.code) == [.unknown, .done, .done] && outcomes.last?.number == 3)
+    #expect(outcomes.map(\.code) == [.unknown, .done, .done] && outcomes.last?.result.event == 3)
   }
 
   @Test("Each retirement is one entry, which means the same to the plain model")

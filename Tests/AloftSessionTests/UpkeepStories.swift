@@ -72,7 +72,7 @@ struct UpkeepStories {
     }
     #expect((0..<500).allSatisfy { Self.logIn($0, world).isDone })
     #expect(write(0, bytes: 100_000).isDone && write(0, bytes: nil).isDone)
-    #expect(write(5, bytes: 90_000).isDone && write(6, bytes: 90_000) == .statesFull)
+    #expect(write(5, bytes: 90_000).isDone && write(6, bytes: 90_000).reason == .statesFull)
   }
 
   @Test("A login isn't refused for histories whose owners haven't dropped them yet")

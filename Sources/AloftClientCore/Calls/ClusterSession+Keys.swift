@@ -29,7 +29,7 @@ extension ClusterSession {
   /// Publishes once for this key, as `put(_:expected:key:)` describes. Returns the event's number.
   @discardableResult
   public func publish(_ event: [UInt8], key: String) async throws -> UInt64 {
-    try await write(.publish(event), key: key).number
+    try await write(.publish(event), key: key).result.event
   }
 
   /// Changes the state by a closure as `update(_:)` does, unless an update with this key has

@@ -84,7 +84,7 @@ extension ClusterSession {
   /// after a reconnection. Returns its number.
   @discardableResult
   public func publish(_ event: [UInt8]) async throws -> UInt64 {
-    try await caller.write(.publish(event), expected: nil).number
+    try await caller.write(.publish(event), expected: nil).result.event
   }
 
   /// The unacknowledged events from a number on, up to a maximum count, and the number of the first

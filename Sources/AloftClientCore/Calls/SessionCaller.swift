@@ -126,7 +126,8 @@ package struct RoutedCaller<Route: SessionRoute>: SessionCaller {
   package func peekWithLifetime() async throws -> (Route.Contents, Duration?) {
     try await route.ask { [id, milliseconds] access, promise in
       access.read(id, .peek, milliseconds: milliseconds) { outcome, view in
-        let lifetime: Duration? = outcome.number == 0 ? nil : .milliseconds(outcome.number)
+        let leftMs: UInt64 = outcome.result.remainingLifetimeMs
+        let lifetime: Duration? = leftMs == 0 ? nil : .milliseconds(leftMs)
         promise.complete((outcome, view.map { (Route.Contents($0), lifetime) }))
       }
     }
@@ -176,7 +177,7 @@ package struct RoutedCaller<Route: SessionRoute>: SessionCaller {
         let outcome = try await within(contention.patience)
           .write(.put(state), expected: version, key: key)
         // The node's own repetition has this state, and came after the version that was read.
-        if key != 0, outcome.version <= version || outcome.number != 0 {
+        if key != 0, outcome.version <= version || outcome.result.hasOtherContents {
           return (nil, outcome.version)
         }
         written = UpdateTurn.Written(state: state, version: outcome.version, sentAt: sentAt)
@@ -216,7 +217,7 @@ package struct RoutedCaller<Route: SessionRoute>: SessionCaller {
   package func remainingLifetimeMs() async throws -> UInt64 {
     try await route.ask { [id, milliseconds] access, promise in
       access.read(id, .peek, milliseconds: milliseconds) { outcome, _ in
-        promise.complete((outcome, outcome.number))
+        promise.complete((outcome, outcome.result.remainingLifetimeMs))
       }
     }
   }

@@ -46,7 +46,7 @@ public struct SessionFailure: Error, Hashable, Sendable, CustomStringConvertible
     guard let sentence = outcome.sentence(durable: "`durable`"), let code = Code(outcome.code)
     else { return nil }
     self.code = code
-    number = outcome.number
+    number = outcome.rawNumber
     version = outcome.version
     description = sentence
   }

@@ -45,7 +45,7 @@ package enum ClientQuery: UInt8 {
   case readAtLeast
   case peek
   /// The last events of a session that has ended. Only for nodes that have answered a subscription
-  /// with a number other than 0, because earlier releases would close the connection.
+  /// with `offersLastEvents`, because earlier releases would close the connection.
   case follow
   case describe
 }

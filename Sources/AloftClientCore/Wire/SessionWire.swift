@@ -105,7 +105,7 @@ package enum SessionWire {
   ) {
     writer.put(outcome.code.rawValue)
     writer.put(outcome.version)
-    writer.put(outcome.number)
+    writer.put(outcome.rawNumber)
     guard let view else { return }
     writer.put(view.phase.rawValue)
     writer.put(view.firstEvent)
@@ -118,7 +118,7 @@ package enum SessionWire {
     guard let code = (try? reader.byte()).flatMap(SessionCode.init(rawValue:)),
       let version = try? reader.long(), let number = try? reader.long()
     else { return nil }
-    let outcome = SessionOutcome(code, version: version, number: number)
+    let outcome = SessionOutcome(code, version: version, rawNumber: number)
     guard let phase = (try? reader.byte()).flatMap(SessionPhase.init(rawValue:)),
       let firstEvent = try? reader.long(), let nextEvent = try? reader.long()
     else { return (outcome, nil) }
@@ -136,7 +136,8 @@ package enum SessionWire {
     unsafe writer.withBytes { bytes in
       var view = unsafe SessionView(session, bytes)
       view.firstEvent = batch.events.first
-      body(SessionOutcome(.done, version: session.version, number: session.firstEvent), view)
+      let result: SessionResult = .firstEvent(session.firstEvent)
+      body(SessionOutcome(.done, version: session.version, result: result), view)
     }
   }
 
@@ -144,7 +145,7 @@ package enum SessionWire {
   package static func reading(_ outcome: SessionOutcome, _ view: SessionView?) -> OutboxReading {
     guard let view else { return .refused(outcome) }
     let session = SessionSummary(
-      phase: view.phase, version: view.version, firstEvent: outcome.number,
+      phase: view.phase, version: view.version, firstEvent: outcome.result.firstEvent,
       nextEvent: view.nextEvent)
     let found = SessionEvents(first: view.firstEvent, events: unsafe events(view.bytes))
     return .found(OutboxBatch(found, of: session))

@@ -151,7 +151,8 @@ extension ClientListener {
     guard !isPassive || (try? reader.byte()) == ClientSubscription.passive, reader.remaining == 0
     else { return .malformed }
     guard connection.subscriptions.count < options.subscriptionsMax else {
-      answer(call, SessionOutcome(.attachmentsFull, number: UInt64(options.subscriptionsMax)))
+      answer(
+        call, SessionOutcome(because: .attachmentsFull(limit: UInt64(options.subscriptionsMax))))
       return nil
     }
     let key = Attachment.Key(id: id, principal: connection.principal, isPassive: isPassive)
@@ -163,11 +164,14 @@ extension ClientListener {
         if follower.stage != .over { connection.subscriptions[call.number] = nil }
         var outcome: SessionOutcome = outcome
         // See `ClientQuery.follow`.
-        if outcome.code == .closed || outcome.code == .forbidden { outcome.number = 1 }
+        if outcome.code == .closed || outcome.code == .forbidden {
+          outcome = outcome.offeringLastEvents
+        }
         self?.end(call, outcome, nil)
         return
       }
-      self?.end(call, SessionOutcome(.done, version: view.version, number: follower.creation), view)
+      let result: SessionResult = .creation(follower.creation)
+      self?.end(call, SessionOutcome(.done, version: view.version, result: result), view)
       // Not as the answer: a client that has come from another node would repeat its request.
       if !outcome.isDone, follower.stage != .over { follower.sink.end(outcome.code) }
     }

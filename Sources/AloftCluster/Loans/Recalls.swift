@@ -40,7 +40,7 @@ final class Recalls {
     sessions.due()
     let bytes: Int = write.bytes + Self.overheadBytes
     guard waitingBytes + bytes <= owner.limits.queuedBytesMax else {
-      return write.resume(SessionOutcome(.busy, number: UInt64(waiting.count)))
+      return write.resume(SessionOutcome(because: .queueFull(count: UInt64(waiting.count))))
     }
     waitingBytes += bytes
     deadline = min(deadline, write.deadline)

@@ -58,7 +58,7 @@ package final class OutboxFollowers {
         sessions.attachments.detach(attachment)
         return answer(SessionOutcome(.notAccepting), nil)
       }
-      (follower.version, follower.creation) = (view.version, outcome.number)
+      (follower.version, follower.creation) = (view.version, outcome.result.creation)
       guard follower.next <= view.nextEvent || follower.next == .max else {
         sessions.attachments.detach(attachment)
         if isOwnerCurrent { return answer(SessionOutcome(.badNumber), view) }

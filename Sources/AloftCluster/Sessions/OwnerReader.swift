@@ -142,20 +142,21 @@ package final class OwnerReader {
     case .read:
       let reading: SessionReading = owner.read(id, by: principal, now: now)
       let waits: Bool = reading.ref != nil && owner.isStoringUse(of: id)
-      pass(waits ? .refused(SessionOutcome(.notReady)) : reading, number: { _ in 0 }, body)
+      pass(waits ? .refused(SessionOutcome(.notReady)) : reading, result: { _ in .empty }, body)
     case .peek:
-      pass(owner.peek(id, by: principal, now: now), number: owner.remainingLifetimeMs, body)
+      let reading: SessionReading = owner.peek(id, by: principal, now: now)
+      pass(reading, result: { .remainingLifetime(ms: owner.remainingLifetimeMs($0)) }, body)
     case .describe:
       switch owner.peek(id, by: principal, now: now) {
       case .refused(let outcome): body(outcome, nil)
-      case .found(let ref): pass(owner.description(of: ref), of: ref, number: 0, body)
+      case .found(let ref): pass(owner.description(of: ref), of: ref, result: .empty, body)
       }
     case .topic: preconditionFailure("a topic's query is answered as a session's")
     case .touch: body(owner.touch(id, by: principal, now: now), nil)
     case .attach(let number, let since):
       guard owner.term(of: id) >= since else { return body(SessionOutcome(.notReady), nil) }
       let reading: SessionReading = owner.attach(id, by: principal, connection(number), now: now)
-      pass(reading, number: store.creation, body)
+      pass(reading, result: { .creation(store.creation($0)) }, body)
     case .detach(let number):
       owner.detach(id, connection(number), now: now)
       body(SessionOutcome(.done), nil)
@@ -187,29 +188,29 @@ package final class OwnerReader {
       return body(SessionOutcome(.notReady), nil)
     }
     let reading: SessionReading = owner.peek(id, by: .anyone, now: now)
-    let number: UInt64 = id == given ? 0 : 1
+    let result: SessionResult = .topic(isAtTwin: id != given)
     guard let ref: SessionRef = reading.ref, part != .state else {
-      return pass(reading, number: { _ in number }, body)
+      return pass(reading, result: { _ in result }, body)
     }
-    pass(part == .description ? store.topicDescription(ref) : [], of: ref, number: number, body)
+    pass(part == .description ? store.topicDescription(ref) : [], of: ref, result: result, body)
   }
 
   private func pass(
-    _ bytes: [UInt8], of ref: SessionRef, number: UInt64, _ body: PendingRequest.Answer
+    _ bytes: [UInt8], of ref: SessionRef, result: SessionResult, _ body: PendingRequest.Answer
   ) {
-    let outcome = SessionOutcome(.done, version: store.version(ref), number: number)
+    let outcome = SessionOutcome(.done, version: store.version(ref), result: result)
     unsafe bytes.withUnsafeBytes { body(outcome, unsafe SessionView(store.summary(ref), $0)) }
   }
 
   @inline(__always)
   private func pass(
-    _ reading: SessionReading, number: (SessionRef) -> UInt64, _ body: PendingRequest.Answer
+    _ reading: SessionReading, result: (SessionRef) -> SessionResult, _ body: PendingRequest.Answer
   ) {
     switch reading {
     case .refused(let outcome): body(outcome, nil)
     case .found(let ref):
-      let number: UInt64 = number(ref)
-      store.withView(ref) { body(SessionOutcome(.done, version: $0.version, number: number), $0) }
+      let result: SessionResult = result(ref)
+      store.withView(ref) { body(SessionOutcome(.done, version: $0.version, result: result), $0) }
     }
   }
 

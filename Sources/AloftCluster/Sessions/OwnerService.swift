@@ -87,7 +87,7 @@ final class OwnerService {
         }
       }
       guard let outcome else { return }
-      if outcome == .lent { hold(request, write) } else { sessions.returned(request, outcome) }
+      if outcome.isLent { hold(request, write) } else { sessions.returned(request, outcome) }
     case .query(let query):
       let own = NodeInstance(owner.identity.id, owner.identity.incarnation)
       reader.answer(query, request.id, request.principal, from: own) {
@@ -160,7 +160,7 @@ final class OwnerService {
       unsafe owner.submit(bytes: request, repeatedSince: since, token: token, now: now)
     }
     guard let outcome else { return }
-    guard outcome == .lent, let (id, _) = unsafe SessionRequest.target(of: request) else {
+    guard outcome.isLent, let (id, _) = unsafe SessionRequest.target(of: request) else {
       return answer(caller, outcome)
     }
     let bytes: [UInt8] = unsafe Array(request)

@@ -77,11 +77,11 @@ package final class NodeTopics {
   ) {
     let (limit, bytes): (UInt32, Int) = (sessions.limits.outboxBytesMax, write.byteCount)
     guard write.eventBytes <= limit, write.changeBytes <= TopicChange.stateBytesMax else {
-      return answer(SessionOutcome(.tooLarge, number: UInt64(limit)), nil)
+      return answer(SessionOutcome(because: .tooLarge(limit: UInt64(limit))), nil)
     }
     guard queuedBytes + bytes <= sessions.limits.queuedBytesMax else {
       let count: Int = backlog.count + (publishers[spec.sessionName]?.count ?? publishers.count)
-      return answer(SessionOutcome(.busy, number: UInt64(count)), nil)
+      return answer(SessionOutcome(because: .queueFull(count: UInt64(count))), nil)
     }
     queuedBytes += bytes
     let deadline: UInt64 = sessions.deadline(inMs: milliseconds)
@@ -166,7 +166,7 @@ package final class NodeTopics {
   /// Why nothing can be sent.
   var unavailable: SessionOutcome {
     let isUpgrading: Bool = !sessions.hasStopped && sessions.keys != nil && !areAvailable
-    return isUpgrading ? .needsUpgrade : SessionOutcome(.notAccepting)
+    return isUpgrading ? .needsForm(EntryForm.fourth) : SessionOutcome(.notAccepting)
   }
 
   /// Passes the cluster's keys once it can have topics; nil at the deadline.
@@ -232,7 +232,7 @@ package final class NodeTopics {
         guard !sessions.hasStopped else { return answer(unavailable, nil) }
         if let view {
           let bounds: TopicBounds = bounds(of: view, at: address)
-          let id: SessionID = outcome.number == 0 ? address.id : address.id.twin
+          let id: SessionID = outcome.result.isAtTwin ? address.id.twin : address.id
           return answer(outcome, Found(id: id, bounds: bounds, view: view, keys: keys))
         }
         guard outcome.code.isAbsent, part != .description else { return answer(outcome, nil) }

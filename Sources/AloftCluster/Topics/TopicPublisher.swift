@@ -115,7 +115,7 @@ final class TopicPublisher {
     let count: Int = exchange(&sent, with: 0)
     switch outcome.code {
     case .done, .repeated:
-      let receipt = PublicationReceipt(outcome)
+      let receipt: PublicationReceipt = outcome.result.receipt
       guard 1...count ~= receipt.count else {
         return finish(failing: count, SessionOutcome(.uncertain))
       }
@@ -134,12 +134,14 @@ final class TopicPublisher {
       }
     // These concern the first one alone, and the others weren't looked at.
     case .tooLarge, .conflict, .exists, .notFields, .malformed: finish(failing: 1, outcome)
-    case .uncertain where outcome == .outcomeForgotten: finish(failing: 1, outcome)
-    case .busy where outcome == .keysFull || outcome == .statesFull:
+    case .uncertain where outcome.reason == .outcomeForgotten: finish(failing: 1, outcome)
+    case .busy where outcome.reason == .keysFull || outcome.reason == .statesFull:
       // The others of the batch need no such room, and are sent again.
       for index in queue.indices.prefix(count) {
         let write: TopicWrite = queue[index].write
-        guard outcome == .keysFull ? write.hasCallersKey : write.changeBytes > 0 else { continue }
+        guard outcome.reason == .keysFull ? write.hasCallersKey : write.changeBytes > 0 else {
+          continue
+        }
         let answer: Answer? = queue[index].answer.take()
         answer?(outcome, nil)
       }

@@ -38,13 +38,14 @@ extension Sessions {
     node.relay.call { sessions, call in
       let key = Attachment.Key(id: id, principal: principal)
       sessions.attachments.attach(key, deadline: deadline()) { number, outcome, view in
-        call.finish(view == nil ? outcome : SessionOutcome(.done, number: number), view)
+        call.finish(
+          view == nil ? outcome : SessionOutcome(.done, result: .attachment(number)), view)
       }
     } answer: { outcome, view in
       guard let view else { return answer(nil, SessionFailure(outcome) ?? Self.ended) }
       let attachment = SessionAttachment(
         session: session(id, principal: principal), contents: Session.Contents(view),
-        number: outcome.number)
+        number: outcome.result.attachment)
       answer(attachment, nil)
     }
   }

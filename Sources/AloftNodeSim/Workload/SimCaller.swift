@@ -32,7 +32,7 @@ final class SimCaller: CustomStringConvertible {
       isAnswered = true
       sim.workload.calls.removeAll { $0 === self }
       if caller.isGone { return SessionOutcome(.uncertain) }
-      sim.trace("\(caller) \(what): \(outcome.code) \(outcome.version) \(outcome.number)")
+      sim.trace("\(caller) \(what): \(outcome.code) \(outcome.version) \(outcome.rawNumber)")
       let due: UInt64 = max(deadline, caller.process.heldUntil)
       if sim.world.now > due + Self.slack {
         sim.violate("\(caller) is answered \((sim.world.now - due) / 1_000_000) ms late: \(what)")

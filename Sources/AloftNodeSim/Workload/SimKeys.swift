@@ -101,7 +101,7 @@ final class SimKeys: Activity {
     }
     caller.access(as: Self.principal).write(
       sessions[index], operation, expected: nil, key: write.key, milliseconds: milliseconds
-    ) { answer($0, write.kind == .publish ? $0.number : $0.version) }
+    ) { answer($0, write.kind == .publish ? $0.result.event : $0.version) }
   }
 
   private func note(_ write: Write, _ outcome: SessionOutcome, _ result: UInt64) {

@@ -46,13 +46,3 @@ extension SessionOptions {
     hasStrictKeys ? EntryForm.fifth : hasFirmLifetime ? EntryForm.fourth : EntryForm.first
   }
 }
-
-extension SessionOutcome {
-  /// The answer to a request that some members of the cluster are too old for.
-  package static let needsUpgrade: SessionOutcome = .needsForm(EntryForm.fourth)
-
-  /// The same for a request that needs this form.
-  package static func needsForm(_ form: UInt8) -> SessionOutcome {
-    SessionOutcome(.malformed, number: UInt64(form))
-  }
-}

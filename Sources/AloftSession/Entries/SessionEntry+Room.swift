@@ -11,8 +11,3 @@ extension SessionEntry {
     return false
   }
 }
-
-extension SessionOutcome {
-  /// The answer to a write that needs room while the cluster's disks are nearly full.
-  package static let diskLow = SessionOutcome(.busy, number: UInt64(UInt32.max))
-}

@@ -1,10 +1,3 @@
-extension SessionOutcome {
-  /// The answer to a write with a caller's key while the keys have no room.
-  package static let keysFull = SessionOutcome(.busy, number: UInt64(UInt32.max) - 1)
-  /// The answer to a write whose key is known, while the earlier write's result isn't.
-  package static let outcomeForgotten = SessionOutcome(.uncertain, number: 2)
-}
-
 /// Writes that were done before.
 extension SessionStore {
   /// The keys that go with time may take this fraction of the limit of memory.
@@ -17,9 +10,9 @@ extension SessionStore {
   ) -> SessionOutcome? {
     if has(.retryNotDeduplicated) { return nil }
     // Earlier releases have kept callers' keys among the others, and their clients still do. Only
-    // the result of a publish has a number.
+    // a publish has a result.
     if let answer: SessionOutcome = answer(number, to: head.key),
-      !head.hasCallersKey || (answer.number != 0) == (head.kind == .publish)
+      !head.hasCallersKey || answer.result.isEmpty != (head.kind == .publish)
     {
       return answer
     }
@@ -33,19 +26,20 @@ extension SessionStore {
   ) -> SessionOutcome? {
     switch keys.find(storedKey(head)) {
     case .nothing: return nil
-    case .keyAlone: return .outcomeForgotten
+    case .keyAlone: return SessionOutcome(because: .outcomeForgotten)
     case .entry(let entry):
       // The version of an event's answer is above the session's, which the event didn't change.
       let version: UInt64 = min(entry.version, records[number].version)
       let own: UInt32 = unsafe fingerprint(head, body, on: number)
+      let result = SessionResult(rawValue: entry.number)
       guard own != entry.fingerprint, own != 0, entry.fingerprint != 0 else {
-        return SessionOutcome(.repeated, version: version, number: entry.number)
+        return SessionOutcome(.repeated, version: version, result: result)
       }
       if records[number].hasStrictKeys {
-        return SessionOutcome(.exists, version: version, number: 1)
+        return SessionOutcome(because: .keyTaken(lastEvent: nil), version: version)
       }
       // A caller that has computed the state learns that it isn't the one that was stored.
-      return SessionOutcome(.repeated, version: version, number: max(entry.number, 1))
+      return SessionOutcome(.repeated, version: version, result: .otherContents(than: result))
     }
   }
 

@@ -31,11 +31,6 @@ package struct NodeInstance: Hashable, Sendable {
   }
 }
 
-extension SessionOutcome {
-  /// An owner's answer to a write that has to wait for the end of a loan. Nothing was done.
-  package static var lent: SessionOutcome { SessionOutcome(.notReady, number: .max) }
-}
-
 /// A session's ID as the key of a table on a hot path. Its bits are random, so one word is hashed.
 struct LoanKey: Hashable {
   let id: SessionID

@@ -238,7 +238,7 @@ extension SessionOwner {
       news.add(
         .created(id, store.principal(of: ref.number), store.summary(ref), state: store.state(ref)))
     case .changed: news.add(.changed(id))
-    case .published: news.add(.published(id, PublicationReceipt(evaluation.outcome).lastEvent))
+    case .published: news.add(.published(id, evaluation.outcome.result.receipt.lastEvent))
     case .closed: news.add(.closed(id, isExpired: false))
     case .expired: news.add(.closed(id, isExpired: true))
     case .none, .trimmed, .removed, .evicted: break

@@ -144,7 +144,7 @@ extension SessionOwner {
     let number: UInt32 = store.number(of: id)
     guard number != 0 else { return }
     // Only an operation that was applied has a version; others return because the slot is lost.
-    let isApplied: Bool = outcome.version != 0 || outcome == SessionOutcome(.uncertain, number: 1)
+    let isApplied: Bool = outcome.version != 0 || outcome == SessionOutcome(because: .unresolvable)
     if isApplied, mark?.usedAtMs != nil, store.records[number].isDormant,
       id.slot.map(isReady) == true
     {

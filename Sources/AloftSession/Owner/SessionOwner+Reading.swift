@@ -22,7 +22,7 @@ extension SessionOwner {
     if let slot = id.slot {
       if let refusal = standing(slot) { return .refused(refusal) }
     } else if id.localNode != identity.id {
-      return .refused(SessionOutcome(.moved, number: UInt64(id.localNode?.rawValue ?? 0)))
+      return .refused(SessionOutcome(because: .moved(to: id.localNode ?? NodeID(rawValue: 0))))
     }
     let number = store.number(of: id)
     guard number != 0 else { return .refused(SessionOutcome(.unknown)) }
@@ -70,7 +70,8 @@ extension SessionOwner {
     guard others.count < limits.attachmentsMax,
       store.attach(ref.number, connection)
     else {
-      return .refused(SessionOutcome(.attachmentsFull, number: UInt64(limits.attachmentsMax)))
+      return .refused(
+        SessionOutcome(because: .attachmentsFull(limit: UInt64(limits.attachmentsMax))))
     }
     return reading
   }

@@ -108,9 +108,10 @@ extension SessionOwner {
       slots.requested.insert(slot)
       let wait = slots.wait(now: now, own: identity.incarnation)
       let ms = wait.map { $0.saturatingMinus(now) / 1_000_000 + 1 } ?? 0
-      return SessionOutcome(.notReady, number: ms)
+      return SessionOutcome(because: .notReady(waitMs: ms))
     case .foreign:
-      return SessionOutcome(.moved, number: UInt64(store.fence.owners[Int(slot.rawValue)]))
+      let owner = NodeID(rawValue: store.fence.owners[Int(slot.rawValue)])
+      return SessionOutcome(because: .moved(to: owner))
     }
   }
 

@@ -24,7 +24,7 @@ extension SessionOwner {
   /// Accepts a write in the form in which nodes forward it: ``SessionRequest/bytes``.
   /// - Parameter since: for a write that may have been done before, the last applied entry where it
   ///   was first requested, at that time. If its key may be forgotten by now, the answer is
-  ///   `uncertain` with 1 as the number: doing it again could mean doing it twice.
+  ///   `uncertain` and `unresolvable`: doing it again could mean doing it twice.
   package func submit(
     bytes: UnsafeRawBufferPointer, repeatedSince since: UInt64? = nil, token: UInt64, now: UInt64
   ) -> SessionOutcome? {
@@ -40,7 +40,7 @@ extension SessionOwner {
         head.id = store.topicID(near: head.id)
         if let known = unsafe repeatedPublication(head, view.body, since: since) { return known }
       } else if isServed, unsafe mayHaveForgotten(head, view.body, since: since) {
-        return SessionOutcome(.uncertain, number: 1)
+        return SessionOutcome(because: .unresolvable)
       }
     }
     return unsafe submit(head, view.body, token: token, now: now)
@@ -70,12 +70,12 @@ extension SessionOwner {
     if let slot = head.id.slot {
       if let refusal = standing(slot) { return refusal }
     } else if head.id.localNode != identity.id {
-      return SessionOutcome(.moved, number: UInt64(head.id.localNode?.rawValue ?? 0))
+      return SessionOutcome(because: .moved(to: head.id.localNode ?? NodeID(rawValue: 0)))
     }
     // The node that asks has heard of the new form first.
     if !hasFifthForm, unsafe head.formNeeded(body) > forms { return SessionOutcome(.notReady) }
     // Before any check, whose result may depend on the writes that wait already.
-    if lender.isOut(head.id, at: self) { return .lent }
+    if lender.isOut(head.id, at: self) { return SessionOutcome(because: .lent) }
     let number = store.number(of: head.id)
     if number == 0, head.kind != .create, let twin: OperationHead = twinHead(head) {
       return unsafe submitToTwin(twin, body, token: token)
@@ -86,7 +86,7 @@ extension SessionOwner {
     }
     if head.id.isLocal { return unsafe performLocal(head, body, number) }
     guard pendingBytes + body.count <= limits.queuedBytesMax else {
-      return SessionOutcome(.busy, number: UInt64(pendingOperations))
+      return SessionOutcome(because: .queueFull(count: UInt64(pendingOperations)))
     }
     unsafe add(head, body, number, token: token, isAwaited: true)
     return nil
@@ -134,14 +134,14 @@ extension SessionOwner {
         return repeated(answer, of: number)
       }
       guard records[number].inFlight < .max else {
-        return SessionOutcome(.busy, number: UInt64(UInt16.max))
+        return SessionOutcome(because: .queueFull(count: UInt64(UInt16.max)))
       }
       if head.kind != .create {
         if records[number].durability == .replicated, voters < 2 { return weaker }
         if head.kind.adds, body.count > Int(records[number].stateMax),
           body.count > Int(records[number].outboxBytesMax), !head.kind.isPublication
         {
-          return SessionOutcome(.tooLarge, number: UInt64(records[number].stateMax))
+          return SessionOutcome(because: .tooLarge(limit: UInt64(records[number].stateMax)))
         }
       }
     } else if head.kind != .create {
@@ -156,16 +156,16 @@ extension SessionOwner {
     guard head.kind.adds else { return nil }
     if isDiskLow, !head.id.isLocal {
       refusedForDisk &+= 1
-      return .diskLow
+      return SessionOutcome(because: .diskLow)
     }
-    if body.count > bodyMax { return SessionOutcome(.tooLarge, number: UInt64(bodyMax)) }
+    if body.count > bodyMax { return SessionOutcome(because: .tooLarge(limit: UInt64(bodyMax))) }
     if head.hasCallersKey || head.kind == .writeTopic, unsafe !hasRoomForKey(head, body, number) {
       refusedForMemory &+= 1
-      return .keysFull
+      return SessionOutcome(because: .keysFull)
     }
     if head.kind == .writeTopic, unsafe !store.hasRoomForStates(in: body, number) {
       refusedForMemory &+= 1
-      return .statesFull
+      return SessionOutcome(because: .statesFull)
     }
     let bytes: Int = growth(head, body.count, number)
     return unsafe checkMemory(head, body, number, growth: bytes) ?? checkRoom(head, bytes)
@@ -201,7 +201,7 @@ extension SessionOwner {
     if verdict == .accept { return nil }
     if verdict == .wait, !upkeep.isStalled { return SessionOutcome(.notReady) }
     refusedForMemory &+= 1
-    return SessionOutcome(.busy, number: UInt64(limits.memoryBytesMax))
+    return SessionOutcome(because: .memoryFull(limit: UInt64(limits.memoryBytesMax)))
   }
 
   /// A repetition needs no room.
@@ -245,7 +245,7 @@ extension SessionOwner {
     @inline(__always) _read { yield store.records }
   }
 
-  private var weaker: SessionOutcome { SessionOutcome(.weaker, number: UInt64(voters)) }
+  private var weaker: SessionOutcome { SessionOutcome(because: .weaker(voters: UInt64(voters))) }
 
   @inline(__always)
   private func checkCreate(
@@ -256,20 +256,20 @@ extension SessionOwner {
     else { return SessionOutcome(.malformed) }
     let options = create.options
     if options.stateMax > limits.stateMax {
-      return SessionOutcome(.tooLarge, number: UInt64(limits.stateMax))
+      return SessionOutcome(because: .tooLarge(limit: UInt64(limits.stateMax)))
     }
     if options.outboxBytesMax > limits.outboxBytesMax {
-      return SessionOutcome(.tooLarge, number: UInt64(limits.outboxBytesMax))
+      return SessionOutcome(because: .tooLarge(limit: UInt64(limits.outboxBytesMax)))
     }
     if options.keysMax > limits.keysMax {
-      return SessionOutcome(.tooLarge, number: UInt64(limits.keysMax))
+      return SessionOutcome(because: .tooLarge(limit: UInt64(limits.keysMax)))
     }
     if unsafe create.state.count > Int(options.stateMax) {
-      return SessionOutcome(.tooLarge, number: UInt64(options.stateMax))
+      return SessionOutcome(because: .tooLarge(limit: UInt64(options.stateMax)))
     }
     if options.durability == .replicated, voters < 2 { return weaker }
     if store.countedSessions + pendingCreates >= limits.sessionsMax {
-      return SessionOutcome(.storeFull, number: UInt64(limits.sessionsMax))
+      return SessionOutcome(because: .storeFull(limit: UInt64(limits.sessionsMax)))
     }
     return nil
   }
@@ -287,12 +287,12 @@ extension SessionOwner {
     if head.kind == .create,
       store.count(principal: principal) + taken.sessions >= limits.sessionsPerPrincipalMax
     {
-      return SessionOutcome(.principalFull, number: UInt64(limits.sessionsPerPrincipalMax))
+      return SessionOutcome(because: .principalFull(limit: UInt64(limits.sessionsPerPrincipalMax)))
     }
     if bytes > 0,
       store.bytes(principal: principal) + taken.bytes + bytes > limits.bytesPerPrincipalMax
     {
-      return SessionOutcome(.principalFull, number: UInt64(limits.bytesPerPrincipalMax))
+      return SessionOutcome(because: .principalFull(limit: UInt64(limits.bytesPerPrincipalMax)))
     }
     return nil
   }

@@ -25,12 +25,12 @@ extension SessionOwner {
     precondition(position == entry.operations.count, "an own entry is malformed")
   }
 
-  /// A write to a replicated session that only one disk has isn't acknowledged. The number tells
+  /// A write to a replicated session that only one disk has isn't acknowledged. The reason tells
   /// the caller that a repetition won't help.
   private func unreplicated(_ outcome: SessionOutcome, of number: UInt32) -> SessionOutcome {
     guard outcome.isDone, number != 0, store.records[number].durability == .replicated
     else { return outcome }
-    return SessionOutcome(.uncertain, number: 1)
+    return SessionOutcome(because: .unresolvable)
   }
 
   /// The answer to a write that may have been done before, when the standby was gone already.

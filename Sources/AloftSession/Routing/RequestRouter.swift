@@ -89,7 +89,8 @@ package struct RequestRouter: ~Copyable {
     switch outcome.code {
     case .moved, .notReady, .notAccepting: return hold(request, outcome)
     case .behind where request.isPipelined: return returnToQueue(request, nil)
-    case .uncertain where request.isRepeatable && !outcome.isFinalDoubt:
+    // An `uncertain` with a reason is one that a repetition can't resolve.
+    case .uncertain where request.isRepeatable && outcome.reason == nil:
       if forgetsAttempts { request.sequence.writer &+= request.sequence.isSet ? 1 : 0 }
       return hold(request, outcome)
     case .weaker where expectsVoters: return hold(request, outcome)
@@ -197,7 +198,7 @@ package struct RequestRouter: ~Copyable {
     if hasStopped { return .answer(write, SessionOutcome(.notAccepting)) }
     let bytes: Int = request.bytes.count + Self.overheadBytes
     guard queuedBytes + bytes <= 2 * heldBytesMax else {
-      return .answer(write, SessionOutcome(.busy, number: UInt64(queue.count)))
+      return .answer(write, SessionOutcome(because: .queueFull(count: UInt64(queue.count))))
     }
     queuedBytes += bytes
     queuedDeadline = min(queuedDeadline, write.deadline)
@@ -242,10 +243,4 @@ package struct RequestRouter: ~Copyable {
     ) { _, _ in }
     return routeInOrder(release, hasSequence: true, at: owner)
   }
-}
-
-extension SessionOutcome {
-  /// Whether it is an `uncertain` that a repetition can't resolve, as when the key may be
-  /// forgotten.
-  fileprivate var isFinalDoubt: Bool { number != 0 }
 }

@@ -31,7 +31,7 @@ extension SessionStore {
         let version = unsafe entry.load(fromByteOffset: 8, as: UInt64.self)
         return unsafe SessionOutcome(
           .repeated, version: min(version, records[number].version),
-          number: entry.load(fromByteOffset: 16, as: UInt64.self))
+          rawNumber: entry.load(fromByteOffset: 16, as: UInt64.self))
       }
     }
     return nil

@@ -142,7 +142,7 @@ extension SessionStore {
       (body.options.durability == .local) == view.head.id.isLocal
     else { return Evaluation(SessionOutcome(.malformed)) }
     guard unsafe body.state.count <= Int(body.options.stateMax) else {
-      return Evaluation(SessionOutcome(.tooLarge, number: UInt64(body.options.stateMax)))
+      return Evaluation(SessionOutcome(because: .tooLarge(limit: UInt64(body.options.stateMax))))
     }
     if unsafe !body.name.isEmpty, wouldDoubleTopic(view, body) {
       return Evaluation(SessionOutcome(.exists))
@@ -225,7 +225,8 @@ extension SessionStore {
   private func tooLarge(_ number: UInt32) -> Evaluation {
     Evaluation(
       SessionOutcome(
-        .tooLarge, version: records[number].version, number: UInt64(records[number].stateMax)),
+        because: .tooLarge(limit: UInt64(records[number].stateMax)),
+        version: records[number].version),
       .none, number)
   }
 
@@ -252,7 +253,7 @@ extension SessionStore {
     let isFirstForm = view.form == EntryForm.first
     func full(_ limit: Int) -> Evaluation {
       Evaluation(
-        SessionOutcome(.outboxFull, version: version, number: UInt64(limit)), .none, number)
+        SessionOutcome(because: .outboxFull(limit: UInt64(limit)), version: version), .none, number)
     }
     let (countMax, bytesMax) = (
       Int(records[number].outboxEventsMax), Int(records[number].outboxBytesMax)
@@ -269,7 +270,8 @@ extension SessionStore {
       remember(view, number, version: isFirstForm ? version : own, event)
     }
     recount(number)
-    return Evaluation(SessionOutcome(.done, version: version, number: event), .published, number)
+    let outcome = SessionOutcome(.done, version: version, result: .event(event))
+    return Evaluation(outcome, .published, number)
   }
 
   private func acknowledge(
@@ -282,7 +284,7 @@ extension SessionStore {
     let last = unsafe UInt64(littleEndian: view.body.loadUnaligned(as: UInt64.self))
     guard last < records[number].nextEvent else {
       let outcome = SessionOutcome(
-        .badNumber, version: version, number: records[number].nextEvent - 1)
+        because: .badNumber(lastEvent: records[number].nextEvent - 1), version: version)
       return Evaluation(outcome, .none, number)
     }
     capture(number)
@@ -293,7 +295,8 @@ extension SessionStore {
       let isFirstForm = view.form == EntryForm.first
       remember(number, view.head.key, version: isFirstForm ? version : own, first)
     }
-    return Evaluation(SessionOutcome(.done, version: version, number: first), .trimmed, number)
+    let outcome = SessionOutcome(.done, version: version, result: .firstEvent(first))
+    return Evaluation(outcome, .trimmed, number)
   }
 
   /// Deletes the state. The name and the keys remain until the tombstone is removed; so do the

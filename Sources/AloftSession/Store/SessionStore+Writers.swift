@@ -49,7 +49,7 @@ extension SessionStore {
     guard sequence.repeatedSince != WriteSequence.firstAttempt,
       mayHaveDisplacedWriter(of: number, since: sequence.repeatedSince)
     else { return nil }
-    return SessionOutcome(.uncertain, number: 1)
+    return SessionOutcome(because: .unresolvable)
   }
 
   @inline(never)
@@ -57,7 +57,7 @@ extension SessionStore {
     let distance: UInt64 = writers.records[index].last - sequence.number
     let earlier: ArraySlice<SessionOutcome> = writers.earlier[index] ?? []
     // A late copy of a write that its writer no longer waits for.
-    guard distance <= earlier.count else { return SessionOutcome(.uncertain, number: 1) }
+    guard distance <= earlier.count else { return SessionOutcome(because: .unresolvable) }
     var outcome: SessionOutcome =
       distance == 0 ? writers.records[index].outcome : earlier[earlier.endIndex - Int(distance)]
     if outcome.code == .done { outcome.code = .repeated }
@@ -76,11 +76,6 @@ extension SessionStore {
 
   /// The least recent one comes first.
   func writeWriters(_ number: UInt32, _ bytes: inout ByteWriter) {
-    func put(_ outcome: SessionOutcome) {
-      bytes.put(outcome.code.rawValue)
-      bytes.put(outcome.version)
-      bytes.put(outcome.number)
-    }
     let indexes: [UInt32] = writers.all(of: number)
     bytes.put(UInt8(indexes.count))
     for index in indexes.reversed() {
@@ -89,25 +84,21 @@ extension SessionStore {
       bytes.put(record.writer)
       bytes.put(record.last)
       bytes.put(record.appliedAt)
-      put(record.outcome)
+      record.outcome.write(to: &bytes)
       bytes.put(UInt8(earlier.count))
-      for outcome in earlier { put(outcome) }
+      for outcome in earlier { outcome.write(to: &bytes) }
     }
   }
 
   func restoreWriters(_ number: UInt32, _ reader: inout ByteReader) throws(MalformedBytes) {
-    func outcome() throws(MalformedBytes) -> SessionOutcome {
-      guard let code = SessionCode(rawValue: try reader.byte()) else { throw MalformedBytes() }
-      return SessionOutcome(code, version: try reader.long(), number: try reader.long())
-    }
     for _ in 0..<(try reader.byte()) {
       let index: UInt32 = writers.promote(try reader.long(), of: number, &slabs.pages)
       writers.dropEarlier(index)
       writers.records[index].last = try reader.long()
       writers.records[index].appliedAt = try reader.long()
-      writers.records[index].outcome = try outcome()
+      writers.records[index].outcome = try SessionOutcome(from: &reader)
       for _ in 0..<(try reader.byte()) {
-        writers.addEarlier(try outcome(), to: index, keeping: .max)
+        writers.addEarlier(try SessionOutcome(from: &reader), to: index, keeping: .max)
       }
     }
   }

@@ -21,11 +21,11 @@ struct WriterRecord: SlabElement {
 
   /// Of its last write.
   var outcome: SessionOutcome {
-    get { SessionOutcome(code, version: version, number: number) }
+    get { SessionOutcome(code, version: version, rawNumber: number) }
     set {
       code = newValue.code
       version = newValue.version
-      number = newValue.number
+      number = newValue.rawNumber
     }
   }
 }

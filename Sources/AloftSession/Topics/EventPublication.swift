@@ -142,7 +142,7 @@ struct PublicationView {
   }
 }
 
-/// The result of `publishAll`, as the `number` of its outcome.
+/// The result of `publishAll`, which an outcome holds as one number.
 ///
 /// One number can only describe consecutive events. So the operation handles the leading
 /// publications that are all new, or were all stored in a row before. The rest is sent again.
@@ -156,11 +156,4 @@ package struct PublicationReceipt: Hashable, Sendable {
     self.count = count
     self.lastEvent = lastEvent
   }
-
-  package init(_ outcome: SessionOutcome) {
-    count = Int(outcome.number >> 48)
-    lastEvent = outcome.number & (1 << 48 - 1)
-  }
-
-  var number: UInt64 { UInt64(count) << 48 | lastEvent }
 }

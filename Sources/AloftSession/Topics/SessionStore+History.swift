@@ -35,9 +35,10 @@ extension SessionStore {
     if isAdopted { makeTopic(number, ageSeconds: 0) }
     recount(number)
     let receipt = PublicationReceipt(count: count, lastEvent: records[number].nextEvent - 1)
+    let result: SessionResult = .receipt(receipt)
     watched.add(view.head.id)
-    if view.head.key != 0 { remember(number, view.head.key, version: own, receipt.number) }
-    let outcome = SessionOutcome(.done, version: records[number].version, number: receipt.number)
+    if view.head.key != 0 { remember(number, view.head.key, version: own, result.rawValue) }
+    let outcome = SessionOutcome(.done, version: records[number].version, result: result)
     return Evaluation(outcome, .published, number)
   }
 
@@ -47,19 +48,21 @@ extension SessionStore {
     var receipt = PublicationReceipt(count: 0, lastEvent: 0)
     for one in all {
       let finding: CallerKeys.Finding = find(one, number)
-      if case .keyAlone = finding, receipt.count == 0 { return .outcomeForgotten }
+      if case .keyAlone = finding, receipt.count == 0 {
+        return SessionOutcome(because: .outcomeForgotten)
+      }
       guard case .entry(let entry) = finding else { break }
       let isSame: Bool = KeyFingerprint.isRepetition(
         one.fingerprint, of: entry.fingerprint, isStrict: one.isStrict)
       if receipt.count == 0, !isSame {
-        return SessionOutcome(.exists, version: version, number: entry.number)
+        return SessionOutcome(because: .keyTaken(lastEvent: entry.number), version: version)
       }
       guard isSame, receipt.count == 0 || entry.number == receipt.lastEvent + UInt64(one.count)
       else { break }
       receipt = PublicationReceipt(count: receipt.count + 1, lastEvent: entry.number)
     }
     if receipt.count == 0 { return nil }
-    return SessionOutcome(.repeated, version: version, number: receipt.number)
+    return SessionOutcome(.repeated, version: version, result: .receipt(receipt))
   }
 
   private func find(_ publication: PublicationView, _ number: UInt32) -> CallerKeys.Finding {
@@ -81,7 +84,7 @@ extension SessionStore {
     let bytesMax: Int = Int(records[number].outboxBytesMax) - publication.byteCount
     guard countMax >= 0, bytesMax >= 0 else {
       let limit = UInt64(records[number].outboxBytesMax)
-      return SessionOutcome(.tooLarge, version: records[number].version, number: limit)
+      return SessionOutcome(because: .tooLarge(limit: limit), version: records[number].version)
     }
     if let refusal: SessionOutcome = changeState(publication, number) { return refusal }
     capture(number)
@@ -201,7 +204,9 @@ extension SessionOwner {
     else { return nil }
     if let earlier = store.earlierOutcome(of: all, number) { return repeated(earlier, of: number) }
     let dropped: UInt64 = store.histories[number]?.keys.droppedVersion ?? 0
-    if dropped >> SessionStore.versionShift > since { return SessionOutcome(.uncertain, number: 1) }
+    if dropped >> SessionStore.versionShift > since {
+      return SessionOutcome(because: .unresolvable)
+    }
     // If the first attempt is in flight, the operation's own key must outlast those behind it.
     let isCrowded: Bool = store.records[number].inFlight > store.records[number].keysMax
     return isCrowded ? SessionOutcome(.uncertain) : nil

@@ -23,7 +23,8 @@ extension SessionStore {
       state = patched
     }
     guard state.kept + state.rest.count <= TopicChange.stateBytesMax else {
-      return SessionOutcome(.tooLarge, version: version, number: UInt64(TopicChange.stateBytesMax))
+      return SessionOutcome(
+        because: .tooLarge(limit: UInt64(TopicChange.stateBytesMax)), version: version)
     }
     capture(number)
     unsafe state.rest.withUnsafeBytes { unsafe setState(number, keeping: state.kept, $0) }
@@ -97,9 +98,4 @@ extension SessionStore {
     timeoutChanged(number)
     return Evaluation(SessionOutcome(.done, version: records[number].version), .trimmed, number)
   }
-}
-
-extension SessionOutcome {
-  /// The answer to a write that makes a topic's state grow while the states have no room.
-  package static let statesFull = SessionOutcome(.busy, number: UInt64(UInt32.max) - 2)
 }

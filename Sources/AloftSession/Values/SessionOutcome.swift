@@ -8,7 +8,6 @@ package enum SessionCode: UInt8, Hashable, Sendable, CaseIterable, BitwiseCopyab
   case repeated
 
   // Certainly not done, because of the session's state.
-  /// With a `number` other than 0: the key is that of another write.
   case exists
   case unknown
   case closed
@@ -16,7 +15,6 @@ package enum SessionCode: UInt8, Hashable, Sendable, CaseIterable, BitwiseCopyab
   case conflict
   /// It belongs to another principal.
   case forbidden
-  /// `number` is the limit.
   case tooLarge
   case outboxFull
   /// The state isn't a list of fields.
@@ -29,15 +27,12 @@ package enum SessionCode: UInt8, Hashable, Sendable, CaseIterable, BitwiseCopyab
   // Certainly not done, because of the node's state.
   case principalFull
   case storeFull
-  /// The durability isn't possible with `number` voters.
+  /// The durability isn't possible with so few voters.
   case weaker
-  /// `number` is the node to ask.
   case moved
-  /// This node will own the slot, but the former owner may still serve it, for `number`
-  /// milliseconds at most; 0 when that isn't known.
+  /// This node will own the slot, but the former owner may still serve it.
   case notReady
   case notAccepting
-  /// `number` operations are waiting.
   case busy
   case attachmentsFull
 
@@ -70,14 +65,25 @@ package struct SessionOutcome: Hashable, Sendable {
   /// The session's version: after the write, or the current one if it was refused. 0 when there is
   /// no session.
   package var version: UInt64
-  /// Depends on the code: an event's number, the first event left in the outbox, a limit, or a
-  /// node.
-  package var number: UInt64
+  /// The ``result`` or the ``reason`` as it is stored, sent, and shown by the public APIs. Only
+  /// code that copies it to or from there uses this.
+  package let rawNumber: UInt64
 
   @usableFromInline
-  package init(_ code: SessionCode, version: UInt64 = 0, number: UInt64 = 0) {
-    (self.code, self.version, self.number) = (code, version, number)
+  package init(_ code: SessionCode, version: UInt64 = 0, rawNumber: UInt64 = 0) {
+    self.code = code
+    self.version = version
+    self.rawNumber = rawNumber
   }
+
+  /// Of a request that was done, now or before.
+  package init(_ code: SessionCode, version: UInt64 = 0, result: SessionResult) {
+    assert(code == .done || code == .repeated)
+    self.init(code, version: version, rawNumber: result.rawValue)
+  }
+
+  /// It has a meaning only if the request was done.
+  package var result: SessionResult { SessionResult(rawValue: rawNumber) }
 
   package var isDone: Bool { code == .done || code == .repeated }
 
@@ -85,16 +91,24 @@ package struct SessionOutcome: Hashable, Sendable {
 
   package var bytes: [UInt8] {
     var writer = ByteWriter(capacity: Self.byteCount)
+    write(to: &writer)
+    return writer.take()
+  }
+
+  func write(to writer: inout ByteWriter) {
     writer.put(code.rawValue)
     writer.put(version)
-    writer.put(number)
-    return writer.take()
+    writer.put(rawNumber)
+  }
+
+  init(from reader: inout ByteReader) throws(MalformedBytes) {
+    guard let code = SessionCode(rawValue: try reader.byte()) else { throw MalformedBytes() }
+    self.init(code, version: try reader.long(), rawNumber: try reader.long())
   }
 
   package init(bytes: [UInt8]) throws(MalformedBytes) {
     self = try ByteReader.read(bytes) { reader throws(MalformedBytes) in
-      guard let code = SessionCode(rawValue: try reader.byte()) else { throw MalformedBytes() }
-      let outcome = SessionOutcome(code, version: try reader.long(), number: try reader.long())
+      let outcome = try SessionOutcome(from: &reader)
       try reader.end()
       return outcome
     }

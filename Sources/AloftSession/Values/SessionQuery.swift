@@ -2,13 +2,13 @@
 package enum SessionQuery: Hashable, Sendable {
   /// Returns the session.
   case read
-  /// The same without counting as use. The outcome's number is the remaining lifetime.
+  /// The same without counting as use. The result is the remaining lifetime.
   case peek
   /// Marks the session as used.
   case touch
   /// A connection of the requesting node uses the session, or no longer does; with that node's
   /// number for it. `since`: the entry since which the requesting node knows the session's owner.
-  /// An owner that hasn't applied that yet would forget the attachment. The outcome's number is
+  /// An owner that hasn't applied that yet would forget the attachment. The result is
   /// ``SessionStore/creation(_:)``, or 0 from an owner of an earlier release.
   case attach(number: UInt64, since: UInt64)
   case detach(number: UInt64)
@@ -19,7 +19,7 @@ package enum SessionQuery: Hashable, Sendable {
   case follow(from: UInt64, version: UInt64)
   /// The bytes are a ``SessionDescription``. This is no use.
   case describe
-  /// A topic, which may have the twin of the ID: then the outcome's number is 1.
+  /// A topic, which may have the twin of the ID: see ``SessionResult/isAtTwin``.
   case topic(TopicPart)
 
   /// What a query of a topic returns as its bytes.
