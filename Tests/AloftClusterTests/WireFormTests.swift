@@ -15,7 +15,9 @@ struct WireFormTests {
     let id = try #require(SessionID(high: 0x0102_0304_0506_0708, low: 9, place: 3))
     let principal = Principal(high: 1, low: 2)
     let query = SessionQuery.attach(number: 7, since: 2 << 32 | 1)
-    let bytes = SessionWire.query(query, id, principal)
+    let bytes: [UInt8] = ByteWriter.array(capacity: 0) {
+      SessionWire.put(query, id, principal, loanBytesMax: nil, &$0)
+    }
     let identity = [8, 7, 6, 5, 4, 3, 2, 1] + Self.long(9) + [3, 0] + Self.long(1) + Self.long(2)
     #expect(bytes == [3] + identity + Self.long(7) + [1, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0])
     let read = bytes.withUnsafeBytes { SessionWire.query($0) }
@@ -26,7 +28,9 @@ struct WireFormTests {
   @Test("The wish for a loan is in bytes that earlier releases reserve and ignore")
   func wish() throws {
     let id = try #require(SessionID(high: 1, low: 2, place: 3))
-    let plain: [UInt8] = SessionWire.query(.read, id, .anyone)
+    let plain: [UInt8] = ByteWriter.array(capacity: 0) {
+      SessionWire.put(.read, id, .anyone, loanBytesMax: nil, &$0)
+    }
     let wishing: [UInt8] = ByteWriter.array(capacity: 0) {
       SessionWire.put(.read, id, .anyone, loanBytesMax: 256, &$0)
     }

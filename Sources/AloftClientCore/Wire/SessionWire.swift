@@ -10,12 +10,6 @@ package enum SessionWire {
   /// Bytes of an answer before the session's bytes.
   static let answerBytes = SessionOutcome.byteCount + 17
 
-  package static func query(
-    _ query: SessionQuery, _ id: SessionID, _ principal: Principal
-  ) -> [UInt8] {
-    ByteWriter.array(capacity: queryBytes) { put(query, id, principal, loanBytesMax: nil, &$0) }
-  }
-
   /// Appends a query.
   package static func put(
     _ query: SessionQuery, _ id: SessionID, _ principal: Principal, loanBytesMax: Int?,
