@@ -2,7 +2,6 @@
 
 import AloftC
 import AloftClientCore
-import AloftEngine
 import AloftSession
 public import CAloft
 
@@ -20,62 +19,28 @@ public func aloft_session_open(
     unsafe try asking(sessions, done, context) { handle, access, promise in
       access.newID(name: name, isLocal: false, milliseconds: handle.milliseconds) { outcome, id in
         guard let id else { return handle.complete(promise, outcome, id: "") }
-        Opening(handle: handle, access: access, promise: promise, id: id, creation: create).begin()
+        let opening = OpenOrCreate(id, by: create, at: access, milliseconds: handle.milliseconds) {
+          handle.isWaiting(promise)
+        }
+        opening.run { outcome, view, isNew in
+          guard isNew else { return handle.complete(promise, outcome, id: id, view) }
+          handle.completeWithNewSession(promise, id, access)
+        }
       }
     }
   }
 }
 
-/// The steps of `SessionOpening`, with callbacks on the handle's loop.
-private struct Opening {
-  let handle: SessionsHandle
-  let access: any SessionAccess<String>
-  let promise: SessionPromise
-  let id: String
-  let creation: SessionOperation
-
-  func begin() {
-    access.read(id, .beforeCreating, milliseconds: handle.milliseconds) { outcome, view in
-      // Another principal's session may be closed, and then its name is free. The create tells.
-      guard outcome.code.isAbsent || outcome.code == .forbidden else {
-        return finish(outcome, view)
-      }
-      create(until: handle.loop.machine.now() + UInt64(handle.milliseconds) * 1_000_000)
-    }
-  }
-
-  private func create(until deadline: UInt64) {
-    guard handle.isWaiting(promise) else { return }
-    access.write(id, creation, expected: nil, key: 0, milliseconds: handle.milliseconds) { made in
-      if made.isDone { return readNew() }
-      // A limit on new sessions doesn't apply to one that exists.
-      guard made.code == .exists || SessionFailure(made)?.code == .limit else {
-        return finish(made)
-      }
-      read { outcome, view in
-        guard outcome.code.isAbsent else { return finish(outcome, view) }
-        guard made.code == .exists, handle.loop.machine.now() < deadline else {
-          return finish(made)
-        }
-        // It has ended in between.
-        create(until: deadline)
-      }
-    }
-  }
-
-  private func readNew() {
-    read { outcome, view in
-      if let view { return finish(SessionOutcome(.done, result: .yes), view) }
+extension SessionsHandle {
+  /// A new session has to be read, because a name that is used again continues the numbers of its
+  /// events.
+  fileprivate func completeWithNewSession(
+    _ promise: SessionPromise, _ id: String, _ access: any SessionAccess<String>
+  ) {
+    access.read(id, .linearizable, milliseconds: milliseconds) { [self] outcome, view in
+      if let view { return complete(promise, SessionOutcome(.done, result: .yes), id: id, view) }
       // Other codes would claim that nothing was done.
-      finish(outcome.code == .closed ? outcome : SessionOutcome(.uncertain))
+      complete(promise, outcome.code == .closed ? outcome : SessionOutcome(.uncertain), id: id)
     }
-  }
-
-  private func read(_ answer: @escaping (SessionOutcome, SessionView?) -> Void) {
-    access.read(id, .linearizable, milliseconds: handle.milliseconds, answer)
-  }
-
-  private func finish(_ outcome: SessionOutcome, _ view: SessionView? = nil) {
-    handle.complete(promise, outcome, id: id, view)
   }
 }

@@ -32,7 +32,7 @@ extension SessionClient {
   ) async throws -> (session: ClientSession, contents: ClientSession.Contents, isNew: Bool) {
     let opening = try SessionOpening(named: name, state, idleTimeout: idleTimeout, options)
     let session: ClientSession = try await session(named: name)
-    return try await opening.findOrCreate(session, patience: self.options.patience)
+    return try await opening.findOrCreate(session, by: session.caller)
   }
 
   /// The session with this name, without checking that it exists. This doesn't count as use.

@@ -212,7 +212,7 @@ public final class SessionClient: Sendable {
   ) async throws -> (session: ClientSession, isNew: Bool) {
     let opening = try SessionOpening(named: name, state, idleTimeout: idleTimeout, options)
     let session: ClientSession = try await session(named: name)
-    return (session, try await opening.open(session, patience: self.options.patience) == nil)
+    return (session, try await opening.open(by: session.caller) == nil)
   }
 
   /// The session with this ID, which may have been created elsewhere.

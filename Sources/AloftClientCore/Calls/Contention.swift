@@ -21,10 +21,16 @@ package struct Contention {
     after failure: SessionFailure, isUrgent: Bool = false
   ) async throws {
     if isUrgent { pauseMax = .milliseconds(8) }
+    let pause: Duration? = nextPause()
+    guard let pause else { throw failure }
+    try await Task.sleep(for: pause)
+  }
+
+  /// The pause before the next attempt; nil when there is no time for one.
+  mutating func nextPause() -> Duration? {
     let pause = Duration.microseconds(
       Int64.random(in: 0...pauseMax.components.attoseconds / 1_000_000_000_000))
-    guard ContinuousClock.now + pause + needed < end else { throw failure }
-    try await Task.sleep(for: pause)
     pauseMax = min(pauseMax * 2, .milliseconds(64))
+    return ContinuousClock.now + pause + needed < end ? pause : nil
   }
 }

@@ -8,11 +8,9 @@ package protocol ReadableSession: ClusterSession {
 
 extension ReadableSession {
   /// Nil if there is no such session, or it has ended.
-  package nonisolated(nonsending) func readIfOpen(
-    as consistency: SessionClientCore.Consistency = .linearizable
-  ) async throws -> Contents? {
+  package nonisolated(nonsending) func readIfOpen() async throws -> Contents? {
     do {
-      return try await read(as: consistency)
+      return try await read(as: .linearizable)
     } catch let failure as SessionFailure where [.unknown, .closed].contains(failure.code) {
       return nil
     }

@@ -1,10 +1,12 @@
+internal import AloftAtomics
 package import AloftSession
 
 /// The opening of a session by its name: it is read first, and created only if there is none.
 package struct SessionOpening: Sendable {
-  private let name: String
-  private let state: [UInt8]
-  private let options: SessionOptions
+  /// Has no value after a failure, and the value nil for a session that is new.
+  private typealias Opened<Contents: Sendable> = Promise<(SessionOutcome, Contents??)>
+
+  private let creation: SessionOperation
 
   /// - Throws: `invalid` for a name or options that no session can have, before any request.
   package init(
@@ -14,9 +16,7 @@ package struct SessionOpening: Sendable {
     var options: SessionOptions = options
     try options.setIdleTimeout(idleTimeout)
     try Self.check(name: name, isLocal: options.durability == .local)
-    self.name = name
-    self.state = state
-    self.options = options
+    creation = .create(options, name: Array(name.utf8), state: state)
   }
 
   static func check(name: String, isLocal: Bool) throws {
@@ -29,38 +29,26 @@ package struct SessionOpening: Sendable {
     }
   }
 
-  /// The contents of the session if it exists; nil if this call has created it. Of all creates with
-  /// one name, the log lets one succeed, and the others find its session.
-  package nonisolated(nonsending) func open<Session: ReadableSession>(
-    _ session: Session, patience: Duration
-  ) async throws -> Session.Contents? {
-    do {
-      if let contents = try await session.readIfOpen(as: .beforeCreating) { return contents }
-    } catch let failure as SessionFailure where failure.code == .forbidden {
-      // Another principal's session may be closed, and then its name is free. The create tells.
-    }
-    let create: SessionOperation = .create(options, name: Array(name.utf8), state: state)
-    var contention = Contention(patience: patience)
-    while true {
-      do {
-        try await session.calls.caller.write(create, expected: nil)
-        return nil
-      } catch let failure as SessionFailure where [.exists, .limit].contains(failure.code) {
-        // A limit on new sessions doesn't apply to one that exists.
-        if let contents: Session.Contents = try await session.readIfOpen() { return contents }
-        guard failure.code == .exists else { throw failure }
-        // It has ended in between.
-        try await contention.wait(after: failure)
+  /// The contents of the session if it exists; nil if this call has created it.
+  package nonisolated(nonsending) func open<Route>(
+    by caller: RoutedCaller<Route>
+  ) async throws -> Route.Contents? {
+    try await caller.route.ask { [creation] (access, promise: Opened<Route.Contents>) in
+      OpenOrCreate(caller.id, by: creation, at: access, milliseconds: caller.milliseconds).run {
+        outcome, view, isNew in
+        let found: Route.Contents?? = isNew ? .some(nil) : view.map { Route.Contents($0) }
+        promise.complete((outcome, found))
       }
     }
   }
 
   /// The same, with the contents of a new session, too. They have to be read, because a name that
   /// is used again continues the numbers of its events.
-  package nonisolated(nonsending) func findOrCreate<Session: ReadableSession>(
-    _ session: Session, patience: Duration
-  ) async throws -> (session: Session, contents: Session.Contents, isNew: Bool) {
-    if let contents: Session.Contents = try await open(session, patience: patience) {
+  package nonisolated(nonsending) func findOrCreate<Session: ReadableSession, Route>(
+    _ session: Session, by caller: RoutedCaller<Route>
+  ) async throws -> (session: Session, contents: Session.Contents, isNew: Bool)
+  where Route.Contents == Session.Contents {
+    if let contents: Session.Contents = try await open(by: caller) {
       return (session, contents, false)
     }
     do {

@@ -61,7 +61,7 @@ public struct Sessions: Sendable {
   ) async throws -> (session: Session, isNew: Bool) {
     let opening = try SessionOpening(named: name, state, idleTimeout: idleTimeout, options)
     let session: Session = try await session(named: name, principal: principal)
-    return (session, try await opening.open(session, patience: patience) == nil)
+    return (session, try await opening.open(by: caller(session.id, principal)) == nil)
   }
 
   /// The session with this ID; nil if there is none, or it has ended. This counts as use.
