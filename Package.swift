@@ -476,6 +476,11 @@ let checkPrograms: [Target] = [
     ],
     path: "Tests/Released/30ea678/SwiftAPI", packageAccess: false,
     swiftSettings: [.swiftLanguageMode(.v6)] + unoptimised),
+  .executableTarget(
+    name: "released-api-5ab896f",
+    dependencies: ["Aloft", "AloftNode", "AloftNodeJSON", "AloftSessionClient"],
+    path: "Tests/Released/5ab896f/SwiftAPI", packageAccess: false,
+    swiftSettings: [.swiftLanguageMode(.v6)] + unoptimised),
 ]
 
 // MARK: Test suites

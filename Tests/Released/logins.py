@@ -5,8 +5,10 @@ logins.py make BUILT OUT.tar.xz           makes them with the aloft-node and the
 logins.py check BUILT IN.tar.xz PART...   compares copies with that list. The part `data` opens,
                                           restores and recovers directories; `store` loads and
                                           restores databases
-`make` and `store` run under script/parts/with-postgres. Each copy must be watched for 20 s, so all
-run at the same time. Nodes listen on 127.83.0.1, ports 24701 to 24830, which are part of the data.
+`make` and `store` run under script/parts/with-postgres, and `check` with its database under
+clock.py. Each copy must be watched for 20 s, so all run at the same time. format5.py has what
+archives contain since 5ab896f. Nodes listen on 127.83.0.1, at the 130 ports from a release's first
+one on, which are part of the data.
 """
 
 import hashlib
@@ -20,6 +22,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -27,29 +30,28 @@ from pathlib import Path
 from typing import NamedTuple
 
 import archives
+import clock
 import data
+import format5
 import postgres
 import stored
-from servers import PATIENCE_S
+from member import DAY_MS, ENDED, NEVER, YEAR_MS, Fact, must, now_ms
+from servers import PATIENCE_S, until
 
 HERE = Path(__file__).resolve().parent
+# The ports of the nodes, counted from the first one of their release.
 CLUSTERS = {
-    "store-three": {"a": 24705, "b": 24706, "c": 24707},
-    "aloft-three": {"a": 24701, "b": 24702, "c": 24703},
-    "aloft-one": {"s": 24704},
+    "store-three": {"a": 4, "b": 5, "c": 6},
+    "aloft-three": {"a": 0, "b": 1, "c": 2},
+    "aloft-one": {"s": 3},
 }
 # A restored or recovered cluster has one node, at this port plus the number of its way.
-FIRST_NEW_PORT = 24710
+FIRST_NEW_PORT = 9
 WAYS = {"data": stored.WAYS, "store": stored.STORE_WAYS}
-DAY_MS = 86_400_000
-YEAR_MS = 365 * DAY_MS
-NEVER = 2**32 - 1
 LONG_IDLE_MS, SHORT_IDLE_MS, SHORT_LIFE_MS = 600_000, 20_000, 60_000
 # A node reports no more of a lifetime: 139 years.
 LEFT_MAX_MS = 1 << 42
 SMALL_SESSIONS = 2_400
-# ALOFT_ENOENT and ALOFT_ECLOSED.
-ENDED = ("-2", "-4001")
 # The kinds of login, each with its first idle time-out and lifetime.
 LOGINS = {
     "firm": (0, 100 * YEAR_MS),
@@ -62,27 +64,44 @@ LOGINS = {
     "burst": (0, 0),
 }
 
-# One fact: a sentence if it is wrong, and otherwise something false.
-Fact = str | bool | None
+
+class Release(NamedTuple):
+    """That which an archive's nodes were of."""
+
+    headers: Path
+    first_port: int
+    format_version: int
+
+    def ports(self, offsets: dict[str, int]) -> dict[str, int]:
+        return {node: self.first_port + offset for node, offset in offsets.items()}
+
+
+# By the folders of their archives. `make` writes those of the last one.
+RELEASES = {
+    "30ea678": Release(HERE / "30ea678/include", 24701, 4),
+    "5ab896f": Release(HERE / "5ab896f/include", 28701, 5),
+}
 
 
 class Programs(NamedTuple):
+    release: Release
     built: str
     sessions: str
     member: str
 
 
-def compile_programs(built: str, folder: str) -> Programs:
+def compile_programs(release: Release, built: str, folder: str) -> Programs:
     member = f"{folder}/member"
-    sources = [HERE / "member.c", "-I", HERE / "30ea678/include", f"{built}/libAloftNodeC.so"]
+    sources = [HERE / "member.c", "-I", release.headers, f"{built}/libAloftNodeC.so"]
     subprocess.run(["gcc", "-o", member, *sources, f"-Wl,-rpath,{built}", "-lpthread"], check=True)
-    return Programs(built, data.reader(built, folder), member)
+    return Programs(release, built, data.reader(built, folder), member)
 
 
-def prepare_nodes(built: str, here: Path, ports: dict[str, int], has_store: bool) -> data.Nodes:
-    nodes = (postgres.StoreNodes if has_store else data.Nodes)(built, here, "one")
-    nodes.ports = ports
-    nodes.options += ("--loops", "2", "--connections", "1000")
+def prepare_nodes(programs: Programs, here: Path, ports: dict, has_store: bool) -> data.Nodes:
+    nodes = (postgres.StoreNodes if has_store else data.Nodes)(programs.built, here, "one")
+    nodes.ports = programs.release.ports(ports)
+    # All copies replay their logs at the same time, which takes long on a busy machine.
+    nodes.options += ("--loops", "2", "--connections", "1000", "--join-within", f"{PATIENCE_S}s")
     return nodes
 
 
@@ -98,18 +117,8 @@ def command(nodes: data.Nodes, *words: str | Path) -> str:
     return subprocess.check_output([nodes.program, *words], text=True).strip()
 
 
-def must(answer: list[str]) -> list[str]:
-    if answer[0] != "0":
-        sys.exit(f"a request was answered {answer[0]}")
-    return answer[1:]
-
-
 def digest(ids: list[str]) -> str:
     return f"{len(ids)} {hashlib.sha256(' '.join(sorted(ids)).encode()).hexdigest()}"
-
-
-def now_ms() -> int:
-    return int(time.time() * 1000)
 
 
 def together(work: Callable, inputs: Iterable) -> list:
@@ -157,29 +166,45 @@ def make_topics(ask: data.Sessions, draw: random.Random, durability: int, owner:
     return topics
 
 
-def make_principal(nodes: data.Nodes, programs: Programs, draw: random.Random, name: str) -> dict:
-    is_one = len(nodes.ports) == 1
-    member = join(nodes, programs)
-    must(member("as", name))
-    logins = [make_login(member, draw, int(is_one), kind) for kind in LOGINS]
-    topics = make_topics(member, draw, int(is_one), name)
-    must(member("leave"))
-    member.close()
-    # An idle session gets its mark after a fifth of its time-out. All that ann has then goes into
-    # images, or into a snapshot.
-    if name == "ann":
-        time.sleep(LONG_IDLE_MS / 5000 + 5)
+def make_principal(
+    nodes: data.Nodes, programs: Programs, draw: random.Random, name: str, in_step: Callable
+) -> dict:
+    """All that the first principal has goes into images, or into a snapshot."""
+    is_one, is_first = len(nodes.ports) == 1, name == "first"
     ask = data.Sessions(programs.sessions, nodes.doors())
     listed = stored.fill(nodes, ask, draw, "one" if is_one else "three", name)
     ask.close()
-    return listed | {"logins": logins, "topics": topics}
+    member = join(nodes, programs)
+    must(member("as", name))
+    in_step()
+    listed["logins"] = [make_login(member, draw, int(is_one), kind) for kind in LOGINS]
+    sessions = format5.make(format5.SESSIONS, member, draw, name)
+    # An idle session gets its mark after a fifth of its time-out.
+    marked = time.monotonic() + LONG_IDLE_MS / 5000 + 5
+    listed["topics"] = make_topics(member, draw, int(is_one), name)
+    listed["at a node"] = format5.make(format5.TOPICS, member, draw, name)
+    if is_first:
+        time.sleep(max(0, marked - time.monotonic()))
+    in_step()
+    listed["at a client"] = format5.make(format5.KEYS, member, draw, name) + sessions
+    if is_first and is_one:
+        ballast = must(member("make", "-", 0, 0, 0, "-"))[0]
+        must(member("bulk", ballast, 300))
+        must(member("close", ballast))
+        until("a snapshot", lambda: any(Path(nodes.directory).glob("s/**/snapshot*")))
+    must(member("leave"))
+    member.close()
+    if is_first and hasattr(nodes, "store"):
+        nodes.age()
+        time.sleep(4)
+    return listed
 
 
-def make_cluster(programs: Programs, here: Path) -> dict:
+def make_cluster(programs: Programs, here: Path, in_step: Callable) -> dict:
     here.mkdir()
     archives.write_secret(here / "key", archives.KEY)
     has_store, draw = here.name == "store-three", random.Random(here.name)
-    nodes = prepare_nodes(programs.built, here, CLUSTERS[here.name], has_store)
+    nodes = prepare_nodes(programs, here, CLUSTERS[here.name], has_store)
     first, *others = nodes.ports
     # The first node has many sessions before the others join, so that slots move by their load.
     nodes.start(first)
@@ -187,11 +212,16 @@ def make_cluster(programs: Programs, here: Path) -> dict:
     token = command(nodes, "token", "--principal", "many", "--key-file", here / "key")
     client = data.Sessions(programs.member, [])
     must(client("client", token, nodes.doors()[0]))
-    many = digest([must(client("create", 1, 0, 0, 0, "2a"))[0] for _ in range(SMALL_SESSIONS)])
+    must(client("crowd", SMALL_SESSIONS))
+    many = digest(must(client("list")))
     for node in others:
         nodes.start(node, [first])
         nodes.wait(node)
-    principals = [make_principal(nodes, programs, draw, name) for name in ("ann", "bob")]
+    # The first time takes long, and nothing that lasts for minutes must wait for it.
+    if has_store:
+        nodes.age()
+    principals = [make_principal(nodes, programs, draw, n, in_step) for n in ("first", "second")]
+    in_step()
     short = {
         "idle": must(client("create", 1, SHORT_IDLE_MS, 0, 0, "2a"))[0],
         "firm": must(client("create", 1, 0, SHORT_LIFE_MS, 1, "2a"))[0],
@@ -208,16 +238,26 @@ def make_cluster(programs: Programs, here: Path) -> dict:
         path.unlink()
     for path in here.glob("member-*"):
         shutil.rmtree(path)
-    return {"token": token, "many": many, "principals": principals, "short": short}
+    listed = {"token": token, "many": many, "principals": principals, "short": short}
+    return listed | {"ended_ms": now_ms()}
 
 
 def make(built: str, archive: str) -> None:
+    # One time of day has to fit all three clusters, so they wait for each other.
+    barrier = threading.Barrier(len(CLUSTERS))
+
+    def make_in_step(name: str) -> dict:
+        try:
+            return make_cluster(programs, Path(top, name), barrier.wait)
+        except BaseException as reason:
+            print(f"{name}: {reason!r}", file=sys.stderr)
+            barrier.abort()
+            raise
+
     with tempfile.TemporaryDirectory() as tools, tempfile.TemporaryDirectory() as top:
-        programs = compile_programs(built, tools)
-        lists = together(lambda name: make_cluster(programs, Path(top, name)), CLUSTERS)
+        programs = compile_programs([*RELEASES.values()][-1], built, tools)
+        lists = together(make_in_step, CLUSTERS)
         archives.pack(top, dict(zip(CLUSTERS, lists, strict=True)), archive)
-    # From then on the answers don't depend on the date.
-    time.sleep(SHORT_LIFE_MS / 1000)
 
 
 # Comparing
@@ -282,12 +322,30 @@ def compare_shares(nodes: data.Nodes) -> Fact:
     return f"the shares of the nodes are {shares}"
 
 
+def compare_at_client(
+    nodes: data.Nodes, programs: Programs, listed: dict, is_new: bool
+) -> Iterator[Fact]:
+    """What format version 5 has added to sessions."""
+    client = data.Sessions(programs.member, [])
+    # The second principal's keys may go a minute after the start.
+    for principal in reversed(listed["principals"]):
+        must(client("client", principal["token"], nodes.doors()[0]))
+        yield from format5.compare(client, principal["at a client"], is_new)
+    session = must(client("make", "-", 0, 0, 0, "-"))[0]
+    off_s = (int(must(client("details", session))[0]) - now_ms()) // 1000
+    yield abs(off_s) > 60 and f"the cluster's clock is {off_s} s off the one that clock.py has set"
+    client.process.kill()
+
+
 def compare(nodes: data.Nodes, programs: Programs, listed: dict, is_new: bool) -> Iterator[Fact]:
     client, short = data.Sessions(programs.member, []), listed["short"]
     must(client("client", listed["token"], nodes.doors()[0]))
     yield client("peek", short["idle"])[0] != "0" and "the time without nodes has counted as idle"
     yield client("peek", short["firm"])[0] not in ENDED and "a session has outlived its lifetime"
     end = time.monotonic() + 4 * SHORT_IDLE_MS / 1000
+    is_format_5 = programs.release.format_version >= 5
+    if is_format_5:
+        yield from compare_at_client(nodes, programs, listed, is_new)
     ask = data.Sessions(programs.sessions, nodes.doors())
     for principal in listed["principals"]:
         ask("as", principal["token"])
@@ -297,13 +355,17 @@ def compare(nodes: data.Nodes, programs: Programs, listed: dict, is_new: bool) -
     yield compare_shares(nodes)
     # One node with a data directory takes no writes for three.
     member, writes = join(nodes, programs), hasattr(nodes, "store") or not is_new
+    # Since format version 5, a dump in another database gives all topics new epochs, too.
+    has_new_epochs = is_new or is_format_5 and hasattr(nodes, "store")
     for principal in listed["principals"]:
         member("as", principal["principal"])
         for login in principal["logins"]:
             yield from compare_keys(member, login, is_new) if writes else ()
             yield compare_login(member, login, is_new)
         for topic in principal["topics"]:
-            yield from compare_topic(member, topic, is_new, writes)
+            yield from compare_topic(member, topic, has_new_epochs, writes)
+        if is_format_5:
+            yield from format5.compare(member, principal["at a node"], has_new_epochs)
     while (status := client("peek", short["idle"])[0]) not in ENDED and time.monotonic() < end:
         time.sleep(0.5)
     yield status not in ENDED and "a session has outlived its idle time-out"
@@ -321,7 +383,7 @@ def check_way(programs: Programs, archive: str, number: int, way: str, name: str
         listed, here = json.loads(Path(top, "list.json").read_text())[name], Path(top, name)
         is_new, has_store = way not in ("load", "open"), way in ("load", "restore into a store")
         ports = {"s": FIRST_NEW_PORT + number} if is_new else CLUSTERS[name]
-        nodes = prepare_nodes(programs.built, here, ports, has_store)
+        nodes = prepare_nodes(programs, here, ports, has_store)
         try:
             stored.prepare(nodes, here, way, [])
             for node in ports:
@@ -337,9 +399,13 @@ def check_way(programs: Programs, archive: str, number: int, way: str, name: str
 
 
 def check(built: str, archive: str, parts: list[str]) -> None:
+    release = RELEASES[Path(archive).parent.name]
+    if release.format_version >= 5:
+        format5.check_twins()
+        clock.expect_set(archive)
     ways = list(enumerate(way[:2] for part in dict.fromkeys(parts) for way in WAYS[part]))
     with tempfile.TemporaryDirectory() as tools:
-        programs = compile_programs(built, tools)
+        programs = compile_programs(release, built, tools)
         lists = together(lambda way: check_way(programs, archive, way[0], *way[1]), ways)
     facts = [fact for found in lists for fact in found]
     if wrong := [fact for fact in facts if fact]:

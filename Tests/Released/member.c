@@ -1,6 +1,7 @@
 // Does with a cluster's sessions and topics what standard input says, a line a request, and answers
-// each with a line. It uses the C API as it was at 30ea678. Words are separated by blanks; `-`
-// stands for none; bytes are in hexadecimal.
+// each with a line. It uses the C API as it was at 30ea678; with later headers it also takes the
+// requests of format5.c. Words are separated by blanks; `-` stands for none; bytes are in
+// hexadecimal.
 //
 //   client TOKEN ADDRESS
 //   node NAME KEY DIRECTORY SEED STORE     `as`, `leave` and topics need a node
@@ -166,7 +167,14 @@ static void use_sessions(void) {
   }
 }
 
+#if ALOFT_VERSION >= 0x000400
+#include "format5.c"
+#else
+static int perform_format5(void) { return 0; }
+#endif
+
 static void perform(void) {
+  if (perform_format5()) return;
   if (is("client")) {
     NEW(aloft_client_options, options, .timeout_ms = PATIENCE_MS, .silence_ms = 5000,
         .token = word[1], .addresses = (const char *const *)&word[2], .addresses_count = 1);
