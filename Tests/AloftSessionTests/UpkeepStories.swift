@@ -184,6 +184,48 @@ struct UpkeepStories {
     #expect(try times() == (createdAtMs, usedAtMs))
   }
 
+  @Test("The sweep for last uses visits a bounded part at a tick, and rests while nothing is used")
+  func idleSweep() {
+    let world: SessionWorld = .timed(nodes: 1)
+    let owner: SessionOwner = world.nodes[0].owner
+    func user(_ number: UInt64) -> Principal { Principal(high: number, low: number << 32) }
+    world.sleep(ms: 100)
+    for number: UInt64 in 1...600 {
+      let create: SessionOperation = .create(SessionOptions(idleTimeoutMs: 0), name: [], state: [])
+      #expect(world.ask(world.id(number), create, by: user(number)).isDone)
+    }
+    for _ in 0..<2 {
+      for _ in 0..<20 { world.skip(seconds: 60) }
+      let swept: Int = owner.upkeep.sweptRecords
+      for _ in 0..<20 { world.skip(seconds: 60) }
+      #expect(owner.upkeep.sweptRecords == swept)
+      let entries: Int = world.log.count
+      #expect(owner.touch(world.id(600), by: user(600), now: world.now).isDone)
+      world.sleep(ms: 100)
+      #expect(owner.upkeep.sweptRecords == swept + 256)
+      world.sleep(ms: 200)
+      #expect(world.log.count == entries + 1)
+    }
+  }
+
+  @Test("An attachment is a use that the sweep keeps storing, although no request comes")
+  func attachedSweep() {
+    let world: SessionWorld = .timed(nodes: 1)
+    let node: WorldNode = world.nodes[0]
+    let user = Principal(high: 1, low: 1)
+    let create: SessionOperation = .create(SessionOptions(idleTimeoutMs: 0), name: [], state: [])
+    world.sleep(ms: 100)
+    #expect(world.ask(world.id(1), create, by: user).isDone)
+    let connection = SessionConnection(
+      node: node.identity.id, incarnation: node.identity.incarnation, number: 1)
+    #expect(node.owner.attach(world.id(1), by: user, connection, now: world.now).ref != nil)
+    // This pass comes within a second of the creation, and finds nothing to store.
+    world.sleep(ms: 100)
+    let entries: Int = world.log.count
+    for _ in 0..<50 { world.skip(seconds: 60) }
+    #expect(world.log.count - entries == 3)
+  }
+
   @Test("A topic's operation that is cut short changes nothing")
   func malformed() throws {
     let world: SessionWorld = .timed(nodes: 1)

@@ -50,6 +50,7 @@ extension SessionOwner {
         usedAtMs: usedAtMs)
     else { return }
     store.records[ref.number].flags |= SessionRecord.cached
+    store.mayHaveUnstoredUses = true
   }
 
   /// Called at each tick, after the timers.

@@ -114,7 +114,9 @@ extension SessionOwner {
       return true
     }
     if store.records[number].isDormant { return }
-    store.records[number].activeAt = max(store.records[number].activeAt, lastUse)
+    guard lastUse > store.records[number].activeAt else { return }
+    store.records[number].activeAt = lastUse
+    store.mayHaveUnstoredUses = true
   }
 
   /// A client has read a session that this node knows. Returns true when another node, its owner,
@@ -136,6 +138,7 @@ extension SessionOwner {
       return false
     }
     store.records[ref.number].activeAt = nowMs
+    store.mayHaveUnstoredUses = true
     return true
   }
 

@@ -163,6 +163,8 @@ extension SessionOwner {
     isFenceNew = true
     servedFrom = max(servedFrom, earlyIndex)
     bringOver(from: other)
+    // The records have new numbers, so a sweep that is under way may miss some.
+    store.mayHaveUnstoredUses = true
     closeEntry()
     for index in entries.indices { refer(&entries[index]) }
     // Operations that the snapshot contains were done or refused, and it isn't known which. That

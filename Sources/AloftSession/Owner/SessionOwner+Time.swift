@@ -14,6 +14,7 @@ extension SessionOwner {
   /// The session was used. Its timer checks that when it fires.
   @inline(__always)
   func touched(_ number: UInt32) {
+    store.mayHaveUnstoredUses = true
     if !store.records[number].isDormant { store.records[number].activeAt = nowMs }
     guard store.records[number].timer == 0 else { return }
     if store.records[number].flags & SessionRecord.timeless != 0,

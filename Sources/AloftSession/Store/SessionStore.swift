@@ -54,6 +54,9 @@ package final class SessionStore {
   @safe @exclusivity(unchecked) var wheel: TimerWheel
   /// Sessions of other owners that were read here since the owner was last told. Each has a timer.
   @safe @exclusivity(unchecked) var unreportedReads: Set<UInt32> = []
+  /// Whether ``Upkeep`` has to look for uses that the log lacks. Whatever can make a session's
+  /// `knownUse` later sets it.
+  @safe @exclusivity(unchecked) var mayHaveUnstoredUses: Bool = false
 
   /// The last entry of the log, of any kind, that is part of this state.
   @safe @exclusivity(unchecked) package internal(set) var appliedIndex: UInt64 = 0

@@ -17,6 +17,9 @@ package final class Upkeep {
       (self.recordsPerTick, self.periodMs) = (recordsPerTick, periodMs)
     }
 
+    /// Whether the next part is the first of a pass.
+    func isBeginning(nowMs: UInt64) -> Bool { next == 1 && nowMs >= dueAtMs }
+
     mutating func advance(upTo last: UInt32, nowMs: UInt64) -> Range<UInt32> {
       if next == 1 {
         guard nowMs >= dueAtMs else { return 1..<1 }
@@ -51,6 +54,8 @@ package final class Upkeep {
 
   /// The number of events that it has dropped because memory was short.
   package private(set) var evictedEvents: UInt64 = 0
+  /// The number of records that the sweep for last uses has visited.
+  package private(set) var sweptRecords: Int = 0
   /// Whether histories are over their budget, and no owner has dropped any for some time.
   private(set) var isStalled: Bool = false
   private var inFlight: Int = 0
@@ -80,9 +85,7 @@ package final class Upkeep {
         break
       }
     }
-    for number in uses.advance(upTo: store.records.last, nowMs: owner.nowMs) {
-      storeUse(of: number, isDueAlone: true, at: owner)
-    }
+    sweepUses(at: owner)
   }
 
   /// One of its operations has come back from the log, or never will.
@@ -210,22 +213,48 @@ package final class Upkeep {
 
   // MARK: The last use
 
-  /// Stores the last use of a principal's session, which only this node knows so far.
-  /// - Parameter isDueAlone: only if the stored time is far behind, or the use has ended long ago.
-  func storeUse(of number: UInt32, isDueAlone: Bool = false, at owner: SessionOwner) {
+  /// Visits the next records. A pass that finds all uses stored is the last until the next use, so
+  /// an idle store costs nothing.
+  private func sweepUses(at owner: SessionOwner) {
     let store: SessionStore = owner.store
-    guard isServed(number, at: owner), store.records[number].phase != .closed,
-      !store.records[number].id.isLocal, store.principal(of: number) != .anyone, !owner.isDiskLow,
-      let usedAtMs: UInt64 = owner.knownUse(number)
-    else { return }
-    let storedMs: UInt64 = store.times[number].latestMs
-    // A use within a second of the creation, or of the stored one, is no news.
-    guard usedAtMs > storedMs + 1_000 else { return }
-    if isDueAlone, usedAtMs < storedMs + Self.useIntervalMs,
-      owner.clusterNowMs < usedAtMs + Self.useIntervalMs
-    {
-      return
+    if uses.isBeginning(nowMs: owner.nowMs) {
+      guard store.mayHaveUnstoredUses else { return }
+      store.mayHaveUnstoredUses = false
     }
+    let part: Range<UInt32> = uses.advance(upTo: store.records.last, nowMs: owner.nowMs)
+    sweptRecords += part.count
+    for number in part where isLogin(number, in: store) {
+      // Attachments and other threads' reads use a session without the owner, and an operation of
+      // the owner's own hides the use.
+      let hiding: UInt8 = SessionRecord.cached | SessionRecord.ending
+      if store.records[number].flags & hiding != 0 || store.isKeptAlive(number) {
+        store.mayHaveUnstoredUses = true
+      }
+      guard let usedAtMs: UInt64 = unstoredUse(of: number, at: owner) else { continue }
+      store.mayHaveUnstoredUses = true
+      let isFarBehind: Bool = usedAtMs >= store.times[number].latestMs + Self.useIntervalMs
+      let hasEndedLongAgo: Bool = owner.clusterNowMs >= usedAtMs + Self.useIntervalMs
+      if isFarBehind || hasEndedLongAgo { storeUse(of: number, at: owner) }
+    }
+  }
+
+  /// Whether the record is an open session of a principal, and in the log.
+  private func isLogin(_ number: UInt32, in store: SessionStore) -> Bool {
+    store.records[number].isLinked && store.records[number].phase != .closed
+      && !store.records[number].id.isLocal && store.principal(of: number) != .anyone
+  }
+
+  private func unstoredUse(of number: UInt32, at owner: SessionOwner) -> UInt64? {
+    guard let usedAtMs: UInt64 = owner.knownUse(number) else { return nil }
+    // A use within a second of the creation, or of the stored one, is no news.
+    return usedAtMs > owner.store.times[number].latestMs + 1_000 ? usedAtMs : nil
+  }
+
+  /// Stores the last use of a principal's session, which only this node knows so far.
+  func storeUse(of number: UInt32, at owner: SessionOwner) {
+    guard isLogin(number, in: owner.store), isServed(number, at: owner), !owner.isDiskLow,
+      let usedAtMs: UInt64 = unstoredUse(of: number, at: owner)
+    else { return }
     propose(UpkeepOperation(usedAtMs: usedAtMs), for: number, at: owner)
   }
 }
