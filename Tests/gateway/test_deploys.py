@@ -160,6 +160,38 @@ class Deploys(Case):
         self.assertIn("error", client.begin("far__write").first())
         self.assertEqual((len(refused), len(stub.calls)), (4, 2))
 
+    def test_failed_connections_leave_a_call_both_of_its_resends(self) -> None:
+        former = Stub(self)
+        # No kept connection outlives the former replica.
+        client = self.start(former, headers={"Connection": "close"}).client(MODERN)
+        self.assertEqual(client.call("far__write"), "done")
+        former.shutdown()
+        former.server_close()
+        with ThreadPoolExecutor() as pool:
+            result = pool.submit(client.call, "far__write")
+            # Three attempts fail, and the fourth comes after 0.7 s.
+            time.sleep(0.4)
+            stub = Stub(self, address=former.server_address)
+            stub.faults += [lambda request, _: without_session(request)] * 2
+            self.assertEqual((result.result(LIMIT), len(stub.calls)), ("done", 3))
+
+    def test_a_call_that_lacked_a_session_is_sent_again_after_an_inconclusive_test(self) -> None:
+        stub = Stub(self)
+        client = self.start(stub).client(MODERN)
+        self.assertEqual(client.call("far__write"), "done")
+        outages = [True]
+        front(
+            stub,
+            lambda request: is_method("server/discover")(request) and outages and outages.pop(),
+            lambda request: request.reply(502),
+        )
+        stub.faults.append(lambda request, _: without_session(request))
+        self.assertEqual((client.call("far__write"), len(stub.calls), outages), ("done", 3, []))
+        # With another code the refusal may be a handler's, unless the test fails as well.
+        stub.faults.append(lambda request, _: request.reply(400, error(-32603, "No session")))
+        self.assertIn("error", client.begin("far__write").first())
+        self.assertEqual(len(stub.calls), 4)
+
     def test_the_first_call_after_an_outage_finds_the_older_revision(self) -> None:
         stub = Stub(self)
         gateway = self.start(stub)

@@ -18,6 +18,8 @@ final class RemoteExchange {
   var hasStreamed: Bool = false
   /// HTTP requests in a row that have brought nothing.
   var failureCount: Int = 0
+  /// How often it was sent again because it had met a replica of another revision.
+  var detourCount: Int = 0
   var timer: LoopTimer?
   /// The status with which the server's own stream was last refused.
   var refusal: Int?
@@ -58,9 +60,15 @@ final class RemoteExchange {
   /// The specification's status for a session that is gone, or that of credentials which are void.
   var isSessionUnknown: Bool { !hasOwnError && (head?.status == 404 || head?.status == 401) }
 
+  /// A refusal that names the session, and is no handler's own error.
+  private var isRefusedForSession: Bool {
+    [400, 403, 410].contains(head?.status) && !hasOwnError && isAboutSession
+  }
+
   /// A server's transport has refused the message for want of a session, before any handler saw it.
+  /// This is stricter than `wasDisowned`, because no failed test of the session backs it up.
   var lacksSession: Bool {
-    head?.status == 400 && !hasOwnError && text.contains("session")
+    isRefusedForSession && head?.status == 400
       && [-32_000, -32_600].contains(error?["code"]?.integer)
   }
 
@@ -69,11 +77,10 @@ final class RemoteExchange {
   func wasDisowned(like proof: RemoteExchange?) -> Bool {
     guard let status = head?.status, 400..<500 ~= status else { return false }
     let code: Int? = error?["code"]?.integer
-    let isAboutSession: Bool = text.contains("session")
     if hasOwnError {
       return status == 404 && isAboutSession && [-32_000, -32_001, -32_600].contains(code)
     }
-    return isSessionUnknown || isAboutSession && [400, 403, 410].contains(status)
+    return isSessionUnknown || isRefusedForSession
       || proof?.head?.status == status && proof?.error?["code"]?.integer == code
   }
 
@@ -86,6 +93,7 @@ final class RemoteExchange {
       && ["not found", "unknown", "expired", "invalid", "no valid"].contains { words.contains($0) }
   }
 
+  private var isAboutSession: Bool { text.contains("session") }
   private var lastMessage: [UInt8] { head?.isEventStream == true ? lastEvent : body }
   private var text: String {
     String(decoding: lastMessage.prefix(Self.errorBytesMax), as: UTF8.self).lowercased()

@@ -7,6 +7,8 @@ extension RemoteSession {
   private static let failuresMax: Int = 6
   /// How often a call is sent again because it has met a replica of another revision.
   private static let detoursMax: Int = 2
+  /// For a balancer's former processes to stop accepting connections.
+  private static let detourPause: Duration = .milliseconds(100)
 
   func received(_ event: OutboundRequest.Event, for exchange: RemoteExchange) {
     switch event {
@@ -127,11 +129,14 @@ extension RemoteSession {
       }
       if !exchange.hasOwnError, !head.isRefusal { return interrupted(exchange, nil) }
     }
-    // The test has succeeded, so the call has met a replica of an older revision.
-    if phase == .open, isModern, exchange.lacksSession, exchange.failureCount < Self.detoursMax,
-      retry(exchange, by: post)
-    {
-      return
+    // The session has outlived its test, so the call has met a replica of an older revision. The
+    // refusal alone shows that it hasn't run, also if the test has had no clear result.
+    if phase == .open, isModern, exchange.lacksSession, exchange.detourCount < Self.detoursMax {
+      exchange.detourCount += 1
+      // A server has answered, which ends a row of failed connections.
+      exchange.failureCount = 0
+      schedule(exchange, after: Self.detourPause, by: post)
+      if exchange.timer != nil { return }
     }
     let keepsError: Bool = phase == .greeting ? !head.isDenial : head.status != 401
     if let number = exchange.number, let error = exchange.error, keepsError, head.status != 405 {
@@ -224,11 +229,18 @@ extension RemoteSession {
     guard exchange.failureCount < Self.failuresMax || exchange === listener else { return false }
     exchange.failureCount += 1
     let asked: Duration? = exchange === listener ? exchange.head?.retryAfter : nil
-    exchange.timer = client.after(max(exchange.pause, asked ?? .zero)) {
+    schedule(exchange, after: max(exchange.pause, asked ?? .zero), by: step)
+    return exchange.timer != nil
+  }
+
+  /// The exchange has no timer afterwards if the loop had none left.
+  private func schedule(
+    _ exchange: RemoteExchange, after pause: Duration, by step: @escaping (RemoteExchange) -> Void
+  ) {
+    exchange.timer = client.after(pause) {
       exchange.timer = nil
       step(exchange)
     }
-    return exchange.timer != nil
   }
 
   private func reason(_ exchange: RemoteExchange, _ failure: OutboundRequest.Failure?) -> String {
