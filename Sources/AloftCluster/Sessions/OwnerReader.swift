@@ -36,22 +36,23 @@ package final class OwnerReader {
   /// false, and the caller has to use `query`.
   package func read(_ id: SessionID, _ principal: Principal, _ body: StateReceiver) -> Bool {
     if owner.isForeign(id) {
-      return borrowed(id, principal) {
-        unsafe body(SessionOutcome(.done, version: $0.version), $0.bytes)
-      }
+      return borrowed(id, principal, now: machine.now()) { unsafe body($0, $1.bytes) }
     }
     let now: UInt64 = machine.now()
     guard isInTime(now) else { return false }
     return unsafe report(owner.read(id, by: principal, now: now), body)
   }
 
+  /// Passes this node's borrowed copy of the session, or returns false. A node without any copies
+  /// doesn't read the clock.
   @inline(__always)
-  private func borrowed(
-    _ id: SessionID, _ principal: Principal, _ body: (SessionView) -> Void
+  func borrowed(
+    _ id: SessionID, _ principal: Principal, now: @autoclosure () -> UInt64,
+    _ body: (SessionOutcome, SessionView) -> Void
   ) -> Bool {
     guard borrower.count > 0 else { return false }
-    return unsafe borrower.cache.read(id, by: principal, now: machine.now()) {
-      body(unsafe SessionView($0, $1))
+    return unsafe borrower.cache.read(id, by: principal, now: now()) {
+      body(SessionOutcome(.done, version: $0.version), unsafe SessionView($0, $1))
     }
   }
 
@@ -110,7 +111,7 @@ package final class OwnerReader {
 
   /// Passes a session that this node has, unless its read has to wait or fails.
   func view(_ id: SessionID, _ principal: Principal, _ body: (SessionView) -> Void) -> Bool {
-    if owner.isForeign(id) { return borrowed(id, principal, body) }
+    if owner.isForeign(id) { return borrowed(id, principal, now: machine.now()) { body($1) } }
     let now: UInt64 = machine.now()
     guard isInTime(now), case .found(let ref) = owner.read(id, by: principal, now: now),
       !owner.needsOwner(ref, now: now)

@@ -13,6 +13,7 @@ final class RequestForwarder {
   private let links: LinkTable
   private let owner: SessionOwner
   private let borrower: Borrower
+  private let reader: OwnerReader
   private let machine: Machine
   private unowned let sessions: ClusterSessions
   @safe @exclusivity(unchecked) private var buffer: MessageBuffer = .init()
@@ -20,6 +21,7 @@ final class RequestForwarder {
   init(_ sessions: ClusterSessions, _ links: LinkTable) {
     (self.sessions, self.links, borrower) = (sessions, links, sessions.borrower)
     (owner, machine) = (sessions.owner, sessions.loop.machine)
+    reader = sessions.reader
   }
 
   // MARK: Requests
@@ -91,11 +93,7 @@ final class RequestForwarder {
   }
 
   private func readCopy(_ request: PendingRequest, now: UInt64) -> Bool {
-    guard borrower.count > 0 else { return false }
-    return unsafe borrower.cache.read(request.id, by: request.principal, now: now) {
-      let outcome = SessionOutcome(.done, version: $0.version)
-      sessions.returned(request, outcome, unsafe SessionView($0, $1))
-    }
+    reader.borrowed(request.id, request.principal, now: now) { sessions.returned(request, $0, $1) }
   }
 
   /// Returns the message's kind.
