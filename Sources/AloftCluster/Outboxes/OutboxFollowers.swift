@@ -62,9 +62,8 @@ package final class OutboxFollowers {
       guard follower.next <= view.nextEvent || follower.next == .max else {
         sessions.attachments.detach(attachment)
         if isOwnerCurrent { return answer(SessionOutcome(.badNumber), view) }
-        return sessions.awaitOwner(of: follower.key.id, follower.key.principal, deadline: deadline)
-        {
-          guard $0 else { return answer(SessionOutcome(.notAccepting), nil) }
+        let key: Attachment.Key = follower.key
+        return sessions.awaitOwner(of: key.id, key.principal, deadline: deadline, else: answer) {
           self.subscribe(follower, deadline: deadline, isOwnerCurrent: true, answer)
         }
       }

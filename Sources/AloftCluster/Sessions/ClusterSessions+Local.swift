@@ -47,8 +47,7 @@ extension ClusterSessions {
       guard store.read(id, by: principal, token: token).refusal == .behind else {
         return read(id, principal, atLeast: token, deadline: deadline, answer)
       }
-      awaitOwner(of: id, principal, deadline: deadline) { [self] isCurrent in
-        guard isCurrent else { return answer(SessionOutcome(.notAccepting), nil) }
+      awaitOwner(of: id, principal, deadline: deadline, else: answer) { [self] in
         query(.read, id, principal, deadline: deadline, answer)
       }
     }

@@ -59,17 +59,20 @@ extension ClusterSessions {
     carryOut(router.route(pending, at: owner))
   }
 
-  /// Waits until the session's owner has applied every event that a reader may have got, and
-  /// passes whether it has. The log's leader applies an entry, and delivers its events, one message
-  /// before the owner learns of it.
-  func awaitOwner(
-    of id: SessionID, _ principal: Principal, deadline: UInt64, _ answer: @escaping (Bool) -> Void
+  /// For a caller that has seen more than the owner's answer shows. The log's leader applies an
+  /// entry, and delivers its events, one message before the owner learns of it.
+  ///
+  /// Calls `retry` when the owner has applied all that any reader may have got. If that can't be
+  /// confirmed by the deadline, `answer` gets the refusal instead.
+  func awaitOwner<Value>(
+    of id: SessionID, _ principal: Principal, deadline: UInt64,
+    else answer: @escaping (SessionOutcome, Value?) -> Void, retry: @escaping () -> Void
   ) {
     guard backend.hasAllSessions, !id.isLocal, !store.has(.positionUnconfirmed) else {
-      return answer(true)
+      return retry()
     }
     write(SessionRequest(id: id, principal: principal, operation: .barrier), deadline: deadline) {
-      answer(!$0.code.isInconclusive)
+      if $0.code.isInconclusive { answer(SessionOutcome(.notAccepting), nil) } else { retry() }
     }
   }
 

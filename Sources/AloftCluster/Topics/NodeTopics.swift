@@ -277,9 +277,8 @@ package final class NodeTopics {
       let bounds: TopicBounds = found.bounds
       let own: [TopicCursor] = cursors.filter { $0.epoch == bounds.epoch }
       if !isOwnerCurrent, own.contains(where: { $0.number >= bounds.events.upperBound }) {
-        return sessions.awaitOwner(of: found.id, .anyone, deadline: deadline) { [self] isCurrent in
-          guard isCurrent else { return answer(unavailable, nil) }
-          open(
+        return sessions.awaitOwner(of: found.id, .anyone, deadline: deadline, else: answer) {
+          self.open(
             spec, after: own, wantsFeed: wantsFeed, deadline: deadline, isOwnerCurrent: true, answer
           )
         }
