@@ -85,7 +85,7 @@ package final class BackupSource: @unchecked Sendable {
     if hasBegun { return [] }
     hasBegun = true
     return BackupForm.mark + writer.block(.head, head.bytes)
-      + writer.block(.secret, node.sessions.secret ?? [])
+      + writer.block(.secret, node.sessions.secret.bytes ?? [])
   }
 
   /// The next bytes. Must not be called again after the last ones, or after a failure.

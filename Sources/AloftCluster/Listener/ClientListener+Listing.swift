@@ -17,7 +17,7 @@ extension ClientListener {
       return nil
     }
     begin(call)
-    CensusTaker(sessions).list(
+    sessions.census.list(
       call.connection.principal, after: after, max: Int(max), deadline: call.deadline
     ) { [weak self] outcome, ids in
       let texts: [UInt8] = ids.flatMap { keys.text($0).utf8 }

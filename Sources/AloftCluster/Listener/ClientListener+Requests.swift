@@ -125,7 +125,7 @@ extension ClientListener {
     case .follow: query = .follow(from: word, version: UInt64(bytesMax) << 32 | UInt64(countMax))
     case .readAtLeast:
       begin(call)
-      sessions.read(id, principal, atLeast: word, deadline: call.deadline) { [weak self] in
+      sessions.requests.read(id, principal, atLeast: word, deadline: call.deadline) { [weak self] in
         self?.end(call, $0, $1)
       }
       return nil

@@ -22,7 +22,8 @@ final class Recalls {
   /// What a waiting write costs beside its bytes.
   private static let overheadBytes: Int = 256
 
-  private unowned let sessions: ClusterSessions
+  private let scheduler: SessionScheduler
+  private let links: LinkTable
   private let owner: SessionOwner
   private let lender: Lender
   private var waiting: [SessionID: [Write]] = [:]
@@ -30,14 +31,17 @@ final class Recalls {
   /// No write has a deadline before this time.
   private var deadline: UInt64 = .max
 
-  init(_ sessions: ClusterSessions) {
-    (self.sessions, owner, lender) = (sessions, sessions.owner, sessions.owner.lender)
+  init(_ owner: SessionOwner, _ links: LinkTable, _ scheduler: SessionScheduler) {
+    self.owner = owner
+    self.links = links
+    self.scheduler = scheduler
+    lender = owner.lender
   }
 
   /// The owner has answered that node's write with `lent`.
   func hold(_ write: Write, of id: SessionID, from writer: NodeID) {
     lender.recall(id, for: writer)
-    sessions.due()
+    scheduler.due()
     let bytes: Int = write.bytes + Self.overheadBytes
     guard waitingBytes + bytes <= owner.limits.queuedBytesMax else {
       return write.resume(SessionOutcome(because: .queueFull(count: UInt64(waiting.count))))
@@ -82,7 +86,6 @@ final class Recalls {
   func send() { if lender.hasRecalls { lender.sendRecalls(atATime: Self.recallsAtATime, send) } }
 
   private func send(to holder: NodeInstance, _ slice: ArraySlice<Lender.Recall>) -> Bool {
-    let links: LinkTable = sessions.node.links
     // Another incarnation's answer would say nothing about this one's copies.
     guard let peer = links.peer(holder.node), peer.isUp, peer.incarnation == holder.incarnation
     else { return false }
@@ -92,8 +95,8 @@ final class Recalls {
       unsafe links.call(
         to: peer, stream: NodeStream.sessions, kind: NodeKind.recall, bytes,
         timeout: Self.patienceMs
-      ) { [self, sessions] reply in
-        guard !sessions.hasStopped else { return }
+      ) { [self] reply in
+        guard !scheduler.hasStopped else { return }
         guard case .reply = reply else { return lender.failed(recalls, of: holder) }
         lender.answered(recalls, by: holder, at: owner)
         resumeWrites()

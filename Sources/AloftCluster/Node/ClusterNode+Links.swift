@@ -187,10 +187,8 @@ extension ClusterNode: LinkClient {
       guard isOfThisCluster(peer) else { return }
       noteSpace(of: peer.id, isLow: unsafe message.first == 1)
     case NodeKind.names: unsafe names.received(peer, message)
-    case NodeKind.epoch, NodeKind.clock:
-      unsafe sessions.announcer.received(message, kind: kind, from: peer)
-    case NodeKind.wake: unsafe sessions.followers.woken(message)
-    case NodeKind.usage: unsafe sessions.backend.received(usage: message, from: peer.id)
+    case NodeKind.epoch, NodeKind.clock, NodeKind.wake, NodeKind.usage:
+      unsafe sessions.received(message, kind: kind, from: peer)
     case NodeKind.channel:
       guard peer.id.rawValue != 0, let channel = Self.channel(stream) else { return }
       unsafe channelTaker?.received(from: peer.id, channel: channel, message)
@@ -202,10 +200,10 @@ extension ClusterNode: LinkClient {
     _ peer: LinkPeer, _ call: IncomingCall, message: UnsafeRawBufferPointer
   ) {
     if call.stream == NodeStream.sessions {
-      return unsafe sessions.service.called(peer, call, message)
+      return unsafe sessions.called(peer, call, message)
     }
     if call.stream == NodeStream.entries {
-      return unsafe sessions.backend.called(call, entry: message)
+      return unsafe sessions.called(call, entry: message)
     }
     guard let onCall = unsafe onCall else {
       _ = unsafe links.fail(call, code: 1, UnsafeRawBufferPointer(start: nil, count: 0))
@@ -257,8 +255,7 @@ extension ClusterNode: ReplicatedLogClient {
   }
 
   package func proposed(token: UInt64, _ outcome: LogOutcome) {
-    if token == SessionToken.secret { return sessions.announcer.secretProposed() }
-    if token & SessionToken.isOurs != 0 { return sessions.backend.proposed(token: token, outcome) }
+    if token & SessionToken.isOurs != 0 { return sessions.proposed(token: token, outcome) }
     handle(.proposed(token: token, outcome))
   }
 

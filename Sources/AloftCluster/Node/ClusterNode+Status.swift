@@ -11,9 +11,9 @@ extension ClusterNode {
   func addingStore(to status: ClusterStatus) -> ClusterStatus {
     var status: ClusterStatus = status
     status.storeFailure = storeLanes?.all.compactMap(\.failure).first?.description
-    guard let since: UInt64 = storeBackend?.loadingSince,
-      loop.machine.now() >= since + Self.loadingMax,
-      let absent: Int = storeBackend?.partition.absentSlots, absent > 0
+    let absent: Int = sessions.backend.absentSlots
+    guard let since: UInt64 = sessions.backend.loadingSince,
+      loop.machine.now() >= since + Self.loadingMax, absent > 0
     else { return status }
     status.degradation = "\(absent) slots aren't served: \(status.storeFailure ?? absenceReason)"
     return status

@@ -34,7 +34,6 @@ package final class ClusterNode: @unchecked Sendable {
   let store: NodeStore?
   let storeLanes: StoreLanes?
   var storeLog: StoreLog?
-  private(set) var storeBackend: StoreBackend?
   /// How long the log's disk takes for a write.
   var syncMicroseconds: UInt64 = 0
   weak var storeCopy: StoreCopy?
@@ -127,7 +126,7 @@ package final class ClusterNode: @unchecked Sendable {
     unsafe counts = .allocate(capacity: 1)
     unsafe counts.initialize(to: NodeStatistics())
     let seed: UInt64 = loop.machine.randomWord()
-    sessions = ClusterSessions(options, on: loop)
+    sessions = ClusterSessions(options, on: loop, hasAllSessions: storeLanes == nil)
     // The address isn't known before it is bound, but the core needs one from the beginning.
     core = ClusterCore(
       description: MemberDescription(name: options.name, address: "-"),
@@ -258,18 +257,17 @@ package final class ClusterNode: @unchecked Sendable {
     keeper = self
     departure.attach(to: self)
     names.node = self
-    storeBackend = storeLanes.map { StoreBackend(sessions, $0) }
-    sessions.begin(on: self, with: storeBackend ?? LogBackend(sessions))
+    let backend: StoreBackend? = sessions.begin(on: self)
     // If this node's disk was lost, the others have it as a member and dial it, every 10
     // heartbeats: their messages are read first. They can't know a port that the kernel chooses.
-    guard core.start.isFounding, options.listen.port != 0 else { return go() }
+    guard core.start.isFounding, options.listen.port != 0 else { return go(with: backend) }
     let patience = max(300, 12 * UInt64(options.timing.heartbeatMilliseconds))
     tickTimer = loop.startTimer(afterMilliseconds: patience) {
-      if !self.isStopped { self.go() }
+      if !self.isStopped { self.go(with: backend) }
     }
   }
 
-  private func go() {
+  private func go(with backend: StoreBackend?) {
     // Released with the timer, also if the loop ends while the node still runs.
     let end = Promise<Void>(ended: (), sessions.relay.end)
     tickTimer = loop.startTimer(
@@ -286,7 +284,7 @@ package final class ClusterNode: @unchecked Sendable {
       self.clientListener?.tick()
     }
     handle(.started)
-    if let storeLanes { openStore(storeLanes) }
+    if let backend { openStore(for: backend) }
   }
 
   /// This start of the node founds its cluster.

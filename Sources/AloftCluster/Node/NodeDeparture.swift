@@ -67,7 +67,7 @@ package final class NodeDeparture: DepartingNode {
 
   private func awaitWrites(until deadline: UInt64, then next: @escaping () -> Void) {
     guard let node, !node.isStopped else { return }
-    let isIdle: Bool = node.sessions.router.isIdle
+    let isIdle: Bool = node.sessions.requests.router.isIdle
     if isIdle && hasAnsweredCalls || node.loop.machine.now() >= deadline { return next() }
     after(2) { [self] in awaitWrites(until: deadline, then: next) }
   }

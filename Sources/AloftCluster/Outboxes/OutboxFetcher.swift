@@ -1,4 +1,5 @@
 import AloftClientCore
+import AloftLinks
 import AloftMembership
 import AloftSession
 
@@ -17,12 +18,23 @@ final class OutboxFetcher {
   private static let wakesPerMessage: Int = 1_024
   private static let patienceNs: UInt64 = 5_000_000_000
 
-  private unowned let sessions: ClusterSessions
+  private let owner: SessionOwner
+  private let requests: RequestDispatcher
+  private let links: LinkTable
+  private let scheduler: SessionScheduler
   private var queue: ArraySlice<Fetch> = []
   private var waiting: [Fetch: [(OutboxReading) -> Void]] = [:]
   private var inFlight: Int = 0
 
-  init(_ sessions: ClusterSessions) { self.sessions = sessions }
+  init(
+    _ owner: SessionOwner, _ requests: RequestDispatcher, _ links: LinkTable,
+    _ scheduler: SessionScheduler
+  ) {
+    self.owner = owner
+    self.requests = requests
+    self.links = links
+    self.scheduler = scheduler
+  }
 
   var isEmpty: Bool { queue.isEmpty }
 
@@ -38,12 +50,12 @@ final class OutboxFetcher {
     let fetch = Fetch(id: key.id, principal: key.principal, query: query)
     if waiting[fetch] == nil { queue.append(fetch) }
     waiting[fetch, default: []].append(done)
-    sessions.due()
+    scheduler.due()
   }
 
   func turnEnds(backlog: Int) {
-    sessions.owner.sendWakes(atATime: Self.wakesPerMessage) { node, ids in
-      sessions.send(SessionWire.ids(ids), kind: NodeKind.wake, to: node)
+    owner.sendWakes(atATime: Self.wakesPerMessage) { node, ids in
+      links.send(sessions: SessionWire.ids(ids), kind: NodeKind.wake, to: node)
     }
     // An answer may come at once, so the round is bounded, too.
     for _ in 0..<max(0, Self.backlogMax - inFlight - backlog) {
@@ -57,13 +69,13 @@ final class OutboxFetcher {
 
   private func send(_ fetch: Fetch, for followers: [(OutboxReading) -> Void]) {
     inFlight += 1
-    let deadline: UInt64 = sessions.now() + Self.patienceNs
-    sessions.query(fetch.query, fetch.id, fetch.principal, deadline: deadline) {
+    let deadline: UInt64 = scheduler.now() + Self.patienceNs
+    requests.query(fetch.query, fetch.id, fetch.principal, deadline: deadline) {
       [self] outcome, view in
       inFlight -= 1
       let reading: OutboxReading = SessionWire.reading(outcome, view)
-      for done in followers where !sessions.hasStopped { done(reading) }
-      if !queue.isEmpty { sessions.due() }
+      for done in followers where !scheduler.hasStopped { done(reading) }
+      if !queue.isEmpty { scheduler.due() }
     }
   }
 }

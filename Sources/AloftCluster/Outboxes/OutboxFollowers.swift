@@ -21,7 +21,14 @@ package final class OutboxFollowers {
   /// A node that was declared dead may only be slow, and return with its `local` sessions.
   private static let absenceMaxNs: UInt64 = 4_000_000_000
 
-  private unowned let sessions: ClusterSessions
+  /// How often a follower has looked into this node's copy.
+  @safe @exclusivity(unchecked) private(set) var lookCount: UInt64 = 0
+  private let owner: SessionOwner
+  private let reader: OwnerReader
+  private let requests: RequestDispatcher
+  private let attachments: Attachments
+  private let membership: MembershipView
+  private let scheduler: SessionScheduler
   private let store: SessionStore
   private let fetcher: OutboxFetcher
   private var bySession: [SessionID: [OutboxFollower]] = [:]
@@ -32,11 +39,20 @@ package final class OutboxFollowers {
   /// The first tick since which this node has accepted no request.
   private var refusingSince: UInt64?
 
-  init(_ sessions: ClusterSessions) {
-    self.sessions = sessions
-    store = sessions.store
-    fetcher = OutboxFetcher(sessions)
-    deliveries = EventDeliveries(sessions.loop.machine)
+  init(
+    _ owner: SessionOwner, _ reader: OwnerReader, _ requests: RequestDispatcher,
+    _ attachments: Attachments, _ links: LinkTable, _ membership: MembershipView,
+    _ scheduler: SessionScheduler
+  ) {
+    self.owner = owner
+    self.reader = reader
+    self.requests = requests
+    self.attachments = attachments
+    self.membership = membership
+    self.scheduler = scheduler
+    store = owner.store
+    fetcher = OutboxFetcher(owner, requests, links, scheduler)
+    deliveries = EventDeliveries(scheduler.loop.machine)
   }
 
   // MARK: Subscribing
@@ -51,19 +67,19 @@ package final class OutboxFollowers {
     _ follower: OutboxFollower, deadline: UInt64, isOwnerCurrent: Bool = false,
     _ answer: @escaping PendingRequest.Answer
   ) {
-    sessions.attachments.attach(follower.key, isShared: true, deadline: deadline) {
+    attachments.attach(follower.key, isShared: true, deadline: deadline) {
       [self] attachment, outcome, view in
       guard outcome.code == .done, let view else { return answer(outcome, nil) }
-      guard follower.stage == .attaching, !sessions.hasStopped else {
-        sessions.attachments.detach(attachment)
+      guard follower.stage == .attaching, !scheduler.hasStopped else {
+        attachments.detach(attachment)
         return answer(SessionOutcome(.notAccepting), nil)
       }
       (follower.version, follower.creation) = (view.version, outcome.result.creation)
       guard follower.next <= view.nextEvent || follower.next == .max else {
-        sessions.attachments.detach(attachment)
+        attachments.detach(attachment)
         if isOwnerCurrent { return answer(SessionOutcome(.badNumber), view) }
         let key: Attachment.Key = follower.key
-        return sessions.awaitOwner(of: key.id, key.principal, deadline: deadline, else: answer) {
+        return requests.awaitOwner(of: key.id, key.principal, deadline: deadline, else: answer) {
           self.subscribe(follower, deadline: deadline, isOwnerCurrent: true, answer)
         }
       }
@@ -75,10 +91,10 @@ package final class OutboxFollowers {
   }
 
   private func begin(_ follower: OutboxFollower) {
-    if sessions.hasStopped { return end(follower, .notAccepting) }
+    if scheduler.hasStopped { return end(follower, .notAccepting) }
     store.watched.isOn = true
     bySession[follower.key.id, default: []].add(subscriber: follower)
-    if let keeper: NodeID = keeper(of: follower.key.id) { keepers[keeper] = sessions.now() }
+    if let keeper: NodeID = keeper(of: follower.key.id) { keepers[keeper] = scheduler.now() }
     schedule(follower)
   }
 
@@ -88,7 +104,7 @@ package final class OutboxFollowers {
     follower.found = nil
     bySession[follower.key.id]?.remove(subscriber: follower)
     if bySession[follower.key.id]?.isEmpty == true { bySession[follower.key.id] = nil }
-    if follower.attachment != 0 { sessions.attachments.detach(follower.attachment) }
+    if follower.attachment != 0 { attachments.detach(follower.attachment) }
   }
 
   private func end(_ follower: OutboxFollower, _ reason: SessionCode) {
@@ -99,20 +115,20 @@ package final class OutboxFollowers {
 
   /// The other node that has the session in its memory alone.
   private func keeper(of id: SessionID) -> NodeID? {
-    id.localNode == sessions.owner.identity.id ? nil : id.localNode
+    id.localNode == owner.identity.id ? nil : id.localNode
   }
 
   private func hasCopy(of id: SessionID) -> Bool {
     guard let slot: Slot = id.slot else { return keeper(of: id) == nil }
-    return sessions.backend.hasAllSessions || sessions.owner.isReady(slot)
+    return requests.hasAllSessions || owner.isReady(slot)
   }
 
   // MARK: Events of the node
 
   /// The session's followers look for events when the turn ends.
-  func wake(_ id: SessionID) {
+  private func wake(_ id: SessionID) {
     store.watched.add(id)
-    sessions.due()
+    scheduler.due()
   }
 
   /// A message in which an owner names sessions with news.
@@ -122,7 +138,7 @@ package final class OutboxFollowers {
   }
 
   func linkUp(to node: NodeID) {
-    for id in bySession.keys where !hasCopy(of: id) && sessions.owner.server(of: id) == node {
+    for id in bySession.keys where !hasCopy(of: id) && owner.server(of: id) == node {
       wake(id)
     }
   }
@@ -141,7 +157,7 @@ package final class OutboxFollowers {
       }
     }
     store.watched.isOn = !bySession.isEmpty || !fetcher.isEmpty
-    if !sessions.hasStopped { fetcher.turnEnds(backlog: deliveries.fetchedCount) }
+    if !scheduler.hasStopped { fetcher.turnEnds(backlog: deliveries.fetchedCount) }
   }
 
   func tick(now: UInt64) {
@@ -154,13 +170,13 @@ package final class OutboxFollowers {
       }
     }
     for (keeper, seenAt) in keepers {
-      if sessions.node.core.state[keeper]?.isAlive == true {
+      if membership.isAlive(keeper) {
         keepers[keeper] = now
       } else if now.saturatingMinus(seenAt) > Self.absenceMaxNs {
         endAll(localTo: keeper)
       }
     }
-    refusingSince = sessions.reader.isInTime(now) ? nil : refusingSince ?? now
+    refusingSince = reader.isInTime(now) ? nil : refusingSince ?? now
     if let refusingSince, now >= refusingSince + Self.cutOffNs { endCutOff(now: now) }
   }
 
@@ -176,10 +192,8 @@ package final class OutboxFollowers {
   private func endCutOff(now: UInt64) {
     // When the database is away, all nodes wait alike: there is nothing to miss, and nowhere to go.
     let since: UInt64 = now.saturatingMinus(Self.cutOffNs / 2)
-    guard sessions.backend.hasAllSessions || sessions.node.core.hasLostMost(since: since) else {
-      return
-    }
-    let own: NodeID = sessions.owner.identity.id
+    guard requests.hasAllSessions || membership.hasLostMost(since: since) else { return }
+    let own: NodeID = owner.identity.id
     let deaf = bySession.values.joined().lazy.filter {
       ($0.next != .max || $0.key.isPassive) && $0.key.id.localNode != own
     }
@@ -190,7 +204,7 @@ package final class OutboxFollowers {
   func stop() {
     for follower in exchange(&bySession, with: [:]).values.joined() { end(follower, .notAccepting) }
     fetcher.stop()
-    deliveries = EventDeliveries(sessions.loop.machine)
+    deliveries = EventDeliveries(scheduler.loop.machine)
     paused = []
   }
 
@@ -198,7 +212,7 @@ package final class OutboxFollowers {
 
   /// Serves it at once, unless this turn has had its share of events.
   private func schedule(_ follower: OutboxFollower) {
-    if deliveries.hasTime(in: sessions.loop.turnTime) {
+    if deliveries.hasTime(in: scheduler.loop.turnTime) {
       serve(follower)
     } else {
       postpone(follower)
@@ -214,15 +228,15 @@ package final class OutboxFollowers {
   /// When the loop has checked its sockets again.
   private func serveLater() {
     guard !deliveries.isEmpty, !exchange(&deliveries.isScheduled, with: true) else { return }
-    sessions.loop.endTurnEarly()
-    sessions.after(milliseconds: 0) { [self] in
-      deliveries.begin(sessions.loop.turnTime)
-      while deliveries.hasTime(in: sessions.loop.turnTime), let follower = deliveries.popFirst() {
+    scheduler.loop.endTurnEarly()
+    scheduler.after(milliseconds: 0) { [self] in
+      deliveries.begin(scheduler.loop.turnTime)
+      while deliveries.hasTime(in: scheduler.loop.turnTime), let follower = deliveries.popFirst() {
         if follower.stage == .due { serve(follower) }
       }
       deliveries.isScheduled = false
       serveLater()
-      if !fetcher.isEmpty { sessions.due() }
+      if !fetcher.isEmpty { scheduler.due() }
     }
   }
 
@@ -268,9 +282,9 @@ package final class OutboxFollowers {
       }
       return nil
     }
-    sessions.counts.looksForEvents += 1
+    lookCount += 1
     deliveries.events += 1
-    let mayLag: Bool = sessions.backend.hasAllSessions && !id.isLocal
+    let mayLag: Bool = requests.hasAllSessions && !id.isLocal
     if mayLag, store.read(id, by: principal, token: follower.version).refusal == .behind {
       return .refused(SessionOutcome(.behind))
     }
@@ -281,7 +295,7 @@ package final class OutboxFollowers {
   private func deliver(_ batch: OutboxBatch, to follower: OutboxFollower) {
     // Only a copy can be behind. A store that has lost events gives their numbers out again.
     let isAhead: Bool = follower.next > batch.session.nextEvent && follower.next != .max
-    if isAhead, !sessions.backend.hasAllSessions { return end(follower, .badNumber) }
+    if isAhead, !requests.hasAllSessions { return end(follower, .badNumber) }
     follower.version = max(follower.version, batch.session.version)
     // Others may have acknowledged events meanwhile.
     follower.next = max(follower.next, batch.events.first)
@@ -289,12 +303,12 @@ package final class OutboxFollowers {
       deliveries.events += 1
       follower.next = follower.sink.take(batch, from: follower.next)
       guard follower.stage == .busy else { return }
-    } while follower.next < batch.end && deliveries.hasTime(in: sessions.loop.turnTime)
+    } while follower.next < batch.end && deliveries.hasTime(in: scheduler.loop.turnTime)
     if follower.next < batch.end { follower.found = .found(batch) }
     if follower.next < batch.end || batch.hasMore { return postpone(follower) }
     if batch.session.phase == .closed { return end(follower, .closed) }
     if follower.isWoken { return postpone(follower) }
     follower.stage = .idle
-    if keeper(of: follower.key.id) != nil { pause(follower, until: sessions.now() + Self.pollNs) }
+    if keeper(of: follower.key.id) != nil { pause(follower, until: scheduler.now() + Self.pollNs) }
   }
 }

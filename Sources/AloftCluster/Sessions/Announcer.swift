@@ -5,56 +5,57 @@ import AloftMembership
 import AloftSession
 
 /// What an owner tells the others beside requests: the last change of slots that it knows, the
-/// cluster's time, and when it has served. On the leader it also chooses the secret, and has the
-/// sessions counted.
+/// cluster's time, and when it has served. On the leader it also chooses the secret.
 final class Announcer {
-  /// Between two counts of the sessions; a value from a while ago is accurate enough.
-  private static let countIntervalNs: UInt64 = 100_000_000
-
-  private(set) var leader: Leadership = .init()
-  private unowned let sessions: ClusterSessions
+  /// It is read for each entry, so it isn't checked for exclusive access.
+  @safe @exclusivity(unchecked) private(set) var leader: Leadership = .init()
+  /// The last change of slots whose new owners may begin, for a node that has to hand sessions over
+  /// first. Nil if they may begin as soon as this node knows of a change.
+  var confirmedEpoch: Epoch?
+  private unowned let node: ClusterNode
   private let owner: SessionOwner
+  private let secret: ClusterSecret
+  private let scheduler: SessionScheduler
   private var isSecretProposed: Bool = false
   private var isReporting: Bool = false
-  private var countAt: UInt64 = 0
 
-  init(_ sessions: ClusterSessions) {
-    self.sessions = sessions
-    owner = sessions.owner
+  init(
+    of node: ClusterNode, _ owner: SessionOwner, _ secret: ClusterSecret,
+    _ scheduler: SessionScheduler
+  ) {
+    self.node = node
+    self.owner = owner
+    self.secret = secret
+    self.scheduler = scheduler
   }
 
-  func leaderIs(_ present: Leadership) {
-    guard present != leader else { return }
-    let now: UInt64 = sessions.now()
+  func leaderChanged(to present: Leadership) {
+    assert(present != leader)
     leader = present
     isSecretProposed = false
-    sessions.backend.leaderChanged(to: leader)
-    owner.leaderChanged(now: now)
-    // It may hand out the former leader's slots before its next tick.
-    if leader.isSelf { countLoads(now: now) }
-    sessions.due()
   }
 
-  func tick(now: UInt64) {
-    if leader.isSelf {
-      proposeSecret()
-      startClock(now: now)
-      countLoads(now: now)
-    }
-    while let (id, principal) = owner.nextTouch() { sessions.touch(id, principal, now: now) }
-    guard !sessions.hasStopped, !isReporting, let report = owner.takeServiceReport(now: now) else {
+  /// Called at each tick: tells the cluster when this owner has served, if a report is due.
+  func reportService(now: UInt64) {
+    guard !scheduler.hasStopped, !isReporting, let report = owner.takeServiceReport(now: now) else {
       return
     }
     isReporting = true
-    sessions.node.request(.served(report)) { [self] _ in isReporting = false }
+    node.request(.served(report)) { [self] _ in isReporting = false }
   }
 
   // MARK: As leader
 
+  /// Called at each of the leader's ticks.
+  func lead(now: UInt64) {
+    proposeSecret()
+    startClock(now: now)
+  }
+
   private func proposeSecret() {
-    guard sessions.secret == nil, !isSecretProposed, let log = sessions.node.log else { return }
+    guard secret.bytes == nil, !isSecretProposed, let log = node.log else { return }
     isSecretProposed = true
-    let random: [UInt8] = sessions.loop.machine.randomWords().map { UInt8($0 >> 56) }
+    let random: [UInt8] = scheduler.loop.machine.randomWords().map { UInt8($0 >> 56) }
     let entry: [UInt8] = [LogEntryKind.sessionSecret] + random.prefix(SessionKeys.secretBytes)
     unsafe entry.withUnsafeBytes { unsafe log.propose(essential: $0, token: SessionToken.secret) }
   }
@@ -65,15 +66,9 @@ final class Announcer {
   /// If no other node has reported the time, none knows it better.
   private func startClock(now: UInt64) {
     // A member has applied the log, which may have a later time than this machine.
-    if owner.isClockSet || !sessions.node.core.isMember { return }
+    if owner.isClockSet || !node.core.isMember { return }
     owner.clockReceived(nil, now: now)
     announce()
-  }
-
-  private func countLoads(now: UInt64) {
-    guard now >= countAt else { return }
-    countAt = now + Self.countIntervalNs
-    sessions.backend.countLoads()
   }
 
   // MARK: Other nodes
@@ -81,31 +76,34 @@ final class Announcer {
   /// Tells the others which change of slots this node knows: from then on it doesn't serve the
   /// slots that it lost by it, and their new owners may begin.
   func announce() {
-    for peer in sessions.node.links.linkedPeers where peer.id.rawValue != 0 { announce(to: peer) }
+    for peer in node.links.linkedPeers where peer.id.rawValue != 0 { announce(to: peer) }
   }
 
   func announce(to peer: LinkPeer) {
-    guard sessions.node.core.identity.incarnation.rawValue != 0 else { return }
-    if let time: UInt64 = owner.clock(now: sessions.now()) {
+    guard node.core.identity.incarnation.rawValue != 0 else { return }
+    if let time: UInt64 = owner.clock(now: scheduler.now()) {
       send(time, stream: NodeStream.sessions, kind: NodeKind.clock, to: peer)
     }
-    let epoch: Epoch = sessions.backend.confirmedEpoch
+    let epoch: Epoch = confirmedEpoch ?? owner.epoch
     send(epoch.rawValue, stream: NodeStream.epochs, kind: NodeKind.epoch, to: peer)
   }
 
   private func send(_ word: UInt64, stream: UInt16, kind: UInt8, to peer: LinkPeer) {
     unsafe withUnsafeBytes(of: word.littleEndian) {
-      _ = unsafe sessions.node.links.send(to: peer, stream: stream, kind: kind, $0)
+      _ = unsafe node.links.send(to: peer, stream: stream, kind: kind, $0)
     }
   }
 
-  /// Another node's time or epoch.
-  func received(_ message: UnsafeRawBufferPointer, kind: UInt8, from peer: LinkPeer) {
-    guard message.count == 8, peer.id.rawValue != 0 else { return }
+  /// Another node's time or epoch. Returns whether slots may have become ready.
+  func received(_ message: UnsafeRawBufferPointer, kind: UInt8, from peer: LinkPeer) -> Bool {
+    guard message.count == 8, peer.id.rawValue != 0 else { return false }
     let word = unsafe UInt64(littleEndian: message.loadUnaligned(as: UInt64.self))
-    if kind == NodeKind.clock { return owner.clockReceived(word, now: sessions.now()) }
-    owner.announced(
-      by: peer.id, peer.incarnation, epoch: Epoch(rawValue: word), now: sessions.now())
-    sessions.slotsMoved()
+    let now: UInt64 = scheduler.now()
+    if kind == NodeKind.clock {
+      owner.clockReceived(word, now: now)
+      return false
+    }
+    owner.announced(by: peer.id, peer.incarnation, epoch: Epoch(rawValue: word), now: now)
+    return true
   }
 }

@@ -59,15 +59,25 @@ private struct OwedAttachments {
 package final class Attachments {
   private static let patienceNs: UInt64 = 5_000_000_000
 
-  private unowned let sessions: ClusterSessions
+  private let owner: SessionOwner
+  private let requests: RequestDispatcher
+  private let scheduler: SessionScheduler
+  /// Whether other loops read attached sessions, from the owner's cache.
+  private let hasOtherLoops: Bool
   private var table: AttachmentTable = .init()
   private var shared: [Attachment.Key: UInt64] = [:]
   private var lastNumber: UInt64 = 0
   private var owed: OwedAttachments = .init()
 
-  init(_ sessions: ClusterSessions) { self.sessions = sessions }
-
-  private var owner: SessionOwner { sessions.owner }
+  init(
+    _ owner: SessionOwner, _ requests: RequestDispatcher, _ scheduler: SessionScheduler,
+    hasOtherLoops: Bool
+  ) {
+    self.owner = owner
+    self.requests = requests
+    self.scheduler = scheduler
+    self.hasOtherLoops = hasOtherLoops
+  }
 
   func stop() { (table, shared, owed) = (AttachmentTable(), [:], OwedAttachments()) }
 
@@ -84,15 +94,15 @@ package final class Attachments {
     let term = term(of: id)
     let number: UInt64 = addUser(key, isShared, term)
     let query = SessionQuery.attach(number: number, since: term.owner)
-    sessions.query(query, id, key.principal, deadline: deadline) { [self] outcome, view in
+    requests.query(query, id, key.principal, deadline: deadline) { [self] outcome, view in
       // Without an answer, the owner may still know of the attachment.
       if outcome.code == .done || outcome.code == .uncertain {
         table[number]?.mayBeKnown = true
       }
       if outcome.code != .done {
         if removeUser(number) { owed.now.append(number) }
-      } else if !sessions.hasStopped {
-        if !key.isPassive, sessions.relay.hasOtherLoops { owner.cache(id) }
+      } else if !scheduler.hasStopped {
+        if !key.isPassive, hasOtherLoops { owner.cache(id) }
         table[number]?.told = term
         if self.term(of: id) != term { owed.now.append(number) }
       }
@@ -142,7 +152,7 @@ package final class Attachments {
       owed.later = []
     }
     searchSome()
-    let now = sessions.now()
+    let now = scheduler.now()
     if now >= owed.laterAt, !owed.later.isEmpty {
       owed.now += owed.later
       owed.later = []
@@ -174,8 +184,8 @@ package final class Attachments {
     let query =
       attachment.isOver
       ? SessionQuery.detach(number: number) : .attach(number: number, since: term.owner)
-    let deadline: UInt64 = sessions.now() + Self.patienceNs
-    sessions.query(query, attachment.key.id, attachment.key.principal, deadline: deadline) {
+    let deadline: UInt64 = scheduler.now() + Self.patienceNs
+    requests.query(query, attachment.key.id, attachment.key.principal, deadline: deadline) {
       [self] outcome, _ in
       ownerTold(number, isDetached: attachment.isOver, term, outcome.code)
     }
@@ -184,7 +194,7 @@ package final class Attachments {
   private func ownerTold(
     _ number: UInt64, isDetached: Bool, _ term: Attachment.Term, _ code: SessionCode
   ) {
-    guard !sessions.hasStopped, table[number] != nil else { return }
+    guard !scheduler.hasStopped, table[number] != nil else { return }
     table[number]?.isAsking = false
     switch code {
     // The session may have ended meanwhile, or be another one.
@@ -192,7 +202,10 @@ package final class Attachments {
     default: return owed.later.append(number)
     }
     // Until now this owner has woken nobody here.
-    if !isDetached, let id = table[number]?.key.id { sessions.followers.wake(id) }
+    if !isDetached, let id = table[number]?.key.id {
+      owner.store.watched.add(id)
+      scheduler.due()
+    }
     // Subscriptions of a new session with the same name may share it by now.
     if isDetached || code != .done && table[number]?.isShared == false {
       table[number] = nil

@@ -29,12 +29,27 @@ package struct CensusTaker {
   private static var pageMax: Int { 16_384 }
   private static var censusPauseMs: UInt64 { 20 }
 
-  private let sessions: ClusterSessions
-  private var node: ClusterNode { sessions.node }
-  private var owner: SessionOwner { sessions.owner }
+  private let owner: SessionOwner
+  private let reader: OwnerReader
+  private let requests: RequestDispatcher
+  private let backend: any SessionBackend
+  private let links: LinkTable
+  private let membership: MembershipView
+  private let scheduler: SessionScheduler
 
-  /// Made for one question.
-  package init(_ sessions: ClusterSessions) { self.sessions = sessions }
+  init(
+    _ owner: SessionOwner, _ reader: OwnerReader, _ requests: RequestDispatcher,
+    _ backend: any SessionBackend, _ links: LinkTable, _ membership: MembershipView,
+    _ scheduler: SessionScheduler
+  ) {
+    self.owner = owner
+    self.reader = reader
+    self.requests = requests
+    self.backend = backend
+    self.links = links
+    self.membership = membership
+    self.scheduler = scheduler
+  }
 
   /// Asks again while slots move. After the deadline, it answers with what it has got.
   package func census(
@@ -42,15 +57,15 @@ package struct CensusTaker {
     _ answer: @escaping (SessionCensus) -> Void
   ) {
     let question: Question = Question(principal: principal, after: after, max: Swift.max(0, max))
-    guard !sessions.backend.hasAllSessions || max > 0 && owner.isAccepting && owner.hasFourthForm
+    guard !requests.hasAllSessions || max > 0 && owner.isAccepting && owner.hasFourthForm
     else { return answer(ownCensus(question, isWholeCopy: true)) }
     let first: Question = Question(
       principal: principal, after: after, max: min(question.max, Self.pageMax))
     askOwners(first, deadline: deadline) { found in
-      if !found.isComplete, sessions.backend.hasAllSessions, !sessions.hasStopped {
+      if !found.isComplete, requests.hasAllSessions, !scheduler.hasStopped {
         return answer(ownCensus(question, isWholeCopy: true))
       }
-      guard max > Self.pageMax, found.page.count == Self.pageMax, !sessions.hasStopped else {
+      guard max > Self.pageMax, found.page.count == Self.pageMax, !scheduler.hasStopped else {
         return answer(found)
       }
       census(of: principal, after: found.page.last, max: max - Self.pageMax, deadline: deadline) {
@@ -66,9 +81,9 @@ package struct CensusTaker {
     _ principal: Principal, after: SessionID?, max: Int, deadline: UInt64,
     _ answer: @escaping (SessionOutcome, [SessionID]) -> Void
   ) {
-    if sessions.hasStopped { return answer(SessionOutcome(.notAccepting), []) }
+    if scheduler.hasStopped { return answer(SessionOutcome(.notAccepting), []) }
     let form: UInt8 = principal == .allTopics ? EntryForm.fifth : EntryForm.fourth
-    if sessions.router.needsUpgrade, owner.forms < form { return answer(.needsForm(form), []) }
+    if requests.router.needsUpgrade, owner.forms < form { return answer(.needsForm(form), []) }
     askOwners(Question(principal: principal, after: after, max: max), deadline: deadline) {
       answer(SessionOutcome($0.isComplete ? .done : .notAccepting), $0.isComplete ? $0.page : [])
     }
@@ -76,7 +91,7 @@ package struct CensusTaker {
 
   private func ownCensus(_ question: Question, isWholeCopy: Bool = false) -> SessionCensus {
     var census: SessionCensus = SessionCensus()
-    census.open = sessions.openSessions
+    census.open = owner.store.openCount
     census.ofPrincipal = owner.store.count(principal: question.principal)
     guard question.max > 0 else { return census }
     census.page = owner.store.sortedList(
@@ -88,7 +103,7 @@ package struct CensusTaker {
   private func askOwners(
     _ question: Question, deadline: UInt64, _ answer: @escaping (SessionCensus) -> Void
   ) {
-    let state: ClusterState = node.core.state
+    let state: ClusterState = membership.state
     let others: [NodeID] = state.members.map(\.id).filter {
       $0 != owner.identity.id
         && (state.slots.owns($0) || question.max > 0 && state[$0]?.isAlive == true)
@@ -104,9 +119,9 @@ package struct CensusTaker {
       guard missing == 0 else { return }
       sum.page = Array(sum.page.sorted { $0.precedes($1) }.prefix(question.max))
       sum.isComplete = isComplete
-      if isComplete || sessions.hasStopped || sessions.now() >= deadline { return answer(sum) }
-      let timer: TimerID? = node.loop.startTimer(afterMilliseconds: Self.censusPauseMs) {
-        if sessions.hasStopped {
+      if isComplete || scheduler.hasStopped || scheduler.now() >= deadline { return answer(sum) }
+      let timer: TimerID? = scheduler.loop.startTimer(afterMilliseconds: Self.censusPauseMs) {
+        if scheduler.hasStopped {
           answer(sum)
         } else {
           askOwners(question, deadline: deadline, answer)
@@ -121,11 +136,10 @@ package struct CensusTaker {
   /// Whether this node's memory has exactly its slots of that epoch.
   private func isSettled(in epoch: UInt64, isList: Bool) -> Bool {
     // Without a lease, others may have taken them over.
-    if isList, !owner.isServing || !sessions.reader.isInTime(sessions.now()) {
+    if isList, !owner.isServing || !reader.isInTime(scheduler.now()) {
       return false
     }
-    return owner.epoch.rawValue == epoch && node.core.isMember
-      && sessions.backend.isSettled
+    return owner.epoch.rawValue == epoch && membership.isMember && backend.isSettled
   }
 
   private func ask(_ id: NodeID, _ question: Question, _ done: @escaping (SessionCensus?) -> Void) {
@@ -137,7 +151,7 @@ package struct CensusTaker {
       writer.put(raw: SessionWire.ids(question.after.map { [$0] } ?? []))
     }
     let start = unsafe request.withUnsafeBytes { bytes in
-      unsafe node.links.call(
+      unsafe links.call(
         to: id, stream: NodeStream.sessions, kind: NodeKind.census, bytes, timeout: 1_000
       ) { outcome in
         guard case .reply(let bytes) = outcome else { return done(nil) }
@@ -167,6 +181,6 @@ package struct CensusTaker {
       writer.put(UInt32(clamping: census.ofPrincipal))
       writer.put(raw: SessionWire.ids(census.page))
     }
-    _ = unsafe writer.withBytes { unsafe node.links.reply(to: call, $0) }
+    _ = unsafe writer.withBytes { unsafe links.reply(to: call, $0) }
   }
 }

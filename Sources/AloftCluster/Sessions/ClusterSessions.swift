@@ -1,77 +1,115 @@
 import AloftAtomics
-package import AloftEngine
+import AloftEngine
 import AloftLinks
 import AloftLog
 import AloftMembership
 package import AloftSession
 import Synchronization
 
-/// A node's part in the cluster's sessions. It passes the node's events to the parts, in order.
+/// A node's part in the cluster's sessions. It gives each part its collaborators, and passes the
+/// node's events to the parts, in order. No part refers back to it, except the `SessionRelay`,
+/// which leads other threads here.
 ///
-/// The `RequestRouter` sends a request to the node that owns the session's slot, whose
+/// The ``RequestDispatcher`` sends a request to the node that owns the session's slot, whose
 /// ``OwnerService`` accepts it. The writes of one turn of the loop become one entry, which the
 /// `SessionBackend` stores. ``OutboxFollowers`` brings events to this node's readers. The
 /// `Borrower` has the copies that other owners have lent to this node.
 ///
 /// Used on the node's home loop only.
-package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
+package final class ClusterSessions: @unchecked Sendable {
   // @unchecked: used on the home loop only. Variables that are used for each request aren't checked
   // for exclusive access, as in the store.
+
+  /// Between two counts of the sessions; a value from a while ago is accurate enough.
+  private static let countIntervalNs: UInt64 = 100_000_000
+
   package let store: SessionStore
   package let owner: SessionOwner
   /// The way here from other threads.
   package let relay: SessionRelay
   /// Answers what needs no entry.
   package let reader: OwnerReader
-  let loop: EventLoop
-  private let readCache: ReadCacheWriter
   package let borrower: Borrower
-  package unowned var node: ClusterNode!
-  /// Makes texts of sessions' IDs; nil until the cluster has its secret.
-  package private(set) var keys: SessionKeys?
-  private(set) var secret: [UInt8]?
-  @safe @exclusivity(unchecked) var counts = SessionStatistics()
-  @safe @exclusivity(unchecked) package private(set) var hasStopped = false
+  let requests: RequestDispatcher
+  let scheduler: SessionScheduler
+  let secret = ClusterSecret()
+  private let readCache: ReadCacheWriter
+  private let waiters: ReadinessWaiters
 
-  @safe @exclusivity(unchecked) var router: RequestRouter
-  @safe @exclusivity(unchecked) private(set) var service: OwnerService!
-  @safe @exclusivity(unchecked) private(set) var forwarder: RequestForwarder!
+  // These need the node or its links, so `begin` makes them.
+  package private(set) unowned var node: ClusterNode!
+  package private(set) var attachments: Attachments!
+  package private(set) var followers: OutboxFollowers!
+  package private(set) var topics: NodeTopics!
+  package private(set) var census: CensusTaker!
+  private(set) var feeds: SharedFeeds!
+  private(set) var announcer: Announcer!
   @safe @exclusivity(unchecked) private(set) var backend: (any SessionBackend)!
-  package private(set) lazy var attachments = Attachments(self)
-  package private(set) lazy var followers = OutboxFollowers(self)
-  package private(set) lazy var topics = NodeTopics(self)
-  private(set) lazy var feeds = SharedFeeds(followers)
-  private(set) lazy var announcer = Announcer(self)
+  /// Nil with a store, where no entries of sessions pass through the log or between nodes.
+  @safe @exclusivity(unchecked) private var logBackend: LogBackend?
+  /// Nil without a store, because then each node sees all sessions.
+  private var usageReports: UsageReports?
   /// Notifies the program of the sessions that this node serves.
   private var dispatcher: SessionHandlerDispatcher?
 
-  /// Callers that wait for the secret, or for a slot.
-  var readyWaiters: [() -> Bool] = []
-  @safe @exclusivity(unchecked) var randomWords: [UInt64] = []
-  /// The router's actions are being carried out further up the stack.
-  @safe @exclusivity(unchecked) var isRouting: Bool = false
-  @safe @exclusivity(unchecked) private var isDue = false
+  /// The number of other nodes' requests.
+  @safe @exclusivity(unchecked) private var callCount: UInt64 = 0
+  private var countAt: UInt64 = 0
 
-  init(_ options: NodeOptions, on loop: EventLoop) {
+  /// - Parameter hasAllSessions: whether the sessions are in the log, and not in a store.
+  init(_ options: NodeOptions, on loop: EventLoop, hasAllSessions: Bool) {
     let limits: SessionLimits = options.sessionLimits
     let milliseconds: UInt64 = loop.machine.timeOfDayMs()
-    self.loop = loop
+    scheduler = SessionScheduler(on: loop)
+    waiters = ReadinessWaiters(scheduler)
     store = SessionStore(limits: limits, faults: options.faults)
     owner = SessionOwner(
       store: store, limits: limits, wallOffsetMs: milliseconds &- loop.machine.now() / 1_000_000,
       lease: options.timing.core.lease)
-    router = RequestRouter(for: owner, writer: max(1, loop.machine.randomWord()))
+    requests = RequestDispatcher(owner, scheduler, hasAllSessions: hasAllSessions)
     borrower = Borrower(beside: owner)
     reader = OwnerReader(owner, borrower, on: loop.machine)
     readCache = owner.makeReadCache()
     relay = SessionRelay(home: loop, own: readCache.cache, borrowed: borrower.cache)
-    super.init()
+  }
+
+  /// Makes the other parts. Returns the backend of a node with a store, which the node has to open.
+  func begin(on node: ClusterNode) -> StoreBackend? {
+    assert(requests.hasAllSessions == (node.storeLanes == nil))
+    self.node = node
+    let links: LinkTable = node.links
+    let membership = MembershipView(of: node)
+    announcer = Announcer(of: node, owner, secret, scheduler)
+    let storeBackend: StoreBackend? = node.storeLanes.map { lanes in
+      StoreBackend(
+        of: node, lanes, owner, announcer, scheduler,
+        onWritten: { [unowned self] in deliverAnswers() },
+        onTransferred: { [unowned self] in slotsMoved() })
+    }
+    if let storeBackend {
+      backend = storeBackend
+      usageReports = storeBackend.reports
+    } else {
+      logBackend = LogBackend(of: node, owner, announcer, scheduler)
+      backend = logBackend
+    }
+    requests.begin(links, reader, borrower)
+    attachments = Attachments(owner, requests, scheduler, hasOtherLoops: relay.hasOtherLoops)
+    followers = OutboxFollowers(owner, reader, requests, attachments, links, membership, scheduler)
+    feeds = SharedFeeds(followers)
+    topics = NodeTopics(owner, requests, followers, secret, waiters, membership, scheduler)
+    census = CensusTaker(owner, reader, requests, backend, links, membership, scheduler)
+    scheduler.begin { [unowned self] in turnEnds() }
+    relay.begin(self)
+    return storeBackend
   }
 
   package var statistics: SessionStatistics {
-    var all: SessionStatistics = counts
-    (all.requestsOut, all.requestsIn) = (forwarder.callCount, service.callCount)
-    all.requestsHeld = router.waits
+    var all: SessionStatistics = backend.counts
+    all.readsHere = requests.readsHere
+    all.looksForEvents = followers.lookCount
+    (all.requestsOut, all.requestsIn) = (requests.forwarder.callCount, callCount)
+    all.requestsHeld = requests.router.waits
     (all.loans, all.recalls) = (borrower.loanCount, owner.lender.recallCount)
     (all.topics, all.historyBytes) = (store.histories.topicCount, store.histories.bytes)
     (all.readerCopyBytes, all.evictedEvents) = (topics.feeds.byteCount, owner.upkeep.evictedEvents)
@@ -79,26 +117,88 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
   }
 
   package var limits: SessionLimits { owner.limits }
-
-  /// In this node's memory.
-  var openSessions: Int { store.count - store.tombstones }
+  /// Makes texts of sessions' IDs; nil until the cluster has its secret.
+  package var keys: SessionKeys? { secret.keys }
+  package var hasStopped: Bool { scheduler.hasStopped }
 
   /// In the cluster: with a store, by the owners' last reports.
-  package var reportedSessions: Int { openSessions + backend.sessionsElsewhere }
+  package var reportedSessions: Int { store.openCount + backend.sessionsElsewhere }
 
-  func now() -> UInt64 { loop.machine.now() }
+  private func now() -> UInt64 { scheduler.now() }
 
-  func deadline(inMs milliseconds: UInt32) -> UInt64 { now() + UInt64(milliseconds) * 1_000_000 }
+  func deadline(inMs milliseconds: UInt32) -> UInt64 { scheduler.deadline(inMs: milliseconds) }
+
+  // MARK: Requests of programs and clients
+
+  /// See `RequestDispatcher.write`.
+  package func write(
+    _ request: SessionRequest, deadline: UInt64, repeatedSince since: UInt64? = nil,
+    doubtedFrom: UInt64? = nil, _ answer: @escaping (SessionOutcome) -> Void
+  ) {
+    requests.write(
+      request, deadline: deadline, repeatedSince: since, doubtedFrom: doubtedFrom, answer)
+  }
+
+  /// See `RequestDispatcher.writeInOrder`.
+  package func writeInOrder(
+    _ request: consuming SessionRequest, deadline: UInt64,
+    _ answer: @escaping (SessionOutcome) -> Void
+  ) {
+    requests.writeInOrder(request, deadline: deadline, answer)
+  }
+
+  /// See `RequestDispatcher.query`.
+  package func query(
+    _ query: SessionQuery, _ id: SessionID, _ principal: Principal, deadline: UInt64,
+    _ answer: @escaping PendingRequest.Answer
+  ) {
+    requests.query(query, id, principal, deadline: deadline, answer)
+  }
+
+  /// An ID for a session that is about to be created: at the node with the fewest, or in this
+  /// node's memory.
+  package func mint(isLocal: Bool = false) -> SessionID? {
+    let (high, low): (UInt64, UInt64) = (requests.random(), requests.random())
+    return isLocal ? relay.localID(high: high, low: low) : owner.mint(high: high, low: low)
+  }
+
+  /// Calls `attempt` until it returns a value, and passes that to `answer`: now, and whenever slots
+  /// have new owners or the cluster has got its secret. The value is nil after the time-out, or at
+  /// the end.
+  package func whenReady<Value: Sendable>(
+    within milliseconds: UInt32, _ attempt: @escaping (ClusterSessions) -> Value?,
+    answer: @escaping (Value?) -> Void
+  ) {
+    waiters.wait(for: self, within: milliseconds, attempt, answer: answer)
+  }
+
+  // MARK: Messages of other nodes
+
+  func received(_ message: UnsafeRawBufferPointer, kind: UInt8, from peer: LinkPeer) {
+    switch kind {
+    case NodeKind.wake: unsafe followers.woken(message)
+    case NodeKind.usage: unsafe usageReports?.received(message, from: peer.id)
+    default:
+      assert(kind == NodeKind.epoch || kind == NodeKind.clock)
+      let haveSlotsMoved: Bool = unsafe announcer.received(message, kind: kind, from: peer)
+      if haveSlotsMoved { slotsMoved() }
+    }
+  }
+
+  /// A call on the sessions' stream.
+  func called(_ peer: LinkPeer, _ call: IncomingCall, _ message: UnsafeRawBufferPointer) {
+    if call.kind == NodeKind.recall { return unsafe requests.forwarder.recalled(call, message) }
+    callCount &+= 1
+    if call.kind == NodeKind.census { return unsafe census.called(call, message) }
+    unsafe requests.service.called(peer, call, message)
+  }
+
+  /// A call on the entries' stream.
+  func called(_ call: IncomingCall, entry: UnsafeRawBufferPointer) {
+    unsafe logBackend?.called(call, entry: entry)
+  }
 
   // MARK: Events of the node
-
-  func begin(on node: ClusterNode, with backend: any SessionBackend) {
-    self.node = node
-    self.backend = backend
-    service = OwnerService(self, node.links)
-    forwarder = RequestForwarder(self, node.links)
-    relay.begin(self)
-  }
 
   /// Called after each of the core's events, which may have changed anything.
   func coreChanged() {
@@ -107,14 +207,39 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
     owner.forms = core.state.forms
     let wasAccepting: Bool = exchange(&owner.isAccepting, with: core.isAccepting)
     // A founder accepts requests a moment before it has raised the version, and those must wait.
-    router.needsUpgrade =
+    requests.router.needsUpgrade =
       core.isAccepting && !owner.hasFifthForm
       && (core.state.members.count > 1 || core.description.forms < EntryForm.fifth)
     publishLease()
-    announcer.leaderIs(Leadership(id: core.leader, term: core.term, isSelf: core.isLeader))
+    leaderIs(Leadership(id: core.leader, term: core.term, isSelf: core.isLeader))
     guard wasAccepting != core.isAccepting else { return }
     reviewRequests()
-    due()
+    scheduler.due()
+  }
+
+  private func leaderIs(_ leader: Leadership) {
+    guard leader != announcer.leader else { return }
+    let now: UInt64 = now()
+    announcer.leaderChanged(to: leader)
+    logBackend?.leaderChanged()
+    owner.leaderChanged(now: now)
+    // It may hand out the former leader's slots before its next tick.
+    if leader.isSelf { countLoads(now: now) }
+    scheduler.due()
+  }
+
+  private func countLoads(now: UInt64) {
+    guard now >= countAt else { return }
+    countAt = now + Self.countIntervalNs
+    backend.countLoads()
+  }
+
+  private func reviewRequests() {
+    // Members get their votes, and owners hear of that, a moment after they have joined.
+    let expectsVoters: Bool =
+      requests.hasAllSessions && node.core.options.votersMax >= 3
+      && node.core.state.members.count(where: \.mayVote) >= 3
+    requests.review(expectsVoters: expectsVoters)
   }
 
   /// Tells other threads until when they may read. The core applies a change before the owner
@@ -143,9 +268,9 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
 
   /// The link to that node has room again.
   func writable(_ id: NodeID) {
-    service.sendOwedReplies()
-    backend.writable(to: id)
-    router.reachable(id)
+    requests.service.sendOwedReplies()
+    logBackend?.writable(to: id)
+    requests.router.reachable(id)
     reviewRequests()
   }
 
@@ -153,24 +278,24 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
   func linkUp(to id: NodeID) {
     writable(id)
     followers.linkUp(to: id)
-    backend.linkUp(to: id)
+    usageReports?.linkUp(to: id)
   }
 
   func linkDown(to id: NodeID) {
-    backend.linkDown(to: id)
+    usageReports?.linkDown(to: id)
     guard store.has(.linkEndsLoans) else { return }
     owner.lender.forgetLoans(of: id)
-    service.recalls.resumeWrites()
+    requests.service.recalls.resumeWrites()
   }
 
   /// Slots may have become ready, or have another owner.
-  func slotsMoved() {
+  private func slotsMoved() {
     while let event: SlotEvent = owner.nextSlotEvent() { dispatcher?.handle(event) }
     attachments.reportOwed()
     reviewRequests()
-    service.recalls.review(now: now())
-    becameReady()
-    due()
+    requests.service.recalls.review(now: now())
+    waiters.retry()
+    scheduler.due()
   }
 
   /// Called at each tick of the node.
@@ -180,10 +305,15 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
     backend.tick(now: now)
     owner.noteOutages(now: now)
     _ = owner.tick(now: now)
-    announcer.tick(now: now)
+    if announcer.leader.isSelf {
+      announcer.lead(now: now)
+      countLoads(now: now)
+    }
+    while let (id, principal) = owner.nextTouch() { requests.touch(id, principal, now: now) }
+    announcer.reportService(now: now)
     slotsMoved()
-    service.tick(now: now)
-    forwarder.tick(now: now)
+    requests.service.tick(now: now)
+    requests.forwarder.tick(now: now)
     followers.tick(now: now)
     topics.tick(now: now)
   }
@@ -215,28 +345,34 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
     case LogEntryKind.session:
       let verdict: SessionVerdict = unsafe owner.apply(index: index, entry: entry, now: now())
       if verdict.kind == .unreadable { return false }
-      backend.applied(verdict)
-      due()
+      logBackend?.applied(verdict)
+      scheduler.due()
     case LogEntryKind.sessionSecret where entry.count == 1 + SessionKeys.secretBytes:
       owner.skip(to: index)
-      if secret == nil { set(secret: unsafe Array(entry.dropFirst())) }
+      if secret.bytes == nil { set(secret: unsafe Array(entry.dropFirst())) }
     case nil: owner.skip(to: index)
     default: return false
     }
     return true
   }
 
+  /// A proposal with one of the sessions' tokens has an outcome.
+  func proposed(token: UInt64, _ outcome: LogOutcome) {
+    if token == SessionToken.secret { return announcer.secretProposed() }
+    logBackend?.proposed(token: token, outcome)
+  }
+
   private func set(secret bytes: [UInt8]) {
-    secret = bytes
-    keys = SessionKeys(secret: bytes)
+    secret.set(bytes)
     if let keys { relay.publish(keys) }
-    becameReady()
+    waiters.retry()
   }
 
   /// Begins a snapshot of the whole node; the log may get the bytes later.
   func beginSnapshot(index: UInt64) {
     guard !hasStopped, let log: any NodeLog = node.log else { return }
-    let head: [UInt8] = SnapshotForm.snapshotHead(secret: secret, cluster: node.core.state.snapshot)
+    let head: [UInt8] = SnapshotForm.snapshotHead(
+      secret: secret.bytes, cluster: node.core.state.snapshot)
     backend.makeSnapshot(index: index, after: head, for: log)
   }
 
@@ -247,7 +383,7 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
     var restorer = SessionRestorer(limits: limits)
     do {
       unsafe try restorer.take(parts.sessions)
-      backend.cancelSnapshot()
+      logBackend?.cancelSnapshot()
       owner.restore(try restorer.finish(), now: now())
     } catch {
       return nil
@@ -266,35 +402,17 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
 
   // MARK: The turn's end
 
-  /// There is something to be sent or reported when this turn ends.
-  func due() {
-    guard !isDue else { return }
-    isDue = true
-    loop.whenTurnEnds(self)
-  }
-
-  package override func turnEnds() {
-    isDue = false
-    // The node may have ended in the same turn in which it stopped.
-    guard !hasStopped else { return }
+  private func turnEnds() {
     backend.advance()
     deliverAnswers()
-    if !hasStopped { service.recalls.send() }
+    if !hasStopped { requests.service.recalls.send() }
     if !hasStopped, store.watched.isOn || owner.hasWakes { followers.turnEnds() }
   }
 
   /// Delivers the owner's answers and news. A receiver may make further requests.
-  func deliverAnswers() {
-    service.deliverAnswers()
+  private func deliverAnswers() {
+    requests.service.deliverAnswers()
     if owner.newsCount > 0 { dispatcher?.deliverSomeNews() }
-  }
-
-  /// Runs `body` after a pause in which the loop serves its sockets, unless the node has ended.
-  func after(milliseconds: UInt64, _ body: @escaping () -> Void) {
-    nonisolated(unsafe) let body: () -> Void = body
-    let run: @Sendable () -> Void = { [self] in if !hasStopped { unsafe body() } }
-    if milliseconds > 0, loop.startTimer(afterMilliseconds: milliseconds, run) != nil { return }
-    loop.executeUnrefused(run)
   }
 
   /// Reports the sessions that this node serves to `told`, beginning with those that it serves
@@ -303,22 +421,20 @@ package final class ClusterSessions: TurnEndHandler, @unchecked Sendable {
     dispatcher.take()?.stop()
     owner.reportsNews = told != nil && !hasStopped
     guard let told, !hasStopped else { return }
-    dispatcher = SessionHandlerDispatcher(self, told)
+    dispatcher = SessionHandlerDispatcher(owner, scheduler, told)
     dispatcher?.restored()
   }
 
   /// The node has ended: all waiting callers are answered.
   func stop() {
-    hasStopped = true
+    scheduler.stop()
     relay.end()
     backend.stop()
     serve(nil)
-    router.stop()
-    service.stop()
-    carryOut(nil)
+    requests.stop()
     attachments.stop()
     followers.stop()
     topics.stop()
-    becameReady()
+    waiters.retry()
   }
 }

@@ -26,11 +26,13 @@ final class LogBackend: SessionBackend {
   private static let pieceBytes: Int = 16 << 10
   private static let turnNs: UInt64 = 300_000
 
-  private unowned let sessions: ClusterSessions
+  private unowned let node: ClusterNode
+  private let announcer: Announcer
+  private let scheduler: SessionScheduler
   private let owner: SessionOwner
   // Variables that are used for each entry aren't checked for exclusive access.
-  @safe @exclusivity(unchecked) private var leader: Leadership = .init()
-  /// Entries that were sent to that leader. Earlier results say nothing about them.
+  @safe @exclusivity(unchecked) private(set) var counts = SessionStatistics()
+  /// Entries that were sent to the present leader. Earlier results say nothing about them.
   @safe @exclusivity(unchecked) private var inFlight: Int = 0
   /// The link to the leader has no room.
   @safe @exclusivity(unchecked) private var isBlocked: Bool = false
@@ -44,18 +46,24 @@ final class LogBackend: SessionBackend {
   /// What the last count of the slots' loads has seen.
   private var counted: (changes: UInt64, epoch: Epoch) = (0, Epoch(rawValue: 0))
 
-  init(_ sessions: ClusterSessions) {
-    self.sessions = sessions
-    owner = sessions.owner
+  init(
+    of node: ClusterNode, _ owner: SessionOwner, _ announcer: Announcer,
+    _ scheduler: SessionScheduler
+  ) {
+    self.node = node
+    self.owner = owner
+    self.announcer = announcer
+    self.scheduler = scheduler
   }
 
-  var hasAllSessions: Bool { true }
   var sessionsElsewhere: Int { 0 }
   var isSettled: Bool { true }
-  var confirmedEpoch: Epoch { owner.epoch }
+  var absentSlots: Int { 0 }
+  var loadingSince: UInt64? { nil }
+  private var leader: Leadership { announcer.leader }
 
   func tick(now: UInt64) {
-    let syncMs: UInt64 = sessions.node.syncMicroseconds / 1_000
+    let syncMs: UInt64 = node.syncMicroseconds / 1_000
     verdictTimeoutMs = max(Self.verdictTimeoutMinMs, 6 * syncMs)
   }
 
@@ -65,20 +73,19 @@ final class LogBackend: SessionBackend {
 
   func advance() {
     guard leader.id != nil || leader.isSelf else { return }
-    let now: UInt64 = sessions.now()
+    let now: UInt64 = scheduler.now()
     while !isBlocked, inFlight < Self.eagerEntries || owner.waitingBytes >= Self.worthwhileBytes,
       let entry: SessionEntry = owner.takeEntry(now: now)
     {
-      sessions.counts.entries += 1
+      counts.entries += 1
       let isSent: Bool = leader.isSelf ? propose(entry) : send(entry)
       if isSent { inFlight += 1 } else { failed(entry.sequence) }
     }
   }
 
   private func propose(_ entry: SessionEntry) -> Bool {
-    guard let node: ClusterNode = sessions.node, let log: any NodeLog = node.log else {
-      return false
-    }
+    let node: ClusterNode = node
+    guard let log: any NodeLog = node.log else { return false }
     let token: UInt64 = SessionToken.isOurs | entry.sequence
     if node.space.isLow {
       unsafe entry.bytes.withUnsafeBytes {
@@ -93,20 +100,20 @@ final class LogBackend: SessionBackend {
   private func send(_ entry: SessionEntry) -> Bool {
     guard let id: NodeID = leader.id else { return false }
     let start = unsafe entry.bytes.withUnsafeBytes { bytes in
-      unsafe sessions.node.links.call(
+      unsafe node.links.call(
         to: id, stream: NodeStream.entries, kind: NodeKind.entry, bytes,
         timeout: UInt32(clamping: verdictTimeoutMs)
-      ) { [self, sessions, asked = leader, sequence = entry.sequence] reply in
-        guard !sessions.hasStopped else { return }
+      ) { [self, asked = leader, sequence = entry.sequence] reply in
+        guard !scheduler.hasStopped else { return }
         if asked == leader { inFlight = max(0, inFlight - 1) }
         if case .reply(let bytes) = reply,
           let verdict = try? SessionVerdict(bytes: unsafe Array(bytes))
         {
-          owner.entryDone(sequence, verdict, now: sessions.now())
+          owner.entryDone(sequence, verdict, now: scheduler.now())
         } else if asked == leader {
           failed(sequence)
         }
-        sessions.due()
+        scheduler.due()
       }
     }
     if case .wouldBlock = start { isBlocked = true }
@@ -114,30 +121,31 @@ final class LogBackend: SessionBackend {
   }
 
   private func failed(_ sequence: UInt64) {
-    sessions.counts.entriesFailed += 1
-    owner.entryFailed(sequence, now: sessions.now())
+    counts.entriesFailed += 1
+    owner.entryFailed(sequence, now: scheduler.now())
   }
 
-  func leaderChanged(to leader: Leadership) {
-    self.leader = leader
-    (inFlight, isBlocked) = (0, false)
+  func leaderChanged() {
+    inFlight = 0
+    isBlocked = false
   }
 
-  func writable(to node: NodeID) {
-    if node == leader.id, exchange(&isBlocked, with: false) { sessions.due() }
+  func writable(to id: NodeID) {
+    if id == leader.id, exchange(&isBlocked, with: false) { scheduler.due() }
   }
 
   // MARK: As leader
 
+  /// Another owner's entry, which this node is to propose.
   func called(_ call: IncomingCall, entry: UnsafeRawBufferPointer) {
-    guard leader.isSelf, let log = sessions.node.log, unsafe entry.first == LogEntryKind.session,
+    guard leader.isSelf, let log = node.log, unsafe entry.first == LogEntryKind.session,
       // An entry that this node can't read would end it, and all others of its version.
       entry.count > 1, unsafe EntryForm.read.contains(entry[1])
     else { return refuse(call, .notLeader) }
     forwardedCount += 1
     forwarded[forwardedCount] = call
     let token: UInt64 = SessionToken.isOurs | SessionToken.isForwarded | forwardedCount
-    unsafe sessions.node.propose(sessions: entry, token: token, to: log)
+    unsafe node.propose(sessions: entry, token: token, to: log)
   }
 
   func applied(_ verdict: SessionVerdict) { lastVerdict = verdict }
@@ -151,7 +159,7 @@ final class LogBackend: SessionBackend {
     } else if let call: IncomingCall = forwarded.removeValue(forKey: number) {
       answer(call, outcome)
     }
-    sessions.due()
+    scheduler.due()
   }
 
   private func answer(_ call: IncomingCall, _ outcome: LogOutcome) {
@@ -159,7 +167,7 @@ final class LogBackend: SessionBackend {
     case .committed(let index):
       guard let lastVerdict, lastVerdict.index == index else { return refuse(call, .unknown) }
       _ = unsafe lastVerdict.bytes.withUnsafeBytes {
-        unsafe sessions.node.links.reply(to: call, $0)
+        unsafe node.links.reply(to: call, $0)
       }
     case .notLeader: refuse(call, .notLeader)
     case .busy: refuse(call, .busy)
@@ -168,11 +176,11 @@ final class LogBackend: SessionBackend {
   }
 
   private func refuse(_ call: IncomingCall, _ why: Refusal) {
-    _ = unsafe sessions.node.links.fail(call, code: why.rawValue, .init(start: nil, count: 0))
+    _ = unsafe node.links.fail(call, code: why.rawValue, .init(start: nil, count: 0))
   }
 
   func countLoads() {
-    let node: ClusterNode = sessions.node
+    let node: ClusterNode = node
     guard counted != (owner.store.slotChanges, node.core.state.epoch) else { return }
     counted = (owner.store.slotChanges, node.core.state.epoch)
     let loads: [UInt32] = owner.store.slotLoads
@@ -202,18 +210,18 @@ final class LogBackend: SessionBackend {
 
   /// Writes some pieces, and the rest when the loop has done its other work.
   private func writePieces(of image: any LogImage) {
-    let began: UInt64 = sessions.now()
+    let began: UInt64 = scheduler.now()
     for piece in 0..<Self.piecesMax {
       // Writes go on adding to the next piece, which must stay small however slow the disk is.
       if image.isBackedUp, piece > 0 || owner.store.pendingPieceBytes < Self.pieceBytes { break }
       guard unsafe owner.store.nextPiece(bytesMax: Self.pieceBytes, { unsafe image.append($0) })
       else {
         snapshot = nil
-        sessions.counts.snapshots += 1
+        counts.snapshots += 1
         return image.finish()
       }
-      if sessions.now().saturatingMinus(began) > Self.turnNs { break }
+      if scheduler.now().saturatingMinus(began) > Self.turnNs { break }
     }
-    sessions.after(milliseconds: 1) { [self] in if snapshot === image { writePieces(of: image) } }
+    scheduler.after(milliseconds: 1) { [self] in if snapshot === image { writePieces(of: image) } }
   }
 }

@@ -52,13 +52,13 @@ package struct NodeSessionAccess: SessionAccess {
     _ answer: @escaping Viewed
   ) {
     switch consistency {
-    case .beforeCreating where sessions.router.isWriting(session):
+    case .beforeCreating where sessions.requests.router.isWriting(session):
       answer(SessionOutcome(.unknown), nil)
     case .linearizable, .beforeCreating: query(.read, session, milliseconds, answer)
     case .peek: query(.peek, session, milliseconds, answer)
     case .describe: query(.describe, session, milliseconds, answer)
     case .atLeast(let token):
-      sessions.read(
+      sessions.requests.read(
         session, principal, atLeast: token, deadline: deadline(milliseconds), answer)
     }
   }
@@ -67,7 +67,7 @@ package struct NodeSessionAccess: SessionAccess {
     after last: SessionID?, milliseconds: UInt32,
     _ answer: @escaping (SessionOutcome, [SessionID]) -> Void
   ) {
-    CensusTaker(sessions).list(
+    sessions.census.list(
       principal, after: last, max: SessionClientCore.pageMax, deadline: deadline(milliseconds),
       answer)
   }

@@ -46,11 +46,10 @@ final class OwnerService {
   private static var refusalLeadNs: UInt64 { 20_000_000 }
 
   let recalls: Recalls
-  /// The number of other nodes' requests.
-  @safe @exclusivity(unchecked) private(set) var callCount: UInt64 = 0
   private let reader: OwnerReader
   private let links: LinkTable
-  private unowned let sessions: ClusterSessions
+  private unowned let requests: RequestDispatcher
+  private let scheduler: SessionScheduler
   private let owner: SessionOwner
   private let machine: Machine
   /// Those whose writes are in flight, by the owner's token.
@@ -63,13 +62,17 @@ final class OwnerService {
   @safe @exclusivity(unchecked) private var owedReplies: [UInt32: [OwedReply]] = [:]
   @safe @exclusivity(unchecked) private var buffer: MessageBuffer = .init()
 
-  init(_ sessions: ClusterSessions, _ links: LinkTable) {
-    self.sessions = sessions
+  init(
+    for requests: RequestDispatcher, _ owner: SessionOwner, _ reader: OwnerReader,
+    _ links: LinkTable, _ scheduler: SessionScheduler
+  ) {
+    self.requests = requests
+    self.owner = owner
+    self.reader = reader
     self.links = links
-    recalls = Recalls(sessions)
-    owner = sessions.owner
-    machine = sessions.loop.machine
-    reader = sessions.reader
+    self.scheduler = scheduler
+    recalls = Recalls(owner, links, scheduler)
+    machine = scheduler.loop.machine
   }
 
   // MARK: Requests
@@ -87,12 +90,12 @@ final class OwnerService {
         }
       }
       guard let outcome else { return }
-      if outcome.isLent { hold(request, write) } else { sessions.returned(request, outcome) }
+      if outcome.isLent { hold(request, write) } else { requests.returned(request, outcome) }
     case .query(let query):
       let own = NodeInstance(owner.identity.id, owner.identity.incarnation)
       reader.answer(query, request.id, request.principal, from: own) {
-        if $0.code == .notReady { sessions.due() }
-        sessions.returned(request, $0, $1)
+        if $0.code == .notReady { scheduler.due() }
+        requests.returned(request, $0, $1)
       }
     }
   }
@@ -100,15 +103,13 @@ final class OwnerService {
   @inline(never)
   private func hold(_ request: PendingRequest, _ write: SessionRequest) {
     let held = Recalls.Write(deadline: request.deadline, bytes: write.bytes.count) { [self] in
-      if let refusal = $0 { sessions.returned(request, refusal) } else { serve(request) }
+      if let refusal = $0 { requests.returned(request, refusal) } else { serve(request) }
     }
     recalls.hold(held, of: request.id, from: owner.identity.id)
   }
 
   /// A request of another node.
   func called(_ peer: LinkPeer, _ call: IncomingCall, _ message: UnsafeRawBufferPointer) {
-    if call.kind == NodeKind.recall { return unsafe sessions.forwarder.recalled(call, message) }
-    callCount &+= 1
     let sender = NodeInstance(peer.id, peer.incarnation)
     switch call.kind {
     case NodeKind.write, NodeKind.repeatedWrite:
@@ -121,7 +122,6 @@ final class OwnerService {
       let target = Target(id: id, principal: principal, sender: sender)
       let bytesMax: Int? = unsafe query.mayBringLoan ? SessionWire.loanBytesMax(message) : nil
       return reply(.query(query, target, loanBytesMax: bytesMax), to: call)
-    case NodeKind.census: return unsafe CensusTaker(sessions).called(call, message)
     default: break
     }
     reply(.outcome(SessionOutcome(.malformed)), to: call)
@@ -164,7 +164,8 @@ final class OwnerService {
       return answer(caller, outcome)
     }
     let bytes: [UInt8] = unsafe Array(request)
-    let deadline: UInt64 = sessions.deadline(inMs: call.timeout).saturatingMinus(Self.refusalLeadNs)
+    let deadline: UInt64 =
+      scheduler.deadline(inMs: call.timeout).saturatingMinus(Self.refusalLeadNs)
     let held = Recalls.Write(deadline: deadline, bytes: bytes.count) { [self] refusal in
       if let refusal { return answer(caller, refusal) }
       unsafe bytes.withUnsafeBytes {
@@ -188,12 +189,12 @@ final class OwnerService {
     guard let outcome: SessionOutcome = body(UInt64(freeTokens[freeTokens.count - 1]), now) else {
       callers[freeTokens.removeLast()] = caller
       if case .local(let request) = caller { deadline = min(deadline, request.deadline) }
-      sessions.due()
+      scheduler.due()
       return nil
     }
     // A local session is written at once, and its handler or subscribers must hear of that.
     if outcome.code == .done, owner.reportsNews || owner.store.watched.isOn || owner.hasWakes {
-      sessions.due()
+      scheduler.due()
     }
     return outcome
   }
@@ -215,7 +216,7 @@ final class OwnerService {
   @inline(__always)
   private func answer(_ caller: Caller, _ outcome: SessionOutcome) {
     switch caller {
-    case .local(let request): sessions.returned(request, outcome)
+    case .local(let request): requests.returned(request, outcome)
     case .remote(let call): reply(.outcome(outcome), to: call)
     case .holder(let call, let target): reply(.outcomeForHolder(outcome, target), to: call)
     case .gone: break
@@ -248,7 +249,7 @@ final class OwnerService {
       }
     }
     for request in overdue {
-      sessions.carryOut(sessions.router.finish(request, SessionOutcome(.uncertain)))
+      requests.carryOut(requests.router.finish(request, SessionOutcome(.uncertain)))
     }
   }
 
@@ -262,7 +263,7 @@ final class OwnerService {
 
   @inline(never)
   private func owe(_ reply: Reply, to call: IncomingCall) {
-    let deadline: UInt64 = sessions.deadline(inMs: call.timeout)
+    let deadline: UInt64 = scheduler.deadline(inMs: call.timeout)
     owedReplies[call.peer, default: []].append(
       OwedReply(call: call, reply: reply, deadline: deadline))
   }
@@ -301,7 +302,7 @@ final class OwnerService {
 
   @inline(__always)
   private func put(_ outcome: SessionOutcome, _ view: SessionView?, _ writer: inout ByteWriter) {
-    if case .notReady = outcome.code { sessions.due() }
+    if case .notReady = outcome.code { scheduler.due() }
     SessionWire.put(outcome, view, &writer)
   }
 

@@ -15,13 +15,19 @@ final class RequestForwarder {
   private let borrower: Borrower
   private let reader: OwnerReader
   private let machine: Machine
-  private unowned let sessions: ClusterSessions
+  private unowned let requests: RequestDispatcher
   @safe @exclusivity(unchecked) private var buffer: MessageBuffer = .init()
 
-  init(_ sessions: ClusterSessions, _ links: LinkTable) {
-    (self.sessions, self.links, borrower) = (sessions, links, sessions.borrower)
-    (owner, machine) = (sessions.owner, sessions.loop.machine)
-    reader = sessions.reader
+  init(
+    for requests: RequestDispatcher, _ owner: SessionOwner, _ reader: OwnerReader,
+    _ borrower: Borrower, _ links: LinkTable, _ machine: Machine
+  ) {
+    self.requests = requests
+    self.owner = owner
+    self.reader = reader
+    self.borrower = borrower
+    self.links = links
+    self.machine = machine
   }
 
   // MARK: Requests
@@ -42,7 +48,7 @@ final class RequestForwarder {
       let (outcome, view): (SessionOutcome, SessionView?) = read(reply, id, principal)
       guard outcome.code.isInconclusive else { return answer(outcome, view) }
       let request = PendingRequest(id, principal, .query(.read), deadline: deadline, answer)
-      sessions.carryOut(sessions.router.adopt(request, triedAt: node, outcome))
+      requests.carryOut(requests.router.adopt(request, triedAt: node, outcome))
     }
     return if case .started = start { true } else { false }
   }
@@ -66,7 +72,7 @@ final class RequestForwarder {
         if outcome.code == .malformed { (outcome, view) = (SessionOutcome(.notReady), nil) }
         route(borrower.releaseReads(of: request.id))
       }
-      sessions.returned(request, outcome, view)
+      requests.returned(request, outcome, view)
     }
     guard case .started = start else { return refuse(request, start, bytes: bytes) }
     if kind == NodeKind.holderWrite { borrower.holdReads(of: request.id, now: now) }
@@ -93,7 +99,7 @@ final class RequestForwarder {
   }
 
   private func readCopy(_ request: PendingRequest, now: UInt64) -> Bool {
-    reader.borrowed(request.id, request.principal, now: now) { sessions.returned(request, $0, $1) }
+    reader.borrowed(request.id, request.principal, now: now) { requests.returned(request, $0, $1) }
   }
 
   /// Returns the message's kind.
@@ -116,12 +122,12 @@ final class RequestForwarder {
 
   @inline(never)
   private func refuse(_ request: PendingRequest, _ start: CallStart, bytes: Int) {
-    let sessions: ClusterSessions = sessions
+    let requests: RequestDispatcher = requests
     switch start {
-    case .wouldBlock: sessions.carryOut(sessions.router.blocked(request, bytes: bytes))
-    case .tooMany: sessions.carryOut(sessions.router.finish(request, SessionOutcome(.busy)))
-    case .tooLarge: sessions.carryOut(sessions.router.finish(request, SessionOutcome(.tooLarge)))
-    case .noLink: sessions.returned(request, SessionOutcome(.notAccepting))
+    case .wouldBlock: requests.carryOut(requests.router.blocked(request, bytes: bytes))
+    case .tooMany: requests.carryOut(requests.router.finish(request, SessionOutcome(.busy)))
+    case .tooLarge: requests.carryOut(requests.router.finish(request, SessionOutcome(.tooLarge)))
+    case .noLink: requests.returned(request, SessionOutcome(.notAccepting))
     case .started: preconditionFailure("a call that has started is refused")
     }
   }
@@ -151,7 +157,7 @@ final class RequestForwarder {
   func tick(now: UInt64) { route(borrower.tick(at: owner, now: now)) }
 
   private func route(_ reads: [PendingRequest]) {
-    for read in reads { sessions.carryOut(sessions.router.route(read, at: owner)) }
+    for read in reads { requests.carryOut(requests.router.route(read, at: owner)) }
   }
 
   /// An owner wants these copies back.

@@ -1,19 +1,23 @@
-import AloftLinks
 import AloftLog
 import AloftMembership
 import AloftSession
 
 /// Where an owner's entries are stored: in the log that all nodes apply (``LogBackend``), or in a
 /// database from which each owner loads its own slots (``StoreBackend``).
+///
+/// This is what both do. Traffic that only one of them has goes to its own type: forwarded entries
+/// and their verdicts to ``LogBackend``, and reports of usage to ``UsageReports``.
 protocol SessionBackend: AnyObject {
-  /// Whether this node has a copy of every stored session, which may be behind the owner's.
-  var hasAllSessions: Bool { get }
   /// The open sessions that aren't in this node's memory, by the owners' last reports.
   var sessionsElsewhere: Int { get }
   /// Whether this node's memory has the sessions of all its slots, and is losing none.
   var isSettled: Bool { get }
-  /// The last change of slots whose new owners may begin, as far as this node is concerned.
-  var confirmedEpoch: Epoch { get }
+  /// The slots that this node owns and doesn't have in its memory.
+  var absentSlots: Int { get }
+  /// Since when it has had such slots.
+  var loadingSince: UInt64? { get }
+  /// Its entries and snapshots; the other figures are 0.
+  var counts: SessionStatistics { get }
 
   /// Called at the end of a turn: stores what the owner has gathered.
   func advance()
@@ -24,30 +28,11 @@ protocol SessionBackend: AnyObject {
   /// Gives the log a snapshot that begins with `head`, now or piece by piece.
   func makeSnapshot(index: UInt64, after head: [UInt8], for log: any NodeLog)
   func stop()
-
-  // Events that only one backend needs.
-  func cancelSnapshot()
-  func leaderChanged(to leader: Leadership)
-  func applied(_ verdict: SessionVerdict)
-  func proposed(token: UInt64, _ outcome: LogOutcome)
-  /// Another owner's entry, which this node is to propose.
-  func called(_ call: IncomingCall, entry: UnsafeRawBufferPointer)
-  func received(usage: UnsafeRawBufferPointer, from node: NodeID)
-  func linkUp(to node: NodeID)
-  func linkDown(to node: NodeID)
-  func writable(to node: NodeID)
 }
 
-extension SessionBackend {
-  func cancelSnapshot() {}
-  func leaderChanged(to leader: Leadership) {}
-  func applied(_ verdict: SessionVerdict) {}
-  func proposed(token: UInt64, _ outcome: LogOutcome) {}
-  func called(_ call: IncomingCall, entry: UnsafeRawBufferPointer) {}
-  func received(usage: UnsafeRawBufferPointer, from node: NodeID) {}
-  func linkUp(to node: NodeID) {}
-  func linkDown(to node: NodeID) {}
-  func writable(to node: NodeID) {}
+extension SessionStore {
+  /// The open sessions in this node's memory.
+  var openCount: Int { count - tombstones }
 }
 
 /// Who leads the log.

@@ -22,7 +22,9 @@ package enum SessionHandling {
 @safe
 final class SessionHandlerDispatcher: @unchecked Sendable {
   // @unchecked: used on the home loop only.
-  private unowned let sessions: ClusterSessions
+  private let owner: SessionOwner
+  private let store: SessionStore
+  private let scheduler: SessionScheduler
   private let told: (SessionHandling) -> Void
   /// By the place in their IDs: a slot, or this node.
   private var running: [UInt16: Set<SessionID>] = [:]
@@ -39,11 +41,16 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
   /// Maximum number that is reported in one turn of the loop.
   private static let startsPerTurn = 256
 
-  init(_ sessions: ClusterSessions, _ told: @escaping (SessionHandling) -> Void) {
-    self.sessions = sessions
+  init(
+    _ owner: SessionOwner, _ scheduler: SessionScheduler,
+    _ told: @escaping (SessionHandling) -> Void
+  ) {
+    self.owner = owner
+    self.scheduler = scheduler
     self.told = told
-    ids = sessions.store.listLocal()
-    readySlots = (0..<UInt16(Slot.count)).map { sessions.owner.isReady(Slot(rawValue: $0)) }
+    store = owner.store
+    ids = owner.store.listLocal()
+    readySlots = (0..<UInt16(Slot.count)).map { owner.isReady(Slot(rawValue: $0)) }
   }
 
   // MARK: Slots
@@ -72,7 +79,7 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
   private func goOnLater() {
     if isStarting || isOver { return }
     isStarting = true
-    sessions.after(milliseconds: 0) { [self] in
+    scheduler.after(milliseconds: 0) { [self] in
       isStarting = false
       goOn()
     }
@@ -91,7 +98,7 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
         }
       } else if let slot = slots.popLast() {
         // Thousands may be lost at once, so they stay in the list until their turn.
-        if isReady(slot) { ids = sessions.store.list(slot: slot) }
+        if isReady(slot) { ids = store.list(slot: slot) }
       } else {
         return
       }
@@ -112,18 +119,18 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
     // A handler that answers each event with a local write would never let this turn end.
     isNewsPostponed = true
     deliverNews()
-    isNewsPostponed = sessions.owner.newsCount > 0
+    isNewsPostponed = owner.newsCount > 0
     guard isNewsPostponed else { return }
-    sessions.after(milliseconds: 0) { [self] in
+    scheduler.after(milliseconds: 0) { [self] in
       isNewsPostponed = false
-      sessions.due()
+      scheduler.due()
     }
   }
 
   /// Passes the queued events to the handler. They precede a slot's starts and stops.
   func deliverNews() {
-    for _ in 0..<sessions.owner.newsCount where !isOver {
-      if let news: SessionNews = sessions.owner.nextNews() { handle(news) }
+    for _ in 0..<owner.newsCount where !isOver {
+      if let news: SessionNews = owner.nextNews() { handle(news) }
     }
   }
 
@@ -143,12 +150,11 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
 
   /// Whether it is known here, and hasn't ended.
   private func isThere(_ id: SessionID) -> Bool {
-    sessions.store.find(id).map { !sessions.store.isClosed($0) } ?? false
+    store.find(id).map { !store.isClosed($0) } ?? false
   }
 
   /// Passes an open session of this node, with its principal; nothing if there is none.
   private func look(_ id: SessionID, _ body: (Principal, SessionView) -> Void) {
-    let store: SessionStore = sessions.store
     guard let ref = store.find(id), !store.isClosed(ref) else { return }
     let principal: Principal = store.info(ref).principal
     guard id.isLocal else { return store.withView(ref) { body(principal, $0) } }

@@ -9,13 +9,18 @@ extension ClusterNode {
   /// What events name in place of an address.
   package static let storeAddress: String = "the store"
 
-  func openStore(_ lanes: StoreLanes) {
+  func openStore(for backend: StoreBackend) {
+    let lanes: StoreLanes = backend.lanes
     passKeysToStore()
     for lane in lanes.all {
       lane.onFailure = { [self] in storeCallEnded($0, lanes) }
-      lane.onAttempt = { [self] in act(on: lanes.history.takeFindings()) }
+      lane.onAttempt = { [self] in
+        let findings: StoreHistory.Findings = lanes.history.takeFindings()
+        backend.act(on: findings)
+        act(on: findings)
+      }
     }
-    storeLog = StoreLog(lanes, of: self)
+    storeLog = StoreLog(lanes, backend.partition, backend.losses, of: self)
     log = storeLog
   }
 
@@ -32,11 +37,6 @@ extension ClusterNode {
   func mayDial(_ id: NodeID) -> Bool { storeLanes == nil || core.state[id]?.status != .down }
 
   private func act(on findings: StoreHistory.Findings) {
-    if let stream: UInt64 = findings.lostStream {
-      storeBackend?.partition.noteLoss(of: stream)
-      sessions.due()
-    }
-    storeBackend?.losses.connected(to: findings.identity, hasLossMark: findings.hasLossMark)
     storeLog?.agreement.own = findings.server
     for notice in findings.notices {
       // A warning may count down.
@@ -91,7 +91,7 @@ package struct StoreFigures: Sendable {
     guard let lanes: StoreLanes = node.storeLanes else { return nil }
     failures = lanes.all.reduce(0) { $0 + $1.failures }
     isReplicated = node.sessions.owner.voters > 1
-    absentSlots = node.storeBackend?.partition.absentSlots ?? 0
-    sessions = node.sessions.openSessions
+    absentSlots = node.sessions.backend.absentSlots
+    sessions = node.sessions.store.openCount
   }
 }

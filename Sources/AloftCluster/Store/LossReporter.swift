@@ -1,3 +1,4 @@
+import AloftEngine
 import AloftMembership
 
 /// Has the cluster note that its database may have lost commits, which changes the epochs of all
@@ -12,7 +13,7 @@ final class LossReporter {
 
   /// Whether the database's commits waited for a standby when its log was last read.
   var hasSynchronousStandby: Bool = false
-  private unowned let sessions: ClusterSessions
+  private unowned let node: ClusterNode
   /// Of the databases that this process has been connected to, the present one last.
   private var identities: [UInt64] = []
   /// The cluster's `lossIndex` when this node found a loss, until that has changed.
@@ -22,26 +23,26 @@ final class LossReporter {
   private var suspicion: (until: UInt64, index: UInt64)?
   private var isReporting: Bool = false
 
-  init(_ sessions: ClusterSessions) { self.sessions = sessions }
+  init(of node: ClusterNode) { self.node = node }
 
   /// A connection has been verified, or none yet if the identity is 0.
   func connected(to identity: UInt64, hasLossMark isMarked: Bool) {
     if isMarked { hasLossMark = true }
     guard identity != 0, identity != identities.last else { return }
     if !identities.isEmpty, !hasSynchronousStandby {
-      suspicion = (sessions.now() + Self.suspicionNs, sessions.node.core.state.appliedIndex)
+      suspicion = (node.loop.machine.now() + Self.suspicionNs, node.core.state.appliedIndex)
     }
     identities = identities.suffix(8) + [identity]
   }
 
   /// The database lacks writes of this node.
   func noteLoss() {
-    unreported = sessions.node.core.state.lossIndex
-    tick(now: sessions.now())
+    unreported = node.core.state.lossIndex
+    tick(now: node.loop.machine.now())
   }
 
   func tick(now: UInt64) {
-    let node: ClusterNode = sessions.node
+    let node: ClusterNode = node
     guard !isReporting, let identity: UInt64 = identities.last, node.core.isMember,
       node.core.state.forms >= Forms.timed
     else { return }

@@ -8,11 +8,11 @@ import AloftSession
 /// Carries out a `Partition`'s calls on the store, for a node that has only its own sessions.
 final class StoreBackend: SessionBackend, @unchecked Sendable {
   // @unchecked: used on the home loop; the thread of a load only passes rows there.
+  let lanes: StoreLanes
   let partition: Partition
   let losses: LossReporter
-  private let reports: UsageReports
-  /// The last change of slots that the others may be told of.
-  private(set) var confirmedEpoch: Epoch = Epoch(rawValue: 0)
+  let reports: UsageReports
+  @safe @exclusivity(unchecked) private(set) var counts = SessionStatistics()
   private var handingOverSince: UInt64?
   private var acceptedAt: UInt64 = 0
   private var isWorkScheduled: Bool = false
@@ -20,10 +20,16 @@ final class StoreBackend: SessionBackend, @unchecked Sendable {
   private var lostIndex: UInt64?
   /// Since when it has owned slots that aren't in its memory.
   private(set) var loadingSince: UInt64?
-  /// Calls may return when the sessions are gone.
+  /// Called when the store has answered an entry; never after `stop`.
+  private let onWritten: () -> Void
+  /// Called when slots were loaded or handed over; never after `stop`.
+  private let onTransferred: () -> Void
+  /// Calls may return when the node is gone.
   private var isStopped: Bool = false
-  private unowned let sessions: ClusterSessions
-  private let lanes: StoreLanes
+  private unowned let node: ClusterNode
+  private let owner: SessionOwner
+  private let announcer: Announcer
+  private let scheduler: SessionScheduler
   private let loop: EventLoop
 
   /// How long successors wait for images before they read the journal instead.
@@ -33,40 +39,55 @@ final class StoreBackend: SessionBackend, @unchecked Sendable {
   /// Of a load, before its thread waits for the loop. Each wait takes a turn of the loop.
   private static let readAheadBytes: Int = 8 << 20
 
-  init(_ sessions: ClusterSessions, _ lanes: StoreLanes) {
-    (self.sessions, self.lanes, loop) = (sessions, lanes, sessions.loop)
-    partition = Partition(sessions.owner, seed: loop.machine.randomWord())
-    losses = LossReporter(sessions)
-    reports = UsageReports(sessions, partition.usage)
+  init(
+    of node: ClusterNode, _ lanes: StoreLanes, _ owner: SessionOwner, _ announcer: Announcer,
+    _ scheduler: SessionScheduler, onWritten: @escaping () -> Void,
+    onTransferred: @escaping () -> Void
+  ) {
+    self.node = node
+    self.lanes = lanes
+    self.owner = owner
+    self.announcer = announcer
+    self.scheduler = scheduler
+    self.onWritten = onWritten
+    self.onTransferred = onTransferred
+    loop = scheduler.loop
+    partition = Partition(owner, seed: loop.machine.randomWord())
+    losses = LossReporter(of: node)
+    reports = UsageReports(partition.usage, owner.store, node.links)
+    announcer.confirmedEpoch = Epoch(rawValue: 0)
   }
 
-  var hasAllSessions: Bool { false }
   var sessionsElsewhere: Int { partition.usage.sessions.reduce(0, +) }
   var isSettled: Bool { partition.isSettled }
+  var absentSlots: Int { partition.absentSlots }
 
   func stop() { isStopped = true }
-  func linkUp(to node: NodeID) { reports.linkUp(to: node) }
-  func linkDown(to node: NodeID) { reports.linkDown(to: node) }
 
-  func received(usage: UnsafeRawBufferPointer, from node: NodeID) {
-    unsafe reports.received(usage, from: node)
+  /// Takes note of what new connections have shown about the database.
+  func act(on findings: StoreHistory.Findings) {
+    if let stream: UInt64 = findings.lostStream {
+      partition.noteLoss(of: stream)
+      scheduler.due()
+    }
+    losses.connected(to: findings.identity, hasLossMark: findings.hasLossMark)
   }
 
   func countLoads() {
     var counts: [Int] = partition.usage.sessions
-    counts[Int(sessions.owner.identity.id.rawValue)] = sessions.openSessions
-    sessions.node.core.sessionCounts = partition.absentSlots == 0 ? counts : []
+    counts[Int(owner.identity.id.rawValue)] = owner.store.openCount
+    node.core.sessionCounts = partition.absentSlots == 0 ? counts : []
   }
 
   /// The log has members and slots, and no sessions.
   func makeSnapshot(index: UInt64, after head: [UInt8], for log: any NodeLog) {
-    log.giveSnapshot(index: index, head + sessions.store.snapshotOfFence)
+    log.giveSnapshot(index: index, head + owner.store.snapshotOfFence)
   }
 
   func tick(now: UInt64) {
     if partition.absentSlots == 0 { loadingSince = nil } else { loadingSince = loadingSince ?? now }
-    if sessions.owner.isAccepting {
-      if now > acceptedAt + Self.outageMin { sessions.owner.resumed(now: now) }
+    if owner.isAccepting {
+      if now > acceptedAt + Self.outageMin { owner.resumed(now: now) }
       acceptedAt = now
     }
     reports.tick(now: now)
@@ -86,34 +107,34 @@ final class StoreBackend: SessionBackend, @unchecked Sendable {
 
   private func continueLater() {
     isWorkScheduled = true
-    sessions.after(milliseconds: 1) { [self] in
+    scheduler.after(milliseconds: 1) { [self] in
       isWorkScheduled = false
-      sessions.due()
+      scheduler.due()
     }
   }
 
   private func confirmEpoch(now: UInt64) {
     handingOverSince = partition.isHandingOver ? handingOverSince ?? now : nil
-    guard confirmedEpoch != sessions.owner.epoch,
+    guard announcer.confirmedEpoch != owner.epoch,
       handingOverSince.map({ now >= $0 + Self.handoverMax }) ?? true
     else { return }
-    confirmedEpoch = sessions.owner.epoch
-    sessions.announcer.announce()
+    announcer.confirmedEpoch = owner.epoch
+    announcer.announce()
   }
 
   private func write(_ call: JournalCall) {
-    if case .append = call { sessions.counts.entries += 1 }
+    if case .append = call { counts.entries += 1 }
     let lostIndex: UInt64? = lostIndex.take()
     lanes.writes.call { store in
       if let lostIndex { try store.skipIndexes(beyond: lostIndex) }
       return (try call.perform(on: store), store.isLastEntryReplicated)
     } done: { [self] result in
       guard let (outcome, isReplicated) = try? result.get(), !isStopped else { return }
-      if case .append = call, outcome == .refused { sessions.counts.entriesFailed += 1 }
+      if case .append = call, outcome == .refused { counts.entriesFailed += 1 }
       partition.finishWrite(outcome, isReplicated: isReplicated, now: loop.machine.now())
       // Writes that follow from the answers get into the next entry.
-      sessions.deliverAnswers()
-      if !isStopped { sessions.due() }
+      onWritten()
+      if !isStopped { scheduler.due() }
     }
   }
 
@@ -138,7 +159,7 @@ final class StoreBackend: SessionBackend, @unchecked Sendable {
   private func finishTransfer(_ outcome: JournalOutcome?) {
     guard !isStopped else { return }
     partition.finishTransfer(outcome, now: loop.machine.now())
-    sessions.slotsMoved()
+    onTransferred()
   }
 
   /// On the lane's thread, which reads on only when the loop has taken the rows before.
@@ -175,18 +196,18 @@ final class StoreBackend: SessionBackend, @unchecked Sendable {
   private func report(_ trouble: Partition.Trouble) {
     switch trouble {
     case .lost:
-      lostIndex = sessions.owner.knownIndex
-      sessions.node.report(
+      lostIndex = owner.knownIndex
+      node.report(
         storeTrouble: "it has lost writes that it had acknowledged, as after the promotion of an "
           + "asynchronous standby: the node joins again, and serves what is left")
       losses.noteLoss()
-      sessions.node.handle(.sessionsLost)
+      node.handle(.sessionsLost)
     case .full(let slots):
-      sessions.node.report(
+      node.report(
         storeTrouble: "\(slots) slots aren't served, because their sessions don't fit into this "
           + "node's memory: add nodes, or raise its memory for sessions")
     case .unreadable(let index):
-      sessions.node.ended(
+      node.ended(
         reason: "the sessions at index \(index) of the store are damaged, or of a later version: "
           + "run that version, or restore a backup")
     }

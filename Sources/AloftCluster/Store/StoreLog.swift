@@ -16,11 +16,13 @@ final class StoreLog: NodeLog, @unchecked Sendable {
   private(set) var statistics: RaftLogStatistics = RaftLogStatistics()
   private(set) var election: StoreElection
   var agreement = ServerAgreement() {
-    didSet { node?.storeBackend?.partition.isInDoubt = agreement.isInDoubt }
+    didSet { partition.isInDoubt = agreement.isInDoubt }
   }
   /// Nil once it has stopped.
   private var node: ClusterNode?
   private let lanes: StoreLanes
+  private let partition: Partition
+  private let losses: LossReporter
   private let machine: Machine
   private let holder: UInt64
   /// As last reported to the node.
@@ -44,7 +46,9 @@ final class StoreLog: NodeLog, @unchecked Sendable {
   /// A process has a second to end.
   private static let resignationMs: UInt64 = 400
 
-  init(_ lanes: StoreLanes, of node: ClusterNode) {
+  init(_ lanes: StoreLanes, _ partition: Partition, _ losses: LossReporter, of node: ClusterNode) {
+    self.partition = partition
+    self.losses = losses
     (self.lanes, self.node, machine) = (lanes, node, node.loop.machine)
     holder = max(1, machine.randomWord())
     let isStrict: Bool = node.options.faults.contains(.reportsAreChanges)
@@ -96,7 +100,7 @@ final class StoreLog: NodeLog, @unchecked Sendable {
 
   var health: LogHealth {
     var health: LogHealth = lanes.writes.health
-    let isLoading: Bool = node?.storeBackend?.partition.absentSlots ?? 0 > 0
+    let isLoading: Bool = node != nil && partition.absentSlots > 0
     health.stalledMilliseconds = max(
       health.stalledMilliseconds, lanes.log.health.stalledMilliseconds,
       isLoading ? lanes.transfers.failingMs : 0, agreement.doubtMs(nowNs: machine.now()))
@@ -176,8 +180,8 @@ final class StoreLog: NodeLog, @unchecked Sendable {
       node.storeNamed(leaderAt: leader.address)
     }
     note(isReplicated: reading.isReplicated || node.options.isStoreReplicated, node)
-    node.storeBackend?.partition.heard(index: reading.clock)
-    node.storeBackend?.losses.hasSynchronousStandby = reading.isReplicated
+    partition.heard(index: reading.clock)
+    losses.hasSynchronousStandby = reading.isReplicated
     for entry in reading.entries where !node.isStopped {
       appliedIndex = entry.index
       entriesSinceSnapshot += 1
@@ -295,7 +299,7 @@ final class StoreLog: NodeLog, @unchecked Sendable {
     }
     if term >= election.leader.term { compare(leadersServer: try? reader.long()) }
     election.heard(term: term, last: last, isHeir: flag == 1, now: machine.now())
-    node?.storeBackend?.partition.heard(index: index)
+    partition.heard(index: index)
     // A former leader that can't reach the store learns of its successor only here.
     if term > leadership.term.rawValue { report(id, Term(rawValue: term), isSelf: false) }
     advance()

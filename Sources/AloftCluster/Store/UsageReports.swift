@@ -4,7 +4,8 @@ import AloftSession
 
 /// Tells the other owners how many sessions this one has, and what its principals use.
 final class UsageReports {
-  private unowned let sessions: ClusterSessions
+  private let store: SessionStore
+  private let links: LinkTable
   private let usage: ClusterUsage
   /// By node, the principals that its next report has to name; no entry if it needs none.
   private var owed: [NodeID: Set<Principal>] = [:]
@@ -14,8 +15,10 @@ final class UsageReports {
   private static let interval: UInt64 = 100_000_000
   private static let principalsPerMessage: Int = 2_048
 
-  init(_ sessions: ClusterSessions, _ usage: ClusterUsage) {
-    (self.sessions, self.usage) = (sessions, usage)
+  init(_ usage: ClusterUsage, _ store: SessionStore, _ links: LinkTable) {
+    self.usage = usage
+    self.store = store
+    self.links = links
   }
 
   func linkUp(to node: NodeID) { owed[node] = Set(usage.own.keys) }
@@ -34,10 +37,10 @@ final class UsageReports {
   }
 
   private func noteChanges() {
-    let changed: [Principal] = usage.takeChanges(in: sessions.store)
-    guard !changed.isEmpty || reportedSessions != sessions.openSessions else { return }
-    reportedSessions = sessions.openSessions
-    for peer in sessions.node.links.linkedPeers where peer.id.rawValue != 0 {
+    let changed: [Principal] = usage.takeChanges(in: store)
+    guard !changed.isEmpty || reportedSessions != store.openCount else { return }
+    reportedSessions = store.openCount
+    for peer in links.linkedPeers where peer.id.rawValue != 0 {
       owed[peer.id, default: []].formUnion(changed)
     }
   }
@@ -54,7 +57,7 @@ final class UsageReports {
         writer.put(UInt64(clamping: used.bytes))
       }
     }
-    guard sessions.send(message, kind: NodeKind.usage, to: node) else { return }
+    guard links.send(sessions: message, kind: NodeKind.usage, to: node) else { return }
     owed[node]?.subtract(principals)
     if owed[node]?.isEmpty == true { owed[node] = nil }
   }

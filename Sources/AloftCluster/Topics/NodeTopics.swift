@@ -40,13 +40,18 @@ package final class NodeTopics {
     let answer: (SessionOutcome, Opened?) -> Void
   }
 
-  unowned let sessions: ClusterSessions
   let backlog: TopicBacklog
   let feeds: TopicFeeds
   /// By the name of the session, while a publish waits.
   var publishers: [[UInt8]: TopicPublisher] = [:]
   /// What all waiting publishes count for.
   var queuedBytes: Int = 0
+  private let owner: SessionOwner
+  private let requests: RequestDispatcher
+  private let secret: ClusterSecret
+  private let waiters: ReadinessWaiters
+  private let membership: MembershipView
+  private let scheduler: SessionScheduler
   /// While the owner is being asked: those who came later, and share the next request.
   private var openings: [[UInt8]: [Opening]] = [:]
   /// No publisher and no opening has a deadline before this time.
@@ -54,19 +59,28 @@ package final class NodeTopics {
   /// As of the last tick.
   private var lossIndex: UInt64 = 0
 
-  init(_ sessions: ClusterSessions) {
-    self.sessions = sessions
-    backlog = TopicBacklog(sessions)
-    feeds = TopicFeeds(sessions)
+  init(
+    _ owner: SessionOwner, _ requests: RequestDispatcher, _ followers: OutboxFollowers,
+    _ secret: ClusterSecret, _ waiters: ReadinessWaiters, _ membership: MembershipView,
+    _ scheduler: SessionScheduler
+  ) {
+    self.owner = owner
+    self.requests = requests
+    self.secret = secret
+    self.waiters = waiters
+    self.membership = membership
+    self.scheduler = scheduler
+    backlog = TopicBacklog(scheduler)
+    feeds = TopicFeeds(followers, scheduler, limits: owner.limits)
   }
 
   /// Whether all members can read `publishAll`.
-  package var areAvailable: Bool { sessions.owner.hasFourthForm }
+  package var areAvailable: Bool { owner.hasFourthForm }
 
   /// The cluster's keys once it can have topics. Epochs need the cluster's ID, which a node that
   /// reads a store's log learns only when it is admitted.
   private var keys: SessionKeys? {
-    areAvailable && sessions.owner.identity.cluster != 0 ? sessions.keys : nil
+    areAvailable && owner.identity.cluster != 0 ? secret.keys : nil
   }
 
   /// Stores a write behind all that this node was given before. `answer` gets the cursor behind its
@@ -75,22 +89,23 @@ package final class NodeTopics {
     _ write: TopicWrite, to spec: TopicSpec, milliseconds: UInt32,
     _ answer: @escaping (SessionOutcome, TopicCursor?) -> Void
   ) {
-    let (limit, bytes): (UInt32, Int) = (sessions.limits.outboxBytesMax, write.byteCount)
+    let (limit, bytes): (UInt32, Int) = (owner.limits.outboxBytesMax, write.byteCount)
     guard write.eventBytes <= limit, write.changeBytes <= TopicChange.stateBytesMax else {
       return answer(SessionOutcome(because: .tooLarge(limit: UInt64(limit))), nil)
     }
-    guard queuedBytes + bytes <= sessions.limits.queuedBytesMax else {
+    guard queuedBytes + bytes <= owner.limits.queuedBytesMax else {
       let count: Int = backlog.count + (publishers[spec.sessionName]?.count ?? publishers.count)
       return answer(SessionOutcome(because: .queueFull(count: UInt64(count))), nil)
     }
     queuedBytes += bytes
-    let deadline: UInt64 = sessions.deadline(inMs: milliseconds)
+    let deadline: UInt64 = scheduler.deadline(inMs: milliseconds)
     begin(deadline: deadline) { [self] isInTime in
       guard isInTime else {
         queuedBytes -= bytes
         return answer(unavailable, nil)
       }
-      let publisher: TopicPublisher = publishers[spec.sessionName] ?? TopicPublisher(spec, sessions)
+      let publisher: TopicPublisher =
+        publishers[spec.sessionName] ?? TopicPublisher(spec, self, owner, requests)
       publishers[spec.sessionName] = publisher
       publisher.add(write, bytes: bytes, deadline: deadline, answer)
     }
@@ -104,7 +119,7 @@ package final class NodeTopics {
     _ answer: @escaping (SessionOutcome, Opened?) -> Void
   ) {
     let opening = Opening(
-      wantsFeed: wantsFeed, cursors: cursors, deadline: sessions.deadline(inMs: milliseconds),
+      wantsFeed: wantsFeed, cursors: cursors, deadline: scheduler.deadline(inMs: milliseconds),
       answer: answer)
     begin(deadline: opening.deadline) { [self] isInTime in
       guard isInTime else { return answer(unavailable, nil) }
@@ -119,7 +134,7 @@ package final class NodeTopics {
     _ spec: TopicSpec, milliseconds: UInt32,
     _ answer: @escaping (SessionOutcome, (state: [UInt8], cursor: TopicCursor)?) -> Void
   ) {
-    find(.state, of: spec, deadline: sessions.deadline(inMs: milliseconds)) { outcome, found in
+    find(.state, of: spec, deadline: scheduler.deadline(inMs: milliseconds)) { outcome, found in
       answer(outcome, found.map { (unsafe Array($0.view.bytes), $0.bounds.latest) })
     }
   }
@@ -136,7 +151,7 @@ package final class NodeTopics {
   }
 
   func tick(now: UInt64) {
-    let index: UInt64 = sessions.node.core.state.lossIndex
+    let index: UInt64 = membership.lossIndex
     if exchange(&lossIndex, with: index) != index { feeds.dropAll() }
     feeds.tick(now: now)
     backlog.tick(now: now)
@@ -165,15 +180,15 @@ package final class NodeTopics {
 
   /// Why nothing can be sent.
   var unavailable: SessionOutcome {
-    let isUpgrading: Bool = !sessions.hasStopped && sessions.keys != nil && !areAvailable
+    let isUpgrading: Bool = !scheduler.hasStopped && secret.keys != nil && !areAvailable
     return isUpgrading ? .needsForm(EntryForm.fourth) : SessionOutcome(.notAccepting)
   }
 
   /// Passes the cluster's keys once it can have topics; nil at the deadline.
   func whenAvailable(deadline: UInt64, _ answer: @escaping (SessionKeys?) -> Void) {
-    let left: UInt64 = deadline.saturatingMinus(sessions.now())
-    sessions.whenReady(
-      within: UInt32(clamping: left / 1_000_000 + 1), { $0.topics.keys }, answer: answer)
+    let left: UInt64 = deadline.saturatingMinus(scheduler.now())
+    waiters.wait(
+      for: self, within: UInt32(clamping: left / 1_000_000 + 1), { $0.keys }, answer: answer)
   }
 
   func address(of spec: TopicSpec, _ keys: SessionKeys) -> TopicAddress {
@@ -181,14 +196,13 @@ package final class NodeTopics {
   }
 
   func address(named sessionName: [UInt8], _ keys: SessionKeys) -> TopicAddress {
-    TopicAddress(named: keys.id(named: sessionName), isTwin: sessions.owner.hasFifthForm)
+    TopicAddress(named: keys.id(named: sessionName), isTwin: owner.hasFifthForm)
   }
 
   /// What all epochs are made with. It changes with a restore, and when the store loses commits.
   var salt: UInt64 {
     // An answer may still come when the node is gone.
-    sessions.owner.identity.cluster
-      ^ (sessions.hasStopped ? lossIndex : sessions.node.core.state.lossIndex)
+    owner.identity.cluster ^ (scheduler.hasStopped ? lossIndex : membership.lossIndex)
   }
 
   func epoch(of address: TopicAddress, version: UInt64) -> UInt64 {
@@ -205,14 +219,14 @@ package final class NodeTopics {
     _ spec: TopicSpec, at address: TopicAddress, deadline: UInt64,
     _ answer: @escaping (SessionOutcome?) -> Void
   ) {
-    guard sessions.now() < deadline else { return answer(SessionOutcome(.notAccepting)) }
+    guard scheduler.now() < deadline else { return answer(SessionOutcome(.notAccepting)) }
     guard address.isTwin || spec.ageSeconds == 0 else { return answer(.needsForm(EntryForm.fifth)) }
     let request = SessionRequest(
-      id: address.id, principal: .anyone, key: sessions.newKey(),
+      id: address.id, principal: .anyone, key: requests.newKey(),
       operation: address.isTwin
         ? TopicName.creation(spec.sessionName, spec.options, ageSeconds: spec.ageSeconds)
         : .create(spec.options, name: spec.sessionName, state: []))
-    sessions.write(request, deadline: deadline) { outcome in
+    requests.write(request, deadline: deadline) { outcome in
       // After a doubt, the caller's next request finds out.
       let mayExist: Bool = outcome.isDone || outcome.code == .exists || outcome.code == .uncertain
       answer(mayExist ? nil : outcome)
@@ -228,8 +242,8 @@ package final class NodeTopics {
       guard let keys else { return answer(unavailable, nil) }
       let address: TopicAddress = address(of: spec, keys)
       let query: SessionQuery = address.isTwin || part == .description ? .topic(part) : .read
-      sessions.query(query, address.id, .anyone, deadline: deadline) { [self] outcome, view in
-        guard !sessions.hasStopped else { return answer(unavailable, nil) }
+      requests.query(query, address.id, .anyone, deadline: deadline) { [self] outcome, view in
+        guard !scheduler.hasStopped else { return answer(unavailable, nil) }
         if let view {
           let bounds: TopicBounds = bounds(of: view, at: address)
           let id: SessionID = outcome.result.isAtTwin ? address.id.twin : address.id
@@ -254,17 +268,17 @@ package final class NodeTopics {
     let wantsFeed: Bool = waiting.contains(where: \.wantsFeed)
     let ticket: TopicBacklog.Ticket = backlog.takeTicket()
     open(spec, after: waiting.flatMap(\.cursors), wantsFeed: wantsFeed, deadline: deadline) {
-      [sessions] outcome, opened in
-      let now: UInt64 = sessions.now()
+      [self] outcome, opened in
+      let now: UInt64 = scheduler.now()
       for one in waiting {
         if opened == nil, now >= deadline, now < one.deadline {
-          self.openings[name]?.append(one)
+          openings[name]?.append(one)
         } else {
           one.answer(outcome, opened)
         }
       }
-      self.backlog.giveBack(ticket)
-      sessions.topics.openWaiting(spec)
+      backlog.giveBack(ticket)
+      openWaiting(spec)
     }
   }
 
@@ -277,7 +291,7 @@ package final class NodeTopics {
       let bounds: TopicBounds = found.bounds
       let own: [TopicCursor] = cursors.filter { $0.epoch == bounds.epoch }
       if !isOwnerCurrent, own.contains(where: { $0.number >= bounds.events.upperBound }) {
-        return sessions.awaitOwner(of: found.id, .anyone, deadline: deadline, else: answer) {
+        return requests.awaitOwner(of: found.id, .anyone, deadline: deadline, else: answer) {
           self.open(
             spec, after: own, wantsFeed: wantsFeed, deadline: deadline, isOwnerCurrent: true, answer
           )

@@ -9,15 +9,23 @@ package struct TopicAdministration {
   package typealias Described = (description: TopicDescription, cursor: TopicCursor)
 
   private let topics: NodeTopics
-  private let sessions: ClusterSessions
+  private let census: CensusTaker
+  private let owner: SessionOwner
+  private let requests: RequestDispatcher
+  private let scheduler: SessionScheduler
   private let milliseconds: UInt32
 
   /// - Parameter milliseconds: how long each step may take.
   package init(_ sessions: ClusterSessions, milliseconds: UInt32) {
-    (self.sessions, topics, self.milliseconds) = (sessions, sessions.topics, milliseconds)
+    self.milliseconds = milliseconds
+    topics = sessions.topics
+    census = sessions.census
+    owner = sessions.owner
+    requests = sessions.requests
+    scheduler = sessions.scheduler
   }
 
-  private var deadline: UInt64 { sessions.deadline(inMs: milliseconds) }
+  private var deadline: UInt64 { scheduler.deadline(inMs: milliseconds) }
 
   /// This neither creates the topic nor counts as use.
   package func describe(_ spec: TopicSpec, _ answer: @escaping (SessionOutcome, Described?) -> Void)
@@ -38,7 +46,7 @@ package struct TopicAdministration {
   ) {
     let countMax: Int = SessionClientCore.pageMax
     whenAvailable(else: answer) { keys in
-      CensusTaker(sessions).list(.allTopics, after: last, max: countMax, deadline: deadline) {
+      census.list(.allTopics, after: last, max: countMax, deadline: deadline) {
         outcome, ids in
         guard outcome.isDone, !ids.isEmpty else { return answer(outcome) }
         describe(ids, keys) { outcome, found in
@@ -50,7 +58,7 @@ package struct TopicAdministration {
             guard isRunning else { return answer(topics.unavailable) }
             list(prefix: prefix, after: ids.last, page: page, answer)
           }
-          sessions.after(milliseconds: 0) { next.complete(true) }
+          scheduler.after(milliseconds: 0) { next.complete(true) }
         }
       }
     }
@@ -63,7 +71,7 @@ package struct TopicAdministration {
     var (missing, result): (Int, SessionOutcome) = (ids.count, SessionOutcome(.done))
     var found: [Described] = []
     for id in ids {
-      sessions.query(.topic(.description), id, .anyone, deadline: deadline) { outcome, view in
+      requests.query(.topic(.description), id, .anyone, deadline: deadline) { outcome, view in
         if let view, let description = TopicDescription(view) {
           let name: [UInt8] = TopicName.prefix + description.name.utf8
           let address: TopicAddress = topics.address(named: name, keys)
@@ -118,7 +126,7 @@ package struct TopicAdministration {
   ) {
     topics.whenAvailable(deadline: deadline) { keys in
       guard let keys else { return refuse(topics.unavailable) }
-      guard sessions.owner.hasFifthForm else { return refuse(.needsForm(EntryForm.fifth)) }
+      guard owner.hasFifthForm else { return refuse(.needsForm(EntryForm.fifth)) }
       body(keys)
     }
   }
@@ -128,6 +136,6 @@ package struct TopicAdministration {
     _ answer: @escaping (SessionOutcome) -> Void
   ) {
     let request = SessionRequest(id: address.id, principal: .anyone, operation: operation)
-    sessions.writeInOrder(request, deadline: deadline, answer)
+    requests.writeInOrder(request, deadline: deadline, answer)
   }
 }

@@ -22,7 +22,7 @@ final class TopicBacklog {
   /// The requests that wait.
   private(set) var count: Int = 0
 
-  private unowned let sessions: ClusterSessions
+  private let scheduler: SessionScheduler
   /// In chunks, so that neither growing nor shrinking copies them all. None is empty.
   private var chunks: [ArraySlice<Job>] = []
   private var nextChecked: Int = 0
@@ -31,10 +31,10 @@ final class TopicBacklog {
   private var period: UInt64 = 0
   private var isScheduled: Bool = false
 
-  init(_ sessions: ClusterSessions) { self.sessions = sessions }
+  init(_ scheduler: SessionScheduler) { self.scheduler = scheduler }
 
   /// Whether a request may begin now, without overtaking one.
-  var hasRoom: Bool { chunks.isEmpty && active < Self.activeMax || sessions.hasStopped }
+  var hasRoom: Bool { chunks.isEmpty && active < Self.activeMax || scheduler.hasStopped }
 
   func add(deadline: UInt64, _ run: @escaping (_ isInTime: Bool) -> Void) {
     if chunks.last?.endIndex ?? Self.chunkLength == Self.chunkLength { chunks.append([]) }
@@ -76,12 +76,12 @@ final class TopicBacklog {
     guard !chunks.isEmpty, active < Self.activeMax, !exchange(&isScheduled, with: true) else {
       return
     }
-    sessions.after(milliseconds: 0) { [self] in
+    scheduler.after(milliseconds: 0) { [self] in
       for _ in 0..<Self.startedAtATime where !chunks.isEmpty && active < Self.activeMax {
         let job: Job = chunks[0].removeFirst()
         count -= 1
         if chunks[0].isEmpty { chunks.removeFirst() }
-        job.run?(sessions.now() < job.deadline)
+        job.run?(scheduler.now() < job.deadline)
       }
       isScheduled = false
       schedule()

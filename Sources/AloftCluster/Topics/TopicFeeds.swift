@@ -12,37 +12,37 @@ final class TopicFeeds {
     fileprivate var byteCount: Int = 0
     fileprivate var isQueued: Bool = false
     /// A reader may keep its feed beyond the node's end.
-    private weak var sessions: ClusterSessions?
+    private weak var feeds: TopicFeeds?
     private var follower: OutboxFollower?
     private var generation: UInt64?
 
     fileprivate init(_ feed: TopicFeed, _ id: SessionID, version: UInt64, in feeds: TopicFeeds) {
-      (self.feed, self.id, self.version, sessions) = (feed, id, version, feeds.sessions)
+      self.feed = feed
+      self.id = id
+      self.version = version
+      self.feeds = feeds
     }
-
-    private var feeds: TopicFeeds? { sessions?.topics.feeds }
 
     /// Follows the topic from where the feed wants events, in the place of an earlier follower.
     func subscribe() {
       guard let feed, let feeds, !feed.hasEnded, case let wanted = feed.wanted,
         exchange(&generation, with: wanted.generation) != wanted.generation
       else { return }
-      let sessions: ClusterSessions = feeds.sessions
       let sink = Sink(self, feeds, generation: wanted.generation, isReplay: wanted.isReplay)
       let own = OutboxFollower(
         Attachment.Key(id: id, principal: .anyone), from: wanted.number, to: sink)
       let former: OutboxFollower? = exchange(&follower, with: own)
       feeds.recount(self)
-      sessions.followers.subscribe(own, deadline: sessions.now() + OutboxFollowers.cutOffNs) {
-        [self] outcome, _ in
+      let deadline: UInt64 = feeds.scheduler.now() + OutboxFollowers.cutOffNs
+      feeds.followers.subscribe(own, deadline: deadline) { [self] outcome, _ in
         if !outcome.isDone, follower === own { sink.end(outcome.code) }
       }
       // Afterwards, so that the two share the node's attachment.
-      if let former { sessions.followers.unsubscribe(former) }
+      if let former { feeds.followers.unsubscribe(former) }
     }
 
     func unsubscribe() {
-      if let own: OutboxFollower = follower.take() { sessions?.followers.unsubscribe(own) }
+      if let own: OutboxFollower = follower.take() { feeds?.followers.unsubscribe(own) }
     }
 
     /// Its feed is gone.
@@ -102,16 +102,22 @@ final class TopicFeeds {
 
   /// What all copies count for.
   private(set) var byteCount: Int = 0
-  private unowned let sessions: ClusterSessions
+  private let followers: OutboxFollowers
+  private let scheduler: SessionScheduler
+  private let bytesMax: Int
   private var sources: [SessionID: Source] = [:]
   /// Oldest first.
   private var filled: ArraySlice<Filled> = []
   /// Those of an earlier epoch, whose readers haven't been told yet.
   private var stale: [Source] = []
 
-  init(_ sessions: ClusterSessions) { self.sessions = sessions }
+  init(_ followers: OutboxFollowers, _ scheduler: SessionScheduler, limits: SessionLimits) {
+    self.followers = followers
+    self.scheduler = scheduler
+    bytesMax = limits.memoryBytesMax / Self.limitDivisor
+  }
 
-  private var isShort: Bool { byteCount > sessions.limits.memoryBytesMax / Self.limitDivisor }
+  private var isShort: Bool { byteCount > bytesMax }
 
   /// The topic's feed. A new one begins with the event that has the number `start`.
   func feed(
@@ -123,7 +129,7 @@ final class TopicFeeds {
       // Its follower finds the end of an earlier topic by itself, but not a loss of commits.
       if let source: Source = known.source, source.version == version { stale.append(source) }
     }
-    let feed = TopicFeed(name: name, bounds, from: start, keys, home: sessions.loop)
+    let feed = TopicFeed(name: name, bounds, from: start, keys, home: scheduler.loop)
     let source = Source(feed, id, version: version, in: self)
     (feed.source, sources[id]) = (source, source)
     source.subscribe()
@@ -156,7 +162,8 @@ final class TopicFeeds {
     guard bytes > 0, let wanted = feed?.wanted, !exchange(&source.isQueued, with: true) else {
       return
     }
+    let now: UInt64 = scheduler.now()
     filled.append(
-      Filled(source: source, end: wanted.number, generation: wanted.generation, at: sessions.now()))
+      Filled(source: source, end: wanted.number, generation: wanted.generation, at: now))
   }
 }

@@ -19,7 +19,10 @@ final class TopicPublisher {
   /// No publish that waits has a deadline before this time.
   private(set) var deadline: UInt64 = .max
   private let spec: TopicSpec
-  private let sessions: ClusterSessions
+  /// It retains this publisher in turn, until the queue is empty.
+  private let topics: NodeTopics
+  private let owner: SessionOwner
+  private let requests: RequestDispatcher
   private let ticket: TopicBacklog.Ticket
   private var queue: ArraySlice<Waiting> = []
   /// So many at the front of the queue may be stored already.
@@ -28,12 +31,15 @@ final class TopicPublisher {
   private var batchCountMax: Int = .max
   private var isBusy: Bool = false
   private var isAdvancing: Bool = false
-  private var topics: NodeTopics { sessions.topics }
 
-  init(_ spec: TopicSpec, _ sessions: ClusterSessions) {
+  init(
+    _ spec: TopicSpec, _ topics: NodeTopics, _ owner: SessionOwner, _ requests: RequestDispatcher
+  ) {
     self.spec = spec
-    self.sessions = sessions
-    ticket = sessions.topics.backlog.takeTicket()
+    self.topics = topics
+    self.owner = owner
+    self.requests = requests
+    ticket = topics.backlog.takeTicket()
   }
 
   var count: Int { queue.count }
@@ -80,7 +86,7 @@ final class TopicPublisher {
   }
 
   private func send(_ keys: SessionKeys) {
-    let hasFifthForm: Bool = sessions.owner.hasFifthForm
+    let hasFifthForm: Bool = owner.hasFifthForm
     var batch: [EventPublication] = []
     var bytes: Int = 0
     var events: Int = 0
@@ -96,17 +102,17 @@ final class TopicPublisher {
         if batch.isEmpty { return finish(failing: 1, .needsForm(EntryForm.fifth)) }
         break
       }
-      batch.append(waiting.write.publication(keys, salt: topics.salt, ownKey: sessions.newKey))
+      batch.append(waiting.write.publication(keys, salt: topics.salt, ownKey: requests.newKey))
       deadline = max(deadline, waiting.deadline)
     }
     guard !batch.isEmpty else { return finish() }
     sent = batch.count
     let address: TopicAddress = topics.address(of: spec, keys)
     let request = SessionRequest(
-      id: address.id, principal: .anyone, key: sessions.newKey(),
+      id: address.id, principal: .anyone, key: requests.newKey(),
       operation: hasFifthForm
         ? EventPublication.topicWrite(batch) : .publishAll(EventPublication.body(batch)))
-    sessions.write(request, deadline: deadline) { [self] in
+    requests.write(request, deadline: deadline) { [self] in
       answered($0, address, deadline: deadline)
     }
   }

@@ -148,7 +148,7 @@ public struct Sessions: Sendable {
     return await Promise.value(ended: SessionCensus()) { [node] promise in
       node.eventLoop.engineLoop.executeUnrefused {
         guard let inner: ClusterSessions = node.sessionsHere else { return }
-        CensusTaker(inner).census(of: principal, after: after, max: max, deadline: deadline) {
+        inner.census.census(of: principal, after: after, max: max, deadline: deadline) {
           promise.complete($0)
         }
       }
