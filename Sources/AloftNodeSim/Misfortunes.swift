@@ -38,7 +38,7 @@ final class Misfortunes {
     case 0, 1, 2:
       // One that is leaving wouldn't know that it has left.
       guard !host.isLeaving else { return }
-      restart(host)
+      if sim.chance(40) { reboot(host) } else { restart(host) }
     case 3, 4:
       host.process.frozenUntil = max(host.process.frozenUntil, time(inMs: 10...800))
       sim.trace("\(host) is stopped")
@@ -68,10 +68,31 @@ final class Misfortunes {
     }
   }
 
-  private func cut(_ host: SimHost, from others: [SimProcess], _ fault: SimPathFault) {
+  private func reboot(_ host: SimHost) {
+    // Only a node that returns before it is declared dead gets its former clock's stamps back.
+    let pauseMs: Int = sim.world.random.in(sim.chance(70) ? 1...100 : 1...900)
+    // Until then no kernel closes its connections or refuses new ones, which would betray its end.
+    cut(host, from: processes, .silent, forMs: pauseMs + 1...pauseMs + 1)
+    host.reboot()
+    host.start(afterMs: pauseMs...pauseMs)
+    guard sim.chance(60) else { return }
+    // With slow disks it gets heartbeats for its former incarnation, while its admission is stored.
+    for other in sim.hosts { other.disk.delay = 30_000_000...60_000_000 }
+    sim.after(ms: pauseMs + 300...pauseMs + 600) { [self] in
+      for other in sim.hosts { other.disk.delay = SimVolume.usualDelay }
+      guard !isHealed, sim.world.now >= calmUntil else { return }
+      // A lease that is too long shows only when nobody renews it.
+      cut(host, from: sim.hosts.map(\.process), .silent, forMs: 400...2_000)
+    }
+  }
+
+  private func cut(
+    _ host: SimHost, from others: [SimProcess], _ fault: SimPathFault,
+    forMs duration: ClosedRange<Int> = 50...2_000
+  ) {
     sim.trace("\(others.count) paths of \(host) are \(fault)")
     for other in others { sim.world.setPath(host.process, other, fault) }
-    sim.after(ms: 50...2_000) { [self] in
+    sim.after(ms: duration) { [self] in
       sim.trace("those paths of \(host) heal")
       for other in others { sim.world.setPath(host.process, other, nil) }
     }

@@ -25,6 +25,8 @@ package final class SimHost: CustomStringConvertible {
   private var running: Running?
   /// The former process still has the data directory.
   private var isDying: Bool = false
+  /// Its clock begins again before the next node starts.
+  private var isRebooting: Bool = false
   private var isEnded: Bool = false
   /// Counts the nodes that have had this machine, each with a name and a directory of its own.
   private var generation: Int = 1
@@ -32,6 +34,8 @@ package final class SimHost: CustomStringConvertible {
   /// The sampled slots that it served after its last turn, and until when it may.
   private var served: (slots: UInt64, until: UInt64) = (0, 0)
 
+  /// What its clock shows when a node starts after a reboot.
+  private static let bootNs: UInt64 = 1_000_000_000
   /// Slots move in runs that are mostly longer than the distance between two of these.
   private static let sample: [Slot] = (0..<64).map { Slot(rawValue: $0 * 257) }
 
@@ -46,7 +50,7 @@ package final class SimHost: CustomStringConvertible {
   var caller: SimCaller? { running?.caller }
   var name: String { "n\(number).\(generation)" }
   /// By its own clock.
-  var now: UInt64 { sim.world.now + process.bootOffset }
+  var now: UInt64 { sim.world.now &+ process.bootOffset }
   var isFront: Bool { sim.options.hasFrontNode && number == sim.options.nodes - 1 }
   var address: SocketAddress { .ip(host: "127.0.0.1", port: UInt16(7_000 + number)) }
   var sessionAddress: SocketAddress { .ip(host: "127.0.0.1", port: UInt16(8_000 + number)) }
@@ -64,6 +68,7 @@ package final class SimHost: CustomStringConvertible {
 
   private func launch() throws {
     if sim.database != nil { generation += 1 }
+    if isRebooting { resetClock() }
     sim.trace("\(self) starts as \(name)")
     var names: Names?
     // The loop calls its names until it ends.
@@ -118,6 +123,20 @@ package final class SimHost: CustomStringConvertible {
         node.loop.requestStop()
       }
     }
+  }
+
+  /// Kills the process, and makes the monotonic clock begin again for the next one. The times that
+  /// other nodes remember of this machine then lie in its future.
+  func reboot() {
+    kill("rebooted")
+    // Not now: the dying process still reads the clock, which never goes back for a real one.
+    isRebooting = true
+  }
+
+  private func resetClock() {
+    assert(running == nil && !isDying)
+    isRebooting = false
+    process.bootOffset = Self.bootNs &- sim.world.now
   }
 
   /// The node dies and loses its disk; one with another name takes its place.

@@ -230,7 +230,7 @@ extension SimDriver: SimulatedMachine {
     let isPreempted: Bool = period > 0 && world.random.below(period) == 0
     world.spend(
       nanoseconds: UInt64(world.random.in(isPreempted ? 100_000...4_000_000 : 20...1_500)))
-    return world.now + process.bootOffset
+    return world.now &+ process.bootOffset
   }
 
   package func timeOfDayMs() -> UInt64 { (world.now + process.wallOffset) / 1_000_000 }

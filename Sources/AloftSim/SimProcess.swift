@@ -15,7 +15,8 @@ package final class SimProcess {
   /// One descriptor is reserved, to answer connections when there is no other.
   package var hasSpare = true
 
-  /// What its monotonic clock and its time of day are ahead of the world's clock.
+  /// What its monotonic clock and its time of day are ahead of the world's clock. The first wraps
+  /// around, so that a clock which has begun again can be behind.
   package var bootOffset: UInt64 = 0
   package var wallOffset: UInt64 = 0
   /// One in this many readings of its clock follows a preemption; 0 for none.

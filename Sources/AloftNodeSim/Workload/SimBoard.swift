@@ -89,7 +89,7 @@ package final class SimBoard {
       countedBytesMax = max(countedBytesMax, node.sessions.store.countedBytes)
     }
     for host in sim.hosts {
-      host.process.bootOffset += UInt64(days) * Self.dayMs * 1_000_000
+      host.process.bootOffset &+= UInt64(days) * Self.dayMs * 1_000_000
       host.process.wallOffset += UInt64(days) * Self.dayMs * 1_000_000
     }
     sim.run(ms: 50)
