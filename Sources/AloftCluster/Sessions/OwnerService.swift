@@ -102,7 +102,7 @@ final class OwnerService {
 
   @inline(never)
   private func hold(_ request: PendingRequest, _ write: SessionRequest) {
-    let held = Recalls.Write(deadline: request.deadline, bytes: write.bytes.count) { [self] in
+    let held = Recalls.Write(deadline: request.deadline, bytes: write.byteCount) { [self] in
       if let refusal = $0 { requests.returned(request, refusal) } else { serve(request) }
     }
     recalls.hold(held, of: request.id, from: owner.identity.id)

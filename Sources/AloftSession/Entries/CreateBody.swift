@@ -53,6 +53,21 @@ package struct CreateBody {
     return unsafe body[0] & CreateShape.idle != 0 ? 6 : 2
   }
 
+  private static func hasOwnLimits(_ options: SessionOptions) -> Bool {
+    options.stateMax != limits.stateMax || options.outboxBytesMax != limits.outboxBytesMax
+      || options.outboxEventsMax != limits.outboxEventsMax || options.keysMax != limits.keysMax
+  }
+
+  /// What `write` writes for a session that is no topic.
+  static func byteCount(of options: SessionOptions) -> Int {
+    var count: Int = 2
+    if options.idleTimeoutMs != 0 { count += 4 }
+    if options.lifetimeMs != 0 { count += 8 }
+    if hasOwnLimits(options) { count += 11 }
+    if options.hasFirmLifetime || options.hasStrictKeys { count += 1 }
+    return count
+  }
+
   static func write(
     _ options: SessionOptions, nameLength: Int, topicAgeSeconds: UInt32? = nil,
     to writer: inout ByteWriter
@@ -61,9 +76,7 @@ package struct CreateBody {
     shape |= options.durability.rawValue &<< CreateShape.durabilityShift
     if options.idleTimeoutMs != 0 { shape |= CreateShape.idle }
     if options.lifetimeMs != 0 { shape |= CreateShape.deadline }
-    let hasLimits =
-      options.stateMax != limits.stateMax || options.outboxBytesMax != limits.outboxBytesMax
-      || options.outboxEventsMax != limits.outboxEventsMax || options.keysMax != limits.keysMax
+    let hasLimits: Bool = hasOwnLimits(options)
     if hasLimits { shape |= CreateShape.limits }
     var traits: UInt8 = options.hasFirmLifetime ? CreateTraits.firm : 0
     if options.hasStrictKeys { traits |= CreateTraits.strictKeys }

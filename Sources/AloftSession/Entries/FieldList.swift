@@ -7,6 +7,11 @@ enum FieldList {
   static let fieldsMax = 64
   private static let gone = UInt32.max
 
+  /// What `write` writes for it.
+  static func byteCount(of field: SessionField) -> Int {
+    5 + min(field.name.count, 255) + (field.value?.count ?? 0)
+  }
+
   static func write(_ field: SessionField, to writer: inout ByteWriter) {
     writer.put(UInt8(truncatingIfNeeded: min(field.name.count, 255)))
     writer.put(field.value.map { UInt32(truncatingIfNeeded: $0.count) } ?? gone)

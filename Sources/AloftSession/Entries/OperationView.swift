@@ -12,6 +12,16 @@ package struct OperationHead {
   /// couldn't check it.
   package var principal: Principal?
   package var sequence = WriteSequence()
+
+  /// What `ByteWriter.begin` writes for it.
+  var byteCount: Int {
+    var count: Int = OperationLayout.head
+    if key != 0 { count += 8 }
+    if expected != nil { count += 8 }
+    if principal != nil { count += 16 }
+    if sequence.isSet { count += sequence.byteCount }
+    return count
+  }
 }
 
 extension ByteWriter {

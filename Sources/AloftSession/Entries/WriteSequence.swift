@@ -20,6 +20,8 @@ package struct WriteSequence: Hashable, Sendable {
   package init() {}
 
   package var isSet: Bool { writer != 0 }
+  /// What `write(to:)` writes.
+  var byteCount: Int { repeatedSince == Self.firstAttempt ? Self.bytesMax - 8 : Self.bytesMax }
 
   @inline(__always)
   func write(to bytes: inout ByteWriter) {

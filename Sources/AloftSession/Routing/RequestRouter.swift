@@ -196,7 +196,7 @@ package struct RequestRouter: ~Copyable {
   private mutating func append(_ write: PendingRequest, to queue: WriteQueue) -> Action? {
     guard case .write(let request) = write.body else { preconditionFailure("a queued query") }
     if hasStopped { return .answer(write, SessionOutcome(.notAccepting)) }
-    let bytes: Int = request.bytes.count + Self.overheadBytes
+    let bytes: Int = request.byteCount + Self.overheadBytes
     guard queuedBytes + bytes <= 2 * heldBytesMax else {
       return .answer(write, SessionOutcome(because: .queueFull(count: UInt64(queue.count))))
     }

@@ -39,6 +39,23 @@ extension SessionOperation {
     }
   }
 
+  /// What `writeBody` writes.
+  var bodyByteCount: Int {
+    switch self {
+    case .create(let options, let name, let state):
+      CreateBody.byteCount(of: options) + min(name.count, 255) + state.count
+    case .put(let bytes), .append(let bytes), .publish(let bytes), .publishAll(let bytes),
+      .encoded(_, let bytes):
+      bytes.count
+    case .patch(let fields): fields.reduce(0) { $0 + FieldList.byteCount(of: $1) }
+    case .setPhase: 1
+    case .acknowledge: 8
+    case .setIdleTimeout: 4
+    case .setLifetime: 9
+    case .close, .releaseOutcomes: 0
+    }
+  }
+
   package init(_ view: OperationView) throws(MalformedBytes) {
     var reader = unsafe ByteReader(view.body)
     switch view.head.kind {
@@ -87,8 +104,12 @@ extension SessionRequest {
   package var bytes: [UInt8] {
     var writer = ByteWriter()
     write(in: sequence, to: &writer)
+    assert(writer.count == byteCount)
     return writer.take()
   }
+
+  /// The length of that form, without making it.
+  package var byteCount: Int { head.byteCount + operation.bodyByteCount }
 
   /// Appends that form, with another sequence than the request's own.
   package func write(in sequence: WriteSequence, to writer: inout ByteWriter) {
