@@ -4,7 +4,11 @@ import AloftSystem
 /// loop's thread, within its turns, without a hop.
 extension EventLoop: SerialExecutor, TaskExecutor {
   /// For actors.
-  package func enqueue(_ job: consuming ExecutorJob) { enqueueJob(UnownedJob(job), Tag.executor) }
+  package func enqueue(_ job: consuming ExecutorJob) {
+    let job = UnownedJob(job)
+    if actorJobs.takeBack(job) { return }
+    enqueueJob(job, Tag.executor)
+  }
 
   /// For tasks that prefer the loop. Run as if it were an actor's, such a task would be enqueued
   /// again at each of its calls, because the runtime treats the return from an actor to none as a

@@ -376,8 +376,7 @@ extension EventLoop {
     if word & Tag.mask == Tag.task {
       unsafe job.runSynchronously(on: asUnownedTaskExecutor())
     } else {
-      unsafe job.runSynchronously(
-        isolatedTo: asUnownedSerialExecutor(), taskExecutor: asUnownedTaskExecutor())
+      actorJobs.run(job, on: self)
     }
   }
 

@@ -62,6 +62,7 @@ package final class EventLoop: @unchecked Sendable {
   private(set) var family: ObjectIdentifier?
   /// Jobs that found the inbox full: rare, unbounded, and in order among themselves.
   let overflow = OverflowStack()
+  let actorJobs = ActorJobRunner()
   let backlog = ParcelBacklog()
   /// Connections that have missed a broadcast, because the backlog was full.
   let missing = Mutex<Set<ConnectionID>>([])
