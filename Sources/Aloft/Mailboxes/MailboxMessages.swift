@@ -43,7 +43,11 @@ public final class AsyncMailbox: Sendable {
 
   /// One that is there, on the loop, which others get at now and then, however many there are.
   private func takeInTurn() async -> MessageBlock? {
-    if eventLoop.core.isTimeToPass(after: 1_024) { await eventLoop.pass() }
+    if eventLoop.core.isTimeToPass(after: 1_024) {
+      await eventLoop.pass()
+      // Only a task that prefers the loop is sure to go on there.
+      guard eventLoop.isCurrent else { return nil }
+    }
     return stream.take()
   }
 
