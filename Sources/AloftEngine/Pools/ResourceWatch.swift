@@ -81,16 +81,26 @@ final class ResourceWatches: @unchecked Sendable {
   // @unchecked: the dictionary is touched under the lock.
   private let lock: Lock = .init()
   private var watches: [Int: ResourceWatch] = [:]
+  /// Most pools never have a watch, and so never take the lock. A watch is set before its resource
+  /// is reported as open, so whoever knows of that resource sees this flag.
+  private let isUsed: Atomic<Bool> = .init(false)
 
-  subscript(slot: Int) -> ResourceWatch? { lock.withLock { watches[slot] } }
+  subscript(slot: Int) -> ResourceWatch? {
+    guard isUsed.load(ordering: .relaxed) else { return nil }
+    return lock.withLock { watches[slot] }
+  }
 
   fileprivate func set(_ watch: ResourceWatch, for slot: Int) {
+    isUsed.store(true, ordering: .relaxed)
     let former: ResourceWatch? = lock.withLock { watches.updateValue(watch, forKey: slot) }
     assert(former == nil, "slot \(slot) has two resources")
   }
 
   /// At home, when a slot's resource is closed.
-  func remove(_ slot: Int) { lock.withLock { watches.removeValue(forKey: slot) }?.detach() }
+  func remove(_ slot: Int) {
+    guard isUsed.load(ordering: .relaxed) else { return }
+    lock.withLock { watches.removeValue(forKey: slot) }?.detach()
+  }
 
   /// What the resource of a lease has last said.
   func answers(of lease: UInt64) -> ResourceWatch.Answers {
