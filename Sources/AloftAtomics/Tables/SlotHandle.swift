@@ -1,12 +1,12 @@
 /// The name of a slot and of what lives in it: where it lies, and which tenant is meant.
 ///
-/// A plain value: it may outlive its tenant, be copied, sent and stored. `SlotMap` finds out that
-/// it is stale. 0 is no handle.
+/// A plain value: it may outlive its tenant, be copied, sent and stored. The table that gave it out
+/// sees by the generation that it is stale. 0 is no handle.
 @frozen
 @usableFromInline
 package struct SlotHandle: Hashable, Sendable {
   @usableFromInline package var index: UInt32
-  /// Odd in every handle that a map gave out.
+  /// Odd in every handle that a table gave out.
   @usableFromInline package var generation: UInt32
 
   @inlinable
