@@ -655,25 +655,54 @@ let package = Package(
 let chosenTargets = Context.environment["ALOFT_TARGETS"]
 if isOwnBuild || chosenTargets != nil { package.targets += checkPrograms }
 
-// SwiftPM compiles a module again only when a direct dependency has changed, and AloftMCP stays the
-// same when the types that it re-exports change their layout. Its products list both for that, too.
-for target in package.targets {
-  for case .byNameItem("AloftMCP", _) in target.dependencies {
-    target.dependencies.append("AloftMCPCore")
+@MainActor func targetName(_ dependency: Dependency) -> String? {
+  switch dependency {
+  case .byNameItem(let name, _), .targetItem(let name, _): name
+  default: nil
   }
 }
 
+let targetsByName: [String: Target] = .init(
+  uniqueKeysWithValues: package.targets.map { ($0.name, $0) })
+
+/// Some targets and all that they need, as far as `includes` holds.
+@MainActor func closure(of names: [String], includes: (Target) -> Bool) -> Set<String> {
+  var found: Set<String> = []
+  var pending: [String] = names
+  while let name = pending.popLast() {
+    guard let target = targetsByName[name], includes(target), !found.contains(name) else {
+      continue
+    }
+    found.insert(name)
+    pending += target.dependencies.compactMap(targetName)
+  }
+  return found
+}
+
+/// The modules that are below some others and aren't among them. A program is only started, unless
+/// suites import it.
+@MainActor func modulesBelow(_ names: [String]) -> [String] {
+  let importedPrograms: Set<String> = ["aloft-bench", "aloft-mcp"]
+  let all: Set<String> = closure(of: names) {
+    $0.type == .regular || $0.type == .test || importedPrograms.contains($0.name)
+  }
+  return all.subtracting(names).sorted()
+}
+
+// SwiftPM compiles a module again only when a direct dependency has changed. But the layouts and
+// inlined code of all modules below it are part of its code, also where those between stay the
+// same. So each target and each Swift product lists all of them.
+for target in package.targets {
+  let below: [String] = modulesBelow(target.dependencies.compactMap(targetName))
+  target.dependencies += below.map { .byName(name: $0) }
+}
+package.products = package.products.map { product in
+  guard let library = product as? Product.Library, library.type == nil else { return product }
+  return .library(name: library.name, targets: library.targets + modulesBelow(library.targets))
+}
+
 if let targets = chosenTargets {
-  var needed: Set<String> = []
-  var found = Set(targets.split(separator: " ").map(String.init))
-  while !found.isEmpty {
-    needed.formUnion(found)
-    let dependencies = package.targets.filter { found.contains($0.name) }.flatMap(\.dependencies)
-    found = Set(
-      dependencies.compactMap {
-        if case .byNameItem(let name, _) = $0 { name } else { nil }
-      }
-    ).subtracting(needed)
+  let needed: Set<String> = closure(of: targets.split(separator: " ").map(String.init)) { _ in true
   }
   package.targets.removeAll { !needed.contains($0.name) }
   package.products.removeAll {
