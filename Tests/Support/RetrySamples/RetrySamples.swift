@@ -75,6 +75,25 @@ struct RetrySamples {
   }
 }
 
+/// Tests that never end, between tests that pass.
+struct StuckSamples {
+  @Test func before() {}
+
+  @Test func blocksItsThread() { while true { pause() } }
+
+  @Test func leaksItsContinuation() async {
+    await withCheckedContinuation { (_: CheckedContinuation<Void, Never>) in }
+  }
+
+  @Test(.disabled()) func disabled() {}
+
+  @Test(arguments: [false, true]) func dies(isFatal: Bool) {
+    if isFatal { raise(SIGKILL) }
+  }
+
+  @Test func after() {}
+}
+
 @main
 struct Runner {
   static func main() async { await Testing.__swiftPMEntryPoint() as Never }
