@@ -5,8 +5,9 @@ from pathlib import Path
 
 from processes import ROOT
 
-# Counted as `wc -w` does, with samples and generated pages. To make room, remove a repetition.
-WORDS_MAX: int = 55_000
+# Of what a user reads, counted as `wc -w` does, with samples. To make room, remove a repetition.
+WORDS_MAX: int = 38_000
+READ_FOLDERS: set[Path] = {ROOT, *(ROOT / "docs" / name for name in ("start", "guides", "operating"))}
 LINK: re.Pattern = re.compile(r"\]\((?!\w+://)([^)#\s]*)(?:#([^)]+))?\)")
 
 
@@ -16,10 +17,14 @@ def anchors(text: str) -> set[str]:
     return {re.sub(r"[^\w -]", "", title).lower().replace(" ", "-") for title in titles}
 
 
+def words_read(pages: dict[Path, str]) -> int:
+    return sum(len(text.split()) for page, text in pages.items() if page.parent in READ_FOLDERS)
+
+
 def faults(pages: dict[Path, str]) -> list[str]:
     found: list[str] = []
-    if (words := sum(len(text.split()) for text in pages.values())) > WORDS_MAX:
-        found.append(f"README and docs/ have {words:,} words, and may have {WORDS_MAX:,}")
+    if (words := words_read(pages)) > WORDS_MAX:
+        found.append(f"README and the guides have {words:,} words, and may have {WORDS_MAX:,}")
     for page, text in pages.items():
         for name, section in LINK.findall(text):
             target = (page.parent / name).resolve() if name else page
@@ -38,7 +43,7 @@ def main() -> None:
     seeded = "[a](README.md#misspelt) [b](Sources/A.swift)" + " word" * WORDS_MAX
     if len(faults({ROOT / "Seeded.md": seeded})) != 3:
         raise SystemExit("FAILED: not every seeded fault is reported")
-    print(f"ok  {len(pages)} pages, {sum(len(text.split()) for text in pages.values()):,} words")
+    print(f"ok  {len(pages)} pages, {words_read(pages):,} words in README and the guides")
 
 
 if __name__ == "__main__":
