@@ -49,7 +49,7 @@ let integrations: Trait = Trait(
 let loopLogic: [Dependency] = [
   "AloftQueue", "AloftRegistry", "AloftPool", "AloftSupervision",
 ]
-let logic: [Dependency] = loopLogic + ["AloftMembership", "AloftSession"]
+let clusterLogic: [Dependency] = ["AloftMembership", "AloftSession"]
 let nodeParts: [Dependency] = ["AloftClientCore", "AloftLinks", "AloftLog"]
 let topicStream: [Dependency] = ["AloftHTTP", "AloftHTTPCodec", "AloftTopicStream"]
 
@@ -113,12 +113,24 @@ func probe(_ name: String, in folder: String, _ needs: [Dependency]) -> Target {
 }
 
 // Suites link the modules as they ship, so they use `package` access and never `@testable`. Those
-// that check models are optimised, or they would run for minutes.
+// that check models are optimised, or they would run for minutes. `script/test --changed` runs a
+// suite when one of its subjects has changed, and knows those as its only `.target` dependencies.
 @MainActor
 func suite(
-  _ name: String, _ needs: [Dependency], _ settings: [SwiftSetting] = tested + unoptimised
+  _ name: String, of subjects: [String], _ needs: [Dependency] = [],
+  _ settings: [SwiftSetting] = tested + unoptimised
 ) -> Target {
-  .testTarget(name: name, dependencies: needs, swiftSettings: settings)
+  .testTarget(
+    name: name, dependencies: subjects.map { .target(name: $0) } + needs, swiftSettings: settings)
+}
+
+// It has no tests. As a test target it is built only with the suites.
+@MainActor
+func support(
+  _ name: String, _ needs: [Dependency] = [], _ settings: [SwiftSetting] = tested + unoptimised
+) -> Target {
+  .testTarget(
+    name: name, dependencies: needs, path: "Tests/Support/\(name)", swiftSettings: settings)
 }
 
 // MARK: Modules and programs
@@ -178,9 +190,13 @@ let modules: [Target] = [
   module("AloftTLSSession", ["AloftEngine", "AloftSystem", "COpenSSL"]),
 
   // Floor 4: wings, which never import each other, and the parts that a node is made of.
-  module("AloftUV", ["AloftAtomics", "AloftEngine", "AloftSystem", "CAloftLoop"] + loopLogic),
-  module(
-    "AloftSim", ["AloftAtomics", "AloftEngine", "AloftRaft", "AloftSystem"] + logic),
+  module("AloftUV", ["AloftAtomics", "AloftEngine", "AloftSystem", "CAloftLoop"]),
+  // Simulators: of a loop's sockets and clock; of membership and Raft; of the storage that owners
+  // of sessions share. Each is a module of its own, so that a suite builds only its subject.
+  module("AloftSimRandom", ["AloftAtomics"]),
+  module("AloftSim", ["AloftEngine", "AloftSimRandom", "AloftSystem"]),
+  module("AloftClusterSim", ["AloftMembership", "AloftRaft", "AloftSimRandom"]),
+  module("AloftJournalSim", clusterLogic),
   // A cluster's log and sessions in PostgreSQL. It loads libpq when it is used.
   module("AloftPostgres", ["AloftMembership", "AloftSession", "AloftSystem"]),
   // Authenticated connections between nodes, with streams and calls.
@@ -206,18 +222,20 @@ let modules: [Target] = [
     ]),
   module(
     "AloftCluster",
-    ["AloftAtomics", "AloftEngine", "AloftPostgres", "AloftSystem"] + nodeParts + logic),
+    ["AloftAtomics", "AloftEngine", "AloftPostgres", "AloftQueue", "AloftRegistry", "AloftSystem"]
+      + nodeParts + clusterLogic),
   // Whole nodes and their clients in a simulated world, with simulated disks or a database.
   module(
     "AloftNodeSim",
     [
-      "AloftClientCore", "AloftCluster", "AloftEngine", "AloftLog", "AloftMembership",
-      "AloftPostgres", "AloftRaft", "AloftSession", "AloftSim", "AloftSystem",
-    ]),
+      "AloftClientCore", "AloftCluster", "AloftClusterSim", "AloftEngine", "AloftJournalSim",
+      "AloftLog", "AloftPostgres", "AloftRaft", "AloftSim", "AloftSimRandom", "AloftSystem",
+    ] + clusterLogic),
   // Simulates clusters from seeds, and replays one.
   program(
     "aloft-sim",
-    ["AloftNodeSim", "AloftRaft", "AloftSession", "AloftSim", "AloftSystem", argumentParser]),
+    ["AloftClusterSim", "AloftNodeSim", "AloftRaft", "AloftSession", "AloftSystem", argumentParser]
+  ),
 
   // Floor 5: the rim.
   module("Aloft", ["AloftAtomics", "AloftEngine", "AloftSystem", "AloftUV"] + loopLogic, spans),
@@ -241,11 +259,11 @@ let modules: [Target] = [
   module(
     "AloftNodeC",
     ["AloftAtomics", "AloftC", "AloftCluster", "AloftEngine", "AloftSystem", "AloftTLSC", "CAloft"]
-      + topicStream
-      + nodeParts + logic),
+      + ["AloftQueue"] + topicStream + nodeParts + clusterLogic),
   module(
     "AloftNode",
-    ["Aloft", "AloftAtomics", "AloftCluster", "AloftEngine", "AloftSystem"] + nodeParts + logic),
+    ["Aloft", "AloftAtomics", "AloftCluster", "AloftEngine", "AloftQueue", "AloftSystem"]
+      + nodeParts + clusterLogic),
   // Topics as server-sent events. The C library links the first of these alone.
   module(
     "AloftTopicStream",
@@ -359,10 +377,12 @@ let bench: [Target] = [
   benchModule(
     "ClusterWorkloads",
     harness + [
-      "Aloft", "AloftHTTP", "AloftMCP", "AloftNode", "AloftSessionClient", "AloftTLS",
-      "AloftNodeHTTP", "BenchCoreWorkloads",
+      "Aloft", "AloftHTTP", "AloftMCP", "AloftNode", "AloftSession", "AloftSessionClient",
+      "AloftTLS", "AloftNodeHTTP", "BenchCoreWorkloads",
     ], tested),
-  benchModule("Cluster", harness + ["AloftNode", "BenchClusterWorkloads"], tested + unoptimised),
+  benchModule(
+    "Cluster",
+    harness + ["AloftNode", "AloftSystem", "BenchClusterWorkloads"], tested + unoptimised),
   // What script/stress runs before the rest is built, with the programs that it starts.
   .executableTarget(
     name: "aloft-bench-core",
@@ -417,18 +437,22 @@ let probes: [Target] = [
   // Writes a log until it is killed.
   probe("log-writer", in: "LogWriter", ["AloftEngine", "AloftLog", "AloftMembership", "AloftUV"]),
   probe("robust-helper", in: "RobustHelper", ["Aloft"]),
-  // The next four have no tests. As test targets they are built only with the suites.
   // Threads, locked state, seeded random numbers and free ports, for tests of all modules.
-  .testTarget(name: "TestSupport", path: "Tests/Support/TestSupport", swiftSettings: tested),
+  support("TestSupport", [], tested),
   // Records operations of many threads and judges whether their history is linearizable.
-  .testTarget(name: "Histories", path: "Tests/Support/Histories", swiftSettings: tested),
+  support("Histories", [], tested),
+  // Runs threads through every execution that the memory model allows.
+  support("ModelChecker", ["AloftAtomics", "ModelFibers"], tested),
   // The files of this checkout, and programs that are run on them.
-  .testTarget(
-    name: "Repository", path: "Tests/Support/Repository", swiftSettings: tested + unoptimised),
+  support("Repository"),
   // Requests of tools' clients, as bytes.
-  .testTarget(
-    name: "ToolWeb", dependencies: ["Aloft"], path: "Tests/Support/ToolWeb",
-    swiftSettings: tested + unoptimised),
+  support("ToolWeb", ["Aloft"]),
+  // Workers, waits and plain sockets, for the suites of `Aloft`.
+  support("RuntimeSupport", ["Aloft", "TestSupport"]),
+  // Owners of sessions on one log, in virtual time.
+  support("SessionSupport", ["AloftSimRandom"] + clusterLogic),
+  // Clusters of real nodes in the tests' process.
+  support("NodeSupport", ["Aloft", "AloftNode", "TestSupport"]),
 ]
 
 // Only script/measure and script/check run these. They are built in CI, and where ALOFT_TARGETS
@@ -450,7 +474,7 @@ let checkPrograms: [Target] = [
   // Messages over a link between two loops, as fast as they go: script/measure link.
   probe(
     "link-probe", in: "LinkProbe",
-    ["AloftEngine", "AloftLinks", "AloftUV", "CallCounters"] + logic),
+    ["AloftEngine", "AloftLinks", "AloftMembership", "AloftUV", "CallCounters"]),
   // What sessions cost on a core of their own: script/measure sessions.
   probe(
     "session-probe", in: "SessionProbe",
@@ -485,102 +509,129 @@ let checkPrograms: [Target] = [
 
 // MARK: Test suites
 
+let sessionWorld: [Dependency] = ["AloftMembership", "AloftSimRandom", "SessionSupport"]
+let runtimeRig: [Dependency] = ["RuntimeSupport", "TestSupport"]
+let nodeRig: [Dependency] = ["Aloft", "NodeSupport", "TestSupport"]
+
 let suites: [Target] = [
   suite(
-    "AloftAtomicsTests",
-    ["AloftAtomics", "AloftMembership", "AloftSession", "Histories", "ModelFibers", "TestSupport"],
-    tested),
-  suite("AloftQueueTests", ["AloftAtomics", "AloftQueue", "Histories", "TestSupport"]),
-  suite("AloftRegistryTests", ["AloftAtomics", "AloftRegistry", "Histories", "TestSupport"]),
-  suite("AloftPoolTests", ["AloftAtomics", "AloftPool", "Histories", "TestSupport"]),
-  suite("AloftSupervisionTests", ["AloftSupervision"]),
-  suite("AloftMembershipTests", ["AloftMembership", "AloftSim"]),
+    "AloftAtomicsTests", of: ["AloftAtomics", "AloftSystem", "CAloftSystem"],
+    ["Histories", "TestSupport"], tested),
   suite(
-    "AloftSessionTests",
-    ["AloftMembership", "AloftPostgres", "AloftSession", "AloftSim", "Histories", "TestSupport"]),
+    "AloftAtomicsModelTests", of: ["AloftAtomics"], ["Histories", "ModelChecker", "ModelFibers"],
+    tested),
+  suite(
+    "AloftReadCacheModelTests", of: ["AloftSession"],
+    ["AloftAtomics", "AloftMembership", "ModelChecker", "ModelFibers"], tested),
+  suite("AloftQueueTests", of: ["AloftQueue"], ["AloftAtomics", "Histories", "TestSupport"]),
+  suite("AloftRegistryTests", of: ["AloftRegistry"], ["AloftAtomics", "Histories", "TestSupport"]),
+  suite("AloftPoolTests", of: ["AloftPool"], ["AloftAtomics", "Histories", "TestSupport"]),
+  suite("AloftSupervisionTests", of: ["AloftSupervision"]),
+  suite(
+    "AloftMembershipTests", of: ["AloftClusterSim", "AloftMembership", "AloftSimRandom"],
+    ["AloftAtomics"]),
+  suite("AloftSessionTests", of: ["AloftSession"], sessionWorld + ["TestSupport"]),
+  suite("AloftSessionOwnerTests", of: ["AloftSession"], sessionWorld + ["TestSupport"]),
+  suite("AloftSessionHistoryTests", of: ["AloftSession"], sessionWorld),
+  suite(
+    "AloftPartitionTests", of: ["AloftJournalSim", "AloftPostgres", "AloftSession"],
+    sessionWorld + ["TestSupport"]),
   suite(
     "AloftNodeSimTests",
-    [
-      "AloftCluster", "AloftLog", "AloftMembership", "AloftNodeSim", "AloftPostgres",
-      "AloftSession", "AloftSim", "aloft-sim", "TestSupport",
-    ]),
+    of: ["AloftClientCore", "AloftCluster", "AloftNodeSim", "AloftPostgres", "aloft-sim"],
+    ["AloftLog", "TestSupport"] + clusterLogic),
   suite(
-    "AloftRaftCoreTests", ["AloftMembership", "AloftRaft", "AloftSim", "CAloftSystem"], tested),
-  suite("AloftEngineTests", ["AloftAtomics", "AloftEngine", "AloftSim", "Histories"] + logic),
+    "AloftRaftCoreTests", of: ["AloftClusterSim", "AloftRaft"],
+    ["AloftMembership", "AloftSimRandom", "CAloftSystem"], tested),
   suite(
-    "AloftRaftTests",
-    ["AloftEngine", "AloftLog", "AloftUV", "CAloftRaft", "log-writer", "TestSupport"] + logic),
+    "AloftEngineTests", of: ["AloftEngine", "AloftSim"],
+    ["AloftAtomics", "AloftSimRandom"] + loopLogic),
   suite(
-    "AloftClusterTests",
-    [
-      "AloftAtomics", "AloftCluster", "AloftEngine", "AloftSystem", "AloftUV", "COpenSSL",
-      "TestSupport",
-    ] + nodeParts + logic),
-  // Its programs are in Tests/c; they link the library, the tests don't.
-  suite("AloftCTests", ["TestSupport"]),
-  suite("AloftUVTests", ["AloftAtomics", "AloftEngine", "AloftUV", "TestSupport"]),
-  suite("AloftTests", ["Aloft", "AloftEngine", "Histories", "TestSupport", "process-worker"]),
+    "AloftRaftTests", of: ["AloftLog", "CAloftRaft", "log-writer"],
+    ["AloftEngine", "AloftMembership", "AloftUV", "TestSupport"]),
+  suite(
+    "AloftClusterTests", of: ["AloftClientCore", "AloftCluster", "AloftLinks", "AloftTLSSession"],
+    ["AloftAtomics", "AloftEngine", "AloftLog", "AloftQueue", "AloftSystem", "AloftUV"]
+      + ["TestSupport"] + clusterLogic),
+  // Its programs are in Tests/c, and link the libraries.
+  suite(
+    "AloftCTests",
+    of: ["AloftC", "AloftMCPC", "AloftNodeC", "AloftNodeMCPC", "AloftTLSC", "CAloft"],
+    ["TestSupport"]),
+  suite(
+    "AloftUVTests", of: ["AloftUV", "CAloftLoop"], ["AloftAtomics", "AloftEngine", "TestSupport"]),
+  suite("AloftTests", of: ["Aloft"], runtimeRig),
+  suite("AloftConnectionTests", of: ["Aloft"], ["AloftEngine", "AloftUV"] + runtimeRig),
+  suite("AloftLeaseTests", of: ["Aloft"], runtimeRig),
+  suite("AloftWorkerTests", of: ["Aloft", "process-worker"], runtimeRig),
   suite(
     "AloftHTTPTests",
-    [
-      "Aloft", "AloftDeflate", "AloftHTTP", "AloftHTTPCodec", "example-chat",
-      "example-chat-cluster", "TestSupport",
-    ]),
-  suite("AloftTLSTests", ["Aloft", "AloftHTTP", "AloftTLS", "TestSupport"]),
+    of: ["AloftDeflate", "AloftHTTP", "AloftHTTPCodec", "example-chat", "example-chat-cluster"],
+    ["Aloft", "TestSupport"]),
   suite(
-    "AloftNodeTests",
-    [
-      "Aloft", "AloftHTTP", "AloftNode", "AloftNodeHTTP", "AloftSessionClient", "TestSupport",
-      "aloft-node",
-    ]),
+    "AloftTLSTests", of: ["AloftTLS", "AloftTLSSession"], ["Aloft", "AloftHTTP", "TestSupport"]),
   suite(
-    "AloftOperationsTests",
-    [
-      "Aloft", "AloftHTTP", "AloftHTTPCodec", "AloftNode", "AloftOperations", "AloftTLS",
-      "TestSupport",
-    ]),
+    "AloftNodeTests", of: ["AloftNode"], ["AloftCluster", "AloftHTTP", "AloftMembership"] + nodeRig),
   suite(
-    "AloftSessionClientTests",
+    "AloftNodeSessionTests", of: ["AloftNode", "AloftNodeHTTP", "AloftTopicStream"],
+    ["AloftClientCore", "AloftCluster", "AloftHTTP", "AloftLog"] + clusterLogic + nodeRig),
+  suite(
+    "AloftNodeProgramTests", of: ["NodeCommands", "aloft-node"],
+    ["AloftNode", "AloftSessionClient"] + nodeRig),
+  suite(
+    "AloftOperationsTests", of: ["AloftFigures", "AloftOperations"],
+    ["Aloft", "AloftHTTP", "AloftHTTPCodec", "AloftNode", "AloftTLS", "TestSupport"]),
+  suite(
+    "AloftSessionClientTests", of: ["AloftSessionClient"],
     [
-      "Aloft", "AloftCluster", "AloftEngine", "AloftNode", "AloftNodeC", "AloftSession",
-      "AloftSessionClient", "CAloft", "TestSupport", "aloft-node",
+      "Aloft", "AloftClientCore", "AloftCluster", "AloftEngine", "AloftNode", "AloftNodeC",
+      "AloftSession", "CAloft", "TestSupport",
     ]),
   suite(
-    "AloftServiceTests",
+    "AloftServiceTests", of: ["AloftRuntimeService", "AloftService"],
     [
-      "Aloft", "AloftNode", "AloftService", logging, metrics, metricsTestKit, serviceLifecycle,
+      "Aloft", "AloftNode", logging, metrics, metricsTestKit, serviceLifecycle,
       serviceLifecycleTestKit,
     ]),
-  suite("AloftTracingTests", ["Aloft", "AloftNode", "AloftTracing", inMemoryTracing, tracing]),
-  suite("AloftConfigurationTests", ["Aloft", "AloftConfiguration", "AloftNode", configuration]),
+  suite(
+    "AloftTracingTests", of: ["AloftTracing"], ["Aloft", "AloftNode", inMemoryTracing, tracing]),
+  suite(
+    "AloftConfigurationTests", of: ["AloftConfiguration"], ["Aloft", "AloftNode", configuration]),
   suite(
     "AloftMCPTests",
+    of: ["AloftJWT", "AloftMCP", "AloftMCPCore", "aloft-mcp", "example-fixture"],
     [
-      "Aloft", "AloftHTTP", "AloftMCP", "aloft-mcp", "example-calculator", "example-fixture",
-      "AloftAtomics", "AloftSystem", "TestSupport", "ToolWeb", argumentParser,
-      "AloftJWT", "COpenSSL",
+      "Aloft", "AloftAtomics", "AloftHTTP", "AloftSystem", "COpenSSL", "example-calculator",
+      "TestSupport", "ToolWeb", argumentParser,
     ]),
   // Tools as their authors write them: with nothing but the public API.
   .testTarget(
     name: "ToolAuthorTests",
-    dependencies: [
-      "AloftMCP", "AloftMCPHTTPTypes", "AloftMCPTelemetry", "CTutorialSQLite", httpTypes,
-      inMemoryTracing, logging, metricsTestKit,
-      .product(name: "InMemoryLogging", package: "swift-log"),
-    ], packageAccess: false, swiftSettings: tested + unoptimised),
+    dependencies: ["AloftMCP", "AloftMCPHTTPTypes", "AloftMCPTelemetry"].map { .target(name: $0) }
+      + [
+        "CTutorialSQLite", httpTypes, inMemoryTracing, logging, metricsTestKit,
+        .product(name: "InMemoryLogging", package: "swift-log"),
+      ], packageAccess: false, swiftSettings: tested + unoptimised),
   suite(
-    "AloftNodeMCPTests",
+    "AloftNodeMCPTests", of: ["AloftNodeMCP", "example-films", "tool-probe"],
     [
-      "Aloft", "AloftHTTP", "AloftMCP", "AloftNode", "AloftNodeMCP", "AloftSim", "example-films",
-      "TestSupport", "tool-probe", "ToolWeb",
+      "Aloft", "AloftClusterSim", "AloftHTTP", "AloftMCP", "AloftMembership", "AloftNode",
+      "TestSupport", "ToolWeb",
     ]),
   suite(
-    "AloftJSONTests", ["Aloft", "AloftJSON", "AloftNode", "AloftNodeJSON", "AloftSessionClient"]),
-  suite("AloftDistributedTests", ["Aloft", "AloftDistributed", "AloftNode"]),
-  suite("BenchTests", harness + scenarios + ["aloft-bench", "AloftNode", "TestSupport"]),
-  suite("AloftRobustnessTests", ["Aloft", "robust-helper", "TestSupport"]),
-  suite("ExampleTests", ["Repository", "TestSupport"]),
-  suite("TidyTests", ["Repository", "TestSupport"]),
+    "AloftJSONTests", of: ["AloftJSON", "AloftNodeJSON"],
+    ["Aloft", "AloftNode", "AloftSessionClient"]),
+  suite("AloftDistributedTests", of: ["AloftDistributed"], ["Aloft", "AloftNode"]),
+  suite(
+    "BenchTests",
+    of: [
+      "BenchCluster", "BenchClusterWorkloads", "BenchCore", "BenchCoreWorkloads", "BenchHarness",
+      "BenchStructures", "BenchSupport", "CBenchLoad", "aloft-bench",
+    ], ["AloftSystem", "TestSupport", argumentParser]),
+  suite("AloftRobustnessTests", of: ["robust-helper"], ["Aloft", "TestSupport"]),
+  suite(
+    "ExampleTests", of: examples.map(\.name), ["AloftC", "AloftNodeC", "Repository", "TestSupport"]),
+  suite("TidyTests", of: [], ["Repository", "TestSupport"]),
 ]
 
 // MARK: The package

@@ -1,6 +1,7 @@
 import AloftCluster
 import AloftMembership
 import AloftSim
+import AloftSimRandom
 
 /// The random faults of a history, and what operators do meanwhile.
 final class Misfortunes {

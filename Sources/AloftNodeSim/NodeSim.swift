@@ -3,6 +3,8 @@ import AloftEngine
 import AloftMembership
 import AloftSession
 package import AloftSim
+import AloftSimRandom
+import AloftSystem
 
 /// A simulated cluster of the nodes and clients that ship. Only their sockets, disks, clocks and
 /// database are simulated, with faults from one seed. At the end all faults are healed, and the
@@ -20,7 +22,10 @@ package final class NodeSim {
   package private(set) var database: SimDatabase?
   package internal(set) var result = NodeSimResult()
   private(set) lazy var workload = SimWorkload(self)
-  let directory = ScratchDirectory()
+  /// A real one, for the small files of nodes, such as their identities.
+  let directory: ScratchDirectory = {
+    do { return try ScratchDirectory(prefersMemory: true) } catch { fatalError("\(error)") }
+  }()
   /// When a node last got sessions from a snapshot, and not entry by entry; the same for images.
   var snapshotRestoredAt: UInt64 = 0
   var imageLoadedAt: [Slot: UInt64] = [:]

@@ -1,5 +1,5 @@
+package import AloftClusterSim
 package import AloftSession
-package import AloftSim
 
 /// Options of a simulated cluster of whole nodes.
 package struct NodeSimOptions: Sendable {

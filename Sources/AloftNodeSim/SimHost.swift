@@ -1,9 +1,12 @@
 package import AloftCluster
+import AloftClusterSim
 import AloftEngine
 import AloftMembership
 import AloftPostgres
 import AloftSession
 package import AloftSim
+import AloftSimRandom
+import AloftSystem
 
 /// A simulated machine that runs one node at a time, and starts it again when it has ended.
 package final class SimHost: CustomStringConvertible {

@@ -1,6 +1,8 @@
+import AloftClusterSim
 import AloftLog
 import AloftRaft
 import AloftSim
+import AloftSimRandom
 import AloftSystem
 
 /// The disk of a simulated machine, which outlives its processes. Times in nanoseconds.

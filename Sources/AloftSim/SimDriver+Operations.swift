@@ -1,4 +1,5 @@
 package import AloftEngine
+import AloftSimRandom
 
 /// Carries out operations.
 extension SimDriver {

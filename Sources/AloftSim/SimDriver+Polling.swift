@@ -1,4 +1,5 @@
 import AloftEngine
+import AloftSimRandom
 
 /// Reports readiness: the events of a poll, in an order that depends on the seed.
 extension SimDriver {

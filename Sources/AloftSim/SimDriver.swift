@@ -1,4 +1,5 @@
 package import AloftEngine
+import AloftSimRandom
 import AloftSystem
 
 /// Drives an event loop in a simulated world. It keeps the contract of the C shim, event for event

@@ -1,4 +1,5 @@
 package import AloftEngine
+import AloftSimRandom
 
 /// The network: bytes and connections on their way, and their arrival.
 extension SimWorld {

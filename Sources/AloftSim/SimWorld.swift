@@ -1,4 +1,5 @@
 package import AloftEngine
+package import AloftSimRandom
 
 /// A simulated world: a clock, a network and event loops, all on one thread, with all randomness
 /// from one seed. The same seed, with the same set-up, gives the same history.

@@ -1,7 +1,7 @@
+internal import AloftClusterSim
 internal import AloftNodeSim
 internal import AloftRaft
 internal import AloftSession
-internal import AloftSim
 internal import ArgumentParser
 
 /// Simulates clusters from seeds, and prints violations with the events that led to them.

@@ -1,4 +1,4 @@
-internal import AloftSim
+internal import AloftClusterSim
 internal import AloftSystem
 
 /// The result of a history of whole nodes that has run in a process of its own.

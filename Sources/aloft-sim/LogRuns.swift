@@ -1,5 +1,5 @@
+internal import AloftClusterSim
 internal import AloftRaft
-internal import AloftSim
 internal import ArgumentParser
 
 /// Simulates the replicated log without a cluster, which is a hundred times faster.

@@ -1,6 +1,6 @@
+internal import AloftClusterSim
 internal import AloftNodeSim
 internal import AloftSession
-internal import AloftSim
 internal import ArgumentParser
 
 /// Simulates whole nodes, with sessions and clients.

@@ -1,6 +1,5 @@
 import AloftEngine
 import AloftQueue
-import AloftSim
 import Testing
 
 /// Counters that come round: loops that begin shortly before, and go on well behind.

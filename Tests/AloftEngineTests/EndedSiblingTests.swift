@@ -1,5 +1,4 @@
 import AloftEngine
-import AloftSim
 import Synchronization
 import Testing
 

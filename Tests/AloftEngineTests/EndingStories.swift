@@ -1,5 +1,4 @@
 import AloftEngine
-import AloftSim
 import Testing
 
 /// How connections end: by halves, by resets, by time, with the loop.

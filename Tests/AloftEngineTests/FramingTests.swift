@@ -1,5 +1,6 @@
 import AloftEngine
 import AloftSim
+import AloftSimRandom
 import Testing
 
 /// Length-prefixed frames, in whatever pieces they come.

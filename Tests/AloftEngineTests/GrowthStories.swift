@@ -1,6 +1,5 @@
 import AloftEngine
 import AloftQueue
-import AloftSim
 import Testing
 
 /// What a loop keeps of mailboxes follows what there is, and not what there ever was.

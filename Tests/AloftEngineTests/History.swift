@@ -1,6 +1,7 @@
 import AloftEngine
 import AloftQueue
 import AloftSim
+import AloftSimRandom
 
 /// A handler that does, at each call, something by chance, and holds what it is told against what
 /// it knows. What doesn't hold is written down.

@@ -1,7 +1,6 @@
 import AloftAtomics
 import AloftEngine
 import AloftQueue
-import AloftSim
 import Testing
 
 /// Small messages of threads travel in the ring's cells: a receiver can't tell.

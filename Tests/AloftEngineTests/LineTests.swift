@@ -1,5 +1,4 @@
 import AloftEngine
-import AloftSim
 import Testing
 
 /// Lines of text, in whatever pieces they come.

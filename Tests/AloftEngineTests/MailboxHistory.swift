@@ -1,6 +1,7 @@
 import AloftEngine
 import AloftQueue
 import AloftSim
+import AloftSimRandom
 
 /// What is put in that must be found.
 enum MailFault: CaseIterable {

@@ -1,5 +1,4 @@
 import AloftEngine
-import AloftSim
 import Testing
 
 /// Thousands of short lives of mailboxes, each from its seed. `ALOFT_SEEDS` says how many, and

@@ -1,7 +1,6 @@
 import AloftAtomics
 import AloftEngine
 import AloftPool
-import AloftSim
 import Testing
 
 /// A runtime's loops end one after the other, and a pool's home is one of them: wherever a resource

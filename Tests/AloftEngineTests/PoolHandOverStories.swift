@@ -1,7 +1,6 @@
 import AloftAtomics
 import AloftEngine
 import AloftPool
-import AloftSim
 import Testing
 
 /// Other threads queue waiters and hand leases over while the pool's home doesn't run. The test's

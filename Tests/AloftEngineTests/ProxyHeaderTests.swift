@@ -1,6 +1,6 @@
 import AloftAtomics
 import AloftEngine
-import AloftSim
+import AloftSimRandom
 import Testing
 
 @Suite struct ProxyHeaderTests {

@@ -2,7 +2,6 @@ import AloftAtomics
 import AloftEngine
 import AloftPool
 import AloftQueue
-import AloftSim
 import AloftSupervision
 import Testing
 

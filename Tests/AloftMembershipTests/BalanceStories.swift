@@ -1,5 +1,5 @@
 import AloftMembership
-import AloftSim
+import AloftSimRandom
 import Testing
 
 /// Nodes get their share of the sessions, though the leader doesn't know which slots have them.

@@ -1,5 +1,5 @@
 import AloftMembership
-import AloftSim
+import AloftSimRandom
 import Testing
 
 /// Entries, snapshots and messages survive being written and read; what is damaged is found out.

@@ -1,5 +1,5 @@
 import AloftMembership
-import AloftSim
+import AloftSimRandom
 import Testing
 
 /// Slots and sessions, counted: nobody has more than its share, and no more moves than has to.

@@ -1,5 +1,5 @@
 import AloftMembership
-import AloftSim
+import AloftSimRandom
 import Testing
 
 /// 100,000 sessions, each placed where fewest are.

@@ -1,5 +1,5 @@
+import AloftClusterSim
 import AloftMembership
-import AloftSim
 import Testing
 
 /// Whole clusters from seeds: crashes, partitions, slow and full disks, stopped processes, and

@@ -1,6 +1,6 @@
+import AloftClusterSim
 import AloftMembership
 import AloftNodeMCP
-import AloftSim
 import TestSupport
 
 /// Calls on a simulated cluster. Each node has the real membership core and a ``RunCore``. Records

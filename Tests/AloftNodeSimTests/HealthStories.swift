@@ -1,7 +1,6 @@
 import AloftCluster
 import AloftMembership
 import AloftNodeSim
-import AloftSim
 import Testing
 
 /// Simulated clusters with clients, in which nodes run but are slow or can't do their work.

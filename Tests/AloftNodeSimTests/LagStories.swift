@@ -2,7 +2,6 @@ import AloftCluster
 import AloftMembership
 import AloftNodeSim
 import AloftPostgres
-import AloftSim
 import Testing
 
 /// An asynchronous standby is promoted, and lacks the last entries of the log of members.

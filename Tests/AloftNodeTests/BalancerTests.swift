@@ -1,4 +1,5 @@
 import AloftNode
+import NodeSupport
 import Testing
 
 /// Things shared out among nodes, counted, and found by their slot from any thread.

@@ -1,5 +1,6 @@
 import Aloft
 import AloftNode
+import NodeSupport
 import Testing
 
 /// More names than a node can take in within one turn of its loop: the rest waits, in order.

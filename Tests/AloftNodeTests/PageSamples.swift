@@ -1,6 +1,7 @@
 // What DocC's pages show of AloftNode: see the file of the same name in AloftTests.
 import Aloft
 import AloftNode
+import NodeSupport
 import Testing
 
 struct PageSamples {

@@ -1,4 +1,5 @@
 import AloftNode
+import NodeSupport
 import Testing
 
 /// What a program's own health check learns from its node.

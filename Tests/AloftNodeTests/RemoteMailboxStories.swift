@@ -2,6 +2,7 @@ import Aloft
 import AloftCluster
 import AloftMembership
 import AloftNode
+import NodeSupport
 import Testing
 
 /// Messages for mailboxes of another node that are full, or of an earlier process.

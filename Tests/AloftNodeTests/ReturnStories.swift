@@ -1,6 +1,7 @@
 import Aloft
 import AloftNode
 import Glibc
+import NodeSupport
 import Synchronization
 import Testing
 

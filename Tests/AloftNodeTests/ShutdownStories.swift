@@ -1,6 +1,7 @@
 import Aloft
 import AloftHTTP
 import AloftNode
+import NodeSupport
 import TestSupport
 import Testing
 

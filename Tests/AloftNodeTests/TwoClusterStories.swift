@@ -1,5 +1,6 @@
 import Aloft
 import AloftNode
+import NodeSupport
 import Synchronization
 import Testing
 

@@ -1,6 +1,6 @@
+import AloftClusterSim
 import AloftMembership
 import AloftRaft
-import AloftSim
 import Testing
 
 /// How many syncs entries cost, counted on simulated disks.

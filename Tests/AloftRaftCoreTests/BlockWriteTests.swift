@@ -1,5 +1,5 @@
+import AloftClusterSim
 import AloftRaft
-import AloftSim
 import Testing
 
 /// Batches that are written as whole blocks into zeros, on simulated disks.

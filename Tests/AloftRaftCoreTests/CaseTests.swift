@@ -1,6 +1,5 @@
 import AloftMembership
 import AloftRaft
-import AloftSim
 import Testing
 
 /// Each fault that a log after Raft is known to have had, as a story with a switch.

@@ -1,6 +1,7 @@
+import AloftClusterSim
 import AloftMembership
 import AloftRaft
-import AloftSim
+import AloftSimRandom
 import Glibc
 import Testing
 

@@ -1,6 +1,6 @@
+import AloftClusterSim
 import AloftMembership
 import AloftRaft
-import AloftSim
 import Testing
 
 /// How much of its log a member has in memory, and what its snapshots cost.

@@ -1,5 +1,5 @@
+import AloftClusterSim
 import AloftRaft
-import AloftSim
 import Testing
 
 /// Histories that seeds make up: crashes, partitions, disks that tear and fail, changes of members.

@@ -1,6 +1,6 @@
+import AloftClusterSim
 import AloftMembership
 import AloftRaft
-import AloftSim
 import Testing
 
 /// Elections with slow or hung disks, and over long links.

@@ -1,6 +1,6 @@
+import AloftClusterSim
 import AloftMembership
 import AloftRaft
-import AloftSim
 import Testing
 
 /// The only member of a log, which asks for a snapshot after each entry.

@@ -1,1 +1,1 @@
-../AloftNodeTests/NodeOptions+TestStore.swift
+../Support/NodeSupport/NodeOptions+TestStore.swift

@@ -1,6 +1,6 @@
 import AloftMembership
 import AloftSession
-import AloftSim
+import SessionSupport
 import Testing
 
 /// What the read cache shows of an owner's sessions, in virtual time.

@@ -1,5 +1,6 @@
 import AloftMembership
 import AloftSession
+import SessionSupport
 import Testing
 
 /// The idempotency keys of callers: their kinds, their time and their limits.

@@ -1,5 +1,6 @@
 import AloftMembership
 import AloftSession
+import SessionSupport
 import Testing
 
 /// Entries on their way: lost, doubled, out of order, overtaken by their verdicts, and of lives and

@@ -1,5 +1,6 @@
 import AloftMembership
 import AloftSession
+import SessionSupport
 import Testing
 
 /// What is remembered of writes and events, for who repeats one or comes back: as the second form

@@ -1,5 +1,6 @@
 import AloftMembership
 import AloftSession
+import SessionSupport
 import TestSupport
 import Testing
 

@@ -1,5 +1,6 @@
 import AloftMembership
 import AloftSession
+import SessionSupport
 import Testing
 
 /// All that a session makes a node keep counts against the limit of memory, as OPERATING.md says.

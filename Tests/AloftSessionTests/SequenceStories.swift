@@ -1,5 +1,6 @@
 import AloftMembership
 import AloftSession
+import SessionSupport
 import Testing
 
 /// Writes with a sequence are applied in order and once.

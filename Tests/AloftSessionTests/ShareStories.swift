@@ -1,6 +1,6 @@
 import AloftMembership
 import AloftSession
-import AloftSim
+import AloftSimRandom
 import Testing
 
 /// Four nodes place sessions, and learn of them late, as on the embedded log or on a store. Each

@@ -1,4 +1,5 @@
 import Aloft
+import RuntimeSupport
 import Synchronization
 import Testing
 

@@ -1,5 +1,6 @@
 import Aloft
 import Glibc
+import RuntimeSupport
 import Synchronization
 import TestSupport
 import Testing

@@ -1,3 +1,4 @@
+import AloftSystem
 import BenchCluster
 import BenchClusterWorkloads
 import Foundation

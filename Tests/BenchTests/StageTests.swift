@@ -1,4 +1,5 @@
 // A stress test in two programs gives one report, with scenarios that make their figures up.
+import AloftSystem
 import ArgumentParser
 import BenchCluster
 import BenchHarness

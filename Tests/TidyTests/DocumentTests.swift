@@ -71,7 +71,7 @@ struct DocumentTests {
       ("docs/guides/MCP-TUTORIAL.md", "Tests/ToolAuthorTests/Tutorial/OrderTests.swift"),
       ("docs/guides/MCP.md", "Benchmarks/Examples/example-tools/Orders.swift"),
       ("docs/guides/MCP.md", hummingbirdTools + "AccessToken.swift"),
-      ("docs/guides/LOGINS.md", "Tests/AloftNodeTests/LoginSample.swift"),
+      ("docs/guides/LOGINS.md", "Tests/AloftNodeSessionTests/LoginSample.swift"),
       ("docs/guides/MCP.md", "Tests/AloftMCPTests/JWTSample.swift"),
     ])
   func examples(document: String, path: String) throws {

@@ -11,6 +11,9 @@ struct ImportTests {
   private static let belowEngine: Set = logic.union(["AloftAtomics"])
   private static let belowWings = belowEngine.union(["AloftEngine"])
   private static let wings: Set = ["AloftUV", "AloftSim", "AloftCluster"]
+  private static let simulators: Set = [
+    "AloftClusterSim", "AloftJournalSim", "AloftSim", "AloftSimRandom",
+  ]
   private static let nodeParts: Set = ["AloftClientCore", "AloftLinks", "AloftLog"]
   private static let node = belowWings.union(system).union(nodeParts).union(["AloftCluster"])
   private static let system: Set = ["AloftSystem", "Synchronization"]
@@ -58,10 +61,16 @@ struct ImportTests {
     case "AloftEngine": belowEngine.union(system)
     case "AloftTLSSession": ["AloftEngine", "AloftSystem", "COpenSSL"]
     case "AloftUV": belowWings.union(system).union(["CAloftLoop", "Dispatch"])
-    case "AloftSim": belowWings.union(system)
-    case "AloftNodeSim": node.union(["AloftPostgres", "AloftSim"])
+    case "AloftSimRandom": ["AloftAtomics"]
+    case "AloftSim": system.union(["AloftEngine", "AloftSimRandom"])
+    case "AloftClusterSim": ["AloftMembership", "AloftRaft", "AloftSimRandom"]
+    case "AloftJournalSim": ["AloftMembership", "AloftSession"]
+    case "AloftNodeSim": node.union(simulators).union(["AloftPostgres"])
     case "aloft-sim":
-      ["AloftNodeSim", "AloftRaft", "AloftSession", "AloftSim", "AloftSystem", "ArgumentParser"]
+      [
+        "AloftClusterSim", "AloftNodeSim", "AloftRaft", "AloftSession", "AloftSystem",
+        "ArgumentParser",
+      ]
     case "AloftPostgres": system.union(["AloftMembership", "AloftSession"])
     case "AloftLinks":
       belowWings.union(system).union(["AloftTLSSession", "COpenSSL"])
@@ -139,7 +148,7 @@ struct ImportTests {
   }
 
   /// The module that a line imports: the `Module` of `@_spi(X) package import struct Module.Type`.
-  private static func importedModule(_ line: Substring) -> String? {
+  static func importedModule(_ line: Substring) -> String? {
     let words = line.split(separator: " ")
     let access = ["public", "package", "internal", "private", "fileprivate"]
     guard let at = words.firstIndex(of: "import"), at + 1 < words.count,

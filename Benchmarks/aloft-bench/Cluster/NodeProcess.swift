@@ -143,21 +143,3 @@ final class NodeProcess {
     news.count { $0[0] == Substring(word) && isIt(Int($0[1]) ?? 0) }
   }
 }
-
-/// A directory for nodes' data, taken away at the end.
-package final class ScratchDirectory {
-  package let path: String
-
-  package init() throws {
-    let template =
-      FileManager.default.temporaryDirectory.path + "/aloft-bench-"
-      + String(repeating: "X", count: 6)
-    var bytes = Array(template.utf8CString)
-    guard mkdtemp(&bytes) != nil else {
-      throw BenchError("no directory in \(template): \(String(cString: strerror(errno)))")
-    }
-    path = String(decoding: bytes.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
-  }
-
-  deinit { try? FileManager.default.removeItem(atPath: path) }
-}

@@ -1,9 +1,11 @@
 import AloftEngine
+import AloftJournalSim
 import AloftLog
 import AloftMembership
 import AloftPostgres
 import AloftSession
 import AloftSim
+import AloftSimRandom
 
 /// One connection to a simulated database, and its thread. A job reaches the server after a delay,
 /// and takes effect there at one moment.

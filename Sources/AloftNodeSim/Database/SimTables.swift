@@ -1,6 +1,7 @@
+import AloftJournalSim
 import AloftMembership
 import AloftPostgres
-import AloftSim
+import AloftSimRandom
 
 /// The contents of one server of a simulated database, with the rules of the schema's functions.
 final class SimTables {

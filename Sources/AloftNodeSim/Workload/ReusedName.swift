@@ -3,6 +3,7 @@ import AloftCluster
 import AloftMembership
 import AloftSession
 import AloftSim
+import AloftSimRandom
 
 /// One of the sessions that have had a name, as its readers must see it.
 final class Tenancy {

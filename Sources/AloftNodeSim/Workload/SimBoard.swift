@@ -3,6 +3,7 @@ import AloftCluster
 import AloftEngine
 import AloftSession
 import AloftSim
+import AloftSimRandom
 
 /// A service with logins and rooms that runs for months at a fixed limit of memory. Each period has
 /// some seconds of work, and then all clocks jump to the next.

@@ -2,6 +2,7 @@ import AloftClientCore
 import AloftCluster
 import AloftSession
 import AloftSim
+import AloftSimRandom
 
 /// A program that is attached to a ledger, and uses it all the time, so that its node holds a
 /// copy. After a while someone writes from elsewhere. That suspends the ledger's loans, so

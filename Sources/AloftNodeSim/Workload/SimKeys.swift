@@ -1,7 +1,7 @@
 import AloftClientCore
 import AloftCluster
 import AloftSession
-import AloftSim
+import AloftSimRandom
 
 /// Requests that each make several kinds of writes with one idempotency key, and that are repeated
 /// at any node or client, whatever came of them. The model is a set: a kind and a key name one

@@ -2,6 +2,7 @@ import AloftClientCore
 import AloftCluster
 import AloftSession
 import AloftSim
+import AloftSimRandom
 
 /// A session whose state is the list of the items that were appended to it, each with a number of
 /// its own: so an item that is lost, doubled, or read too early or too late is detected.

@@ -2,6 +2,7 @@ import AloftClientCore
 import AloftMembership
 import AloftSession
 import AloftSim
+import AloftSimRandom
 
 /// Reads one session's outbox to its end, and goes on elsewhere from its last number when its
 /// process dies, or just so.

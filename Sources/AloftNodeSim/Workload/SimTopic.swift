@@ -3,6 +3,7 @@ import AloftCluster
 import AloftMembership
 import AloftSession
 import AloftSim
+import AloftSimRandom
 
 /// A topic to which all nodes publish, with readers that go on at other nodes from their cursors.
 final class SimTopic: Activity {

@@ -3,6 +3,7 @@ import AloftCluster
 import AloftEngine
 import AloftSession
 import AloftSim
+import AloftSimRandom
 
 /// A part of the workload, which checks what it is told.
 protocol Activity: AnyObject {

@@ -1,6 +1,5 @@
 import AloftMembership
 import AloftRaft
-import AloftSim
 
 extension LogCase {
   static let elections = [

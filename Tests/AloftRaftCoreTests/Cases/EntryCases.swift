@@ -1,6 +1,6 @@
+import AloftClusterSim
 import AloftMembership
 import AloftRaft
-import AloftSim
 
 extension LogCase {
   static let entries = [

@@ -1,6 +1,6 @@
+import AloftClusterSim
 import AloftMembership
 import AloftRaft
-import AloftSim
 
 /// A story that a log has to survive, and the fault that would keep it from doing so.
 struct LogCase: Sendable, CustomStringConvertible {

@@ -1,3 +1,4 @@
+import AloftSystem
 import BenchClusterWorkloads
 import BenchHarness
 import BenchSupport

@@ -1,3 +1,4 @@
+import AloftSystem
 import BenchHarness
 import BenchSupport
 import Foundation

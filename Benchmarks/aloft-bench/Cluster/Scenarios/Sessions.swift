@@ -1,4 +1,5 @@
 import AloftNode
+import AloftSystem
 import BenchHarness
 import BenchSupport
 import Foundation

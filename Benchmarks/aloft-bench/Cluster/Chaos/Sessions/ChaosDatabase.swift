@@ -1,3 +1,4 @@
+import AloftSystem
 import Foundation
 
 /// A primary with a synchronous standby, and their faults.

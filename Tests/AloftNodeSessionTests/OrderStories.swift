@@ -1,0 +1,167 @@
+import Aloft
+import AloftNode
+import NodeSupport
+import Synchronization
+import TestSupport
+import Testing
+
+/// Many writes to one session, on real nodes.
+@Suite(.serialized, .timeLimit(.minutes(5)))
+struct OrderStories {
+  private final class Log: Sendable {
+    let codes = Mutex<[SessionFailure.Code?]>([])
+    var count: Int { codes.withLock { $0.count } }
+  }
+
+  private static func sessions(_ node: TestNode) -> Sessions {
+    var sessions: Sessions = node.node.sessions
+    sessions.patience = .seconds(120)
+    return sessions
+  }
+
+  /// A new session, its owner, and the other nodes.
+  private static func create(_ nodes: [TestNode]) async throws -> (SessionID, TestNode, [TestNode])
+  {
+    let options = SessionOptions(outboxEventsMax: 10_000, keysMax: 1)
+    let id: SessionID = try await sessions(nodes[0]).create(options: options).id
+    var owner: TestNode = nodes[0]
+    for node in nodes where await node.number == node.node.owners[Int(id.place)] { owner = node }
+    return (id, owner, nodes.filter { $0 !== owner })
+  }
+
+  @Test(
+    "Writes that nobody waits for keep their order when the owner ends, also among refused ones")
+  func inOrder() async throws {
+    try await withVoters { nodes, _ in
+      let (id, owner, others) = try await Self.create(nodes)
+      let count: Int = testSize(3_000, short: 600, long: 5_000)
+      let logs: [Log] = [Log(), Log()]
+      for (writer, log) in logs.enumerated() {
+        let sessions: Sessions = Self.sessions(others[writer])
+        let note: @Sendable (UInt64, SessionFailure?) -> Void = { _, failure in
+          log.codes.withLock { $0.append(failure?.code) }
+        }
+        try others[writer].node.eventLoop.execute {
+          for number in 0..<count {
+            let bytes = Array("\(2 * number + writer) ".utf8)
+            if number % 7 == 0 {
+              sessions.put(bytes.span.bytes, to: id, expected: 1, note)
+            } else {
+              sessions.append(bytes.span.bytes, to: id, note)
+            }
+          }
+        }
+      }
+      try await eventually("writes are under way") { logs[0].count > 100 }
+      await owner.end()
+      try await eventually("all are answered") { logs.allSatisfy { $0.count == count } }
+      let state: [UInt8] = try await Self.sessions(others[0]).session(id).read().state
+      let stored: [Int] = String(decoding: state, as: UTF8.self).split(separator: " ")
+        .compactMap { Int($0) }
+      let codes: [SessionFailure.Code?] = (0..<count).map { $0 % 7 == 0 ? .conflict : nil }
+      let appended: [Int] = (0..<count).filter { codes[$0] == nil }
+      for (writer, log) in logs.enumerated() {
+        let own: [Int] = stored.filter { $0 % 2 == writer }
+        #expect(log.codes.withLock { $0 } == codes)
+        #expect(own.map { $0 / 2 } == appended)
+      }
+    }
+  }
+
+  @Test("100 writers of one session are all decided when its owner ends, and a key outlasts them")
+  func sharedSession() async throws {
+    try await withVoters { nodes, _ in
+      let (id, owner, others) = try await Self.create(nodes)
+      #expect(try await Self.sessions(owner).session(id).publish([0], key: "first") == 1)
+      try await withThrowingTaskGroup(of: Void.self) { tasks in
+        for writer in 0..<100 {
+          let session: Session = Self.sessions(others[writer % 2]).session(id)
+          tasks.addTask {
+            for _ in 0..<10 where try await session.publish([1]) == 300 { await owner.end() }
+          }
+        }
+        try await tasks.waitForAll()
+      }
+      let session: Session = Self.sessions(others[0]).session(id)
+      #expect(try await session.publish([0], key: "first") == 1)
+      #expect(try await session.read().nextEvent == 1_002)
+    }
+  }
+
+  @Test("Queued writes are answered by their own deadline, and at the node's end")
+  func deadlines() async throws {
+    try await withVoters { nodes, _ in
+      let id: SessionID = try await nodes[1].node.sessions.create(
+        options: .init(durability: .local)
+      ).id
+      await nodes[1].end()
+      let log = Log()
+      var sessions: Sessions = nodes[0].node.sessions
+      for number in 0..<600 {
+        let bytes: [UInt8] = [1]
+        sessions.patience = number % 2 == 0 ? .seconds(600) : .milliseconds(50)
+        sessions.append(bytes.span.bytes, to: id) { _, failure in
+          log.codes.withLock { $0.append(failure?.code) }
+        }
+      }
+      try await eventually("the impatient are answered") { log.count == 300 }
+      await nodes[0].end()
+      try await eventually("all are answered") { log.count == 600 }
+      #expect(log.codes.withLock { Set($0) }.isSubset(of: [.notAccepting, .uncertain]))
+    }
+  }
+
+  @Test("Updates of one session all succeed, and those of one node never conflict")
+  func hotUpdate() async throws {
+    try await withVoters { nodes, _ in
+      for (nodeCount, count) in [(1, 60), (3, testSize(150, short: 30, long: 900))] {
+        let (id, _, _) = try await Self.create(nodes)
+        let attempts = Log()
+        try await withThrowingTaskGroup(of: Void.self) { tasks in
+          for caller in 0..<count {
+            let session: Session = Self.sessions(nodes[caller % nodeCount]).session(id)
+            tasks.addTask {
+              try await session.update { state in
+                attempts.codes.withLock { $0.append(nil) }
+                state.append(1)
+              }
+            }
+          }
+          try await tasks.waitForAll()
+        }
+        #expect(try await nodes[0].node.sessions.session(id).read().state.count == count)
+        // A success can spoil one attempt of each other node.
+        #expect(attempts.count <= nodeCount * count)
+      }
+    }
+  }
+
+  @Test("Calls with callbacks work on another loop, and are answered there")
+  func otherLoop() async throws {
+    try await withCluster(["a"], eventLoops: 2) { nodes, _ in
+      let sessions: Sessions = Self.sessions(nodes[0])
+      let options = SessionOptions(durability: .durable)
+      _ = try await sessions.create(options: options).text
+      let loop: EventLoop = nodes[0].runtime.eventLoops[1]
+      let log = Log()
+      let note: @Sendable (Bool) -> Void = { isRight in
+        log.codes.withLock { $0.append(isRight && loop.isCurrent ? nil : .invalid) }
+      }
+      try loop.execute {
+        let bytes: [UInt8] = [1]
+        for _ in 0..<100 {
+          let made: SessionID? = sessions.create(bytes.span.bytes, options: options) {
+            note($1 == nil)
+          }
+          guard let id = made, let text: String = sessions.textNow(of: id) else { return }
+          sessions.append(bytes.span.bytes, to: id) { _, _ in
+            sessions.read([id]) { _, state, _, _ in note(state.byteCount == 2) }
+            sessions.attach(text) { attachment, _ in note(attachment?.contents.state == [1, 1]) }
+          }
+        }
+      }
+      try await eventually("all are answered") { log.count == 300 }
+      #expect(log.codes.withLock { Set($0) } == [nil])
+    }
+  }
+}

@@ -1,0 +1,84 @@
+import AloftMembership
+import AloftSession
+import Testing
+
+/// What stories of the fifth form need of a world: clocks, topics, and restarts from snapshots.
+extension SessionWorld {
+  package static func timed(seed: UInt64 = 1, nodes: Int = 3, memoryBytesMax: Int = .max) -> SessionWorld {
+    var limits: SessionLimits = SessionWorld.limits
+    (limits.memoryBytesMax, limits.queuedBytesMax) = (memoryBytesMax, 8 << 20)
+    (limits.entryOperationsMax, limits.entryBytesMax) = (4_096, 256 << 10)
+    let world = SessionWorld(seed: seed, nodes: nodes, limits: limits, forms: EntryForm.fifth)
+    for node in world.nodes { node.owner.clockReceived(nil, now: world.now) }
+    return world
+  }
+
+  /// Lets time pass in one step, and gives the owners some ticks.
+  package func skip(seconds: UInt64) {
+    now += seconds * 1_000_000_000
+    sleep(ms: 1_500)
+  }
+
+  /// A write with a caller's own key.
+  package func ask(_ id: SessionID, _ operation: SessionOperation, callersKey: UInt64) -> SessionOutcome {
+    var request = SessionRequest(id: id, principal: .anyone, key: callersKey, operation: operation)
+    request.hasCallersKey = true
+    guard let owner: SessionOwner = id.slot.flatMap(owner(of:))?.owner else {
+      return SessionOutcome(.moved)
+    }
+    if let outcome = owner.submit(request, token: 0, now: now) { return outcome }
+    settle()
+    return owner.nextAnswer()?.outcome ?? SessionOutcome(.uncertain)
+  }
+
+  package static func topicOptions(events: UInt16 = 4_096, idleMs: UInt32 = 0) -> SessionOptions {
+    SessionOptions(
+      idleTimeoutMs: idleMs, stateMax: 0, outboxEventsMax: events, outboxBytesMax: 1 << 20,
+      keysMax: TopicName.keysMax)
+  }
+
+  @discardableResult
+  package func createTopic(
+    _ id: SessionID, events: UInt16 = 4_096, ageSeconds: UInt32 = 0, idleMs: UInt32 = 0
+  ) -> SessionOutcome {
+    let options: SessionOptions = Self.topicOptions(events: events, idleMs: idleMs)
+    return ask(id, TopicName.creation(TopicName.prefix + [116], options, ageSeconds: ageSeconds))
+  }
+
+  /// Publishes one event, with a key of the caller's if that is given.
+  @discardableResult
+  package func publish(to id: SessionID, bytes: Int = 1, key: UInt64? = nil) -> SessionOutcome {
+    let events: [[UInt8]] = [Array(repeating: 7, count: bytes)]
+    var publication = EventPublication(key: key ?? UInt64(random.below(.max)), events: events)
+    if key != nil { publication.fingerprint = KeyFingerprint.make(.events, events, nil) }
+    return ask(id, EventPublication.topicWrite([publication]))
+  }
+
+  package func history(of id: SessionID) -> Range<UInt64>? {
+    nodes[0].store.find(id).map(nodes[0].store.summary).map { $0.firstEvent..<$0.nextEvent }
+  }
+
+  /// The node is replaced by a process that has nothing but a snapshot.
+  package func restart(_ node: WorldNode) throws {
+    var restorer = SessionRestorer(limits: limits)
+    node.store.beginSnapshot()
+    while let piece: [UInt8] = node.store.nextPiece() {
+      try piece.withUnsafeBytes { try restorer.take($0) }
+    }
+    let counted: Int = node.store.countedBytes
+    node.owner = makeOwner()
+    node.owner.restore(try restorer.finish(), now: now)
+    #expect(node.store.countedBytes == counted)
+    admit(node.cluster[node.identity.id]?.name ?? "", former: node.identity)
+    (node.owner.isAccepting, node.owner.voters) = (true, 3)
+    node.owner.clockReceived(nil, now: now)
+    settle()
+    sleep(ms: 600)
+  }
+
+  /// All nodes have applied the same entries, so they must have the same bytes.
+  package func expectAgreement(on slot: Slot) {
+    #expect(Set(nodes.map { $0.store.image(of: slot) }).count == 1)
+    #expect(Set(nodes.map(\.store.countedBytes)).count == 1)
+  }
+}
