@@ -509,7 +509,9 @@ let checkPrograms: [Target] = [
 
 // MARK: Test suites
 
-let sessionWorld: [Dependency] = ["AloftMembership", "AloftSimRandom", "SessionSupport"]
+let sessionWorld: [Dependency] = [
+  "AloftMembership", "AloftSimRandom", "SessionSupport", "TestSupport",
+]
 let runtimeRig: [Dependency] = ["RuntimeSupport", "TestSupport"]
 let nodeRig: [Dependency] = ["Aloft", "NodeSupport", "TestSupport"]
 
@@ -521,8 +523,8 @@ let suites: [Target] = [
     "AloftAtomicsModelTests", of: ["AloftAtomics"], ["Histories", "ModelChecker", "ModelFibers"],
     tested),
   suite(
-    "AloftReadCacheModelTests", of: ["AloftSession"],
-    ["AloftAtomics", "AloftMembership", "ModelChecker", "ModelFibers"], tested),
+    "AloftReadCacheModelTests", of: [],
+    ["AloftAtomics", "ModelChecker", "ModelFibers"] + clusterLogic, tested),
   suite("AloftQueueTests", of: ["AloftQueue"], ["AloftAtomics", "Histories", "TestSupport"]),
   suite("AloftRegistryTests", of: ["AloftRegistry"], ["AloftAtomics", "Histories", "TestSupport"]),
   suite("AloftPoolTests", of: ["AloftPool"], ["AloftAtomics", "Histories", "TestSupport"]),
@@ -530,12 +532,12 @@ let suites: [Target] = [
   suite(
     "AloftMembershipTests", of: ["AloftClusterSim", "AloftMembership", "AloftSimRandom"],
     ["AloftAtomics"]),
-  suite("AloftSessionTests", of: ["AloftSession"], sessionWorld + ["TestSupport"]),
-  suite("AloftSessionOwnerTests", of: ["AloftSession"], sessionWorld + ["TestSupport"]),
+  suite("AloftSessionTests", of: ["AloftSession"], sessionWorld),
+  suite("AloftSessionOwnerTests", of: ["AloftSession"], sessionWorld),
   suite("AloftSessionHistoryTests", of: ["AloftSession"], sessionWorld),
   suite(
     "AloftPartitionTests", of: ["AloftJournalSim", "AloftPostgres", "AloftSession"],
-    sessionWorld + ["TestSupport"]),
+    sessionWorld),
   suite(
     "AloftNodeSimTests",
     of: ["AloftClientCore", "AloftCluster", "AloftNodeSim", "AloftPostgres", "aloft-sim"],
@@ -545,7 +547,7 @@ let suites: [Target] = [
     ["AloftMembership", "AloftSimRandom", "CAloftSystem"], tested),
   suite(
     "AloftEngineTests", of: ["AloftEngine", "AloftSim"],
-    ["AloftAtomics", "AloftSimRandom"] + loopLogic),
+    ["AloftAtomics", "AloftSimRandom", "TestSupport"] + loopLogic),
   suite(
     "AloftRaftTests", of: ["AloftLog", "CAloftRaft", "log-writer"],
     ["AloftEngine", "AloftMembership", "AloftUV", "TestSupport"]),
@@ -571,7 +573,8 @@ let suites: [Target] = [
   suite(
     "AloftTLSTests", of: ["AloftTLS", "AloftTLSSession"], ["Aloft", "AloftHTTP", "TestSupport"]),
   suite(
-    "AloftNodeTests", of: ["AloftNode"], ["AloftCluster", "AloftHTTP", "AloftMembership"] + nodeRig),
+    "AloftNodeTests", of: ["AloftNode"],
+    ["AloftCluster", "AloftHTTP", "AloftMembership"] + nodeRig),
   suite(
     "AloftNodeSessionTests", of: ["AloftNode", "AloftNodeHTTP", "AloftTopicStream"],
     ["AloftClientCore", "AloftCluster", "AloftHTTP", "AloftLog"] + clusterLogic + nodeRig),
@@ -630,7 +633,8 @@ let suites: [Target] = [
     ], ["AloftSystem", "TestSupport", argumentParser]),
   suite("AloftRobustnessTests", of: ["robust-helper"], ["Aloft", "TestSupport"]),
   suite(
-    "ExampleTests", of: examples.map(\.name), ["AloftC", "AloftNodeC", "Repository", "TestSupport"]),
+    "ExampleTests", of: examples.map(\.name),
+    ["AloftC", "AloftNodeC", "Repository", "TestSupport"]),
   suite("TidyTests", of: [], ["Repository", "TestSupport"]),
 ]
 

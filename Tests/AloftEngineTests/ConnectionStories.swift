@@ -1,5 +1,6 @@
 import AloftEngine
 import AloftSim
+import TestSupport
 import Testing
 
 /// The life of a connection, in exact worlds: everything ready at once, nothing partial.
@@ -26,7 +27,7 @@ struct ConnectionStories {
     #expect(client.reason() == .shutdown && server.reason() == .shutdown)
   }
 
-  @Test("The same seed gives the same history, and another seed another")
+  @Test("The same seed gives the same history, and another seed another", .slowInDebug)
   func sameSeedSameHistory() throws {
     func history(_ seed: UInt64) throws -> (UInt64, Int) {
       let scene = try Scene(seed: seed, SimOptions(), loops: 2)
@@ -157,7 +158,8 @@ struct ConnectionStories {
     #expect(gone == nil, "the handler was retained for good")
   }
 
-  @Test("Handlers may do anything to any connection from any callback", arguments: 0..<6)
+  @Test(
+    "Handlers may do anything to any connection from any callback", .slowInDebug, arguments: 0..<6)
   func anythingFromAnywhere(callback: Int) throws {
     let scene = try Scene()
     let server = Script(scene.loop) {

@@ -1,4 +1,5 @@
 import AloftEngine
+import TestSupport
 import Testing
 
 /// Thousands of short lives of mailboxes, each from its seed. `ALOFT_SEEDS` says how many, and
@@ -24,7 +25,8 @@ struct MailboxRandomHistories {
     }
   }
 
-  @Test("A wrong version is found", arguments: MailFault.allCases.filter { $0 != .none })
+  @Test(
+    "A wrong version is found", .slowInDebug, arguments: MailFault.allCases.filter { $0 != .none })
   func faults(fault: MailFault) throws {
     var found = 0
     for seed in UInt64(1)...100 {

@@ -2,6 +2,7 @@ import AloftAtomics
 import AloftEngine
 import AloftQueue
 import AloftSim
+import TestSupport
 import Testing
 
 /// Small messages travel by value, and others in blocks of their own: a receiver can't tell.
@@ -37,7 +38,9 @@ struct PacketStories {
     return block
   }
 
-  @Test("Messages of all sizes arrive whole and in order, with their tags", arguments: 1...10)
+  @Test(
+    "Messages of all sizes arrive whole and in order, with their tags",
+    arguments: 1...(isQuickRun ? 1 : 10))
   func sizes(seed: Int) throws {
     let scene = try Scene(seed: UInt64(seed), SimOptions(), loops: 2)
     let keeper = Keeper()

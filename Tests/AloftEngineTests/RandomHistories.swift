@@ -1,12 +1,13 @@
 import AloftEngine
 import AloftSim
 import Glibc
+import TestSupport
 import Testing
 
 /// Thousands of short lives, each from its seed. `ALOFT_SEEDS` says how many, and `ALOFT_SEED`
 /// replays one.
 struct RandomHistories {
-  static let seedsUsual: UInt64 = getenv("ALOFT_LONG") == nil ? 500 : 20_000
+  static let seedsUsual: UInt64 = isQuickRun ? 50 : UInt64(testSize(500, long: 20_000))
 
   static func number(_ name: String) -> UInt64? {
     getenv(name).flatMap { UInt64(String(cString: $0)) }
@@ -34,7 +35,7 @@ struct RandomHistories {
   }
 
   @Test(
-    "A driver that is wrong is found out: the checker can see",
+    "A driver that is wrong is found out: the checker can see", .slowInDebug,
     arguments: SimFault.allCases.filter { $0 != .none })
   func wrongDrivers(fault: SimFault) throws {
     let stream = pattern(History.streamBytes)

@@ -3,6 +3,7 @@ import AloftEngine
 import AloftQueue
 import AloftRegistry
 import AloftSim
+import TestSupport
 import Testing
 
 /// A sender that waits for a group's room between its bursts.
@@ -37,7 +38,7 @@ struct RoomStories {
   }
 
   /// One member reads, one pauses, and one never reads.
-  @Test(arguments: [0, 1])
+  @Test(.slowInDebug, arguments: [0, 1])
   func membersThatReadAreWaitedFor(sender: Int) throws {
     let scene = try Scene(loops: 2)
     let feed = Feed(Names(loops: scene.loops), bursts: 100)

@@ -3,6 +3,7 @@ import AloftEngine
 import AloftPool
 import AloftQueue
 import AloftSim
+import TestSupport
 import Testing
 
 /// The phases of a runtime's shutdown, in virtual time.
@@ -184,7 +185,9 @@ struct ShutdownStories {
     scene.end()
   }
 
-  @Test("Whenever it begins, each request that has arrived is answered", arguments: 1...40)
+  @Test(
+    "Whenever it begins, each request that has arrived is answered", .slowInDebug, arguments: 1...40
+  )
   func anyMoment(seed: Int) throws {
     var random = SplitMix64(seed: UInt64(seed))
     let scene: Scene = try Scene(seed: UInt64(seed), loops: 2)

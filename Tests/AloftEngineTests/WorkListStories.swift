@@ -3,6 +3,7 @@ import AloftEngine
 import AloftPool
 import AloftQueue
 import AloftSupervision
+import TestSupport
 import Testing
 
 /// Callbacks take a millisecond of simulated time each. Whatever causes hundreds of them, a turn
@@ -191,7 +192,7 @@ struct WorkListStories {
   }
 
   /// No time passes here, so the depth alone ends the recursion.
-  @Test func chainOfLinksNeedsNoStack() throws {
+  @Test(.slowInDebug) func chainOfLinksNeedsNoStack() throws {
     let scene = try Scene()
     let supervisor = Supervisor(on: scene.loop, options: SupervisorLimits())
     scene.on(scene.loop, run: 10) {

@@ -1,5 +1,6 @@
 import AloftEngine
 import AloftSim
+import TestSupport
 import Testing
 
 /// Output: gathered, queued, refused, flushed.
@@ -201,7 +202,7 @@ struct WritingStories {
     scene.end()
   }
 
-  @Test("A write forced out before an older PROGRESS is seen is not forgotten by it")
+  @Test("A write forced out before an older PROGRESS is seen is not forgotten by it", .slowInDebug)
   func lateProgress() throws {
     // Connection A's data makes its handler write much to B, whose PROGRESS stands behind in the
     // same turn; then B is finished, which may only happen when all its bytes are out.

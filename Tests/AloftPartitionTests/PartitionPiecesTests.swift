@@ -1,6 +1,7 @@
 import AloftJournalSim
 import AloftMembership
 import AloftSession
+import TestSupport
 import Testing
 
 /// Loads in pieces, and what an owner does when its journal is less than it was.
@@ -37,7 +38,7 @@ struct PartitionPiecesTests {
     #expect(served == [[], [2], [0, 2], [0, 1, 2], [0, 1, 2, 3]])
   }
 
-  @Test("Take-overs in the smallest pieces lose and double nothing", arguments: 1...2)
+  @Test("Take-overs in the smallest pieces lose and double nothing", .slowInDebug, arguments: 1...2)
   func takeovers(seed: Int) throws {
     let world = try PartitionWorld(SimJournal(), seed: UInt64(seed))
     for owner in world.owners { owner.partition.loadBytesMin = 1 }

@@ -18,7 +18,8 @@ struct PartitionTests {
   }
 
   @Test(
-    "1,000 take-overs from owners that go on writing lose and double nothing", arguments: 1...10)
+    "1,000 take-overs from owners that go on writing lose and double nothing",
+    arguments: 1...(isQuickRun ? 1 : 10))
   func takeovers(seed: Int) throws {
     let world: PartitionWorld = try PartitionWorld(makeJournal(), seed: UInt64(seed))
     try world.run(takeovers: 100)
@@ -27,7 +28,7 @@ struct PartitionTests {
   }
 
   @Test(
-    "Each rule of the journal is needed", .enabled(if: testStore == nil),
+    "Each rule of the journal is needed", .slowInDebug, .enabled(if: testStore == nil),
     arguments: SimJournal.Fault.allCases)
   func rules(fault: SimJournal.Fault) throws {
     let isFound: Bool = try (1...100).contains { (seed: UInt64) in

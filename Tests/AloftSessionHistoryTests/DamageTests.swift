@@ -2,6 +2,7 @@ import AloftMembership
 import AloftSession
 import AloftSimRandom
 import SessionSupport
+import TestSupport
 import Testing
 
 /// Bytes that nobody of ours writes: entries, requests, verdicts and snapshots that were cut,
@@ -23,7 +24,7 @@ struct DamageTests {
     return bytes
   }
 
-  @Test("Damaged entries are refused, or done as they say, alike on all nodes")
+  @Test("Damaged entries are refused, or done as they say, alike on all nodes", .slowInDebug)
   func entries() throws {
     var random = SimRandom(seed: 3)
     for seed in 1...UInt64(12) {
@@ -98,7 +99,7 @@ struct DamageTests {
     }
   }
 
-  @Test("Damaged snapshots are errors, or whole stores")
+  @Test("Damaged snapshots are errors, or whole stores", .slowInDebug)
   func snapshots() throws {
     var random = SimRandom(seed: 5)
     for seed in 1...UInt64(8) {

@@ -1,6 +1,7 @@
 import AloftMembership
 import AloftSession
 import SessionSupport
+import TestSupport
 import Testing
 
 /// What is done for a session grows with what is asked for, and not with what the session holds:
@@ -31,7 +32,7 @@ struct GrowthTests {
     #expect(few > 0 && many < 3 * few, "\(few) bytes were moved, and \(many)")
   }
 
-  @Test("To add a field to 10,000 costs as much as to 100")
+  @Test("To add a field to 10,000 costs as much as to 100", .slowInDebug)
   func patching() throws {
     let world = Self.world()
     let store = world.nodes[0].store
@@ -96,7 +97,9 @@ struct GrowthTests {
     #expect(try passed(to: 16_002) == 1)
   }
 
-  @Test("Counters come round in the middle of a history", arguments: 1...2 as ClosedRange<UInt64>)
+  @Test(
+    "Counters come round in the middle of a history", .slowInDebug,
+    arguments: 1...2 as ClosedRange<UInt64>)
   func wrap(seed: UInt64) {
     let story = SessionStory(seed: seed, isOld: true)
     let violation = story.run(steps: 300)

@@ -1,12 +1,13 @@
 import AloftMembership
 import AloftSession
 import Glibc
+import TestSupport
 import Testing
 
 /// Thousands of random histories of sessions, each from a seed, held against a plain model; and
 /// versions that are wrong, which they must find.
 struct SessionHistories {
-  private static let seeds = Environment.number("ALOFT_SEEDS") ?? 8
+  private static let seeds = Environment.number("ALOFT_SEEDS") ?? (isQuickRun ? 1 : 8)
   private static let steps = 400
 
   @Test("Owners, entries and stores do what a plain model says, whatever happens")
@@ -38,7 +39,7 @@ struct SessionHistories {
     .versionUnchecked, .retryNotDeduplicated, .fenceUnchecked, .servedTooEarly,
   ]
 
-  @Test("Each fault that is put in is found", arguments: found)
+  @Test("Each fault that is put in is found", .slowInDebug, arguments: found)
   func faults(fault: SessionFault) {
     var found = false
     for seed in 1...UInt64(20) where !found {

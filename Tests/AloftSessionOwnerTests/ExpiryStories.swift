@@ -6,7 +6,9 @@ import Testing
 
 /// Sessions end when the manual says, in virtual time.
 struct ExpiryStories {
-  @Test("Over weeks, no login ends early or late", arguments: 1...testSize(2, short: 1, long: 40))
+  @Test(
+    "Over weeks, no login ends early or late", .slowInDebug,
+    arguments: 1...testSize(2, short: 1, long: 40))
   func weeks(seed: Int) throws {
     let world = ExpiryWorld(seed: UInt64(seed))
     try world.run(weeks: 5)
@@ -14,7 +16,7 @@ struct ExpiryStories {
     #expect(world.expired > 20)
   }
 
-  @Test("The model finds each seeded fault", arguments: ExpiryWorld.Fault.allCases)
+  @Test("The model finds each seeded fault", .slowInDebug, arguments: ExpiryWorld.Fault.allCases)
   func faults(fault: ExpiryWorld.Fault) throws {
     let world = ExpiryWorld(seed: 1, fault: fault)
     try world.run(weeks: 20)

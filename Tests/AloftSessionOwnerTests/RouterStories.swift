@@ -2,6 +2,7 @@ import AloftMembership
 import AloftSession
 import AloftSimRandom
 import SessionSupport
+import TestSupport
 import Testing
 
 /// Where a node's requests go, and how they wait. The router is driven by hand, without a clock.
@@ -101,6 +102,7 @@ struct RouterStories {
 
   @Test(
     "Through any refusals and losses, writes are answered once and in order, also at a stop",
+    .slowInDebug,
     arguments: 1...20 as ClosedRange<UInt64>)
   func order(seed: UInt64) {
     let rig = Rig()

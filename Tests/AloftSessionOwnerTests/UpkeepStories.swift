@@ -1,6 +1,7 @@
 import AloftMembership
 import AloftSession
 import SessionSupport
+import TestSupport
 import Testing
 
 /// What owners do by themselves: histories give way and age, and the last use of logins is stored.
@@ -86,7 +87,7 @@ struct UpkeepStories {
     #expect(owner.store.countedBytes > Self.limit * 3 / 2)
   }
 
-  @Test("Many events that are old at once are dropped some thousands at a time")
+  @Test("Many events that are old at once are dropped some thousands at a time", .slowInDebug)
   func gradual() throws {
     let world: SessionWorld = .timed(nodes: 1)
     let rooms: [SessionID] = (0..<10).map { world.id($0 + 1) }

@@ -1,6 +1,7 @@
 import AloftMembership
 import AloftSession
 import SessionSupport
+import TestSupport
 import Testing
 
 /// The idempotency keys of callers: their kinds, their time and their limits.
@@ -34,6 +35,7 @@ struct CallerKeyStories {
 
   @Test(
     "With all kinds of writes, repetitions, restarts and time, none is dropped or done twice",
+    .slowInDebug,
     arguments: 1...4, [false, true])
   func model(seed: UInt64, isStrict: Bool) throws {
     let world: SessionWorld = .timed(seed: seed)
@@ -70,7 +72,8 @@ struct CallerKeyStories {
   }
 
   @Test(
-    "A repetition without a result is uncertain, and a new key without room is refused"
+    "A repetition without a result is uncertain, and a new key without room is refused",
+    .slowInDebug
   )
   func limits() throws {
     let world: SessionWorld = .timed(nodes: 1)

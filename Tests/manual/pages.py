@@ -7,7 +7,7 @@ from processes import ROOT
 
 # Of what a user reads, counted as `wc -w` does, with samples. To make room, remove a repetition.
 WORDS_MAX: int = 38_000
-READ_FOLDERS: set[Path] = {ROOT, *(ROOT / "docs" / name for name in ("start", "guides", "operating"))}
+READ_FOLDERS: set[Path] = {ROOT, ROOT / "docs/start", ROOT / "docs/guides", ROOT / "docs/operating"}
 LINK: re.Pattern = re.compile(r"\]\((?!\w+://)([^)#\s]*)(?:#([^)]+))?\)")
 
 

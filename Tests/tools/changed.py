@@ -19,6 +19,8 @@ READERS: dict[str, str] = {
     "Tests/c": "AloftCTests",
     "Benchmarks/Examples": "ExampleTests",
 }
+# Suites that take long, and whose subject is only a part of a module.
+PARTS: dict[str, str] = {"Sources/AloftSession/Cache/": "AloftReadCacheModelTests"}
 # It checks the manifest, the documents and the scripts.
 TIDY: str = "TidyTests"
 
@@ -75,6 +77,7 @@ def main(manifest: Path, with_dependents: bool) -> None:
     paths = set(sys.stdin.read().split("\0")) - {""}
     paths |= {link for link, file in links(Path.cwd().resolve()) if file in paths}
     changed = {package.owner(path) for path in paths}
+    changed |= {suite for part, suite in PARTS.items() for path in paths if path.startswith(part)}
     above = {name for target in changed for name in package.above(target)}
     chosen = {name for target in changed for name in package.concerned(target)}
     if with_dependents:

@@ -47,8 +47,12 @@ package struct FaultyMemory: AtomicMemory {
   package func storeSequential(_ word: Int, _ value: UInt) {
     if let value = faulty(word, value) { real.storeSequential(word, value) }
   }
-  package func exchangeRelaxed(_ word: Int, _ value: UInt) -> UInt { real.exchangeRelaxed(word, value) }
-  package func exchangeAcquire(_ word: Int, _ value: UInt) -> UInt { real.exchangeAcquire(word, value) }
+  package func exchangeRelaxed(_ word: Int, _ value: UInt) -> UInt {
+    real.exchangeRelaxed(word, value)
+  }
+  package func exchangeAcquire(_ word: Int, _ value: UInt) -> UInt {
+    real.exchangeAcquire(word, value)
+  }
   package func compareExchangeRelease(_ word: Int, _ expected: UInt, _ desired: UInt) -> UInt {
     real.compareExchangeRelease(word, expected, faulty(word, desired) ?? desired)
   }

@@ -44,8 +44,12 @@ package struct ModelMemory: AtomicMemory {
   package func storeRelease(_ word: Int, _ value: UInt) { store(word, value, .release) }
   package func storeSequential(_ word: Int, _ value: UInt) { store(word, value, .sequential) }
 
-  package func exchangeRelaxed(_ word: Int, _ value: UInt) -> UInt { exchange(word, value, .relaxed) }
-  package func exchangeAcquire(_ word: Int, _ value: UInt) -> UInt { exchange(word, value, .acquire) }
+  package func exchangeRelaxed(_ word: Int, _ value: UInt) -> UInt {
+    exchange(word, value, .relaxed)
+  }
+  package func exchangeAcquire(_ word: Int, _ value: UInt) -> UInt {
+    exchange(word, value, .acquire)
+  }
 
   package func compareExchangeRelease(_ word: Int, _ expected: UInt, _ desired: UInt) -> UInt {
     compareExchange(word, expected, desired, .release)

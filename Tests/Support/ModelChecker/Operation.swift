@@ -33,7 +33,8 @@ package struct Weakening {
   package var from: Operation.Order
   package var to: Operation.Order
 
-  package init(kind: Operation.Kind, words: Range<Int>, from: Operation.Order, to: Operation.Order) {
+  package init(kind: Operation.Kind, words: Range<Int>, from: Operation.Order, to: Operation.Order)
+  {
     self.kind = kind
     self.words = words
     self.from = from

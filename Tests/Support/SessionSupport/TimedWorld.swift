@@ -4,7 +4,9 @@ import Testing
 
 /// What stories of the fifth form need of a world: clocks, topics, and restarts from snapshots.
 extension SessionWorld {
-  package static func timed(seed: UInt64 = 1, nodes: Int = 3, memoryBytesMax: Int = .max) -> SessionWorld {
+  package static func timed(seed: UInt64 = 1, nodes: Int = 3, memoryBytesMax: Int = .max)
+    -> SessionWorld
+  {
     var limits: SessionLimits = SessionWorld.limits
     (limits.memoryBytesMax, limits.queuedBytesMax) = (memoryBytesMax, 8 << 20)
     (limits.entryOperationsMax, limits.entryBytesMax) = (4_096, 256 << 10)
@@ -20,7 +22,9 @@ extension SessionWorld {
   }
 
   /// A write with a caller's own key.
-  package func ask(_ id: SessionID, _ operation: SessionOperation, callersKey: UInt64) -> SessionOutcome {
+  package func ask(_ id: SessionID, _ operation: SessionOperation, callersKey: UInt64)
+    -> SessionOutcome
+  {
     var request = SessionRequest(id: id, principal: .anyone, key: callersKey, operation: operation)
     request.hasCallersKey = true
     guard let owner: SessionOwner = id.slot.flatMap(owner(of:))?.owner else {
