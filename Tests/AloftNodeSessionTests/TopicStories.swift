@@ -175,3 +175,16 @@ struct TopicStories {
     }
   }
 }
+
+/// A program's own protocol, which only the signatures of 0.3.0 and 0.4.0 together satisfy.
+private protocol TopicSource {
+  func topic(
+    _ name: String, history: Topic.History, durability: SessionDurability, idleTimeout: Duration?
+  ) -> Topic
+  func topic(
+    _ name: String, history: Topic.History, durability: SessionDurability, idleTimeout: Duration?,
+    hasStrictKeys: Bool
+  ) -> Topic
+}
+
+extension Sessions: TopicSource {}

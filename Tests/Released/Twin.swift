@@ -27,7 +27,8 @@ public struct Fault: Error {}
     public var brokenSetter = 0
 
     public init(a: Int) {}
-    public func defaulted(a: [Int: Int], c: (Int, Int) -> Void) {}
+    public func overloaded(a: Int = 0) {}
+    public func brokenDefaulted(a: [Int: Int], c: (Int, Int) -> Void) {}
     public func defaultChanged(a: Int = 1 << 2, b: String = ",)") {}
     public func renamedInside(_ a: Int) -> Int { a }
     public let settable = 0
@@ -68,8 +69,10 @@ public struct Fault: Error {}
     public func brokenOverload(_ value: Int) {}
     public package(set) var brokenSetter = 0
 
-    public init(a: Int = 0, b: Int? = nil) {}
-    public func defaulted(a: [Int: Int], b: Set<Int> = [1, 2], c: (Int, Int) -> Void) {}
+    public init(a: Int = 0) {}
+    public func overloaded(a: Int = 0) {}
+    public func overloaded(a: Int = 0, b: Int = 0) {}
+    public func brokenDefaulted(a: [Int: Int], b: Set<Int> = [1, 2], c: (Int, Int) -> Void) {}
     public func defaultChanged(a: Int = 8 >> 1, b: String = "(") {}
     @discardableResult public func renamedInside(_ b: Int) -> Int { b }
     public var settable = 0

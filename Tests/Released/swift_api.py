@@ -126,13 +126,11 @@ def serves(now, was):
     new, old = parameters(now), parameters(was)
     if not new or not old or (new[0], new[2]) != (old[0], old[2]):
         return False
-    left = list(old[1])
-    for parameter in new[1]:
-        if left and left[0] in (parameter, parameter.removesuffix(" = _")):
-            left.pop(0)
-        elif not parameter.endswith(" = _"):
-            return False
-    return not left
+    # A further parameter breaks conformances and references, even if it has a default.
+    return len(new[1]) == len(old[1]) and all(
+        before in (after, after.removesuffix(" = _"))
+        for after, before in zip(new[1], old[1], strict=True)
+    )
 
 
 # Modules

@@ -32,6 +32,16 @@ extension Sessions {
     return Topic(name: name, spec: spec, sessions: self, hasStrictKeys: hasStrictKeys)
   }
 
+  /// The topic with this name, without strict keys.
+  public func topic(
+    _ name: String, history: Topic.History = Topic.History(),
+    durability: SessionDurability = .replicated, idleTimeout: Duration? = .seconds(86_400)
+  ) -> Topic {
+    topic(
+      name, history: history, durability: durability, idleTimeout: idleTimeout, hasStrictKeys: false
+    )
+  }
+
   package var topicRoute: TopicRoute {
     TopicRoute(
       home: node.eventLoop.engineLoop, milliseconds: patience.shortLimitMilliseconds ?? .max
