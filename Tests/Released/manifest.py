@@ -105,12 +105,17 @@ def check_twins(manifest: dict) -> None:
     def bounds(twin: dict) -> dict:
         return twin["dependencies"][0]["sourceControl"][0]["requirement"]["range"][0]
 
-    def needs(twin: dict) -> list:
-        return next(t for t in twin["targets"] if t["name"] == "AloftTLS")["dependencies"]
+    def lose_dependency(twin: dict) -> None:
+        target, product = (
+            next(one for one in twin[kind] if one["name"] == "AloftTLS")
+            for kind in ("targets", "products")
+        )
+        target["dependencies"].remove({"byName": ["Aloft", None]})
+        product["targets"].remove("Aloft")
 
     changes = {
         "a lost product": lambda twin: twin["products"].pop(),
-        "a lost dependency": lambda twin: needs(twin).remove({"byName": ["Aloft", None]}),
+        "a lost dependency": lose_dependency,
         "lost traits": lambda twin: twin["traits"].clear(),
         "a higher minimum": lambda twin: bounds(twin).update(lowerBound="1.99.0"),
         "a lower maximum": lambda twin: bounds(twin).update(upperBound="1.99.0"),
