@@ -14,9 +14,11 @@ extension SessionOwner {
   /// The session was used. Its timer checks that when it fires.
   @inline(__always)
   func touched(_ number: UInt32) {
-    store.mayHaveUnstoredUses = true
+    // Read before the stores, after which the record would be looked up again.
+    let hasTimer: Bool = store.records[number].timer != 0
     if !store.records[number].isDormant { store.records[number].activeAt = nowMs }
-    guard store.records[number].timer == 0 else { return }
+    store.mayHaveUnstoredUses = true
+    if hasTimer { return }
     if store.records[number].flags & SessionRecord.timeless != 0,
       store.records[number].phase != .closed
     {
