@@ -107,6 +107,8 @@ extension aloft_shutdown_report {
     leases = UInt64(report.leases)
     supervisors = UInt64(report.supervisors)
     nodes = UInt64(report.nodes)
+    calls = UInt64(report.calls)
+    node_messages = UInt64(report.nodeMessages)
   }
 }
 

@@ -9,7 +9,7 @@ import AloftSession
 /// The node first waits for its program's writes, and for its answers to other nodes' calls. On a
 /// shared store it then leaves, so that the others needn't wait for its lease. With the embedded
 /// log it stays a member, because it returns with its data directory.
-package final class NodeDeparture: DepartingNode {
+package final class NodeDeparture: DepartingNode, AcceptedWork {
   /// Closing files and connections gets this time also after the shutdown's limit.
   private static let stopMs: UInt64 = 2_000
   /// A program may go on writing until the node has stopped, or the cluster may have no quorum.
@@ -39,15 +39,20 @@ package final class NodeDeparture: DepartingNode {
     if loop.shutdown.node === self { loop.shutdown.node = nil }
   }
 
-  package func markCalls() { calls = node?.links.owedAnswers }
+  package func acceptedCalls() -> any AcceptedWork {
+    calls = node?.links.owedAnswers
+    return self
+  }
 
-  package var hasAnsweredCalls: Bool {
+  package func countUnfinished() -> Int { hasAnsweredCalls ? 0 : 1 }
+
+  private var hasAnsweredCalls: Bool {
     guard let node, !node.isStopped, let calls else { return true }
     return node.links.owedAnswers.hasSettled(calls, nowMs: node.loop.turnTime / 1_000_000)
   }
 
   package func depart(within milliseconds: UInt64) -> UInt64 {
-    markCalls()
+    calls = node?.links.owedAnswers
     let writesMs: UInt64 = min(milliseconds, Self.writesMsMax)
     let leaveMs: UInt64 = min(milliseconds, Self.leaveMsMax)
     let endingMs: UInt64 = ending?.limitMs ?? leaveMs

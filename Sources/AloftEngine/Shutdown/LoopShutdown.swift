@@ -1,19 +1,6 @@
 import AloftPool
 import Synchronization
 
-/// A cluster's node, as its loop's shutdown sees it. Called on that loop.
-package protocol DepartingNode: AnyObject {
-  /// Notes the other nodes' calls that are under way. They are requests, like those of clients.
-  func markCalls()
-  /// Whether those have been answered.
-  var hasAnsweredCalls: Bool { get }
-  /// Begins to leave or to stop. The node removes itself from `LoopShutdown.node` when it has.
-  /// - Returns: how many milliseconds it may take, even if the shutdown has fewer left.
-  func depart(within milliseconds: UInt64) -> UInt64
-  /// The loop ends before the node has stopped.
-  func loopEnds()
-}
-
 /// One loop's part in its runtime's shutdown. Used on the loop's thread only.
 package final class LoopShutdown {
   /// What the present phase waits for.
@@ -39,6 +26,7 @@ package final class LoopShutdown {
   private var state: State = .serving
   /// Tasks that have outlived their connections.
   private var tasks: Set<Task<Void, Never>> = []
+  private var calls: (any AcceptedWork)?
   private var cancelsTasks: Bool = false
   private var requestsEndedMs: UInt64 = 0
   private var supervisorsStopping: Int = 0
@@ -68,6 +56,11 @@ package final class LoopShutdown {
     }
   }
 
+  /// Counts work that is given up, if the runtime is shutting down or the loop is ending.
+  package func noteCutOff(_ kind: WorkKind, _ count: Int = 1) {
+    if phase != nil || !loop.isRunning { report[keyPath: kind] += count }
+  }
+
   /// An async worker was interrupted, which counts once the requests have had their time.
   func noteCancelledWork() { if cancelsTasks { report.tasks += 1 } }
 
@@ -82,7 +75,7 @@ package final class LoopShutdown {
       state = .listeners(ListenerQuiescence(loop))
     case .requests:
       loop.closeListeners { !$0.isInternal }
-      node?.markCalls()
+      calls = node?.acceptedCalls()
       state = .clients(ConnectionDrain(.clients, of: loop))
     case .cancellation:
       guard case .clients(let drain) = state else { preconditionFailure("requests come first") }
@@ -117,7 +110,7 @@ package final class LoopShutdown {
     case .serving: preconditionFailure("no phase has begun")
     case .listeners(let listeners): return .finished(if: listeners.isOver())
     case .clients(let drain):
-      let awaitsCalls: Bool = phase == .requests && node?.hasAnsweredCalls == false
+      let awaitsCalls: Bool = phase == .requests && (calls?.countUnfinished() ?? 0) > 0
       return .finished(if: drain.isOver() && tasks.isEmpty && !awaitsCalls)
     case .messages(let backlog): return .finished(if: backlog.isOver())
     case .workers(let drain, let limitMs):

@@ -12,18 +12,26 @@ public struct ShutdownReport: Hashable, Sendable, CustomStringConvertible {
   public package(set) var supervisors: Int = 0
   /// Nodes that hadn't stopped. To their cluster that is the same as a crash.
   public package(set) var nodes: Int = 0
+  /// Calls of other nodes that had arrived, and weren't answered.
+  public package(set) var calls: Int = 0
+  /// Accepted messages for other nodes that may not have arrived.
+  public package(set) var nodeMessages: Int = 0
+
+  /// Each kind of work, with its noun.
+  private static var kinds: [(kind: WorkKind, noun: String)] {
+    [
+      (\.connections, "connection"), (\.tasks, "task"), (\.messages, "message"),
+      (\.leases, "lease"), (\.supervisors, "supervisor"), (\.nodes, "node"), (\.calls, "call"),
+      (\.nodeMessages, "node message"),
+    ]
+  }
 
   package init() {}
 
   /// The sum for the loops of a runtime, which have ended.
   package init(of loops: [EventLoop]) {
-    for part: ShutdownReport in loops.map(\.shutdown.report) {
-      connections += part.connections
-      tasks += part.tasks
-      messages += part.messages
-      leases += part.leases
-      supervisors += part.supervisors
-      nodes += part.nodes
+    for (kind, _) in Self.kinds {
+      self[keyPath: kind] = loops.reduce(0) { $0 + $1.shutdown.report[keyPath: kind] }
     }
   }
 
@@ -32,12 +40,9 @@ public struct ShutdownReport: Hashable, Sendable, CustomStringConvertible {
 
   /// One line for a log, such as "cut off 2 connections, 1 task".
   public var description: String {
-    let counts: [(count: Int, noun: String)] = [
-      (connections, "connection"), (tasks, "task"), (messages, "message"), (leases, "lease"),
-      (supervisors, "supervisor"), (nodes, "node"),
-    ]
-    let parts: [String] = counts.filter { $0.count > 0 }.map {
-      "\($0.count) \($0.noun)\($0.count == 1 ? "" : "s")"
+    let parts: [String] = Self.kinds.compactMap { kind, noun in
+      let count: Int = self[keyPath: kind]
+      return count == 0 ? nil : "\(count) \(noun)\(count == 1 ? "" : "s")"
     }
     return "cut off " + (parts.isEmpty ? "nothing" : parts.joined(separator: ", "))
   }

@@ -1,0 +1,12 @@
+/// A cluster's node, as its loop's shutdown sees it. Called on that loop.
+///
+/// The node tells `LoopShutdown.noteCutOff` of the calls and messages that it gives up.
+package protocol DepartingNode: AnyObject {
+  /// The other nodes' calls that are under way. They are requests, like those of clients.
+  func acceptedCalls() -> any AcceptedWork
+  /// Begins to leave or to stop. The node removes itself from `LoopShutdown.node` when it has.
+  /// - Returns: how many milliseconds it may take, even if the shutdown has fewer left.
+  func depart(within milliseconds: UInt64) -> UInt64
+  /// The loop ends before the node has stopped.
+  func loopEnds()
+}
