@@ -11,7 +11,7 @@ struct ShutdownStories {
   private static let upstreamAddress: SocketAddress = .ip(host: "10.0.0.1", port: 9_000)
 
   /// Writes down when it is asked to depart, and stops after a while.
-  private final class SlowNode: DepartingNode {
+  private final class SlowNode: DepartingNode, AcceptedWork {
     private let loop: EventLoop
     private let onDeparture: () -> Void
 
@@ -26,8 +26,8 @@ struct ShutdownStories {
       return 100
     }
 
-    func markCalls() {}
-    var hasAnsweredCalls: Bool { true }
+    func acceptedCalls() -> any AcceptedWork { self }
+    func countUnfinished() -> Int { 0 }
     func loopEnds() {}
   }
 

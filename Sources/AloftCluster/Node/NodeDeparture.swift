@@ -1,4 +1,4 @@
-import AloftEngine
+package import AloftEngine
 import AloftLinks
 import AloftMembership
 import AloftSession
