@@ -392,7 +392,7 @@ static int64_t operation_end(connection *c) {
 
 // Answers how many bytes are queued still; they are sent before it is closed. What comes meanwhile
 // is read, for nobody: a peer that isn't read from may not read, either.
-static int64_t operation_close(aloft__loop *loop, connection *c) {
+static int64_t operation_close(aloft__loop *loop, connection *c, uint8_t trailer) {
   if (c->state != SLOT_OPEN && c->state != SLOT_CONNECTING) return 0;
   if (c->queued > 0) {
     c->reading = c->dropping = 1;
@@ -400,7 +400,7 @@ static int64_t operation_close(aloft__loop *loop, connection *c) {
     return c->queued;
   }
   if (c->state == SLOT_OPEN && c->ended == INPUT_OPEN) {
-    aloft__linger(loop, c);
+    aloft__linger(loop, c, trailer);
   } else {
     aloft__connection_close(loop, c, 0);
   }
@@ -419,7 +419,7 @@ submit_each(aloft__loop *loop, aloft__operation *operations, uint32_t first, uin
     switch (op->kind) {
     case ALOFT__OP_WRITE: op->result = operation_write(c, operations, i); break;
     case ALOFT__OP_END: op->result = operation_end(c); break;
-    case ALOFT__OP_CLOSE: op->result = operation_close(loop, c); break;
+    case ALOFT__OP_CLOSE: op->result = operation_close(loop, c, op->trailer); break;
     case ALOFT__OP_DROP:
     case ALOFT__OP_RESET:
       if (c->state == SLOT_OPEN || c->state == SLOT_CONNECTING) {

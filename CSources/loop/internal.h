@@ -48,8 +48,10 @@ typedef struct connection {
     int64_t error; // INPUT_BROKEN: what the socket has failed with
     uintptr_t batched; // 1 while it is in a `send_batch`, for which `queue` must be NULL
     struct {       // SLOT_LINGERING: slots, NO_NEXT at the ends, and how often it was prolonged
-      uint64_t next : 21, previous : 21, rounds : 21;
-      uint64_t heard : 1; // bytes have come in this round
+      uint64_t next : 21, previous : 21, rounds : 13;
+      uint64_t heard : 1;   // bytes have come in this round
+      uint64_t talks : 1;   // or in any
+      uint64_t trailer : 6; // see aloft__operation; 0 once a shutdown needn't wait for it
     } linger;
   };
   uint32_t queued;        // bytes in the chunks; SLOT_LINGERING: until when, in uv time's low bits
@@ -107,6 +109,8 @@ struct aloft__loop {
   int spare; // a descriptor kept so that EMFILE can still be answered
   int spare_created; // its number in the table of the thread that created the loop
   uint32_t lingering, linger_first, linger_last; // how many; slots, NO_NEXT for none
+  uint32_t linger_lost; // sockets that were given up with output, since `keeps_lingering`
+  uint8_t keeps_lingering; // see aloft__linger_keep
   uint8_t idling, closing, host;
   uint8_t armed; // the turn callback comes behind the poll that is about to begin
   uint8_t arena_lent; // the arena is the caller's
@@ -134,7 +138,7 @@ void aloft__forget_private_descriptors(void);
 
 // linger.c
 // Ends the sending side, and closes when the peer has ended, too, or after a while.
-void aloft__linger(aloft__loop *loop, connection *c);
+void aloft__linger(aloft__loop *loop, connection *c, uint8_t trailer);
 // Reads what has come and drops it. 0 when more may come, else it can be closed.
 int aloft__linger_read(aloft__loop *loop, connection *c);
 // Takes it out of the list of those that linger, as one to be closed like others.

@@ -5,8 +5,9 @@
 // ended first, what comes is read and dropped, and the descriptor is closed when the peer has
 // ended, too. A peer that doesn't is given a while, and longer as long as it lacks some of what it
 // was sent, or still sends: many clients read only when they have sent all. The owner of the slot
-// has no part in this: for it the connection is closed.
+// has no part in this: for it the connection is closed, and only a shutdown asks about it.
 #include <errno.h>
+#include <netinet/tcp.h>
 #include <sys/ioctl.h>
 #include <linux/sockios.h>
 #include "internal.h"
@@ -19,6 +20,60 @@
 #define LINGERING_MAX 4096
 // Reads of a peer that sends without end, within one call.
 #define READS_MAX 4
+// A peer that has everything and says nothing for so long after the close isn't waited for.
+#define SILENCE_MS 50
+// The word of Linux's struct tcp_info that is tcpi_bytes_acked, which glibc's struct lacks.
+#define BYTES_ACKED 15
+
+typedef union tcp_state {
+  struct tcp_info info;
+  uint64_t words[BYTES_ACKED + 1];
+} tcp_state;
+
+// False for a Unix-domain socket, whose output is in its peer's queue at once.
+static int read_tcp_state(const connection *c, tcp_state *state) {
+  *state = (tcp_state){.words = {0}};
+  socklen_t length = sizeof *state;
+  return getsockopt(descriptor_of(c), IPPROTO_TCP, TCP_INFO, state, &length) == 0;
+}
+
+// Bytes that a TCP peer hasn't acknowledged, or that a Unix-domain one hasn't read.
+static int outstanding(const connection *c) {
+  int bytes = 0;
+  return ioctl(descriptor_of(c), SIOCOUTQ, &bytes) == 0 ? bytes : 0;
+}
+
+// Whether it has a trailer, and a reset would now destroy output.
+static int lacks_output(const connection *c, tcp_state *state) {
+  return c->linger.trailer != 0 && outstanding(c) > (int)c->linger.trailer &&
+         read_tcp_state(c, state);
+}
+
+// Whether a peer that has everything may still be reading it, and would fail at a reset because it
+// sends meanwhile. It gets a millisecond for each byte that it was sent, so one that only sends
+// gets no time.
+static int may_read_on(const aloft__loop *loop, const connection *c) {
+  int32_t round_ms = LINGER_MS - (int32_t)(c->queued - (uint32_t)uv_now(loop->uv));
+  if (!c->linger.talks && (c->linger.rounds > 0 || round_ms >= SILENCE_MS)) return 0;
+  tcp_state state;
+  if (!read_tcp_state(c, &state)) return outstanding(c) > 0;
+  return state.info.tcpi_last_data_sent < state.words[BYTES_ACKED];
+}
+
+// Whether a shutdown lets it linger beyond its rounds, because its peer is slow but takes output.
+static int is_kept(const aloft__loop *loop, const connection *c) {
+  tcp_state state;
+  if (!loop->keeps_lingering || !lacks_output(c, &state)) return 0;
+  return state.info.tcpi_last_data_sent < LINGER_MS * LINGER_ROUNDS &&
+         state.info.tcpi_last_ack_recv < LINGER_MS * LINGER_ROUNDS;
+}
+
+// Closes it although its peer hasn't.
+static void give_up(aloft__loop *loop, connection *c) {
+  tcp_state state;
+  if (loop->keeps_lingering && lacks_output(c, &state)) loop->linger_lost++;
+  aloft__connection_close(loop, c, 0);
+}
 
 static void append(aloft__loop *loop, connection *c, uint64_t rounds) {
   c->linger.next = NO_NEXT;
@@ -44,14 +99,16 @@ static void take_out(aloft__loop *loop, connection *c) {
   loop->lingering--;
 }
 
-void aloft__linger(aloft__loop *loop, connection *c) {
+void aloft__linger(aloft__loop *loop, connection *c, uint8_t trailer) {
   if (shutdown(descriptor_of(c), SHUT_WR) != 0 || loop->closing) {
     aloft__connection_close(loop, c, 0);
     return;
   }
-  if (loop->lingering == LINGERING_MAX) aloft__linger_cut(loop);
+  if (loop->lingering >= LINGERING_MAX && !loop->keeps_lingering) aloft__linger_cut(loop);
   c->state = SLOT_LINGERING;
   c->reading = c->dropping = 1;
+  c->linger.talks = 0;
+  c->linger.trailer = trailer;
   append(loop, c, 0);
   aloft__slot_discount(loop);
   aloft__interest_update(c);
@@ -64,7 +121,7 @@ int aloft__linger_read(aloft__loop *loop, connection *c) {
     ssize_t got = recv(descriptor_of(c), into, loop->options.read_bytes, 0);
     if (got == 0) return 1;
     if (got < 0) return errno != EAGAIN && errno != EINTR;
-    if (c->state == SLOT_LINGERING) c->linger.heard = 1;
+    if (c->state == SLOT_LINGERING) c->linger.heard = c->linger.talks = 1;
     if ((size_t)got < loop->options.read_bytes) return 0;
   }
   return 0;
@@ -79,7 +136,7 @@ void aloft__linger_end(aloft__loop *loop, connection *c) {
 
 int aloft__linger_cut(aloft__loop *loop) {
   if (loop->linger_first == NO_NEXT) return 0;
-  aloft__connection_close(loop, slot_at(loop, loop->linger_first), 0);
+  give_up(loop, slot_at(loop, loop->linger_first));
   return 1;
 }
 
@@ -88,15 +145,35 @@ int64_t aloft__linger_expire(aloft__loop *loop) {
     connection *c = slot_at(loop, loop->linger_first);
     int32_t left = (int32_t)(c->queued - (uint32_t)uv_now(loop->uv));
     if (left > 0) return left;
-    int unsent = 0;
     uint64_t rounds = c->linger.rounds + 1;
-    if (rounds < LINGER_ROUNDS &&
-        (c->linger.heard || (ioctl(descriptor_of(c), SIOCOUTQ, &unsent) == 0 && unsent > 0))) {
+    if (rounds < LINGER_ROUNDS ? c->linger.heard || outstanding(c) > 0 : is_kept(loop, c)) {
       take_out(loop, c);
-      append(loop, c, rounds);
+      append(loop, c, rounds < LINGER_ROUNDS ? rounds : LINGER_ROUNDS);
     } else {
-      aloft__connection_close(loop, c, 0);
+      give_up(loop, c);
     }
   }
   return -1;
+}
+
+void aloft__linger_keep(aloft__loop *loop) { loop->keeps_lingering = 1; }
+
+int aloft__linger_is_awaited(aloft__loop *loop) {
+  for (uint32_t at = loop->linger_first; at != NO_NEXT; at = slot_at(loop, at)->linger.next) {
+    connection *c = slot_at(loop, at);
+    tcp_state state;
+    if (c->linger.trailer == 0) continue;
+    if (lacks_output(c, &state) || may_read_on(loop, c)) return 1;
+    c->linger.trailer = 0; // So each is asked about once, however long another one takes.
+  }
+  return 0;
+}
+
+uint32_t aloft__linger_undelivered(aloft__loop *loop) {
+  uint32_t count = loop->linger_lost;
+  for (uint32_t at = loop->linger_first; at != NO_NEXT; at = slot_at(loop, at)->linger.next) {
+    tcp_state state;
+    if (lacks_output(slot_at(loop, at), &state)) count++;
+  }
+  return count;
 }

@@ -171,12 +171,14 @@ public final class Runtime: Sendable {
 
   /// Shuts the runtime down in phases, and returns as soon as nothing is left.
   ///
-  /// 1. Listeners close, and ``isShuttingDown`` is true.
+  /// 1. Listeners close, and ``isShuttingDown`` is true. Mailboxes and workers handle and answer
+  ///    the messages that wait, and accepted broadcasts are written.
   /// 2. Accepted connections are told `draining`, and finish. Pools, opened connections, workers
   ///    and sessions still serve them.
   /// 3. Mailboxes handle what they have accepted, supervisors stop, and leases are returned.
   /// 4. The runtime's node stops. On a shared store it hands its slots over and leaves first.
-  /// 5. Pools close, opened connections are told `draining`, and the loops end.
+  /// 5. Pools close, opened connections are told `draining`, and the loops end when the peers have
+  ///    all output.
   ///
   /// At `limit`, connections that haven't finished are closed and their tasks are cancelled. The
   /// remaining phases then get a moment each to clean up; see <doc:ShuttingDown>.

@@ -2,7 +2,7 @@
 ///
 /// The driver owns the thread of control. Before it sleeps it asks `EventLoop.prepareToSleep()`;
 /// with what happened it calls `EventLoop.turn`. All of this is called on the loop's own thread,
-/// but for `wake()`. Statuses are 0 or negative errno values.
+/// but for `wake()` and `now()`. Statuses are 0 or negative errno values.
 package protocol Driver: AnyObject {
   /// The memory that events' data lies in: a write of bytes from there needs no copy.
   var arena: UnsafeRawBufferPointer { get }
@@ -31,6 +31,13 @@ package protocol Driver: AnyObject {
   func sinceTaken(by slot: UInt32) -> UInt32?
   /// Bytes that the system has taken for the peer and not yet sent; 0 where it doesn't say.
   func unsentBytes(of slot: UInt32) -> Int
+  /// A shutdown begins: closed sockets linger for as long as their peers go on taking their output,
+  /// however many they are.
+  func keepLingering()
+  /// Whether the peer of a closed socket with a `trailer` lacks output, or may still be reading it.
+  func isLingering() -> Bool
+  /// How many of those peers lack output, including those given up since `keepLingering`.
+  func countUndelivered() -> Int
   /// Gives the slot of a connection that has ended in this turn to no other until `release`. It
   /// doesn't count as an open connection meanwhile. False if it is free already.
   func hold(_ slot: UInt32) -> Bool

@@ -395,7 +395,7 @@ extension EventLoop {
       let packet = MessagePacket(word: word)
       mailStatistics.deadLetters.add(UInt64(packet.messageCount))
       MessageBlock.release(packet.block)
-    case Tag.parcel: Parcel.take(word).drop()
+    case Tag.parcel: Parcel.take(word).drop(on: self)
     default:
       driver.discard(descriptor: Int32(truncatingIfNeeded: word >> 16))
     }

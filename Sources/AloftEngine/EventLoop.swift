@@ -69,6 +69,8 @@ package final class EventLoop: @unchecked Sendable {
   let hasMissing = Atomic<Bool>(false)
   let isCalledForMissing = Atomic<Bool>(false)
   let stopRequested = Atomic<Bool>(false)
+  /// When a shutdown gives up the broadcasts that are still on their way to connections here.
+  let overdueMs = Atomic<UInt64>(UInt64.max)
   /// Nobody drains the inbox any more.
   let ended = Atomic<Bool>(false)
   /// A sibling sleeps until there is room in its lane.
@@ -186,7 +188,7 @@ package final class EventLoop: @unchecked Sendable {
     unsafe entry.pointee.thread.load(ordering: .relaxed) == ThreadLocal.address
   }
 
-  /// The driver's clock in milliseconds, read anew.
+  /// Any thread: the driver's clock in milliseconds, read anew.
   var nowMs: UInt64 { driver.now() / nanosecondsPerTick }
 
   /// Makes the calling thread the loop's, before the driver runs.
@@ -252,7 +254,7 @@ package final class EventLoop: @unchecked Sendable {
     _ = servingLate.exchange(true, ordering: .sequentiallyConsistent)
     ended.store(true, ordering: .sequentiallyConsistent)
     spillOutboxes()
-    unsafe hot.pointee.parcel.take()?.drop()
+    unsafe hot.pointee.parcel.take()?.drop(on: self)
     while let word = unsafe hot.pointee.jobs.popFirst() { serveLate(word) }
     // It also serves all that has been sent by now: the runtime's end waits for no other thread.
     let spilled: UInt = overflow.take()

@@ -75,7 +75,10 @@ package enum OperationKind: UInt8 {
 package struct Operation {
   package var slot: UInt32
   package var kind: UInt8
-  package var reserved: (UInt8, UInt8, UInt8) = (0, 0, 0)
+  /// With `close`: 0 if no shutdown waits for the socket's output. Otherwise the number of bytes at
+  /// its end that only say that it ends, counting FIN as one.
+  package var trailer: UInt8 = 0
+  package var reserved: (UInt8, UInt8) = (0, 0)
   package var next: UInt32 = Self.noSegment
   package var length: UInt32
   package var data: UnsafePointer<UInt8>?

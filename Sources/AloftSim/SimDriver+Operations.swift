@@ -41,7 +41,7 @@ extension SimDriver {
       return Int64(world.finish(slot.socket))
     case .close, .drop, .reset:
       if kind == .close, slot.queued > 0 { return Int64(slot.queued) }
-      if slot.state != .closing { close(slot, unsafe operations[index].slot, kind == .reset) }
+      if slot.state != .closing { unsafe close(slot, operations[index]) }
       return 0
     case .pause, .resume:
       if slot.state == .open { slot.reading = kind == .resume }
@@ -49,13 +49,17 @@ extension SimDriver {
     }
   }
 
-  private func close(_ slot: SimSlot, _ number: UInt32, _ reset: Bool) {
+  private func close(_ slot: SimSlot, _ operation: Operation) {
+    let wasOpen: Bool = slot.state == .open && !slot.ended
     slot.state = .closing
     let cutOff = slot.queued > 0
     slot.loseQueue()
-    closing.append(number)
+    closing.append(operation.slot)
     process.descriptorsUsed -= 1
-    world.close(slot.socket, reset: reset || cutOff)
+    if world.options.lingers, wasOpen, operation.trailer != 0 {
+      return lingering.add(slot.socket)
+    }
+    world.close(slot.socket, reset: operation.kind == OperationKind.reset.rawValue || cutOff)
   }
 
   /// Sends as much as possible at once, and queues the rest.
@@ -154,6 +158,12 @@ extension SimDriver {
 
   /// Here written bytes are either the peer's at once, or still in the queue.
   package func sinceTaken(by slot: UInt32) -> UInt32? { nil }
+
+  package func keepLingering() {}
+
+  package func isLingering() -> Bool { countUndelivered() > 0 }
+
+  package func countUndelivered() -> Int { lingering.undelivered }
 
   /// The link of a connection's slot, for faults and bookkeeping; nil before it is connected.
   package func link(of slot: UInt32) -> (link: SimLink, side: Int)? {

@@ -25,6 +25,7 @@ package final class SimDriver: Driver {
   /// By number. A closed slot is reused after the turn, because libuv also frees handles then.
   var slots: [UInt32: SimSlot] = [:]
   var closing: [UInt32] = []
+  let lingering: SimLingering
   /// Closed slots that the engine still uses.
   private(set) var held: Set<UInt32> = []
   var listeners: [UInt16: SimOwnListener] = [:]
@@ -59,6 +60,7 @@ package final class SimDriver: Driver {
     self.process = process
     self.number = number
     self.connectionsMax = connectionsMax
+    lingering = SimLingering(world: world)
     let options = world.options
     readBytes = world.random.in(options.readBytes)
     eventsMax = world.random.in(options.eventsMax)
@@ -160,6 +162,7 @@ package final class SimDriver: Driver {
 
   private func end(_ loop: EventLoop) {
     loop.end()
+    lingering.closeAll()
     hasEnded = true
     for (slot, entry) in slots where entry.state != .closing {
       violation("slot \(slot) was left open at the end")

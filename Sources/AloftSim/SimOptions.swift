@@ -21,6 +21,8 @@ package struct SimOptions: Sendable {
   /// Slots are taken from this number of the table's chunks, so that chunks are allocated and
   /// freed.
   package var slotChunks = 3
+  /// Whether closed sockets linger, as the C shim's do. Otherwise they are gone at once.
+  package var lingers: Bool = false
   /// A seeded fault.
   package var fault = SimFault.none
 

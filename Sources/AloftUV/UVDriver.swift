@@ -220,6 +220,12 @@ package final class UVDriver: Driver, @unchecked Sendable {
     unsafe max(Int(aloft__connection_unsent(loop, slot)), 0)
   }
 
+  package func keepLingering() { unsafe aloft__linger_keep(loop) }
+
+  package func isLingering() -> Bool { unsafe aloft__linger_is_awaited(loop) != 0 }
+
+  package func countUndelivered() -> Int { unsafe Int(aloft__linger_undelivered(loop)) }
+
   package func discard(descriptor: Int32) { aloft__discard(descriptor) }
 
   package func hold(_ slot: UInt32) -> Bool { unsafe aloft__slot_hold(loop, slot) != 0 }

@@ -142,7 +142,8 @@ struct ShutdownStories {
       for id in [busy, suspended, suspended] { _ = send(0, to: id) }
     }
     #expect(shutDown(scene, within: 60_000) < 200)
-    #expect(ShutdownReport(of: scene.loops).messages == 3)
+    // The busy one is refused its last message, so nothing of its own is lost.
+    #expect(ShutdownReport(of: scene.loops).messages == 2)
     scene.end()
   }
 

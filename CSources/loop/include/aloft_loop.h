@@ -69,7 +69,10 @@ enum {
 typedef struct aloft__operation {
   uint32_t slot;
   uint8_t kind;
-  uint8_t reserved[3];
+  // With CLOSE: 0 if no shutdown waits for the output. Otherwise the number of bytes at its end
+  // that only say that it ends, counting FIN as one; at most 63.
+  uint8_t trailer;
+  uint8_t reserved[2];
   uint32_t next;
   uint32_t length;
   const uint8_t *data;
@@ -163,6 +166,14 @@ void aloft__set_option(aloft__loop *loop, uint32_t slot, int level, int name, in
 int64_t aloft__connection_taken(aloft__loop *loop, uint32_t slot);
 // Bytes that the system has taken for a TCP peer and not yet sent, or a negative errno value.
 int aloft__connection_unsent(aloft__loop *loop, uint32_t slot);
+
+// A shutdown begins: closed sockets linger for as long as their peers go on taking their output,
+// however many they are.
+void aloft__linger_keep(aloft__loop *loop);
+// Whether the peer of a socket that was closed with a trailer lacks output, or may still read it.
+int aloft__linger_is_awaited(aloft__loop *loop);
+// How many of those peers lack output, including those given up since `aloft__linger_keep`.
+uint32_t aloft__linger_undelivered(aloft__loop *loop);
 
 // A process of which we hold nothing but a pidfd and a channel.
 typedef struct aloft__process aloft__process;

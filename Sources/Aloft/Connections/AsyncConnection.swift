@@ -160,9 +160,11 @@ extension Runtime {
   /// Listens, and runs `serve` for each connection in a task of its own, on the connection's loop.
   /// The connection is closed when `serve` returns, and reset when it throws.
   ///
-  /// The tasks are not children of the caller. A task is cancelled when its connection breaks, as
-  /// when the peer resets it; `messages` still gives what had arrived, and then throws the cause.
-  /// A peer that only finishes sending is still answered.
+  /// The tasks are not children of the caller. When a connection breaks, as when the peer resets
+  /// it, `messages` still gives what had arrived, and then throws the cause. The task has at least
+  /// five seconds for each of those messages, and for what follows its last read; then it is
+  /// cancelled. One that has nothing to read and doesn't ask for more is cancelled after half a
+  /// second. A peer that only finishes sending is still answered.
   ///
   /// `shutdown` ends the tasks' iterations once they have read everything that had arrived.
   /// Requests under way can still be answered, until `serve` returns or the time limit cancels it.
@@ -248,7 +250,7 @@ extension AsyncConnection {
   ) async throws -> Value {
     do {
       let value = try await body(self)
-      await close()
+      try? await eventLoop.run { [connection] in connection.closeWhenAnswered() }
       return value
     } catch {
       await reset()
@@ -270,7 +272,7 @@ extension HandlerMaker {
         do {
           try await connection.scope {
             // The end of the connection that follows needn't wait for this task.
-            defer { if loop.isCurrent { stream.task = nil } }
+            defer { if loop.isCurrent { stream.taskEnded() } }
             try await serve($0)
           }
         } catch {

@@ -22,7 +22,8 @@ public protocol ConnectionHandler: AnyObject, Sendable {
   func readClosed(_ connection: Connection)
   /// There is room in the queue again, after a write returned `wouldBlock`.
   func writable(_ connection: Connection)
-  /// The runtime is shutting down. The default implementation calls `close`.
+  /// The runtime is shutting down. The default implementation stops reading, lets mailboxes handle
+  /// and answer what has been sent to them, and then calls `close`.
   func draining(_ connection: Connection)
   /// The connection has ended. The last call, and the only one for a failed attempt to connect.
   /// Its names are free already. New connections wait for this call if it is late, so a client that
@@ -36,7 +37,7 @@ extension ConnectionHandler {
   public func opened(_ connection: Connection) {}
   public func readClosed(_ connection: Connection) { connection.close() }
   public func writable(_ connection: Connection) {}
-  public func draining(_ connection: Connection) { connection.close() }
+  public func draining(_ connection: Connection) { connection.closeWhenAnswered() }
   public func closed(_ connection: Connection, reason: CloseReason) {}
   public func refused(_ error: AloftError) {}
 }

@@ -26,6 +26,17 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
   /// arrived, and then the connection's own error.
   private(set) var hasCancelledTask: Bool = false
   private var isBroken: Bool = false
+  /// A read has given the task the end, or the error.
+  private var hasReadEnd: Bool = false
+  /// Counts how often reading was resumed, and wraps.
+  private var resumptions: UInt8 = 0
+  /// Runs from a reset until the task ends, or is cancelled.
+  private var graceTimer: TimerID?
+
+  /// After a reset, a task that reads has this time for each message and for what follows the last.
+  private static let readerGraceMs: UInt64 = 5_000
+  /// One with nothing to read may be at its last message, but mostly waits for something else.
+  private static let briefGraceMs: UInt64 = 500
 
   /// A task that waits for room. It may be cancelled.
   private struct Writer: Turn {
@@ -76,7 +87,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
     if backlog.byteCount >= Int(settings.highWater), !isPaused {
       isPaused = true
       if let id { AloftEngine.EventLoop.owner(of: id)?.pauseReading(id) }
-      if isBroken { cancelTask() }
+      if isBroken { cancelTaskUnlessItReads() }
     }
   }
 
@@ -96,6 +107,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
   override func draining(_ id: ConnectionID) {
     isDraining.store(true, ordering: .relaxed)
     AloftEngine.EventLoop.owner(of: id)?.pauseReading(id)
+    AloftEngine.EventLoop.owner(of: id)?.shutdown.expectClose(of: id)
     finish(nil)
   }
 
@@ -105,16 +117,37 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
     finish(failure)
     while let writer = writers.next() { writer.reply.complete(.failure(closedError)) }
     switch reason {
-    case .system, .writeStalled, .shutdown: cancelTask()
+    case .system, .writeStalled: cancelTaskUnlessItReads()
+    case .shutdown: cancelTask()
     case .local, .peer, .idleTimeout, .connectTimeout, .frameTooLarge: break
     }
-    if let task = task.take() { AloftEngine.EventLoop.current?.shutdown.waitFor(task) }
+    if let task { AloftEngine.EventLoop.current?.shutdown.waitFor(task) }
   }
 
   /// While reading is paused, `closed` doesn't come.
   override func broke(_ id: ConnectionID) {
     isBroken = true
-    if isPaused || isDraining.load(ordering: .relaxed) { cancelTask() }
+    if isPaused || isDraining.load(ordering: .relaxed) { cancelTaskUnlessItReads() }
+  }
+
+  func taskEnded() {
+    task = nil
+    if let timer = graceTimer.take() { AloftEngine.EventLoop.current?.cancelTimer(timer) }
+  }
+
+  /// Changes with each read of the task.
+  private var readingMark: (Int, UInt8, Bool) { (backlog.byteCount, resumptions, hasReadEnd) }
+
+  private func cancelTaskUnlessItReads() {
+    guard task != nil, !hasCancelledTask, graceTimer == nil else { return }
+    let before: (Int, UInt8, Bool) = readingMark
+    let reads: Bool = backlog.byteCount > 0 || hasReadEnd || reader != nil
+    let graceMs: UInt64 = reads ? Self.readerGraceMs : Self.briefGraceMs
+    graceTimer = AloftEngine.EventLoop.current?.startTimer(afterMilliseconds: graceMs) { [self] in
+      graceTimer = nil
+      if readingMark == before, reader == nil { cancelTask() } else { cancelTaskUnlessItReads() }
+    }
+    if graceTimer == nil, reader == nil { cancelTask() }
   }
 
   private func cancelTask() {
@@ -128,6 +161,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
     hasEnded = true
     guard let reader else { return }
     self.reader = nil
+    hasReadEnd = true
     reader.complete(error.map { .failure($0) } ?? .success(nil))
   }
 
@@ -165,6 +199,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
       !isDraining.load(ordering: .relaxed)
     {
       isPaused = false
+      resumptions &+= 1
       AloftEngine.EventLoop.owner(of: id)?.resumeReading(id)
     }
   }
@@ -175,10 +210,9 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
     }
     if let message = take() {
       reply.complete(.success(message))
-    } else if let failure {
-      reply.complete(.failure(failure))
     } else if hasEnded {
-      reply.complete(.success(nil))
+      hasReadEnd = true
+      reply.complete(failure.map { .failure($0) } ?? .success(nil))
     } else {
       reader = reply
     }

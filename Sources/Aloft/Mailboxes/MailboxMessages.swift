@@ -78,6 +78,10 @@ final class MailboxStream: AloftEngine.MailboxHandler, @unchecked Sendable {
   private var id: MailboxID?
   private var hasEnded = false
   private var reader: Reply<MessageBlock?>?
+  /// The loop's nanoseconds when the task last asked for a message, or got one.
+  @safe @exclusivity(unchecked) private var askedAt: UInt64?
+
+  override var lastTakenMs: UInt64? { askedAt.map { $0 / 1_000_000 } }
 
   func begin(_ id: MailboxID) {
     self.id = id
@@ -86,8 +90,9 @@ final class MailboxStream: AloftEngine.MailboxHandler, @unchecked Sendable {
 
   /// Takes a message that has arrived already.
   func take() -> MessageBlock? {
-    guard let id else { return nil }
-    return AloftEngine.EventLoop.current?.takeMessage(id)
+    guard let id, let loop = AloftEngine.EventLoop.current else { return nil }
+    askedAt = loop.turnTime
+    return loop.takeMessage(id)
   }
 
   func next(on loop: EventLoop) async -> MessageBlock? {
@@ -116,6 +121,7 @@ final class MailboxStream: AloftEngine.MailboxHandler, @unchecked Sendable {
   override func received(_ batch: inout MessageBatch) {
     guard let reader, let message = batch.next() else { return }
     self.reader = nil
+    askedAt = AloftEngine.EventLoop.current?.turnTime
     reader.complete(.success(message.take()))
     AloftEngine.EventLoop.current?.suspendMailbox(batch.mailbox)
   }

@@ -24,21 +24,22 @@ final class CallbackHandler: ConnectionHandler, @unchecked Sendable {
     unsafe app.functions.on_data?(handle(id), bytes.baseAddress, bytes.count, app.context)
   }
 
-  override func ended(_ id: ConnectionID) { unsafe call(app.functions.on_end, id) }
+  override func ended(_ id: ConnectionID) {
+    if let callback = unsafe app.functions.on_end {
+      return unsafe callback(handle(id), app.context)
+    }
+    EventLoop.owner(of: id)?.close(id)
+  }
 
   override func writable(_ id: ConnectionID) {
     unsafe app.functions.on_writable?(handle(id), app.context)
   }
 
-  override func draining(_ id: ConnectionID) { unsafe call(app.functions.on_drain, id) }
-
-  /// Without a callback the connection is closed.
-  private func call(
-    _ callback: (@convention(c) (aloft_connection, UnsafeMutableRawPointer?) -> Void)?,
-    _ id: ConnectionID
-  ) {
-    if let callback = unsafe callback { return unsafe callback(handle(id), app.context) }
-    EventLoop.owner(of: id)?.close(id)
+  override func draining(_ id: ConnectionID) {
+    if let callback = unsafe app.functions.on_drain {
+      return unsafe callback(handle(id), app.context)
+    }
+    EventLoop.owner(of: id)?.shutdown.closeWhenAnswered(id)
   }
 
   override func closed(_ id: ConnectionID, _ reason: CloseReason) {

@@ -203,8 +203,12 @@ extension EventLoop {
   }
 
   func enqueueClose(_ operation: Operation) {
-    if let state = unsafe hot.pointee.table.find(operation.slot), unsafe state.pointee.queued == 0 {
-      unsafe willEnd(operation.slot, state)
+    var operation = operation
+    if let state = unsafe hot.pointee.table.find(operation.slot) {
+      if unsafe state.pointee.queued == 0 { unsafe willEnd(operation.slot, state) }
+      // TLS's close_notify takes up to 31 bytes, and any record before it makes that at least 45.
+      let trailer: UInt8 = unsafe state.pointee.flags.contains(.secured) ? 32 : 1
+      operation.trailer = unsafe state.pointee.isInternal ? 0 : trailer
     }
     unsafe hot.pointee.batch.closes += 1
     enqueue(operation)

@@ -110,8 +110,9 @@ final class ForeignThread: @unchecked Sendable {
     return false
   }
 
-  /// Returns when no thread is with the loop, whose address nobody finds any more.
+  /// Returns when each thread that is with the loop has left it once.
   static func waitUntilGone(from number: Int) {
+    atomicMemoryFence(ordering: .sequentiallyConsistent)
     var at = all.load(ordering: .sequentiallyConsistent)
     while let pointer = unsafe UnsafeRawPointer(bitPattern: at) {
       let next = unsafe Unmanaged<ForeignThread>.fromOpaque(pointer)._withUnsafeGuaranteedRef {

@@ -36,6 +36,10 @@ open class MailboxHandler: @unchecked Sendable {
   /// one again.
   open func pressed(_ mailbox: MailboxID, isHigh: Bool) {}
 
+  /// Of a handler that keeps its mailbox suspended, and takes the messages one by one: when it last
+  /// took one, in the loop's milliseconds. A shutdown waits for it while it goes on.
+  open var lastTakenMs: UInt64? { nil }
+
   /// The last call for this mailbox.
   open func closed(_ mailbox: MailboxID, _ reason: MailboxCloseReason) {}
 }

@@ -47,7 +47,24 @@ final class Parcel: @unchecked Sendable {
   }
 
   /// The loop has ended, and the targets with it.
-  func drop() { tally?.add(reached: reached) }
+  func drop(on loop: EventLoop) {
+    loop.mailStatistics.deadLetters.add(UInt64(targets.count - done))
+    tally?.add(reached: reached)
+  }
+
+  /// A shutdown has no time left for the program's connections: they are cut off, and counted.
+  @inline(never)
+  fileprivate func leaveOutConnections(on loop: EventLoop) {
+    let rest: ArraySlice<Target> = targets[done...]
+    targets = rest.filter { target in
+      let id = ConnectionID(rawValue: target.rawValue)
+      if target.isMailbox || loop.handler(of: id)?.isInternal == true { return true }
+      loop.shutdown.drain.cutOff(id)
+      return false
+    }
+    done = 0
+    loop.shutdown.noteCutOff(\.messages, rest.count - targets.count)
+  }
 
   /// False when the backlog has no room for it.
   fileprivate func charge(to backlog: ParcelBacklog) -> Bool {
@@ -72,6 +89,9 @@ final class Parcel: @unchecked Sendable {
 extension EventLoop {
   /// What this turn has no time for is the next one's first job.
   func deliver(_ parcel: Parcel) {
+    if unsafe hot.pointee.tick >= overdueMs.load(ordering: .relaxed) {
+      parcel.leaveOutConnections(on: self)
+    }
     if !parcel.deliver(on: self) { unsafe hot.pointee.parcel = parcel }
   }
 

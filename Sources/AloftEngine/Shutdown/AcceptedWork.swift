@@ -6,4 +6,19 @@ package typealias WorkKind = WritableKeyPath<ShutdownReport, Int>
 package protocol AcceptedWork: AnyObject {
   /// How much of it is unfinished.
   func countUnfinished() -> Int
+  /// Whether waiting helps. Some work may never finish, such as that of a suspended mailbox.
+  func isAwaited() -> Bool
+}
+
+extension AcceptedWork {
+  package func isAwaited() -> Bool { countUnfinished() > 0 }
+}
+
+/// Work that its owner counts.
+final class CountedWork: AcceptedWork {
+  private let count: () -> Int
+
+  init(_ count: @escaping () -> Int) { self.count = count }
+
+  func countUnfinished() -> Int { count() }
 }

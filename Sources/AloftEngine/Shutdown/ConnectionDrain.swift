@@ -1,73 +1,55 @@
-// The loop's tables are no sequences.
-// swift-format-ignore-file: ReplaceForEachWithForLoop
-
-/// Asks a loop's connections to finish, and finds out when they have.
+/// Asks a loop's connections to finish, and ends those that don't do so themselves.
 final class ConnectionDrain {
-  enum Scope {
-    /// Those that the program's listeners have accepted.
-    case clients
-    /// Also those that serve their requests.
-    case all
-  }
-
   private unowned let loop: EventLoop
-  private let scope: Scope
-  private var awaited: [ConnectionID]
+  /// Connections whose `draining` waits on the loop's work list.
+  private(set) var untold: Int = 0
+  /// Those that aren't read any more, and close when their answers are written.
+  private var held: [ConnectionID] = []
+  /// Whether a connection is held, or about to be.
+  private(set) var expectsAnswers: Bool = false
 
-  init(_ scope: Scope, of loop: EventLoop) {
-    self.loop = loop
-    self.scope = scope
-    awaited = Self.connections(scope, of: loop)
-    // Who is still connecting is asked when it opens.
-    loop.callEach(awaited.filter(loop.isOpen)) { loop, id in
+  init(_ loop: EventLoop) { self.loop = loop }
+
+  /// Who is still connecting is asked when it opens.
+  func tell(_ scope: OpenConnections.Scope) {
+    let open: [ConnectionID] = OpenConnections.list(scope, of: loop).filter(loop.isOpen)
+    untold += open.count
+    loop.callEach(open) { [self] loop, id in
+      untold -= 1
       if loop.isOpen(id) { loop.handler(of: id)?.draining(id) }
     }
   }
 
-  /// Whether the handlers of all have been told `closed`.
-  func isOver() -> Bool {
-    while let last: ConnectionID = awaited.last, loop.handler(of: last) == nil {
-      awaited.removeLast()
+  /// Only clients are held.
+  func hold(_ id: ConnectionID) {
+    guard loop.isOpen(id), unsafe loop.find(id)?.pointee.isClient == true else {
+      return loop.close(id)
     }
-    if awaited.isEmpty { awaited = Self.connections(scope, of: loop) }
-    return awaited.isEmpty
+    loop.pauseReading(id)
+    held.append(id)
+    expectsAnswers = true
   }
 
-  /// Closes the clients' connections at once. Returns how many there were.
-  func cutOff() -> Int {
-    var count: Int = 0
-    unsafe loop.hot.pointee.table.forEach { slot, state in
-      guard unsafe state.pointee.phase != .dead, unsafe state.pointee.isClient else { return }
-      count += 1
-      unsafe loop.drop(slot, state, .shutdown)
+  /// Without a name or a group, a task's connection is answered by that task alone.
+  func expectHold(of id: ConnectionID) {
+    if unsafe loop.find(id)?.pointee.flags.contains(.named) == true { expectsAnswers = true }
+  }
+
+  func releaseNamesOfHeld() {
+    loop.callEach(held) { loop, id in
+      if let state = unsafe loop.find(id) { unsafe loop.releaseNames(id.slot, state) }
     }
-    return count
   }
 
-  /// The connections that are still alive, without the runtime's own.
-  static func countOfProgram(on loop: EventLoop) -> Int {
-    var count: Int = 0
-    unsafe loop.hot.pointee.table.forEach { _, state in
-      if unsafe state.pointee.phase != .dead, unsafe !state.pointee.isInternal { count += 1 }
-    }
-    return count
+  func closeHeld() {
+    loop.callEach(held) { $0.close($1) }
+    held = []
   }
 
-  private static func connections(_ scope: Scope, of loop: EventLoop) -> [ConnectionID] {
-    var found: [ConnectionID] = []
-    unsafe loop.hot.pointee.table.forEach { slot, state in
-      guard unsafe scope == .all || state.pointee.isClient else { return }
-      found.append(unsafe loop.id(slot, state.pointee.generation))
-    }
-    return found
+  /// Closes a connection at once, and counts it.
+  func cutOff(_ id: ConnectionID) {
+    guard let state = unsafe loop.find(id), unsafe state.pointee.phase != .dead else { return }
+    loop.shutdown.noteCutOff(\.connections)
+    unsafe loop.drop(id.slot, state, .shutdown)
   }
-}
-
-extension ConnectionState {
-  fileprivate var isInternal: Bool {
-    unsafe handler?._withUnsafeGuaranteedRef { $0.isInternal } ?? false
-  }
-
-  /// One of the program's listeners has accepted it.
-  var isClient: Bool { !flags.contains(.outgoing) && !isInternal }
 }

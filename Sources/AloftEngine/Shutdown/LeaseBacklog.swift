@@ -4,7 +4,7 @@ import AloftSystem
 
 /// The leases of a loop's pools that are lent or asked for at one moment. Later ones aren't waited
 /// for, because a program may go on asking until the pool is closed.
-final class LeaseBacklog {
+final class LeaseBacklog: AcceptedWork {
   /// A program may keep a lease for all its life. So a pool isn't waited for once it has lent
   /// nothing for this time, and got nothing back.
   private static let stallMsMax: UInt64 = 10_000
@@ -54,10 +54,14 @@ final class LeaseBacklog {
     marks = loop.homePools.map(Mark.init)
   }
 
-  func isOver() -> Bool {
+  func isAwaited() -> Bool {
     let nowMs: UInt64 = loop.nowMs
     marks.removeAll { $0.isOver(nowMs: nowMs) }
-    return marks.isEmpty
+    return !marks.isEmpty
+  }
+
+  func countUnfinished() -> Int {
+    loop.homePools.reduce(0) { $0 + $1.unboundLeases.count + $1.statistics().waiting }
   }
 }
 
@@ -76,8 +80,6 @@ extension PoolCoordinator {
       return seen.isLent && !boundLeases.contains(lease) ? lease : nil
     }
   }
-
-  var unfinishedLeases: Int { unboundLeases.count + statistics().waiting }
 
   var hasResourcesToClose: Bool {
     let statistics: PoolStatistics = statistics()

@@ -4,7 +4,7 @@ import Synchronization
 ///
 /// Closing a listener resets the connections in its queue, and a balancer can't repeat a POST that
 /// it has sent on one. So the listeners first refuse new handshakes, and go on accepting.
-final class ListenerQuiescence {
+final class ListenerQuiescence: AcceptedWork {
   /// Longer than a round trip to a balancer, which completes a begun handshake and sends its
   /// request.
   private static let quietMs: UInt64 = 20
@@ -23,15 +23,20 @@ final class ListenerQuiescence {
     accepted = loop.statistics.accepted.load(ordering: .relaxed)
   }
 
-  func isOver() -> Bool {
-    let listeners: [UInt16] = loop.listenerIndices { !$0.isInternal }
-    let unadmitted: Int = unsafe loop.hot.pointee.arrivals.waiting.count
-    let queued: Int = listeners.reduce(unadmitted) { $0 + loop.driver.quiesceListener($1) }
+  func isAwaited() -> Bool {
     let acceptedNow: UInt64 = loop.statistics.accepted.load(ordering: .relaxed)
     let nowMs: UInt64 = loop.nowMs
-    if queued > 0 || acceptedNow != accepted { (arrivedMs, accepted) = (nowMs, acceptedNow) }
-    return listeners.isEmpty || nowMs >= min(arrivedMs + Self.quietMs, beganMs + Self.waitMsMax)
+    if countUnfinished() > 0 || acceptedNow != accepted { arrivedMs = nowMs }
+    accepted = acceptedNow
+    return !listeners.isEmpty && nowMs < min(arrivedMs + Self.quietMs, beganMs + Self.waitMsMax)
   }
+
+  func countUnfinished() -> Int {
+    let unadmitted: Int = unsafe loop.hot.pointee.arrivals.waiting.count
+    return listeners.reduce(unadmitted) { $0 + loop.driver.quiesceListener($1) }
+  }
+
+  private var listeners: [UInt16] { loop.listenerIndices { !$0.isInternal } }
 }
 
 extension EventLoop {

@@ -3,35 +3,34 @@ import Synchronization
 
 /// One loop's part in its runtime's shutdown. Used on the loop's thread only.
 package final class LoopShutdown {
-  /// What the present phase waits for.
-  private enum State {
-    case serving
-    case listeners(ListenerQuiescence)
-    /// And the tasks that have outlived them.
-    case clients(ConnectionDrain)
-    case messages(MailboxBacklog)
-    case workers(MailboxDrain, limitMs: UInt64)
-    case leases(LeaseBacklog)
-    case node(patienceMs: UInt64)
-    case pools
-    case connections(ConnectionDrain)
-  }
-
   unowned var loop: EventLoop!
   /// The node whose home this loop is, until it has stopped.
   package var node: (any DepartingNode)?
-  /// Any thread may read it once the loop has ended.
-  private(set) var report = ShutdownReport()
-  private var phase: ShutdownPhase?
-  private var state: State = .serving
+  private(set) lazy var drain = ConnectionDrain(loop)
   /// Tasks that have outlived their connections.
-  private var tasks: Set<Task<Void, Never>> = []
-  private var calls: (any AcceptedWork)?
+  private(set) var tasks: Set<Task<Void, Never>> = []
+  private var cutOff = ShutdownReport()
+  private var phase: ShutdownPhase?
+  /// What the present phase waits for.
+  private var account: WorkAccount?
+  /// How long the present phase may last beyond the time limit.
+  private var patienceMs: UInt64 = 0
+  /// The time from which the limits of workers count.
+  private var workersSinceMs: UInt64 = 0
+  /// How long the phases of answers have taken.
+  private var answersMs: UInt64 = 0
   private var cancelsTasks: Bool = false
-  private var requestsEndedMs: UInt64 = 0
-  private var supervisorsStopping: Int = 0
   /// The loop's count of dropped messages before any supervisor began to stop.
   private var droppedBefore: UInt64?
+  /// Its count of messages that found no receiver, before it began to end.
+  private var deadLettersBefore: UInt64?
+
+  /// Any thread may read it once the loop has ended.
+  var report: ShutdownReport {
+    var report: ShutdownReport = cutOff
+    report.messages += Int(deadLetters - (deadLettersBefore ?? deadLetters))
+    return report
+  }
 
   /// Whether the program's listeners are closed for good, or about to be.
   var refusesListeners: Bool { phase != nil }
@@ -41,9 +40,19 @@ package final class LoopShutdown {
 
   /// Whether a connection that opens now is asked to finish at once.
   func drains(_ connection: UnsafeMutablePointer<ConnectionState>) -> Bool {
-    guard let phase, phase >= .requests else { return false }
-    return unsafe phase == .connections || connection.pointee.isClient
+    guard let phase, phase >= .draining else { return false }
+    return unsafe phase >= .connections || connection.pointee.isClient
   }
+
+  /// Closes a connection whose program has no more to say. While a shutdown drains the clients,
+  /// the messages that were sent on its behalf are handled first, because they may be answered.
+  package func closeWhenAnswered(_ id: ConnectionID) {
+    guard phase == .draining || phase == .lastAnswers else { return loop.close(id) }
+    drain.hold(id)
+  }
+
+  /// Says, within `draining`, that `closeWhenAnswered` follows in a later job.
+  package func expectClose(of id: ConnectionID) { drain.expectHold(of: id) }
 
   /// Has a shutdown wait for a task whose connection has ended, and cancel it at the time limit.
   package func waitFor(_ task: Task<Void, Never>) {
@@ -58,79 +67,85 @@ package final class LoopShutdown {
 
   /// Counts work that is given up, if the runtime is shutting down or the loop is ending.
   package func noteCutOff(_ kind: WorkKind, _ count: Int = 1) {
-    if phase != nil || !loop.isRunning { report[keyPath: kind] += count }
+    if phase != nil || !loop.isRunning { cutOff[keyPath: kind] += count }
   }
 
   /// An async worker was interrupted, which counts once the requests have had their time.
-  func noteCancelledWork() { if cancelsTasks { report.tasks += 1 } }
+  func noteCancelledWork() { if cancelsTasks { noteCutOff(\.tasks) } }
 
   // MARK: Phases
 
   func begin(_ phase: ShutdownPhase, _ time: ShutdownTime) {
     loop.preconditionOnLoop()
     assert(self.phase.map { $0 <= phase } ?? true, "a shutdown's phases have one order")
+    if phase != self.phase { countWorkersTime(until: phase) }
     self.phase = phase
+    patienceMs = 0
+    act(in: phase, time)
+    account = WorkAccount(of: phase.parts, on: loop, sinceMs: workersSinceMs)
+  }
+
+  /// What workers have had for their answers is taken off their time for the other messages.
+  private func countWorkersTime(until next: ShutdownPhase) {
+    let nowMs: UInt64 = loop.nowMs
+    if phase?.isForAnswers == true { answersMs += nowMs - workersSinceMs }
+    if next.isForAnswers { workersSinceMs = nowMs }
+    if next == .cancellation { workersSinceMs = nowMs - answersMs }
+  }
+
+  private func act(in phase: ShutdownPhase, _ time: ShutdownTime) {
     switch phase {
     case .listeners:
-      state = .listeners(ListenerQuiescence(loop))
-    case .requests:
+      loop.driver.keepLingering()
+    case .answers:
       loop.closeListeners { !$0.isInternal }
-      calls = node?.acceptedCalls()
-      state = .clients(ConnectionDrain(.clients, of: loop))
+    case .draining:
+      loop.closeListeners { !$0.isInternal }
+      drain.tell(.clients)
+    case .names:
+      drain.releaseNamesOfHeld()
+    case .requests:
+      if !time.areAnswersCutOff { drain.closeHeld() }
     case .cancellation:
-      guard case .clients(let drain) = state else { preconditionFailure("requests come first") }
       cancelTasks()
-      report.connections += drain.cutOff()
-      requestsEndedMs = loop.nowMs
-    case .messages, .lastMessages:
+      for id in OpenConnections.list(.clients, of: loop) { drain.cutOff(id) }
+    case .messages:
       // A supervisor on another loop may stop a worker here before this loop begins that phase.
-      if phase == .messages { droppedBefore = dropped }
-      state = .messages(MailboxBacklog(loop, beganMs: requestsEndedMs))
+      droppedBefore = dropped
     case .workers:
-      stopSupervisors()
-      state = .workers(MailboxDrain(loop), limitMs: time.limitMs)
-    case .leases:
-      state = .leases(LeaseBacklog(loop))
+      for supervisor in Array(loop.workers.supervisors.values) { supervisor.shutDown {} }
+      // However long the requests took, a process gets the whole limit before it is killed.
+      if !loop.workers.processes.isEmpty { patienceMs = time.limitMs }
     case .nodes:
       // A shutdown without time is as abrupt for a node as the end of its process.
-      state = .node(patienceMs: time.limitMs == 0 ? 0 : node?.depart(within: time.leftMs) ?? 0)
+      if time.limitMs > 0 { patienceMs = node?.depart(within: time.leftMs) ?? 0 }
     case .pools:
       // Those that still wait are refused now.
-      report.leases += loop.homePools.reduce(0) { $0 + $1.statistics().waiting }
+      noteCutOff(\.leases, loop.homePools.reduce(0) { $0 + $1.statistics().waiting })
       for pool in loop.homePools { pool.drainAtShutdown() }
-      state = .pools
     case .connections:
       loop.closeListeners { _ in true }
-      state = .connections(ConnectionDrain(.all, of: loop))
+      drain.tell(.all)
+    case .refusal:
+      loop.refuseMessages()
+    case .lastAnswers, .leases, .lateMessages, .lastMessages:
+      break
     }
   }
 
   func progress() -> ShutdownProgress {
-    switch state {
-    case .serving: preconditionFailure("no phase has begun")
-    case .listeners(let listeners): return .finished(if: listeners.isOver())
-    case .clients(let drain):
-      let awaitsCalls: Bool = phase == .requests && (calls?.countUnfinished() ?? 0) > 0
-      return .finished(if: drain.isOver() && tasks.isEmpty && !awaitsCalls)
-    case .messages(let backlog): return .finished(if: backlog.isOver())
-    case .workers(let drain, let limitMs):
-      if supervisorsStopping == 0 { return .finished(if: drain.isOver()) }
-      // However long the requests took, a process gets the whole limit before it is killed.
-      return .waiting(patienceMs: loop.workers.processes.isEmpty ? 0 : limitMs)
-    case .leases(let backlog): return .finished(if: backlog.isOver())
-    case .node(let patienceMs): return node == nil ? .finished : .waiting(patienceMs: patienceMs)
-    case .pools: return .finished(if: !loop.homePools.contains(where: \.hasResourcesToClose))
-    case .connections(let drain): return .finished(if: drain.isOver())
-    }
-  }
-
-  private func stopSupervisors() {
-    let all: [Supervisor] = Array(loop.workers.supervisors.values)
-    supervisorsStopping = all.count
-    for supervisor in all { supervisor.shutDown { [weak self] in self?.supervisorsStopping -= 1 } }
+    guard let phase, let account else { preconditionFailure("no phase has begun") }
+    if phase == .workers, loop.workers.processes.isEmpty { patienceMs = 0 }
+    let isFinished: Bool = account.isSettled()
+    let expectsAnswers: Bool =
+      phase <= .answers ? !OpenConnections.list(.clients, of: loop).isEmpty : drain.expectsAnswers
+    return ShutdownProgress(
+      isFinished: isFinished, patienceMs: isFinished ? 0 : patienceMs,
+      expectsAnswers: expectsAnswers)
   }
 
   private var dropped: UInt64 { loop.mailStatistics.dropped.load(ordering: .relaxed) }
+  private var deadLetters: UInt64 { loop.mailStatistics.deadLetters.load(ordering: .relaxed) }
 
   private func cancelTasks() {
     guard !cancelsTasks else { return }
@@ -139,7 +154,7 @@ package final class LoopShutdown {
   }
 
   private func cancel(_ task: Task<Void, Never>) {
-    report.tasks += 1
+    noteCutOff(\.tasks)
     task.cancel()
   }
 
@@ -147,16 +162,14 @@ package final class LoopShutdown {
 
   /// The loop is about to close what is left, with or without the phases before.
   func loopEnds() {
-    state = .serving
+    account = nil
     cancelTasks()
-    report.connections += ConnectionDrain.countOfProgram(on: loop)
+    WorkAccount.close(on: loop)
     // A worker that was slower than its own limit has lost its messages already.
-    report.messages += Int(dropped - (droppedBefore ?? dropped))
-    report.messages += MailboxBacklog.messageCount(on: loop)
-    report.leases += loop.homePools.reduce(0) { $0 + $1.unfinishedLeases }
-    report.supervisors += loop.workers.supervisors.count
-    guard let left: any DepartingNode = node.take() else { return }
-    report.nodes += 1
-    left.loopEnds()
+    noteCutOff(\.messages, Int(dropped - (droppedBefore ?? dropped)))
+    // What is still on its way counts when it arrives.
+    deadLettersBefore = deadLetters
+    loop.overdueMs.store(0, ordering: .relaxed)
+    node.take()?.loopEnds()
   }
 }

@@ -4,7 +4,10 @@
 import AloftQueue
 
 /// The messages that wait in a loop's mailboxes at one moment. Later ones aren't waited for.
-final class MailboxBacklog {
+final class MailboxBacklog: AcceptedWork {
+  /// After so long at one message, a task may be waiting for what the shutdown does next.
+  static let stallMs: UInt64 = 1_000
+
   private struct Mark {
     let mailbox: MailboxID
     /// How many messages it will have finished in its life when it is through.
@@ -14,75 +17,93 @@ final class MailboxBacklog {
   }
 
   private unowned let loop: EventLoop
+  private let awaitsStalled: Bool
   private var marks: [Mark] = []
+  /// How many of the marks, from the first, may still be worth waiting for.
+  private var awaited: Int = 0
 
-  /// - Parameter beganMs: the time from which a worker's limit counts.
-  init(_ loop: EventLoop, beganMs: UInt64) {
+  /// - Parameter sinceMs: the time from which a worker's limit counts.
+  init(_ loop: EventLoop, sinceMs: UInt64, awaitsStalled: Bool) {
     self.loop = loop
+    self.awaitsStalled = awaitsStalled
     unsafe loop.hot.pointee.mail.table.forEach { slot, state in
-      guard unsafe Self.isAtWork(state) else { return }
+      guard unsafe state.pointee.queue.load > 0 else { return }
       let handler: MailboxHandler? = unsafe state.pointee.handler?.takeUnretainedValue()
       // A process needs nothing of this runtime's, so its supervisor's stop is soon enough.
-      if handler is ProcessWorker { return }
-      let limitMs: UInt32? = (handler as? MailboxWorker)?.stopLimitMs
+      let limitMs: UInt32? = handler is ProcessWorker ? 0 : (handler as? MailboxWorker)?.stopLimitMs
       marks.append(
         Mark(
           mailbox: unsafe loop.mailboxID(slot, state),
           finished: unsafe finished(slot, state) + UInt64(state.pointee.queue.load),
-          deadlineMs: limitMs.map { beganMs + UInt64($0) } ?? .max))
+          deadlineMs: limitMs.map { sinceMs + UInt64($0) } ?? .max))
     }
+    awaited = marks.count
   }
 
-  func isOver() -> Bool {
+  func isAwaited() -> Bool {
     let nowMs: UInt64 = loop.nowMs
-    while let mark: Mark = marks.last {
-      if let state = unsafe loop.findMailbox(mark.mailbox), unsafe Self.isAtWork(state),
-        unsafe finished(mark.mailbox.slot, state) < mark.finished, nowMs < mark.deadlineMs
-      {
-        return false
-      }
-      marks.removeLast()
-    }
-    return true
+    while awaited > 0, !isAwaited(marks[awaited - 1], nowMs: nowMs) { awaited -= 1 }
+    return awaited > 0
   }
 
-  /// A suspended mailbox may never go on, unless its async worker has a message in hand.
-  private static func isAtWork(_ state: UnsafeMutablePointer<MailboxState>) -> Bool {
-    unsafe state.pointee.queue.lent > 0 || state.pointee.isServed && !state.pointee.queue.isEmpty
+  /// The message in the hand of an async worker counts as its task.
+  func countUnfinished() -> Int {
+    marks.reduce(0) { count, mark in
+      guard let state = unsafe loop.findMailbox(mark.mailbox) else { return count }
+      let taken: UInt64 =
+        unsafe finished(mark.mailbox.slot, state) + UInt64(state.pointee.queue.lent)
+      return count + Int(mark.finished - min(taken, mark.finished))
+    }
+  }
+
+  private func isAwaited(_ mark: Mark, nowMs: UInt64) -> Bool {
+    guard nowMs < mark.deadlineMs, let state = unsafe loop.findMailbox(mark.mailbox),
+      unsafe finished(mark.mailbox.slot, state) < mark.finished
+    else { return false }
+    if unsafe state.pointee.isServed || awaitsStalled && state.pointee.queue.lent > 0 {
+      return true
+    }
+    // A suspended mailbox may never go on.
+    let takenMs: UInt64? = unsafe state.pointee.handler?.takeUnretainedValue().lastTakenMs
+    return takenMs.map { nowMs < $0 + Self.stallMs } ?? false
   }
 
   private func finished(_ slot: UInt32, _ state: UnsafeMutablePointer<MailboxState>) -> UInt64 {
     let counts: MailboxCounts = unsafe loop.hot.pointee.mail.table.counts(slot).pointee
     return unsafe counts.handled + counts.dropped - UInt64(state.pointee.queue.lent)
   }
-
-  /// The messages in all mailboxes that haven't ended.
-  static func messageCount(on loop: EventLoop) -> Int {
-    var count: Int = 0
-    unsafe loop.hot.pointee.mail.table.forEach { _, state in
-      if unsafe !state.pointee.flags.contains(.dead) { count += unsafe state.pointee.queue.depth }
-    }
-    return count
-  }
 }
 
-/// Finds out when the mailboxes that were closed with `drain` have ended.
-final class MailboxDrain {
+/// The mailboxes that were closed with `drain` and haven't ended. A handler may close further ones
+/// meanwhile, which then belong to them.
+final class ClosingMailboxes: AcceptedWork {
   private unowned let loop: EventLoop
   private var awaited: [MailboxID] = []
 
   init(_ loop: EventLoop) { self.loop = loop }
 
-  func isOver() -> Bool {
-    while let last: MailboxID = awaited.last, unsafe loop.findMailbox(last) == nil {
-      awaited.removeLast()
-    }
-    guard awaited.isEmpty else { return false }
-    // A handler may have closed further ones meanwhile.
+  func countUnfinished() -> Int {
+    awaited.removeAll { unsafe loop.findMailbox($0) == nil }
+    guard awaited.isEmpty else { return awaited.count }
     unsafe loop.hot.pointee.mail.table.forEach { slot, state in
       guard unsafe state.pointee.flags.contains(.draining) else { return }
       awaited.append(unsafe loop.mailboxID(slot, state))
     }
-    return awaited.isEmpty
+    return awaited.count
+  }
+}
+
+extension EventLoop {
+  /// Has all mailboxes answer `closed` from now on. They serve what they have until the loop ends.
+  func refuseMessages() {
+    unsafe hot.pointee.mail.table.forEach { slot, state in
+      guard unsafe state.pointee.flags.isDisjoint(with: [.dead, .draining]) else { return }
+      // Without a fence, a draining mailbox doesn't end by itself.
+      unsafe state.pointee.flags.insert(.draining)
+      unsafe closeGate(slot, state)
+      unsafe refuseWaiters(slot, state)
+    }
+    // A thread that has found a gate open may be about to push still.
+    ForeignThread.waitUntilGone(from: number)
   }
 }

@@ -1,5 +1,6 @@
 import AloftAtomics
 import AloftSystem
+import Synchronization
 
 /// Leads a runtime's loops through the phases of a shutdown, and then ends them.
 ///
@@ -15,60 +16,77 @@ package final class RuntimeShutdown: @unchecked Sendable {
 
   private let loops: [EventLoop]
   private let limitMs: UInt64
+  private let beganMs: UInt64
   private var phases: ArraySlice<ShutdownPhase> = ShutdownPhase.all[...]
-  private var beganMs: UInt64 = 0
   private var phaseBeganMs: UInt64 = 0
+  private var areAnswersCutOff: Bool = false
 
   private init(_ loops: [EventLoop], limitMs: UInt64) {
     self.loops = loops
     self.limitMs = limitMs
+    beganMs = loops[0].nowMs
   }
 
   /// Any thread, once for a runtime. Returns at once.
   package static func begin(_ loops: [EventLoop], within milliseconds: UInt64) {
     let shutdown = RuntimeShutdown(loops, limitMs: milliseconds)
-    loops[0].executeUnrefused {
-      shutdown.beganMs = shutdown.nowMs
-      shutdown.beginNextPhase()
-    }
+    // The phases wait behind the loops' backlogs, so those need the limit by another way.
+    let overdueMs: UInt64 = shutdown.beganMs + min(milliseconds, .max / 2) + graceMsMax
+    for loop in loops { loop.overdueMs.store(overdueMs, ordering: .relaxed) }
+    loops[0].executeUnrefused { shutdown.beginNextPhase(after: ShutdownProgress()) }
   }
 
   private var nowMs: UInt64 { loops[0].nowMs }
 
-  private func beginNextPhase() {
+  private func beginNextPhase(after progress: ShutdownProgress) {
+    if !progress.expectsAnswers || limitMs == 0 { phases = phases.drop(while: \.isForAnswers) }
     guard let phase: ShutdownPhase = phases.popFirst() else {
       for loop in loops { loop.requestStop() }
       return
     }
     phaseBeganMs = nowMs
-    let leftMs: UInt64 = limitMs.saturatingMinus(phaseBeganMs - beganMs)
-    let time = ShutdownTime(limitMs: limitMs, leftMs: leftMs)
-    ask(about: phase) { $0.shutdown.begin(phase, time) }
+    let time = ShutdownTime(
+      limitMs: limitMs, leftMs: limitMs.saturatingMinus(phaseBeganMs - beganMs),
+      areAnswersCutOff: areAnswersCutOff)
+    ask(about: phase) { loop, answer in
+      ArrivalFence.pass(on: loop) {
+        if loop.isRunning { loop.shutdown.begin(phase, time) }
+        answer()
+      }
+    }
   }
 
   private func ask(
-    about phase: ShutdownPhase, after prepare: @escaping @Sendable (EventLoop) -> Void = { _ in }
+    about phase: ShutdownPhase,
+    after prepare: @escaping @Sendable (EventLoop, _ answer: @escaping () -> Void) -> Void = {
+      $1()
+    }
   ) {
-    let sum: Locked<ShutdownProgress> = .init(.finished)
+    let sum: Locked<ShutdownProgress> = .init(ShutdownProgress())
     EventLoop.onEach(loops) { loop, asked in
-      if loop.isRunning {
-        prepare(loop)
-        let progress: ShutdownProgress = loop.shutdown.progress()
-        sum.withLock { $0 = $0.joined(with: progress) }
+      prepare(loop) {
+        if loop.isRunning {
+          let progress: ShutdownProgress = loop.shutdown.progress()
+          sum.withLock { $0.add(progress) }
+        }
+        asked.complete(())
       }
-      asked.complete(())
     } then: { [self] in
       loops[0].executeUnrefused { self.decide(phase, sum.value) }
     }
   }
 
   private func decide(_ phase: ShutdownPhase, _ progress: ShutdownProgress) {
-    guard case .waiting(let patienceMs) = progress else { return beginNextPhase() }
     let now: UInt64 = nowMs
     let spentMs: UInt64 = now - phaseBeganMs
     // Even without a limit, handlers get a turn or two to do what the phase has asked of them.
     let graceMs: UInt64 = max(1, phase.cleansUp ? min(limitMs, Self.graceMsMax) : 0)
-    if now - beganMs >= limitMs, spentMs >= max(graceMs, patienceMs) { return beginNextPhase() }
+    // Clients go on sending until they are told `draining`, and need time after that.
+    let isOverdue: Bool = now - beganMs >= (phase == .answers ? limitMs / 2 : limitMs)
+    if progress.isFinished || isOverdue && spentMs >= max(graceMs, progress.patienceMs) {
+      if phase == .lastAnswers { areAnswersCutOff = !progress.isFinished }
+      return beginNextPhase(after: progress)
+    }
     let pauseMs: UInt64 = min(max(1, spentMs / 16), Self.pauseMsMax)
     let timer: TimerID? = loops[0].startTimer(afterMilliseconds: pauseMs) {
       self.ask(about: phase)
@@ -81,4 +99,6 @@ package final class RuntimeShutdown: @unchecked Sendable {
 struct ShutdownTime: Sendable {
   let limitMs: UInt64
   let leftMs: UInt64
+  /// The limit came before the held connections had their answers.
+  let areAnswersCutOff: Bool
 }

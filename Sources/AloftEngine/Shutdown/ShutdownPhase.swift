@@ -1,9 +1,19 @@
-/// A step of a runtime's shutdown. Things end in the reverse order of their need, and a phase
-/// begins when all loops have finished the one before.
+/// A step of a runtime's shutdown. Things end in the reverse order of their need.
+///
+/// A phase begins when all loops have finished the one before, and on each loop behind all that
+/// was sent there by then. So no phase overtakes a backlog between loops.
 enum ShutdownPhase: Comparable, Sendable {
   /// Listeners refuse new connections, and accept those that the kernel has queued.
   case listeners
-  /// Listeners are closed. Accepted connections and their tasks finish.
+  /// Listeners are closed. Mailboxes handle what waits, and may answer the accepted connections.
+  case answers
+  /// Accepted connections are told `draining`. Those that would only close are held, unread.
+  case draining
+  /// As `answers`, for what the held connections have sent meanwhile.
+  case lastAnswers
+  /// Held connections leave their names and groups, so that nothing more is accepted for them.
+  case names
+  /// Held connections close. Accepted connections, their tasks and other nodes' calls finish.
   case requests
   /// Those that haven't are closed and cancelled, and their tasks unwind.
   case cancellation
@@ -14,45 +24,68 @@ enum ShutdownPhase: Comparable, Sendable {
   /// Pools serve the requests that wait when the phase begins, and get their leases back.
   case leases
   /// As `messages`, for those that the workers and the borrowers have sent.
-  case lastMessages
+  case lateMessages
   /// Nodes leave or stop.
   case nodes
   /// Pools close their resources.
   case pools
-  /// The connections that the program has opened, and the runtime's own, finish.
+  /// The connections that the program has opened, and the runtime's own, finish. The output of all
+  /// closed connections reaches their peers.
   case connections
+  /// Mailboxes refuse further messages.
+  case refusal
+  /// They handle those that they have accepted until then.
+  case lastMessages
 
-  /// A handler may send to another mailbox, so `messages` is repeated. It isn't repeated until all
-  /// mailboxes are empty, because one that sends to itself never is.
-  static let all: [ShutdownPhase] =
-    [.listeners, .requests, .cancellation] + Array(repeating: .messages, count: 4)
-    + [.workers, .leases, .lastMessages, .nodes, .pools, .connections]
+  /// A handler may send to another mailbox, so a phase that waits for mailboxes is repeated. It
+  /// isn't repeated until all are empty, because one that sends to itself never is.
+  static let all: [ShutdownPhase] = [
+    [.listeners], rounds(of: .answers), [.draining], rounds(of: .lastAnswers),
+    [.names, .requests, .cancellation], rounds(of: .messages),
+    [.workers, .leases, .lateMessages, .nodes, .pools, .connections, .refusal, .lastMessages],
+  ].flatMap { $0 }
+
+  private static func rounds(of phase: ShutdownPhase) -> [ShutdownPhase] {
+    Array(repeating: phase, count: 4)
+  }
+
+  /// Its parts of the account. It ends when they are settled on all loops.
+  var parts: [WorkAccount.Part] {
+    switch self {
+    case .listeners: [.arrivals]
+    case .answers: [.promptMessages, .processAnswers]
+    case .draining: [.undrained]
+    case .lastAnswers: [.messages, .processAnswers]
+    case .names, .refusal: []
+    case .requests: [.clients, .tasks, .calls]
+    case .cancellation: [.clients, .tasks]
+    case .messages, .lateMessages, .lastMessages: [.messages]
+    case .workers: [.supervisors, .closingMailboxes]
+    case .leases: [.leases]
+    case .nodes: [.node]
+    case .pools: [.resources]
+    case .connections: [.connections, .lingering]
+    }
+  }
+
+  /// Whether it is left out if no connection expects an answer.
+  var isForAnswers: Bool { self == .answers || self == .lastAnswers }
 
   /// Whether it cleans up, and so gets a moment also after the time limit.
-  var cleansUp: Bool {
-    switch self {
-    case .listeners, .requests, .messages, .leases, .lastMessages: false
-    case .cancellation, .workers, .nodes, .pools, .connections: true
-    }
-  }
+  var cleansUp: Bool { [.cancellation, .workers, .nodes, .pools, .connections].contains(self) }
 }
 
-/// A loop's answer to whether it has finished a phase.
-enum ShutdownProgress: Sendable {
-  case finished
-  /// The phase may last for `patienceMs` from its beginning, even beyond the time limit.
-  case waiting(patienceMs: UInt64)
+/// The loops' answer to whether they have finished a phase.
+struct ShutdownProgress: Sendable {
+  var isFinished: Bool = true
+  /// The phase may last for so long from its beginning, even beyond the time limit.
+  var patienceMs: UInt64 = 0
+  /// Whether there are connections for which the phases of answers are worth their time.
+  var expectsAnswers: Bool = false
 
-  static func finished(if isFinished: Bool) -> ShutdownProgress {
-    isFinished ? .finished : .waiting(patienceMs: 0)
-  }
-
-  /// The progress of two loops together.
-  func joined(with other: ShutdownProgress) -> ShutdownProgress {
-    switch (self, other) {
-    case (.finished, _): other
-    case (_, .finished): self
-    case (.waiting(let one), .waiting(let two)): .waiting(patienceMs: max(one, two))
-    }
+  mutating func add(_ other: ShutdownProgress) {
+    isFinished = isFinished && other.isFinished
+    patienceMs = max(patienceMs, other.patienceMs)
+    expectsAnswers = expectsAnswers || other.expectsAnswers
   }
 }

@@ -1,10 +1,11 @@
 /// What a runtime's shutdown has cut off, because it wasn't finished at the time limit.
 public struct ShutdownReport: Hashable, Sendable, CustomStringConvertible {
-  /// Connections that were closed although they hadn't finished.
+  /// Connections that were closed although they hadn't finished, or before their peers had all of
+  /// their output.
   public package(set) var connections: Int = 0
   /// Tasks of connections, HTTP requests, WebSockets and async workers that were cancelled.
   public package(set) var tasks: Int = 0
-  /// Accepted messages that no handler got.
+  /// Accepted messages that no handler got, and broadcasts that hadn't reached their connections.
   public package(set) var messages: Int = 0
   /// Leases that hadn't been returned, and requests that still waited for one.
   public package(set) var leases: Int = 0

@@ -177,7 +177,10 @@ package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendabl
   }
 
   func releaseHere() {
-    if let inHand { MessageBlock.release(inHand) }
+    if let inHand {
+      MessageBlock.release(inHand)
+      loop.shutdown.noteCutOff(\.messages)
+    }
     inHand = nil
     guard let mailbox else { return }
     self.mailbox = nil
@@ -194,10 +197,7 @@ package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendabl
     }
     while let message = batch.next() {
       progress?.noteProgress()
-      guard let behavior = behavior ?? successor() else {
-        counts.dropped += 1
-        return
-      }
+      guard let behavior = behavior ?? successor() else { return dropUnhandled() }
       do {
         try behavior.received(self, message)
       } catch {
@@ -205,6 +205,12 @@ package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendabl
         fail(error, how: .failure)
       }
     }
+  }
+
+  /// A message has left the mailbox, and no handler can be made for it.
+  private func dropUnhandled() {
+    counts.dropped += 1
+    loop.shutdown.noteCutOff(\.messages)
   }
 
   /// While it is being stopped no supervisor comes between two handlers: what waits is handled by
@@ -237,8 +243,7 @@ package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendabl
   /// The long way: with a clock, or a second reference to the message.
   private func deliver(_ message: consuming Message) {
     guard let behavior = behavior ?? successorInHand() ?? successor() else {
-      counts.dropped += 1
-      return
+      return dropUnhandled()
     }
     var kept: MessageBlock?
     if options.keepsMessages { kept = message.share().take() }

@@ -39,6 +39,7 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
   private var isDraining = false
   /// It was sent something and has said nothing since: it may be at work on that.
   private var owesAnswer = false
+  private(set) var traffic = ProcessTraffic()
   private var usesStock = false
   private var untaken = UntakenMessages()
   private var progress: ProgressWatch?
@@ -62,6 +63,8 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
     guard let supervisor, let id else { return nil }
     return (supervisor, id)
   }
+
+  var stopLimitMs: UInt64 { UInt64(id.flatMap { supervisor?.stopLimit(of: $0) } ?? 0) }
 
   // MARK: Orders
 
@@ -163,7 +166,7 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
   /// Then, or at once, comes the signal, and when the time is over SIGKILL.
   private func askToEnd() {
     guard let process else { return }
-    let limit = UInt64(id.flatMap { supervisor?.stopLimit(of: $0) } ?? 0)
+    let limit = stopLimitMs
     if limit == 0 { return process.kill() }
     if owesAnswer {
       process.finishWriting()
@@ -192,7 +195,7 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
   package func release() {
     if usesStock { stock.leave() }
     usesStock = false
-    untaken = UntakenMessages()
+    dropUntaken()
     guard let mailbox else { return }
     self.mailbox = nil
     loop.closeMailbox(mailbox)
@@ -201,10 +204,16 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
   package func remove() {
     if let process {
       self.process = nil
+      untaken.forget(taken: process.taken)
       process.endNow()
     }
     stopWatching()
     release()
+  }
+
+  private func dropUntaken() {
+    loop.shutdown.noteCutOff(\.messages, untaken.count)
+    untaken = UntakenMessages()
   }
 
   /// Sends the process a signal; false when there is none.
@@ -223,6 +232,7 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
   package func received(_ process: ChildProcess, _ bytes: UnsafeRawBufferPointer) {
     progress?.noteProgress()
     owesAnswer = false
+    traffic.noteHeard(nowMs: unsafe loop.hot.pointee.tick)
     if !untaken.isEmpty { flush() }
     if !isStopping { cameUp() }
     unsafe behavior.received(self, bytes)
@@ -284,6 +294,7 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
         continue
       }
       untaken.append(message)
+      traffic.noteGiven(nowMs: unsafe loop.hot.pointee.tick)
       if !writeWaiting() { return }
     }
   }
@@ -306,7 +317,7 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
           try launch()
         } catch {
           // Nobody is left to take it, nor the rest.
-          untaken = UntakenMessages()
+          dropUntaken()
           if let mailbox { loop.closeMailbox(mailbox) } else { hasStopped() }
           return false
         }

@@ -10,6 +10,7 @@ struct UntakenMessages: ~Copyable {
 
   deinit { for entry in entries { MessageBlock.release(entry.block) } }
 
+  var count: Int { entries.count }
   var isEmpty: Bool { entries.isEmpty }
   var hasWaiting: Bool { writtenCount < entries.count }
   var firstWaiting: MessageBlock? { hasWaiting ? entries[writtenCount].block : nil }

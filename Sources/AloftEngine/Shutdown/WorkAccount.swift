@@ -1,0 +1,103 @@
+/// The account of a loop's accepted work. A phase of a shutdown waits for its parts of it, and the
+/// report counts what is left of it when the loop ends.
+struct WorkAccount {
+  enum Part: CaseIterable {
+    /// Connections in the queues of the program's listeners.
+    case arrivals
+    /// Accepted connections that haven't been told `draining` yet.
+    case undrained
+    /// The connections that the program's listeners have accepted.
+    case clients
+    /// All connections, with their queued output.
+    case connections
+    /// The output of closed connections that is still in the kernel.
+    case lingering
+    /// Tasks that have outlived their connections.
+    case tasks
+    /// Other nodes' calls.
+    case calls
+    /// The messages in mailboxes, and those in the hands of async workers.
+    case messages
+    /// The same without waiting for an async worker that makes no progress.
+    case promptMessages
+    /// What worker processes have been given and haven't answered.
+    case processAnswers
+    /// The mailboxes that were closed with `drain`.
+    case closingMailboxes
+    case supervisors
+    case leases
+    /// The resources that pools have yet to close.
+    case resources
+    case node
+
+    /// As what its rest is reported. The others lie within such a part, or tell `noteCutOff`.
+    fileprivate var kind: WorkKind? {
+      switch self {
+      case .connections, .lingering: \.connections
+      case .messages: \.messages
+      case .supervisors: \.supervisors
+      case .leases: \.leases
+      case .node: \.nodes
+      case .arrivals, .undrained, .clients, .tasks, .calls, .promptMessages, .processAnswers,
+        .closingMailboxes, .resources:
+        nil
+      }
+    }
+  }
+
+  private let entries: [(part: Part, work: any AcceptedWork)]
+
+  /// What these parts of the loop have accepted by now.
+  /// - Parameter sinceMs: the time from which the limits of workers count.
+  init(of parts: [Part], on loop: EventLoop, sinceMs: UInt64) {
+    entries = parts.map { ($0, Self.open($0, on: loop, sinceMs: sinceMs)) }
+  }
+
+  /// Whether nothing is left that is worth waiting for.
+  func isSettled() -> Bool { !entries.contains { $0.work.isAwaited() } }
+
+  /// Adds what a loop leaves unfinished to its report.
+  static func close(on loop: EventLoop) {
+    let parts: [Part] = Part.allCases.filter { $0.kind != nil }
+    for (part, work) in WorkAccount(of: parts, on: loop, sinceMs: 0).entries {
+      if let kind: WorkKind = part.kind { loop.shutdown.noteCutOff(kind, work.countUnfinished()) }
+    }
+  }
+
+  private static func open(_ part: Part, on loop: EventLoop, sinceMs: UInt64) -> any AcceptedWork {
+    unowned let loop: EventLoop = loop
+    return switch part {
+    case .arrivals: ListenerQuiescence(loop)
+    case .undrained: CountedWork { loop.shutdown.drain.untold }
+    case .clients: OpenConnections(.clients, of: loop)
+    case .connections: OpenConnections(.all, of: loop)
+    case .lingering: LingeringOutput(loop)
+    case .tasks: CountedWork { loop.shutdown.tasks.count }
+    case .calls: loop.shutdown.node?.acceptedCalls() ?? CountedWork { 0 }
+    case .messages: MailboxBacklog(loop, sinceMs: sinceMs, awaitsStalled: true)
+    case .promptMessages: MailboxBacklog(loop, sinceMs: sinceMs, awaitsStalled: false)
+    case .processAnswers: ProcessAnswers(loop, sinceMs: sinceMs)
+    case .closingMailboxes: ClosingMailboxes(loop)
+    case .supervisors: RunningSupervisors(loop)
+    case .leases: LeaseBacklog(loop)
+    case .resources: CountedWork { loop.homePools.count(where: \.hasResourcesToClose) }
+    case .node: CountedWork { loop.shutdown.node == nil ? 0 : 1 }
+    }
+  }
+}
+
+/// The supervisors of a loop that haven't stopped.
+private final class RunningSupervisors: AcceptedWork {
+  private unowned let loop: EventLoop
+  private var running: [ObjectIdentifier: Supervisor]
+
+  init(_ loop: EventLoop) {
+    self.loop = loop
+    running = loop.workers.supervisors
+  }
+
+  func countUnfinished() -> Int {
+    running = running.filter { loop.workers.supervisors[$0.key] != nil }
+    return running.count
+  }
+}

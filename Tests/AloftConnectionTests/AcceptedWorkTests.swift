@@ -1,0 +1,212 @@
+import Aloft
+import Foundation
+import RuntimeSupport
+import TestSupport
+import Testing
+
+/// What was accepted before a shutdown or a reset is delivered, on real sockets.
+@Suite(.timeLimit(.minutes(2)))
+struct AcceptedWorkTests {
+  private static let ample: Duration = .seconds(3_600)
+  private static let anywhere: SocketAddress = .init("127.0.0.1", 0)
+  private static let byLines: ConnectionOptions = {
+    var options = ConnectionOptions()
+    options.lineBytesMax = 1_024
+    return options
+  }()
+
+  /// Passes each line to "orders". It has no `draining` of its own.
+  private final class Front: ConnectionHandler {
+    let registry: Registry
+    let accepted: Guarded<Int> = .init(0)
+
+    init(_ registry: Registry) { self.registry = registry }
+
+    func opened(_ connection: Connection) { try? registry.register("client", connection) }
+
+    func received(_ connection: Connection, _ bytes: RawSpan) {
+      let isAccepted: Bool = registry.send(Message(copying: bytes), to: "orders") == .accepted
+      if isAccepted { accepted.with { $0 += 1 } }
+    }
+  }
+
+  private final class Orders: WorkerHandler {
+    private let registry: Registry
+
+    init(_ registry: Registry) { self.registry = registry }
+
+    func received(_ worker: Worker, _ message: consuming Message) {
+      usleep(1_000)
+      registry.send(Message(copying: "done\n"), to: "client")
+    }
+  }
+
+  private final class AsyncOrders: AsyncWorkerHandler {
+    private let registry: Registry
+
+    init(_ registry: Registry) { self.registry = registry }
+
+    func received(_ worker: Worker, _ message: consuming Message) async throws {
+      try await Task.sleep(for: .milliseconds(1))
+      registry.send(Message(copying: "done\n"), to: "client")
+    }
+  }
+
+  private final class ProcessOrders: ProcessHandler {
+    private let registry: Registry
+
+    init(_ registry: Registry) { self.registry = registry }
+
+    func received(_ worker: ProcessWorker, _ bytes: RawSpan) {
+      registry.send(Message(copying: "done\n"), to: "client")
+    }
+  }
+
+  enum Clerk: CaseIterable { case worker, asyncWorker, process }
+
+  private func open(_ clerk: Clerk, in runtime: Runtime) async throws -> Mailbox? {
+    let (registry, loop): (Registry, EventLoop) = (runtime.registry, runtime.eventLoops[1])
+    let supervisor: Supervisor = try await runtime.supervise(on: loop)
+    switch clerk {
+    case .worker:
+      return try await supervisor.addWorker(stopWithin: Self.ample) { Orders(registry) }.mailbox
+    case .asyncWorker:
+      return try await supervisor.addWorker(stopWithin: Self.ample) { AsyncOrders(registry) }
+        .mailbox
+    case .process:
+      // An echo of frames of nine bytes, which begins a process for each.
+      let script: String = "for i in $(seq 5000); do dd bs=9 count=1 status=none <&3 >&3; done"
+      return try await supervisor.addProcess(
+        nil, ProcessProgram("/bin/sh", arguments: ["-c", script]), stopWithin: Self.ample,
+        handler: ProcessOrders(registry)
+      ).mailbox
+    }
+  }
+
+  @Test("Each accepted order is answered, although more keep coming", arguments: Clerk.allCases)
+  func answers(clerk: Clerk) async throws {
+    let runtime: Runtime = try Runtime(.init(eventLoops: 2))
+    let front = Front(runtime.registry)
+    try runtime.registry.register("orders", #require(try await open(clerk, in: runtime)))
+    let client: PlainClient = try PlainClient(
+      await runtime.listen(on: Self.anywhere, options: Self.byLines, handler: front).address)
+    defer { client.close() }
+    #expect(client.send(String(repeating: "order\n", count: 200)))
+    try await until("the orders are accepted") { front.accepted.now == 200 }
+    let answers: Guarded<String?> = .init(nil)
+    Thread.detachNewThread {
+      // One order for each two answers, so that the backlog shrinks.
+      var (all, sent): (String, Int) = ("", 0)
+      while case let more = client.receive(), !more.isEmpty {
+        all += more
+        let due: Int = all.utf8.count / 10 + 20
+        _ = client.send(String(repeating: "order\n", count: due - sent))
+        sent = due
+      }
+      client.finish()
+      answers.with { [all] in $0 = all }
+    }
+    await runtime.shutdown(within: Self.ample)
+    try await until("the client has read all") { answers.now != nil }
+    #expect(answers.now == String(repeating: "done\n", count: front.accepted.now))
+    #expect(runtime.shutdownReport?.isClean == true)
+  }
+
+  @Test("A task that reads a mailbox gets all that the mailbox has accepted")
+  func asyncMailbox() async throws {
+    let runtime: Runtime = try Runtime()
+    let inbox: AsyncMailbox = try await runtime.mailbox()
+    for _ in 0..<100 { #expect(inbox.mailbox.send("x".utf8.span.bytes) == .accepted) }
+    let count: Guarded<Int> = .init(0)
+    let reader = Task(executorPreference: inbox.eventLoop.executor) {
+      for await _ in inbox.messages {
+        count.with { $0 += 1 }
+        try await Task.sleep(for: .milliseconds(2))
+      }
+    }
+    try await until("it reads") { count.now > 0 }
+    await runtime.shutdown(within: Self.ample)
+    try await reader.value
+    #expect(count.now == 100 && runtime.shutdownReport?.isClean == true)
+  }
+
+  /// A client whose kernel hasn't got all that the server wrote before it closed.
+  private func clientWithTail(of runtime: Runtime, bytes: Int) async throws -> PlainClient {
+    let listener: Listener = try await runtime.listen(on: Self.anywhere) { client in
+      try await client.write(Array(repeating: 120, count: bytes))
+    }
+    let client: PlainClient = try PlainClient(listener.address)
+    try await until("the server has closed") { runtime.statistics.closed == 1 }
+    return client
+  }
+
+  @Test("A client that acknowledges what it reads gets all of a closed connection's output")
+  func tail() async throws {
+    let runtime: Runtime = try Runtime()
+    let client: PlainClient = try await clientWithTail(of: runtime, bytes: 400_000)
+    let count: Guarded<Int?> = .init(nil)
+    Thread.detachNewThread {
+      _ = eventually { runtime.isShuttingDown }
+      usleep(300_000)
+      var bytes: Int = 0
+      while case let more = client.receive(), !more.isEmpty {
+        bytes += more.utf8.count
+        _ = client.send("ok")
+      }
+      client.close()
+      count.with { [bytes] in $0 = bytes }
+    }
+    await runtime.shutdown(within: Self.ample)
+    try await until("the client has read all") { count.now != nil }
+    #expect(count.now == 400_000 && runtime.shutdownReport?.isClean == true)
+  }
+
+  @Test("Output that the limit cuts off in the kernel is reported")
+  func tailAtLimit() async throws {
+    let runtime: Runtime = try Runtime()
+    let client: PlainClient = try await clientWithTail(of: runtime, bytes: 400_000)
+    defer { client.close() }
+    await runtime.shutdown(within: .milliseconds(100))
+    #expect(runtime.shutdownReport?.description == "cut off 1 connection")
+  }
+
+  @Test("After a reset a task stores all that had arrived, and finishes what follows its loop")
+  func uploadThenReset() async throws {
+    try await Runtime.with { runtime in
+      let journal: Journal<String> = .init()
+      let listener: Listener = try await runtime.listen(on: Self.anywhere, options: Self.byLines) {
+        client in
+        do {
+          for try await _ in client.messages {
+            try await Task.sleep(for: .milliseconds(2))
+            journal.add("stored")
+          }
+        } catch let error as AloftError where error.errno == ECONNRESET {
+          try? await Task.sleep(for: .milliseconds(700))
+        } catch {}
+        journal.add(Task.isCancelled ? "cancelled" : "finished")
+      }
+      let client: PlainClient = try PlainClient(listener.address)
+      #expect(client.send(String(repeating: "record\n", count: 500)))
+      try await until("all has arrived") { runtime.statistics.bytesReceived == 3_500 }
+      client.reset()
+      try await until("it has ended") { (journal.all.last ?? "stored") != "stored" }
+      #expect(journal.all == Array(repeating: "stored", count: 500) + ["finished"])
+    }
+  }
+
+  @Test("A reset cancels a task that has nothing to read and waits for something else")
+  func resetOfWaitingTask() async throws {
+    try await Runtime.with { runtime in
+      let journal: Journal<String> = .init()
+      let listener: Listener = try await runtime.listen(on: Self.anywhere) { _ in
+        journal.add("began")
+        do { try await Task.sleep(for: Self.ample) } catch { journal.add("cancelled") }
+      }
+      let client: PlainClient = try PlainClient(listener.address)
+      try await until("it has begun") { journal.all == ["began"] }
+      client.reset()
+      try await until("it is cancelled") { journal.all == ["began", "cancelled"] }
+    }
+  }
+}

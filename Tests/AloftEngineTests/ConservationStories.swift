@@ -1,0 +1,213 @@
+import AloftAtomics
+import AloftEngine
+import AloftQueue
+import AloftRegistry
+import AloftSim
+import TestSupport
+import Testing
+
+/// Seeded shutdowns under traffic, in virtual time: accepted = delivered + reported.
+struct ConservationStories {
+  /// What a client is sent, and whether its cause was accepted before the shutdown began.
+  private enum Item: UInt64, CaseIterable {
+    case earlyBroadcast = 1
+    case lateBroadcast, earlyAnswer, lateAnswer
+  }
+
+  /// A peer that reads slowly and keeps sending orders.
+  private final class Client {
+    let peer: SimPeer
+    /// Its handler has the default `draining`; the others close at once.
+    let isHeld: Bool
+    var id: ConnectionID?
+    var owed: [Item: Int] = [:]
+
+    init(_ peer: SimPeer, isHeld: Bool) {
+      self.peer = peer
+      self.isHeld = isHeld
+    }
+
+    func count(of item: Item) -> Int {
+      stride(from: 0, to: peer.received.count, by: 8).count { peer.received[$0] == item.rawValue }
+    }
+
+    /// A handler that closes at once gives up what comes later.
+    var missing: Int {
+      let items: [Item] = isHeld ? Item.allCases : [.earlyBroadcast, .earlyAnswer]
+      return items.reduce(0) { $0 + owed[$1, default: 0] - count(of: $1) }
+    }
+  }
+
+  private final class Story: @unchecked Sendable {
+    // @unchecked: a simulated world has one thread.
+    let scene: Scene
+    let names: Names
+    var clients: [Client] = []
+    var isShuttingDown: Bool = false
+    var accepted: Int = 0
+    var handled: Int = 0
+    private var front = MailboxID(rawValue: 0)
+
+    init(seed: UInt64) throws {
+      var options = SimOptions()
+      options.lingers = true
+      options.streamBytes = 512...16_384
+      options.fragmentBytes = 256...4_096
+      options.delay = 1_000...(seed % 2 == 0 ? 20_000_000 : 500_000)
+      scene = try Scene(seed: seed, options, loops: 1 + Int(seed / 2 % 4))
+      names = Names(loops: scene.loops)
+    }
+
+    var hasEnded: Bool { scene.loops.allSatisfy { scene.world.driver(of: $0).hasEnded } }
+
+    func below(_ bound: Int) -> Int { scene.world.random.below(bound) }
+
+    private func anyLoop() -> EventLoop { scene.loops[below(scene.loops.count)] }
+
+    private func withGroup<Value>(_ number: Int, _ body: (NameKey) -> Value) -> Value {
+      Array("client \(number)".utf8).withUnsafeBytes { body(names.hashed($0)) }
+    }
+
+    /// Calls `body` again and again, while the loops run.
+    private func keep(everyMs: Int, _ body: @escaping () -> Void) {
+      scene.world.after(nanoseconds: (1 + below(everyMs)) * 1_000_000) { [weak self] in
+        guard let self, !hasEnded else { return }
+        body()
+        keep(everyMs: everyMs, body)
+      }
+    }
+
+    @discardableResult
+    private func post(_ number: UInt64, to mailbox: MailboxID) -> Bool {
+      let isAccepted: Bool = send(number, to: mailbox) == .accepted
+      if isAccepted { accepted += 1 }
+      return isAccepted
+    }
+
+    /// An order passes one or two slow mailboxes, the last of which answers its client.
+    func openMailboxes() {
+      let (first, last): (MailScript, MailScript) =
+        (MailScript(in: scene.world), MailScript(in: scene.world))
+      let back: MailboxID = scene.mailbox(last, on: anyLoop())
+      front = below(2) == 0 ? back : scene.mailbox(first, on: anyLoop())
+      first.onReceived = { [unowned self] _, order in
+        handled += 1
+        post(order, to: back)
+      }
+      last.onReceived = { [unowned self] _, order in
+        handled += 1
+        scene.world.spend(nanoseconds: 300_000)
+        guard order != 0, let id = clients[Int(order >> 8)].id else { return }
+        _ = names.send(.carrying(order & 0xFF), toAny: .connection(id.rawValue))
+      }
+      // A sender that knows nothing of the shutdown.
+      let loop: EventLoop = anyLoop()
+      keep(everyMs: 3) { [unowned self] in
+        try? loop.execute { [self] in post(0, to: back) }
+      }
+    }
+
+    func addClient() {
+      let (number, loop): (Int, EventLoop) = (clients.count, anyLoop())
+      let address: SocketAddress = .ip(host: "10.0.0.1", port: 7_000 + UInt16(number))
+      let server = Script(loop)
+      scene.listen(server, on: loop, index: UInt16(number), at: address)
+      scene.run(2)
+      let client = Client(scene.world.connectPeer(to: address), isHeld: below(3) > 0)
+      clients.append(client)
+      server.onOpened = { [unowned self] id in
+        client.id = id
+        withGroup(number) { try? names.join($0, .connection(id.rawValue)) }
+      }
+      server.onReceived = { [unowned self] _, orders in
+        let answer: Item = isShuttingDown ? .lateAnswer : .earlyAnswer
+        for _ in orders where post(UInt64(number) << 8 | answer.rawValue, to: front) {
+          client.owed[answer, default: 0] += 1
+        }
+      }
+      server.onDraining = { client.isHeld ? loop.shutdown.closeWhenAnswered($0) : loop.close($0) }
+      #expect(scene.world.run(milliseconds: 1_000) { client.id != nil })
+      keep(everyMs: 8) { client.peer.send([1]) }
+      keep(everyMs: 30) { client.peer.reads.toggle() }
+    }
+
+    func broadcast(_ count: Int) {
+      let number: Int = below(clients.count)
+      let item: Item = isShuttingDown ? .lateBroadcast : .earlyBroadcast
+      for _ in 0..<count {
+        clients[number].owed[item, default: 0] +=
+          withGroup(number) { names.broadcast(.carrying(item.rawValue), to: $0).accepted }
+      }
+    }
+
+    /// Begins right after a burst, which is still on its way then.
+    func shutDown(within limit: UInt64, broadcasts: Bool) {
+      let loop: EventLoop = anyLoop()
+      if broadcasts {
+        keep(everyMs: 2) { [unowned self] in
+          try? loop.execute { [self] in broadcast(1) }
+        }
+      }
+      scene.run(below(40))
+      clients[below(clients.count)].peer.send(Array(repeating: 1, count: below(150)))
+      scene.run(below(25))
+      let busy: SimDriver = scene.world.driver(of: anyLoop())
+      scene.world.perform(on: loop) { [self] in
+        if broadcasts { broadcast(below(1_500)) }
+        isShuttingDown = true
+        RuntimeShutdown.begin(scene.loops, within: limit)
+        busy.afterTurn = { [unowned busy, world = scene.world] in
+          busy.hasLostCore = true
+          world.after(nanoseconds: 2_000_000) { busy.hasLostCore = false }
+        }
+      }
+      #expect(scene.world.run(milliseconds: 100_000) { self.hasEnded })
+      // What the peers send from now on draws a reset.
+      for client in clients {
+        client.peer.send([1])
+        client.peer.reads = true
+      }
+      scene.run(200)
+    }
+  }
+
+  private func run(seed: Int, within limit: UInt64, broadcasts: Bool) throws -> Story {
+    let story: Story = try Story(seed: UInt64(seed))
+    story.openMailboxes()
+    for _ in 0...story.below(3) { story.addClient() }
+    story.shutDown(within: limit, broadcasts: broadcasts)
+    return story
+  }
+
+  @Test("With ample time all is delivered, and nothing is reported")
+  func ampleTime() throws {
+    for seed in 1...testSize(200, short: 24, long: 5_000) {
+      let story: Story = try run(seed: seed, within: 60_000, broadcasts: true)
+      let report = ShutdownReport(of: story.scene.loops)
+      try #require(story.clients.map(\.missing).allSatisfy { $0 == 0 }, "seed \(seed)")
+      try #require(story.handled == story.accepted && report.isClean, "seed \(seed): \(report)")
+      story.scene.end()
+    }
+  }
+
+  @Test("What a short limit cuts off is reported", arguments: [false, true])
+  func shortLimit(broadcasts: Bool) throws {
+    var reports: [ShutdownReport] = []
+    for seed in 1...testSize(100, short: 24, long: 5_000) {
+      let story: Story = try run(seed: seed, within: 1 + UInt64(seed % 60), broadcasts: broadcasts)
+      let report = ShutdownReport(of: story.scene.loops)
+      let unhandled: Int = story.accepted - story.handled
+      // The count of messages includes the broadcasts that were on their way.
+      let isCounted: Bool = broadcasts ? unhandled <= report.messages : unhandled == report.messages
+      try #require(isCounted, "seed \(seed): \(unhandled) weren't handled; \(report)")
+      let cheated: Int = story.clients.count { client in
+        client.count(of: .earlyBroadcast) < client.owed[.earlyBroadcast, default: 0]
+          || client.isHeld && client.missing > 0
+      }
+      try #require(cheated <= report.connections, "seed \(seed): \(report)")
+      reports.append(report)
+      story.scene.end()
+    }
+    #expect(reports.contains { $0.connections > 0 })
+  }
+}
