@@ -69,8 +69,8 @@ public struct Balancer: ~Copyable {
   }
 
   /// Replaces the nodes and their shares, so that slots change their owners. If no node has a
-  /// share, they stay where they are. Returns the number of things that have moved. **Time**: some
-  /// milliseconds at most.
+  /// share, they stay where they are. Returns the number of slots that have moved, each with all
+  /// of its things. **Time**: some milliseconds at most.
   @discardableResult
   public mutating func setNodes(_ nodes: [Node]) -> Int {
     let placed = nodes.map(\.placed)

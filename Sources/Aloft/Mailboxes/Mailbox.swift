@@ -28,8 +28,9 @@ public struct Mailbox: Hashable, Sendable {
   @inlinable
   public init(rawValue: UInt64) { id = MailboxID(rawValue: rawValue) }
 
-  /// Whether it accepts messages at this moment.
-  public var isOpen: Bool { AloftEngine.EventLoop.isOpen(id) }
+  /// Whether it accepts messages at this moment. For a mailbox of another node that is whether
+  /// the link to that node does.
+  public var isOpen: Bool { AloftEngine.EventLoop.isReachable(id) }
 
   /// Sends a message. One that isn't accepted is released. A mailbox of another node answers
   /// `closed` to a message of more than 64 MiB.

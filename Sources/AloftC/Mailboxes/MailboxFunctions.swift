@@ -115,7 +115,7 @@ public func aloft_mailbox_close(_ mailbox: aloft_mailbox, _ drain: Int32) -> Int
 
 @c @implementation
 public func aloft_mailbox_is_open(_ mailbox: aloft_mailbox) -> Int32 {
-  EventLoop.isOpen(MailboxID(rawValue: mailbox.id)) ? 1 : 0
+  EventLoop.isReachable(MailboxID(rawValue: mailbox.id)) ? 1 : 0
 }
 
 @c @implementation

@@ -186,6 +186,12 @@ package enum RemoteGateways {
 }
 
 extension EventLoop {
+  /// Any thread: whether a mailbox takes messages. Of one on another node, only the way there is
+  /// known here.
+  package static func isReachable(_ id: MailboxID) -> Bool {
+    id.node == 0 ? isOpen(id) : RemoteGateways.mailbox(for: id.node).map(isOpen) ?? false
+  }
+
   /// A message for another node has come to the loop where the way begins.
   func deliverToWay(_ block: MessageBlock) {
     let node = unsafe block.header.pointee.target.node
