@@ -1,5 +1,5 @@
-public import Distributed
 internal import AloftNode
+public import Distributed
 
 /// Why a call of a distributed actor failed outside of the actor.
 ///
@@ -59,7 +59,8 @@ public struct AloftActorError: DistributedActorSystemError, Hashable, CustomStri
     case .timedOut: self.init(.deadline, "\(what) didn't answer in time")
     case .linkDown: self.init(.linkDown, "the link to the node of \(what) ended meanwhile")
     case .refused(Refusal.busy): self.init(.busy, "the node of \(what) serves too many calls")
-    case .refused: self.init(.incompatible, "the node of \(what) has no actor system")
+    case .refused:
+      self.init(.incompatible, "the node of \(what) has no actor system, or is stopping")
     }
   }
 }

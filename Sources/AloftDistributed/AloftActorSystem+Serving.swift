@@ -37,7 +37,8 @@ extension AloftActorSystem {
         served.tasks[call.key] = Task { [self] in
           let reply = await carryOut(invocation)
           self.served.withLock { _ = $0.tasks.removeValue(forKey: call.key) }
-          node.answer(call, reply)
+          // A caller whose deadline has passed is to see that, not the cancellation's error.
+          if !Task.isCancelled { node.answer(call, reply) }
         }
         return true
       }

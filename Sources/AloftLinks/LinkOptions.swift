@@ -33,6 +33,11 @@ package struct LinkOptions: Sendable {
   package var unacknowledgedMax = 4 << 20
   /// The stream of the program's own calls, after which the loop polls for the peer's answer.
   package var answersStream: UInt16?
+  /// The streams of the program's messages. Their acknowledged twins are the program's, too. No
+  /// range crosses a multiple of 256.
+  package var messageStreams: [ClosedRange<UInt16>] = []
+  /// The stream of receipts for the program's records (`LinkAccount`). Its calls wait for room.
+  package var receiptsStream: UInt16?
   /// The maximum number of bytes of answers that may wait for credit on that stream: a handler
   /// can't keep its answer, and the caller would wait in vain. As much as a peer accepts of large
   /// messages.
@@ -76,6 +81,10 @@ package struct LinkOptions: Sendable {
     self.name = name
     self.cluster = cluster
     self.keys = keys
+  }
+
+  func isOfProgram(_ stream: UInt16) -> Bool {
+    stream == answersStream || messageStreams.contains { $0 ~= stream & ~LinkStream.acknowledged }
   }
 
   func check() throws(LinkError) {

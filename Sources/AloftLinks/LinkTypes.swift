@@ -134,11 +134,15 @@ package protocol LinkClient: AnyObject {
   /// A message; the bytes are valid until the call returns.
   func received(
     _ peer: LinkPeer, stream: UInt16, kind: UInt8, message: UnsafeRawBufferPointer)
+  /// Whether it takes messages of an acknowledged stream now. If not, they wait without an
+  /// acknowledgement until the table's `offerWithheld`.
+  func takesMessages(of peer: LinkPeer, stream: UInt16) -> Bool
   /// Messages for mailboxes, in order; they must be read during the call.
   func posted(_ peer: LinkPeer, stream: UInt16, _ posts: inout PostReader)
   /// A call, to be answered with `reply` or `fail`, now or later.
   func called(_ peer: LinkPeer, _ call: IncomingCall, message: UnsafeRawBufferPointer)
-  /// The caller no longer waits for the answer.
+  /// The caller no longer waits for the answer. On `answersStream` this comes once for each call
+  /// that ends unanswered, also at its deadline and at the end of its link.
   func cancelled(_ peer: LinkPeer, _ call: IncomingCall)
   /// There is room again on a stream on which a send returned `wouldBlock`.
   func writable(_ peer: LinkPeer, stream: UInt16)
@@ -148,7 +152,7 @@ package protocol LinkClient: AnyObject {
   /// The peer has sent a new identity or epoch.
   func identified(_ peer: LinkPeer)
   /// Messages of an acknowledged stream that were never acknowledged and won't be sent again,
-  /// because the incarnation of the peer is over.
+  /// because the peer's process is over, or this one.
   func undelivered(_ peer: LinkPeer, stream: UInt16, messages: Int)
   /// A link wasn't established, or was refused. Called once for each address and reason; all are
   /// counted.
@@ -158,6 +162,7 @@ package protocol LinkClient: AnyObject {
 }
 
 extension LinkClient {
+  package func takesMessages(of peer: LinkPeer, stream: UInt16) -> Bool { true }
   package func posted(_ peer: LinkPeer, stream: UInt16, _ posts: inout PostReader) {}
   package func cancelled(_ peer: LinkPeer, _ call: IncomingCall) {}
   package func writable(_ peer: LinkPeer, stream: UInt16) {}

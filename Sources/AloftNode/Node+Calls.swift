@@ -7,7 +7,8 @@ import Synchronization
 
 /// Why a call failed.
 public enum NodeCallError: Error, Hashable, Sendable {
-  /// There is no link to that node. The call was certainly not carried out.
+  /// There is no link to that node, or one of the two is stopping. The call was certainly not
+  /// carried out.
   case noLink
   /// The link has no room, or too many calls are under way. The call was certainly not carried out.
   case busy
@@ -60,7 +61,7 @@ extension Node {
     eventLoop.engineLoop.executeUnrefused { unsafe call.reply(bytes.span.bytes) }
   }
 
-  /// A call from another node, to be answered once, on this node's loop.
+  /// A call from another node, to be answered once, from any thread.
   public struct IncomingCall: Sendable {
     private let call: AloftLinks.IncomingCall
     private let number: UInt8
@@ -100,6 +101,21 @@ extension Node {
 
     /// Refuses the call, with a code of the application's, 2 to 255.
     public func refuse(code: UInt8) { calls.refuse(call, code: code) }
+
+    /// Calls `handler` if the call ends unanswered: the caller has cancelled it, its time limit is
+    /// over, its link has ended, or this node stops.
+    ///
+    /// ```swift
+    /// node.onCall { call, _ in
+    ///   let task = Task { call.reply(await price()) }
+    ///   call.onCancelled { task.cancel() }
+    /// }
+    /// ```
+    /// It runs on the node's loop, and must not block. It runs at once if the call is over already,
+    /// answered or not. A call has one such handler. Any thread.
+    public func onCancelled(_ handler: @escaping @Sendable () -> Void) {
+      calls.setCancellation(of: call, handler)
+    }
   }
 
   /// Calls another node and returns its reply. Any thread; suspends. When the task is cancelled,

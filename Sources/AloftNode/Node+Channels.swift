@@ -6,7 +6,7 @@ internal import AloftMembership
 
 /// Why a message to another node was not accepted, or not completely.
 public enum NodeSendError: Error, Hashable, Sendable {
-  /// There is no link to that node.
+  /// There is no link to that node, it is gone for good, or one of the two nodes is stopping.
   case noLink
   /// The message is longer than either side's limit.
   case tooLarge(Int)
@@ -24,24 +24,26 @@ extension Node {
     /// It may be lost, and is never delivered twice.
     case atMostOnce
     /// It is kept until the other node has it, sent again over the next link, and delivered once.
-    /// It is lost only if either node's incarnation ends. It is accepted without a link, too.
+    /// It is lost only if either node's process ends, which ``Node/onUndelivered(_:)`` reports. It
+    /// is accepted without a link, too, unless the other node is gone for good.
     case acknowledged
   }
 
   typealias MessageHandler = @Sendable (_ from: Int, _ bytes: RawSpan) -> Void
 
   /// Calls `handler` for each message that other nodes send on a channel, on the node's loop; it
-  /// must not block. Messages on a channel without a handler are dropped, including those that
-  /// arrived before this call. Any thread.
+  /// must not block. While a channel has no handler, its acknowledged messages wait, and the others
+  /// are dropped. Any thread.
   public func onMessage(
     channel: Int = 0, _ handler: @escaping @Sendable (_ from: Int, _ bytes: RawSpan) -> Void
   ) {
-    channels.setHandler(Self.checked(channel), handler)
+    channels.setHandler(Self.checked(channel), handler, on: eventLoop.engineLoop)
   }
 
-  /// Calls `handler` when acknowledged messages won't arrive, because the incarnation of the node
-  /// that they were for is over: with that node, the channel, and the number of messages. On the
-  /// node's loop; it must not block. Any thread.
+  /// Calls `handler` when acknowledged messages are given up: with the node that they were for, the
+  /// channel, and their number. That node has restarted, left or been forgotten, or this one has
+  /// stopped first. Some of them may have arrived. On the node's loop; it must not block. Any
+  /// thread.
   public func onUndelivered(
     _ handler: @escaping @Sendable (_ to: Int, _ channel: Int, _ count: Int) -> Void
   ) {

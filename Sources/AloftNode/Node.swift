@@ -25,9 +25,30 @@ extension Runtime {
     _ options: NodeOptions, within limit: Duration = .seconds(30),
     onEvent: @escaping @Sendable (Node.Event) -> Void = { _ in }
   ) async throws -> Node {
+    try await join(options, within: limit, onEvent: onEvent) { _ in }
+  }
+
+  /// Joins a cluster with handlers that are set before any link comes up, so that no call and no
+  /// message finds the node without them.
+  ///
+  /// ```swift
+  /// let node = try await runtime.join(options) { event in
+  ///   print(event)
+  /// } prepare: { node in
+  ///   node.onCall { call, _ in call.reply("3 euros") }
+  /// }
+  /// ```
+  /// Otherwise it is the same as ``join(_:within:onEvent:)``.
+  /// `prepare` is called once, on the node's event loop, and must not block. The node isn't a
+  /// member yet then, and its handlers may be called before `join` returns.
+  public func join(
+    _ options: NodeOptions, within limit: Duration = .seconds(30),
+    onEvent: @escaping @Sendable (Node.Event) -> Void,
+    prepare: @escaping @Sendable (Node) -> Void
+  ) async throws -> Node {
     await service.endPostponedNode()
     let node = try Node(self, options, onEvent)
-    try await node.start(within: limit)
+    try await node.start(within: limit, prepare)
     return node
   }
 }
@@ -62,7 +83,7 @@ public final class Node: Sendable {
     ClusterSessions?
   /// The same for any thread. Set once, before `join` returns.
   @safe @exclusivity(unchecked) nonisolated(unsafe) private(set) var relay: SessionRelay!
-  let calls = NodeCalls()
+  let calls: NodeCalls
   let channels = NodeChannels()
   private let joining = Waiter()
   /// Tasks that wait until this node has left.
@@ -95,13 +116,14 @@ public final class Node: Sendable {
     self.onEvent = onEvent
     name = options.name
     eventLoop = runtime.eventLoops[0]
+    calls = NodeCalls(on: eventLoop.engineLoop)
     listener = try runtime.claimListener()
     clientListenerNumber = options.sessionListen == nil ? nil : try runtime.claimListener()
   }
 
   // MARK: Start and end
 
-  func start(within limit: Duration) async throws {
+  func start(within limit: Duration, _ prepare: @escaping @Sendable (Node) -> Void) async throws {
     do {
       try await eventLoop.run { [self] in
         let core = eventLoop.engineLoop
@@ -127,6 +149,7 @@ public final class Node: Sendable {
         relay = node.sessions.relay
         // Changes from the time before events were reported.
         owners.table.set(node.core.state.slots)
+        prepare(self)
         if let end = node.endReason { joining.end(end.text) }
         if node.core.isMember { joining.end(nil) }
       }
@@ -155,7 +178,9 @@ public final class Node: Sendable {
   /// Stops the node without leaving the cluster: the others consider it dead until it rejoins, with
   /// its data directory and its name. Idempotent; returns when the directory is free.
   ///
-  /// Requests in flight lose their sessions. To end a service, shut its runtime down instead.
+  /// Accepted messages for other nodes are sent first, for five seconds at most. Requests in flight
+  /// lose their sessions, and calls under way fail. To end a service, shut its runtime down
+  /// instead.
   public func shutdown() async {
     let node = box.withLock { box in
       let node = box.node
@@ -178,11 +203,13 @@ public final class Node: Sendable {
 
   /// On the node's loop.
   private func stop(_ node: ClusterNode, then stopped: @escaping () -> Void) {
-    sessionsHere = nil
-    channels.set(nil)
-    node.stop { [calls] in
-      calls.set(nil)
-      stopped()
+    node.departure.flush(.stop) { [self] in
+      sessionsHere = nil
+      node.stop { [calls] in
+        calls.set(nil)
+        stopped()
+      }
+      channels.set(nil)
     }
   }
 

@@ -5,7 +5,7 @@ internal import AloftLinks
 internal import AloftMembership
 import Synchronization
 
-/// A node's calls, in both directions. Used on the node's loop, except for `setHandler`.
+/// A node's calls, in both directions. Used on the node's loop, unless a comment says otherwise.
 ///
 /// The links identify a call by a word, the place of its closure here, so that a call needs no
 /// memory besides the closure's own.
@@ -17,12 +17,15 @@ final class NodeCalls: CallTaker, @unchecked Sendable {
 
   // References are retained here, and used below without reference counting.
   private var node: ClusterNode?
+  private let loop: AloftEngine.EventLoop
   private let links: UnsafeMutablePointer<Unmanaged<LinkTable>?>
   private let handler: UnsafeMutablePointer<Handler?>
   private let given = Mutex<Handler?>(nil)
   /// The handlers for calls of distributed actors, and for cancelled ones.
   private let actors = Mutex<(called: Handler, cancelled: @Sendable (Key) -> Void)?>(nil)
   private let tools = Mutex<Handler?>(nil)
+  /// What to do if an unanswered call is cancelled.
+  private var cancellations: [Key: @Sendable () -> Void] = [:]
   private var places: UnsafeMutablePointer<Place>
   private var capacity: UInt32 = 64
   /// The number of places that were ever used, and the first free one of them.
@@ -43,7 +46,8 @@ final class NodeCalls: CallTaker, @unchecked Sendable {
     let body: Node.CallHandler
   }
 
-  init() {
+  init(on loop: AloftEngine.EventLoop) {
+    self.loop = loop
     unsafe places = .allocate(capacity: 64)
     unsafe links = .allocate(capacity: 1)
     unsafe links.initialize(to: nil)
@@ -241,27 +245,56 @@ final class NodeCalls: CallTaker, @unchecked Sendable {
 
   /// The caller no longer waits for the answer.
   func cancelled(_ call: NodeCall) {
-    actors.withLock { $0?.cancelled }?(Key(call.words.0, call.words.1))
+    let key = Key(call.words.0, call.words.1)
+    cancellations.removeValue(forKey: key)?()
+    actors.withLock { $0?.cancelled }?(key)
+  }
+
+  /// Any thread.
+  func setCancellation(of call: IncomingCall, _ handler: @escaping @Sendable () -> Void) {
+    guard loop.isCurrent else {
+      return loop.executeSurely { self.takeCancellation(of: call, handler) }
+    }
+    takeCancellation(of: call, handler)
+  }
+
+  private func takeCancellation(of call: IncomingCall, _ handler: @escaping @Sendable () -> Void) {
+    guard node?.links.openCalls.contains(call) == true else { return handler() }
+    cancellations[Key(call.words.0, call.words.1)] = handler
   }
 
   /// The handler was set, and the loop hasn't taken it over yet.
   @inline(never)
   private func takeHandler() { unsafe handler.pointee = given.withLock { $0 } }
 
+  /// Any thread.
   @inline(__always)
   func reply(_ call: IncomingCall, _ bytes: RawSpan) {
+    guard loop.isCurrent else { return replyOnLoop(call, bytes) }
     guard let links = unsafe links.pointee else { return }
-    unsafe Self.checkLoop(links, "IncomingCall.reply")
-    unsafe bytes.withUnsafeBytes { bytes in
-      unsafe links._withUnsafeGuaranteedRef { _ = unsafe $0.reply(to: call, bytes) }
+    let result: LinkSendResult = unsafe bytes.withUnsafeBytes { bytes in
+      unsafe links._withUnsafeGuaranteedRef { unsafe $0.reply(to: call, bytes) }
     }
+    if !cancellations.isEmpty, result == .accepted { forgetCancellation(of: call) }
   }
 
+  /// Each call is answered once, so the number of calls under way limits these jobs.
+  @inline(never)
+  private func replyOnLoop(_ call: IncomingCall, _ bytes: RawSpan) {
+    let copy: [UInt8] = unsafe bytes.withUnsafeBytes { unsafe Array($0) }
+    loop.executeUnrefused { unsafe self.reply(call, copy.span.bytes) }
+  }
+
+  /// Any thread.
   func refuse(_ call: IncomingCall, code: UInt8) {
-    guard let links = unsafe links.pointee else { return }
-    unsafe Self.checkLoop(links, "IncomingCall.refuse")
-    unsafe links._withUnsafeGuaranteedRef {
-      _ = unsafe $0.fail(call, code: code, UnsafeRawBufferPointer(start: nil, count: 0))
-    }
+    guard loop.isCurrent else { return loop.executeUnrefused { self.refuse(call, code: code) } }
+    let nothing = unsafe UnsafeRawBufferPointer(start: nil, count: 0)
+    let result: LinkSendResult? = unsafe node?.links.fail(call, code: code, nothing)
+    if result == .accepted { forgetCancellation(of: call) }
+  }
+
+  @inline(never)
+  private func forgetCancellation(of call: IncomingCall) {
+    cancellations[Key(call.words.0, call.words.1)] = nil
   }
 }

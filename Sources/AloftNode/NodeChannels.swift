@@ -55,8 +55,10 @@ final class NodeChannels: ChannelTaker, @unchecked Sendable {
   /// Each queue has at least one that still waits.
   private var waiting: [Route: TurnQueue<Send>] = [:]
 
-  func setHandler(_ channel: UInt8, _ handler: @escaping Node.MessageHandler) {
+  /// Any thread.
+  func setHandler(_ channel: UInt8, _ handler: @escaping Node.MessageHandler, on loop: EventLoop) {
     handlers.withLock { $0[channel] = handler }
+    loop.executeUnrefused { self.node?.links.offerWithheld() }
   }
 
   func setUndelivered(_ handler: @escaping @Sendable (Int, Int, Int) -> Void) {
@@ -143,6 +145,8 @@ final class NodeChannels: ChannelTaker, @unchecked Sendable {
   }
 
   // MARK: Events of links
+
+  func hasHandler(for channel: UInt8) -> Bool { handlers.withLock { $0[channel] != nil } }
 
   func received(from id: NodeID, channel: UInt8, _ bytes: UnsafeRawBufferPointer) {
     guard let handler = handlers.withLock({ $0[channel] }) else { return }

@@ -10,6 +10,8 @@ public import CAloft
 // `aloft_node.h` is the manual of all of these.
 
 extension ClusterHandle: ChannelTaker {
+  func hasHandler(for channel: UInt8) -> Bool { callbacks.takesMessages }
+
   func received(from id: NodeID, channel: UInt8, _ bytes: UnsafeRawBufferPointer) {
     unsafe callbacks.message(pointer, from: id, channel: channel, bytes)
   }

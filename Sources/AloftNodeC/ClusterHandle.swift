@@ -116,10 +116,12 @@ final class ClusterHandle: OpaqueObject, @unchecked Sendable {
 
   /// On the loop; `on_stopped` follows when the directory is free.
   func stop() {
-    node?.stop { [self] in
-      guard node != nil else { return }
-      // Not from within the call that stops it, nor while a call of the application's is under way.
-      loop.executeUnrefused { [self] in didStop() }
+    node?.departure.flush(.stop) { [self] in
+      node?.stop { [self] in
+        guard node != nil else { return }
+        // Not from within the call that stops it, nor during a call of the application's.
+        loop.executeUnrefused { [self] in didStop() }
+      }
     }
   }
 

@@ -37,6 +37,7 @@ struct NodeCallbacks: Sendable {
   }
 
   var servesCalls: Bool { unsafe app.functions.on_call != nil }
+  var takesMessages: Bool { unsafe app.functions.on_message != nil }
 
   func call(_ node: OpaquePointer, _ call: NodeCall, _ bytes: UnsafeRawBufferPointer) {
     unsafe app.functions.on_call?(

@@ -27,7 +27,7 @@ extension Node {
   }
 
   /// Answers calls of other nodes by `handler`, each in a task of its own. Replaces the handler of
-  /// `onCall(_:)`, because a node has one.
+  /// `onCall(_:)`, because a node has one. The task is cancelled when the caller no longer waits.
   ///
   /// ```swift
   /// node.onCall(as: Order.self) { from, order in try await price(of: order) }
@@ -38,20 +38,19 @@ extension Node {
     as type: Request.Type,
     _ handler: @escaping @Sendable (_ from: Int, _ request: Request) async throws -> Answer
   ) {
-    let loop = eventLoop
     onCall { call, bytes in
       let text = unsafe bytes.withUnsafeBytes { unsafe Array($0) }
       guard let request = try? JSONCoding.value(type, text) else {
         return call.refuse(code: JSONCallRefusal.unreadable)
       }
       // As many at a time as the caller's link lets be under way.
-      Task {
+      let task = Task {
         let answer = try? await JSONCoding.bytes(handler(call.from, request))
-        try? await loop.run {
-          guard let answer else { return call.refuse(code: JSONCallRefusal.failed) }
-          unsafe call.reply(answer.span.bytes)
-        }
+        if Task.isCancelled { return }
+        guard let answer else { return call.refuse(code: JSONCallRefusal.failed) }
+        call.reply(answer)
       }
+      call.onCancelled { task.cancel() }
     }
   }
 }

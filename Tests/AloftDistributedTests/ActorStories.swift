@@ -144,6 +144,24 @@ struct ActorStories {
     }
   }
 
+  @Test("The actor's task is cancelled when its caller's node dies")
+  func callerDies() async throws {
+    try await withStages { stages in
+      let waits = Waits()
+      let counter = Counter(stages[0].system, waits)
+      let remote = try remote(counter, on: stages[1])
+      let call = Task {
+        try await AloftActorSystem.withCallLimit(.seconds(100)) { try await remote.wait() }
+      }
+      try await eventually("it is under way") { waits.begun.load(ordering: .relaxed) == 1 }
+      await stages[1].runtime.shutdown(within: .zero)
+      try await eventually("the actor's task is cancelled") {
+        waits.ended.load(ordering: .relaxed) == 1
+      }
+      await #expect(throws: AloftActorError.self) { try await call.value }
+    }
+  }
+
   @Test("Who is gone, of another type, too far away or given too much says so")
   func refusals() async throws {
     try await withStages { stages in

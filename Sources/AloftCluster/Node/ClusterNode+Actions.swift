@@ -40,12 +40,14 @@ extension ClusterNode {
     case .memberCleared(let id, let incarnation):
       if news.isKnown(id, incarnation) { onEvent?(.cleared(id, incarnation)) }
     case .memberDead(let id, let incarnation):
+      farewell.noteDead(id, incarnation)
       if news.isKnown(id, incarnation) { onEvent?(.dead(id, incarnation)) }
     case .memberDown(let id, let incarnation):
       if !mayDial(id), let address = dialled.removeValue(forKey: id) { dialNoMore(address) }
       lost(id, incarnation)
       if news.over(id, incarnation) { onEvent?(.down(id, incarnation)) }
     case .memberLeft(let id, let incarnation):
+      departingPeers.noteLeft(id, incarnation)
       lost(id, incarnation)
       if news.over(id, incarnation) { onEvent?(.left(id, incarnation)) }
     case .slotsChanged(let epoch):
@@ -53,6 +55,7 @@ extension ClusterNode {
       onEvent?(.slotsChanged(epoch))
     case .accepting(let isAccepting): onEvent?(.accepting(isAccepting))
     case .answered(let token, let outcome): requests.removeValue(forKey: token)?(outcome)
+    case .stopped(.left): departure.flush(.leave) { [self] in end(.left) }
     case .stopped(let reason): end(reason)
     }
   }
@@ -144,7 +147,7 @@ extension ClusterNode {
     lost(id, incarnation)
     if let address = dialled.removeValue(forKey: id) { dialNoMore(address) }
     guard let peer = links.peer(id), peer.incarnation == incarnation else { return }
-    links.close(peer)
+    if !departingPeers.isDeparting(peer) { links.close(peer) }
   }
 
   /// That incarnation is over, or no longer of interest: nothing waits for it.
@@ -153,6 +156,10 @@ extension ClusterNode {
       // The log is behind the link, which leads to a later one.
       if peer.incarnation > incarnation { return }
       updateNames(of: peer)
+      // It still answers the program's calls, and ends the link when it has all messages.
+      if departingPeers.isDeparting(peer), core.state[id]?.status == .left {
+        return links.failCalls(to: id, incarnation, spared: NodeStream.calls)
+      }
     }
     links.failCalls(to: id, incarnation)
     if let gateway = gateways.removeValue(forKey: id) { close(gateway) }

@@ -5,12 +5,14 @@ package import AloftQueue
 
 /// Handles messages on an application's channels, and waits for room on them. On the node's loop.
 package protocol ChannelTaker: AnyObject {
+  /// Acknowledged messages wait while there is none, until `LinkTable.offerWithheld`.
+  func hasHandler(for channel: UInt8) -> Bool
   /// The bytes are valid until this returns.
   func received(from id: NodeID, channel: UInt8, _ bytes: UnsafeRawBufferPointer)
   /// There is room again.
   func writable(to id: NodeID, channel: UInt8, isAcknowledged: Bool)
   func linkDown(to id: NodeID)
-  /// Acknowledged messages that won't arrive, because the incarnation for which they were is over.
+  /// Acknowledged messages that may not have arrived, and won't be sent again.
   func undelivered(to id: NodeID, channel: UInt8, messages: Int)
 }
 

@@ -14,6 +14,8 @@ package enum NodeStream {
   /// The sessions' entries for the leader, and requests to owners.
   static let entries: UInt16 = 5
   static let sessions: UInt16 = 6
+  /// Farewells, and the links' receipts.
+  static let farewells: UInt16 = 7
   /// Acknowledged: the last change of slots that the sender knows.
   static let epochs: UInt16 = LinkStream.acknowledged | 1
   /// The application's channels, 256 of each kind.
@@ -68,6 +70,7 @@ extension ClusterNode: LinkClient {
   package func identified(_ peer: LinkPeer) {
     guard peer.id.rawValue != 0 else { return }
     if gateways[peer.id]?.peer === peer { updateNames(of: peer) } else { met(peer) }
+    links.offerWithheld()
   }
 
   /// Hides a peer's names while its link is of an incarnation that is over, as far as the log says.
@@ -119,6 +122,11 @@ extension ClusterNode: LinkClient {
     strangers[UInt64(peer.context)] = nil
     names.forget(peer)
     guard peer.id.rawValue != 0 else { return }
+    // A caller is told that its link has ended, so an answer that is lost with it isn't counted.
+    let lost: LinkAccount.Tally = LinkAccount(of: peer, in: links).writeOff()
+    loop.shutdown.noteCutOff(\.nodeMessages, Int(lost.messages))
+    farewell.linkDown(peer, reason: reason)
+    departingPeers.linkDown(peer)
     noteSpace(of: peer.id, isLow: false)
     sessions.linkDown(to: peer.id)
     channelTaker?.linkDown(to: peer.id)
@@ -139,7 +147,9 @@ extension ClusterNode: LinkClient {
   }
 
   package func heard(_ peer: LinkPeer, at: UInt64) {
-    if peer.id.rawValue != 0 { handle(.heard(peer.id, peer.incarnation)) }
+    guard peer.id.rawValue != 0 else { return }
+    farewell.noteAlive(peer.id)
+    handle(.heard(peer.id, peer.incarnation))
   }
 
   package func refused(_ address: SocketAddress?, _ reason: LinkRefusal, why: String?) {
@@ -160,6 +170,11 @@ extension ClusterNode: LinkClient {
       channelTaker?.writable(
         to: peer.id, channel: channel, isAcknowledged: LinkStream.isAcknowledged(stream))
     }
+  }
+
+  package func takesMessages(of peer: LinkPeer, stream: UInt16) -> Bool {
+    guard let channel: UInt8 = Self.channel(stream) else { return true }
+    return peer.id.rawValue != 0 && channelTaker?.hasHandler(for: channel) == true
   }
 
   package func received(
@@ -205,6 +220,7 @@ extension ClusterNode: LinkClient {
     if call.stream == NodeStream.entries {
       return unsafe sessions.called(call, entry: message)
     }
+    if call.stream == NodeStream.farewells { return departingPeers.called(peer, call) }
     guard let onCall = unsafe onCall else {
       _ = unsafe links.fail(call, code: 1, UnsafeRawBufferPointer(start: nil, count: 0))
       return
@@ -214,6 +230,7 @@ extension ClusterNode: LinkClient {
 
   package func undelivered(_ peer: LinkPeer, stream: UInt16, messages: Int) {
     guard let channel = Self.channel(stream) else { return }
+    loop.shutdown.noteCutOff(\.nodeMessages, messages)
     channelTaker?.undelivered(to: peer.id, channel: channel, messages: messages)
   }
 

@@ -19,8 +19,15 @@ extension ClusterNode {
   }
 
   func close(_ gateway: NodeGateway) {
+    loop.shutdown.noteCutOff(\.nodeMessages, gateway.giveUp())
     RemoteGateways.remove(gateway.mailbox, for: gateway.prefix, on: loop)
     loop.closeMailbox(gateway.mailbox)
+  }
+
+  /// See `NodeGateway.drain`.
+  func drainGateway(to peer: LinkPeer) -> Bool {
+    guard let gateway: NodeGateway = gateways[peer.id], gateway.peer === peer else { return true }
+    return gateway.drain()
   }
 
   // MARK: Calls

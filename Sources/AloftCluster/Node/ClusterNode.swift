@@ -83,6 +83,8 @@ package final class ClusterNode: @unchecked Sendable {
   package private(set) var endReason: ClusterEnd?
   var whenStopped: [() -> Void] = []
   package let departure: NodeDeparture = .init()
+  private(set) lazy var farewell: Farewell = .init(of: self)
+  private(set) lazy var departingPeers: DepartingPeers = .init(of: self)
   /// The address at which it listens.
   package internal(set) var address: SocketAddress
   /// Behind a pointer, because a class's variable would be checked for exclusivity at each message.
@@ -218,6 +220,10 @@ package final class ClusterNode: @unchecked Sendable {
     linkOptions.plaintextOffLoopback = options.plaintextOffLoopback
     linkOptions.tls = options.tls?.inner
     linkOptions.answersStream = NodeStream.calls
+    linkOptions.receiptsStream = NodeStream.farewells
+    linkOptions.messageStreams = [
+      NodeStream.messages...NodeStream.messages, NodeStream.channels...NodeStream.channels + 255,
+    ]
     if let simulation = options.simulation {
       unsafe linkOptions.random = { unsafe simulation.fill($0) }
     }
@@ -280,6 +286,8 @@ package final class ClusterNode: @unchecked Sendable {
       if self.isStopped { return }
       self.storeLog?.advance()
       self.followSeeds()
+      self.departure.tick()
+      self.departingPeers.forgetThoseGone()
       self.sessions.tick()
       self.clientListener?.tick()
     }
@@ -351,7 +359,8 @@ package final class ClusterNode: @unchecked Sendable {
 
   // MARK: The end
 
-  /// Ends at once, without leaving the cluster: what is in the log is there at the next start.
+  /// Ends at once, without a farewell and without leaving the cluster: what is in the log is there
+  /// at the next start.
   /// `body` is called when the directory is free.
   package func stop(_ body: @escaping () -> Void) {
     if keeper == nil || hasFinished { return body() }
@@ -371,11 +380,9 @@ package final class ClusterNode: @unchecked Sendable {
     seedNames?.end()
     clientListener?.stop()
     sessions.stop()
-    for gateway in gateways.values { close(gateway) }
-    gateways = [:]
+    farewell.giveUp()
     prefixes.releaseAll()
     links.stop()
-    dropDeferredPosts()
     let asked = requests
     requests = [:]
     for answer in asked.values { answer(.unknown) }

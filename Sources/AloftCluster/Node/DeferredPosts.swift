@@ -40,14 +40,20 @@ final class DeferredPosts: @unchecked Sendable {
   private var queues: [MailboxID: Queue] = [:]
   private var bytes: Int = 0
   private var holdsCredit: Bool = false
+  /// When a mailbox last took one, or the first had to wait.
+  private(set) var movedAt: UInt64
 
   init(_ node: ClusterNode, _ peer: LinkPeer) {
     self.node = node
     self.peer = peer
+    movedAt = node.loop.turnTime
   }
 
   /// The messages that no mailbox knows of yet.
   var count: Int { queues.values.reduce(0) { $0 + $1.count } }
+
+  /// With those that wait at the mailboxes.
+  var totalCount: Int { count + queues.count }
 
   func hasQueue(for id: MailboxID) -> Bool { queues[id] != nil }
 
@@ -87,7 +93,11 @@ final class DeferredPosts: @unchecked Sendable {
 
   private func finished(_ cost: Int, isAccepted: Bool) {
     bytes -= cost
-    if !isAccepted { unsafe node.counts.pointee.messagesDropped += 1 }
+    movedAt = node.loop.turnTime
+    if !isAccepted {
+      unsafe node.counts.pointee.messagesDropped += 1
+      node.loop.shutdown.noteCutOff(\.messages)
+    }
     guard holdsCredit, bytes < Self.bytesMax / 2 else { return }
     holdsCredit = false
     node.links.giveCredit(to: peer, stream: NodeStream.messages, bytes: nil)
@@ -157,6 +167,7 @@ extension ClusterNode {
   func dropDeferredPosts() {
     for waiting in deferredPosts.values {
       unsafe counts.pointee.messagesDropped += UInt64(waiting.count)
+      loop.shutdown.noteCutOff(\.messages, waiting.totalCount)
     }
     deferredPosts = [:]
   }

@@ -19,6 +19,8 @@ final class NodeGateway: PeerWay, @unchecked Sendable {
   var mailbox = MailboxID(rawValue: 0)
   /// Taken from the mailbox, and not accepted by the link yet.
   private var held: Message?
+  /// Its mailbox was drained, and nothing more can come.
+  private var hasDrained: Bool = false
 
   init(_ node: ClusterNode, _ peer: LinkPeer, prefix: UInt8) {
     unsafe self.node = node
@@ -62,5 +64,24 @@ final class NodeGateway: PeerWay, @unchecked Sendable {
     unsafe node.loop.resumeMailbox(mailbox)
   }
 
-  override func closed(_ mailbox: MailboxID, _ reason: MailboxCloseReason) { held = nil }
+  // MARK: The end
+
+  /// Refuses further messages, and goes on passing the accepted ones to the link, including those
+  /// that are on their way from other threads. Returns whether the link has all of them.
+  func drain() -> Bool {
+    unsafe node.loop.closeMailbox(mailbox, drain: true)
+    return hasDrained && held == nil
+  }
+
+  override func drained(_ mailbox: MailboxID) {
+    hasDrained = true
+    // This loop's own senders bypass the mailbox.
+    unsafe RemoteGateways.remove(mailbox, for: prefix, on: node.loop)
+  }
+
+  /// Returns the number of accepted messages that the link won't get.
+  func giveUp() -> Int {
+    let waiting: Int = unsafe node.loop.mailboxStatistics(mailbox)?.depth ?? 0
+    return held.take() == nil ? waiting : waiting + 1
+  }
 }

@@ -29,8 +29,8 @@ struct CallTable: ~Copyable {
   private var used: UInt32 = 1
   private var firstFree: UInt32 = 0
   private(set) var count = 0
-  /// On the program's stream.
-  var owed = OwedAnswers()
+  /// The other direction, on the program's stream.
+  var open = OpenCalls()
   var wheel: TimerWheel
   /// When the loop's timer for the wheel is due, in ticks.
   var armed = UInt64.max
@@ -107,6 +107,11 @@ struct CallTable: ~Copyable {
       guard unsafe slots[index].isOpen, unsafe slots[index].peer == peer else { return nil }
       return unsafe CallID(rawValue: UInt64(slots[index].generation) << 32 | UInt64(index))
     }
+  }
+
+  /// The number of calls on a stream.
+  func count(on stream: UInt16) -> Int {
+    (1..<Int(used)).count { unsafe slots[$0].isOpen && slots[$0].stream == stream }
   }
 
   /// The next call that has timed out at this tick.

@@ -40,7 +40,7 @@ extension LinkTable {
     _ bytes: UnsafeRawBufferPointer, timeout: UInt32, _ owner: consuming CallOwner
   ) -> CallStart {
     unsafe keepBusy(state, stream)
-    guard unsafe state.pointee.isUp else { return .noLink }
+    guard unsafe state.pointee.isUp && admits(state, stream) else { return .noLink }
     // The turn's clock may be a tick old, so one more is added.
     let due = loop.turnTime / 1_000_000 + UInt64(timeout) + 1
     let id = unsafe calls.pointee.insert(
@@ -124,21 +124,36 @@ extension LinkTable {
   private func answer(
     _ call: IncomingCall, _ type: RecordType, _ kind: UInt8, _ bytes: UnsafeRawBufferPointer
   ) -> LinkSendResult {
-    noteSettled(call)
     guard let state = unsafe byNumber.pointee.find(call.peer), unsafe state.pointee.isUp,
       unsafe state.pointee.link == call.link
     else { return .noLink }
     unsafe keepBusy(state, call.stream)
-    return unsafe put(state, type, call.stream, kind, (call.number, 0), bytes)
+    let result = unsafe put(state, type, call.stream, kind, (call.number, 0), bytes)
+    if call.stream == options.answersStream, result == .accepted {
+      unsafe calls.pointee.open.remove(call)
+    }
+    return result
   }
 
   /// The peers' calls of the program that are under way.
-  package var owedAnswers: OwedAnswers { unsafe calls.pointee.owed }
+  package var openCalls: OpenCalls { unsafe calls.pointee.open }
 
-  /// A peer's call was answered or cancelled.
-  @inline(__always)
-  func noteSettled(_ call: IncomingCall) {
-    if call.stream == options.answersStream { unsafe calls.pointee.owed.noteSettled() }
+  /// The number of the program's own calls that wait for their answers.
+  package var awaitedCalls: Int {
+    options.answersStream.map { unsafe calls.pointee.count(on: $0) } ?? 0
+  }
+
+  /// Cancels all of the peers' calls; returns the number of those that weren't overdue.
+  package func cancelOpenCalls() -> Int {
+    let count: Int = openCalls.count(nowMs: loop.turnTime / 1_000_000)
+    reportCancelled(unsafe calls.pointee.open.removeAll())
+    return count
+  }
+
+  func reportCancelled(_ over: [IncomingCall]) {
+    for call in over {
+      if let peer: LinkPeer = peers[Int(call.peer)] { unsafe client.cancelled(peer, call) }
+    }
   }
 
   // MARK: Receiving
@@ -154,12 +169,44 @@ extension LinkTable {
     let call = unsafe IncomingCall(
       peer: state.pointee.number, link: state.pointee.link, number: number, stream: header.stream,
       kind: header.kind, timeout: timeout)
-    if header.stream == options.answersStream {
-      unsafe calls.pointee.owed.noteArrival(timeoutMs: timeout, nowMs: loop.turnTime / 1_000_000)
-    }
     let bytes = unsafe UnsafeRawBufferPointer(rebasing: body[16...])
+    guard header.stream == options.answersStream else {
+      if isReceipt(header, number) { return unsafe giveReceipt(state, call) }
+      return unsafe report(call, of: peer, state, bytes)
+    }
+    if unsafe state.pointee.refusesInput {
+      _ = unsafe fail(call, code: 1, UnsafeRawBufferPointer(start: nil, count: 0))
+      return
+    }
+    unsafe calls.pointee.open.beginHandling(call)
+    unsafe report(call, of: peer, state, bytes)
+    if unsafe calls.pointee.open.endHandling() { keepOpen(call, of: peer) }
+  }
+
+  @inline(never)
+  private func keepOpen(_ call: IncomingCall, of peer: LinkPeer) {
+    // The handler may have closed the link.
+    guard peer.isUp else { return unsafe client.cancelled(peer, call) }
+    unsafe calls.pointee.open.enter(call, nowMs: loop.turnTime / 1_000_000)
+  }
+
+  @inline(__always)
+  private func isReceipt(_ header: RecordHeader, _ number: UInt64) -> Bool {
+    number == LinkAccount.receiptNumber && header.stream == options.receiptsStream
+  }
+
+  private func giveReceipt(_ state: UnsafeMutablePointer<PeerState>, _ call: IncomingCall) {
+    unsafe sendDue(state)
+    _ = unsafe reply(to: call, UnsafeRawBufferPointer(start: nil, count: 0))
+  }
+
+  @inline(__always)
+  private func report(
+    _ call: IncomingCall, of peer: LinkPeer, _ state: UnsafeMutablePointer<PeerState>,
+    _ bytes: UnsafeRawBufferPointer
+  ) {
     guard let taker = unsafe taker.pointee,
-      unsafe taker._withUnsafeGuaranteedRef({ $0.stream }) == header.stream
+      unsafe taker._withUnsafeGuaranteedRef({ $0.stream }) == call.stream
     else { return unsafe client.called(peer, call, message: bytes) }
     let from = unsafe state.pointee.id.rawValue
     unsafe taker._withUnsafeGuaranteedRef { unsafe $0.called(call, from: from, bytes) }
@@ -171,7 +218,7 @@ extension LinkTable {
   }
 
   func answered(
-    _ state: UnsafeMutablePointer<PeerState>, _ header: RecordHeader,
+    _ peer: LinkPeer, _ state: UnsafeMutablePointer<PeerState>, _ header: RecordHeader,
     _ body: UnsafeRawBufferPointer
   ) {
     let number = unsafe UInt64(littleEndian: body.loadUnaligned(as: UInt64.self))
@@ -179,6 +226,7 @@ extension LinkTable {
       // A peer can only answer calls to itself.
       unsafe slot.pointee.peer == state.pointee.number
     else {
+      if isReceipt(header, number) { return LinkAccount(of: peer, in: self).receiptArrived() }
       unsafe counts.pointee.answersLate += 1
       return
     }
@@ -190,19 +238,20 @@ extension LinkTable {
   }
 
   /// This incarnation of a peer is over. If the peer can't be reached, it may go on answering for a
-  /// long time, but its answers are ignored.
-  package func failCalls(to id: NodeID, _ incarnation: Incarnation) {
+  /// long time, but its answers are ignored. Calls on the `spared` stream go on.
+  package func failCalls(to id: NodeID, _ incarnation: Incarnation, spared: UInt16? = nil) {
     guard let state = unsafe byID[Int(id.rawValue)],
       unsafe state.pointee.incarnation == incarnation
     else { return }
-    unsafe failCalls(of: state.pointee.number)
+    unsafe failCalls(of: state.pointee.number, spared: spared)
   }
 
   /// The link has ended: there won't be any answers.
-  func failCalls(of peer: UInt32) {
+  func failCalls(of peer: UInt32, spared: UInt16? = nil) {
     guard unsafe calls.pointee.count > 0 else { return }
     for call in unsafe calls.pointee.calls(of: peer) {
-      guard let slot = unsafe calls.pointee.find(call) else { continue }
+      guard let slot = unsafe calls.pointee.find(call), unsafe slot.pointee.stream != spared
+      else { continue }
       complete(unsafe calls.pointee.remove(slot), .linkDown)
     }
   }

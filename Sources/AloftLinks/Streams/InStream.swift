@@ -25,6 +25,11 @@ package struct InStream {
   var hasBegun = false
   /// The client reports when it has finished with bytes.
   var isHeld = false
+  /// The number of the last messages that the client hasn't taken (`WithheldMessages`).
+  var withheld: UInt32 = 0
+
+  /// The number of the first message that isn't acknowledged.
+  var acknowledgement: UInt64 { expected &- UInt64(withheld) }
 
   package init() {}
 
@@ -41,7 +46,11 @@ package struct InStream {
     assembly = nil
   }
 
-  package enum Verdict { case next, duplicate, gap(lost: UInt64), fault }
+  package enum Verdict {
+    case next, duplicate
+    case gap(lost: UInt64)
+    case fault
+  }
 
   /// Checks a message's number. Within a link, numbers are consecutive, like the bytes. At its
   /// beginning some may be missing, but none of an acknowledged stream.

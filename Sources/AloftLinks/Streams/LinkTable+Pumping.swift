@@ -63,14 +63,15 @@ extension LinkTable {
     return true
   }
 
-  /// Sends a final record, if there is room for it.
+  /// Sends the acknowledgements that are due and a final record, if there is room for them.
   func sendLast(_ state: UnsafeMutablePointer<PeerState>, _ header: RecordHeader) {
+    unsafe sendDue(state)
     guard unsafe state.pointee.isUp, unsafe writeControl(state, header) else { return }
     unsafe flushStaging(state)
   }
 
   /// Sends credit, acknowledgements and identity, if they are due.
-  private func sendDue(_ state: UnsafeMutablePointer<PeerState>) {
+  func sendDue(_ state: UnsafeMutablePointer<PeerState>) {
     if unsafe state.pointee.owesIdentity {
       unsafe state.pointee.owesIdentity = unsafe !writeControl(
         state, RecordHeader(.identity, kind: id.rawValue, word: incarnation.rawValue))
@@ -101,7 +102,7 @@ extension LinkTable {
     }
     if unsafe stream.pointee.owesAcknowledgement {
       let header = unsafe RecordHeader(
-        .acknowledgement, stream: number, word: stream.pointee.expected)
+        .acknowledgement, stream: number, word: stream.pointee.acknowledgement)
       guard unsafe writeControl(state, header) else { return false }
       unsafe stream.pointee.owesAcknowledgement = false
     }

@@ -19,7 +19,35 @@ extension LinkTable {
     to id: NodeID, stream: UInt16, kind: UInt8, _ bytes: UnsafeRawBufferPointer
   ) -> LinkSendResult {
     guard let state = unsafe byID[Int(id.rawValue)] else { return .noLink }
+    guard unsafe admits(state, stream) else { return unsafe park(state, stream, kind, bytes) }
     return unsafe put(state, .message, stream, kind, (0, 0), bytes)
+  }
+
+  /// False for the program's streams once either side has begun to stop.
+  @inline(__always)
+  func admits(_ state: UnsafeMutablePointer<PeerState>, _ stream: UInt16) -> Bool {
+    unsafe state.pointee.admission == .open || !options.isOfProgram(stream)
+  }
+
+  /// Keeps an acknowledged message for the peer's next process, if there may be one.
+  @inline(never)
+  private func park(
+    _ state: UnsafeMutablePointer<PeerState>, _ number: UInt16, _ kind: UInt8,
+    _ bytes: UnsafeRawBufferPointer, adopting whole: MessageBlock? = nil
+  ) -> LinkSendResult {
+    guard unsafe state.pointee.admission == .parking, LinkStream.isAcknowledged(number),
+      let parked: ParkedMessages = unsafe state.pointee.peer?.takeUnretainedValue().parked
+    else { return .noLink }
+    guard bytes.count <= options.messageMax else { return .tooLarge }
+    let queued: Int = parked.bytes(on: number)
+    guard queued == 0 || queued + bytes.count <= options.unacknowledgedMax else {
+      return unsafe refuse(state, number, state.pointee.out.find(number))
+    }
+    let waiting = unsafe Waiting(whole ?? Self.copy(.message, (0, 0), bytes))
+    waiting.name(.message, kind: kind, sequence: 0)
+    parked.append(waiting, to: number)
+    unsafe counts.pointee.messagesSent += 1
+    return .accepted
   }
 
   /// Sends a message that is in a block of its own (`largeMessage`). Takes ownership of the block
@@ -30,6 +58,9 @@ extension LinkTable {
     guard let state = unsafe byID[Int(id.rawValue)] else { return .noLink }
     let bytes = unsafe UnsafeRawBufferPointer(
       start: block.header.pointee.bytes, count: Int(block.header.pointee.count))
+    guard unsafe admits(state, stream) else {
+      return unsafe park(state, stream, kind, bytes, adopting: block)
+    }
     return unsafe putSlowly(state, .message, stream, kind, (0, 0), bytes, adopting: block)
   }
 
@@ -68,7 +99,7 @@ extension LinkTable {
   package func write(
     to peer: LinkPeer, stream: UInt16, kind: UInt8, _ bytes: UnsafeRawBufferPointer
   ) -> Int? {
-    guard peer.isUp else { return nil }
+    guard peer.isUp, unsafe admits(peer.state, stream) else { return nil }
     var taken = 0
     while taken < bytes.count {
       let whole = unsafe peer.state.pointee.wholeMax - RecordHeader.bytes
@@ -198,7 +229,7 @@ extension LinkTable {
         type == .post ? options.postsWaitingMax : options.creditBytes
       }
     if queued == 0 {
-      return unsafe isAcknowledged || isAnswer
+      return unsafe isAcknowledged || isAnswer || number == options.receiptsStream
         || RecordHeader.bytes + length > state.pointee.wholeMax
     }
     return queued + length <= bound

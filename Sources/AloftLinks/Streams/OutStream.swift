@@ -118,6 +118,16 @@ extension OutStream {
     return waiting
   }
 
+  /// Releases all blocks, and returns the number of their messages.
+  mutating func removeAll() -> Int {
+    var messages: Int = 0
+    while let waiting: Waiting = removeFirst() {
+      messages += waiting.messages
+      MessageBlock.release(waiting.block)
+    }
+    return messages
+  }
+
   /// A new link was established: bytes that were sent on the old one don't count any more.
   mutating func begin(credit: Int) {
     self.credit = credit

@@ -37,6 +37,17 @@ package struct StreamPages<Element>: ~Copyable {
     return unsafe page + Int(stream & 0xFF)
   }
 
+  /// Calls `body` for streams of one page, if that is allocated.
+  func forEach(in range: ClosedRange<UInt16>, _ body: (UnsafeMutablePointer<Element>) -> Void) {
+    guard let page = unsafe pages[Int(range.lowerBound >> 8)] else { return }
+    var at: Int = Int(range.lowerBound & 0xFF)
+    let last: Int = Int(range.upperBound & 0xFF)
+    while at <= last {
+      unsafe body(page + at)
+      at += 1
+    }
+  }
+
   /// Calls `body` for every stream of each allocated page.
   func forEach(_ body: (UInt16, UnsafeMutablePointer<Element>) -> Void) {
     for index in 0..<256 {

@@ -22,6 +22,9 @@ package final class LinkPeer: @unchecked Sendable {
   var heartbeatAttempts: UInt32 = 0
   /// Heartbeats that were sent since the last bytes arrived.
   var silentHeartbeats: UInt32 = 0
+  var receipts = LinkAccount.Receipts()
+  private(set) var parked = ParkedMessages()
+  var withheld = WithheldMessages()
 
   init(_ hello: Hello, number: UInt32, address: SocketAddress?) {
     name = hello.name
@@ -38,6 +41,16 @@ package final class LinkPeer: @unchecked Sendable {
     unsafe state.pointee.releaseAll()
     unsafe state.deinitialize(count: 1)
     unsafe state.deallocate()
+  }
+
+  /// For the node's next process: the messages that were kept for it, and the acknowledged streams
+  /// on which senders wait for room.
+  func takeWaiting() -> (parked: ParkedMessages, awaited: [UInt16]) {
+    defer {
+      parked = ParkedMessages()
+      unsafe state.pointee.awaited = []
+    }
+    return (parked, unsafe state.pointee.awaited.filter(LinkStream.isAcknowledged))
   }
 
   /// It belongs to another cluster of the same name and key.

@@ -44,16 +44,22 @@ extension LinkTable {
 
   /// The object of the peer; a new process of the node gets a new one.
   private func peer(of hello: Hello, _ connection: LinkConnection) -> LinkPeer {
+    var predecessor: (parked: ParkedMessages, awaited: [UInt16])?
     if let known = byName[hello.name] {
       if known.life == hello.life { return known }
       if let carrier = unsafe known.state.pointee.carrier?.takeUnretainedValue() {
         end(carrier, .superseded)
       }
+      if known.id == hello.id, !isForeign(hello) { predecessor = known.takeWaiting() }
       discard(known)
     }
     let number = peers.firstIndex { $0 == nil } ?? peers.count
     if number == peers.count { peers.append(nil) }
     let peer = LinkPeer(hello, number: UInt32(number), address: connection.address)
+    if let predecessor {
+      unsafe predecessor.parked.move(to: peer.state)
+      unsafe peer.state.pointee.awaited = predecessor.awaited
+    }
     peers[number] = peer
     unsafe byNumber.pointee.set(UInt32(number), peer.state)
     byName[hello.name] = peer
@@ -87,8 +93,10 @@ extension LinkTable {
     if own == 0 || own != theirs {
       unsafe countAnew(state)
       unsafe state.pointee.memory.countedSince = number
+      peer.withheld = WithheldMessages()
     }
     unsafe beginStreams(state)
+    LinkAccount(of: peer, in: self).linkBegins()
     // Changes since our hello was sent.
     let said = connection.handshake?.own
     unsafe state.pointee.owesIdentity = false
@@ -114,6 +122,7 @@ extension LinkTable {
     }
     unsafe state.pointee.inward.forEach { _, stream in
       unsafe stream.pointee.expected = options.firstNumber
+      unsafe stream.pointee.withheld = 0
     }
     unsafe state.pointee.out.initial.sequence = options.firstNumber
     unsafe state.pointee.inward.initial.expected = options.firstNumber
@@ -244,6 +253,7 @@ extension LinkTable {
     unsafe state.pointee.carrier = nil
     if let heartbeats = peer.heartbeats { end(heartbeats, reason) }
     failCalls(of: unsafe state.pointee.number)
+    reportCancelled(unsafe calls.pointee.open.removeAll(ofLink: state.pointee.link))
     unsafe client.linkDown(peer, reason: reason)
     unsafe carrier?.release()
     if !isStopped { redial(peer) }
@@ -261,10 +271,7 @@ extension LinkTable {
     unsafe state.pointee.outbox.removeAll()
     unsafe state.pointee.out.forEach { number, stream in
       guard !LinkStream.isAcknowledged(number) else { return }
-      while let waiting = unsafe stream.pointee.removeFirst() {
-        unsafe counts.pointee.dropped += UInt64(waiting.messages)
-        MessageBlock.release(waiting.block)
-      }
+      unsafe counts.pointee.dropped += UInt64(stream.pointee.removeAll())
     }
     unsafe state.pointee.inward.forEach { _, stream in unsafe stream.pointee.begin() }
   }

@@ -7,7 +7,16 @@ extension LinkTable {
     guard heartbeatTimer == nil else { return }
     heartbeatTimer = startTimer(
       after: UInt64(options.heartbeatInterval), period: options.heartbeatInterval
-    ) { self.sendHeartbeats() }
+    ) {
+      self.sendHeartbeats()
+      self.updateAccounts()
+    }
+  }
+
+  /// Ends the peers' overdue calls, and keeps the number of messages without a receipt small.
+  private func updateAccounts() {
+    reportCancelled(unsafe calls.pointee.open.removeOverdue(nowMs: loop.turnTime / 1_000_000))
+    for case let peer? in peers { LinkAccount(of: peer, in: self).requestReceipt() }
   }
 
   /// Tells the peers, with the next heartbeat, that one of theirs in this time is enough; 0 asks

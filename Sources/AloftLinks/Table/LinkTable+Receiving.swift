@@ -199,9 +199,38 @@ extension LinkTable {
     switch header.type {
     case .call: unsafe called(peer, state, header, body)
     case .post: unsafe posted(peer, header, body, holder)
-    case .reply, .failure: unsafe answered(state, header, body)
+    case .reply, .failure: unsafe answered(peer, state, header, body)
     default:
+      if LinkStream.isAcknowledged(header.stream) {
+        let stream = unsafe state.pointee.inward.find(header.stream)
+        guard unsafe stream.pointee.withheld == 0, isTaken(peer, header.stream) else {
+          unsafe stream.pointee.withheld += 1
+          let entry = WithheldMessages.Entry(kind: header.kind, bytes: unsafe Array(body))
+          return peer.withheld.append(entry, to: header.stream)
+        }
+      }
       unsafe client.received(peer, stream: header.stream, kind: header.kind, message: body)
+    }
+  }
+
+  private func isTaken(_ peer: LinkPeer, _ stream: UInt16) -> Bool {
+    if unsafe peer.state.pointee.refusesInput, options.isOfProgram(stream) { return false }
+    return unsafe client.takesMessages(of: peer, stream: stream)
+  }
+
+  /// Reports and acknowledges the withheld messages that the client takes by now.
+  package func offerWithheld() {
+    for peer in knownPeers {
+      for number in peer.withheld.streams where !isStopped && isTaken(peer, number) {
+        let stream = unsafe peer.state.pointee.inward.find(number)
+        for entry in peer.withheld.removeAll(on: number) {
+          unsafe stream.pointee.withheld -= 1
+          unsafe entry.bytes.withUnsafeBytes {
+            unsafe client.received(peer, stream: number, kind: entry.kind, message: $0)
+          }
+        }
+        unsafe oweAcknowledgement(peer.state, number, stream)
+      }
     }
   }
 
@@ -234,8 +263,8 @@ extension LinkTable {
       let call = unsafe IncomingCall(
         peer: state.pointee.number, link: state.pointee.link, number: header.word,
         stream: header.stream, kind: header.kind, timeout: 0)
-      noteSettled(call)
-      unsafe client.cancelled(peer, call)
+      let wasOpen: Bool = unsafe calls.pointee.open.remove(call)
+      if wasOpen || call.stream != options.answersStream { unsafe client.cancelled(peer, call) }
     case .identity:
       identify(
         peer, id: NodeID(rawValue: header.kind), incarnation: Incarnation(rawValue: header.word))

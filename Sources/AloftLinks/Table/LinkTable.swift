@@ -117,8 +117,11 @@ package final class LinkTable: TurnEndHandler, @unchecked Sendable {
 
   package var statistics: LinkStatistics { unsafe counts.pointee }
 
+  /// Peers with a link, and those that are remembered from one.
+  package var knownPeers: [LinkPeer] { peers.compactMap { $0 } }
+
   /// Peers with a link.
-  package var linkedPeers: [LinkPeer] { peers.compactMap { $0 }.filter(\.isUp) }
+  package var linkedPeers: [LinkPeer] { knownPeers.filter(\.isUp) }
 
   /// The peer with a link that is found at this address, whichever side has dialled: a peer that
   /// dialled us has connected from another address than it listens at, and our own dial has shown
@@ -222,23 +225,28 @@ package final class LinkTable: TurnEndHandler, @unchecked Sendable {
     discard(peer)
   }
 
-  /// A peer's incarnation is over: messages that it hasn't received are undelivered.
+  /// A peer's process is over: messages that it hasn't received are undelivered.
   func discard(_ peer: LinkPeer) {
     let state = unsafe peer.state
-    var undelivered: [(stream: UInt16, messages: Int)] = []
-    unsafe state.pointee.out.forEach { number, stream in
-      var messages = 0
-      while let waiting = unsafe stream.pointee.removeFirst() {
-        MessageBlock.release(waiting.block)
-        messages += 1
-      }
-      if messages > 0 { undelivered.append((number, messages)) }
-    }
     byName[peer.name] = nil
     peers[Int(unsafe state.pointee.number)] = nil
     unsafe byNumber.pointee.set(state.pointee.number, nil)
     if unsafe byID[Int(peer.id.rawValue)] == state { unsafe byID[Int(peer.id.rawValue)] = nil }
-    for (stream, messages) in undelivered {
+    giveUpMessages(for: peer)
+    // Senders that wait for room find out that there won't be any.
+    for stream in unsafe state.pointee.awaited where LinkStream.isAcknowledged(stream) {
+      unsafe client.writable(peer, stream: stream)
+    }
+  }
+
+  /// Reports the acknowledged messages that are kept for a peer as undelivered.
+  package func giveUpMessages(for peer: LinkPeer) {
+    var undelivered: [UInt16: Int] = peer.parked.removeAll()
+    unsafe peer.state.pointee.out.forEach { number, stream in
+      guard LinkStream.isAcknowledged(number), unsafe !stream.pointee.isClear else { return }
+      undelivered[number, default: 0] += unsafe stream.pointee.removeAll()
+    }
+    for (stream, messages) in undelivered.sorted(by: <) {
       unsafe client.undelivered(peer, stream: stream, messages: messages)
     }
   }

@@ -54,6 +54,9 @@ package struct PeerState: ~Copyable {
   var isUp = false
   /// It belongs to another cluster.
   @usableFromInline var isForeign: Bool = false
+  /// See `LinkAccount`.
+  var admission = LinkAccount.Admission.open
+  var refusesInput: Bool = false
 
   // Sending.
   //
@@ -128,11 +131,7 @@ package struct PeerState: ~Copyable {
   func releaseAll() {
     if let staging { MessageBlock.release(staging) }
     for block in outbox { MessageBlock.release(block) }
-    unsafe out.forEach { _, stream in
-      while let waiting = unsafe stream.pointee.removeFirst() {
-        MessageBlock.release(waiting.block)
-      }
-    }
+    unsafe out.forEach { _, stream in _ = unsafe stream.pointee.removeAll() }
     unsafe inward.forEach { _, stream in
       if let assembly = unsafe stream.pointee.assembly { MessageBlock.release(assembly) }
     }

@@ -1,0 +1,80 @@
+import AloftEngine
+import AloftLinks
+import AloftMembership
+
+/// The other side of a `Farewell`: what a node does for peers that stop or leave. Used on the
+/// node's home loop only.
+///
+/// It accepts nothing more of its program for such a peer, and answers the farewell when the peer
+/// has everything that was accepted before.
+@safe
+final class DepartingPeers {
+  private struct Pending {
+    let peer: LinkPeer
+    let call: IncomingCall
+    /// All that the peer has to get; nil while the gateway is draining.
+    var owed: LinkAccount.Tally?
+  }
+
+  /// It owns this object.
+  private unowned let node: ClusterNode
+  private var pending: [Pending] = []
+  private var timer: TimerID?
+
+  init(of node: ClusterNode) { self.node = node }
+
+  /// Whether a linked peer is finishing its traffic, after which it ends the link itself.
+  func isDeparting(_ peer: LinkPeer) -> Bool {
+    peer.isUp && LinkAccount(of: peer, in: node.links).admission != .open
+  }
+
+  /// A peer says farewell.
+  func called(_ peer: LinkPeer, _ call: IncomingCall) {
+    let mayReturn: Bool = call.kind == Farewell.Kind.mayReturn.rawValue
+    LinkAccount(of: peer, in: node.links).restrict(to: mayReturn ? .parking : .closed)
+    pending.removeAll { $0.peer === peer }
+    pending.append(Pending(peer: peer, call: call))
+    advance()
+  }
+
+  /// The log may say that a member has left before its farewell arrives.
+  func noteLeft(_ id: NodeID, _ incarnation: Incarnation) {
+    guard let peer: LinkPeer = node.links.peer(id), peer.incarnation == incarnation else { return }
+    LinkAccount(of: peer, in: node.links).restrict(to: .closed)
+  }
+
+  func linkDown(_ peer: LinkPeer) { pending.removeAll { $0.peer === peer } }
+
+  /// Forgets the peers that have left or were forgotten: their messages are reported, and later
+  /// ones are refused.
+  func forgetThoseGone() {
+    for peer in node.links.knownPeers where !peer.isUp {
+      guard let member: Member = node.core.state[peer.id], member.incarnation >= peer.incarnation,
+        member.status == .left || member.name != peer.name
+      else { continue }
+      node.links.forget(peer)
+    }
+  }
+
+  private func advance() {
+    pending = pending.compactMap(advance)
+    guard !pending.isEmpty, timer == nil else { return }
+    timer = node.loop.startTimer(afterMilliseconds: Farewell.pauseMs) { [weak node] in
+      node?.departingPeers.timer = nil
+      node?.departingPeers.advance()
+    }
+  }
+
+  /// Returns nil when the farewell is answered.
+  private func advance(_ before: Pending) -> Pending? {
+    var after: Pending = before
+    guard node.drainGateway(to: after.peer) else { return after }
+    let account = LinkAccount(of: after.peer, in: node.links)
+    let owed: LinkAccount.Tally = after.owed ?? account.accepted
+    after.owed = owed
+    account.requestReceipt()
+    guard account.hasConfirmed(owed) else { return after }
+    _ = unsafe node.links.reply(to: after.call, UnsafeRawBufferPointer(start: nil, count: 0))
+    return nil
+  }
+}

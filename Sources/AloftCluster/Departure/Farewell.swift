@@ -1,0 +1,239 @@
+import AloftAtomics
+import AloftEngine
+import AloftLinks
+import AloftMembership
+
+/// Finishes the program's traffic with all peers before a node stops. Used on the node's home loop
+/// only.
+///
+/// 1. The gateways drain. Their end fires the monitors of the peer's mailboxes on both sides, so
+///    this node's messages for mailboxes are sent before anything else happens.
+/// 2. Each peer gets a call, the farewell. It answers when this node has all that it had accepted
+///    for it (`DepartingPeers`). An earlier version refuses the call at once and goes on sending,
+///    so its calls are refused from then on, and its messages aren't acknowledged.
+/// 3. The peers' calls are answered, and their messages reach the mailboxes.
+/// 4. The program's new messages and calls are refused, and each peer confirms the earlier ones.
+@safe
+final class Farewell {
+  /// The kind of the call. Both are unknown to the handlers of earlier versions.
+  enum Kind: UInt8 {
+    case mayReturn = 253
+    case forGood = 254
+  }
+
+  /// Times by the loop's clock, in milliseconds.
+  struct Limits {
+    /// Until when unanswered calls are waited for.
+    var callsUntilMs: UInt64 = .max
+    /// When the last step begins at the latest. It gets `graceMs` more.
+    var untilMs: UInt64 = .max
+  }
+
+  /// What has happened on the present link to a peer.
+  private struct Visit {
+    enum Stage: Equatable {
+      case draining, called, answered
+      /// By an earlier version, at this time.
+      case refused(atMs: UInt64)
+    }
+
+    let beganMs: UInt64
+    var stage: Stage = .draining
+    /// All that the peer has to confirm, and when it had.
+    var owed: LinkAccount.Tally?
+    var confirmedMs: UInt64?
+  }
+
+  static let pauseMs: UInt64 = 1
+  static let graceMs: UInt64 = 200
+  /// For a peer with which the program has had no traffic lately.
+  private static let quietPatienceMs: UInt64 = 100
+  /// For what may never end: the answers to own calls, a full mailbox that takes nothing, and
+  /// messages for which the peer has no handler.
+  static let patienceMs: UInt64 = 1_000
+
+  /// It owns this object.
+  private unowned let node: ClusterNode
+  private var visits: [ObjectIdentifier: Visit] = [:]
+  /// Peers that this node has found dead, or that have stopped.
+  private var dead: [NodeID: Incarnation] = [:]
+  private var limits = Limits()
+  private var beganMs: UInt64?
+  /// When the last step began.
+  private var closedMs: UInt64?
+  private var timer: TimerID?
+  private var waiting: [() -> Void] = []
+  private var isOver: Bool = false
+  /// The node has left, or is about to.
+  var isForGood: Bool = false
+
+  init(of node: ClusterNode) { self.node = node }
+
+  private var nowMs: UInt64 { node.loop.turnTime / 1_000_000 }
+
+  // MARK: Events
+
+  func noteDead(_ id: NodeID, _ incarnation: Incarnation) { dead[id] = incarnation }
+
+  func noteAlive(_ id: NodeID) { if !dead.isEmpty { dead[id] = nil } }
+
+  func linkDown(_ peer: LinkPeer, reason: LinkEnd) {
+    visits[ObjectIdentifier(peer)] = nil
+    if reason == .peer(LinkCode.stopped) { noteDead(peer.id, peer.incarnation) }
+  }
+
+  // MARK: The beginning and the end
+
+  /// Begins while the node still has other things to do.
+  func begin() {
+    guard beganMs == nil, !isOver else { return }
+    beganMs = nowMs
+    advance()
+  }
+
+  /// Calls `next` when the traffic is finished or the time is over, maybe at once. The first
+  /// caller's limits count.
+  func finish(_ limits: Limits, then next: @escaping () -> Void) {
+    if isOver { return next() }
+    waiting.append(next)
+    guard waiting.count == 1 else { return }
+    self.limits = limits
+    beganMs = beganMs ?? nowMs
+    for key in visits.keys { visits[key]?.owed = nil }
+    advance()
+  }
+
+  /// The links are about to end: reports all that is unfinished.
+  func giveUp() {
+    let shutdown: LoopShutdown = node.loop.shutdown
+    isOver = true
+    for account in node.links.knownPeers.map(account) { account.restrict(to: .closed) }
+    let gateways: [NodeGateway] = Array(node.gateways.values)
+    node.gateways = [:]
+    for gateway in gateways { node.close(gateway) }
+    for peer in node.links.linkedPeers {
+      let lost: LinkAccount.Tally = account(peer).writeOff()
+      shutdown.noteCutOff(\.nodeMessages, Int(lost.messages + lost.calls))
+    }
+    shutdown.noteCutOff(\.calls, node.links.cancelOpenCalls())
+    for peer in node.links.knownPeers { node.links.giveUpMessages(for: peer) }
+    node.dropDeferredPosts()
+    // Those that wait find the node stopped, when its end is through.
+    if !waiting.isEmpty { node.loop.executeUnrefused { [node] in node.farewell.conclude() } }
+  }
+
+  private func advance() {
+    if let timer: TimerID = timer.take() { node.loop.cancelTimer(timer) }
+    if isOver { return }
+    if isFinished() || nowMs.saturatingMinus(Self.graceMs) >= limits.untilMs { return conclude() }
+    let spentMs: UInt64 = nowMs.saturatingMinus(beganMs ?? nowMs)
+    let pauseMs: UInt64 = min(max(Self.pauseMs, spentMs / 16), 10)
+    timer = node.loop.startTimer(afterMilliseconds: pauseMs) { [node] in node.farewell.advance() }
+    if timer == nil { conclude() }
+  }
+
+  private func conclude() {
+    guard !waiting.isEmpty else { return }
+    isOver = true
+    let told: [() -> Void] = waiting
+    waiting = []
+    for next in told { next() }
+  }
+
+  // MARK: The steps
+
+  private func isFinished() -> Bool {
+    guard node.links.id.rawValue != 0 else { return true }
+    let peers: [LinkPeer] = node.links.knownPeers.filter {
+      $0.id.rawValue != 0 && dead[$0.id] != $0.incarnation
+    }
+    let unfinished: Int = peers.count { $0.isUp && !finishInput(of: $0) }
+    let awaitsCalls: Bool = nowMs < limits.callsUntilMs
+    let hasInput: Bool =
+      unfinished > 0 || awaitsCalls && node.links.openCalls.count(nowMs: nowMs) > 0
+      || node.deferredPosts.contains { isAwaited($1, of: $0) }
+    if hasInput, nowMs < limits.untilMs { return false }
+    let closedMs: UInt64 = self.closedMs ?? nowMs
+    self.closedMs = closedMs
+    for account in node.links.knownPeers.map(account) {
+      account.restrict(to: .closed)
+      account.refuseInput()
+    }
+    let hasPatience: Bool = nowMs < closedMs + Self.patienceMs
+    if awaitsCalls, hasPatience, node.links.awaitedCalls > 0 { return false }
+    return peers.count { !finishOutput(to: $0) } == 0
+  }
+
+  /// Returns whether the peer has sent all that is waited for.
+  private func finishInput(of peer: LinkPeer) -> Bool {
+    let key = ObjectIdentifier(peer)
+    let visit: Visit = visits[key] ?? Visit(beganMs: nowMs)
+    visits[key] = visit
+    switch visit.stage {
+    case .answered, .refused: return true
+    case .draining:
+      let isDrained: Bool = node.drainGateway(to: peer)
+      if isDrained, !account(peer).hasBacklog(on: NodeStream.messages) { call(peer) }
+      return false
+    case .called:
+      // The peer can't send the rest while a mailbox here holds its messages up.
+      if let posts: DeferredPosts = node.deferredPosts[key], !isAwaited(posts, of: key) {
+        return true
+      }
+      return nowMs >= visit.beganMs + Self.quietPatienceMs && account(peer).isQuiet
+    }
+  }
+
+  private func call(_ peer: LinkPeer) {
+    let kind: Kind = isForGood || node.core.hasStore ? .forGood : .mayReturn
+    let start: CallStart = unsafe node.links.call(
+      to: peer, stream: NodeStream.farewells, kind: kind.rawValue,
+      UnsafeRawBufferPointer(start: nil, count: 0), timeout: 3_600_000
+    ) { [weak self] outcome in self?.answered(by: peer, outcome) }
+    if case .started = start { visits[ObjectIdentifier(peer)]?.stage = .called }
+  }
+
+  private func answered(by peer: LinkPeer, _ outcome: CallOutcome) {
+    let key = ObjectIdentifier(peer)
+    switch outcome {
+    case .reply: visits[key]?.stage = .answered
+    case .failed: visits[key]?.stage = .refused(atMs: nowMs)
+    case .timedOut, .linkDown:
+      visits[key]?.stage = .draining
+      return
+    }
+    account(peer).refuseInput()
+  }
+
+  private func isAwaited(_ posts: DeferredPosts, of peer: ObjectIdentifier) -> Bool {
+    var sinceMs: UInt64 = max(posts.movedAt / 1_000_000, beganMs ?? 0)
+    // An earlier version may go on sending for ever.
+    if case .refused(let atMs) = visits[peer]?.stage { sinceMs = atMs }
+    return nowMs < sinceMs + Self.patienceMs
+  }
+
+  /// Returns whether the peer has all that it can get.
+  private func finishOutput(to peer: LinkPeer) -> Bool {
+    let account: LinkAccount = account(peer)
+    guard peer.isUp else {
+      // The link may come back. A node that has left wouldn't notice the peer's death any more.
+      let isAlive: Bool = node.core.isMember && node.core.state.isCurrent(peer.id, peer.incarnation)
+      return !isAlive || !account.hasUnacknowledged
+    }
+    let key = ObjectIdentifier(peer)
+    guard node.drainGateway(to: peer), var visit: Visit = visits[key] else { return false }
+    defer { visits[key] = visit }
+    if visit.owed == nil { visit.confirmedMs = nil }
+    let owed: LinkAccount.Tally = visit.owed ?? account.accepted
+    visit.owed = owed
+    account.requestReceipt()
+    guard account.hasConfirmed(owed) else { return false }
+    // What came after it are refusals of calls.
+    account.writeOff()
+    let confirmedMs: UInt64 = visit.confirmedMs ?? nowMs
+    visit.confirmedMs = confirmedMs
+    return !account.hasUnacknowledged || nowMs >= confirmedMs + Self.patienceMs
+  }
+
+  private func account(_ peer: LinkPeer) -> LinkAccount { LinkAccount(of: peer, in: node.links) }
+}
