@@ -229,7 +229,8 @@ let modules: [Target] = [
     "AloftNodeSim",
     [
       "AloftClientCore", "AloftCluster", "AloftClusterSim", "AloftEngine", "AloftJournalSim",
-      "AloftLog", "AloftPostgres", "AloftRaft", "AloftSim", "AloftSimRandom", "AloftSystem",
+      "AloftLinks", "AloftLog", "AloftPostgres", "AloftQueue", "AloftRaft", "AloftRegistry",
+      "AloftSim", "AloftSimRandom", "AloftSystem",
     ] + clusterLogic),
   // Simulates clusters from seeds, and replays one.
   program(

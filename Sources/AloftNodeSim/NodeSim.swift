@@ -144,19 +144,26 @@ package final class NodeSim {
   }
 
   /// A loop that is released when it has ended.
-  func makeLoop(in process: SimProcess, afterTurn: @escaping () -> Void = {}) throws -> EventLoop {
+  func makeLoop(in process: SimProcess) throws -> EventLoop { try makeLoops(1, in: process) {}[0] }
+
+  /// Loops that are released when all of them have ended.
+  func makeLoops(
+    _ count: Int, in process: SimProcess, afterTurn: @escaping () -> Void
+  ) throws -> [EventLoop] {
     var small = EventLoopOptions()
     (small.timersMax, small.connectionsMax, small.mailboxesMax) = (4_096, 1_024, 1_024)
     (small.laneCapacity, small.inboxCapacity, small.firstGeneration) = (64, 256, 0)
-    let loop: EventLoop = try world.makeLoops(1, process: process, options: small)[0]
-    loops += 1
-    world.driver(of: loop).afterTurn = { [unowned self] in
-      afterTurn()
-      guard world.driver(of: loop).hasEnded else { return }
-      loops -= 1
-      world.release(loop)
+    let made: [EventLoop] = try world.makeLoops(count, process: process, options: small)
+    loops += count
+    for loop in made {
+      world.driver(of: loop).afterTurn = { [unowned self] in
+        afterTurn()
+        guard made.allSatisfy({ world.driver(of: $0).hasEnded }) else { return }
+        loops -= count
+        for ended in made { world.release(ended) }
+      }
     }
-    return loop
+    return made
   }
 
   /// Calls `body` after a random number of milliseconds, outside of all loops.

@@ -11,6 +11,8 @@ package struct NodeSimOptions: Sendable {
   }
 
   package var nodes: Int = 3
+  /// The event loops of each node's process.
+  package var loops: Int = 1
   /// The cluster is in a database with such a standby; nil for the embedded log.
   package var store: Standby?
   /// The number of sessions whose states are written and read.
@@ -67,6 +69,8 @@ package struct NodeSimResult: SimResult {
   package var recalls: Int = 0
   /// Promotions of a standby that lacked entries of the log of members, but no change.
   package var shortLags: Int = 0
+  /// Calls and messages that a `DepartureSim` has had reported as cut off or undelivered.
+  package var reported: Int = 0
   /// Of all that has happened in the world.
   package var digest: UInt64 = 0
   package var violation: String?
@@ -85,12 +89,13 @@ package struct NodeSimResult: SimResult {
     loans += other.loans
     recalls += other.recalls
     shortLags += other.shortLags
+    reported += other.reported
     digest &+= other.digest
   }
 
   package var summary: String {
     "events=\(events) convictions=\(convictions) writes=\(writes) reads=\(reads) "
       + "deliveries=\(deliveries) ends=\(ends) loans=\(loans) recalls=\(recalls) "
-      + "repetitions=\(repetitions) short-lags=\(shortLags) digest=\(digest)"
+      + "repetitions=\(repetitions) short-lags=\(shortLags) reported=\(reported) digest=\(digest)"
   }
 }

@@ -10,8 +10,16 @@ import AloftSystem
 
 /// A simulated machine that runs one node at a time, and starts it again when it has ended.
 package final class SimHost: CustomStringConvertible {
+  /// What a program gets of its process. The first loop is the node's.
+  struct Launch {
+    let node: ClusterNode
+    let loops: [EventLoop]
+    let names: Names
+  }
+
   private struct Running {
     let node: ClusterNode
+    let loops: [EventLoop]
     let caller: SimCaller
     let hardware: SimHardware
     let startedAt: UInt64
@@ -24,6 +32,11 @@ package final class SimHost: CustomStringConvertible {
   var isDrained: Bool = false
   /// It has asked to leave.
   var isLeaving: Bool = false
+  /// Called on the node's loop, before its first turn.
+  var onLaunch: ((Launch) -> Void)?
+  /// Called when the node has left, instead of replacing it.
+  var onLeft: (() -> Void)?
+  private var onShutDown: ((ShutdownReport) -> Void)?
   private unowned let sim: NodeSim
   private var running: Running?
   /// The former process still has the data directory.
@@ -75,20 +88,25 @@ package final class SimHost: CustomStringConvertible {
     sim.trace("\(self) starts as \(name)")
     var names: Names?
     // The loop calls its names until it ends.
-    let loop: EventLoop = try sim.makeLoop(in: process) { [unowned self] in
+    let loops: [EventLoop] = try sim.makeLoops(sim.options.loops, in: process) { [unowned self] in
       withExtendedLifetime(names) { checkSlots() }
+      if onShutDown != nil { checkShutdown() }
     }
+    let loop: EventLoop = loops[0]
     let hardware = SimHardware(self, on: loop, in: sim)
     let node: ClusterNode = try sim.world.driver(of: loop).onThread(of: loop) {
       Result {
-        let made = Names(loops: [loop])
+        let made = Names(loops: loops)
         names = made
-        return try ClusterNode(
+        let node = try ClusterNode(
           options(with: hardware), on: loop, names: made, listener: 0, clientListenerNumber: 1)
+        onLaunch?(Launch(node: node, loops: loops, names: made))
+        return node
       }
     }.get()
     let caller = SimCaller(description, .node(node), on: loop, in: sim)
-    running = Running(node: node, caller: caller, hardware: hardware, startedAt: sim.world.now)
+    running = Running(
+      node: node, loops: loops, caller: caller, hardware: hardware, startedAt: sim.world.now)
     node.onEvent = { [unowned self] event in if !caller.isGone { handle(event) } }
   }
 
@@ -112,6 +130,7 @@ package final class SimHost: CustomStringConvertible {
 
   /// Kills the process. Writes in progress may be on the disk in part.
   package func kill(_ why: String) {
+    let loops: [EventLoop] = running?.loops ?? []
     guard let (node, caller, hardware) = running.take().map({ ($0.node, $0.caller, $0.hardware) })
     else { return }
     sim.trace("\(self) ends: \(why)")
@@ -123,9 +142,25 @@ package final class SimHost: CustomStringConvertible {
     sim.world.perform(on: node.loop) { [self] in
       node.stop {
         self.isDying = false
-        node.loop.requestStop()
+        for loop in loops { loop.requestStop() }
       }
     }
+  }
+
+  /// Shuts the process's runtime down, and passes on the report when its loops have ended.
+  func shutDown(withinMs limit: UInt64, then told: @escaping (ShutdownReport) -> Void) {
+    guard let loops: [EventLoop] = running?.loops else { return }
+    onShutDown = told
+    RuntimeShutdown.begin(loops, within: limit)
+  }
+
+  private func checkShutdown() {
+    guard let loops: [EventLoop] = running?.loops,
+      loops.allSatisfy({ sim.world.driver(of: $0).hasEnded })
+    else { return }
+    running?.caller.isGone = true
+    running = nil
+    onShutDown.take()?(ShutdownReport(of: loops))
   }
 
   /// Kills the process, and makes the monotonic clock begin again for the next one. The times that
@@ -179,6 +214,7 @@ package final class SimHost: CustomStringConvertible {
   private func stopped(_ end: ClusterEnd) {
     let hasSeenLoss: Bool = sim.database?.changesLostAt ?? 0 > running?.startedAt ?? 0
     switch end {
+    case .left where onLeft != nil: return onLeft?() ?? ()
     case .left where isLeaving: return replace("it has left")
     case .logEnded(let reason) where reason.hasPrefix("The disk") && disk.wasFull: break
     case .logEnded(PostgresError.lostChanges.description) where hasSeenLoss: break

@@ -41,7 +41,7 @@ struct AloftSimCommand: ParsableCommand {
   @Option(help: "Number of programs that keep using a session to which they are attached.")
   var holders: UInt8 = 3
 
-  @Flag(help: "Keep the cluster in a simulated database, with --sessions.")
+  @Flag(help: "Keep the cluster in a simulated database, with --sessions or --departures.")
   var store: Bool = false
 
   @Option(help: "Maximum latency of the network, in milliseconds.")
@@ -58,6 +58,12 @@ struct AloftSimCommand: ParsableCommand {
 
   @Option(help: "A fault to be injected into the sessions.")
   var sessionFault: SessionFault?
+
+  @Flag(help: "Simulate whole nodes with calls and messages, one of which departs.")
+  var departures: Bool = false
+
+  @Option(help: "A fault to be injected, with --departures.")
+  var departureFault: DepartureFault?
 
   @Flag(help: "Simulate the replicated log by itself, with its storage.")
   var log = false
@@ -78,7 +84,7 @@ struct AloftSimCommand: ParsableCommand {
       }
     } else if try runsWholeNodes() {
       if let seed: UInt64 = IsolatedHistory.ownSeed {
-        return IsolatedHistory.report(NodeSim(seed: seed, options: try nodeOptions(seed)).run())
+        return IsolatedHistory.report(try runWholeNodes(seed))
       }
       try run(total: IsolatedHistory()) { seed in
         _ = try nodeOptions(seed)
@@ -146,6 +152,7 @@ struct AloftSimCommand: ParsableCommand {
 
 extension SeededFault: ExpressibleByArgument {}
 extension SessionFault: ExpressibleByArgument {}
+extension DepartureFault: ExpressibleByArgument {}
 
 extension RaftFault: ExpressibleByArgument {
   /// By its name, not by its number.

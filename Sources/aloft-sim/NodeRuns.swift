@@ -10,10 +10,17 @@ extension AloftSimCommand {
 
   /// Faults that the simulator of membership makes by itself are simulated there, without sessions.
   func runsWholeNodes() throws -> Bool {
+    if departures { return true }
     guard sessions > 0 || !store else {
       throw ValidationError("--store needs sessions: add --sessions 20")
     }
     return sessions > 0 && fault.map(NodeSimOptions.canSeed) != false
+  }
+
+  func runWholeNodes(_ seed: UInt64) throws -> NodeSimResult {
+    let options: NodeSimOptions = try nodeOptions(seed)
+    guard departures else { return NodeSim(seed: seed, options: options).run() }
+    return DepartureSim(seed: seed, options: options, fault: departureFault).run()
   }
 
   func nodeOptions(_ seed: UInt64) throws -> NodeSimOptions {

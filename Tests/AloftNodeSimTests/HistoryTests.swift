@@ -20,6 +20,7 @@ struct HistoryTests {
   }
 
   private static let moves: String = "--moves --holders 8"
+  private static let stores: [String] = ["", "--store"]
 
   private static func simulate(_ arguments: String) throws -> Run {
     let scratch: URL = FileManager.default.temporaryDirectory.appending(path: "sim-\(UUID())")
@@ -81,6 +82,27 @@ struct HistoryTests {
     let run: Run = try Self.simulate("--seeds 1...\(testSize(5, long: 200)) \(Self.moves) \(store)")
     #expect(run.status == 0, "\(run.output)")
     #expect(run["loans"] > 0 && run["recalls"] > 0)
+  }
+
+  @Test("A node departs, and all that was accepted is delivered or reported", arguments: stores)
+  func departures(store: String) throws {
+    let run: Run = try Self.simulate("--departures --seeds 1...\(testSize(21, long: 500)) \(store)")
+    #expect(run.status == 0, "\(run.output)")
+    #expect(run["deliveries"] > 1_000 && run["reported"] > 0, "\(run.output)")
+  }
+
+  @Test(
+    "A fault of departures is found within 200 seeds",
+    arguments: [
+      ("stopsWithoutFlush", "are lost|calls fail"),
+      ("dropsWithoutHandler", "acknowledged messages of .* are lost"),
+      ("forgetsSilently", "are lost, 0 reported"), ("outlivesCaller", "outlive their callers"),
+    ])
+  func departureFaults(fault: String, symptom: String) throws {
+    let run: Run = try Self.simulate(
+      "--departures --seeds 1...200 --stop-at-failure --departure-fault \(fault)")
+    #expect(run.status == 1)
+    #expect(try run.output.contains(Regex(symptom)), "\(run.output)")
   }
 
   @Test(
