@@ -3,8 +3,8 @@ import RuntimeSupport
 import Synchronization
 import TestSupport
 
-/// Stands for a database, in a runtime of its own: it returns each line that it gets. It can stall,
-/// hang up, and be away.
+/// Stands for a database, in a runtime of its own: it returns each line that it gets, but none that
+/// begins with `note`, and twice one that begins with `list`. It can stall, hang up, and be away.
 final class LineUpstream: Sendable {
   struct NoAnswer: Error {}
 
@@ -48,7 +48,9 @@ final class LineUpstream: Sendable {
       for try await line in connection.messages {
         asked.add(1, ordering: .relaxed)
         while isStalled.load(ordering: .relaxed) { try await Task.sleep(for: .milliseconds(1)) }
+        if line.starts(with: "note".utf8) { continue }
         try await connection.write(line)
+        if line.starts(with: "list".utf8) { try await connection.write(line) }
       }
     }
   }

@@ -145,6 +145,7 @@ import Testing
           to: upstream.address, options: LineUpstream.options)
         return Client(connection: connection, spent: spent)
       }
+      #expect(try await pool.withLease { try await $0.connection.echo("secret") } == "secret")
       upstream.isStalled.store(true, ordering: .relaxed)
       do {
         let lease: Lease<Client> = try await pool.lease()

@@ -57,6 +57,9 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
 
   override func received(_ id: ConnectionID, _ bytes: UnsafeRawBufferPointer) {
     self.id = id
+    if let pooled = pooled.load(), pooled.isFiltering {
+      return pooled.hold(unsafe Array(bytes), of: self)
+    }
     if let reader {
       self.reader = nil
       noteRead()
@@ -69,7 +72,35 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
 
   override func receivedFrames(_ id: ConnectionID, _ frames: UnsafeRawBufferPointer) {
     self.id = id
+    if pooled.load()?.isFiltering == true { return unsafe receiveOneByOne(id, frames) }
     unsafe backlog.append(frames: frames)
+    offerBacklog()
+  }
+
+  @inline(never)
+  private func receiveOneByOne(_ id: ConnectionID, _ frames: UnsafeRawBufferPointer) {
+    var messages = MessageBacklog()
+    unsafe messages.append(frames: frames)
+    while let message = unsafe messages.first {
+      unsafe received(id, message)
+      messages.removeFirst()
+    }
+  }
+
+  /// Takes the messages that the pool has held back.
+  func receive(_ messages: ArraySlice<[UInt8]>) {
+    for message in messages { unsafe message.withUnsafeBytes { unsafe backlog.append($0) } }
+    offerBacklog()
+  }
+
+  /// Reads fail with this error once they have taken what is there.
+  func fail(_ error: AloftError) {
+    failure = failure ?? error
+    finish(failure)
+  }
+
+  @inline(__always)
+  private func offerBacklog() {
     if let reader {
       self.reader = nil
       let message = backlog.popFirst()
@@ -158,6 +189,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
   }
 
   private func finish(_ error: AloftError?) {
+    pooled.load()?.ended()
     hasEnded = true
     guard let reader else { return }
     self.reader = nil
@@ -227,6 +259,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
       self.wait($0)
     } cancelled: { _ in
       self.reader = nil
+      self.pooled.load()?.gaveUp()
     } interrupted: {
       self.noteCancellation()
     }
@@ -281,7 +314,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
     _ bytes: [UInt8], _ id: ConnectionID, _ loop: AloftEngine.EventLoop
   ) -> WriteResult {
     let result: WriteResult = send(bytes, id, loop)
-    if result == .accepted { pooled.load()?.wrote() }
+    if result == .accepted { pooled.load()?.wrote(bytes) }
     return result
   }
 

@@ -24,6 +24,7 @@ final class PoolOpener<Resource: Sendable>: ResourceHandler<Resource>, @unchecke
   }
 
   private let actions: Actions
+  private let habits: UpstreamHabits = .init()
   /// What the last attempt to open a resource has failed with.
   let lastError = Locked<(any Error)?>(nil)
   /// The last one of each slot.
@@ -58,14 +59,14 @@ final class PoolOpener<Resource: Sendable>: ResourceHandler<Resource>, @unchecke
   }
 
   override func open(_ slot: Int, upstream: Int, of pool: PoolStore<Resource>) {
-    start(slot, of: pool, opens: true) { [actions, lastError] attempt in
+    start(slot, of: pool, opens: true) { [actions, habits, lastError] attempt in
       do {
         let (resource, watched) = try await actions.openAndFindWatched(upstream)
         // The attempt was abandoned, and the slot may be in use again.
         guard attempt.end() else { return await actions.close(resource) }
         unsafe pool.places[slot] = resource
         lastError.value = nil
-        watched?.joinedPool(as: PoolMember(watch: pool.watch(slot)))
+        watched?.joinedPool(as: PoolMember(watch: pool.watch(slot), habits: habits))
         pool.home.opened(slot)
       } catch {
         guard attempt.end() else { return }

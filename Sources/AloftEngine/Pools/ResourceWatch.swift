@@ -10,6 +10,11 @@ package final class ResourceWatch: Sendable {
     case unknown, allRead, outstanding
   }
 
+  /// Ends a lease: true to have its resource lent again, false to have it closed. Any thread, once.
+  package typealias Verdict = @Sendable (Bool) -> Void
+  /// Decides on a lease that was dropped with answers `outstanding`, now or within a bounded time.
+  package typealias Review = @Sendable (@escaping Verdict) -> Void
+
   /// Whether the pool's check has the resource, and whether it has messages left to read.
   private enum Check: UInt8, AtomicRepresentable {
     case none, running, behind
@@ -22,6 +27,7 @@ package final class ResourceWatch: Sendable {
   private let generation: UInt64
   package let answers: Atomic<Answers> = .init(.unknown)
   private let check: Atomic<Check> = .init(.none)
+  private let reviews: Locked<[Review]> = .init([])
 
   /// See `PoolStore.watch`.
   init(_ slot: Int, of home: PoolCoordinator) {
@@ -30,6 +36,12 @@ package final class ResourceWatch: Sendable {
     generation = home.table.core.observe(slot).generation
     home.watches.set(self, for: slot)
   }
+
+  /// Called by each connection of the resource that can tell.
+  package func addReview(_ review: @escaping Review) { reviews.withLock { $0.append(review) } }
+
+  /// Nil unless the resource has exactly one: ``answers`` doesn't say whose are outstanding.
+  var review: Review? { reviews.withLock { $0.count == 1 ? $0[0] : nil } }
 
   /// A message has arrived that nobody waits for. Evicts the resource, unless a borrower or a check
   /// has it and may still read that. Before the first lease it may be the server's greeting.
@@ -81,24 +93,16 @@ final class ResourceWatches: @unchecked Sendable {
   // @unchecked: the dictionary is touched under the lock.
   private let lock: Lock = .init()
   private var watches: [Int: ResourceWatch] = [:]
-  /// Most pools never have a watch, and so never take the lock. A watch is set before its resource
-  /// is reported as open, so whoever knows of that resource sees this flag.
-  private let isUsed: Atomic<Bool> = .init(false)
 
-  subscript(slot: Int) -> ResourceWatch? {
-    guard isUsed.load(ordering: .relaxed) else { return nil }
-    return lock.withLock { watches[slot] }
-  }
+  subscript(slot: Int) -> ResourceWatch? { lock.withLock { watches[slot] } }
 
   fileprivate func set(_ watch: ResourceWatch, for slot: Int) {
-    isUsed.store(true, ordering: .relaxed)
     let former: ResourceWatch? = lock.withLock { watches.updateValue(watch, forKey: slot) }
     assert(former == nil, "slot \(slot) has two resources")
   }
 
   /// At home, when a slot's resource is closed.
   func remove(_ slot: Int) {
-    guard isUsed.load(ordering: .relaxed) else { return }
     lock.withLock { watches.removeValue(forKey: slot) }?.detach()
   }
 
