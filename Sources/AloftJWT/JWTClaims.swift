@@ -72,14 +72,11 @@ public struct JWTClaims: Sendable {
     }
   }
 
-  /// The kind that the token declares itself to be, if that is no access token (RFC 8725, section
-  /// 3.11). Keycloak says so in the claim `typ`, and Amazon Cognito in `token_use`.
+  /// The kind that the token declares itself to be, if that is known to be no access token (RFC
+  /// 8725, section 3.11). Keycloak says so in the claim `typ`, and Amazon Cognito in `token_use`.
   package var otherKind: String? {
-    [headerType, string("typ"), string("token_use")].compactMap { $0 }.first { declared in
-      let kind: Substring = declared.lowercased().trimmingPrefix("application/")
-      return !["", "jwt", "jose", "bearer", "access", "access_token", "at+jwt"].contains(kind)
-        && !kind.hasSuffix("-at+jwt")
-    }
+    [headerType, string("typ"), string("token_use")].compactMap { $0 }
+      .first(where: TokenKind.isNotForAccess)
   }
 
   /// The issuer has left the claim out, and refers to a service for it (OpenID Connect Core,

@@ -140,5 +140,6 @@ class Providers(Case):
         cases += [({"email_verified": mark}, 401) for mark in [False, "false", 0]]
         cases += [({"xms_edov": False}, 401), ({"typ": "Refresh"}, 401)]
         cases += [({"header": {"typ": kind}}, ALL) for kind in [None, "application/at+JWT"]]
-        cases += [({"header": {"typ": "logout+jwt"}}, 401)]
+        cases += [({"header": {"typ": kind}}, 401) for kind in ["logout+jwt", "id_token+jwt"]]
+        cases += [({"header": {"typ": "acme+jwt"}}, ALL), ({"typ": "service"}, ALL)]
         self.expect({"email": "bo@partner.example"}, cases)
