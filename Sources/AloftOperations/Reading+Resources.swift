@@ -9,15 +9,19 @@ extension Reading {
   static func all(of resources: NodeResources) -> [Reading] {
     var all: [Reading] = [
       .level(
-        "session_memory_bytes", resources.sessionBytes, "Bytes counted against --session-memory."),
+        "session_memory_bytes", resources.sessionBytes,
+        "Bytes of the sessions. All but the uncounted ones count against --session-memory."),
       .level(
         "session_memory_limit_bytes", resources.sessionBytesMax, "The limit of --session-memory."),
+      .level(
+        "session_uncounted_bytes", resources.uncountedBytes,
+        "The part of the sessions' memory beyond the limit: keys, writers and attachments."),
       .total(
         "session_refused_for_memory", resources.refusedForMemory,
         "Writes refused because of the memory limit."),
       .level(
         "session_key_bytes", resources.keyBytes,
-        "Bytes of callers' idempotency keys, which are part of the sessions' memory."),
+        "Bytes of callers' idempotency keys, which are part of the uncounted bytes."),
       .level("topics", resources.statistics.topics, "Topics in this node's memory."),
       .level(
         "topic_history_bytes", resources.statistics.historyBytes,

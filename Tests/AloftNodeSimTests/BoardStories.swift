@@ -22,6 +22,35 @@ struct BoardStories {
     #expect(board.gaps > 0 && board.deliveries > 10 * board.gaps)
   }
 
+  @Test(
+    "Histories that nearly fill the memory keep their events, also through a restart of all nodes",
+    arguments: [nil, NodeSimOptions.Standby.synchronous])
+  func wellFilled(store: NodeSimOptions.Standby?) throws {
+    var options = NodeSimOptions()
+    (options.store, options.sessionMemoryMax, options.clients) = (store, 1 << 20, 1)
+    let sim = NodeSim(seed: 1, options: options)
+    let spec = try TopicSpec(
+      "room", events: 4_096, bytes: 1 << 20, durability: .durable, idleTimeoutMs: 0)
+    sim.start()
+    for number in 0..<UInt8(20) {
+      var isDone: Bool = false
+      let write = TopicWrite([Array(repeating: number, count: 49_000)], key: [number])
+      sim.hosts[0].perform { node in
+        node.sessions.topics.publish(write, to: spec, milliseconds: 5_000) { isDone = $1 != nil }
+      }
+      sim.run(ms: 6_000) { isDone }
+    }
+    for host in sim.hosts {
+      host.kill("for an upgrade")
+      host.start(afterMs: 500...600)
+    }
+    sim.run(ms: 3_000)
+    sim.run(ms: 20_000) { sim.unrest() == nil }
+    sim.run(ms: 1_000)
+    let sizes: [Int] = sim.hosts.compactMap(\.node).map(\.sessions.store.histories.bytes)
+    #expect(sizes.max() == 20 * (49_000 + 4 + 64))
+  }
+
   /// The epochs that the nodes give for one topic.
   private static func epochs(_ sim: NodeSim) throws -> Set<UInt64> {
     let spec = try TopicSpec("room", events: 8, bytes: 8, durability: .durable, idleTimeoutMs: 0)

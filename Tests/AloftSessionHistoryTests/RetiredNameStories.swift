@@ -69,11 +69,11 @@ struct RetiredNameStories {
         let events = store.follow(id, by: principal, from: 1, version: 0, upTo: .oneMessage)
         #expect(events == .refused(SessionOutcome(.unknown)))
         #expect(store.count(principal: principal) == 0 && store.bytes(principal: principal) == 0)
-        #expect(store.countedBytes == 0 && store.count == store.tombstones)
+        #expect(store.totalBytes == 0 && store.count == store.tombstones)
       }
     }
     #expect(firstNumber(world, id) == 3)
-    #expect(owner.store.countedBytes > 256)
+    #expect(owner.store.totalBytes > 256)
   }
 
   @Test("Requests that wait behind the retirement are answered as after a removal")

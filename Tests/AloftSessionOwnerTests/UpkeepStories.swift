@@ -154,7 +154,7 @@ struct UpkeepStories {
     #expect(world.nodes[0].store.histories.bytes == 0)
     #expect(world.ask(old.twin, .close).isDone && world.ask(new, .close).isDone)
     world.sleep(ms: 6_000)
-    #expect(world.nodes.allSatisfy { $0.store.countedBytes == 0 })
+    #expect(world.nodes.allSatisfy { $0.store.totalBytes == 0 })
   }
 
   @Test("A login's last use survives its owner, at one write in a quarter of an hour")

@@ -94,10 +94,10 @@ struct CallerKeyStories {
     #expect(world.ask(id, .put([1]), callersKey: 1 << 40).code == .repeated)
   }
 
-  @Test("Keys take a quarter of the memory at most, so sessions can still be created")
+  @Test("Keys take what is free and a quarter of the limit more, and sessions can still be created")
   func share() {
-    let world: SessionWorld = .timed(nodes: 1, memoryBytesMax: 1 << 20)
-    #expect(Self.flood(world, Self.session(in: world), 1..<100_000) < 10_000)
+    let world: SessionWorld = .timed(nodes: 1, memoryBytesMax: 256 << 10, spareBytesMin: 0)
+    #expect((5_000..<6_500).contains(Self.flood(world, Self.session(in: world), 1..<20_000)))
     #expect(world.nodes[0].store.callerKeys.bytes < 1 << 19)
     #expect(world.ask(world.id(2), .create(SessionOptions(), name: [], state: [])).isDone)
     #expect(world.ask(world.id(2), .put([]), callersKey: 1).code == .done)

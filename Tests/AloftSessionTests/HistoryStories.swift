@@ -65,7 +65,7 @@ struct HistoryStories {
     #expect(copy.countedBytes == store.countedBytes && copy.countedBytes > 12 * 64)
     #expect(world.ask(id, .close).isDone)
     world.sleep(ms: 6_000)
-    #expect(store.countedBytes == 0)
+    #expect(store.totalBytes == 0)
   }
 
   @Test("A repetition is decided as long as the history reaches back to its first attempt")

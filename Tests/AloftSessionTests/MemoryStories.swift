@@ -3,7 +3,7 @@ import AloftSession
 import SessionSupport
 import Testing
 
-/// All that a session makes a node keep counts against the limit of memory, as OPERATING.md says.
+/// All that a session makes a node keep is in the figure of its memory, as OPERATING.md says.
 struct MemoryStories {
   private let world: SessionWorld = SessionWorld(nodes: 1, forms: EntryForm.fourth)
   private var owner: SessionOwner { world.nodes[0].owner }
@@ -25,9 +25,10 @@ struct MemoryStories {
   }
 
   private func expectNothingAfterTheEnd() {
+    #expect(owner.store.countedBytes == 256 + owner.store.bytes(principal: .anyone))
     #expect(world.ask(id, .close).isDone)
     world.sleep(ms: 6_000)
-    #expect(owner.store.countedBytes == 0)
+    #expect(owner.store.totalBytes == 0)
   }
 
   @Test("The last sixteen writers count, with the outcomes that they may still ask for")
@@ -37,25 +38,25 @@ struct MemoryStories {
         write(writer: writer, number: UInt64(number), unanswered: number - 1)
       }
     }
-    #expect(owner.store.countedBytes == 256 + 16 * (48 + 128 + 2 * 48))
+    #expect(owner.store.totalBytes == 256 + 16 * (48 + 128 + 2 * 48))
     write(writer: 20, number: 4, unanswered: 0)
-    #expect(owner.store.countedBytes == 256 + 16 * 48 + 15 * (128 + 2 * 48))
+    #expect(owner.store.totalBytes == 256 + 16 * 48 + 15 * (128 + 2 * 48))
     let copy = SessionStore(limits: world.limits)
     owner.store.beginSnapshot()
     while let piece: [UInt8] = owner.store.nextPiece() { try copy.add(piece: piece) }
-    #expect(copy.countedBytes == owner.store.countedBytes)
+    #expect(copy.totalBytes == owner.store.totalBytes)
     expectNothingAfterTheEnd()
   }
 
   @Test("Keys and attachments count")
   func keysAndAttachments() {
     for key in 1...UInt64(20) { #expect(world.ask(id, .put([]), key: key).isDone) }
-    #expect(owner.store.countedBytes == 256 + 8 * 24)
+    #expect(owner.store.totalBytes == 256 + 8 * 24)
     let identity: NodeIdentity = owner.identity
     let connection = SessionConnection(
       node: identity.id, incarnation: identity.incarnation, number: 1)
     #expect(owner.attach(id, by: .anyone, connection, now: world.now).ref != nil)
-    #expect(owner.store.countedBytes == 256 + 8 * 24 + 32)
+    #expect(owner.store.totalBytes == 256 + 8 * 24 + 32)
     expectNothingAfterTheEnd()
   }
 

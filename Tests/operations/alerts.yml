@@ -115,7 +115,9 @@ tests:
       - series: aloft_session_memory_bytes{instance="sound"}
         values: 87+0x30
       - series: aloft_topic_history_bytes{instance="sound"}
-        values: 27+0x30
+        values: 14+0x30
+      - series: aloft_session_uncounted_bytes{instance="sound"}
+        values: 13+0x30
       - series: aloft_session_memory_limit_bytes{instance="sound"}
         values: 100+0x30
       - series: aloft_cluster_members{instance="sound",state="up"}

@@ -70,9 +70,10 @@ groups:
           summary: >-
             {{ $labels.instance }} refuses writes for lack of disk space.
       - alert: AloftMemoryFilling
-        # The histories of topics take what is free, and give way. Nodes of 0.3.0 don't report them.
+        # The histories of topics take what is free, and give way. Older nodes lack some metrics.
         expr: >-
-          (aloft_session_memory_bytes - aloft_topic_history_bytes or aloft_session_memory_bytes)
+          (aloft_session_memory_bytes - aloft_topic_history_bytes - aloft_session_uncounted_bytes
+          or aloft_session_memory_bytes - aloft_topic_history_bytes or aloft_session_memory_bytes)
           > 0.8 * aloft_session_memory_limit_bytes
         for: 10m
         labels: {severity: warning}
@@ -126,7 +127,8 @@ groups:
             to replicated sessions.
       - alert: AloftNoRoomForDeath
         expr: >-
-          (aloft_session_memory_bytes - aloft_topic_history_bytes or aloft_session_memory_bytes)
+          (aloft_session_memory_bytes - aloft_topic_history_bytes - aloft_session_uncounted_bytes
+          or aloft_session_memory_bytes - aloft_topic_history_bytes or aloft_session_memory_bytes)
           / aloft_session_memory_limit_bytes
           > on (job, instance) (1 - 1 / (aloft_cluster_members{state="up"} > 1))
           and on (job, instance) aloft_store_sessions_held

@@ -25,7 +25,7 @@ extension Restoring {
       ) {
         guard total == nil else { return nil }
         let batch: SessionStore = SessionStore()
-        while total == nil, batch.countedBytes < batchBytes {
+        while total == nil, batch.totalBytes < batchBytes {
           switch try reader.next() {
           case .piece(let bytes): try batch.add(piece: bytes)
           case .end(let sessions): total = sessions

@@ -11,6 +11,7 @@ package struct NodeResources: Sendable {
   package let lags: [String: UInt64]
   package let sessionBytes: Int
   package let sessionBytesMax: Int
+  package let uncountedBytes: Int
   package let refusedForMemory: UInt64
   package let keyBytes: Int
   package let statistics: SessionStatistics
@@ -28,8 +29,9 @@ package struct NodeResources: Sendable {
     }
     log = health
     lags = named
-    sessionBytes = node.sessions.store.countedBytes
+    sessionBytes = node.sessions.store.totalBytes
     sessionBytesMax = node.sessions.limits.memoryBytesMax
+    uncountedBytes = sessionBytes - node.sessions.store.countedBytes
     refusedForMemory = node.sessions.owner.refusedForMemory
     keyBytes = node.sessions.store.callerKeys.bytes
     statistics = node.sessions.statistics

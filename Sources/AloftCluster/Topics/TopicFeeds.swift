@@ -97,7 +97,7 @@ final class TopicFeeds {
   private static let keptNs: UInt64 = 2_000_000_000
   private static let keptWhenShortNs: UInt64 = 250_000_000
   private static let handledPerTick: Int = 512
-  /// The copies may take this fraction of the limit, which histories leave free for them.
+  /// The copies may take this fraction of the limit, in addition to it.
   private static let limitDivisor: Int = 8
 
   /// What all copies count for.

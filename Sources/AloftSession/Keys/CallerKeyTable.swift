@@ -1,7 +1,6 @@
 /// The ``CallerKeys`` of all sessions, and the memory that they take.
 package struct CallerKeyTable {
   private var keys: RecordTable<CallerKeys?> = .init(blank: nil)
-  /// What all count for against the limit of memory.
   package private(set) var bytes: Int = 0
   /// The part of that which goes with time.
   private(set) var passingBytes: Int = 0

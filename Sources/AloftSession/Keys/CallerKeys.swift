@@ -59,7 +59,7 @@ final class CallerKeys {
   /// Whether a further key would have to go for its age one day.
   var hasAllKept: Bool { entries.count >= keptCount }
 
-  /// What it counts for against the limit of memory.
+  /// The memory that it takes.
   var byteCount: Int {
     Self.overheadBytes + (entries.count + places.count) * Self.entryBytes
       + runs.count * Self.runLength * MemoryLayout<UInt64>.size

@@ -1,6 +1,7 @@
 /// Writes that were done before.
 extension SessionStore {
-  /// The keys that go with time may take this fraction of the limit of memory.
+  /// The keys that go with time may take this fraction of the limit of memory in addition to it,
+  /// and whatever of the limit is free.
   private static var keyShareDivisor: Int { 4 }
 
   /// The answer that a write gets because of an earlier one with its key; nil if there was none.
@@ -80,7 +81,9 @@ extension SessionStore {
     let keys: CallerKeys? = callerKeys[number]
     if keys?.isFull == true { return false }
     let isPassing: Bool = keys?.hasAllKept ?? histories.isTopic(number)
-    return !isPassing || callerKeys.passingBytes < limits.memoryBytesMax / Self.keyShareDivisor
+    let own: Int = max(limits.spareBytesMin, limits.memoryBytesMax / Self.keyShareDivisor)
+    let free: Int = max(0, limits.memoryBytesMax - countedBytes)
+    return !isPassing || callerKeys.passingBytes - own < free
   }
 }
 

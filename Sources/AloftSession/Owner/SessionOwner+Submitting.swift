@@ -196,10 +196,15 @@ extension SessionOwner {
     if head.kind == .create, (try? unsafe CreateBody(body))?.topicAgeSeconds != nil {
       need = .topic
     }
+    if hasFifthForm, store.histories.topicCount > 0 { upkeep.noteShortage() }
     let verdict: HistoryBudget.Verdict =
       hasFifthForm ? HistoryBudget(store).admit(need, growth: growth, inFlight: inFlight) : .refuse
     if verdict == .accept { return nil }
     if verdict == .wait, !upkeep.isStalled { return SessionOutcome(.notReady) }
+    return refuseForMemory()
+  }
+
+  private func refuseForMemory() -> SessionOutcome {
     refusedForMemory &+= 1
     return SessionOutcome(because: .memoryFull(limit: UInt64(limits.memoryBytesMax)))
   }
@@ -271,7 +276,7 @@ extension SessionOwner {
     if store.countedSessions + pendingCreates >= limits.sessionsMax {
       return SessionOutcome(because: .storeFull(limit: UInt64(limits.sessionsMax)))
     }
-    return nil
+    return store.isOverrun ? refuseForMemory() : nil
   }
 
   /// Checks a principal's limits: counts what it has and what this node has in flight for it. Other

@@ -131,7 +131,7 @@ extension Partition {
 
   /// One byte of images is written for two of the journal.
   private func nextCheckpoint(_ stream: Stream, now: UInt64) -> JournalCall? {
-    if now >= passAt || journalBytes >= max(journalBytesMin, 2 * owner.store.countedBytes),
+    if now >= passAt || journalBytes >= max(journalBytesMin, 2 * owner.store.totalBytes),
       pass == nil
     {
       (passAt, journalBytes) = (.max, 0)

@@ -11,12 +11,12 @@ extension SessionStore {
 
   @inline(__always)
   private func takeKeys(_ count: Int) -> UnsafeMutableRawPointer {
-    contentBytes &+= Self.room(count)
+    keyRoomBytes &+= Self.room(count)
     return unsafe slabs.take(Self.room(count))
   }
 
   private func giveKeys(_ keys: UnsafeMutableRawPointer, _ count: Int) {
-    contentBytes &-= Self.room(count)
+    keyRoomBytes &-= Self.room(count)
     unsafe slabs.give(keys, Self.room(count))
   }
 

@@ -5,9 +5,21 @@ extension SessionStore {
 
   /// What all sessions count for, against ``SessionLimits/memoryBytesMax``. Unlike the memory's
   /// pages it shrinks with each session that is closed.
-  package var countedBytes: Int {
-    contentBytes &+ count &* Self.overheadBytes &+ writers.bytes &+ attachments.bytes
-      &+ callerKeys.bytes &- retired.bytes
+  ///
+  /// Operators have chosen their limits by this rule, so nothing may be added to it.
+  package var countedBytes: Int { contentBytes &+ countedSessions &* Self.overheadBytes }
+
+  /// That with all else that sessions make a node keep, but for retired names. Callers' keys that
+  /// go with time have room of their own, and the rest has a maximum for each session.
+  package var totalBytes: Int {
+    contentBytes &+ count &* Self.overheadBytes &+ keyRoomBytes &+ callerKeys.bytes &+ writers.bytes
+      &+ attachments.bytes &+ histories.topicCount &* HistoryTable.topicOverheadBytes
+      &- retired.bytes
+  }
+
+  /// Whether what doesn't count is about to exhaust a machine that was sized for the limit.
+  var isOverrun: Bool {
+    (totalBytes &- countedBytes &- 2 &* limits.spareBytesMin) / 3 > limits.memoryBytesMax
   }
 
   /// The number that counts against ``SessionLimits/sessionsMax``.

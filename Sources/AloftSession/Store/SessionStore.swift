@@ -62,8 +62,10 @@ package final class SessionStore {
   @safe @exclusivity(unchecked) package internal(set) var appliedIndex: UInt64 = 0
   /// Sessions in the index, including tombstones.
   @safe @exclusivity(unchecked) package internal(set) var count = 0
-  /// Bytes of the states, names, events and keys of all sessions.
+  /// Bytes of the states, names and events of all sessions, with the keys of those events.
   @safe @exclusivity(unchecked) var contentBytes: Int = 0
+  /// Bytes of the keys of their clients' last writes.
+  @safe @exclusivity(unchecked) var keyRoomBytes: Int = 0
   /// The number of open sessions with that durability.
   @safe @exclusivity(unchecked) var replicated: Int = 0
   /// The number of tombstones.
@@ -122,6 +124,7 @@ package final class SessionStore {
     (appliedIndex, other.appliedIndex) = (other.appliedIndex, appliedIndex)
     (count, other.count) = (other.count, count)
     (contentBytes, other.contentBytes) = (other.contentBytes, contentBytes)
+    Swift.swap(&keyRoomBytes, &other.keyRoomBytes)
     (replicated, other.replicated) = (other.replicated, replicated)
     (tombstones, other.tombstones) = (other.tombstones, tombstones)
     cancelSnapshot()

@@ -45,7 +45,7 @@ struct WriterTable: ~Copyable {
   private(set) var earlier: [UInt32: ArraySlice<SessionOutcome>] = [:]
   private var earlierBytes: Int = 0
 
-  /// What all writers count for against the limit of memory.
+  /// The memory that all writers take.
   var bytes: Int { records.bytes &+ earlierBytes }
 
   /// For one session. Writers that have ended are forgotten first, as they write no more.
@@ -106,7 +106,7 @@ struct WriterTable: ~Copyable {
     return index
   }
 
-  /// What a session's writers count for.
+  /// The memory that a session's writers take.
   func bytes(of session: UInt32) -> Int {
     all(of: session).reduce(0) { $0 + MemoryLayout<WriterRecord>.stride + Self.bytes(earlier[$1]) }
   }

@@ -26,6 +26,12 @@ final class EventHistory {
   /// Nil while it has had no publication, as earlier releases write it.
   var storedKeys: EventKeys? { keys.entries.isEmpty && keys.droppedVersion == 0 ? nil : keys }
 
+  /// Whether its oldest event is to be dropped for its age at this time.
+  func hasAged(by seconds: UInt32) -> Bool {
+    guard let age: UInt32 = topic?.ageSeconds, age != 0 else { return false }
+    return UInt64(keys.entries.first?.seconds ?? 0) + UInt64(age) <= UInt64(seconds)
+  }
+
   /// Whether a snapshot needs ``writeTopic(to:)``.
   var hasFifthForm: Bool {
     guard let topic else { return false }

@@ -2,7 +2,7 @@ internal import AloftMembership
 
 /// The histories of all sessions, and what those of topics take.
 package struct HistoryTable {
-  /// What a topic counts for beside a session's overhead.
+  /// What a topic takes beside a session's overhead.
   static let topicOverheadBytes: Int = 256
 
   private var histories: RecordTable<EventHistory?> = .init(blank: nil)
@@ -22,6 +22,9 @@ package struct HistoryTable {
   var byAge: RecordHeap = .init()
   /// Grows whenever an owner has dropped events.
   var trims: UInt64 = 0
+  /// Whether a write has found the memory full, here or at another owner. Until then no history
+  /// gives way. Only owners' proposals depend on it, so nodes may differ.
+  var isShort: Bool = false
 
   @inline(__always)
   subscript(number: UInt32) -> EventHistory? { count == 0 ? nil : histories[number] }

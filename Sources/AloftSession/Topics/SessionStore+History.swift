@@ -142,14 +142,12 @@ extension SessionStore {
 
   private func makeTopic(_ number: UInt32, ageSeconds: UInt32) {
     histories.makeTopic(number, inSlot: Int(records[number].place), ageSeconds: ageSeconds)
-    contentBytes += HistoryTable.topicOverheadBytes
   }
 
   @inline(__always)
   func freeHistory(_ number: UInt32) {
     guard let history: EventHistory = histories[number] else { return }
     addBytes(number, -history.keys.entries.count * EventKeys.entryBytes)
-    if history.topic != nil { contentBytes -= HistoryTable.topicOverheadBytes }
     histories.remove(number, inSlot: Int(records[number].place))
   }
 

@@ -59,12 +59,19 @@ package final class Upkeep {
   /// Whether histories are over their budget, and no owner has dropped any for some time.
   private(set) var isStalled: Bool = false
   private var inFlight: Int = 0
+  /// A write has found the memory full, and the other owners haven't been told.
+  private var hasNewShortage: Bool = false
   private var progress: (trims: UInt64, atMs: UInt64) = (0, 0)
   private var aging = Sweep(recordsPerTick: 1_024, periodMs: 1_000)
   private var uses = Sweep(recordsPerTick: 256, periodMs: 60_000)
 
   func tick(at owner: SessionOwner) {
     let store: SessionStore = owner.store
+    if hasNewShortage {
+      store.histories.isShort = true
+    } else if HistoryBudget(store).isPlentiful {
+      store.histories.isShort = false
+    }
     let budget = HistoryBudget(store)
     if budget.excess == 0 || progress.trims != store.histories.trims {
       progress = (store.histories.trims, owner.nowMs)
@@ -72,6 +79,7 @@ package final class Upkeep {
     isStalled = owner.nowMs > progress.atMs + Self.stallMs
     // What is in flight would be decided a second time.
     guard inFlight == 0, owner.isServing, owner.isClockSet else { return }
+    if hasNewShortage { announceShortage(at: owner) }
     if budget.excess > 0 { evict(budget.excess, at: owner) }
     if store.histories.topicCount > 0 || store.callerKeys.passingBytes > 0 {
       let keySeconds: UInt32 = Self.keyCutoff(at: owner)
@@ -119,6 +127,20 @@ package final class Upkeep {
   }
 
   // MARK: Pressure
+
+  /// A write doesn't fit unless histories give way.
+  func noteShortage() { hasNewShortage = true }
+
+  /// The oldest events may all be other owners'. They learn of the shortage by an empty operation
+  /// on any session, which changes nothing. On PostgreSQL each owner has a memory of its own.
+  private func announceShortage(at owner: SessionOwner) {
+    hasNewShortage = false
+    guard !owner.slots.isPartitioned else { return }
+    let number: UInt32? = (1..<owner.store.records.last + 1).first {
+      isServed($0, at: owner) && !owner.store.records[$0].id.isLocal
+    }
+    if let number { propose(UpkeepOperation(), for: number, at: owner) }
+  }
 
   /// Chooses the oldest publications of all topics in this node's memory, and drops those of its
   /// own. With the embedded log, each other owner makes the same choice and drops its part.

@@ -1,6 +1,7 @@
 internal import AloftMembership
 
-/// The body of `upkeep`. The owner has decided on all of it, so every node drops the same.
+/// The body of `upkeep`. The owner has decided on all of it, so every node drops the same. One
+/// that asks for nothing says that its owner is short of memory.
 struct UpkeepOperation: Equatable {
   /// A topic's events up to this one are dropped; 0 for none.
   var lastEvent: UInt64 = 0
@@ -25,7 +26,10 @@ extension SessionStore {
         lastEvent: reader.long(), keySeconds: reader.word(), usedAtMs: reader.long())
     else { return unchanged(number, .malformed) }
     capture(number)
+    if wanted == UpkeepOperation() { histories.isShort = true }
     if wanted.lastEvent != 0, histories.isTopic(number) {
+      // Owners of 0.4.0 announce no shortage, and count on the others to drop their part.
+      if histories[number]?.hasAged(by: view.seconds) == false { histories.isShort = true }
       trim(number, through: wanted.lastEvent)
       dropEventKeys(number, seconds: view.seconds)
       // A repetition of one of those operations finds that its events were dropped.

@@ -86,6 +86,8 @@ package struct SessionLimits: Hashable, Sendable {
   package var memoryBytesMax: Int = .max
   /// Its lowest value. Fewer operations wait, so the number of a `busy` tells which it is.
   package static let memoryBytesMin: Int = 1 << 20
+  /// The least room for callers' keys beyond that limit: two minutes of 4,000 keys a second.
+  package var spareBytesMin: Int = 32 << 20
   /// Limits for one principal; ``Principal/anyone`` has only the general ones.
   package var sessionsPerPrincipalMax = 1 << 20
   package var bytesPerPrincipalMax = 1 << 30

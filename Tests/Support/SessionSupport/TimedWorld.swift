@@ -4,10 +4,11 @@ import Testing
 
 /// What stories of the fifth form need of a world: clocks, topics, and restarts from snapshots.
 extension SessionWorld {
-  package static func timed(seed: UInt64 = 1, nodes: Int = 3, memoryBytesMax: Int = .max)
-    -> SessionWorld
-  {
+  package static func timed(
+    seed: UInt64 = 1, nodes: Int = 3, memoryBytesMax: Int = .max, spareBytesMin: Int? = nil
+  ) -> SessionWorld {
     var limits: SessionLimits = SessionWorld.limits
+    if let spareBytesMin { limits.spareBytesMin = spareBytesMin }
     (limits.memoryBytesMax, limits.queuedBytesMax) = (memoryBytesMax, 8 << 20)
     (limits.entryOperationsMax, limits.entryBytesMax) = (4_096, 256 << 10)
     let world = SessionWorld(seed: seed, nodes: nodes, limits: limits, forms: EntryForm.fifth)
@@ -69,10 +70,10 @@ extension SessionWorld {
     while let piece: [UInt8] = node.store.nextPiece() {
       try piece.withUnsafeBytes { try restorer.take($0) }
     }
-    let counted: Int = node.store.countedBytes
+    let sizes: [Int] = [node.store.countedBytes, node.store.totalBytes]
     node.owner = makeOwner()
     node.owner.restore(try restorer.finish(), now: now)
-    #expect(node.store.countedBytes == counted)
+    #expect([node.store.countedBytes, node.store.totalBytes] == sizes)
     admit(node.cluster[node.identity.id]?.name ?? "", former: node.identity)
     (node.owner.isAccepting, node.owner.voters) = (true, 3)
     node.owner.clockReceived(nil, now: now)
@@ -83,6 +84,6 @@ extension SessionWorld {
   /// All nodes have applied the same entries, so they must have the same bytes.
   package func expectAgreement(on slot: Slot) {
     #expect(Set(nodes.map { $0.store.image(of: slot) }).count == 1)
-    #expect(Set(nodes.map(\.store.countedBytes)).count == 1)
+    #expect(Set(nodes.map(\.store.totalBytes)).count == 1)
   }
 }
