@@ -78,7 +78,7 @@ struct UnchangedLimitStories {
     }
     world.sleep(ms: 500)
     #expect(rooms.map(world.history) == Array(repeating: 235..<251, count: 4))
-    #expect(world.publish(to: rooms[0], key: 1).result.receipt?.lastEvent == 1)
+    #expect(world.publish(to: rooms[0], key: 1).result.receipt.lastEvent == 1)
   }
 
   @Test("What doesn't count stops new sessions before the process is out of memory")

@@ -184,11 +184,12 @@ final class PooledStream: @unchecked Sendable {
     guard let stream, let ended, let earlier else { return }
     let isUnasked: Bool = ended.ownWrites == 0
     if ended.finding == .clean { habits.noteComplete(earlier) }
-    if !isUnasked { stream.receive(ended.passed) }
-    guard isUnasked || ended.finding == .late else { return }
+    guard isUnasked || ended.finding == .late else { return stream.receive(ended.passed) }
     habits.noteAnswered(earlier)
     lock.withLock { isSpoiled = true }
+    // Before the borrower goes on, and ends its lease.
     watch.evict()
+    if !isUnasked { stream.receive(ended.passed) }
     stream.fail(AloftError(.closed, "an answer to an earlier lease of the connection came late"))
   }
 }
