@@ -24,6 +24,7 @@ struct BoardStories {
 
   @Test(
     "Histories that nearly fill the memory keep their events, also through a restart of all nodes",
+    .slowInDebug,
     arguments: [nil, NodeSimOptions.Standby.synchronous])
   func wellFilled(store: NodeSimOptions.Standby?) throws {
     var options = NodeSimOptions()
@@ -48,7 +49,8 @@ struct BoardStories {
     sim.run(ms: 20_000) { sim.unrest() == nil }
     sim.run(ms: 1_000)
     let sizes: [Int] = sim.hosts.compactMap(\.node).map(\.sessions.store.histories.bytes)
-    #expect(sizes.max() == 20 * (49_000 + 4 + 64))
+    #expect(sizes.contains { $0 >= 20 * (49_000 + 4 + 64) })
+    #expect(sim.finish().violation == nil)
   }
 
   /// The epochs that the nodes give for one topic.

@@ -76,13 +76,17 @@ struct CallerKeyStories {
     .slowInDebug
   )
   func limits() throws {
-    let world: SessionWorld = .timed(nodes: 1)
+    let world: SessionWorld = .timed(nodes: 1, keyRunsMax: 35)
     let id: SessionID = Self.session(in: world)
-    let done: Int = Self.flood(world, id, 1..<540_000)
-    #expect((524_288..<534_000).contains(done))
-    #expect(world.nodes[0].store.callerKeys.bytes < 5 << 20)
-    try world.restart(world.nodes[0])
-    #expect(world.ask(id, .put([1]), callersKey: 1).reason == .outcomeForgotten)
+    let done: Int = Self.flood(world, id, 1..<160_000)
+    #expect((35 * 4_096..<38 * 4_096).contains(done))
+    #expect(world.nodes[0].store.callerKeys.bytes < 2 << 20)
+    for isRestarted in [false, true] {
+      if isRestarted { try world.restart(world.nodes[0]) }
+      for key: UInt64 in stride(from: 1, to: 35 * 4_096, by: 997) {
+        #expect(world.ask(id, .put([1]), callersKey: key).reason == .outcomeForgotten)
+      }
+    }
     #expect(world.ask(id, .put([1]), callersKey: UInt64(done)).code == .repeated)
     world.skip(seconds: Upkeep.keySecondsMin - 10)
     #expect(world.ask(id, .put([1]), callersKey: 1 << 40).reason == .keysFull)
@@ -92,6 +96,12 @@ struct CallerKeyStories {
     world.skip(seconds: 2 * Upkeep.keySecondsMax)
     #expect(world.nodes[0].store.callerKeys.bytes < 256)
     #expect(world.ask(id, .put([1]), callersKey: 1 << 40).code == .repeated)
+  }
+
+  @Test("One session takes more keys than 0.4.0 allowed, as in 0.3.0", .slowInDebug)
+  func many() {
+    let world: SessionWorld = .timed(nodes: 1, memoryBytesMax: 4 << 20)
+    #expect(Self.flood(world, Self.session(in: world), 1..<540_001) == 540_000)
   }
 
   @Test("Keys take what is free and a quarter of the limit more, and sessions can still be created")

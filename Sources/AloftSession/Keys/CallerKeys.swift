@@ -28,12 +28,14 @@ final class CallerKeys {
     let keys: [UInt64]
     let seconds: UInt32
     let version: UInt64
+    /// In the last run of each group: of the keys of all its runs. It isn't stored.
+    var filter: KeyFilter?
   }
 
   /// So many entries become a run when there are twice as many. Sorting them takes 0.2 ms.
   static let runLength: Int = 4_096
-  /// 4 MiB. Owners accept no further key beyond it.
-  static let runsMax: Int = 128
+  /// So many runs share a filter, which saves a search in each.
+  private static let groupLength: Int = 16
   private static let entryBytes: Int = 32
   private static let overheadBytes: Int = 128
   /// Up to this number of entries are searched one by one.
@@ -55,14 +57,14 @@ final class CallerKeys {
   var isEmpty: Bool { entries.isEmpty && runs.isEmpty }
   var entryCount: Int { entries.count }
   var hasRuns: Bool { !runs.isEmpty }
-  var isFull: Bool { runs.count >= Self.runsMax }
+  var runCount: Int { runs.count }
   /// Whether a further key would have to go for its age one day.
   var hasAllKept: Bool { entries.count >= keptCount }
 
   /// The memory that it takes.
   var byteCount: Int {
     Self.overheadBytes + (entries.count + places.count) * Self.entryBytes
-      + runs.count * Self.runLength * MemoryLayout<UInt64>.size
+      + runs.count * Self.runLength * (MemoryLayout<UInt64>.size + KeyFilter.bytesPerKey)
   }
 
   /// The part of that which goes with time.
@@ -84,11 +86,18 @@ final class CallerKeys {
   func find(_ key: UInt64) -> Finding {
     let place: Int? = places.isEmpty ? entries.firstIndex { $0.key == key } : places[key]
     if let place { return .entry(entries[place]) }
-    let isKnown: Bool = runs.contains { run in
-      let place: Int = run.keys.partitionPoint { $0 < key }
-      return place < run.keys.count && run.keys[place] == key
+    var index: Int = runs.count - 1
+    while index >= 0 {
+      if runs[index].filter?.mayContain(key) == false {
+        index -= Self.groupLength
+        continue
+      }
+      let keys: [UInt64] = runs[index].keys
+      let place: Int = keys.partitionPoint { $0 < key }
+      if place < keys.count, keys[place] == key { return .keyAlone }
+      index -= 1
     }
-    return isKnown ? .keyAlone : .nothing
+    return .nothing
   }
 
   func add(_ entry: Entry) {
@@ -100,8 +109,21 @@ final class CallerKeys {
     guard entries.count == 2 * Self.runLength else { return }
     let last: Entry = entries[Self.runLength - 1]
     let keys: [UInt64] = entries.prefix(Self.runLength).map(\.key).sorted()
-    runs.append(Run(keys: keys, seconds: last.seconds, version: last.version))
+    add(Run(keys: keys, seconds: last.seconds, version: last.version))
     removeEntries(Self.runLength)
+  }
+
+  private func add(_ run: Run) {
+    runs.append(run)
+    let group: Range<Int> = runs.indices.suffix(Self.groupLength)
+    guard group.count == Self.groupLength, runs[group].allSatisfy({ $0.filter == nil }) else {
+      return
+    }
+    var filter = KeyFilter(count: Self.groupLength * Self.runLength)
+    for index in group {
+      for key in runs[index].keys { filter.add(key) }
+    }
+    runs[runs.count - 1].filter = filter
   }
 
   /// Drops the keys of writes before this time.
@@ -154,7 +176,7 @@ final class CallerKeys {
       var keys: [UInt64] = []
       keys.reserveCapacity(Self.runLength)
       for _ in 0..<Self.runLength { keys.append(try reader.long()) }
-      runs.append(Run(keys: keys, seconds: seconds, version: version))
+      add(Run(keys: keys, seconds: seconds, version: version))
     }
     for _ in 0..<(try reader.word()) {
       add(

@@ -79,7 +79,7 @@ extension SessionStore {
   /// Whether an owner may accept a further key of a caller for this session.
   func hasRoomForKey(_ number: UInt32) -> Bool {
     let keys: CallerKeys? = callerKeys[number]
-    if keys?.isFull == true { return false }
+    if keys?.runCount ?? 0 >= limits.keyRunsMax { return false }
     let isPassing: Bool = keys?.hasAllKept ?? histories.isTopic(number)
     let own: Int = max(limits.spareBytesMin, limits.memoryBytesMax / Self.keyShareDivisor)
     let free: Int = max(0, limits.memoryBytesMax - countedBytes)

@@ -88,6 +88,8 @@ package struct SessionLimits: Hashable, Sendable {
   package static let memoryBytesMin: Int = 1 << 20
   /// The least room for callers' keys beyond that limit: two minutes of 4,000 keys a second.
   package var spareBytesMin: Int = 32 << 20
+  /// The runs of 4,096 keys that one session may have: 32 MiB, which a snapshot writes at once.
+  package var keyRunsMax: Int = 1_024
   /// Limits for one principal; ``Principal/anyone`` has only the general ones.
   package var sessionsPerPrincipalMax = 1 << 20
   package var bytesPerPrincipalMax = 1 << 30

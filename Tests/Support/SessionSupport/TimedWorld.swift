@@ -5,9 +5,11 @@ import Testing
 /// What stories of the fifth form need of a world: clocks, topics, and restarts from snapshots.
 extension SessionWorld {
   package static func timed(
-    seed: UInt64 = 1, nodes: Int = 3, memoryBytesMax: Int = .max, spareBytesMin: Int? = nil
+    seed: UInt64 = 1, nodes: Int = 3, memoryBytesMax: Int = .max, spareBytesMin: Int? = nil,
+    keyRunsMax: Int? = nil
   ) -> SessionWorld {
     var limits: SessionLimits = SessionWorld.limits
+    if let keyRunsMax { limits.keyRunsMax = keyRunsMax }
     if let spareBytesMin { limits.spareBytesMin = spareBytesMin }
     (limits.memoryBytesMax, limits.queuedBytesMax) = (memoryBytesMax, 8 << 20)
     (limits.entryOperationsMax, limits.entryBytesMax) = (4_096, 256 << 10)
