@@ -33,7 +33,8 @@ extension Node {
 
   /// Calls `handler` for each message that other nodes send on a channel, on the node's loop; it
   /// must not block. While a channel has no handler, its acknowledged messages wait, and the others
-  /// are dropped. Any thread.
+  /// are dropped; only those that arrive before `join` returns are kept, for five seconds. Any
+  /// thread.
   public func onMessage(
     channel: Int = 0, _ handler: @escaping @Sendable (_ from: Int, _ bytes: RawSpan) -> Void
   ) {

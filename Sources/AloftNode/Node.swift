@@ -164,6 +164,7 @@ public final class Node: Sendable {
     } onCancel: {
       joining.end(cancelled)
     }
+    eventLoop.engineLoop.executeUnrefused { [channels] in channels.noteJoined() }
     guard let failure else { return }
     let trouble = failure == late ? await onLoop { $0.joiningTrouble } : nil
     await shutdown()

@@ -54,11 +54,29 @@ final class NodeChannels: ChannelTaker, @unchecked Sendable {
   private weak var node: ClusterNode?
   /// Each queue has at least one that still waits.
   private var waiting: [Route: TurnQueue<Send>] = [:]
+  private var early = EarlyMessages()
 
   /// Any thread.
   func setHandler(_ channel: UInt8, _ handler: @escaping Node.MessageHandler, on loop: EventLoop) {
     handlers.withLock { $0[channel] = handler }
-    loop.executeUnrefused { self.node?.links.offerWithheld() }
+    loop.executeUnrefused { [self] in
+      guard let node else { return }
+      deliverEarly(on: channel, to: handler)
+      node.links.offerWithheld()
+    }
+  }
+
+  /// `join` is about to return.
+  func noteJoined() {
+    early.isJoining = false
+    if early.isEmpty { return }
+    _ = node?.loop.startTimer(afterMilliseconds: EarlyMessages.keptMs) { [weak self] in
+      self?.early.removeAll()
+    }
+  }
+
+  private func deliverEarly(on channel: UInt8, to handler: Node.MessageHandler) {
+    for entry in early.removeAll(on: channel) { unsafe handler(entry.from, entry.bytes.span.bytes) }
   }
 
   func setUndelivered(_ handler: @escaping @Sendable (Int, Int, Int) -> Void) {
@@ -149,7 +167,10 @@ final class NodeChannels: ChannelTaker, @unchecked Sendable {
   func hasHandler(for channel: UInt8) -> Bool { handlers.withLock { $0[channel] != nil } }
 
   func received(from id: NodeID, channel: UInt8, _ bytes: UnsafeRawBufferPointer) {
-    guard let handler = handlers.withLock({ $0[channel] }) else { return }
+    guard let handler = handlers.withLock({ $0[channel] }) else {
+      return unsafe early.offer(bytes, from: Int(id.rawValue), channel: channel)
+    }
+    if !early.isEmpty { deliverEarly(on: channel, to: handler) }
     handler(Int(id.rawValue), unsafe RawSpan(_unsafeBytes: bytes))
   }
 

@@ -125,6 +125,18 @@ struct NodeStories {
       await #expect(throws: DecodingError.self) {
         _ = try await nodes[0].call(other, json: Cart(items: ["tea": 1]), as: String.self)
       }
+      let (ends, ending) = AsyncStream.makeStream(of: Bool.self)
+      nodes[1].onCall(as: Cart.self) { _, _ in
+        try? await Task.sleep(for: .seconds(60))
+        ending.yield(Task.isCancelled)
+        return 0
+      }
+      // The loop takes the new handler over by a job.
+      try await nodes[1].eventLoop.run {}
+      await #expect(throws: NodeCallError.timedOut) {
+        try await nodes[0].call(other, json: Cart(), as: Int.self, within: .milliseconds(20))
+      }
+      #expect(await ends.first { _ in true } == true, "the handler's task ends with its call")
     }
   }
 }

@@ -80,17 +80,20 @@ struct DepartureStories {
   func deadline() async throws {
     try await withPair { staying, going, _, number, _ in
       let isCancelled: Guarded<Bool> = .init(false)
-      going.node.onCall { call, _ in call.onCancelled { isCancelled.with { $0 = true } } }
-      // The caller's loop is held from the turn after its call.
+      let isHeld: Guarded<Bool> = .init(true)
+      defer { isHeld.with { $0 = false } }
+      // The caller's loop is held once its call has arrived.
       staying.node.onMessage { _, _ in
         let end: ContinuousClock.Instant = .now + .seconds(60)
-        while !isCancelled.now, .now < end {}
+        while isHeld.now, .now < end {}
       }
-      going.node.onMessage { from, _ in Task { try await going.node.send(from, [1]) } }
-      let call = Task { try await staying.node.call(number, [], within: .milliseconds(300)) }
-      try await staying.node.send(number, [1])
-      await #expect(throws: NodeCallError.timedOut) { try await call.value }
+      going.node.onCall { call, _ in
+        call.onCancelled { isCancelled.with { $0 = true } }
+        Task { try await going.node.send(call.from, [1]) }
+      }
+      Task { try? await staying.node.call(number, [], within: .milliseconds(200)) }
       try await eventually("the call is cancelled") { isCancelled.now }
+      #expect(await going.node.broadcast([0], channel: 9) == 1, "the link must not have ended")
     }
   }
 
@@ -156,6 +159,31 @@ struct DepartureStories {
     }
   }
 
+  @Test("Messages that a full mailbox holds up are counted once, each on its side")
+  func heldUp() async throws {
+    try await withPair { staying, going, _, _, _ in
+      var options = MailboxOptions()
+      options.capacity = 10
+      let stuck: AsyncMailbox = try await staying.runtime.mailbox(options)
+      defer { withExtendedLifetime(stuck) {} }
+      try staying.runtime.registry.register("stuck", stuck.mailbox)
+      try await eventually("the name is known") { going.runtime.registry.lookUp("stuck") != nil }
+      let bytes: [UInt8] = Array(repeating: 1, count: 100_000)
+      let accepted: Int = try await going.runtime.eventLoops[1].run {
+        (0..<150).count { _ in
+          going.runtime.registry.send(bytes.span.bytes, to: "stuck") == .accepted
+        }
+      }
+      await going.runtime.shutdown(within: .milliseconds(300))
+      await staying.runtime.shutdown(within: .milliseconds(300))
+      let sender: ShutdownReport = try #require(going.runtime.shutdownReport)
+      let receiver: ShutdownReport = try #require(staying.runtime.shutdownReport)
+      #expect(sender.messages == 0 && (1...accepted + 1).contains(sender.nodeMessages))
+      // A message in doubt may be in both.
+      #expect(sender.nodeMessages + receiver.messages >= accepted)
+    }
+  }
+
   // MARK: Starts, and nodes that are gone
 
   @Test("Acknowledged messages wait for their handler, in order")
@@ -200,6 +228,36 @@ struct DepartureStories {
       #expect(undelivered.now == 0)
       await node.shutdown()
       await runtime.shutdown(within: .seconds(1))
+    }
+  }
+
+  @Test(
+    "Broadcasts that reach a node while it joins wait for its handlers",
+    .enabled(if: testStore == nil))
+  func earlyBroadcasts() async throws {
+    try await withPair { staying, going, _, _, data in
+      func isDown() async -> Bool {
+        await staying.node.status()?.members.first { $0.name == "b" }?.state == .down
+      }
+      await going.runtime.shutdown(within: Self.ample)
+      try await eventually("it is down") { await isDown() }
+      // Those that are ahead of its admission on the link.
+      let early = Task<Int, Never> {
+        var count: Int = 0
+        while !Task.isCancelled {
+          let taken: Int = await staying.node.broadcast([1])
+          guard await isDown() else { break }
+          count += taken
+        }
+        return count
+      }
+      defer { early.cancel() }
+      let again: TestNode = try await TestNode("b", seeds: [], data: data["b"])
+      let received: Guarded<Int> = .init(0)
+      again.node.onMessage { _, _ in received.with { $0 += 1 } }
+      let sent: Int = await early.value
+      try await eventually("all are there") { received.now >= sent }
+      await again.end()
     }
   }
 
