@@ -1,5 +1,5 @@
-internal import AloftNode
 public import Distributed
+internal import AloftNode
 
 /// Why a call of a distributed actor failed outside of the actor.
 ///

@@ -156,8 +156,9 @@ extension ClusterNode {
       // The log is behind the link, which leads to a later one.
       if peer.incarnation > incarnation { return }
       updateNames(of: peer)
-      // It still answers the program's calls, and ends the link when it has all messages.
-      if departingPeers.isDeparting(peer), core.state[id]?.status == .left {
+      // One that has left still answers the program's calls, and so does the node's next process.
+      let isLeaving: Bool = departingPeers.isDeparting(peer) && core.state[id]?.status == .left
+      if isLeaving || peer.inheritedIncarnation == incarnation {
         return links.failCalls(to: id, incarnation, spared: NodeStream.calls)
       }
     }

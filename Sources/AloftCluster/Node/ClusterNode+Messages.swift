@@ -19,9 +19,9 @@ extension ClusterNode {
   }
 
   func close(_ gateway: NodeGateway) {
-    loop.shutdown.noteCutOff(\.nodeMessages, gateway.giveUp())
-    RemoteGateways.remove(gateway.mailbox, for: gateway.prefix, on: loop)
-    loop.closeMailbox(gateway.mailbox)
+    let lost: Int = gateway.close()
+    unsafe counts.pointee.messagesDropped += UInt64(lost)
+    loop.shutdown.noteCutOff(\.nodeMessages, lost)
   }
 
   /// See `NodeGateway.drain`.

@@ -94,10 +94,7 @@ final class DeferredPosts: @unchecked Sendable {
   private func finished(_ cost: Int, isAccepted: Bool) {
     bytes -= cost
     movedAt = node.loop.turnTime
-    if !isAccepted {
-      unsafe node.counts.pointee.messagesDropped += 1
-      node.loop.shutdown.noteCutOff(\.messages)
-    }
+    if !isAccepted { node.noteDroppedPost() }
     guard holdsCredit, bytes < Self.bytesMax / 2 else { return }
     holdsCredit = false
     node.links.giveCredit(to: peer, stream: NodeStream.messages, bytes: nil)
@@ -149,8 +146,15 @@ extension ClusterNode {
       }
     if result == .accepted { return true }
     if result == .full || result == .busy { return false }
-    unsafe counts.pointee.messagesDropped += 1
+    noteDroppedPost()
     return true
+  }
+
+  /// Its sender was told that it is accepted, but its mailbox has ended.
+  @inline(never)
+  fileprivate func noteDroppedPost() {
+    unsafe counts.pointee.messagesDropped += 1
+    loop.shutdown.noteCutOff(\.messages)
   }
 
   @inline(never)

@@ -21,6 +21,8 @@ final class NodeGateway: PeerWay, @unchecked Sendable {
   private var held: Message?
   /// Its mailbox was drained, and nothing more can come.
   private var hasDrained: Bool = false
+  /// It is closed, and the node may be gone.
+  private var isDiscarding: Bool = false
 
   init(_ node: ClusterNode, _ peer: LinkPeer, prefix: UInt8) {
     unsafe self.node = node
@@ -32,6 +34,7 @@ final class NodeGateway: PeerWay, @unchecked Sendable {
 
   override func received(_ batch: inout MessageBatch) throws {
     while let message = batch.next() {
+      if isDiscarding { continue }
       held = pass(message)
       if held != nil { return }
     }
@@ -74,14 +77,22 @@ final class NodeGateway: PeerWay, @unchecked Sendable {
   }
 
   override func drained(_ mailbox: MailboxID) {
+    if isDiscarding { return }
     hasDrained = true
     // This loop's own senders bypass the mailbox.
     unsafe RemoteGateways.remove(mailbox, for: prefix, on: node.loop)
   }
 
-  /// Returns the number of accepted messages that the link won't get.
-  func giveUp() -> Int {
-    let waiting: Int = unsafe node.loop.mailboxStatistics(mailbox)?.depth ?? 0
+  /// Ends the gateway, and returns the number of accepted messages that the link won't get.
+  func close() -> Int {
+    let loop: EventLoop = unsafe node.loop
+    RemoteGateways.remove(mailbox, for: prefix, on: loop)
+    // A shutdown counts what a mailbox drops, and what is in it when its loop ends, as messages of
+    // this process. So those that are counted here are taken out.
+    let waiting: Int = loop.isRunning ? loop.mailboxStatistics(mailbox)?.depth ?? 0 : 0
+    isDiscarding = true
+    loop.resumeMailbox(mailbox)
+    loop.closeMailbox(mailbox, drain: waiting > 0)
     return held.take() == nil ? waiting : waiting + 1
   }
 }

@@ -46,11 +46,7 @@ package struct InStream {
     assembly = nil
   }
 
-  package enum Verdict {
-    case next, duplicate
-    case gap(lost: UInt64)
-    case fault
-  }
+  package enum Verdict { case next, duplicate, gap(lost: UInt64), fault }
 
   /// Checks a message's number. Within a link, numbers are consecutive, like the bytes. At its
   /// beginning some may be missing, but none of an acknowledged stream.

@@ -14,6 +14,8 @@ package final class LinkPeer: @unchecked Sendable {
   package internal(set) var address: SocketAddress?
   /// The ID of its cluster; 0 until it has named one.
   package internal(set) var clusterID: UInt64 = 0
+  /// The last incarnation of the node's previous process, which this one has until it is admitted.
+  package internal(set) var inheritedIncarnation: Incarnation?
   /// For the client's use.
   package var context: UInt = 0
   @usableFromInline package let state: UnsafeMutablePointer<PeerState>

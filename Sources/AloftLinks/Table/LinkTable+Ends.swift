@@ -44,6 +44,7 @@ extension LinkTable {
 
   /// The object of the peer; a new process of the node gets a new one.
   private func peer(of hello: Hello, _ connection: LinkConnection) -> LinkPeer {
+    let inherited: Incarnation? = byName[hello.name]?.incarnation
     var predecessor: (parked: ParkedMessages, awaited: [UInt16])?
     if let known = byName[hello.name] {
       if known.life == hello.life { return known }
@@ -56,6 +57,7 @@ extension LinkTable {
     let number = peers.firstIndex { $0 == nil } ?? peers.count
     if number == peers.count { peers.append(nil) }
     let peer = LinkPeer(hello, number: UInt32(number), address: connection.address)
+    peer.inheritedIncarnation = inherited
     if let predecessor {
       unsafe predecessor.parked.move(to: peer.state)
       unsafe peer.state.pointee.awaited = predecessor.awaited

@@ -85,10 +85,14 @@ package final class DepartureSim {
     leaver.process.distance = sim.chance(40) ? UInt64(sim.world.random.in(0...8_000_000)) : 0
     for program in programs { program.beginSending() }
     sim.run(ms: sim.world.random.in(10...150))
+    if sim.database == nil, sim.chance(30) {
+      for host in sim.hosts where host !== leaver { host.disk.delay = 5_000_000...30_000_000 }
+    }
     sim.trace("\(leaver) ends by \(ending)")
     sim.world.perform(on: departing.process.node.loop) { [self] in depart(departing) }
     sim.expect("no departure") { leaver.node == nil ? nil : "\(leaver) still runs" }
-    sim.run(ms: sim.world.random.in(10...100))
+    // It may return before the others have agreed that it is down.
+    if sim.chance(50) { sim.run(ms: sim.world.random.in(10...100)) }
     if ending == .death {
       forget()
     } else if ending != .leave, sim.database == nil {
