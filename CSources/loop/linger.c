@@ -22,6 +22,10 @@
 #define READS_MAX 4
 // A peer that has everything and says nothing for so long after the close isn't waited for.
 #define SILENCE_MS 50
+// One that still sends is waited for so long after its last output, at most.
+#define READING_MS_MAX 10000
+// A peer has vanished if it hasn't answered so many retransmissions, which take 3 s or more.
+#define RETRANSMITS_MAX 4
 // The word of Linux's struct tcp_info that is tcpi_bytes_acked, which glibc's struct lacks.
 #define BYTES_ACKED 15
 
@@ -50,14 +54,19 @@ static int lacks_output(const connection *c, tcp_state *state) {
 }
 
 // Whether a peer that has everything may still be reading it, and would fail at a reset because it
-// sends meanwhile. It gets a millisecond for each byte that it was sent, so one that only sends
-// gets no time.
+// sends meanwhile. It gets a millisecond for each byte that it was sent, within bounds.
 static int may_read_on(const aloft__loop *loop, const connection *c) {
   int32_t round_ms = LINGER_MS - (int32_t)(c->queued - (uint32_t)uv_now(loop->uv));
-  if (!c->linger.talks && (c->linger.rounds > 0 || round_ms >= SILENCE_MS)) return 0;
+  int is_fresh = c->linger.rounds == 0 && round_ms < SILENCE_MS;
   tcp_state state;
-  if (!read_tcp_state(c, &state)) return outstanding(c) > 0;
-  return state.info.tcpi_last_data_sent < state.words[BYTES_ACKED];
+  if (!read_tcp_state(c, &state)) return (c->linger.talks || is_fresh) && outstanding(c) > 0;
+  uint64_t bytes = state.words[BYTES_ACKED], since_ms = state.info.tcpi_last_data_sent;
+  // SYN and FIN count as bytes. A client may send all of a request before it reads the refusal.
+  if (c->linger.talks) {
+    return bytes > 2 && (since_ms < LINGER_MS || (since_ms < bytes && since_ms < READING_MS_MAX));
+  }
+  int has_answered = state.info.tcpi_last_data_recv < since_ms && since_ms < LINGER_MS;
+  return (is_fresh || has_answered) && since_ms < bytes;
 }
 
 // Whether a shutdown lets it linger beyond its rounds, because its peer is slow but takes output.
@@ -163,7 +172,11 @@ int aloft__linger_is_awaited(aloft__loop *loop) {
     connection *c = slot_at(loop, at);
     tcp_state state;
     if (c->linger.trailer == 0) continue;
-    if (lacks_output(c, &state) || may_read_on(loop, c)) return 1;
+    if (lacks_output(c, &state)) {
+      if (state.info.tcpi_retransmits < RETRANSMITS_MAX) return 1;
+      continue;
+    }
+    if (may_read_on(loop, c)) return 1;
     c->linger.trailer = 0; // So each is asked about once, however long another one takes.
   }
   return 0;

@@ -171,8 +171,8 @@ public final class Runtime: Sendable {
 
   /// Shuts the runtime down in phases, and returns as soon as nothing is left.
   ///
-  /// 1. Listeners close, and ``isShuttingDown`` is true. Mailboxes and workers handle and answer
-  ///    the messages that wait, and accepted broadcasts are written.
+  /// 1. Listeners close, and ``isShuttingDown`` is true. While accepted connections aren't read,
+  ///    mailboxes and workers handle and answer the messages that wait, and broadcasts are written.
   /// 2. Accepted connections are told `draining`, and finish. Pools, opened connections, workers
   ///    and sessions still serve them.
   /// 3. Mailboxes handle what they have accepted, supervisors stop, and leases are returned.

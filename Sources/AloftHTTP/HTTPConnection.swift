@@ -3,7 +3,7 @@ import AloftAtomics
 import AloftHTTPCodec
 
 /// The requests of one connection, one after the other.
-final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
+final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Sendable {
   // @unchecked: what changes is touched on the connection's event loop alone.
   let server: HTTPServer
   let connection: Connection
@@ -64,6 +64,8 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
   private var isPaused = false
   private var hasInputEnded = false
   private var isDraining = false
+  /// The present exchange began before the shutdown did, and hasn't heard of it.
+  private var isLastUntold = false
   /// Draining, and a request may be on its way.
   private var isNewcomer = false
   private var isClosing = false
@@ -163,7 +165,13 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
   }
 
   func draining(_ connection: Connection) {
+    if !isDraining { refuseFurtherRequests(on: connection) }
+    if isLastUntold { windUp() }
+  }
+
+  func refuseFurtherRequests(on connection: Connection) {
     isDraining = true
+    isLastUntold = true
     if wait == .request {
       // The deadline is that of a connection which has been quiet since its opening or response.
       let age = LoopShare.now + server.idleMilliseconds - deadline
@@ -172,7 +180,7 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
         requestCount == 0 ? server.newcomerMilliseconds - age : Self.nextRequestMilliseconds
       if isNewcomer { wait(atMost: patience) }
     }
-    windUp()
+    endIfIdle()
   }
 
   /// How long a shutdown waits for the next request on a connection in use. Its response tells the
@@ -329,6 +337,7 @@ final class HTTPConnection: ConnectionHandler, @unchecked Sendable {
     }
     requestCount += 1
     isNewcomer = false
+    isLastUntold = false
     exchange = Exchange(number: exchange.number &+ 1, isOpen: true)
     exchange.isHead = head.method == .head
     exchange.isVersion10 = head.isVersion10

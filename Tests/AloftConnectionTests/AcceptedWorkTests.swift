@@ -112,6 +112,27 @@ struct AcceptedWorkTests {
     #expect(runtime.shutdownReport?.isClean == true)
   }
 
+  @Test("A named task's last orders are answered, although it passes them on slowly")
+  func namedTask() async throws {
+    let runtime: Runtime = try Runtime(.init(eventLoops: 2))
+    let registry: Registry = runtime.registry
+    try registry.register("orders", #require(try await open(.worker, in: runtime)))
+    let listener: Listener = try await runtime.listen(on: Self.anywhere, options: Self.byLines) {
+      client in
+      try registry.register("client", client.connection)
+      for try await _ in client.messages {
+        try await Task.sleep(for: .milliseconds(5))
+        registry.send(Message(copying: "order"), to: "orders")
+      }
+    }
+    let client: PlainClient = try PlainClient(listener.address)
+    defer { client.close() }
+    #expect(client.send(String(repeating: "order\n", count: 50)))
+    try await until("all has arrived") { runtime.statistics.bytesReceived == 300 }
+    await runtime.shutdown(within: Self.ample)
+    #expect(client.receiveAll() == String(repeating: "done\n", count: 50))
+  }
+
   @Test("A task that reads a mailbox gets all that the mailbox has accepted")
   func asyncMailbox() async throws {
     let runtime: Runtime = try Runtime()

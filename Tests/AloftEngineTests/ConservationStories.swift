@@ -119,16 +119,21 @@ struct ConservationStories {
         client.id = id
         withGroup(number) { try? names.join($0, .connection(id.rawValue)) }
       }
-      server.onReceived = { [unowned self] _, orders in
+      server.onReceived = { [unowned self] id, orders in
         let answer: Item = isShuttingDown ? .lateAnswer : .earlyAnswer
         for _ in orders where post(UInt64(number) << 8 | answer.rawValue, to: front) {
           client.owed[answer, default: 0] += 1
         }
+        // As a program with its own back-pressure does.
+        _ = loop.startTimer(afterMilliseconds: 3) { loop.resumeReading(id) }
+        loop.pauseReading(id)
       }
       server.onDraining = { client.isHeld ? loop.shutdown.closeWhenAnswered($0) : loop.close($0) }
       #expect(scene.world.run(milliseconds: 1_000) { client.id != nil })
-      keep(everyMs: 8) { client.peer.send([1]) }
-      keep(everyMs: 30) { client.peer.reads.toggle() }
+      // Some send more than the mailbox can take.
+      let orders: [UInt8] = Array(repeating: 1, count: below(6) == 0 ? 20 : 1)
+      keep(everyMs: 8) { client.peer.send(orders) }
+      keep(everyMs: below(4) == 0 ? 600 : 30) { client.peer.reads.toggle() }
     }
 
     func broadcast(_ count: Int) {
@@ -149,7 +154,7 @@ struct ConservationStories {
         }
       }
       scene.run(below(40))
-      clients[below(clients.count)].peer.send(Array(repeating: 1, count: below(150)))
+      clients[below(clients.count)].peer.send(Array(repeating: 1, count: below(500)))
       scene.run(below(25))
       let busy: SimDriver = scene.world.driver(of: anyLoop())
       scene.world.perform(on: loop) { [self] in
@@ -181,7 +186,7 @@ struct ConservationStories {
 
   @Test("With ample time all is delivered, and nothing is reported")
   func ampleTime() throws {
-    for seed in 1...testSize(200, short: 24, long: 5_000) {
+    for seed in 1...testSize(200, short: 12, long: 5_000) {
       let story: Story = try run(seed: seed, within: 60_000, broadcasts: true)
       let report = ShutdownReport(of: story.scene.loops)
       try #require(story.clients.map(\.missing).allSatisfy { $0 == 0 }, "seed \(seed)")
@@ -193,8 +198,9 @@ struct ConservationStories {
   @Test("What a short limit cuts off is reported", arguments: [false, true])
   func shortLimit(broadcasts: Bool) throws {
     var reports: [ShutdownReport] = []
-    for seed in 1...testSize(100, short: 24, long: 5_000) {
-      let story: Story = try run(seed: seed, within: 1 + UInt64(seed % 60), broadcasts: broadcasts)
+    for seed in 1...testSize(100, short: 12, long: 5_000) {
+      let story: Story = try run(
+        seed: seed, within: 1 + UInt64(seed * 7 % 400), broadcasts: broadcasts)
       let report = ShutdownReport(of: story.scene.loops)
       let unhandled: Int = story.accepted - story.handled
       // The count of messages includes the broadcasts that were on their way.

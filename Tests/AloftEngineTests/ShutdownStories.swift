@@ -186,6 +186,60 @@ struct ShutdownStories {
     scene.end()
   }
 
+  @Test("A mailbox that is suspended while its client has no room still answers all")
+  func suspendedForClient() throws {
+    let scene: Scene = try Scene()
+    let (server, mail): (Script, MailScript) = (Script(scene.loop), MailScript(in: scene.world))
+    let mailbox: MailboxID = scene.mailbox(mail)
+    server.onDraining = scene.loop.shutdown.closeWhenAnswered
+    mail.onReceived = { _, _ in
+      server.write(server.ids[0], pattern(20_000))
+      if scene.loop.queuedBytes(server.ids[0]) > 0 { scene.loop.suspendMailbox(mailbox) }
+    }
+    scene.listen(server)
+    let client: SimPeer = scene.world.connectPeer(to: scene.address)
+    client.reads = false
+    scene.run(5)
+    scene.on(scene.loop) {
+      for number in 0..<UInt64(20) { _ = send(number, to: mailbox) }
+      _ = scene.loop.startTimer(afterMilliseconds: 10, period: 10) {
+        if scene.loop.queuedBytes(server.ids[0]) == 0 { scene.loop.resumeMailbox(mailbox) }
+      }
+    }
+    scene.world.after(nanoseconds: 3_000_000_000) { client.reads = true }
+    #expect(shutDown(scene, within: 60_000) < 3_500)
+    #expect(client.received.count == 400_000 && ShutdownReport(of: scene.loops).isClean)
+    scene.end()
+  }
+
+  @Test("A connection that stalls with output during the shutdown is reported")
+  func stalled() throws {
+    let scene: Scene = try Scene()
+    let server = Script(scene.loop) { $0.stallTimeout = 1_000 }
+    server.onOpened = { server.write($0, pattern(100_000)) }
+    server.onDraining = scene.loop.close
+    scene.listen(server)
+    let client: SimPeer = scene.world.connectPeer(to: scene.address)
+    client.reads = false
+    scene.run(5)
+    #expect(shutDown(scene, within: 60_000) < 1_100)
+    #expect("\(ShutdownReport(of: scene.loops))" == "cut off 1 connection")
+    scene.end()
+  }
+
+  @Test("A loop that is behind with its jobs gets few more of the shutdown's once it is overdue")
+  func behindWithJobs() throws {
+    let scene: Scene = try Scene()
+    // Each job that the shutdown adds waits for 100 ms of these.
+    func work() {
+      scene.world.spend(nanoseconds: 1_000_000)
+      scene.loop.executeUnrefused { if scene.loop.isRunning { work() } }
+    }
+    scene.on(scene.loop) { for _ in 0..<100 { scene.loop.executeUnrefused { work() } } }
+    #expect(shutDown(scene, within: 100) < 700)
+    scene.end()
+  }
+
   @Test(
     "Whenever it begins, each request that has arrived is answered", .slowInDebug, arguments: 1...40
   )

@@ -22,7 +22,7 @@ public protocol ConnectionHandler: AnyObject, Sendable {
   func readClosed(_ connection: Connection)
   /// There is room in the queue again, after a write returned `wouldBlock`.
   func writable(_ connection: Connection)
-  /// The runtime is shutting down. The default implementation stops reading, lets mailboxes handle
+  /// The runtime is shutting down. The default implementation reads no more, lets mailboxes handle
   /// and answer what has been sent to them, and then calls `close`.
   func draining(_ connection: Connection)
   /// The connection has ended. The last call, and the only one for a failed attempt to connect.
@@ -50,6 +50,13 @@ extension Connection {
   }
 }
 
+/// A handler whose protocol can tell a peer to send no more requests. A shutdown has it do so at
+/// once, whereas other connections aren't read until they are told `draining`.
+package protocol RequestRefusing {
+  /// The answer that is under way goes on.
+  func refuseFurtherRequests(on connection: Connection)
+}
+
 /// Between the engine's handler class and the user's protocol.
 package final class HandlerAdapter<Handler: ConnectionHandler>: AloftEngine.ConnectionHandler,
   @unchecked Sendable
@@ -71,6 +78,12 @@ package final class HandlerAdapter<Handler: ConnectionHandler>: AloftEngine.Conn
   package override func ended(_ id: ConnectionID) { handler.readClosed(Connection(id)) }
 
   package override func writable(_ id: ConnectionID) { handler.writable(Connection(id)) }
+
+  package override func willDrain(_ id: ConnectionID) -> Bool {
+    guard let handler = handler as? any RequestRefusing else { return false }
+    handler.refuseFurtherRequests(on: Connection(id))
+    return true
+  }
 
   package override func draining(_ id: ConnectionID) { handler.draining(Connection(id)) }
 

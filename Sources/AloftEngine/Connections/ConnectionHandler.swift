@@ -30,6 +30,9 @@ open class ConnectionHandler: @unchecked Sendable {
   open func broke(_ id: ConnectionID) {}
   /// There is room again after a `wouldBlock`.
   open func writable(_ id: ConnectionID) {}
+  /// `draining` follows when the messages that wait have been answered. Returns whether the handler
+  /// stops its peer's requests itself. Otherwise the connection isn't read until then.
+  open func willDrain(_ id: ConnectionID) -> Bool { false }
   /// The runtime wants to end; finish what is under way and close.
   open func draining(_ id: ConnectionID) {}
   /// The last call for this connection.

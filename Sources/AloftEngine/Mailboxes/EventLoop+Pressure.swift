@@ -90,8 +90,8 @@ extension EventLoop {
     }
   }
 
-  /// Reads go on when the last mailbox lets them.
-  private func pressHere(_ id: ConnectionID, isHigh: Bool) {
+  /// Reads go on when the last mailbox lets them. A shutdown pauses them in the same way.
+  func pressHere(_ id: ConnectionID, isHigh: Bool) {
     guard let state = unsafe find(id), unsafe state.pointee.phase != .free else { return }
     let count = unsafe hot.pointee.mail.pauses[id.rawValue] ?? 0
     if isHigh {

@@ -52,13 +52,15 @@ final class Parcel: @unchecked Sendable {
     tally?.add(reached: reached)
   }
 
-  /// A shutdown has no time left for the program's connections: they are cut off, and counted.
+  /// A shutdown has no time left for accepted connections: they are cut off, and counted.
   @inline(never)
   fileprivate func leaveOutConnections(on loop: EventLoop) {
     let rest: ArraySlice<Target> = targets[done...]
     targets = rest.filter { target in
       let id = ConnectionID(rawValue: target.rawValue)
-      if target.isMailbox || loop.handler(of: id)?.isInternal == true { return true }
+      if unsafe target.isMailbox || loop.isOpen(id) && loop.find(id)?.pointee.isClient == false {
+        return true
+      }
       loop.shutdown.drain.cutOff(id)
       return false
     }

@@ -1,22 +1,47 @@
 /// Asks a loop's connections to finish, and ends those that don't do so themselves.
 final class ConnectionDrain {
   private unowned let loop: EventLoop
-  /// Connections whose `draining` waits on the loop's work list.
-  private(set) var untold: Int = 0
-  /// Those that aren't read any more, and close when their answers are written.
+  /// Calls of handlers that wait on the loop's work list.
+  private var untold: Int = 0
+  /// The clients that aren't read, so that they add nothing to the mailboxes' backlog.
+  private var paused: Set<ConnectionID> = []
+  /// Those of them that close when their answers are written, in the order in which they came.
   private var held: [ConnectionID] = []
-  /// Whether a connection is held, or about to be.
-  private(set) var expectsAnswers: Bool = false
+  /// Those whose tasks are about to have them held.
+  private var expected: Set<ConnectionID> = []
+  /// Those that are counted as cut off already.
+  private var counted: Set<ConnectionID> = []
+  private var queuedMs: UInt64?
 
   init(_ loop: EventLoop) { self.loop = loop }
 
+  /// Whether a connection is held, or about to be.
+  var expectsAnswers: Bool { !held.isEmpty || !expected.isEmpty }
+
+  /// How many connections have yet to be told, or to be held.
+  func countUndecided() -> Int {
+    expected = expected.filter(loop.isOpen)
+    return untold + expected.count
+  }
+
+  /// When a paused client was last seen with queued output, for which a mailbox may be suspended.
+  func lastQueuedMs() -> UInt64? {
+    if paused.contains(where: { loop.queuedBytes($0) > 0 }) { queuedMs = loop.nowMs }
+    return queuedMs
+  }
+
+  /// Has the clients send no more requests, while those that they have sent are answered.
+  func stopRequests() {
+    callOpen(.clients) { [self] id, handler in if !handler.willDrain(id) { pause(id) } }
+  }
+
   /// Who is still connecting is asked when it opens.
   func tell(_ scope: OpenConnections.Scope) {
-    let open: [ConnectionID] = OpenConnections.list(scope, of: loop).filter(loop.isOpen)
-    untold += open.count
-    loop.callEach(open) { [self] loop, id in
-      untold -= 1
-      if loop.isOpen(id) { loop.handler(of: id)?.draining(id) }
+    callOpen(scope) { [self] id, handler in
+      handler.draining(id)
+      guard held.last != id, paused.contains(id) else { return }
+      paused.remove(id)
+      loop.pressHere(id, isHigh: false)
     }
   }
 
@@ -25,14 +50,14 @@ final class ConnectionDrain {
     guard loop.isOpen(id), unsafe loop.find(id)?.pointee.isClient == true else {
       return loop.close(id)
     }
-    loop.pauseReading(id)
+    pause(id)
+    expected.remove(id)
     held.append(id)
-    expectsAnswers = true
   }
 
   /// Without a name or a group, a task's connection is answered by that task alone.
   func expectHold(of id: ConnectionID) {
-    if unsafe loop.find(id)?.pointee.flags.contains(.named) == true { expectsAnswers = true }
+    if unsafe loop.find(id)?.pointee.flags.contains(.named) == true { expected.insert(id) }
   }
 
   func releaseNamesOfHeld() {
@@ -41,15 +66,42 @@ final class ConnectionDrain {
     }
   }
 
-  func closeHeld() {
+  /// - Parameter areAnswered: false if the time limit came first.
+  func closeHeld(areAnswered: Bool) {
+    if !areAnswered { for id in held where loop.isOpen(id) { count(id) } }
     loop.callEach(held) { $0.close($1) }
     held = []
+    paused = []
+    queuedMs = nil
   }
 
   /// Closes a connection at once, and counts it.
   func cutOff(_ id: ConnectionID) {
     guard let state = unsafe loop.find(id), unsafe state.pointee.phase != .dead else { return }
-    loop.shutdown.noteCutOff(\.connections)
+    count(id)
     unsafe loop.drop(id.slot, state, .shutdown)
+  }
+
+  private func count(_ id: ConnectionID) {
+    let isNew: Bool = counted.insert(id).inserted
+    if isNew { loop.shutdown.noteCutOff(\.connections) }
+  }
+
+  private func pause(_ id: ConnectionID) {
+    let isNew: Bool = paused.insert(id).inserted
+    if isNew { loop.pressHere(id, isHigh: true) }
+  }
+
+  private func callOpen(
+    _ scope: OpenConnections.Scope, _ body: @escaping (ConnectionID, ConnectionHandler) -> Void
+  ) {
+    let open: [ConnectionID] = OpenConnections.list(scope, of: loop).filter(loop.isOpen)
+    untold += open.count
+    loop.callEach(open) { [self] loop, id in
+      untold -= 1
+      if loop.isOpen(id), let handler: ConnectionHandler = loop.handler(of: id) {
+        body(id, handler)
+      }
+    }
   }
 }

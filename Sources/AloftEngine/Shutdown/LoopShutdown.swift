@@ -52,7 +52,9 @@ package final class LoopShutdown {
   }
 
   /// Says, within `draining`, that `closeWhenAnswered` follows in a later job.
-  package func expectClose(of id: ConnectionID) { drain.expectHold(of: id) }
+  package func expectClose(of id: ConnectionID) {
+    if phase == .draining { drain.expectHold(of: id) }
+  }
 
   /// Has a shutdown wait for a task whose connection has ended, and cancel it at the time limit.
   package func waitFor(_ task: Task<Void, Never>) {
@@ -81,6 +83,8 @@ package final class LoopShutdown {
     if phase != self.phase { countWorkersTime(until: phase) }
     self.phase = phase
     patienceMs = 0
+    // A supervisor on another loop may stop a worker here before this loop begins that phase.
+    if phase < .workers { droppedBefore = dropped }
     act(in: phase, time)
     account = WorkAccount(of: phase.parts, on: loop, sinceMs: workersSinceMs)
   }
@@ -97,21 +101,19 @@ package final class LoopShutdown {
     switch phase {
     case .listeners:
       loop.driver.keepLingering()
-    case .answers:
+    case .pause:
       loop.closeListeners { !$0.isInternal }
+      drain.stopRequests()
     case .draining:
       loop.closeListeners { !$0.isInternal }
       drain.tell(.clients)
     case .names:
       drain.releaseNamesOfHeld()
     case .requests:
-      if !time.areAnswersCutOff { drain.closeHeld() }
+      drain.closeHeld(areAnswered: !time.areAnswersCutOff)
     case .cancellation:
       cancelTasks()
       for id in OpenConnections.list(.clients, of: loop) { drain.cutOff(id) }
-    case .messages:
-      // A supervisor on another loop may stop a worker here before this loop begins that phase.
-      droppedBefore = dropped
     case .workers:
       for supervisor in Array(loop.workers.supervisors.values) { supervisor.shutDown {} }
       // However long the requests took, a process gets the whole limit before it is killed.
@@ -128,7 +130,7 @@ package final class LoopShutdown {
       drain.tell(.all)
     case .refusal:
       loop.refuseMessages()
-    case .lastAnswers, .leases, .lateMessages, .lastMessages:
+    case .answers, .lastAnswers, .messages, .leases, .lateMessages, .lastMessages:
       break
     }
   }

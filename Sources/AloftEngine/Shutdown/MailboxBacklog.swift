@@ -8,6 +8,9 @@ final class MailboxBacklog: AcceptedWork {
   /// After so long at one message, a task may be waiting for what the shutdown does next.
   static let stallMs: UInt64 = 1_000
 
+  /// The time in which a mailbox is resumed when its client's queue has emptied.
+  private static let resumeMs: UInt64 = 100
+
   private struct Mark {
     let mailbox: MailboxID
     /// How many messages it will have finished in its life when it is through.
@@ -42,7 +45,13 @@ final class MailboxBacklog: AcceptedWork {
 
   func isAwaited() -> Bool {
     let nowMs: UInt64 = loop.nowMs
-    while awaited > 0, !isAwaited(marks[awaited - 1], nowMs: nowMs) { awaited -= 1 }
+    guard awaited > 0 else { return false }
+    // A mailbox may be suspended until a client has read.
+    let mayResume: Bool =
+      loop.shutdown.drain.lastQueuedMs().map { nowMs < $0 + Self.resumeMs } == true
+    while awaited > 0, !isAwaited(marks[awaited - 1], nowMs: nowMs, mayResume: mayResume) {
+      awaited -= 1
+    }
     return awaited > 0
   }
 
@@ -56,13 +65,14 @@ final class MailboxBacklog: AcceptedWork {
     }
   }
 
-  private func isAwaited(_ mark: Mark, nowMs: UInt64) -> Bool {
+  private func isAwaited(_ mark: Mark, nowMs: UInt64, mayResume: Bool) -> Bool {
     guard nowMs < mark.deadlineMs, let state = unsafe loop.findMailbox(mark.mailbox),
       unsafe finished(mark.mailbox.slot, state) < mark.finished
     else { return false }
     if unsafe state.pointee.isServed || awaitsStalled && state.pointee.queue.lent > 0 {
       return true
     }
+    if mayResume { return true }
     // A suspended mailbox may never go on.
     let takenMs: UInt64? = unsafe state.pointee.handler?.takeUnretainedValue().lastTakenMs
     return takenMs.map { nowMs < $0 + Self.stallMs } ?? false

@@ -31,28 +31,36 @@ package final class RuntimeShutdown: @unchecked Sendable {
   package static func begin(_ loops: [EventLoop], within milliseconds: UInt64) {
     let shutdown = RuntimeShutdown(loops, limitMs: milliseconds)
     // The phases wait behind the loops' backlogs, so those need the limit by another way.
-    let overdueMs: UInt64 = shutdown.beganMs + min(milliseconds, .max / 2) + graceMsMax
-    for loop in loops { loop.overdueMs.store(overdueMs, ordering: .relaxed) }
+    for loop in loops { loop.overdueMs.store(shutdown.overdueMs, ordering: .relaxed) }
     loops[0].executeUnrefused { shutdown.beginNextPhase(after: ShutdownProgress()) }
   }
 
   private var nowMs: UInt64 { loops[0].nowMs }
 
+  /// From then on the phases no longer wait for what is on its way between the loops.
+  private var overdueMs: UInt64 { beganMs + min(limitMs, .max / 2) + Self.graceMsMax }
+
   private func beginNextPhase(after progress: ShutdownProgress) {
+    phaseBeganMs = nowMs
+    let isOverdue: Bool = phaseBeganMs >= overdueMs
+    if isOverdue {
+      if phases.first == .lastAnswers, progress.expectsAnswers { areAnswersCutOff = true }
+      phases = phases.drop(while: \.isForMessages)
+    }
     if !progress.expectsAnswers || limitMs == 0 { phases = phases.drop(while: \.isForAnswers) }
     guard let phase: ShutdownPhase = phases.popFirst() else {
       for loop in loops { loop.requestStop() }
       return
     }
-    phaseBeganMs = nowMs
     let time = ShutdownTime(
       limitMs: limitMs, leftMs: limitMs.saturatingMinus(phaseBeganMs - beganMs),
       areAnswersCutOff: areAnswersCutOff)
     ask(about: phase) { loop, answer in
-      ArrivalFence.pass(on: loop) {
+      let begin: () -> Void = {
         if loop.isRunning { loop.shutdown.begin(phase, time) }
         answer()
       }
+      if isOverdue { begin() } else { ArrivalFence.pass(on: loop, begin) }
     }
   }
 
@@ -72,6 +80,8 @@ package final class RuntimeShutdown: @unchecked Sendable {
         asked.complete(())
       }
     } then: { [self] in
+      // Each job waits behind the loop's backlog, so none is made that isn't needed.
+      if loops[0].isCurrent, loops[0].isRunning { return decide(phase, sum.value) }
       loops[0].executeUnrefused { self.decide(phase, sum.value) }
     }
   }
@@ -81,9 +91,10 @@ package final class RuntimeShutdown: @unchecked Sendable {
     let spentMs: UInt64 = now - phaseBeganMs
     // Even without a limit, handlers get a turn or two to do what the phase has asked of them.
     let graceMs: UInt64 = max(1, phase.cleansUp ? min(limitMs, Self.graceMsMax) : 0)
-    // Clients go on sending until they are told `draining`, and need time after that.
-    let isOverdue: Bool = now - beganMs >= (phase == .answers ? limitMs / 2 : limitMs)
-    if progress.isFinished || isOverdue && spentMs >= max(graceMs, progress.patienceMs) {
+    // Connections need time after they are told `draining`.
+    let isBeforeRequests: Bool = phase == .answers || phase == .draining
+    let isLate: Bool = now - beganMs >= (isBeforeRequests ? limitMs / 2 : limitMs)
+    if progress.isFinished || isLate && spentMs >= max(graceMs, progress.patienceMs) {
       if phase == .lastAnswers { areAnswersCutOff = !progress.isFinished }
       return beginNextPhase(after: progress)
     }

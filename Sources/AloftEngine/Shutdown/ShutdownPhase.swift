@@ -5,11 +5,13 @@
 enum ShutdownPhase: Comparable, Sendable {
   /// Listeners refuse new connections, and accept those that the kernel has queued.
   case listeners
-  /// Listeners are closed. Mailboxes handle what waits, and may answer the accepted connections.
+  /// Listeners are closed. Accepted connections aren't read, or refuse further requests.
+  case pause
+  /// Mailboxes handle what waits, and may answer those connections.
   case answers
-  /// Accepted connections are told `draining`. Those that would only close are held, unread.
+  /// Accepted connections are told `draining`. Those that would only close are held, still unread.
   case draining
-  /// As `answers`, for what the held connections have sent meanwhile.
+  /// As `answers`, for the held connections, and with more patience.
   case lastAnswers
   /// Held connections leave their names and groups, so that nothing more is accepted for them.
   case names
@@ -40,7 +42,7 @@ enum ShutdownPhase: Comparable, Sendable {
   /// A handler may send to another mailbox, so a phase that waits for mailboxes is repeated. It
   /// isn't repeated until all are empty, because one that sends to itself never is.
   static let all: [ShutdownPhase] = [
-    [.listeners], rounds(of: .answers), [.draining], rounds(of: .lastAnswers),
+    [.listeners, .pause], rounds(of: .answers), [.draining], rounds(of: .lastAnswers),
     [.names, .requests, .cancellation], rounds(of: .messages),
     [.workers, .leases, .lateMessages, .nodes, .pools, .connections, .refusal, .lastMessages],
   ].flatMap { $0 }
@@ -54,7 +56,7 @@ enum ShutdownPhase: Comparable, Sendable {
     switch self {
     case .listeners: [.arrivals]
     case .answers: [.promptMessages, .processAnswers]
-    case .draining: [.undrained]
+    case .pause, .draining: [.undecided]
     case .lastAnswers: [.messages, .processAnswers]
     case .names, .refusal: []
     case .requests: [.clients, .tasks, .calls]
@@ -70,6 +72,12 @@ enum ShutdownPhase: Comparable, Sendable {
 
   /// Whether it is left out if no connection expects an answer.
   var isForAnswers: Bool { self == .answers || self == .lastAnswers }
+
+  /// Whether it only delivers messages, and so is left out once the shutdown is overdue.
+  var isForMessages: Bool {
+    isForAnswers
+      || [.pause, .names, .messages, .lateMessages, .refusal, .lastMessages].contains(self)
+  }
 
   /// Whether it cleans up, and so gets a moment also after the time limit.
   var cleansUp: Bool { [.cancellation, .workers, .nodes, .pools, .connections].contains(self) }

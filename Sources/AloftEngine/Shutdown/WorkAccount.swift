@@ -4,8 +4,8 @@ struct WorkAccount {
   enum Part: CaseIterable {
     /// Connections in the queues of the program's listeners.
     case arrivals
-    /// Accepted connections that haven't been told `draining` yet.
-    case undrained
+    /// Accepted connections that have yet to be told of the shutdown, or to be held.
+    case undecided
     /// The connections that the program's listeners have accepted.
     case clients
     /// All connections, with their queued output.
@@ -38,7 +38,7 @@ struct WorkAccount {
       case .supervisors: \.supervisors
       case .leases: \.leases
       case .node: \.nodes
-      case .arrivals, .undrained, .clients, .tasks, .calls, .promptMessages, .processAnswers,
+      case .arrivals, .undecided, .clients, .tasks, .calls, .promptMessages, .processAnswers,
         .closingMailboxes, .resources:
         nil
       }
@@ -68,7 +68,7 @@ struct WorkAccount {
     unowned let loop: EventLoop = loop
     return switch part {
     case .arrivals: ListenerQuiescence(loop)
-    case .undrained: CountedWork { loop.shutdown.drain.untold }
+    case .undecided: CountedWork { loop.shutdown.drain.countUndecided() }
     case .clients: OpenConnections(.clients, of: loop)
     case .connections: OpenConnections(.all, of: loop)
     case .lingering: LingeringOutput(loop)

@@ -227,6 +227,9 @@ extension EventLoop {
       unsafe watchTime(slot, state)
       unsafe state.pointee.flags.insert(.overdue)
     } else {
+      if unsafe state.pointee.queued > 0, unsafe !state.pointee.isInternal {
+        shutdown.noteCutOff(\.connections)
+      }
       unsafe drop(slot, state, next.reason, next.reason == .writeStalled ? .reset : .drop)
     }
   }
