@@ -31,6 +31,15 @@ struct ShutdownStories {
     func loopEnds() {}
   }
 
+  /// Adds a job of a millisecond that renews itself.
+  private static func keepBusy(_ loop: EventLoop) {
+    loop.executeUnrefused {
+      guard loop.isRunning else { return }
+      (loop.driver as? SimDriver)?.world.spend(nanoseconds: 1_000_000)
+      keepBusy(loop)
+    }
+  }
+
   /// Returns the milliseconds until all loops have ended.
   private func shutDown(_ scene: Scene, within limit: UInt64) -> Double {
     let began: Double = scene.world.milliseconds
@@ -231,11 +240,7 @@ struct ShutdownStories {
   func behindWithJobs() throws {
     let scene: Scene = try Scene()
     // Each job that the shutdown adds waits for 100 ms of these.
-    func work() {
-      scene.world.spend(nanoseconds: 1_000_000)
-      scene.loop.executeUnrefused { if scene.loop.isRunning { work() } }
-    }
-    scene.on(scene.loop) { for _ in 0..<100 { scene.loop.executeUnrefused { work() } } }
+    scene.on(scene.loop) { for _ in 0..<100 { Self.keepBusy(scene.loop) } }
     #expect(shutDown(scene, within: 100) < 700)
     scene.end()
   }

@@ -11,7 +11,6 @@ final class ConnectionDrain {
   private var expected: Set<ConnectionID> = []
   /// Those that are counted as cut off already.
   private var counted: Set<ConnectionID> = []
-  private var queuedMs: UInt64?
 
   init(_ loop: EventLoop) { self.loop = loop }
 
@@ -24,10 +23,9 @@ final class ConnectionDrain {
     return untold + expected.count
   }
 
-  /// When a paused client was last seen with queued output, for which a mailbox may be suspended.
-  func lastQueuedMs() -> UInt64? {
-    if paused.contains(where: { loop.queuedBytes($0) > 0 }) { queuedMs = loop.nowMs }
-    return queuedMs
+  /// Whether a client that isn't read has queued output; nil without such clients.
+  var hasQueuedOutput: Bool? {
+    paused.isEmpty ? nil : paused.contains { loop.queuedBytes($0) > 0 }
   }
 
   /// Has the clients send no more requests, while those that they have sent are answered.
@@ -72,7 +70,6 @@ final class ConnectionDrain {
     loop.callEach(held) { $0.close($1) }
     held = []
     paused = []
-    queuedMs = nil
   }
 
   /// Closes a connection at once, and counts it.

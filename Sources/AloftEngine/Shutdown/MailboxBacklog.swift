@@ -24,11 +24,15 @@ final class MailboxBacklog: AcceptedWork {
   private var marks: [Mark] = []
   /// How many of the marks, from the first, may still be worth waiting for.
   private var awaited: Int = 0
+  private var unfinishedBefore: Int?
+  /// When a message was last seen finished, or a client with queued output.
+  private var movedMs: UInt64
 
   /// - Parameter sinceMs: the time from which a worker's limit counts.
   init(_ loop: EventLoop, sinceMs: UInt64, awaitsStalled: Bool) {
     self.loop = loop
     self.awaitsStalled = awaitsStalled
+    movedMs = sinceMs
     unsafe loop.hot.pointee.mail.table.forEach { slot, state in
       guard unsafe state.pointee.queue.load > 0 else { return }
       let handler: MailboxHandler? = unsafe state.pointee.handler?.takeUnretainedValue()
@@ -44,11 +48,9 @@ final class MailboxBacklog: AcceptedWork {
   }
 
   func isAwaited() -> Bool {
-    let nowMs: UInt64 = loop.nowMs
     guard awaited > 0 else { return false }
-    // A mailbox may be suspended until a client has read.
-    let mayResume: Bool =
-      loop.shutdown.drain.lastQueuedMs().map { nowMs < $0 + Self.resumeMs } == true
+    let nowMs: UInt64 = loop.nowMs
+    let mayResume: Bool = mayResume(nowMs: nowMs)
     while awaited > 0, !isAwaited(marks[awaited - 1], nowMs: nowMs, mayResume: mayResume) {
       awaited -= 1
     }
@@ -63,6 +65,15 @@ final class MailboxBacklog: AcceptedWork {
         unsafe finished(mark.mailbox.slot, state) + UInt64(state.pointee.queue.lent)
       return count + Int(mark.finished - min(taken, mark.finished))
     }
+  }
+
+  /// A program may suspend a mailbox until a client has read the answers so far.
+  private func mayResume(nowMs: UInt64) -> Bool {
+    guard let hasQueuedOutput: Bool = loop.shutdown.drain.hasQueuedOutput else { return false }
+    let unfinished: Int = countUnfinished()
+    if hasQueuedOutput || unfinished < unfinishedBefore ?? 0 { movedMs = nowMs }
+    unfinishedBefore = unfinished
+    return nowMs < movedMs + Self.resumeMs
   }
 
   private func isAwaited(_ mark: Mark, nowMs: UInt64, mayResume: Bool) -> Bool {
