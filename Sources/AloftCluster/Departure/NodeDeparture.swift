@@ -50,6 +50,8 @@ package final class NodeDeparture: DepartingNode {
 
   package func acceptedCalls() -> any AcceptedWork { AcceptedCalls(node?.links) }
 
+  package func refuseMailboxMessages() -> any AcceptedWork { AcceptedCalls(nil) }
+
   package func depart(within milliseconds: UInt64) -> UInt64 {
     let leftMs: UInt64 = min(milliseconds, Self.limitMsMax)
     let writesMs: UInt64 = min(leftMs, Self.writesMsMax)

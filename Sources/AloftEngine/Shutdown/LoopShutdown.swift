@@ -94,7 +94,7 @@ package final class LoopShutdown {
     let nowMs: UInt64 = loop.nowMs
     if phase?.isForAnswers == true { answersMs += nowMs - workersSinceMs }
     if next.isForAnswers { workersSinceMs = nowMs }
-    if next == .cancellation { workersSinceMs = nowMs - answersMs }
+    if next == .messages { workersSinceMs = nowMs - answersMs }
   }
 
   private func act(in phase: ShutdownPhase, _ time: ShutdownTime) {
@@ -130,7 +130,7 @@ package final class LoopShutdown {
       drain.tell(.all)
     case .refusal:
       loop.refuseMessages()
-    case .answers, .lastAnswers, .messages, .leases, .lateMessages, .lastMessages:
+    case .answers, .lastAnswers, .remoteMessages, .messages, .leases, .lateMessages, .lastMessages:
       break
     }
   }

@@ -19,6 +19,8 @@ enum ShutdownPhase: Comparable, Sendable {
   case requests
   /// Those that haven't are closed and cancelled, and their tasks unwind.
   case cancellation
+  /// Other nodes accept no more messages for this one's mailboxes, and send those that they have.
+  case remoteMessages
   /// Mailboxes handle the messages that wait in them when the phase begins.
   case messages
   /// Supervisors stop their workers, and mailboxes that were closed with `drain` empty.
@@ -43,7 +45,7 @@ enum ShutdownPhase: Comparable, Sendable {
   /// isn't repeated until all are empty, because one that sends to itself never is.
   static let all: [ShutdownPhase] = [
     [.listeners, .pause], rounds(of: .answers), [.draining], rounds(of: .lastAnswers),
-    [.names, .requests, .cancellation], rounds(of: .messages),
+    [.names, .requests, .cancellation, .remoteMessages], rounds(of: .messages),
     [.workers, .leases, .lateMessages, .nodes, .pools, .connections, .refusal, .lastMessages],
   ].flatMap { $0 }
 
@@ -61,6 +63,7 @@ enum ShutdownPhase: Comparable, Sendable {
     case .names, .refusal: []
     case .requests: [.clients, .tasks, .calls]
     case .cancellation: [.clients, .tasks]
+    case .remoteMessages: [.remoteMessages]
     case .messages, .lateMessages, .lastMessages: [.messages]
     case .workers: [.supervisors, .closingMailboxes]
     case .leases: [.leases]
@@ -76,7 +79,8 @@ enum ShutdownPhase: Comparable, Sendable {
   /// Whether it only delivers messages, and so is left out once the shutdown is overdue.
   var isForMessages: Bool {
     isForAnswers
-      || [.pause, .names, .messages, .lateMessages, .refusal, .lastMessages].contains(self)
+      || [.pause, .names, .remoteMessages, .messages, .lateMessages, .refusal, .lastMessages]
+        .contains(self)
   }
 
   /// Whether it cleans up, and so gets a moment also after the time limit.

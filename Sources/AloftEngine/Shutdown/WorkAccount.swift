@@ -16,6 +16,8 @@ struct WorkAccount {
     case tasks
     /// Other nodes' calls.
     case calls
+    /// Other nodes' messages for mailboxes here, which they stop accepting when this is opened.
+    case remoteMessages
     /// The messages in mailboxes, and those in the hands of async workers.
     case messages
     /// The same without waiting for an async worker that makes no progress.
@@ -38,7 +40,8 @@ struct WorkAccount {
       case .supervisors: \.supervisors
       case .leases: \.leases
       case .node: \.nodes
-      case .arrivals, .undecided, .clients, .tasks, .calls, .promptMessages, .processAnswers,
+      case .arrivals, .undecided, .clients, .tasks, .calls, .remoteMessages, .promptMessages,
+        .processAnswers,
         .closingMailboxes, .resources:
         nil
       }
@@ -74,6 +77,7 @@ struct WorkAccount {
     case .lingering: LingeringOutput(loop)
     case .tasks: CountedWork { loop.shutdown.tasks.count }
     case .calls: loop.shutdown.node?.acceptedCalls() ?? CountedWork { 0 }
+    case .remoteMessages: loop.shutdown.node?.refuseMailboxMessages() ?? CountedWork { 0 }
     case .messages: MailboxBacklog(loop, sinceMs: sinceMs, awaitsStalled: true)
     case .promptMessages: MailboxBacklog(loop, sinceMs: sinceMs, awaitsStalled: false)
     case .processAnswers: ProcessAnswers(loop, sinceMs: sinceMs)
