@@ -63,6 +63,28 @@ void stall(uint32_t loop, uint32_t ms) {
   aloft_execute(world.runtime, loop, sleep_in_callback, (void *)(uintptr_t)ms);
 }
 
+typedef struct naps {
+  aloft_timer timer;
+  uint32_t left;
+} naps;
+
+static void nap_in_callback(void *context) {
+  naps *n = context;
+  usleep(10000);
+  if (--n->left == 0) aloft_timer_cancel(world.runtime, n->timer);
+}
+
+static void start_naps(void *context) {
+  naps *n = context;
+  aloft_timer_start(world.runtime, 0, 1, nap_in_callback, n, &n->timer);
+}
+
+void slow_down(uint32_t loop, uint32_t turns) {
+  naps *n = zeroed(sizeof *n);
+  n->left = turns;
+  on_loop(loop, start_naps, n);
+}
+
 int any_driver(dice *d) { return one_in(d, 2) ? THIS_THREAD : (int)below(d, world.loops); }
 
 typedef struct driver {

@@ -2,6 +2,7 @@
 #include <ftw.h>
 #include <getopt.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <signal.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
@@ -25,9 +26,10 @@ static const char *const rule_names[RULES] = {
 
 static struct {
   uint64_t seed;
-  long seconds, patience_s;
+  long seconds, seeds, patience_s;
   const char *only, *replay;
-  bool keeps_going, is_verbose, repeats;
+  FILE *record;
+  bool keeps_going, is_verbose, repeats, is_counted_only;
 } options = {.seed = 1, .seconds = -1, .patience_s = 30, .replay = "random"};
 
 static unsigned findings[RULES];
@@ -35,7 +37,8 @@ static unsigned long delivered;
 
 static _Noreturn void usage(void) {
   fputs("usage: script/check random [--seconds N] [--seed S] [--libraries DIR] [--only ACTIVITY]\n"
-        "                           [--keep-going] [--patience SECONDS] [--verbose] [--repeat]\n",
+        "                           [--keep-going] [--patience SECONDS] [--verbose] [--repeat]\n"
+        "                           [--seeds N] [--counted] [--record FILE]\n",
         stderr);
   exit(64);
 }
@@ -51,7 +54,8 @@ static void read_options(int count, char **words) {
   static const struct option known[] = {
     {"seconds", 1, NULL, 't'},    {"seed", 1, NULL, 's'},     {"only", 1, NULL, 'o'},
     {"keep-going", 0, NULL, 'k'}, {"patience", 1, NULL, 'p'}, {"verbose", 0, NULL, 'v'},
-    {"replay-with", 1, NULL, 'r'}, {"repeat", 0, NULL, 'a'}, {NULL, 0, NULL, 0}};
+    {"replay-with", 1, NULL, 'r'}, {"repeat", 0, NULL, 'a'},  {"seeds", 1, NULL, 'n'},
+    {"counted", 0, NULL, 'c'},    {"record", 1, NULL, 'f'},   {NULL, 0, NULL, 0}};
   bool has_seed = false;
   for (int option; (option = getopt_long(count, words, "", known, NULL)) != -1;) {
     switch (option) {
@@ -63,12 +67,19 @@ static void read_options(int count, char **words) {
       case 'v': options.is_verbose = true; break;
       case 'r': options.replay = optarg; break;
       case 'a': options.repeats = true; break;
+      case 'n': options.seeds = number(optarg); break;
+      case 'c': options.is_counted_only = true; break;
+      case 'f':
+        options.record = fopen(optarg, "ae");
+        if (options.record == NULL) perror(optarg), exit(2);
+        break;
       default: usage();
     }
   }
   if (optind < count || options.patience_s == 0) usage();
   if (options.only != NULL && !is_activity(options.only)) usage();
-  if (options.seconds < 0) options.seconds = has_seed ? 0 : 60;
+  if (options.is_counted_only && (options.only != NULL || options.repeats)) usage();
+  if (options.seconds < 0) options.seconds = options.seeds > 0 ? LONG_MAX : has_seed ? 0 : 60;
 }
 
 static double now_s(void) {
@@ -110,6 +121,18 @@ static void report(uint64_t seed) {
          options.only ? " --only " : "", options.only ? options.only : "");
 }
 
+// Rows for Tests/Released/behaviour.py: the program, a subject, what was accepted, what was lost.
+static void write_rows(uint64_t seed) {
+  fprintf(options.record, "seed %" PRIu64 "\tverdict\t1\t%d\n", seed, book->is_broken ? 1 : 0);
+  for (work_kind kind = MAIL; kind < WORK_KINDS; kind++) {
+    tally t = book->tallies[kind];
+    if (t.accepted == 0) continue;
+    fprintf(options.record, "seed %" PRIu64 "\t%s\t%" PRIu64 "\t%" PRIu64 "\n", seed,
+            work_names[kind], t.accepted, t.lost);
+  }
+  fflush(options.record);
+}
+
 static bool run_seed(uint64_t seed) {
   char directory[32];
   snprintf(directory, sizeof directory, "seed-%" PRIu64, seed);
@@ -131,6 +154,7 @@ static bool run_seed(uint64_t seed) {
   if (has_passed && options.is_verbose) {
     printf("seed %" PRIu64 ", %.2f s: %s\n", seed, now_s() - began, book->program);
   }
+  if (options.record != NULL) write_rows(seed);
   delivered += book->delivered;
   munmap(book, sizeof *book);
   if (chdir("..") != 0) perror("random"), exit(2);
@@ -150,13 +174,16 @@ int main(int count, char **words) {
   peers_prepare();
   unsigned passed = 0, failed = 0;
   double end = now_s() + options.seconds;
-  do {
-    if (run_seed(options.seed + (options.repeats ? 0 : passed + failed))) {
+  for (long i = 0; options.seeds == 0 || i < options.seeds; i++) {
+    uint64_t seed = options.seed + (options.repeats ? 0 : i);
+    if (options.is_counted_only && !is_counted(seed, NULL)) continue;
+    if (run_seed(seed)) {
       passed++;
     } else {
       failed++;
     }
-  } while (now_s() < end && (failed == 0 || options.keeps_going));
+    if (now_s() >= end || (failed > 0 && !options.keeps_going)) break;
+  }
   for (rule r = 0; r < RULES; r++) {
     if (findings[r] != 0) printf("%5u against %s\n", findings[r], rule_names[r]);
   }

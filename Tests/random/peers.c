@@ -48,6 +48,21 @@ void any_address(dice *d, char address[ALOFT_ADDRESS_SIZE]) {
   }
 }
 
+aloft_listener listen_roomily(dice *d, uint32_t framing, bool is_encrypted,
+                              const aloft_callbacks *callbacks, void *context) {
+  char address[ALOFT_ADDRESS_SIZE];
+  any_address(d, address);
+  // Only TCP has output under way that a close can lose.
+  if (one_in(d, 2)) strcpy(address, "127.0.0.1:0");
+  aloft_tls *tls = is_encrypted ? server_tls() : NULL;
+  NEW(aloft_connection_options, options, .framing = framing, .queued_bytes_max = 64 << 20,
+      .stall_timeout_ms = AMPLE_MS, .tls = tls);
+  aloft_listener listener;
+  MUST(aloft_listen(world.runtime, address, &options, callbacks, context, &listener));
+  aloft_tls_destroy(tls);
+  return listener;
+}
+
 peer peer_dial(aloft_listener listener, bool is_encrypted) {
   int port = MUST(aloft_listener_port(world.runtime, listener)), code;
   peer p = {socket(port != 0 ? AF_INET : AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0), NULL};
@@ -75,6 +90,11 @@ peer peer_dial(aloft_listener listener, bool is_encrypted) {
 bool peer_has_input(peer *p, int ms) {
   struct pollfd wanted = {p->socket, POLLIN, 0};
   return (p->tls != NULL && SSL_has_pending(p->tls)) || poll(&wanted, 1, ms) > 0;
+}
+
+bool peer_has_room(peer *p) {
+  struct pollfd wanted = {p->socket, POLLOUT, 0};
+  return poll(&wanted, 1, 0) > 0;
 }
 
 bool peer_read(peer *p, void *bytes, size_t length) {

@@ -6,9 +6,9 @@
 
 enum {
   ACTIVITIES_MAX = 5,
+  COUNTED_ACTIVITIES_MAX = 3,
   TURN_MS_MAX = 150,     // of processor time; the longest callback here takes a few
   RESIDENT_MIB_MAX = 48, // of growth: pools that loops keep, and the libraries' pages
-  AMPLE_MS = 600000
 };
 
 program world;
@@ -27,7 +27,11 @@ static const struct kind {
   {"upstream", mix_upstream, 4},
   {"nodes", mix_nodes, 1},       {"crowd", mix_crowd, 5},
   {"requests", mix_requests, 5},
+  {"mail", mix_mail, 3},         {"feed", mix_feed, 5},
+  {"orders", mix_orders, 3},     {"partner", mix_partner, 3},
 };
+// Those from here on are for counted programs.
+static const struct kind *const counted_kinds = kinds + COUNT(kinds) - 4;
 
 static const struct kind *kind_named(const char *name) {
   for (size_t i = 0; i < COUNT(kinds); i++) {
@@ -38,10 +42,15 @@ static const struct kind *kind_named(const char *name) {
 
 bool is_activity(const char *name) { return kind_named(name) != NULL; }
 
-static const struct kind *any_kind(dice *d) {
+bool is_counted(uint64_t seed, const char *only) {
+  return only != NULL ? kind_named(only) >= counted_kinds : seed % 2 == 0;
+}
+
+static const struct kind *any_kind(dice *d, bool counts) {
+  const struct kind *kind = counts ? counted_kinds : kinds;
+  const struct kind *end = counts ? kinds + COUNT(kinds) : counted_kinds;
   uint32_t sum = 0;
-  for (size_t i = 0; i < COUNT(kinds); i++) sum += kinds[i].weight;
-  const struct kind *kind = kinds;
+  for (const struct kind *k = kind; k < end; k++) sum += k->weight;
   for (uint32_t left = below(d, sum); left >= kind->weight; kind++) left -= kind->weight;
   return kind;
 }
@@ -61,6 +70,15 @@ bool set_up_begin(void) {
 }
 
 void set_up_end(void) { pthread_rwlock_unlock(&set_up); }
+
+static atomic_uint unready;
+
+void await_start(void) {
+  unready--;
+  while (unready > 0) usleep(200);
+}
+
+bool senders_have_stopped(void) { return world.is_stopping && !world.sends_on; }
 
 static struct {
   void (*judge)(void *);
@@ -92,7 +110,8 @@ static void on_ended(int status UNUSED, void *context) {
   world.has_ended = true;
 }
 
-static void shut_down(uint32_t drain_ms) {
+static void shut_down(void) {
+  uint32_t drain_ms = world.drain_ms;
   pthread_rwlock_wrlock(&set_up);
   world.is_stopping = true;
   set_up_end();
@@ -133,7 +152,7 @@ void await_memory(const char *when) {
 }
 
 static void create_runtime(dice *d) {
-  world.loops = 1 + below(d, 3);
+  world.loops = 1 + below(d, 4);
   world.inbox_capacity = ONE_OF(d, 8, 32, 256, 4096);
   NEW(aloft_runtime_options, options, .event_loops = world.loops, .connections_max = 2048,
       .inbox_capacity = world.inbox_capacity);
@@ -154,38 +173,71 @@ static void warm_up(void) {
   MUST(aloft_runtime_destroy(runtime));
 }
 
+static uint32_t start_activities(activity *all, dice *d, bool counts, const char *only) {
+  uint32_t count = 1 + below(d, counts ? COUNTED_ACTIVITIES_MAX : ACTIVITIES_MAX);
+  for (activity *a = all; a < all + count; a++) {
+    a->kind = only != NULL ? kind_named(only) : any_kind(d, counts);
+    a->dice = split(d);
+    DESCRIBE(" %s", a->kind->name);
+  }
+  unready = count;
+  for (activity *a = all; a < all + count; a++) a->thread = spawn(run_activity, a);
+  return count;
+}
+
+static void run_ordinary(dice *d, const char *only) {
+  bool is_early = one_in(d, 3);
+  world.drain_ms = is_early ? ONE_OF(d, 0, 20, 500) : ONE_OF(d, 0, AMPLE_MS, AMPLE_MS);
+  world.drains_at_rest = world.drain_ms == AMPLE_MS;
+  world.sends_on = true;
+  activity activities[ACTIVITIES_MAX];
+  uint32_t count = start_activities(activities, d, false, only);
+  DESCRIBE("; shutdown %s, with %u ms", is_early ? "meanwhile" : "afterwards", world.drain_ms);
+  if (is_early) {
+    usleep(below(d, ONE_OF(d, 10000, 100000)));
+    shut_down();
+  }
+  for (uint32_t i = 0; i < count; i++) pthread_join(activities[i].thread, NULL);
+  if (is_early) return;
+  await_memory("after all was handled");
+  shut_down();
+}
+
+static void run_counted(dice *d, const char *only) {
+  world.drain_ms = one_in(d, 3) ? ONE_OF(d, 0, 1, 20, 100) : AMPLE_MS;
+  world.sends_on = one_in(d, 2);
+  world.traffic_us = below(d, ONE_OF(d, 5000, 60000));
+  activity activities[ACTIVITIES_MAX];
+  uint32_t count = start_activities(activities, d, true, only);
+  DESCRIBE("; counted shutdown with %u ms%s", world.drain_ms,
+           world.sends_on ? ", and senders go on" : "");
+  // Each wait of a set-up has its own limit.
+  while (unready > 0) usleep(200);
+  // What is sent to a busy loop is still on its way when the shutdown begins.
+  if (!one_in(d, 3)) slow_down(below(d, world.loops), 30);
+  usleep(world.traffic_us);
+  if (one_in(d, 3)) stall(below(d, world.loops), 1 + below(d, 30));
+  usleep(below(d, 20000));
+  shut_down();
+  for (uint32_t i = 0; i < count; i++) pthread_join(activities[i].thread, NULL);
+}
+
 void program_run(uint64_t seed, const char *only) {
   dice *d = &(dice){seed};
   warm_up();
   int descriptors_before = held_descriptors();
   create_runtime(d);
   resident_before = resident_mib();
-  bool is_early = one_in(d, 3);
-  uint32_t drain_ms = is_early ? ONE_OF(d, 0, 20, 500) : ONE_OF(d, 0, AMPLE_MS, AMPLE_MS);
-  world.drain_ms = drain_ms;
-  world.drains_at_rest = drain_ms == AMPLE_MS;
-  activity activities[ACTIVITIES_MAX];
-  uint32_t count = 1 + below(d, ACTIVITIES_MAX);
-  for (activity *a = activities; a < activities + count; a++) {
-    a->kind = only != NULL ? kind_named(only) : any_kind(d);
-    a->dice = split(d);
-    DESCRIBE(" %s", a->kind->name);
-  }
-  DESCRIBE("; shutdown %s, with %u ms", is_early ? "meanwhile" : "afterwards", drain_ms);
-  for (uint32_t i = 0; i < count; i++) activities[i].thread = spawn(run_activity, &activities[i]);
-  if (is_early) {
-    usleep(below(d, ONE_OF(d, 10000, 100000)));
-    shut_down(drain_ms);
-  }
-  for (uint32_t i = 0; i < count; i++) pthread_join(activities[i].thread, NULL);
-  if (!is_early) {
-    await_memory("after all was handled");
-    shut_down(drain_ms);
-  }
+  (is_counted(seed, only) ? run_counted : run_ordinary)(d, only);
+  NEW(aloft_shutdown_report, report);
+  MUST(aloft_runtime_wait_for(world.runtime, 0, &report));
   for (unsigned i = 0; i < later_count; i++) later[i].judge(later[i].subject);
   MUST(aloft_runtime_destroy(world.runtime));
   promises_judge();
+  if (is_counted(seed, only)) accounts_judge(report);
   await_memory("after the runtime was destroyed");
+  // A node that wasn't stopped is lost with its files: see aloft_node_destroy.
+  if (is_counted(seed, only) && report.nodes > 0) return;
   INSIST(RESOURCES, held_descriptors() <= descriptors_before,
          "%d more descriptors are open after the runtime was destroyed",
          held_descriptors() - descriptors_before);

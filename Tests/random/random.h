@@ -49,14 +49,29 @@ typedef struct note {
 } note;
 enum { NOTE_BYTES_MAX = 4096 };
 
+// The kinds of work that a shutdown has to account for. Those from CALLS on need a link.
+typedef enum work_kind {
+  UNCOUNTED, MAIL, PROCESS_MAIL, WRITES, POSTS, ANSWERS, CALLS, NODE_MAIL, ACKNOWLEDGED, ORPHANED,
+  WORK_KINDS
+} work_kind;
+
+// Lost is what wasn't delivered in ample time, or else was neither delivered nor reported.
+typedef struct tally {
+  uint64_t accepted, lost;
+} tally;
+
 // The messages of one sender to one destination.
 typedef struct lane {
+  work_kind kind;
   pid_t thread;         // on which send_notes has sent
   uint32_t numbered;    // the sender's next number
   atomic_uint accepted; // as the sender was told
+  atomic_uint owed;     // of those, what a shutdown with ample time has to deliver
+  atomic_uint told;     // of those, what on_undelivered has reported
   atomic_uint waiting;  // sends whose outcome isn't known yet
   atomic_uint handled;
   atomic_uint next; // one more than the highest number handled
+  bool is_cut_off;  // a connection in the shutdown's report is taken to be this lane's
 } lane;
 
 // A mapped file, shared by the runner, the seed's process and its second node.
@@ -68,6 +83,7 @@ typedef struct ledger {
   atomic_ulong progress, delivered;
   atomic_uint lanes_count, owners_count;
   lane lanes[1024];
+  tally tallies[WORK_KINDS];
 } ledger;
 extern ledger *book;
 
@@ -113,12 +129,25 @@ bool nap(waiter *w);
 // The same, but the runtime's end excuses the condition.
 #define AWAIT(which, condition, ...) INSIST(which, (condition) || world.has_ended, __VA_ARGS__)
 
+// ---- accounts.c: the conservation law of a shutdown
+
+extern const char *const work_names[WORK_KINDS];
+// A lane that the law covers. A connection has one lane of output.
+lane *lane_of(work_kind kind);
+// Books accepted work, which is owed unless the shutdown has begun.
+void lane_accept(lane *l);
+// Books accepted work that is owed in any case.
+void lane_owe(lane *l);
+// Fills the ledger's tallies in, and holds them against the report.
+void accounts_judge(aloft_shutdown_report report);
+
 // ---- senders.c: numbered messages for mailboxes
 
 // A mailbox, with the ways to reach it.
 typedef struct target {
   aloft_mailbox mailbox;
   uint32_t owner;
+  uint32_t work_us; // for each message
   char name[24]; // or "" for none
   bool has_group; // of that name, whose only member it is
   atomic_bool has_ended;
@@ -135,19 +164,29 @@ void await_handled(target *t, lane *l, const char *receiver);
 
 // ---- program.c: one seed
 
+// A limit that only a fault reaches.
+enum { AMPLE_MS = 600000 };
+
 typedef struct program {
   aloft_runtime *runtime;
   uint32_t loops, inbox_capacity;
   uint32_t drain_ms;   // the limit of its shutdown
   bool drains_at_rest; // it shuts down after all activities, and with ample time
-  atomic_bool is_stopping, has_ended;
+  bool sends_on;       // its senders go on during the shutdown
+  uint32_t traffic_us; // from await_start until the shutdown is prepared
+  atomic_bool is_stopping, has_ended, has_lost_link;
   target shared[3];
 } program;
 extern program world;
 
-// Runs a seed. `only` is NULL, or the name of the one kind of activity to draw.
+// Runs a seed. `only` is NULL, or the name of the one kind of activity to draw. A *counted* program
+// has only activities that book all their work, and a shutdown overtakes them.
 void program_run(uint64_t seed, const char *only);
 bool is_activity(const char *name);
+bool is_counted(uint64_t seed, const char *only);
+// Each activity of a counted program calls this once. It waits until all of them are set up.
+void await_start(void);
+bool senders_have_stopped(void);
 // Holds the shutdown back until set_up_end. False if it has begun.
 bool set_up_begin(void);
 void set_up_end(void);
@@ -169,6 +208,8 @@ void drive(int loop, step (*next)(void *), void *subject, const char *what);
 void on_loop(uint32_t loop, void (*body)(void *), void *subject);
 // Has a loop sleep in a callback, so that what is sent meanwhile arrives in one turn.
 void stall(uint32_t loop, uint32_t ms);
+// Has each of a loop's next turns take 10 ms, so that its inboxes fill.
+void slow_down(uint32_t loop, uint32_t turns);
 pthread_t spawn(void *(*body)(void *), void *subject);
 void *zeroed(size_t size);
 double thread_ms(void);
@@ -186,6 +227,10 @@ void mix_senders(dice *d), mix_tasks(dice *d), mix_lives(dice *d), mix_forwardin
 void mix_burst(dice *d), mix_backlog(dice *d), mix_room(dice *d), mix_handshakes(dice *d);
 void mix_pipeline(dice *d), mix_pool(dice *d), mix_worker(dice *d), mix_process(dice *d);
 void mix_nodes(dice *d), mix_crowd(dice *d), mix_upstream(dice *d), mix_requests(dice *d);
+void mix_mail(dice *d), mix_feed(dice *d), mix_orders(dice *d), mix_partner(dice *d);
+
+// A supervised worker or process that never fails. It books each note, and passes it to `then`.
+target *steady_child(dice *d, bool is_process, void (*then)(note));
 
 // The process that mix_nodes starts: its arguments are a seed address, an owner and a capacity.
 _Noreturn void second_node(char **arguments);

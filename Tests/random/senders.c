@@ -13,6 +13,7 @@ static int on_message(aloft_mailbox mailbox UNUSED, aloft_message *m, void *cont
   target *t = ((promise *)context)->subject;
   REQUIRE(ENDS, !t->has_ended, "a mailbox got a message after its on_close");
   receive(t->owner, aloft_message_data(m), aloft_message_length(m));
+  if (t->work_us != 0) work(t->work_us / 1000.0);
   return 0;
 }
 
@@ -44,7 +45,7 @@ typedef struct sender {
 
 static void on_sent(int status, void *context) {
   lane *l = promise_keep(context);
-  l->accepted += status == 0;
+  if (status == 0) lane_accept(l);
   l->waiting--;
 }
 
@@ -82,7 +83,7 @@ static int send_by(sender *s, const void *bytes) {
 static step send_next(void *context) {
   sender *s = context;
   lane *l = s->lane;
-  if (s->left == 0) return FINISHED;
+  if (s->left == 0 || senders_have_stopped()) return FINISHED;
   if (l->numbered == 0) l->thread = gettid();
   if (s->run == 0) {
     s->way = below(&s->dice, s->to->has_group ? WAYS : s->to->name[0] ? PICK : BY_NAME);
@@ -101,7 +102,7 @@ static step send_next(void *context) {
             "a send to an open mailbox returned %s", aloft_err_name(code));
     return FINISHED;
   }
-  l->accepted += s->way != WITHIN;
+  if (s->way != WITHIN) lane_accept(l);
   l->numbered++;
   s->left--;
   s->run--;

@@ -6,6 +6,7 @@ typedef struct child {
   target target;
   lane *lane;
   uint32_t fails_every; // 0: never
+  void (*then)(note);   // or NULL
   atomic_uint starts, ends;
 } child;
 
@@ -39,6 +40,7 @@ static int on_message(aloft_worker *worker UNUSED, aloft_message *m, void *state
   REQUIRE(OWNER, ((promise *)state)->calls == 0, "a worker's state gets a message after on_free");
   note head = receive(c->target.owner, aloft_message_data(m), aloft_message_length(m));
   work(0.05);
+  if (c->then != NULL) c->then(head);
   return c->fails_every != 0 && (head.number + 1) % c->fails_every == 0 ? ALOFT_EINVAL : 0;
 }
 
@@ -49,10 +51,7 @@ static void judge_drained(void *context) {
           l->handled, l->accepted);
 }
 
-void mix_worker(dice *d) {
-  if (!set_up_begin()) return;
-  child *c = child_new(d);
-  c->fails_every = ONE_OF(d, 0, 0, 40, 300);
+static void add_worker(child *c, dice *d) {
   NEW(aloft_mailbox_options, mailbox, .capacity = ONE_OF(d, 0, 0, 16));
   NEW(aloft_worker_options, options, .stop_ms = 600000, .mailbox = &mailbox);
   NEW(aloft_worker_callbacks, callbacks, .on_start = on_start, .on_message = on_message,
@@ -60,6 +59,13 @@ void mix_worker(dice *d) {
   MUST(aloft_supervisor_add_worker(c->supervisor, "worker", below(d, world.loops), &options,
                                    &callbacks, c));
   MUST(aloft_supervisor_mailbox(c->supervisor, "worker", &c->target.mailbox));
+}
+
+void mix_worker(dice *d) {
+  if (!set_up_begin()) return;
+  child *c = child_new(d);
+  c->fails_every = ONE_OF(d, 0, 0, 40, 300);
+  add_worker(c, d);
   target_publish(&c->target);
   set_up_end();
   int loop = any_driver(d);
@@ -87,7 +93,9 @@ static void on_process_end(int code UNUSED, int signal UNUSED, void *context) {
 }
 
 static void on_answer(const void *data, size_t length, void *context) {
-  receive(((child *)context)->target.owner, data, length);
+  child *c = context;
+  note head = receive(c->target.owner, data, length);
+  if (c->then != NULL) c->then(head);
 }
 
 // What the kernel may have taken for a process that reads nothing, at most.
@@ -141,4 +149,35 @@ void mix_process(dice *d) {
     await_handled(&c->target, l, "a process");
   }
   destroy(c);
+}
+
+// ---- In counted programs
+
+target *steady_child(dice *d, bool is_process, void (*then)(note)) {
+  child *c = child_new(d);
+  c->then = then;
+  if (is_process) {
+    add_cat(c, false);
+  } else {
+    add_worker(c, d);
+  }
+  target_publish(&c->target);
+  afterwards(destroy, c);
+  return &c->target;
+}
+
+// Messages for a mailbox, a worker or a process, some of which wait when the shutdown begins.
+void mix_mail(dice *d) {
+  bool is_supervised = one_in(d, 2), is_process = is_supervised && one_in(d, 2);
+  target *t = is_supervised ? steady_child(d, is_process, NULL) : zeroed(sizeof *t);
+  if (!is_supervised) {
+    t->work_us = ONE_OF(d, 0, 50);
+    target_open(t, d);
+  }
+  lane *l = lane_of(is_process ? PROCESS_MAIL : MAIL);
+  int loop = any_driver(d);
+  uint32_t count = ONE_OF(d, 300, 3000);
+  await_start();
+  if (one_in(d, 2)) usleep(world.traffic_us);
+  send_notes(t, l, d, loop, count, ONE_OF(d, 16, 1000));
 }

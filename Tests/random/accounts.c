@@ -1,0 +1,133 @@
+// The conservation law of a shutdown: accepted = delivered + reported, for each kind of work.
+//
+// With ample time, all that is owed is delivered, and only later work may be reported. With a short
+// limit, what is missing must be in the report. A reported item may still have arrived, because the
+// kernel goes on sending, so the law is exact only for mailboxes.
+#include "random.h"
+
+const char *const work_names[WORK_KINDS] = {
+  [MAIL] = "messages for mailboxes and workers",
+  [PROCESS_MAIL] = "messages for processes",
+  [WRITES] = "writes to connections",
+  [POSTS] = "messages for connections",
+  [ANSWERS] = "answers to orders",
+  [CALLS] = "calls of another node",
+  [NODE_MAIL] = "messages for another node",
+  [ACKNOWLEDGED] = "acknowledged messages",
+  [ORPHANED] = "acknowledged messages for a node that ends"};
+
+lane *lane_of(work_kind kind) {
+  lane *l = lane_new();
+  l->kind = kind;
+  return l;
+}
+
+void lane_accept(lane *l) {
+  l->accepted++;
+  if (!world.is_stopping) l->owed++;
+}
+
+void lane_owe(lane *l) {
+  l->accepted++;
+  l->owed++;
+}
+
+#define EACH_LANE(l) for (lane *l = book->lanes; l < book->lanes + book->lanes_count; l++)
+
+static uint64_t minus(uint64_t a, uint64_t b) { return a > b ? a - b : 0; }
+
+static bool is_output(work_kind kind) { return kind == WRITES || kind == POSTS || kind == ANSWERS; }
+
+// What has to be delivered or reported. A late message ends with its connection, or its process.
+static uint64_t missing(const lane *l) {
+  if (l->kind == PROCESS_MAIL) return 0;
+  uint64_t count = minus(is_output(l->kind) ? l->owed : l->accepted, l->handled);
+  return l->kind == ORPHANED ? minus(count, l->told) : count;
+}
+
+// A reported connection stands for all of its output. The report doesn't say which one it is.
+static void excuse_connections(uint64_t count) {
+  for (; count > 0; count--) {
+    lane *worst = NULL;
+    EACH_LANE(l) {
+      if (!is_output(l->kind) || l->is_cut_off) continue;
+      if (worst == NULL || missing(l) > missing(worst)) worst = l;
+    }
+    if (worst == NULL) return;
+    worst->is_cut_off = true;
+  }
+}
+
+static uint64_t *count_for(work_kind kind, aloft_shutdown_report *report) {
+  if (kind == CALLS) return &report->calls;
+  return kind > CALLS ? &report->node_messages : &report->messages;
+}
+
+// Takes what a lane misses out of the report. Returns what is lost in spite of that.
+static uint64_t settle(const lane *l, aloft_shutdown_report *rest) {
+  uint64_t *reported = count_for(l->kind, rest), gone = l->is_cut_off ? 0 : missing(l);
+  uint64_t lost = minus(gone, *reported), undelivered = minus(l->accepted, l->handled);
+  *reported = minus(*reported, gone);
+  if (l->kind == CALLS) {
+    // An answer that may not have arrived is a message for the caller's node.
+    uint64_t answers = lost;
+    lost = minus(answers, rest->node_messages);
+    rest->node_messages = minus(rest->node_messages, answers);
+  }
+  if (l->kind >= ACKNOWLEDGED && minus(undelivered, l->told) > lost) lost = undelivered - l->told;
+  if (world.drain_ms != AMPLE_MS) return lost;
+  uint64_t overdue = minus(l->owed, l->handled + (l->kind == ORPHANED ? l->told : 0));
+  return overdue > lost ? overdue : lost;
+}
+
+static void judge_losses(aloft_shutdown_report report) {
+  aloft_shutdown_report rest = report;
+  excuse_connections(report.connections);
+  for (work_kind kind = MAIL; kind < WORK_KINDS; kind++) {
+    EACH_LANE(l) {
+      if (l->kind != kind || (kind >= CALLS && world.has_lost_link)) continue;
+      REQUIRE(DELIVERY, l->handled <= l->accepted, "%s: %u were delivered, and only %u accepted",
+              work_names[kind], l->handled, l->accepted);
+      book->tallies[kind].accepted += l->accepted;
+      book->tallies[kind].lost += settle(l, &rest);
+    }
+  }
+  for (work_kind kind = MAIL; kind < WORK_KINDS; kind++) {
+    tally t = book->tallies[kind];
+    REQUIRE(DELIVERY, t.lost == 0,
+            "%s: %lu of %lu are lost; reported are %lu connections, %lu messages, %lu calls and "
+            "%lu node messages", work_names[kind], t.lost, t.accepted, report.connections,
+            report.messages, report.calls, report.node_messages);
+  }
+}
+
+// Nothing is reported that was delivered for certain, or never accepted.
+static void judge_excess(aloft_shutdown_report report) {
+  aloft_shutdown_report most = {0};
+  bool is_ample = world.drain_ms == AMPLE_MS;
+  EACH_LANE(l) {
+    if (l->kind == UNCOUNTED) continue;
+    // Only the other node knows what it has got.
+    uint64_t certain = l->kind < CALLS ? l->handled : is_ample ? l->owed : 0;
+    *count_for(l->kind, &most) += minus(l->accepted, certain);
+    if (l->kind == CALLS) most.node_messages += minus(l->accepted, certain);
+    most.connections += is_output(l->kind) && !is_ample;
+  }
+#define AT_MOST(field)                                                                    \
+  REQUIRE(DELIVERY, report.field <= most.field, "the report has %lu " #field ", and may " \
+          "have %lu", report.field, most.field)
+  AT_MOST(connections);
+  AT_MOST(messages);
+  AT_MOST(calls);
+  AT_MOST(node_messages);
+  AT_MOST(tasks);
+  AT_MOST(leases);
+  if (!is_ample) return;
+  AT_MOST(supervisors);
+  AT_MOST(nodes);
+}
+
+void accounts_judge(aloft_shutdown_report report) {
+  judge_losses(report);
+  if (!world.has_lost_link) judge_excess(report);
+}
