@@ -51,6 +51,10 @@ static aloft_node *node;
 static uint32_t process, own_number, ticks;
 static bool has_store, is_ready, has_told_quiet;
 static double shutdown_ms;
+// The longest time between two ticks, and what the loop has computed in it.
+static struct {
+  double began_ms, began_work_ms, ms, work_ms;
+} pause_max;
 static source sources[NUMBERS];
 static peer peers[NUMBERS];
 static struct {
@@ -72,10 +76,22 @@ static int must(int code, const char *call) {
   fail(call);
 }
 
-static double now_ms(void) {
+static double ms_of(clockid_t clock) {
   struct timespec time;
-  clock_gettime(CLOCK_MONOTONIC, &time);
+  clock_gettime(clock, &time);
   return time.tv_sec * 1e3 + time.tv_nsec / 1e6;
+}
+
+static double now_ms(void) { return ms_of(CLOCK_MONOTONIC); }
+
+static void note_pause(void) {
+  double now = now_ms(), work = ms_of(CLOCK_THREAD_CPUTIME_ID);
+  if (ticks > 0 && now - pause_max.began_ms > pause_max.ms) {
+    pause_max.ms = now - pause_max.began_ms;
+    pause_max.work_ms = work - pause_max.began_work_ms;
+  }
+  pause_max.began_ms = now;
+  pause_max.began_work_ms = work;
 }
 
 // ---- What arrives
@@ -193,6 +209,7 @@ static void on_tick(void *context) {
   NEW(aloft_node_status, status);
   int fit = 0;
   if (shutdown_ms != 0) return;
+  note_pause();
   ticks++;
   MUST(aloft_node_status_get(node, &status));
   own_number = status.node;
@@ -264,6 +281,7 @@ static void print_account(aloft_shutdown_report r) {
   printf("\"failure\": \"%s\", \"taken\": %u, \"relayed\": %u, \"handled\": %u, \"owed\": %u, ",
          calls.failure > 0 ? "refused" : aloft_err_name(calls.failure), broadcasts.taken,
          broadcasts.relayed, mailbox_handled, broadcasts.owed_to_client);
+  printf("\"pause\": [%.0f, %.0f], ", pause_max.ms, pause_max.work_ms);
   printf("\"report\": {\"connections\": %lu, \"tasks\": %lu, \"messages\": %lu, \"nodes\": %lu, "
          "\"calls\": %lu, \"node_messages\": %lu}}\n",
          r.connections, r.tasks, r.messages, r.nodes, r.calls, r.node_messages);

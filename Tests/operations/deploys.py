@@ -153,6 +153,9 @@ def judge(everyone):
         faults.append("a kind of traffic is missing")
     for fault in faults:
         print(f"FAILED: {fault}")
+    # A node that is silent for too long counts as dead, and its links end.
+    pause_ms, work_ms = max(process.account["pause"] for process in everyone)
+    print(f"a node's loop has paused for {pause_ms} ms at most, and computed for {work_ms} of them")
     print(
         f"{len(everyone) - 3} deploys under {total('answered')} calls, {messages} acknowledged "
         f"messages and {total('taken')} broadcasts: {len(faults)} faults"
