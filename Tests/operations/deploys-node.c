@@ -9,6 +9,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/prctl.h>
 #include <time.h>
 
 #define NEW(type, name, ...) type name = {.struct_size = sizeof name, __VA_ARGS__}
@@ -293,6 +294,7 @@ int main(int count, char **words) {
   if (count < 3) fail("arguments are missing");
   process = atoi(words[1]) % NUMBERS;
   has_store = count == 3;
+  prctl(PR_SET_PDEATHSIG, SIGKILL);
   setvbuf(stdout, NULL, _IOLBF, 0);
   signal(SIGTERM, on_signal);
   signal(SIGUSR1, on_signal);
