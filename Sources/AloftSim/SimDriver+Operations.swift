@@ -5,6 +5,7 @@ import AloftSimRandom
 extension SimDriver {
   package func submit(_ operations: UnsafeMutablePointer<Operation>, count: Int) -> Int {
     var results = 0
+    if count > 1_024 { violation("\(count) operations are more than a batch has room for") }
     for index in 0..<count {
       let operation = unsafe operations[index]
       guard let kind = OperationKind(rawValue: operation.kind) else {
