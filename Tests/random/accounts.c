@@ -74,6 +74,12 @@ static uint64_t settle(const lane *l, aloft_shutdown_report *rest) {
     lost = minus(answers, rest->node_messages);
     rest->node_messages = minus(rest->node_messages, answers);
   }
+  if (l->kind == NODE_MAIL && world.drain_ms == 0) {
+    // With a limit of zero, what hasn't reached the link is a message of this process.
+    uint64_t unsent = lost;
+    lost = minus(unsent, rest->messages);
+    rest->messages = minus(rest->messages, unsent);
+  }
   if (l->kind >= ACKNOWLEDGED && minus(undelivered, l->told) > lost) lost = undelivered - l->told;
   if (world.drain_ms != AMPLE_MS) return lost;
   uint64_t overdue = minus(l->owed, l->handled + (l->kind == ORPHANED ? l->told : 0));
@@ -111,6 +117,7 @@ static void judge_excess(aloft_shutdown_report report) {
     uint64_t certain = l->kind < CALLS ? l->handled : is_ample ? l->owed : 0;
     *count_for(l->kind, &most) += minus(l->accepted, certain);
     if (l->kind == CALLS) most.node_messages += minus(l->accepted, certain);
+    if (l->kind == NODE_MAIL && world.drain_ms == 0) most.messages += minus(l->accepted, certain);
     most.connections += is_output(l->kind) && !is_ample;
   }
 #define AT_MOST(field)                                                                    \

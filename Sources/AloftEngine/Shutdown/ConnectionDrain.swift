@@ -7,6 +7,8 @@ final class ConnectionDrain {
   private var paused: Set<ConnectionID> = []
   /// Those of them that close when their answers are written, in the order in which they came.
   private var held: [ConnectionID] = []
+  /// From the clients' `draining` until the held ones close.
+  private var isHolding: Bool = false
   /// Those whose tasks are about to have them held.
   private var expected: Set<ConnectionID> = []
   /// Those that are counted as cut off already.
@@ -15,7 +17,7 @@ final class ConnectionDrain {
   init(_ loop: EventLoop) { self.loop = loop }
 
   /// Whether a connection is held, or about to be.
-  var expectsAnswers: Bool { !held.isEmpty || !expected.isEmpty }
+  var expectsAnswers: Bool { !held.isEmpty || !expected.isEmpty || untold > 0 }
 
   /// How many connections have yet to be told, or to be held.
   func countUndecided() -> Int {
@@ -35,6 +37,7 @@ final class ConnectionDrain {
 
   /// Who is still connecting is asked when it opens.
   func tell(_ scope: OpenConnections.Scope) {
+    isHolding = scope == .clients
     callOpen(scope) { [self] id, handler in
       handler.draining(id)
       guard held.last != id, paused.contains(id) else { return }
@@ -43,9 +46,9 @@ final class ConnectionDrain {
     }
   }
 
-  /// Only clients are held.
+  /// Closes it at once unless it is a client, and those are being held.
   func hold(_ id: ConnectionID) {
-    guard loop.isOpen(id), unsafe loop.find(id)?.pointee.isClient == true else {
+    guard isHolding, loop.isOpen(id), unsafe loop.find(id)?.pointee.isClient == true else {
       return loop.close(id)
     }
     pause(id)
@@ -66,10 +69,14 @@ final class ConnectionDrain {
 
   /// - Parameter areAnswered: false if the time limit came first.
   func closeHeld(areAnswered: Bool) {
-    if !areAnswered { for id in held where loop.isOpen(id) { count(id) } }
-    loop.callEach(held) { $0.close($1) }
-    held = []
-    paused = []
+    // Behind the calls of `draining` that the time limit has overtaken.
+    loop.callEach([areAnswered]) { [self] loop, areAnswered in
+      if !areAnswered { for id in held where loop.isOpen(id) { count(id) } }
+      isHolding = false
+      loop.callEach(held) { $0.close($1) }
+      held = []
+      paused = []
+    }
   }
 
   /// Closes a connection at once, and counts it.

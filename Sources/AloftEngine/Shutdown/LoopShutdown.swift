@@ -47,8 +47,7 @@ package final class LoopShutdown {
   /// Closes a connection whose program has no more to say. While a shutdown drains the clients,
   /// the messages that were sent on its behalf are handled first, because they may be answered.
   package func closeWhenAnswered(_ id: ConnectionID) {
-    guard phase == .draining || phase == .lastAnswers else { return loop.close(id) }
-    drain.hold(id)
+    if phase == nil { loop.close(id) } else { drain.hold(id) }
   }
 
   /// Says, within `draining`, that `closeWhenAnswered` follows in a later job.
