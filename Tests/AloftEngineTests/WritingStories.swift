@@ -5,6 +5,52 @@ import Testing
 
 /// Output: gathered, queued, refused, flushed.
 struct WritingStories {
+  /// Needs no handshake, and leaves the bytes as they are.
+  private final class NullCipher: SecureChannel {
+    private let output: SecureOutput
+    let problem: String? = nil
+
+    init(_ output: SecureOutput) { self.output = output }
+
+    func receive(_ bytes: UnsafeRawBufferPointer) {}
+    func shakeHands() -> SecureStep { .done }
+    func finishWriting() {}
+    func socketEnded() {}
+
+    func read(into memory: UnsafeMutableRawBufferPointer) -> (count: Int, then: SecureStep) {
+      (0, .needsMore)
+    }
+
+    func write(_ bytes: UnsafeRawBufferPointer) -> Bool {
+      output.append(bytes)
+      return true
+    }
+  }
+
+  @Test("Bytes that wait to be encrypted don't overflow a full batch")
+  func fullBatch() throws {
+    let scene: Scene = try Scene()
+    let (plain, secure): (Script, Script) = (Script(scene.loop), Script(scene.loop))
+    let secureAddress: SocketAddress = .ip(host: "10.0.0.1", port: 7_001)
+    secure.security = ConnectionSecurity(
+      side: .server, handshakeTimeout: 1_000, handshakesMax: 9,
+      makeChannel: { _, output in NullCipher(output) })
+    scene.listen(plain)
+    scene.listen(secure, index: 1, at: secureAddress)
+    let peers: [SimPeer] = [scene.address, scene.address, secureAddress].map {
+      scene.world.connectPeer(to: $0)
+    }
+    peers[2].send([1])
+    scene.run(5)
+    try #require(plain.ids.count == 2 && secure.ids.count == 1)
+    scene.on(scene.loop, run: 5) {
+      secure.write(secure.ids[0], [7])
+      for number in 0..<1_200 { plain.write(plain.ids[number % 2], [1]) }
+    }
+    #expect(peers.map(\.received.count) == [600, 600, 1])
+    scene.end()
+  }
+
   @Test("A turn's writes become one operation, in order", arguments: [1, 2, 100, 2_000])
   func coalescing(writes: Int) throws {
     let scene = try Scene()
