@@ -32,19 +32,24 @@ extension Node {
   typealias MessageHandler = @Sendable (_ from: Int, _ bytes: RawSpan) -> Void
 
   /// Calls `handler` for each message that other nodes send on a channel, on the node's loop; it
-  /// must not block. While a channel has no handler, its acknowledged messages wait, and the others
-  /// are dropped; only those that arrive before `join` returns are kept, for five seconds. Any
-  /// thread.
+  /// must not block. A channel without a handler drops its messages, and reports acknowledged ones
+  /// to their sender. Until five seconds after `join` has returned, acknowledged messages wait for
+  /// a handler instead, and so do the others that arrive before it returns. Any thread.
   public func onMessage(
     channel: Int = 0, _ handler: @escaping @Sendable (_ from: Int, _ bytes: RawSpan) -> Void
   ) {
     channels.setHandler(Self.checked(channel), handler, on: eventLoop.engineLoop)
   }
 
+  /// Says whether acknowledged messages wait for missing handlers, whatever the time. Any thread.
+  package func expectHandlers(_ areExpected: Bool) {
+    eventLoop.engineLoop.executeUnrefused { [channels] in channels.expectHandlers(areExpected) }
+  }
+
   /// Calls `handler` when acknowledged messages are given up: with the node that they were for, the
-  /// channel, and their number. That node has restarted, left or been forgotten, or this one has
-  /// stopped first. Some of them may have arrived. On the node's loop; it must not block. Any
-  /// thread.
+  /// channel, and their number. That node has no handler, or has restarted, left or been forgotten,
+  /// or this one has stopped first. Some of them may have arrived. On the node's loop; it must not
+  /// block. Any thread.
   public func onUndelivered(
     _ handler: @escaping @Sendable (_ to: Int, _ channel: Int, _ count: Int) -> Void
   ) {

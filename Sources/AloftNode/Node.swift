@@ -29,7 +29,8 @@ extension Runtime {
   }
 
   /// Joins a cluster with handlers that are set before any link comes up, so that no call and no
-  /// message finds the node without them.
+  /// message finds the node without them. That doesn't cover distributed actors that are created
+  /// later.
   ///
   /// ```swift
   /// let node = try await runtime.join(options) { event in
@@ -195,6 +196,12 @@ public final class Node: Sendable {
     await closeListeners()
   }
 
+  /// The same with only a moment for the accepted messages.
+  package func shutdownAtOnce() async {
+    _ = await onLoop { $0.departure.isHurried = true }
+    await shutdown()
+  }
+
   /// A loop that has ended releases the promise at once.
   private func requestStop(_ node: Carried, _ stopped: Promise<Void>) {
     eventLoop.engineLoop.executeUnrefused { [self] in
@@ -244,7 +251,9 @@ public final class Node: Sendable {
       "its slots have not moved to the others within \(limit); it continues to "
         + "leave", within: limit,
       on: eventLoop)
-    if let end { throw NodeFailure(end) }
+    // The time may be over while a node that has left finishes its traffic.
+    let hasLeft: Bool? = await eventLoop.answer(orElse: nil) { node.value?.departure.hasLeft }
+    if let end, hasLeft != true { throw NodeFailure(end) }
     await shutdown()
   }
 

@@ -55,6 +55,8 @@ final class NodeChannels: ChannelTaker, @unchecked Sendable {
   /// Each queue has at least one that still waits.
   private var waiting: [Route: TurnQueue<Send>] = [:]
   private var early = EarlyMessages()
+  /// The program has said whether handlers are to come.
+  private var knowsOfHandlers: Bool = false
 
   /// Any thread.
   func setHandler(_ channel: UInt8, _ handler: @escaping Node.MessageHandler, on loop: EventLoop) {
@@ -69,10 +71,16 @@ final class NodeChannels: ChannelTaker, @unchecked Sendable {
   /// `join` is about to return.
   func noteJoined() {
     early.isJoining = false
-    if early.isEmpty { return }
     _ = node?.loop.startTimer(afterMilliseconds: EarlyMessages.keptMs) { [weak self] in
-      self?.early.removeAll()
+      guard let self else { return }
+      early.removeAll()
+      if !knowsOfHandlers { node?.awaitsHandlers = false }
     }
+  }
+
+  func expectHandlers(_ areExpected: Bool) {
+    knowsOfHandlers = true
+    node?.awaitsHandlers = areExpected
   }
 
   private func deliverEarly(on channel: UInt8, to handler: Node.MessageHandler) {
@@ -88,6 +96,7 @@ final class NodeChannels: ChannelTaker, @unchecked Sendable {
     self.node?.channelTaker = nil
     self.node = node
     node?.channelTaker = self
+    node?.awaitsHandlers = true
     guard node == nil else { return }
     for route in Array(waiting.keys) { endAll(route) { _ in .stopped } }
   }

@@ -74,7 +74,7 @@ public struct NodeService: Service {
       returning.cancel()
     } catch {
       returning.cancel()
-      await node.shutdown()
+      await node.shutdownAtOnce()
       throw error
     }
     if let reason, !end.hasStarted {
@@ -96,7 +96,7 @@ public struct NodeService: Service {
   private func postpone(_ end: SharedTask) {
     let runtime: Runtime = node.runtime
     runtime.service.postponeNodeEnd(
-      .init(graceful: { await end.wait() }, immediate: { await node.shutdown() }))
+      .init(graceful: { await end.wait() }, immediate: { await node.shutdownAtOnce() }))
     Task {
       try await Task.sleep(for: Self.runtimePatience)
       if !runtime.isShuttingDown { end.start() }

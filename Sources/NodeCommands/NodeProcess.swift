@@ -75,7 +75,11 @@ final class NodeProcess: Sendable {
     let joining = Task {
       var node: NodeOptions = options.node
       node.onDiskSpace = { [log] in log.write($0) }
-      return try await runtime.join(node, within: options.joinLimit) { [self] in happened($0) }
+      return try await runtime.join(node, within: options.joinLimit) { [self] in
+        happened($0)
+      } prepare: {
+        $0.expectHandlers(false)
+      }
     }
     let serving = Task {
       await serve()

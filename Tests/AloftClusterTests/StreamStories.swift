@@ -290,6 +290,16 @@ struct StreamStories {
     #expect(try a.send(to: "b", stream: stream, drawn(1_000)) == .wouldBlock)
   }
 
+  @Test("Empty messages fill an acknowledged stream, too")
+  func keepsBoundedWhenEmpty() throws {
+    let (a, b) = try makePair { $0.unacknowledgedMax = 160 }
+    defer { a.stop() }
+    b.kill()
+    #expect(eventually { a.told.now.down.count == 1 })
+    for _ in 0..<20 { _ = try a.send(to: "b", stream: LinkStream.acknowledged, []) }
+    #expect(try a.send(to: "b", stream: LinkStream.acknowledged, []) == .wouldBlock)
+  }
+
   @Test("A stream of bytes takes what there is credit for, and goes on when there is more")
   func bytes() throws {
     let (a, b) = try makePair { $0.creditBytes = 128 << 10 }

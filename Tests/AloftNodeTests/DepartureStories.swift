@@ -16,6 +16,7 @@ struct DepartureStories {
   ) async throws {
     try await withCluster(["a", "b"], eventLoops: 2) { nodes, data in
       for node in nodes {
+        node.node.expectHandlers(true)
         try await eventually("there is a link") { await node.node.broadcast([0], channel: 9) == 1 }
       }
       try await body(nodes[0], nodes[1], nodes[0].number, nodes[1].number, data)
@@ -97,6 +98,19 @@ struct DepartureStories {
     }
   }
 
+  @Test("A node's own call that the limit cuts off is counted")
+  func ownCallCutOff() async throws {
+    try await withPair { staying, going, number, _, _ in
+      let hasArrived: Guarded<Bool> = .init(false)
+      staying.node.onCall { _, _ in hasArrived.with { $0 = true } }
+      let call = Task { try await going.node.call(number, [], within: .seconds(100)) }
+      try await eventually("the call has arrived") { hasArrived.now }
+      await going.runtime.shutdown(within: .milliseconds(50))
+      #expect(going.runtime.shutdownReport?.calls == 1)
+      await #expect(throws: NodeCallError.self) { try await call.value }
+    }
+  }
+
   @Test("A call is refused from another thread")
   func refusedElsewhere() async throws {
     try await withPair { staying, going, _, number, _ in
@@ -141,6 +155,75 @@ struct DepartureStories {
       #expect(going.runtime.shutdownReport?.isClean == true)
       #expect(posts == 20 && !far.isOpen)
       try await eventually("all are handled") { counter.count.load(ordering: .relaxed) == posts }
+    }
+  }
+
+  @Test("A worker gets all that other nodes have accepted for it, and is monitored to the end")
+  func workerOfStoppingNode() async throws {
+    try await withPair { staying, going, _, _, _ in
+      let handled: Guarded<Int> = .init(0)
+      let seen: Guarded<[String]> = .init([])
+      let last: Mailbox = try await staying.runtime.mailbox(handler: LastWord(seen: seen))
+      try staying.runtime.registry.register("last", last)
+      let back: Mailbox = try await find("last", at: going)
+      let worker: Worker = try await going.runtime.supervise().addWorker {
+        Tallying(handled: handled, back: back)
+      }
+      try going.runtime.registry.register("worker", try #require(worker.mailbox))
+      let far: Mailbox = try await find("worker", at: staying)
+      let monitor: Monitor = staying.runtime.monitor(far) { _ in seen.with { $0.append("down") } }
+      defer { withExtendedLifetime(monitor) {} }
+      let sender = Task<Int, Never>.detached {
+        let end: ContinuousClock.Instant = .now + .seconds(60)
+        var accepted: Int = 0
+        while .now < end {
+          switch far.send([1]) {
+          case .accepted: accepted += 1
+          case .closed: return accepted
+          default: break
+          }
+          if accepted % 20 == 0 { try? await Task.sleep(for: .microseconds(100)) }
+        }
+        return -1
+      }
+      try await eventually("the messages flow") { handled.now > 100 }
+      await going.runtime.shutdown(within: Self.ample)
+      #expect(await sender.value == handled.now)
+      #expect(going.runtime.shutdownReport?.isClean == true)
+      try await eventually("both are seen") { seen.now.count == 2 }
+      #expect(seen.now == ["last word", "down"])
+    }
+  }
+
+  private func find(_ name: String, at node: TestNode) async throws -> Mailbox {
+    try await eventually("the name is known") { node.runtime.registry.lookUp(name) != nil }
+    guard case .mailbox(let far)? = node.runtime.registry.lookUp(name) else {
+      throw NodeTestError("the name is no mailbox's")
+    }
+    return far
+  }
+
+  @Test("Two nodes that shut down together don't wait for each other")
+  func together() async throws {
+    try await withPair { staying, going, _, _, _ in
+      async let first: Void = going.runtime.shutdown(within: .seconds(100))
+      await staying.runtime.shutdown(within: .seconds(100))
+      await first
+      for node in [staying, going] { #expect(node.runtime.shutdownReport?.isClean == true) }
+    }
+  }
+
+  @Test("A node that expects no handler drops acknowledged messages, and reports them")
+  func noHandler() async throws {
+    try await withPair { staying, going, number, _, _ in
+      let undelivered: Guarded<Int> = countUndelivered(at: going.node)
+      let bytes: [UInt8] = Array(repeating: 1, count: 1_000_000)
+      try await going.node.send(number, bytes, delivery: .acknowledged)
+      staying.node.expectHandlers(false)
+      for _ in 0..<7 { try await going.node.send(number, bytes, delivery: .acknowledged) }
+      try await eventually("all are reported") { undelivered.now == 8 }
+      await going.runtime.shutdown(within: Self.ample)
+      #expect(going.runtime.shutdownReport?.isClean == true && undelivered.now == 8)
     }
   }
 
@@ -274,6 +357,29 @@ struct DepartureStories {
         try await staying.node.send(number, [1], delivery: .acknowledged)
       }
     }
+  }
+}
+
+private final class Tallying: WorkerHandler {
+  private let handled: Guarded<Int>
+  private let back: Mailbox
+
+  init(handled: Guarded<Int>, back: Mailbox) {
+    self.handled = handled
+    self.back = back
+  }
+
+  func received(_ worker: Worker, _ message: consuming Message) { handled.with { $0 += 1 } }
+  func stopping(_ worker: Worker) { _ = back.send([1]) }
+}
+
+private final class LastWord: MailboxHandler {
+  private let seen: Guarded<[String]>
+
+  init(seen: Guarded<[String]>) { self.seen = seen }
+
+  func received(_ mailbox: Mailbox, _ message: consuming Message) {
+    seen.with { $0.append("last word") }
   }
 }
 

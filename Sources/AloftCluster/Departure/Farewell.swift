@@ -6,8 +6,8 @@ import AloftMembership
 /// Finishes the program's traffic with all peers before a node stops. Used on the node's home loop
 /// only.
 ///
-/// 1. The gateways drain. Their end fires the monitors of the peer's mailboxes on both sides, so
-///    this node's messages for mailboxes are sent before anything else happens.
+/// 1. The gateways drain, so this node's messages for mailboxes are sent first. The monitors of the
+///    peer's mailboxes fire only at the link's end, behind the peer's last messages.
 /// 2. Each peer gets a call, the farewell. It answers when this node has all that it had accepted
 ///    for it (`DepartingPeers`). An earlier version refuses the call at once and goes on sending,
 ///    so its calls are refused from then on, and its messages aren't acknowledged.
@@ -15,8 +15,10 @@ import AloftMembership
 /// 4. The program's new messages and calls are refused, and each peer confirms the earlier ones.
 @safe
 final class Farewell {
-  /// The kind of the call. Both are unknown to the handlers of earlier versions.
+  /// The kind of the call. All are unknown to the handlers of earlier versions.
   enum Kind: UInt8 {
+    /// See `MailboxRefusal`.
+    case mailboxes = 252
     case mayReturn = 253
     case forGood = 254
   }
@@ -47,9 +49,11 @@ final class Farewell {
   static let pauseMs: UInt64 = 1
   static let graceMs: UInt64 = 200
   /// For a peer with which the program has had no traffic lately.
-  private static let quietPatienceMs: UInt64 = 100
-  /// For what may never end: the answers to own calls, a full mailbox that takes nothing, and
-  /// messages for which the peer has no handler.
+  static let quietPatienceMs: UInt64 = 100
+  /// The time-out of the call, which never is what ends the wait.
+  static let callMs: UInt32 = 3_600_000
+  /// For what may never end: the calls of a node that leaves, a full mailbox that takes nothing,
+  /// and messages for which the peer has no handler yet.
   static let patienceMs: UInt64 = 1_000
 
   /// It owns this object.
@@ -59,8 +63,8 @@ final class Farewell {
   private var dead: [NodeID: Incarnation] = [:]
   private var limits = Limits()
   private var beganMs: UInt64?
-  /// When the last step began.
-  private var closedMs: UInt64?
+  /// The incarnation whose leave has begun the farewell.
+  private var leaver: Incarnation?
   private var timer: TimerID?
   private var waiting: [() -> Void] = []
   private var isOver: Bool = false
@@ -70,6 +74,10 @@ final class Farewell {
   init(of node: ClusterNode) { self.node = node }
 
   private var nowMs: UInt64 { node.loop.turnTime / 1_000_000 }
+
+  var hasBegun: Bool { beganMs != nil }
+
+  func isDead(_ peer: LinkPeer) -> Bool { dead[peer.id] == peer.incarnation }
 
   // MARK: Events
 
@@ -88,7 +96,21 @@ final class Farewell {
   func begin() {
     guard beganMs == nil, !isOver else { return }
     beganMs = nowMs
+    leaver = node.core.identity.incarnation
     advance()
+  }
+
+  /// A node that is declared dead while it leaves is admitted again, and may then stay. So its
+  /// farewell ends with its incarnation, here and for the peers.
+  func noteOwn(_ incarnation: Incarnation) {
+    guard let leaver, leaver != incarnation, waiting.isEmpty, !isOver else { return }
+    if let timer: TimerID = timer.take() { node.loop.cancelTimer(timer) }
+    self.leaver = nil
+    beganMs = nil
+    visits = [:]
+    isForGood = false
+    for peer in node.links.knownPeers { node.departingPeers.reopen(peer) }
+    node.links.offerWithheld()
   }
 
   /// Calls `next` when the traffic is finished or the time is over, maybe at once. The first
@@ -115,7 +137,7 @@ final class Farewell {
       let lost: LinkAccount.Tally = account(peer).writeOff()
       shutdown.noteCutOff(\.nodeMessages, Int(lost.messages + lost.calls))
     }
-    shutdown.noteCutOff(\.calls, node.links.cancelOpenCalls())
+    shutdown.noteCutOff(\.calls, node.links.cancelOpenCalls() + node.links.awaitedCalls)
     for peer in node.links.knownPeers { node.links.giveUpMessages(for: peer) }
     node.dropDeferredPosts()
     // Those that wait find the node stopped, when its end is through.
@@ -144,23 +166,18 @@ final class Farewell {
 
   private func isFinished() -> Bool {
     guard node.links.id.rawValue != 0 else { return true }
-    let peers: [LinkPeer] = node.links.knownPeers.filter {
-      $0.id.rawValue != 0 && dead[$0.id] != $0.incarnation
-    }
+    let peers: [LinkPeer] = node.links.knownPeers.filter { $0.id.rawValue != 0 && !isDead($0) }
     let unfinished: Int = peers.count { $0.isUp && !finishInput(of: $0) }
     let awaitsCalls: Bool = nowMs < limits.callsUntilMs
     let hasInput: Bool =
       unfinished > 0 || awaitsCalls && node.links.openCalls.count(nowMs: nowMs) > 0
       || node.deferredPosts.contains { isAwaited($1, of: $0) }
     if hasInput, nowMs < limits.untilMs { return false }
-    let closedMs: UInt64 = self.closedMs ?? nowMs
-    self.closedMs = closedMs
     for account in node.links.knownPeers.map(account) {
       account.restrict(to: .closed)
       account.refuseInput()
     }
-    let hasPatience: Bool = nowMs < closedMs + Self.patienceMs
-    if awaitsCalls, hasPatience, node.links.awaitedCalls > 0 { return false }
+    if awaitsCalls, node.links.awaitedCalls > 0 { return false }
     return peers.count { !finishOutput(to: $0) } == 0
   }
 
@@ -188,13 +205,14 @@ final class Farewell {
     let kind: Kind = isForGood || node.core.hasStore ? .forGood : .mayReturn
     let start: CallStart = unsafe node.links.call(
       to: peer, stream: NodeStream.farewells, kind: kind.rawValue,
-      UnsafeRawBufferPointer(start: nil, count: 0), timeout: 3_600_000
+      UnsafeRawBufferPointer(start: nil, count: 0), timeout: Self.callMs
     ) { [weak self] outcome in self?.answered(by: peer, outcome) }
     if case .started = start { visits[ObjectIdentifier(peer)]?.stage = .called }
   }
 
   private func answered(by peer: LinkPeer, _ outcome: CallOutcome) {
     let key = ObjectIdentifier(peer)
+    guard hasBegun else { return }
     switch outcome {
     case .reply: visits[key]?.stage = .answered
     case .failed: visits[key]?.stage = .refused(atMs: nowMs)

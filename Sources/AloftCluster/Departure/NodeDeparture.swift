@@ -36,6 +36,13 @@ package final class NodeDeparture: DepartingNode {
   package var onLoopEnds: (() -> Void)?
   /// The node leaves without having been asked to by the program.
   private(set) var isLeaving: Bool = false
+  /// The shutdown is in the phases that wait for all draining mailboxes, so that of a gateway must
+  /// not wait for the end of its link.
+  private(set) var awaitsWorkers: Bool = false
+  /// The cluster has let the node go. It may still be finishing its traffic.
+  package private(set) var hasLeft: Bool = false
+  /// The node is to stop with only a moment for its traffic.
+  package var isHurried: Bool = false
 
   func attach(to node: ClusterNode) {
     self.node = node
@@ -50,9 +57,14 @@ package final class NodeDeparture: DepartingNode {
 
   package func acceptedCalls() -> any AcceptedWork { AcceptedCalls(node?.links) }
 
-  package func refuseMailboxMessages() -> any AcceptedWork { AcceptedCalls(nil) }
+  package func refuseMailboxMessages() -> any AcceptedWork {
+    awaitsWorkers = true
+    for gateway in node?.gateways ?? [:] { gateway.value.releaseMonitors() }
+    return MailboxRefusal(of: node)
+  }
 
   package func depart(within milliseconds: UInt64) -> UInt64 {
+    awaitsWorkers = false
     let leftMs: UInt64 = min(milliseconds, Self.limitMsMax)
     let writesMs: UInt64 = min(leftMs, Self.writesMsMax)
     let leaveMs: UInt64 = min(leftMs, Self.leaveMsMax)
@@ -68,7 +80,11 @@ package final class NodeDeparture: DepartingNode {
   /// runtime's shutdown that has the shutdown's limit.
   package func flush(_ occasion: Occasion, then next: @escaping () -> Void) {
     guard let node else { return next() }
-    if occasion == .leave { node.farewell.isForGood = true }
+    if occasion == .leave {
+      hasLeft = true
+      node.farewell.isForGood = true
+    }
+    if isHurried { return node.farewell.finish(.init(callsUntilMs: 0, untilMs: nowMs), then: next) }
     let callsMs: UInt64 = occasion == .leave ? Farewell.patienceMs : 0
     let limits = Farewell.Limits(
       callsUntilMs: deadlineMs ?? nowMs + callsMs,
@@ -83,8 +99,13 @@ package final class NodeDeparture: DepartingNode {
       own.status == .leaving, own.incarnation == node.core.identity.incarnation,
       !node.core.state.slots.owns(own.id)
     else { return }
-    node.farewell.isForGood = true
-    node.farewell.begin()
+    beginFarewell()
+  }
+
+  /// Ends the program's traffic for good, while the node is still a member.
+  package func beginFarewell() {
+    node?.farewell.isForGood = true
+    node?.farewell.begin()
   }
 
   package func loopEnds() {

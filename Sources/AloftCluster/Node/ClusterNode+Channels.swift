@@ -5,7 +5,8 @@ package import AloftQueue
 
 /// Handles messages on an application's channels, and waits for room on them. On the node's loop.
 package protocol ChannelTaker: AnyObject {
-  /// Acknowledged messages wait while there is none, until `LinkTable.offerWithheld`.
+  /// Acknowledged messages wait while there is none and the node `awaitsHandlers`, until
+  /// `LinkTable.offerWithheld`.
   func hasHandler(for channel: UInt8) -> Bool
   /// The bytes are valid until this returns.
   func received(from id: NodeID, channel: UInt8, _ bytes: UnsafeRawBufferPointer)
@@ -40,6 +41,13 @@ extension ClusterNode {
   ) -> LinkSendResult {
     let stream = Self.stream(channel, isAcknowledged: isAcknowledged)
     return links.send(to: id, stream: stream, kind: NodeKind.channel, adopting: block)
+  }
+
+  /// Tells the sender of an acknowledged message that it has found no handler.
+  func reportDropped(on channel: UInt8, to peer: LinkPeer) {
+    unsafe withUnsafeBytes(of: channel) { bytes in
+      _ = unsafe links.send(to: peer, stream: NodeStream.drops, kind: NodeKind.dropped, bytes)
+    }
   }
 
   /// Sends to all members with a link, at most once; returns the number of links that accepted it.

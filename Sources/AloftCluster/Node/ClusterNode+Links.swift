@@ -18,6 +18,8 @@ package enum NodeStream {
   static let farewells: UInt16 = 7
   /// Acknowledged: the last change of slots that the sender knows.
   static let epochs: UInt16 = LinkStream.acknowledged | 1
+  /// Acknowledged: reports of acknowledged messages that have found no handler.
+  static let drops: UInt16 = LinkStream.acknowledged | 7
   /// The application's channels, 256 of each kind.
   static let channels: UInt16 = 0x100
 }
@@ -49,6 +51,8 @@ enum NodeKind {
   static let recall: UInt8 = 25
   /// One byte: whether the sender is low on disk space.
   static let space: UInt8 = 40
+  /// One byte: the channel of a message that the sender has dropped. Earlier versions ignore it.
+  static let dropped: UInt8 = 41
 }
 
 extension ClusterNode: LinkClient {
@@ -57,6 +61,7 @@ extension ClusterNode: LinkClient {
     strangers[strangersMet] = peer
     peer.context = UInt(strangersMet)
     links.forgetPeers { core.state.member(named: $0) != nil }
+    departingPeers.noteIdentity(of: peer)
     if peer.id.rawValue != 0 { met(peer) }
     if core.state.member(named: peer.name) != nil {
       perform(.reply(link: strangersMet, core.introduction(to: peer.name)))
@@ -69,6 +74,7 @@ extension ClusterNode: LinkClient {
 
   package func identified(_ peer: LinkPeer) {
     guard peer.id.rawValue != 0 else { return }
+    departingPeers.noteIdentity(of: peer)
     if gateways[peer.id]?.peer === peer { updateNames(of: peer) } else { met(peer) }
     links.offerWithheld()
   }
@@ -174,7 +180,11 @@ extension ClusterNode: LinkClient {
 
   package func takesMessages(of peer: LinkPeer, stream: UInt16) -> Bool {
     guard let channel: UInt8 = Self.channel(stream) else { return true }
-    return peer.id.rawValue != 0 && channelTaker?.hasHandler(for: channel) == true
+    return peer.id.rawValue != 0 && (!awaitsHandlers || hasHandler(for: channel))
+  }
+
+  private func hasHandler(for channel: UInt8) -> Bool {
+    channelTaker?.hasHandler(for: channel) == true
   }
 
   package func received(
@@ -206,7 +216,13 @@ extension ClusterNode: LinkClient {
       unsafe sessions.received(message, kind: kind, from: peer)
     case NodeKind.channel:
       guard peer.id.rawValue != 0, let channel = Self.channel(stream) else { return }
+      if LinkStream.isAcknowledged(stream), !hasHandler(for: channel) {
+        return reportDropped(on: channel, to: peer)
+      }
       unsafe channelTaker?.received(from: peer.id, channel: channel, message)
+    case NodeKind.dropped:
+      guard let channel: UInt8 = unsafe message.first else { return }
+      channelTaker?.undelivered(to: peer.id, channel: channel, messages: 1)
     default: break
     }
   }

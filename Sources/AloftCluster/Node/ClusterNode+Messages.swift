@@ -27,7 +27,7 @@ extension ClusterNode {
   /// See `NodeGateway.drain`.
   func drainGateway(to peer: LinkPeer) -> Bool {
     guard let gateway: NodeGateway = gateways[peer.id], gateway.peer === peer else { return true }
-    return gateway.drain()
+    return gateway.drain(delayingMonitors: !departure.awaitsWorkers)
   }
 
   // MARK: Calls

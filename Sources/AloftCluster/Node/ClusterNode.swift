@@ -30,6 +30,8 @@ package final class ClusterNode: @unchecked Sendable {
   }
   /// Handles messages on the application's channels; retained until it is replaced.
   package var channelTaker: (any ChannelTaker)?
+  /// Handlers of channels may still be set, so acknowledged messages wait for them.
+  package var awaitsHandlers: Bool = false { didSet { links.offerWithheld() } }
   /// It has either a data directory, or connections to a shared store.
   let store: NodeStore?
   let storeLanes: StoreLanes?

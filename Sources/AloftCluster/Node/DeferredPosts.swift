@@ -39,7 +39,7 @@ final class DeferredPosts: @unchecked Sendable {
   /// There is a queue, which may be empty, as long as a message waits at the mailbox.
   private var queues: [MailboxID: Queue] = [:]
   private var bytes: Int = 0
-  private var holdsCredit: Bool = false
+  private(set) var holdsCredit: Bool = false
   /// When a mailbox last took one, or the first had to wait.
   private(set) var movedAt: UInt64
 

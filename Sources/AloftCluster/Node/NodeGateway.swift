@@ -19,6 +19,12 @@ final class NodeGateway: PeerWay, @unchecked Sendable {
   var mailbox = MailboxID(rawValue: 0)
   /// Taken from the mailbox, and not accepted by the link yet.
   private var held: Message?
+  private(set) var isDraining: Bool = false
+  /// See `divertToTail`.
+  private var tail: MailboxID?
+  /// The messages that wait in `mailbox` beside the marker.
+  private var ahead: Int = 0
+  private var delaysMonitors: Bool = false
   /// Its mailbox was drained, and nothing more can come.
   private var hasDrained: Bool = false
   /// It is closed, and the node may be gone.
@@ -35,8 +41,9 @@ final class NodeGateway: PeerWay, @unchecked Sendable {
   override func received(_ batch: inout MessageBatch) throws {
     while let message = batch.next() {
       if isDiscarding { continue }
-      held = pass(message)
-      if held != nil { return }
+      if tail != nil, batch.mailbox == mailbox { passAhead(message) } else { held = pass(message) }
+      // `writable` resumes it.
+      if held != nil { return serve() }
     }
   }
 
@@ -49,35 +56,82 @@ final class NodeGateway: PeerWay, @unchecked Sendable {
     let result = unsafe message.withUnsafeBytes {
       unsafe take($0, of: block, tag: tag, to: id, priority: priority)
     }
-    if result == .full {
-      // `writable` resumes it.
-      unsafe node.loop.suspendMailbox(mailbox)
-      return message
-    }
+    if result == .full { return message }
     if result == .closed { unsafe counts.pointee.messagesDropped += 1 }
     return nil
   }
 
   /// The link has room again.
   func goOn() {
-    if let message = held.take() {
-      held = pass(message)
-      if held != nil { return }
-    }
-    unsafe node.loop.resumeMailbox(mailbox)
+    if let message = held.take() { held = pass(message) }
+    serve()
+  }
+
+  /// Suspends the mailboxes whose turn it isn't, and resumes the others.
+  private func serve() {
+    guard let tail else { return setServed(mailbox, held == nil) }
+    setServed(mailbox, ahead > 0 ? held == nil : !delaysMonitors)
+    setServed(tail, ahead == 0 && held == nil)
+  }
+
+  private func setServed(_ id: MailboxID, _ isServed: Bool) {
+    let loop: EventLoop = unsafe node.loop
+    if isServed { loop.resumeMailbox(id) } else { loop.suspendMailbox(id) }
   }
 
   // MARK: The end
 
   /// Refuses further messages, and goes on passing the accepted ones to the link, including those
   /// that are on their way from other threads. Returns whether the link has all of them.
-  func drain() -> Bool {
-    unsafe node.loop.closeMailbox(mailbox, drain: true)
-    return hasDrained && held == nil
+  func drain(delayingMonitors: Bool) -> Bool {
+    if !isDraining {
+      isDraining = true
+      if delayingMonitors { divertToTail() }
+      unsafe node.loop.closeMailbox(mailbox, drain: true)
+    }
+    return hasDrained && held == nil && ahead == 0
+  }
+
+  /// The monitors of the peer's mailboxes watch `mailbox`, which would end as soon as it is empty.
+  /// So a marker stays behind its last message, and those that are still on their way go to
+  /// another mailbox. The monitors fire early if the gateway has no room for the marker, or if
+  /// messages of another priority wait behind it.
+  private func divertToTail() {
+    let loop: EventLoop = unsafe node.loop
+    guard let tail: MailboxID = try? loop.openMailbox(handler: self) else { return }
+    let waiting: Int = depth(of: mailbox)
+    let marked: SendResult = unsafe loop.deliver(
+      copying: UnsafeRawBufferPointer(start: nil, count: 0), tag: 0, to: mailbox, priority: 1)
+    guard marked == .accepted else { return loop.closeMailbox(tail) }
+    self.tail = tail
+    ahead = waiting
+    delaysMonitors = true
+    serve()
+    RemoteGateways.set(RemoteWay(), tail, for: prefix, messageMax: peer.messageMax, on: loop)
+    // In this order, because the tail's drain waits for those who have found either one open.
+    loop.closeMailbox(mailbox, drain: true)
+    loop.closeMailbox(tail, drain: true)
+    RemoteGateways.remove(mailbox, for: prefix, on: loop)
+  }
+
+  /// Takes a message of `mailbox` when there is a tail.
+  private func passAhead(_ message: consuming Message) {
+    // Only the marker is for this node.
+    let block: MessageBlock = message.block
+    guard unsafe block.header.pointee.target.node != 0 else { return }
+    ahead -= 1
+    held = pass(message)
+    if ahead == 0 { serve() }
+  }
+
+  /// Lets a draining gateway end before its link does.
+  func releaseMonitors() {
+    delaysMonitors = false
+    serve()
   }
 
   override func drained(_ mailbox: MailboxID) {
-    if isDiscarding { return }
+    guard !isDiscarding, mailbox == tail ?? self.mailbox else { return }
     hasDrained = true
     // This loop's own senders bypass the mailbox.
     unsafe RemoteGateways.remove(mailbox, for: prefix, on: node.loop)
@@ -86,13 +140,17 @@ final class NodeGateway: PeerWay, @unchecked Sendable {
   /// Ends the gateway, and returns the number of accepted messages that the link won't get.
   func close() -> Int {
     let loop: EventLoop = unsafe node.loop
-    RemoteGateways.remove(mailbox, for: prefix, on: loop)
+    RemoteGateways.remove(tail ?? mailbox, for: prefix, on: loop)
     // A shutdown counts what a mailbox drops, and what is in it when its loop ends, as messages of
     // this process. So those that are counted here are taken out.
-    let waiting: Int = loop.isRunning ? loop.mailboxStatistics(mailbox)?.depth ?? 0 : 0
+    let waiting: Int = loop.isRunning ? ahead + depth(of: tail ?? mailbox) : 0
     isDiscarding = true
-    loop.resumeMailbox(mailbox)
-    loop.closeMailbox(mailbox, drain: waiting > 0)
+    for case let id? in [mailbox, tail] {
+      loop.resumeMailbox(id)
+      loop.closeMailbox(id, drain: loop.isRunning && depth(of: id) > 0)
+    }
     return held.take() == nil ? waiting : waiting + 1
   }
+
+  private func depth(of id: MailboxID) -> Int { unsafe node.loop.mailboxStatistics(id)?.depth ?? 0 }
 }

@@ -64,13 +64,19 @@ package struct LinkAccount {
 
   package var admission: Admission { unsafe state.pointee.admission }
 
-  /// Can't be undone: one of the two processes is about to end.
+  /// One of the two processes is about to end.
   package func restrict(to admission: Admission) {
     unsafe state.pointee.admission = max(state.pointee.admission, admission)
   }
 
   /// From now on the peer's calls are refused, and its messages aren't acknowledged.
   package func refuseInput() { unsafe state.pointee.refusesInput = true }
+
+  /// Undoes both, because it stays after all.
+  package func reopen() {
+    unsafe state.pointee.admission = .open
+    unsafe state.pointee.refusesInput = false
+  }
 
   // MARK: Counts
 

@@ -17,7 +17,7 @@ package struct OutStream {
   var last: UInt = 0
   /// The first block that has not been sent completely; 0 when all have.
   var next: UInt = 0
-  /// Bytes of all blocks.
+  /// The costs of all blocks.
   var queuedBytes: UInt32 = 0
   /// Bytes of `next` that have been sent, when it is sent in fragments.
   var offset: UInt32 = 0
@@ -60,6 +60,9 @@ struct Waiting {
   var lead: UnsafeMutableRawPointer { unsafe block.address + MessageBlock.headerBytes }
   /// All bytes on the wire behind the header.
   var count: Int { unsafe leadBytes + Int(block.header.pointee.count) }
+  /// Its share of the stream's limit. A message costs at least a header, so that empty ones fill a
+  /// stream, too.
+  var cost: UInt32 { UInt32(type == .message ? max(count, RecordHeader.bytes) : count) }
   /// The owner of the block's bytes.
   var holder: MessageBlock {
     unsafe block.header.pointee.region == 0
@@ -105,7 +108,7 @@ extension OutStream {
     }
     last = waiting.address
     if next == 0 { next = waiting.address }
-    queuedBytes += UInt32(waiting.count)
+    queuedBytes += waiting.cost
   }
 
   /// Removes the first block.
@@ -114,7 +117,7 @@ extension OutStream {
     first = waiting.next
     if first == 0 { last = 0 }
     if next == waiting.address { next = first }
-    queuedBytes -= UInt32(waiting.count)
+    queuedBytes -= waiting.cost
     return waiting
   }
 

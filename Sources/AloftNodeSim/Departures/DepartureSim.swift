@@ -34,6 +34,8 @@ package final class DepartureSim {
   let ledger = TrafficLedger()
   let fault: DepartureFault?
   let leaver: SimHost
+  /// Some of the leaver's own calls take seconds, instead of some of those that it answers.
+  let hasSlowPeers: Bool
   /// The number of each host's node, as the programs know it.
   private(set) var ids: [Int: NodeID] = [:]
   /// The cluster has started.
@@ -45,6 +47,7 @@ package final class DepartureSim {
   package init(seed: UInt64, options: NodeSimOptions, fault: DepartureFault?) {
     let endings: [Ending] = Ending.allCases + [.ampleShutdown, .ampleShutdown]
     ending = endings[Int(seed % UInt64(endings.count))]
+    hasSlowPeers = Int(seed % UInt64(endings.count)) == endings.count - 1
     var options: NodeSimOptions = options
     // The others have to agree on a death.
     options.nodes = ending == .death ? 3 : 2 + Int(seed % 2)

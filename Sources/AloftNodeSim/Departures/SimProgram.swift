@@ -28,7 +28,7 @@ final class SimProgram: ChannelTaker {
   let process: SimHost.Launch
   /// The other nodes' calls that are neither answered nor cancelled.
   private(set) var openCalls: [CallKey: Int] = [:]
-  /// Calls that were cancelled because this node stopped.
+  /// Calls in both directions that were given up because this node stopped.
   private(set) var callsCutOff: Int = 0
   /// The process is dead, or has stopped sending.
   var isKilled: Bool = false
@@ -60,6 +60,7 @@ final class SimProgram: ChannelTaker {
     // As a program does that sets them when `join` has returned.
     hasHandlers = !owner.isUnderWay || owner.sim.chance(30)
     node.channelTaker = self
+    node.awaitsHandlers = true
     unsafe node.onCall = { [unowned self] call, bytes in
       called(call, number: unsafe bytes.loadUnaligned(as: Int.self))
     }
@@ -120,8 +121,8 @@ final class SimProgram: ChannelTaker {
     openCalls[CallKey(call)] = number
     if ledger.items[number].isEndless { return }
     if sim.chance(50) { return answer(call) }
-    // A node waits longer for other nodes' calls than for its own.
-    let isSlow: Bool = host === owner.leaver && sim.chance(10)
+    let slowEnd: NodeID? = owner.hasSlowPeers ? call.from : owner.ids[host.number]
+    let isSlow: Bool = slowEnd == owner.ids[owner.leaver.number] && sim.chance(10)
     later(ms: isSlow ? 1_200...2_500 : 1...50) { [self] in answer(call) }
   }
 
@@ -188,7 +189,8 @@ final class SimProgram: ChannelTaker {
 
   private func call(_ id: NodeID, _ bytes: UnsafeRawBufferPointer, number: Int) -> Bool {
     let start: CallStart = unsafe node.call(id, kind: 0, bytes, milliseconds: 600_000) {
-      [ledger] outcome in
+      [weak self, ledger] outcome in
+      if self?.node.isStopped == true { self?.callsCutOff += 1 }
       switch outcome {
       case .reply: ledger.noteOutcome("reply", of: number)
       default: ledger.noteOutcome("\(outcome)", of: number)
