@@ -31,10 +31,14 @@ struct ConservationStories {
       stride(from: 0, to: peer.received.count, by: 8).count { peer.received[$0] == item.rawValue }
     }
 
+    var undelivered: Int { missing(Item.allCases) }
     /// A handler that closes at once gives up what comes later.
-    var missing: Int {
-      let items: [Item] = isHeld ? Item.allCases : [.earlyBroadcast, .earlyAnswer]
-      return items.reduce(0) { $0 + owed[$1, default: 0] - count(of: $1) }
+    var missing: Int { isHeld ? undelivered : missing([.earlyBroadcast, .earlyAnswer]) }
+    /// It is told `draining` at half of the limit, also if answers are outstanding then.
+    var missingInAnyCase: Int { isHeld ? undelivered : missing([.earlyBroadcast]) }
+
+    private func missing(_ items: [Item]) -> Int {
+      items.reduce(0) { $0 + owed[$1, default: 0] - count(of: $1) }
     }
   }
 
@@ -203,14 +207,12 @@ struct ConservationStories {
         seed: seed, within: 1 + UInt64(seed * 7 % 400), broadcasts: broadcasts)
       let report = ShutdownReport(of: story.scene.loops)
       let unhandled: Int = story.accepted - story.handled
-      // The count of messages includes the broadcasts that were on their way.
-      let isCounted: Bool = broadcasts ? unhandled <= report.messages : unhandled == report.messages
-      try #require(isCounted, "seed \(seed): \(unhandled) weren't handled; \(report)")
-      let cheated: Int = story.clients.count { client in
-        client.count(of: .earlyBroadcast) < client.owed[.earlyBroadcast, default: 0]
-          || client.isHeld && client.missing > 0
-      }
-      try #require(cheated <= report.connections, "seed \(seed): \(report)")
+      // A reported connection stands for all that it lacks. What others lack was on its way
+      // between two loops, and counts as messages.
+      let lacking: [Int] = story.clients.map(\.missingInAnyCase).sorted()
+      let least: Int = unhandled + lacking.dropLast(report.connections).reduce(0, +)
+      let most: Int = unhandled + story.clients.map(\.undelivered).reduce(0, +)
+      try #require((least...most).contains(report.messages), "seed \(seed): \(report)")
       reports.append(report)
       story.scene.end()
     }
