@@ -199,6 +199,42 @@ struct ConservationStories {
     }
   }
 
+  @Test("A client gets no post behind a broadcast that has left it out, nor the reverse")
+  func noGap() throws {
+    for seed in 1...UInt64(40) {
+      let scene: Scene = try Scene(seed: seed, SimOptions(), loops: 2)
+      let (names, server): (Names, Script) = (Names(loops: scene.loops), Script(scene.loop))
+      func withGroup(_ body: (NameKey) -> Void) {
+        [UInt8(1)].withUnsafeBytes { body(names.hashed($0)) }
+      }
+      server.onOpened = { id in withGroup { try? names.join($0, .connection(id.rawValue)) } }
+      server.onDraining = scene.loop.shutdown.closeWhenAnswered
+      scene.listen(server)
+      let client: SimPeer = scene.world.connectPeer(to: scene.address)
+      scene.run(20)
+      var number: UInt64 = 0
+      // In each turn of the other loop.
+      let driver: SimDriver = scene.world.driver(of: scene.loops[1])
+      driver.afterTurn = { [unowned driver] in
+        guard !driver.hasEnded else { return }
+        driver.onThread(of: scene.loops[1]) {
+          withGroup { _ = names.broadcast(.carrying(number), to: $0) }
+          let block: MessageBlock = Message.carrying(number + 1).take()
+          if EventLoop.post(block, to: server.ids[0]) != .accepted { MessageBlock.release(block) }
+        }
+        number += 2
+        driver.wake()
+      }
+      scene.on(scene.loop, run: 100) { RuntimeShutdown.begin(scene.loops, within: 60_000) }
+      let numbers: [UInt8] = stride(from: 0, to: client.received.count, by: 8).map {
+        client.received[$0]
+      }
+      #expect(client.hasEnded && !numbers.isEmpty, "seed \(seed)")
+      #expect(numbers == numbers.indices.map { UInt8(truncatingIfNeeded: $0) }, "seed \(seed)")
+      withExtendedLifetime(names) { scene.end() }
+    }
+  }
+
   @Test("What a short limit cuts off is reported", arguments: [false, true])
   func shortLimit(broadcasts: Bool) throws {
     var reports: [ShutdownReport] = []
@@ -213,6 +249,7 @@ struct ConservationStories {
       let least: Int = unhandled + lacking.dropLast(report.connections).reduce(0, +)
       let most: Int = unhandled + story.clients.map(\.undelivered).reduce(0, +)
       try #require((least...most).contains(report.messages), "seed \(seed): \(report)")
+      try #require(report.connections <= story.clients.count, "seed \(seed): \(report)")
       reports.append(report)
       story.scene.end()
     }

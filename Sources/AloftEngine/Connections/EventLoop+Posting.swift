@@ -65,6 +65,7 @@ private final class PostedWrite: @unchecked Sendable {
     loop.resetMissing()
     let result = asFrame ? loop.writeFrame(id, adopting: block) : loop.write(id, adopting: block)
     if result == .accepted { self.block = nil }
+    if result == .closed { loop.shutdown.drain.noteRefusedPost(to: id) }
     guard let done else {
       if result == .wouldBlock { loop.giveUp(id, errno: ENOBUFS) }
       return
@@ -80,7 +81,9 @@ extension EventLoop {
   /// case. Returns whether it was written.
   func writeOrReset(_ id: ConnectionID, adopting block: MessageBlock) -> Bool {
     resetMissing()
-    let result = write(id, adopting: block)
+    var result = write(id, adopting: block)
+    if result == .accepted { return true }
+    if result == .closed { result = shutdown.drain.writeIfLeaving(id, adopting: block) }
     if result == .accepted { return true }
     MessageBlock.release(block)
     if result == .wouldBlock { resetUnlessSkipping(id) }

@@ -1,3 +1,5 @@
+import AloftQueue
+
 /// Asks a loop's connections to finish, and ends those that don't do so themselves.
 final class ConnectionDrain {
   private unowned let loop: EventLoop
@@ -11,6 +13,8 @@ final class ConnectionDrain {
   private var isHolding: Bool = false
   /// Those whose tasks are about to have them held.
   private var expected: Set<ConnectionID> = []
+  /// Held ones that have left their groups, and still take the broadcasts that are on their way.
+  private var leaving: Set<ConnectionID> = []
   /// Those that are counted as cut off already.
   private var counted: Set<ConnectionID> = []
 
@@ -61,11 +65,31 @@ final class ConnectionDrain {
     if unsafe loop.find(id)?.pointee.flags.contains(.named) == true { expected.insert(id) }
   }
 
+  /// They are sealed, because another write would follow the broadcasts that leave them out.
   func releaseNamesOfHeld() {
-    loop.callEach(held) { loop, id in
-      if let state = unsafe loop.find(id) { unsafe loop.releaseNames(id.slot, state) }
+    loop.callEach(held) { [self] loop, id in
+      guard let state = unsafe loop.find(id), unsafe state.pointee.flags.contains(.named),
+        unsafe !state.pointee.flags.contains(.sealed)
+      else { return }
+      leaving.insert(id)
+      loop.seal(id)
+      unsafe loop.releaseNames(id.slot, state)
     }
   }
+
+  /// Writes a message that was sent by one of those names or groups, in spite of the seal.
+  func writeIfLeaving(_ id: ConnectionID, adopting block: MessageBlock) -> WriteResult {
+    guard leaving.contains(id), let state = unsafe loop.find(id) else { return .closed }
+    unsafe state.pointee.flags.remove(.sealed)
+    defer { loop.seal(id) }
+    return loop.write(id, adopting: block)
+  }
+
+  /// No broadcast may follow a post that the seal has kept out.
+  func noteRefusedPost(to id: ConnectionID) { leaving.remove(id) }
+
+  /// Whether the report has it, so that its output needn't be counted again.
+  func isCounted(_ id: ConnectionID) -> Bool { counted.contains(id) }
 
   /// - Parameter areAnswered: false if the time limit came first.
   func closeHeld(areAnswered: Bool) {
