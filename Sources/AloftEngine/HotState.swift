@@ -102,6 +102,8 @@ package struct HotState: ~Copyable {
 @safe
 struct OperationBatch: ~Copyable {
   static let operationsMax = 1_024
+  /// Submitting adds one more, for the bytes that wait to be encrypted.
+  static let submittedAt = 1_023
   /// Room for copies of small writes; a larger write than is left ends the batch.
   static let stagingBytes = 128 << 10
 

@@ -169,7 +169,7 @@ extension EventLoop {
       unsafe state.pointee.tail = UInt32(truncatingIfNeeded: hot.pointee.batch.count)
       unsafe append(Operation(.write, slot: slot, data: start, length: length))
     }
-    if unsafe hot.pointee.batch.count == OperationBatch.operationsMax { submitBatch() }
+    if unsafe hot.pointee.batch.count >= OperationBatch.submittedAt { submit() }
   }
 
   /// Adds a copy.
@@ -199,7 +199,7 @@ extension EventLoop {
 
   func enqueue(_ operation: Operation) {
     append(operation)
-    if unsafe hot.pointee.batch.count == OperationBatch.operationsMax { submitBatch() }
+    if unsafe hot.pointee.batch.count >= OperationBatch.submittedAt { submit() }
     if unsafe !hot.pointee.inTurn { writtenBetweenTurns() }
   }
 
@@ -222,11 +222,6 @@ extension EventLoop {
   /// from `settle`, so this may happen in the midst of one's call.
   func submit() {
     if unsafe hot.pointee.secure.gathered > 0 { encryptGathered() }
-    submitBatch()
-  }
-
-  /// The same without the bytes that wait to be encrypted, for which a full batch has no room.
-  private func submitBatch() {
     let count = unsafe hot.pointee.batch.count
     guard count > 0 else { return }
     readClockBetweenTurns()
