@@ -191,6 +191,9 @@ package final class EventLoop: @unchecked Sendable {
   /// Any thread: the driver's clock in milliseconds, read anew.
   var nowMs: UInt64 { driver.now() / nanosecondsPerTick }
 
+  @inline(__always)
+  var isOverdue: Bool { unsafe hot.pointee.tick >= overdueMs.load(ordering: .relaxed) }
+
   /// Makes the calling thread the loop's, before the driver runs.
   package func enterThread() {
     unsafe entry.pointee.loop = unsafe .passUnretained(self)

@@ -2,6 +2,7 @@ import AloftAtomics
 import AloftEngine
 import AloftPool
 import AloftQueue
+import AloftRegistry
 import AloftSim
 import TestSupport
 import Testing
@@ -235,6 +236,35 @@ struct ShutdownStories {
     #expect(shutDown(scene, within: 60_000) < 1_100)
     #expect("\(ShutdownReport(of: scene.loops))" == "cut off 1 connection")
     scene.end()
+  }
+
+  @Test("What a loop gives up before its first phase is reported", arguments: [false, true])
+  func overdueAtOnce(posts: Bool) throws {
+    let scene: Scene = try Scene(loops: 2)
+    let (names, server): (Names, Script) = (Names(loops: scene.loops), Script(scene.loop))
+    server.onDraining = scene.loop.close
+    scene.listen(server)
+    let client: SimPeer = scene.world.connectPeer(to: scene.address)
+    scene.run(5)
+    let id: ConnectionID = server.ids[0]
+    var accepted: Int = 0
+    scene.world.driver(of: scene.loop).hasLostCore = true
+    scene.on(scene.loops[1], run: 500) {
+      for _ in 0..<1_000 where !posts {
+        if names.send(.carrying(1), toAny: .connection(id.rawValue)) == .accepted { accepted += 1 }
+      }
+      for _ in 0..<1_000 where posts {
+        let block: MessageBlock = Message.carrying(1).take()
+        let isAccepted: Bool = EventLoop.post(block, to: id) == .accepted
+        if isAccepted { accepted += 1 } else { MessageBlock.release(block) }
+      }
+      RuntimeShutdown.begin(scene.loops, within: 1)
+    }
+    scene.world.driver(of: scene.loop).hasLostCore = false
+    scene.run(1_000)
+    let reported: Int = ShutdownReport(of: scene.loops).messages
+    #expect(accepted > 0 && accepted == client.received.count / 8 + reported)
+    withExtendedLifetime(names) { scene.end() }
   }
 
   @Test("A loop that is behind with its jobs gets few more of the shutdown's once it is overdue")

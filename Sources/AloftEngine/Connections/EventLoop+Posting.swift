@@ -15,7 +15,7 @@ extension EventLoop {
   ) -> SendResult {
     let result = withExistingLoop(id.loop) { loop -> SendResult in
       guard loop.mayHave(connection: id.generation) else { return .closed }
-      let posted = PostedWrite(block, done)
+      let posted = PostedWrite(block, on: loop, done)
       if loop.isCurrent, loop.isRunning {
         // At once, for a write or a broadcast that follows goes at once, too.
         posted.write(id, asFrame, loop, tellsLater: true)
@@ -42,18 +42,27 @@ extension EventLoop {
 }
 
 /// Released unwritten by a loop that has ended, it says so.
+@safe
 private final class PostedWrite: @unchecked Sendable {
   // @unchecked: handed from one thread to another.
   private var block: MessageBlock?
   private var done: (@Sendable (WriteResult) -> Void)?
+  /// With a block, it is released only by this loop or by a thread that serves it.
+  private unowned(unsafe) let loop: EventLoop
 
-  init(_ block: MessageBlock, _ done: (@Sendable (WriteResult) -> Void)?) {
+  init(_ block: MessageBlock, on loop: EventLoop, _ done: (@Sendable (WriteResult) -> Void)?) {
     self.block = block
+    unsafe self.loop = loop
     self.done = done
   }
 
   deinit {
-    if let block { MessageBlock.release(block) }
+    if let block {
+      MessageBlock.release(block)
+      if done == nil, unsafe !loop.shutdown.hasEndedInTime {
+        unsafe loop.mailStatistics.deadLetters.add(1)
+      }
+    }
     done?(.closed)
   }
 
@@ -64,10 +73,15 @@ private final class PostedWrite: @unchecked Sendable {
     guard let block else { return }
     loop.resetMissing()
     let result = asFrame ? loop.writeFrame(id, adopting: block) : loop.write(id, adopting: block)
-    if result == .accepted { self.block = nil }
+    self.block = nil
+    if result != .accepted { MessageBlock.release(block) }
     if result == .closed { loop.shutdown.drain.noteRefusedPost(to: id) }
     guard let done else {
       if result == .wouldBlock { loop.giveUp(id, errno: ENOBUFS) }
+      // An overdue shutdown closes connections without waiting for their posts.
+      if result == .closed, loop.isOverdue, !loop.shutdown.hasEndedInTime {
+        loop.shutdown.noteCutOff(\.messages)
+      }
       return
     }
     self.done = nil

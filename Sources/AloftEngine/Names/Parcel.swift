@@ -91,9 +91,7 @@ final class Parcel: @unchecked Sendable {
 extension EventLoop {
   /// What this turn has no time for is the next one's first job.
   func deliver(_ parcel: Parcel) {
-    if unsafe hot.pointee.tick >= overdueMs.load(ordering: .relaxed) {
-      parcel.leaveOutConnections(on: self)
-    }
+    if isOverdue { parcel.leaveOutConnections(on: self) }
     if !parcel.deliver(on: self) { unsafe hot.pointee.parcel = parcel }
   }
 

@@ -9,6 +9,8 @@ package final class LoopShutdown {
   private(set) lazy var drain = ConnectionDrain(loop)
   /// Tasks that have outlived their connections.
   private(set) var tasks: Set<Task<Void, Never>> = []
+  /// Posts that still come were accepted when their connections had closed, and so don't count.
+  private(set) var hasEndedInTime: Bool = false
   private var cutOff = ShutdownReport()
   private var phase: ShutdownPhase?
   /// What the present phase waits for.
@@ -31,6 +33,9 @@ package final class LoopShutdown {
     report.messages += Int(deadLetters - (deadLettersBefore ?? deadLetters))
     return report
   }
+
+  /// True from the call on. A loop that is behind gets to the first phase much later.
+  var hasBegun: Bool { loop.overdueMs.load(ordering: .relaxed) != .max }
 
   /// Whether the program's listeners are closed for good, or about to be.
   var refusesListeners: Bool { phase != nil }
@@ -68,7 +73,7 @@ package final class LoopShutdown {
 
   /// Counts work that is given up, if the runtime is shutting down or the loop is ending.
   package func noteCutOff(_ kind: WorkKind, _ count: Int = 1) {
-    if phase != nil || !loop.isRunning { cutOff[keyPath: kind] += count }
+    if hasBegun || !loop.isRunning { cutOff[keyPath: kind] += count }
   }
 
   /// An async worker was interrupted, which counts once the requests have had their time.
@@ -164,6 +169,7 @@ package final class LoopShutdown {
   /// The loop is about to close what is left, with or without the phases before.
   func loopEnds() {
     account = nil
+    hasEndedInTime = phase == .lastMessages && !loop.isOverdue
     cancelTasks()
     WorkAccount.close(on: loop)
     // A worker that was slower than its own limit has lost its messages already.

@@ -5,7 +5,7 @@ public struct ShutdownReport: Hashable, Sendable, CustomStringConvertible {
   public package(set) var connections: Int = 0
   /// Tasks of connections, HTTP requests, WebSockets and async workers that were cancelled.
   public package(set) var tasks: Int = 0
-  /// Accepted messages that no handler got, and broadcasts that hadn't reached their connections.
+  /// Accepted messages that no handler got, and posts and broadcasts that were on their way.
   public package(set) var messages: Int = 0
   /// Leases that hadn't been returned, and requests that still waited for one.
   public package(set) var leases: Int = 0
@@ -13,7 +13,7 @@ public struct ShutdownReport: Hashable, Sendable, CustomStringConvertible {
   public package(set) var supervisors: Int = 0
   /// Nodes that hadn't stopped. To their cluster that is the same as a crash.
   public package(set) var nodes: Int = 0
-  /// Calls of other nodes that had arrived, and weren't answered.
+  /// Unanswered calls: those of other nodes that had arrived, and the node's own.
   public package(set) var calls: Int = 0
   /// Accepted messages for other nodes that may not have arrived.
   public package(set) var nodeMessages: Int = 0
