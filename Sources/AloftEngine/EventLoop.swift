@@ -191,6 +191,10 @@ package final class EventLoop: @unchecked Sendable {
   /// Any thread: the driver's clock in milliseconds, read anew.
   var nowMs: UInt64 { driver.now() / nanosecondsPerTick }
 
+  /// True from the call on. A loop that is behind gets to the first phase much later.
+  @inline(__always)
+  var isShuttingDown: Bool { overdueMs.load(ordering: .relaxed) != .max }
+
   @inline(__always)
   var isOverdue: Bool { unsafe hot.pointee.tick >= overdueMs.load(ordering: .relaxed) }
 

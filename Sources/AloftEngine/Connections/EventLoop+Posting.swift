@@ -96,7 +96,6 @@ extension EventLoop {
   func writeOrReset(_ id: ConnectionID, adopting block: MessageBlock) -> Bool {
     resetMissing()
     var result = write(id, adopting: block)
-    if result == .accepted { return true }
     if result == .closed { result = shutdown.drain.writeIfLeaving(id, adopting: block) }
     if result == .accepted { return true }
     MessageBlock.release(block)

@@ -209,7 +209,6 @@ extension EventLoop {
       if unsafe state.pointee.queued == 0 { unsafe willEnd(operation.slot, state) }
       // TLS's close_notify takes up to 31 bytes, and any record before it makes that at least 45.
       let trailer: UInt8 = unsafe state.pointee.flags.contains(.secured) ? 32 : 1
-      let isShuttingDown: Bool = overdueMs.load(ordering: .relaxed) != .max
       let name: ConnectionID = unsafe id(operation.slot, state.pointee.generation)
       let isCounted: Bool = isShuttingDown && shutdown.drain.isCounted(name)
       operation.trailer = unsafe state.pointee.isInternal || isCounted ? 0 : trailer

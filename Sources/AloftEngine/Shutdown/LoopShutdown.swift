@@ -34,9 +34,6 @@ package final class LoopShutdown {
     return report
   }
 
-  /// True from the call on. A loop that is behind gets to the first phase much later.
-  var hasBegun: Bool { loop.overdueMs.load(ordering: .relaxed) != .max }
-
   /// Whether the program's listeners are closed for good, or about to be.
   var refusesListeners: Bool { phase != nil }
 
@@ -51,9 +48,7 @@ package final class LoopShutdown {
 
   /// Closes a connection whose program has no more to say. While a shutdown drains the clients,
   /// the messages that were sent on its behalf are handled first, because they may be answered.
-  package func closeWhenAnswered(_ id: ConnectionID) {
-    if phase == nil { loop.close(id) } else { drain.hold(id) }
-  }
+  package func closeWhenAnswered(_ id: ConnectionID) { drain.hold(id) }
 
   /// Says, within `draining`, that `closeWhenAnswered` follows in a later job.
   package func expectClose(of id: ConnectionID) {
@@ -73,7 +68,7 @@ package final class LoopShutdown {
 
   /// Counts work that is given up, if the runtime is shutting down or the loop is ending.
   package func noteCutOff(_ kind: WorkKind, _ count: Int = 1) {
-    if hasBegun || !loop.isRunning { cutOff[keyPath: kind] += count }
+    if loop.isShuttingDown || !loop.isRunning { cutOff[keyPath: kind] += count }
   }
 
   /// An async worker was interrupted, which counts once the requests have had their time.
@@ -119,7 +114,7 @@ package final class LoopShutdown {
       cancelTasks()
       for id in OpenConnections.list(.clients, of: loop) { drain.cutOff(id) }
     case .workers:
-      for supervisor in Array(loop.workers.supervisors.values) { supervisor.shutDown {} }
+      for supervisor in Array(loop.workers.supervisors.values) { supervisor.shutDown() }
       // However long the requests took, a process gets the whole limit before it is killed.
       if !loop.workers.processes.isEmpty { patienceMs = time.limitMs }
     case .nodes:

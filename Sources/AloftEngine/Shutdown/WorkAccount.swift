@@ -41,8 +41,7 @@ struct WorkAccount {
       case .leases: \.leases
       case .node: \.nodes
       case .arrivals, .undecided, .clients, .tasks, .calls, .remoteMessages, .promptMessages,
-        .processAnswers,
-        .closingMailboxes, .resources:
+        .processAnswers, .closingMailboxes, .resources:
         nil
       }
     }
