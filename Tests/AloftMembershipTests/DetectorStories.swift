@@ -149,22 +149,34 @@ struct DetectorStories {
   func selfDoubt(late: UInt64) {
     var watch = Watch()
     watch.now += late * Self.ms
-    watch.detector.delayed(by: late * Self.ms)
+    watch.detector.delayed(by: late * Self.ms, now: watch.now)
     watch.detector.tick(now: watch.now)
     watch.take()
     watch.run(1_000, heartbeats: true)
     #expect(watch.verdicts.isEmpty)
   }
 
-  @Test("A loop that was late takes back its suspicion")
-  func takenBack() {
+  @Test("Each delay postpones a verdict by its own length", arguments: [30, 60, 5_000])
+  func postponed(late: UInt64) throws {
     var watch = Watch()
-    watch.others = 9
-    watch.run(140)
+    for _ in 0..<4 {
+      watch.run(500, opinion: { _ in true })
+      watch.now += late * Self.ms
+      watch.detector.delayed(by: late * Self.ms, now: watch.now)
+    }
+    watch.run(500, opinion: { _ in true })
+    #expect(watch.time(of: .clear(Self.peer)) == nil)
+    #expect(watch.time(of: .declareDead(Self.peer)) == 2_120 + 4 * late)
+  }
+
+  @Test("A long pause doesn't hide the silence that follows it")
+  func longPause() {
+    var watch = Watch()
+    watch.now += 60_000 * Self.ms
+    watch.detector.heard(Self.peer, Self.life, now: watch.now)
+    watch.detector.delayed(by: 60_000 * Self.ms, now: watch.now)
+    watch.run(3_200)
     #expect(watch.detector.isSuspected(Self.peer))
-    watch.detector.delayed(by: 200 * Self.ms)
-    watch.take()
-    #expect(!watch.detector.isSuspected(Self.peer))
   }
 
   @Test("A later life starts afresh; who was just let in has time to come")

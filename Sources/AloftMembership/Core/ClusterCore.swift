@@ -153,7 +153,7 @@ package struct ClusterCore {
     case .seeds(let seeds):
       if !seeds.allSatisfy(joining.seeds.contains) { gathering?.waitAgain() }
       joining.seeds = seeds
-    case .delayed(let delay): detector.delayed(by: delay)
+    case .delayed(let delay): detector.delayed(by: delay, now: now)
     case .received(let source, let envelope): received(envelope, from: source)
     case .applied(let index, let entry): applied(index, entry)
     case .restored(_, let snapshot): restored(snapshot)
@@ -241,7 +241,7 @@ package struct ClusterCore {
   private mutating func tick() {
     // Late ticks show that this loop was delayed: silence during that time proves nothing.
     if let lastTick, now > lastTick + options.tick {
-      detector.delayed(by: now.saturatingMinus(lastTick + options.tick))
+      detector.delayed(by: now.saturatingMinus(lastTick + options.tick), now: now)
     }
     lastTick = now
     detector.tick(now: now)

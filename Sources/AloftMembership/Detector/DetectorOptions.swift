@@ -11,6 +11,8 @@ package struct DetectorOptions: Hashable, Sendable {
   package var hearsayMax: UInt64
   /// How long the first message of a peer that was just admitted may take.
   package var arrivalMax: UInt64
+  /// A seeded fault: each delay of the loop begins all suspicions anew.
+  package var restartsSuspicions: Bool = false
   /// The interval of heartbeats that is enough for a node that isn't a monitor.
   package var slowInterval: UInt64 { 16 * interval }
   /// The number of members that get every heartbeat of all others. If all did, the heartbeats would

@@ -192,15 +192,14 @@ package struct FailureDetector: Sendable {
   }
 
   /// The loop was delayed by this time, during which it could not receive anything: silence during
-  /// that time doesn't count.
-  package mutating func delayed(by delay: UInt64) {
+  /// that time doesn't count, so each verdict comes that much later.
+  package mutating func delayed(by delay: UInt64, now: UInt64) {
     guard delay > options.interval else { return }
     for position in peers.indices {
-      peers[position].heardAt += delay
-      if case .suspected = peers[position].phase {
-        peers[position].phase = .fine
-        verdicts.append(.clear(peers[position].id))
-      }
+      // A peer may have been heard since the delay, which must not blind this node for as long.
+      peers[position].heardAt = min(peers[position].heardAt + delay, now + options.arrivalMax)
+      guard case .suspected(let since) = peers[position].phase else { continue }
+      peers[position].phase = .suspected(since: options.restartsSuspicions ? now : since + delay)
     }
   }
 
