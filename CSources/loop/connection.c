@@ -224,6 +224,7 @@ void aloft__on_ready(uv_poll_t *handle, int status, int events) {
   if (loop->event_count + 3 > loop->options.events_max ||
       loop->arena_used + loop->options.read_bytes > loop->options.arena_bytes) {
     aloft__flush(loop, 0);
+    aloft__urgent_serve(loop);
     if (c->state == SLOT_CLOSING) return;
   }
   if (c->state == SLOT_CONNECTING) {
@@ -327,6 +328,7 @@ void aloft__connection_close(aloft__loop *loop, connection *c, int reset) {
   int descriptor = descriptor_of(c);
   if (c->state == SLOT_LINGERING) aloft__linger_end(loop, c);
   c->state = SLOT_CLOSING;
+  if (loop->urgent_count > 0) aloft__urgent_remove(loop, c->slot);
   // What is cut off must not look like an orderly end.
   reset = reset || c->queued > 0;
   queue_free(c);
@@ -557,6 +559,11 @@ int aloft__connection_name(aloft__loop *loop, uint32_t slot, int peer,
 void aloft__set_option(aloft__loop *loop, uint32_t slot, int level, int name, int value) {
   connection *c = slot_at(loop, slot);
   if (c->state != SLOT_OPEN && c->state != SLOT_CONNECTING) return;
+  // The priority is the loop's alone: in the network's queues, bulk data would get it, too.
+  if (level == SOL_SOCKET && name == SO_PRIORITY) {
+    aloft__urgent_add(loop, slot);
+    return;
+  }
   (void)setsockopt(descriptor_of(c), level, name, &value, sizeof value);
 }
 

@@ -16,6 +16,7 @@
 #define NO_SLOT UINT32_MAX
 #define NO_NEXT 0x1FFFFFu
 #define LISTENERS_MAX 64u
+#define URGENT_MAX 512u // two for each node of the largest cluster; further ones are ordinary
 // One accept round: enough to keep up with a flood, few enough to let others have their turn.
 #define ACCEPTS_PER_TURN 64
 // A write gathers at most this many pieces with one system call.
@@ -122,6 +123,9 @@ struct aloft__loop {
   listener *listeners[LISTENERS_MAX];
   aloft__process *processes;
   uring uring; // only while a loop of ours runs
+  uint64_t urgent_due; // by uv_hrtime; 0 until a poll has filled the events or the arena
+  uint32_t urgent_count;
+  uint32_t urgent[URGENT_MAX]; // slots
 };
 
 // descriptors.c: what is made or owned by these is closed in a child of fork(), and must be closed
@@ -147,6 +151,12 @@ void aloft__linger_end(aloft__loop *loop, connection *c);
 int aloft__linger_cut(aloft__loop *loop);
 // Closes those whose time is over; milliseconds until the next one's is, -1 for none.
 int64_t aloft__linger_expire(aloft__loop *loop);
+
+// urgent.c
+void aloft__urgent_add(aloft__loop *loop, uint32_t slot);
+void aloft__urgent_remove(aloft__loop *loop, uint32_t slot);
+// Called behind a flush in the midst of a poll. Any connection may be closed afterwards.
+void aloft__urgent_serve(aloft__loop *loop);
 
 // system.c
 // In a child of this process, on its way to another program: it gets the descriptor limit that this

@@ -76,6 +76,7 @@ static void on_check(uv_check_t *check) {
   aloft__loop *loop = check->data;
   if (loop->closing) return;
   loop->armed = 0;
+  loop->urgent_due = 0;
   aloft__flush(loop, 1);
   // A host may wait for libuv's descriptor by itself, for as long as uv_backend_timeout says, and
   // threads that send have to know that they must wake it.
