@@ -54,6 +54,11 @@ package struct LinkOptions: Sendable {
   /// again: on the old one, the system repeats its packets at longer and longer intervals. 0:
   /// never.
   package var silentHeartbeatsMax: UInt32 = 0
+  /// Milliseconds after which a link is replaced whose data doesn't arrive, while its heartbeats
+  /// do. It needs `receiptsStream`. 0: never, and heartbeats report nothing.
+  package var stallTimeout: UInt32 = 0
+  /// False only as a seeded fault; see `LinkWatchdog`.
+  package var provesReplacements: Bool = true
   /// The pause before a node is dialled again: the first one, and the maximum.
   package var backoffMin: UInt32 = 20
   package var backoffMax: UInt32 = 2_000

@@ -42,6 +42,8 @@ package enum LinkEnd: Hashable, Sendable, CustomStringConvertible {
   case superseded
   /// Nothing arrived for `silentHeartbeatsMax` heartbeats.
   case silent
+  /// No data arrived for `stallTimeout`, although the peer had sent some.
+  case stalled
   /// The table was stopped.
   case stopped
 
@@ -49,6 +51,7 @@ package enum LinkEnd: Hashable, Sendable, CustomStringConvertible {
     switch self {
     case .socket(let reason): "the socket closed: \(reason)"
     case .silent: "the peer was silent for too long"
+    case .stalled: "heartbeats arrived, but no data"
     case .local(let code): "closed here, code \(code)"
     case .peer(let code): "the peer closed, code \(code)"
     case .fault(let fault): "protocol error: \(fault)"
@@ -149,6 +152,8 @@ package protocol LinkClient: AnyObject {
   /// The peer is alive: a heartbeat, or the first bytes in a while. Nanoseconds of the loop's
   /// clock.
   func heard(_ peer: LinkPeer, at: UInt64)
+  /// The link of a peer that was impaired has carried a probe.
+  func recovered(_ peer: LinkPeer)
   /// The peer has sent a new identity or epoch.
   func identified(_ peer: LinkPeer)
   /// Messages of an acknowledged stream that were never acknowledged and won't be sent again,
@@ -167,6 +172,7 @@ extension LinkClient {
   package func cancelled(_ peer: LinkPeer, _ call: IncomingCall) {}
   package func writable(_ peer: LinkPeer, stream: UInt16) {}
   package func heard(_ peer: LinkPeer, at: UInt64) {}
+  package func recovered(_ peer: LinkPeer) {}
   package func identified(_ peer: LinkPeer) {}
   package func undelivered(_ peer: LinkPeer, stream: UInt16, messages: Int) {}
   package func refused(_ address: SocketAddress?, _ reason: LinkRefusal) {}

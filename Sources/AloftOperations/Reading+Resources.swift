@@ -39,6 +39,16 @@ extension Reading {
       let help: String = "Entries that a member has yet to confirm; on the leader only."
       all.append(.level("log_member_lag_entries", Int(clamping: lag), help, [("member", name)]))
     }
+    all += resources.links.map {
+      .level(
+        "link_broken", $0.isBroken ? 1 : 0,
+        "1 while a member that is up has been out of reach for a second.", [("member", $0.member)])
+    }
+    all += resources.links.map {
+      .total(
+        "link_stalls", $0.stalls, "Links that were replaced because they carried no data.",
+        [("member", $0.member)])
+    }
     guard let expiry: CertificateExpiry = resources.certificates else { return all }
     for (kind, time) in [("node", expiry.node), ("authority", expiry.authority)] {
       all.append(

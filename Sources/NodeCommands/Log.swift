@@ -117,6 +117,15 @@ extension Log {
     }
   }
 
+  func write(_ news: LinkNews) {
+    let fields: [(String, String)] = [("member", news.member), ("address", news.address)]
+    switch news.change {
+    case .stalled: write(.warning, "a link carries heartbeats but no data, and is replaced", fields)
+    case .broken: write(.error, "a link doesn't work: check the path's firewalls and MTU", fields)
+    case .mended: write(.notice, "a link works again", fields)
+    }
+  }
+
   func write(_ news: DiskSpaceNews) {
     let fields: [(String, String)] = [("data", news.directory), ("free", "\(news.freeBytes)")]
     guard news.isLow else { return write(.notice, "the disk has room again", fields) }

@@ -75,6 +75,7 @@ final class NodeProcess: Sendable {
     let joining = Task {
       var node: NodeOptions = options.node
       node.onDiskSpace = { [log] in log.write($0) }
+      node.onLinkNews = { [log] in log.write($0) }
       return try await runtime.join(node, within: options.joinLimit) { [self] in
         happened($0)
       } prepare: {

@@ -146,7 +146,7 @@ def node_metrics(products: Path, folder: Path) -> dict[str, list[str]]:
     second = node("b", f"--listen 127.0.0.1:0 --seeds 127.0.0.1:{port}")
     quiet = {"cwd": folder, "stdout": subprocess.DEVNULL}
     with running(first, **quiet), running(second, **quiet):
-        found = scraped(fetch(port + 1, "/metrics", 'member="b"'))
+        found = scraped(fetch(port + 1, "/metrics", 'lag_entries{member="b"'))
     return declared("AloftFigures", "AloftOperations") | found
 
 

@@ -89,6 +89,23 @@ tests:
       - expr: count(ALERTS{alertstate="firing"})
         eval_time: 65m
         exp_samples: [{labels: "{}", value: 13}]
+  - name: a bad link raises alerts that name it
+    interval: 1m
+    input_series:
+      - series: aloft_link_broken{member="faulty"}
+        values: 1+0x10
+      - series: aloft_link_broken{member="sound"}
+        values: 0+0x9 1
+      - series: aloft_link_stalls_total{member="faulty"}
+        values: 0+0x5 1+0x4
+      - series: aloft_link_stalls_total{member="sound"}
+        values: 3+0x10
+    promql_expr_test:
+      - expr: count by (alertname, member) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="AloftLinkBroken",member="faulty"}', value: 1}
+          - {labels: '{alertname="AloftLinkStalls",member="faulty"}', value: 1}
   - name: each fault of a store raises its alert, and a failover or a single database none
     interval: 1m
     input_series:

@@ -25,6 +25,21 @@ groups:
         annotations:
           summary: >-
             A member is down: start it, or replace and forget it.
+      - alert: AloftLinkBroken
+        expr: aloft_link_broken == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            {{ $labels.instance }} can't reach {{ $labels.member }}: check the firewalls and the
+            MTU between them.
+      - alert: AloftLinkStalls
+        expr: increase(aloft_link_stalls_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The link from {{ $labels.member }} to {{ $labels.instance }} carried no data, and was
+            replaced.
       - alert: AloftNoVoterToSpare
         expr: >-
           aloft_cluster_deaths_borne == 0

@@ -23,6 +23,7 @@ extension ClusterNode {
     case .transferLeadership(let id): log?.transferLeadership(to: id)
     case .send(let id, let envelope):
       unsafe send(envelope) { unsafe links.send(to: id, stream: $0, kind: $1, $2) }
+      hurry(envelope, to: id)
     case .sendTo(let address, let envelope): send(envelope, toAddress: address)
     case .reply(let number, let envelope):
       guard let peer = strangers[number] else { return }
@@ -108,9 +109,33 @@ extension ClusterNode {
   private func send(
     _ envelope: ClusterEnvelope, _ body: (UInt16, UInt8, UnsafeRawBufferPointer) -> LinkSendResult
   ) {
+    if case .joinRequest = envelope.message, !core.isMember, hasImpairedLink { return }
     // A message that can't be sent is dropped: the core sends it again.
     _ = unsafe envelope.bytes.withUnsafeBytes {
       unsafe body(NodeStream.control, NodeKind.envelope, $0)
+    }
+  }
+
+  /// Whether a member runs, and the links to it carry no data. A new leader may know nothing of
+  /// that, and would give this node slots again.
+  private var hasImpairedLink: Bool {
+    // Longer than from one attempt at a link to the next.
+    let latelyNs: UInt64 = 3 * UInt64(links.options.handshakeTimeout) * 1_000_000
+    return links.knownPeers.contains {
+      $0.isImpaired && loop.turnTime < $0.heardAt + latelyNs && core.state[$0.id]?.isAlive == true
+    }
+  }
+
+  /// What renews a lease must not wait behind the load. It may arrive twice and in any order,
+  /// because a lease runs from a stamp in the message.
+  private func hurry(_ envelope: ClusterEnvelope, to id: NodeID) {
+    switch envelope.message {
+    case .beat, .beatAnswer:
+      guard let peer: LinkPeer = links.peer(id), peer.isBacklogged else { return }
+      unsafe envelope.bytes.withUnsafeBytes {
+        unsafe links.overtake(to: peer, stream: NodeStream.control, kind: NodeKind.envelope, $0)
+      }
+    default: break
     }
   }
 

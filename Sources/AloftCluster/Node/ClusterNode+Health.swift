@@ -3,9 +3,10 @@ import AloftMembership
 import AloftSession
 
 extension ClusterNode {
-  /// Tells the core how far the log has come; called before each tick.
+  /// Tells the core how far the log has come, and looks at the links; called before each tick.
   func noteProgress() {
     core.needsTwoVoters = sessions.store.hasReplicated
+    linkMonitor.review(silent: core.silentMembers, in: core.state, now: core.now)
     guard let health: LogHealth = log?.health else { return }
     // The lease has grown with the pauses that this node has measured.
     log?.tolerate(silenceMs: (core.state[core.identity.id]?.description.leaseMs ?? 0) / 2)

@@ -94,8 +94,12 @@ extension ClusterNode: LinkClient {
     openGateway(to: peer)
     updateNames(of: peer)
     sessions.linkUp(to: peer.id)
-    handle(.linkUp(peer.id, peer.incarnation))
+    if !peer.isImpaired { handle(.linkUp(peer.id, peer.incarnation)) }
     offerLog(to: peer)
+  }
+
+  package func recovered(_ peer: LinkPeer) {
+    if peer.id.rawValue != 0 { handle(.linkUp(peer.id, peer.incarnation)) }
   }
 
   /// A peer names its cluster when it has a log, or is about to: that needn't wait for the next
@@ -127,6 +131,7 @@ extension ClusterNode: LinkClient {
   package func linkDown(_ peer: LinkPeer, reason: LinkEnd) {
     strangers[UInt64(peer.context)] = nil
     names.forget(peer)
+    if reason == .stalled { linkMonitor.linkStalled(to: peer.name, in: core.state) }
     guard peer.id.rawValue != 0 else { return }
     // A caller is told that its link has ended, so an answer that is lost with it isn't counted.
     let lost: LinkAccount.Tally = LinkAccount(of: peer, in: links).writeOff()
@@ -153,7 +158,8 @@ extension ClusterNode: LinkClient {
   }
 
   package func heard(_ peer: LinkPeer, at: UInt64) {
-    guard peer.id.rawValue != 0 else { return }
+    // To the failure detector, links that carry no data are a partition.
+    guard peer.id.rawValue != 0, !peer.isImpaired else { return }
     farewell.noteAlive(peer.id)
     handle(.heard(peer.id, peer.incarnation))
   }
@@ -193,6 +199,8 @@ extension ClusterNode: LinkClient {
     switch kind {
     case NodeKind.envelope:
       guard let envelope = try? ClusterEnvelope(bytes: unsafe Array(message)) else { return }
+      // It would only be declared dead again. It goes on asking.
+      if peer.isImpaired, case .joinRequest = envelope.message { return }
       let source: MessageSource =
         peer.id.rawValue != 0 ? .node(peer.id) : .stranger(link: UInt64(peer.context))
       // A leader may get a member's wish to leave before its next tick.

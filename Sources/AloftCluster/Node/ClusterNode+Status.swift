@@ -11,6 +11,7 @@ extension ClusterNode {
   func addingStore(to status: ClusterStatus) -> ClusterStatus {
     var status: ClusterStatus = status
     status.storeFailure = storeLanes?.all.compactMap(\.failure).first?.description
+    status.unreachableOwner = linkMonitor.unreachableOwner(in: core.state, now: core.now)
     let absent: Int = sessions.backend.absentSlots
     guard let since: UInt64 = sessions.backend.loadingSince,
       loop.machine.now() >= since + Self.loadingMax, absent > 0

@@ -77,6 +77,7 @@ package final class ClusterNode: @unchecked Sendable {
   var requestsMade: UInt64 = 0
   /// Which events about members the program gets.
   var news = MemberNews()
+  var linkMonitor: LinkMonitor
   var probes: [ObjectIdentifier: Probe] = [:]
   var tickTimer: TimerID?
   private var isPerforming = false
@@ -116,6 +117,7 @@ package final class ClusterNode: @unchecked Sendable {
     self.options = options
     certificateExpiry = options.tls.flatMap { CertificateExpiry($0.inner) }
     self.loop = loop
+    linkMonitor = LinkMonitor(onNews: options.onLinkNews)
     storeLanes = try StoreLanes(options, on: loop)
     store = storeLanes == nil ? try NodeStore(options.data) : nil
     let former = try store?.read()
@@ -141,8 +143,10 @@ package final class ClusterNode: @unchecked Sendable {
     if let former, former.incarnation.rawValue != 0 { links.setCluster(former.cluster) }
     do throws(NodeError) {
       address = try listen(listener)
+      var timing: ClusterOptions = options.timing.core
+      timing.detector.restartsSuspicions = options.faults.contains(.delayRestartsSuspicion)
       core = ClusterCore(
-        description: try describe(), options: options.timing.core, seed: seed,
+        description: try describe(), options: timing, seed: seed,
         start: try start(former))
       (core.isRestored, core.hasStore) = (store?.isRestored == true, storeLanes != nil)
       core.expected = options.expectedNodes.map { UInt8($0) }
@@ -217,6 +221,10 @@ package final class ClusterNode: @unchecked Sendable {
     linkOptions.heartbeatInterval = options.timing.heartbeatMilliseconds
     // When a network works again, its links are up within twice that time.
     linkOptions.silentHeartbeatsMax = 20
+    // Within a second, TCP has sent a lost packet twice more.
+    linkOptions.stallTimeout = max(1_000, 20 * options.timing.heartbeatMilliseconds)
+    if options.faults.contains(.heartbeatsVouch) { linkOptions.stallTimeout = 0 }
+    linkOptions.provesReplacements = !options.faults.contains(.replacementUnproven)
     linkOptions.connectTimeout = 10 * options.timing.heartbeatMilliseconds
     linkOptions.backoffMax = 10 * options.timing.heartbeatMilliseconds
     linkOptions.plaintextOffLoopback = options.plaintextOffLoopback

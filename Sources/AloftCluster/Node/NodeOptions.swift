@@ -91,6 +91,7 @@ public struct NodeOptions: Sendable {
   var isLogEngineChosen: Bool { chosenLogEngine != nil }
   /// Called on the node's loop.
   package var onDiskSpace: (@Sendable (DiskSpaceNews) -> Void)?
+  package var onLinkNews: (@Sendable (LinkNews) -> Void)?
   /// The engine that a node with these options runs.
   package var logEngineInUse: AloftLog.LogEngine {
     chosenLogEngine?.inner ?? .init(ofLogIn: NodeStore.logDirectory(in: data)) ?? .standard

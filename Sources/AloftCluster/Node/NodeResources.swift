@@ -9,6 +9,7 @@ package struct NodeResources: Sendable {
   package let log: LogHealth?
   /// On a leader, the entries that each other member has yet to confirm, by name.
   package let lags: [String: UInt64]
+  package let links: [LinkFigures]
   package let sessionBytes: Int
   package let sessionBytesMax: Int
   package let uncountedBytes: Int
@@ -29,6 +30,7 @@ package struct NodeResources: Sendable {
     }
     log = health
     lags = named
+    links = node.linkMonitor.figures(in: node.core.state, without: node.core.identity.id)
     sessionBytes = node.sessions.store.totalBytes
     sessionBytesMax = node.sessions.limits.memoryBytesMax
     uncountedBytes = sessionBytes - node.sessions.store.countedBytes

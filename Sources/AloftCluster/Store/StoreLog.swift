@@ -116,7 +116,7 @@ final class StoreLog: NodeLog, @unchecked Sendable {
     var own: StoreLeader = election.leader
     (own.holder, own.node) = (holder, node.core.identity.id)
     own.address = node.core.description.address
-    own.peers = node.links.linkedPeers.count { $0.id.rawValue != 0 }
+    own.peers = node.links.linkedPeers.count { $0.id.rawValue != 0 && !$0.isImpaired }
     if leadership.isSelf { return lead(as: own, node) }
     switch election.next(isNewcomer: node.core.isNewcomer, peers: own.peers, now: machine.now()) {
     case .follow: send(LogCall(.follow, by: own), tokens: nil)

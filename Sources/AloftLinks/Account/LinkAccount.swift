@@ -182,13 +182,26 @@ package struct LinkAccount {
     if hasConfirmed(tally) { return }
     // The acknowledgements have to be ahead of the request.
     unsafe table.sendDue(state)
-    let result: LinkSendResult = unsafe table.put(
-      state, .call, stream, Self.receiptKind, (Self.receiptNumber, 0),
-      UnsafeRawBufferPointer(start: nil, count: 0))
+    request(tally, on: stream, padding: [])
+  }
+
+  var awaitsReceipt: Bool { peer.receipts.requested != nil }
+
+  /// Asks for a receipt that confirms nothing new, unless one is under way.
+  func requestEmptyReceipt(paddingBytes: Int) {
+    guard let stream: UInt16 = table.options.receiptsStream, !awaitsReceipt else { return }
+    request(peer.receipts.confirmed, on: stream, padding: Array(repeating: 0, count: paddingBytes))
+  }
+
+  private func request(_ tally: Tally, on stream: UInt16, padding: [UInt8]) {
+    let result: LinkSendResult = unsafe padding.withUnsafeBytes {
+      unsafe table.put(state, .call, stream, Self.receiptKind, (Self.receiptNumber, 0), $0)
+    }
     if result == .accepted { peer.receipts.requested = tally }
   }
 
   func receiptArrived() {
     if let tally: Tally = peer.receipts.requested.take() { peer.receipts.confirmed = tally }
+    LinkWatchdog(of: peer, in: table)?.receiptArrived()
   }
 }

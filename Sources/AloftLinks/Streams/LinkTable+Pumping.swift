@@ -120,6 +120,7 @@ extension LinkTable {
       let bytes = unsafe UnsafeRawBufferPointer(start: block.header.pointee.bytes, count: count)
       if unsafe loop.write(state.pointee.connection, bytes) == .accepted {
         unsafe counts.pointee.bytesSent += UInt64(count)
+        unsafe state.pointee.progress.own.sent &+= UInt32(truncatingIfNeeded: count)
         unsafe state.pointee.staged = 0
         unsafe state.pointee.openMax = 0
         return
@@ -141,6 +142,7 @@ extension LinkTable {
   /// reference.
   private func transmit(_ state: UnsafeMutablePointer<PeerState>, _ block: MessageBlock) {
     var block = block
+    unsafe state.pointee.progress.own.sent &+= block.header.pointee.count
     if let session = unsafe state.pointee.carrier?._withUnsafeGuaranteedRef({ $0.session }) {
       let plain = unsafe UnsafeRawBufferPointer(
         start: block.header.pointee.bytes, count: Int(block.header.pointee.count))

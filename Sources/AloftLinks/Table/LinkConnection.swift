@@ -26,6 +26,8 @@ final class LinkConnection {
   var heartbeatSentAt: UInt64?
   /// The milliseconds between heartbeats that the peer accepts; 0 if it wants every one.
   var heartbeatGapMax: UInt16 = 0
+  /// Heartbeats that were due here since the last one arrived on this connection.
+  var silentHeartbeats: UInt32 = 0
   /// Parses records once the link is up. Behind a pointer, because handlers may end the connection
   /// while a record is being reported.
   let parser: UnsafeMutablePointer<RecordParser>

@@ -24,6 +24,7 @@ package final class LinkPeer: @unchecked Sendable {
   var heartbeatAttempts: UInt32 = 0
   /// Heartbeats that were sent since the last bytes arrived.
   var silentHeartbeats: UInt32 = 0
+  var standing: LinkWatchdog.Standing = .sound
   var receipts = LinkAccount.Receipts()
   private(set) var parked = ParkedMessages()
   var withheld = WithheldMessages()
@@ -65,4 +66,15 @@ package final class LinkPeer: @unchecked Sendable {
   /// The most bytes of a message that both sides of the link accept.
   package var messageMax: Int { unsafe state.pointee.messageMax }
   package var isUp: Bool { unsafe state.pointee.isUp }
+  /// Its links don't carry data, whatever its heartbeats say.
+  package var isImpaired: Bool { standing == .impaired }
+  /// When it last showed that it runs, by the loop's clock.
+  package var heardAt: UInt64 { unsafe state.pointee.lastHeard }
+  /// Much data is on its way to it. Never true for a peer of an earlier release.
+  package var isBacklogged: Bool { progress.isBacklogged && !isImpaired }
+
+  var progress: LinkProgress {
+    get { unsafe state.pointee.progress }
+    set { unsafe state.pointee.progress = newValue }
+  }
 }

@@ -9,6 +9,7 @@ extension LinkTable {
     guard let hello = connection.handshake?.peer else { return }
     leaveHandshake(connection)
     connection.phase = .up
+    loop.driver.setOption(.urgent, of: connection.id.slot)
     if connection.channel == .heartbeat {
       guard let peer = connection.peer, peer.isUp else {
         end(connection, .replaced)
@@ -99,6 +100,8 @@ extension LinkTable {
     }
     unsafe beginStreams(state)
     LinkAccount(of: peer, in: self).linkBegins()
+    peer.progress = LinkProgress()
+    LinkWatchdog(of: peer, in: self)?.linkBegins()
     // Changes since our hello was sent.
     let said = connection.handshake?.own
     unsafe state.pointee.owesIdentity = false
@@ -218,7 +221,8 @@ extension LinkTable {
       if connection.channel == .data { sendGoodbye(connection, reason) }
       if case .fault = reason { unsafe counts.pointee.faults += 1 }
       // A silent peer won't receive what is queued for it.
-      if reason == .silent { loop.reset(connection.id) } else { loop.close(connection.id) }
+      let isLost: Bool = reason == .silent || reason == .stalled
+      if isLost { loop.reset(connection.id) } else { loop.close(connection.id) }
       if connection.channel == .data {
         goDown(connection, reason)
       } else {
@@ -234,7 +238,7 @@ extension LinkTable {
     case .stopped: code = LinkCode.stopped
     case .fault: code = LinkCode.fault
     case .replaced, .superseded: code = LinkCode.replaced
-    case .socket, .peer, .encryption, .silent: return
+    case .socket, .peer, .encryption, .silent, .stalled: return
     }
     guard let peer = connection.peer else { return }
     unsafe sendLast(peer.state, RecordHeader(.goodbye, kind: code))
@@ -251,6 +255,7 @@ extension LinkTable {
     unsafe state.pointee.memory.lastLink = unsafe state.pointee.linkNumber
     unsafe dropUnsent(state)
     unsafe counts.pointee.linksDown += 1
+    LinkWatchdog(of: peer, in: self)?.linkEnded(reason)
     let carrier = unsafe state.pointee.carrier
     unsafe state.pointee.carrier = nil
     if let heartbeats = peer.heartbeats { end(heartbeats, reason) }

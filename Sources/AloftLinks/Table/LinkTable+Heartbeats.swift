@@ -26,6 +26,7 @@ extension LinkTable {
     for case let peer? in peers {
       peer.silentHeartbeats = 0
       peer.heartbeats?.heartbeatSentAt = nil
+      peer.heartbeats?.silentHeartbeats = 0
     }
   }
 
@@ -42,16 +43,39 @@ extension LinkTable {
       unsafe counts.pointee.heartbeatsSent += 1
       connection.heartbeatSentAt = loop.turnTime
       let header = RecordHeader(
-        .heartbeat, stream: heartbeatGapMax, word: unsafe counts.pointee.heartbeatsSent)
-      unsafe withUnsafeTemporaryAllocation(byteCount: RecordHeader.bytes, alignment: 8) { memory in
-        unsafe header.store(to: memory.baseAddress!)
-        let bytes = UnsafeRawBufferPointer(memory)
-        guard let session = connection.session else {
-          _ = unsafe loop.write(connection.id, bytes)
-          return
-        }
-        _ = unsafe session.write(bytes) { _ = unsafe loop.write(connection.id, $0) }
+        .heartbeat, kind: options.stallTimeout > 0 ? LinkProgress.Report.kind : 0,
+        stream: heartbeatGapMax, word: peer.progress.own.word)
+      unsafe write(header, UnsafeRawBufferPointer(start: nil, count: 0), to: connection)
+    }
+  }
+
+  /// Sends a copy of a small message along with the heartbeats, if much data is ahead of it. The
+  /// receiver gets it twice then, and out of order. Peers that report nothing get no copies.
+  package func overtake(
+    to peer: LinkPeer, stream: UInt16, kind: UInt8, _ bytes: UnsafeRawBufferPointer
+  ) {
+    assert(bytes.count <= 1 << 10, "heartbeats must fit into any packet")
+    guard peer.isBacklogged, let connection = peer.heartbeats,
+      loop.queuedBytes(connection.id) < Self.gatheredMax
+    else { return }
+    let header = RecordHeader(.message, length: bytes.count, kind: kind, stream: stream)
+    unsafe write(header, bytes, to: connection)
+  }
+
+  private func write(
+    _ header: RecordHeader, _ body: UnsafeRawBufferPointer, to connection: LinkConnection
+  ) {
+    let count: Int = RecordHeader.bytes + body.count
+    unsafe withUnsafeTemporaryAllocation(byteCount: count, alignment: 8) { memory in
+      unsafe header.store(to: memory.baseAddress!)
+      unsafe UnsafeMutableRawBufferPointer(rebasing: memory[RecordHeader.bytes...])
+        .copyMemory(from: body)
+      let bytes = UnsafeRawBufferPointer(memory)
+      guard let session = connection.session else {
+        _ = unsafe loop.write(connection.id, bytes)
+        return
       }
+      _ = unsafe session.write(bytes) { _ = unsafe loop.write(connection.id, $0) }
     }
   }
 
@@ -62,6 +86,13 @@ extension LinkTable {
     let skipped: UInt32 = UInt32(heartbeatGapMax) / options.heartbeatInterval
     for case let peer? in peers where peer.isUp {
       peer.silentHeartbeats += 1
+      if let connection: LinkConnection = peer.heartbeats {
+        // Data would vouch for it, and without heartbeats nothing watches the data.
+        connection.silentHeartbeats += 1
+        if connection.silentHeartbeats > 2 * options.silentHeartbeatsMax + skipped {
+          end(connection, .silent)
+        }
+      }
       guard peer.silentHeartbeats > options.silentHeartbeatsMax + skipped,
         let carrier = unsafe peer.state.pointee.carrier?.takeUnretainedValue()
       else { continue }

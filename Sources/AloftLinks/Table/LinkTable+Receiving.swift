@@ -46,12 +46,14 @@ extension LinkTable {
     _ connection: LinkConnection, _ peer: LinkPeer, _ bytes: UnsafeRawBufferPointer
   ) {
     var rest = unsafe bytes
-    while true {
+    while connection.phase == .up {
       switch unsafe connection.parser.pointee.next(&rest) {
       case .needsMore: return
       case .fault(let fault):
         end(connection, .fault(fault))
         return
+      case .record(let header, let body) where header.type == .message:
+        unsafe client.received(peer, stream: header.stream, kind: header.kind, message: body)
       case .record(let header, _):
         guard header.type == .heartbeat else {
           end(connection, .fault(.misplaced))
@@ -59,7 +61,9 @@ extension LinkTable {
         }
         unsafe counts.pointee.heartbeatsReceived += 1
         connection.heartbeatGapMax = header.stream
+        connection.silentHeartbeats = 0
         heard(peer)
+        LinkWatchdog(of: peer, in: self)?.heartbeatArrived(header)
       }
     }
   }
@@ -69,6 +73,7 @@ extension LinkTable {
     _ connection: LinkConnection, _ peer: LinkPeer, _ state: UnsafeMutablePointer<PeerState>,
     _ client: any LinkClient, _ bytes: UnsafeRawBufferPointer
   ) {
+    unsafe state.pointee.progress.own.received &+= UInt32(truncatingIfNeeded: bytes.count)
     let now = loop.turnTime
     let silence: UInt64 = unsafe now.saturatingMinus(state.pointee.lastHeard)
     if silence >= UInt64(options.heartbeatInterval) * 1_000_000 {

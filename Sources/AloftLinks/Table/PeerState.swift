@@ -57,6 +57,7 @@ package struct PeerState: ~Copyable {
   /// See `LinkAccount`.
   var admission = LinkAccount.Admission.open
   var refusesInput: Bool = false
+  var progress: LinkProgress = .init()
 
   // Sending.
   //

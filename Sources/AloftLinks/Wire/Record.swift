@@ -17,8 +17,9 @@ package enum RecordType: UInt8 {
   case credit = 7
   /// `word`: the number of the acknowledged stream's next message that the receiver expects.
   case acknowledgement = 8
-  /// `word`: a count; `stream`: the milliseconds that may pass between the receiver's heartbeats to
-  /// the sender, or 0 for all of them. On connections for heartbeats only.
+  /// `word`: a `LinkProgress.Report`, if `kind` says so; `stream`: the milliseconds that may pass
+  /// between the receiver's heartbeats to the sender, or 0 for all of them. On connections for
+  /// heartbeats only.
   case heartbeat = 9
   /// `word`: the sender's incarnation; `kind`: its number.
   case identity = 10

@@ -24,6 +24,8 @@ package struct ClusterStatus: Hashable, Sendable {
   package var storeFailure: String?
   /// What this node can't do, though it should get requests.
   package var degradation: String?
+  /// The name of a member that keeps its slots, although this node hasn't reached it for long.
+  package var unreachableOwner: String?
 
   package init(
     identity: NodeIdentity, isMember: Bool, isAccepting: Bool, needsTwoVoters: Bool = false,
@@ -59,6 +61,7 @@ package struct ClusterStatus: Hashable, Sendable {
     guard isMember else { return "not a member yet" }
     guard isAccepting else { return "no majority is in reach" }
     if members.contains(where: { $0.id == identity.id && $0.isDraining }) { return "draining" }
+    if let unreachableOwner { return "the link to \(unreachableOwner) doesn't work" }
     if hasStore { return nil }
     let voters: [NodeID] = roles.filter { $0.value == .voter }.map(\.key)
     if !voters.isEmpty, 2 * voters.count(where: stalled.contains) >= voters.count {

@@ -40,6 +40,12 @@ package enum SessionFault: String, Hashable, CaseIterable, Sendable {
   case formerOwnerLends
   /// A node borrows although new owners don't wait for it, because it has never had slots.
   case holderNotAwaited
+  /// Heartbeats vouch for a link's data connection, as in earlier releases.
+  case heartbeatsVouch
+  /// A link that replaces a stalled one counts as sound at once.
+  case replacementUnproven
+  /// A late tick begins all suspicions anew.
+  case delayRestartsSuspicion
   /// No fault: the node neither lends nor borrows, like those of earlier releases.
   case loansUnknown
 }
