@@ -25,6 +25,7 @@ package final class ClientConnection: ConnectionHandler, @unchecked Sendable {
   private var heardAt: UInt64 = 0
   /// A ping has to be answered.
   private var isPinged = false
+  private var isOutputLimited: Bool = false
   /// They end with the connection, because the next one may lead to a cluster that was made anew.
   var namedIDs = NamedIDs()
 
@@ -83,7 +84,23 @@ package final class ClientConnection: ConnectionHandler, @unchecked Sendable {
     send(frame.finish())
   }
 
-  func ponged() { isPinged = false }
+  func ponged() {
+    isPinged = false
+    if isOutputLimited { limitOutput(milliseconds: 0) }
+  }
+
+  /// A node's events may go on arriving while nothing reaches it. Only the system can tell that
+  /// from a pong behind many events, so it watches the output while a ping is overdue. A node that
+  /// holds requests back sends pongs by itself. The time allows for the slowest line of `isSilent`.
+  func watchOutput(for limit: UInt32, bytes: Int) {
+    if isPinged { limitOutput(milliseconds: Int(limit) + bytes / 16) }
+  }
+
+  private func limitOutput(milliseconds: Int) {
+    guard let id, !isOver else { return }
+    isOutputLimited = milliseconds > 0
+    loop.driver.setOption(.outputTimeout(milliseconds: milliseconds), of: id.slot)
+  }
 
   /// Whether the node has sent nothing for the time limit, although it was asked to. If a slow line
   /// is still busy with requests, the node hasn't received the ping yet: `bytes` is the size of the

@@ -282,6 +282,7 @@ package final class SessionClientCore: @unchecked Sendable {
       connection.abandon()
       return disconnected(connection, nil, "the node was silent for too long")
     }
+    connection.watchOutput(for: options.silenceMs, bytes: bytesOnTheirWay)
     connection.ping()
   }
 
