@@ -9,6 +9,7 @@ final class Misfortunes {
   private var isHealed: Bool = false
   /// Nothing else happens until then.
   private var calmUntil: UInt64 = 0
+  private var linkMends: [() -> Void] = []
 
   init(_ sim: NodeSim) {
     self.sim = sim
@@ -33,6 +34,7 @@ final class Misfortunes {
   }
 
   private func strike(_ host: SimHost) {
+    if sim.options.hasHardships, sim.chance(20) { return spoilLink(of: host) }
     if sim.options.hasHardships, sim.chance(50) { return burden(host) }
     if sim.options.hasMoves, sim.chance(80) { return unsettle(host) }
     switch sim.world.random.below(16) {
@@ -99,8 +101,19 @@ final class Misfortunes {
     }
   }
 
+  private func spoilLink(of host: SimHost) {
+    guard let fault: LinkFault = sim.pick(LinkFault.allCases),
+      let other: SimProcess = sim.pick(processes.filter { $0 !== host.process })
+    else { return }
+    sim.trace("a link of \(host) has the fault \(fault)")
+    let mend: () -> Void = fault.begin(between: host.process, other, in: sim)
+    linkMends.append(mend)
+    sim.after(ms: 500...6_000, mend)
+  }
+
   private func healNetwork() {
     sim.trace("the network heals")
+    while let mend: () -> Void = linkMends.popLast() { mend() }
     for host in sim.hosts {
       for other in processes { sim.world.setPath(host.process, other, nil) }
     }

@@ -29,11 +29,13 @@ package struct NodeSimOptions: Sendable {
   package var hasFrontNode: Bool = false
   /// Some starts of nodes behave like a release without loans.
   package var hasMixedReleases: Bool = false
+  /// The first node behaves like a release whose heartbeats report no progress.
+  package var hasUnwatchedLinks: Bool = false
   /// For how long faults happen.
   package var durationMs: Int = 4_000
   /// The latency of the network, in nanoseconds.
   package var delay: ClosedRange<Int> = 20_000...2_000_000
-  /// Half of the faults are hung disks, distance and throttling.
+  /// Most faults are hung disks, distance, throttling and bad links.
   package var hasHardships: Bool = false
   /// Most faults are moves of slots while one node is far away, and links that break.
   package var hasMoves: Bool = false

@@ -117,6 +117,7 @@ package final class SimHost: CustomStringConvertible {
     )
     (options.simulation, options.faults) = (hardware, sim.options.sessionFaults)
     if sim.options.hasMixedReleases, sim.chance(40) { options.faults.insert(.loansUnknown) }
+    if sim.options.hasUnwatchedLinks, number == 0 { options.faults.insert(.heartbeatsVouch) }
     if isFront { options.weight = 0 }
     // Neither may depend on the real machine.
     (options.sessionMemoryMax, options.diskReserve) = (sim.options.sessionMemoryMax, 0)

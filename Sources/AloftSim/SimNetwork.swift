@@ -32,6 +32,29 @@ extension SimWorld {
     }
   }
 
+  /// Loses the packets above a size from one process to another: all with 0, and none with nil.
+  /// Each call that sends is one packet.
+  package func limitPackets(from one: SimProcess, to other: SimProcess, bytes: Int?) {
+    one.packetLimits[ObjectIdentifier(other)] = bytes
+    guard bytes == nil else { return }
+    for socket in links.flatMap(\.sockets) where socket.process === one {
+      guard socket.peer?.process === other, let pipe: SimPipe = socket.outgoing else { continue }
+      for happening in pipe.blocked.take() ?? [] {
+        pipe.lastArrival = max(pipe.lastArrival + 1, now)
+        add(happening, at: pipe.lastArrival)
+      }
+    }
+  }
+
+  /// The open connections between two processes, the oldest first.
+  package func flows(between one: SimProcess, _ other: SimProcess) -> [SimLink] {
+    links.filter { link in
+      [one, other].allSatisfy { process in
+        link.sockets.contains { $0.process === process && $0.state == .open }
+      }
+    }
+  }
+
   /// Connection attempts to this address are never answered.
   package func makeBlackHole(_ address: SocketAddress) { blackHoles.insert(address) }
 
@@ -98,7 +121,12 @@ extension SimWorld {
     let client = connect.socket
     guard client.state == .connecting, !blackHoles.contains(connect.address) else { return }
     let fault: SimPathFault? = client.process?.pathFault(to: hosts[connect.address])
-    if fault == .silent { return add(.connectArrives(connect), at: now + Self.connectRetry) }
+    let host: SimProcess? = hosts[connect.address]
+    if fault == .silent || client.process?.packetLimit(to: host) == 0
+      || host?.packetLimit(to: client.process) == 0
+    {
+      return add(.connectArrives(connect), at: now + Self.connectRetry)
+    }
     guard fault == nil, let group = listeners[connect.address], !group.isEmpty else {
       add(.connectAnswered(client, status: Self.refusedByPeer), at: now + delay(from: client))
       return
@@ -148,6 +176,9 @@ extension SimWorld {
       // The other side has closed: the answer is a reset, and until then the buffers fill.
       add(.reset(socket), at: now + delay())
       return count
+    }
+    if count > socket.process?.packetLimit(to: socket.peer?.process) ?? .max {
+      pipe.blocked = pipe.blocked ?? []
     }
     var left = count
     while left > 0 {

@@ -30,6 +30,7 @@ package final class SimProcess {
   /// The last time until which a turn had to wait for it.
   package internal(set) var heldUntil: UInt64 = 0
   var pathFaults: [ObjectIdentifier: SimPathFault] = [:]
+  var packetLimits: [ObjectIdentifier: Int] = [:]
 
   private static let throttlePeriod: UInt64 = 100_000_000
   private static let throttleQuota: UInt64 = 20_000_000
@@ -39,6 +40,11 @@ package final class SimProcess {
   /// Nil if the path to that process is sound.
   package func pathFault(to other: SimProcess?) -> SimPathFault? {
     other.flatMap { pathFaults[ObjectIdentifier($0)] }
+  }
+
+  /// The bytes of the largest packet that reaches that process.
+  func packetLimit(to other: SimProcess?) -> Int {
+    other.flatMap { packetLimits[ObjectIdentifier($0)] } ?? .max
   }
 
   /// The first moment from this one at which it runs.

@@ -13,6 +13,8 @@ final class SimPipe {
   private(set) var readable = 0
   /// Nothing arrives before bytes that were sent earlier.
   var lastArrival: UInt64 = 0
+  /// A packet is lost each time that it is sent, and these wait behind it; nil if none is.
+  var blocked: [SimAgenda.Happening]?
   var endSent = false
   var endArrived = false
   private(set) var endLost = false
@@ -84,6 +86,7 @@ package final class SimLink {
   /// Removes the references between it and its sockets.
   func forget() {
     for socket in sockets { (socket.link, socket.changed) = (nil, nil) }
+    for pipe in pipes { pipe.blocked = nil }
     sockets = []
     stalled = []
   }

@@ -179,17 +179,22 @@ package final class SimWorld {
       note(1, UInt64(driver.number))
       driver.turn()
     case .arrive(let pipe, let bytes):
-      if !defer_(happening, pipe.link) { arrive(pipe, bytes) }
+      if !defer_(happening, in: pipe) { arrive(pipe, bytes) }
     case .end(let pipe):
-      if !defer_(happening, pipe.link) { end(pipe) }
+      if !defer_(happening, in: pipe) { end(pipe) }
     case .reset(let socket):
       if let link = socket.link, defer_(happening, link) { return }
-      resetArrives(socket)
+      if socket.peer?.process?.packetLimit(to: socket.process) != 0 { resetArrives(socket) }
     case .connectArrives(let connect): connectArrives(connect)
     case .connectAnswered(let socket, let status): connectAnswered(socket, status)
     case .heal(let link): heal(link)
     case .call(let body): body()
     }
+  }
+
+  private func defer_(_ happening: SimAgenda.Happening, in pipe: SimPipe) -> Bool {
+    pipe.blocked?.append(happening)
+    return pipe.blocked != nil || defer_(happening, pipe.link)
   }
 
   /// Whether the link stalls; then the event is postponed to the stall's end.

@@ -53,6 +53,12 @@ struct AloftSimCommand: ParsableCommand {
   @Flag(help: "Move slots all the time, beside a far node and broken links; with --sessions.")
   var moves: Bool = false
 
+  @Option(help: "Give one link this lasting fault, and demand service in time; with --sessions.")
+  var badLink: LinkFault?
+
+  @Flag(help: "Kill a third node, too, if the cluster can spare it; with --bad-link.")
+  var failover: Bool = false
+
   @Flag(help: "Repeat writes of all kinds with callers' idempotency keys; with --sessions.")
   var keys: Bool = false
 
@@ -152,6 +158,7 @@ struct AloftSimCommand: ParsableCommand {
 
 extension SeededFault: ExpressibleByArgument {}
 extension SessionFault: ExpressibleByArgument {}
+extension LinkFault: ExpressibleByArgument {}
 extension DepartureFault: ExpressibleByArgument {}
 
 extension RaftFault: ExpressibleByArgument {

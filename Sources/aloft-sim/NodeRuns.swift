@@ -11,6 +11,9 @@ extension AloftSimCommand {
   /// Faults that the simulator of membership makes by itself are simulated there, without sessions.
   func runsWholeNodes() throws -> Bool {
     if departures { return true }
+    guard badLink == nil || sessions > 0 && nodes ?? 3 >= 3 else {
+      throw ValidationError("--bad-link needs three nodes or more, and sessions: add --sessions 20")
+    }
     guard sessions > 0 || !store else {
       throw ValidationError("--store needs sessions: add --sessions 20")
     }
@@ -19,6 +22,9 @@ extension AloftSimCommand {
 
   func runWholeNodes(_ seed: UInt64) throws -> NodeSimResult {
     let options: NodeSimOptions = try nodeOptions(seed)
+    if let badLink {
+      return BadLinkSim(seed: seed, options: options, fault: badLink, killsThird: failover).run()
+    }
     guard departures else { return NodeSim(seed: seed, options: options).run() }
     return DepartureSim(seed: seed, options: options, fault: departureFault).run()
   }
@@ -27,6 +33,8 @@ extension AloftSimCommand {
     let checked: ClusterSimOptions = try options(seed)
     var options = NodeSimOptions()
     options.nodes = nodes ?? Self.sizes[Int(seed % UInt64(Self.sizes.count))]
+    if badLink != nil { options.nodes = max(3, options.nodes) }
+    options.hasUnwatchedLinks = badLink == .lostFlow && seed % 4 == 3
     if store { options.store = seed % 2 == 0 ? .synchronous : .asynchronous }
     (options.sessions, options.clients, options.durationMs) = (sessions, clients, events / 2)
     (options.holders, options.hasMoves) = (Int(holders), moves)

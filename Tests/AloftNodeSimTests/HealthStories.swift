@@ -97,6 +97,21 @@ struct HealthStories {
     }
   }
 
+  @Test("A leader that is too late to reach a verdict isn't ready, and names the link")
+  func lateLeader() throws {
+    let sim: NodeSim = Self.cluster()
+    let leader: SimHost = try #require(sim.hosts.first { $0.node?.core.isLeader == true })
+    let follower: SimHost = Self.followers(sim)[0]
+    let name: String = try #require(follower.node).options.name
+    leader.process.throttle = 0
+    sim.world.setPath(leader.process, follower.process, .silent)
+    let isNamed: Bool = sim.run(ms: 10_000) {
+      leader.node?.status.unreadiness == "the link to \(name) doesn't work"
+    }
+    #expect(isNamed)
+    #expect(sim.end().violation == nil)
+  }
+
   @Test("Disks that are all slow take no node out", arguments: [200, 3_000])
   func slowDisks(milliseconds: Int) {
     let sim: NodeSim = Self.cluster()

@@ -84,6 +84,28 @@ struct HistoryTests {
     #expect(run["loans"] > 0 && run["recalls"] > 0)
   }
 
+  @Test(
+    "Beside a bad link, all sessions are served in time",
+    arguments: ["lostFlow", "lostFlow --failover", "largePackets", "oneWay", "lateTicks"], stores)
+  func badLinks(fault: String, store: String) throws {
+    let run: Run = try Self.simulate(
+      "--seeds 2...\(testSize(3, long: 60)) --bad-link \(fault) \(store)")
+    #expect(run.status == 0, "\(run.output)")
+  }
+
+  @Test(
+    "Without any one rule of links, an outage is found within 200 seeds",
+    arguments: [
+      (SessionFault.heartbeatsVouch, "lostFlow"), (.heartbeatsVouch, "lostFlow --failover --store"),
+      (.replacementUnproven, "largePackets --store"), (.delayRestartsSuspicion, "lateTicks"),
+    ])
+  func linkRules(fault: SessionFault, link: String) throws {
+    let run: Run = try Self.simulate(
+      "--seeds 1...200 --stop-at-failure --session-fault \(fault) --bad-link \(link)")
+    #expect(run.status == 1)
+    #expect(run.output.contains("no service"), "\(run.output)")
+  }
+
   @Test("A node departs, and all that was accepted is delivered or reported", arguments: stores)
   func departures(store: String) throws {
     let run: Run = try Self.simulate("--departures --seeds 1...\(testSize(21, long: 500)) \(store)")

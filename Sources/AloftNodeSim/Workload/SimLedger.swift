@@ -82,6 +82,16 @@ final class SimLedger {
     read(at: caller, isLocal: false, patienceMs: era.patienceMs()) { _ in next() }
   }
 
+  /// A write and a read that must both succeed; `failed` gets the ledger's name otherwise.
+  func demand(at caller: SimCaller, patienceMs: UInt32, failed: @escaping (String) -> Void) {
+    append(sim.workload.unique(), at: caller, patienceMs: patienceMs) { [name] in
+      if !$0 { failed(name) }
+    }
+    read(at: caller, isLocal: false, patienceMs: patienceMs) { [name] in
+      if $0 == nil { failed(name) }
+    }
+  }
+
   // MARK: Writes
 
   private func findID(at caller: SimCaller, then next: @escaping () -> Void) {

@@ -130,6 +130,13 @@ final class SimWorkload {
     return sim.pick(wantsClient && !own.isEmpty ? own : sim.hosts.compactMap(\.caller))
   }
 
+  /// Writes and reads each ledger once.
+  func useAll(at caller: SimCaller, patienceMs: UInt32, failed: @escaping (String) -> Void) {
+    for ledger in ledgers where ledger.isMade {
+      caller.perform { ledger.demand(at: caller, patienceMs: patienceMs, failed: failed) }
+    }
+  }
+
   // MARK: Lost commits
 
   /// The standby has all that was acknowledged until now.
