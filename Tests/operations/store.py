@@ -12,6 +12,7 @@ import store_capacity
 import store_copies
 import store_faults
 import store_handovers
+import store_links
 import store_maintenance
 import store_manifests
 import store_outages
@@ -39,8 +40,9 @@ WAITING = [
     *store_manifests.ALL,
     *store_readiness.ALL,
     *store_maintenance.ALL,
+    *store_links.QUICK,
 ]
-SCENARIOS = {each.__name__: each for each in BUSY + WAITING}
+SCENARIOS = {each.__name__: each for each in BUSY + WAITING + store_links.ALL}
 APART = ["unshare", "--net", "--ipc", "--pid", "--fork", "--kill-child", "--mount-proc"]
 
 
@@ -84,9 +86,11 @@ def main():
     parser.add_argument("--skip", choices=SCENARIOS, metavar="SCENARIO", help="leave this one out")
     parser.add_argument("--former", type=Path, help="only upgrade from the programs in this folder")
     parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
-    parser.add_argument("scenarios", nargs="*", default=list(SCENARIOS), help=", ".join(SCENARIOS))
+    parser.add_argument("scenarios", nargs="*", help=", ".join(SCENARIOS))
     options = parser.parse_args()
     options.programs = options.programs.resolve()
+    usual = SCENARIOS if options.long else [each.__name__ for each in BUSY + WAITING]
+    options.scenarios = options.scenarios or list(usual)
     if not options.former and not set(options.scenarios) <= set(SCENARIOS):
         parser.error(f"the scenarios are {', '.join(SCENARIOS)}")
     if not (options.programs / "aloft-node").exists():

@@ -138,6 +138,14 @@ class Sessions:
     def append(self, ids, data):
         return self.call("append", [(each, data, c_size_t(len(data))) for each in ids], len(data))
 
+    def publish(self, ids, data):
+        return self.call("publish", [(each, data, c_size_t(len(data))) for each in ids], len(data))
+
+    def subscribe(self, session):
+        """From now on the client gets the session's events, and ignores them."""
+        request, attachment = (session, c_uint64(1), None), ctypes.byref(c_uint64())
+        expect(are_done(self.call("attach", [request], last=[attachment])), "no attachment")
+
     def write(self, ids, state):
         """Repeats `put` until all are acknowledged, and returns their versions."""
         answers = until("writes", lambda: are_done(found := self.put(ids, state)) and found)

@@ -63,6 +63,24 @@ final class ChaosNetwork {
     }
   }
 
+  /// Loses all packets of the connection that has brought a node most from another one.
+  func loseFlow(of node: Int) throws {
+    let inside: String = "ip netns exec \(space(node))"
+    try run(
+      #"""
+      set -- $(\#(inside) ss -HtniO state established \
+        '( sport = :\#(Self.linkPort) or dport = :\#(Self.linkPort) )' |
+        sed -nE 's/^[^:]*:([0-9]+)[^:]*:([0-9]+) .*bytes_received:([0-9]+).*/\3 \1 \2/p' | sort -rn)
+      \#(inside) iptables -A INPUT -p tcp --dport "$2" --sport "$3" -j DROP &&
+        \#(inside) iptables -A OUTPUT -p tcp --sport "$2" --dport "$3" -j DROP
+      """#)
+  }
+
+  /// Loses the packets above 1,450 bytes that one node sends to another, as a tunnel may.
+  func loseLargePackets(from source: Int, to node: Int) throws {
+    try add(["-A INPUT -s \(address(source)) -m length --length 1451:65535 -j DROP"], at: node)
+  }
+
   /// All at once.
   private func add(_ rules: [String], at node: Int) throws {
     let text = (["*filter"] + rules + ["COMMIT"]).joined(separator: "\\n") + "\\n"
@@ -70,7 +88,7 @@ final class ChaosNetwork {
   }
 
   func heal() throws {
-    for node in 0..<count { try run("ip netns exec \(space(node)) iptables -F INPUT") }
+    for node in 0..<count { try run("ip netns exec \(space(node)) iptables -F") }
   }
 
   /// A switch that delays every frame takes the place of the bridge, until ``bringNear()``.

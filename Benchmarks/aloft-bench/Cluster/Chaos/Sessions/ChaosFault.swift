@@ -22,6 +22,10 @@ package enum ChaosFault: String, CaseIterable {
   case throttled = "all stopped for 80 of each 100 ms"
   case rolledBack = "directory of one rolled back"
   case replaced = "one replaced, with an empty disk"
+  case lostFlow = "one connection of a link lost"
+  case largePackets = "large packets between two lost"
+  case oneWay = "one doesn't hear another"
+  case lateLeader = "the leader cut off from one, and late"
   case databaseCrash = "kill -9 of the database"
   case databasePause = "SIGSTOP of the database"
   case standbyAway = "kill -9 of the standby"
@@ -51,6 +55,7 @@ package enum ChaosFault: String, CaseIterable {
 
   var needsNetwork: Bool {
     [.lone, .apart, .halves, .deaf, .rejected, .rejectedLeader, .far].contains(self)
+      || [.lostFlow, .largePackets, .oneWay, .lateLeader].contains(self)
   }
 
   /// Whether it needs what `script/chaos` compiles from `Benchmarks/faults`.
@@ -63,6 +68,9 @@ package enum ChaosFault: String, CaseIterable {
     case .rejected, .rejectedLeader: 0.5...2
     case .hung, .hungLeader, .databasePause, .lateStatements, .storeless: 0.5...8
     case .slow, .far, .throttled, .storelessLeader, .cloned, .scaledOut, .scaledIn: 1...4
+    case .lostFlow: 1.5...3
+    case .oneWay, .lateLeader: 2.5...4
+    case .largePackets: 4...8
     default: 0.1...1.2
     }
   }

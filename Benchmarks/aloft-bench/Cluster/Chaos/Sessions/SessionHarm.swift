@@ -20,13 +20,14 @@ final class SessionHarm {
     self.order = order
     places =
       switch fault {
-      case .killLeader, .disk, .rejectedLeader, .hungLeader, .storelessLeader:
+      case .killLeader, .disk, .rejectedLeader, .hungLeader, .storelessLeader, .lateLeader:
         [try cluster.leader() ?? order[0]]
       case .halves, .scaledIn: Array(order[0...1])
       case .all, .slow, .far, .throttled, .scaledToZero: order
       case .kill, .stop, .lone, .apart, .deaf, .two, .rejected, .hung, .rolledBack, .replaced,
         .databaseCrash, .databasePause, .standbyAway, .failover, .terminated, .lateStatements,
-        .storeless, .pgUpgrade, .logicalSwitch, .pointInTime, .cloned, .newPassword, .scaledOut:
+        .storeless, .pgUpgrade, .logicalSwitch, .pointInTime, .cloned, .newPassword, .scaledOut,
+        .lostFlow, .largePackets, .oneWay:
         [order[0]]
       }
   }
@@ -60,6 +61,14 @@ final class SessionHarm {
       let deafened = others.flatMap { other in places.map { (from: other, to: $0) } }
       let unheard = fault == .deaf ? [] : deafened.map { (from: $0.to, to: $0.from) }
       try cluster.cut(deafened + unheard)
+    case .lostFlow: try cluster.network?.loseFlow(of: places[0])
+    case .largePackets:
+      try cluster.network?.loseLargePackets(from: order[1], to: order[0])
+      if order[1] < order[2] { try cluster.network?.loseLargePackets(from: order[0], to: order[1]) }
+    case .oneWay: try cluster.cut([(from: order[1], to: order[0])])
+    case .lateLeader:
+      let other: Int = order[0] == places[0] ? order[1] : order[0]
+      try cluster.cut([(from: other, to: places[0]), (from: places[0], to: other)])
     case .disk: try fill()
     case .rejected, .rejectedLeader:
       try cluster.network?.reject(places[0], bothWays: order[1] < order[2])
@@ -119,6 +128,15 @@ final class SessionHarm {
       }
       return
     }
+    if fault == .lateLeader {
+      for _ in 0..<Int(seconds * 2) {
+        signal(SIGSTOP)
+        Thread.sleep(forTimeInterval: 0.06)
+        signal(SIGCONT)
+        Thread.sleep(forTimeInterval: 0.44)
+      }
+      return
+    }
     guard fault == .throttled else { return Thread.sleep(forTimeInterval: seconds) }
     // Out of step: each runs for 20 ms while the others are stopped.
     signal(SIGSTOP)
@@ -160,6 +178,7 @@ final class SessionHarm {
       for place in places { try cluster.restart(place) }
     case .stop, .throttled: signal(SIGCONT)
     case .lone, .apart, .halves, .deaf, .rejected, .rejectedLeader: try cluster.heal()
+    case .lostFlow, .largePackets, .oneWay, .lateLeader: try cluster.heal()
     case .disk: try? FileManager.default.removeItem(atPath: cluster.filler(places[0]))
     case .hung, .hungLeader, .slow: try delaySyncs(milliseconds: 0)
     case .far: try cluster.network?.bringNear()
