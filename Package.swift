@@ -156,12 +156,14 @@ let modules: [Target] = [
       "CSources/abi/aloft_node.map", "CSources/abi/aloft_node_mcp.map",
       "CSources/abi/aloft_tls.map", "CSources/libraft", "CSources/loop", "CSources/openssl",
       "CSources/raft", "CSources/system", "CSources/uv", "CSources/zlib", "CSources/curl",
+      "CSources/version",
       "Adapters", "LICENSE", "README.md", "Sources", "Tests", "docs", "packaging", "script",
     ],
     sources: ["CSources/abi"], publicHeadersPath: "include", cSettings: strictC),
 
   // Floor 1: bricks.
   cModule("CAloftSystem", in: "CSources/system"),
+  cModule("CAloftVersion", in: "CSources/version"),
   // libc, with clocks, locks and threads; texts, values and files as people write them.
   module("AloftSystem"),
   module("AloftAtomics", ["AloftSystem", "CAloftSystem"]),
@@ -222,8 +224,10 @@ let modules: [Target] = [
     ]),
   module(
     "AloftCluster",
-    ["AloftAtomics", "AloftEngine", "AloftPostgres", "AloftQueue", "AloftRegistry", "AloftSystem"]
-      + nodeParts + clusterLogic),
+    [
+      "AloftAtomics", "AloftEngine", "AloftPostgres", "AloftQueue", "AloftRegistry", "AloftSystem",
+      "CAloftVersion",
+    ] + nodeParts + clusterLogic),
   // Whole nodes and their clients in a simulated world, with simulated disks or a database.
   module(
     "AloftNodeSim",

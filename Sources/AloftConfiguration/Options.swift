@@ -29,7 +29,7 @@ extension Runtime.Options {
 
 extension NodeOptions {
   /// Options from the keys `name`, `data` and `keys`, which are required, and `listen`,
-  /// `advertise`, `seeds`, `cluster`, `zone`, `weight`, `role`, `timing` and
+  /// `advertise`, `seeds`, `cluster`, `zone`, `weight`, `role`, `timing`, `formatVersionMax` and
   /// `plaintextOffLoopback`. Addresses are texts such as `10.0.0.1:7000`; seeds may also be
   /// `nodes.example:7000`. With `store` there is no `data`, and `name`, `storeReplicated`,
   /// `storePasswordFile` and `storePlaintext` are optional. `keys` and `store` are read as secrets.
@@ -70,6 +70,13 @@ extension NodeOptions {
           reason: "must be between 0 and 65,535, not \(value)")
       }
       self.weight = weight
+    }
+    if let value = try values.whole("formatVersionMax") {
+      guard (1...255).contains(value) else {
+        throw ConfigurationFailure(
+          key: "formatVersionMax", reason: "must be between 1 and 255, not \(value)")
+      }
+      formatVersionMax = Int(value)
     }
     if let text = try values.text("role") { role = try Self.role(text.lowercased()) }
     if let text = try values.text("timing") {

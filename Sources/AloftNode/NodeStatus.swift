@@ -39,6 +39,8 @@ extension Node {
     public var epoch: UInt64
     /// All nodes that the cluster knows, including this one.
     public var members: [Member]
+    /// The format version that the cluster writes. A release that doesn't read it can't join.
+    public var formatVersion: Int
     /// Bytes of the last snapshot of the log here. The next one needs about as much in addition.
     public var snapshotBytes: UInt64
     /// Snapshots that were postponed because this node's disk has no room for them.
@@ -59,6 +61,11 @@ extension Node {
     /// do its work. A shutdown that has begun doesn't change this.
     public var isReady: Bool { unreadiness == nil }
 
+    /// The members that keep the cluster from the newest format version of this node's release.
+    package var formatHolders: [Member] {
+      members.filter { $0.state != .left && $0.formatVersionMax < Forms.newest }
+    }
+
     init(_ status: ClusterStatus, _ snapshots: SnapshotFigures) {
       unreadiness = status.unreadiness
       degradation = status.degradation
@@ -75,11 +82,12 @@ extension Node {
       leader = status.leader.map { Int($0.rawValue) }
       term = status.term.rawValue
       epoch = status.epoch.rawValue
+      formatVersion = Int(status.forms)
       members = status.members.map { member in
         Member(
           member, slots: status.slotCounts[Int(member.id.rawValue)],
           isVoter: status.roles[member.id] == .voter,
-          isSuspected: status.suspects.contains(member.id))
+          isSuspected: status.suspects.contains(member.id), version: status.versions[member.id])
       }
     }
   }
@@ -120,8 +128,18 @@ extension Node {
     public var isSuspected: Bool
     /// How many of the 16,384 slots it owns.
     public var slots: Int
+    /// Its release, such as `0.5.0`. Nil for earlier releases than that, and for a member to which
+    /// this node has had no link.
+    public var version: String?
+    /// The newest format version that its release and its ``NodeOptions/formatVersionMax`` allow.
+    public var formatVersionMax: Int
 
-    init(_ member: AloftMembership.Member, slots: Int, isVoter: Bool, isSuspected: Bool) {
+    init(
+      _ member: AloftMembership.Member, slots: Int, isVoter: Bool, isSuspected: Bool,
+      version: MemberVersion?
+    ) {
+      self.version = version?.release
+      formatVersionMax = Int(version?.formsMax ?? member.description.forms)
       node = Int(member.id.rawValue)
       incarnation = member.incarnation.rawValue
       name = member.name

@@ -56,6 +56,8 @@ package struct NodeOptionsGiven {
     let (expected, forgetAfter) = unsafe (given.expected_nodes, given.forget_after_ms)
     if expected != 0 { cluster.expectedNodes = Int(expected) }
     if forgetAfter != 0 { cluster.forgetAfter = .milliseconds(forgetAfter) }
+    let formatMax: UInt32 = unsafe given.format_version_max
+    if formatMax != 0 { cluster.formatVersionMax = Int(formatMax) }
     do throws(NodeError) {
       try cluster.checkMembership()
       _ = try cluster.storeLocation()

@@ -34,6 +34,7 @@ extension aloft_node_status {
     is_accepting = status.isAccepting ? 1 : 0
     is_ready = status.isReady ? 1 : 0
     members = UInt32(status.members.count)
+    format_version = UInt32(status.forms)
   }
 }
 
@@ -88,6 +89,22 @@ private func withStruct(
         return unsafe body(&told)
       }
     }
+  }
+}
+
+@c @implementation
+public func aloft_node_member_version(
+  _ node: OpaquePointer!, _ member: UInt32, _ text: UnsafeMutablePointer<CChar>!, _ size: Int,
+  _ format_version_max: UnsafeMutablePointer<UInt32>!
+) -> Int32 {
+  unsafe ClusterHandle.with(node) { handle in
+    let versions: [NodeID: MemberVersion] = try handle.ask(\.status).versions
+    guard let version = versions.first(where: { $0.key.rawValue == member })?.value else {
+      throw AloftError(
+        ALOFT_ENOENT, "no member has the number \(member): aloft_node_for_each_member lists them")
+    }
+    unsafe try copy(version.release ?? "", to: text, size)
+    unsafe format_version_max?.pointee = UInt32(version.formsMax)
   }
 }
 

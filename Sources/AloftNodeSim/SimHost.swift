@@ -28,6 +28,8 @@ package final class SimHost: CustomStringConvertible {
   package let number: Int
   package let process: SimProcess
   package private(set) var disk = SimVolume()
+  /// That of the nodes which start from now on.
+  package var formatVersionMax: Int?
   /// An operator has asked for it to be drained at some time.
   var isDrained: Bool = false
   /// It has asked to leave.
@@ -119,6 +121,7 @@ package final class SimHost: CustomStringConvertible {
     if sim.options.hasMixedReleases, sim.chance(40) { options.faults.insert(.loansUnknown) }
     if sim.options.hasUnwatchedLinks, number == 0 { options.faults.insert(.heartbeatsVouch) }
     if isFront { options.weight = 0 }
+    options.formatVersionMax = formatVersionMax
     // Neither may depend on the real machine.
     (options.sessionMemoryMax, options.diskReserve) = (sim.options.sessionMemoryMax, 0)
     guard sim.database == nil else { return options }

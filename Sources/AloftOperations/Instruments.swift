@@ -29,7 +29,7 @@ public struct Instruments: Sendable {
     guard let place else { return }
     sources.append {
       guard let node = place.node else { return [] }
-      return await Reading.all(of: node)
+      return await Reading.all(of: node) + Reading.versions(of: node.status()?.members ?? [])
     }
     sources.append {
       guard let resources = await place.node?.resources() else { return [] }

@@ -27,6 +27,12 @@ extension Reading {
         "Increases with each change of the cluster."),
       .level("node_term", Int(clamping: status.term), "Increases with each election."),
       .level(
+        "cluster_format_version", status.formatVersion,
+        "The format version that the cluster writes."),
+      .level(
+        "cluster_format_holders", status.formatHolders.count,
+        "Members whose release or limit defers the newest format version."),
+      .level(
         "cluster_deaths_borne", status.deathsBorne,
         "Voters, or on a store members, that may still die without stopping the cluster."),
       .level(
@@ -44,6 +50,16 @@ extension Reading {
       + states.sorted { $0.key.rawValue < $1.key.rawValue }.map {
         .level("cluster_members", $0.value, "Members by state.", [("state", $0.key.rawValue)])
       }
+  }
+
+  /// Not for swift-metrics, whose gauges would outlive the versions in their labels.
+  static func versions(of members: [Node.Member]) -> [Reading] {
+    members.filter { $0.state != .left }.map {
+      .level(
+        "member_format_version_max", $0.formatVersionMax,
+        "The newest format version that a member allows, with its release.",
+        [("name", $0.name), ("version", $0.version ?? "unknown")])
+    }
   }
 
   package static func all(of sessions: Sessions.Statistics, count: Int) -> [Reading] {

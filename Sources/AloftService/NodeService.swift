@@ -51,6 +51,11 @@ public struct NodeService: Service {
     stopped = stream
     runtime.logUncaughtErrors(to: logger)
     let hasStore: Bool = options.store != nil
+    var options: NodeOptions = options
+    options.onVersions = { [named] message, particulars in
+      let fields = [String: String](uniqueKeysWithValues: particulars)
+      named.info("\(message)", metadata: fields.mapValues(Logger.MetadataValue.string))
+    }
     node = try await runtime.join(options, within: limit) { [named] event in
       named.log(event, hasStore: hasStore)
       if case .stopped(let reason) = event {

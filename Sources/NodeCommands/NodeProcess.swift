@@ -76,6 +76,7 @@ final class NodeProcess: Sendable {
       var node: NodeOptions = options.node
       node.onDiskSpace = { [log] in log.write($0) }
       node.onLinkNews = { [log] in log.write($0) }
+      node.onVersions = { [log] in log.write(.info, $0, $1) }
       return try await runtime.join(node, within: options.joinLimit) { [self] in
         happened($0)
       } prepare: {

@@ -70,6 +70,7 @@ struct RunOptions: Sendable {
     rows.append(("advertise", node.advertise?.description ?? ""))
     rows.append(("seeds", node.seeds.map(\.description).joined(separator: ",")))
     if let count: Int = node.expectedNodes { rows.append(("expect", String(count))) }
+    if let limit: Int = node.formatVersionMax { rows.append(("format-version-max", "\(limit)")) }
     if leavesAtStop { rows.append(("leave-at-stop", "yes")) }
     if let time: Duration = node.forgetAfter {
       let isWhole: Bool = time.components.attoseconds == 0

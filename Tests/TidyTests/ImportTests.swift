@@ -77,7 +77,7 @@ struct ImportTests {
     case "AloftLog": belowWings.union(system).union(["CAloftRaft", "CAloftSystem"])
     case "AloftClientCore":
       belowWings.union(system).union(["AloftLinks", "AloftTLSSession", "COpenSSL"])
-    case "AloftCluster": node.union(["AloftPostgres"])
+    case "AloftCluster": node.union(["AloftPostgres", "CAloftVersion"])
     default: allowedAtRim(module)
     }
   }

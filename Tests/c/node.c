@@ -258,6 +258,16 @@ typedef struct count {
   uint32_t state, weight, draining, wanted_slots;
 } count;
 
+static void check_versions(aloft_node *node, aloft_node_status other) {
+  char text[ALOFT_MEMBER_VERSION_SIZE];
+  uint32_t format = 0;
+  EVENTUALLY(aloft_node_member_version(node, other.node, text, sizeof text, &format) == 0 && *text);
+  CHECK(strcmp(text, aloft_version_string()) == 0);
+  CHECK(format >= 5 && format == other.format_version);
+  EXPECT(ALOFT_EMSGSIZE, aloft_node_member_version(node, other.node, text, 2, NULL));
+  EXPECT(ALOFT_ENOENT, aloft_node_member_version(node, 257, text, sizeof text, NULL));
+}
+
 static int count_member(const aloft_node_member *member, void *context) {
   count *c = context;
   CHECK(member->struct_size == sizeof *member);
@@ -629,6 +639,7 @@ static void test_changes(void) {
   DONE(ALOFT_OK, aloft_node_set_draining, peers[2].node, "c", 0);
   EVENTUALLY(count_of(&peers[0], "c").wanted_slots > 3200);
   EVENTUALLY(status_of(&peers[2]).is_ready);
+  check_versions(peers[2].node, status_of(&peers[0]));
   DONE(ALOFT_OK, aloft_node_set_weight, peers[0].node, "c", 100);
   DONE(ALOFT_ENONAME, aloft_node_set_weight, peers[1].node, "nobody", 50);
   DONE(ALOFT_ENONAME, aloft_node_forget, peers[0].node, "nobody");

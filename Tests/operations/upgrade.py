@@ -34,8 +34,8 @@ class Cluster:
         (folder / "key").touch(0o600)
         (folder / "key").write_text(secrets.token_hex(32))
 
-    def launch(self, name, programs):
-        """The command line is the same for both versions."""
+    def launch(self, name, programs, *more):
+        """But for `more`, the command line is the same for both versions."""
         self.programs[name] = programs / "aloft-node"
         options = {
             "name": name,
@@ -52,11 +52,11 @@ class Cluster:
         words = [f"--{option}={value}" for option, value in options.items()]
         with open(self.folder / f"{name}.log", "ab") as log:
             self.processes[name] = subprocess.Popen(
-                [self.programs[name], "run", *words], stdout=log, stderr=log
+                [self.programs[name], "run", *words, *more], stdout=log, stderr=log
             )
 
-    def start(self, name, programs):
-        self.launch(name, programs)
+    def start(self, name, programs, *more):
+        self.launch(name, programs, *more)
         until(f"{name} accepts", lambda: self.status(name).get("accepting") == "yes")
 
     def stop(self, name):

@@ -49,6 +49,8 @@ enum NodeKind {
   /// On the sessions' stream: a write that gives a loan back, and the IDs of copies to be dropped.
   static let holderWrite: UInt8 = 24
   static let recall: UInt8 = 25
+  /// A `MemberVersion`, at the start of each link. Earlier versions ignore it.
+  static let version: UInt8 = 39
   /// One byte: whether the sender is low on disk space.
   static let space: UInt8 = 40
   /// One byte: the channel of a message that the sender has dropped. Earlier versions ignore it.
@@ -62,6 +64,7 @@ extension ClusterNode: LinkClient {
     peer.context = UInt(strangersMet)
     links.forgetPeers { core.state.member(named: $0) != nil }
     departingPeers.noteIdentity(of: peer)
+    exchangeVersions(with: peer)
     if peer.id.rawValue != 0 { met(peer) }
     if core.state.member(named: peer.name) != nil {
       perform(.reply(link: strangersMet, core.introduction(to: peer.name)))
@@ -70,6 +73,14 @@ extension ClusterNode: LinkClient {
       return
     }
     perform(.reply(link: strangersMet, envelope))
+  }
+
+  private func exchangeVersions(with peer: LinkPeer) {
+    guard !peer.isForeign else { return }
+    versions.linkUp(to: peer.name) { core.state.member(named: $0) != nil }
+    unsafe MemberVersions.own(core).bytes.withUnsafeBytes { bytes in
+      _ = unsafe links.send(to: peer, stream: NodeStream.control, kind: NodeKind.version, bytes)
+    }
   }
 
   package func identified(_ peer: LinkPeer) {
@@ -219,6 +230,7 @@ extension ClusterNode: LinkClient {
     case NodeKind.space:
       guard isOfThisCluster(peer) else { return }
       noteSpace(of: peer.id, isLow: unsafe message.first == 1)
+    case NodeKind.version: versions.received(unsafe Array(message), from: peer.name)
     case NodeKind.names: unsafe names.received(peer, message)
     case NodeKind.epoch, NodeKind.clock, NodeKind.wake, NodeKind.usage:
       unsafe sessions.received(message, kind: kind, from: peer)

@@ -78,6 +78,7 @@ package final class ClusterNode: @unchecked Sendable {
   /// Which events about members the program gets.
   var news = MemberNews()
   var linkMonitor: LinkMonitor
+  var versions = MemberVersions()
   var probes: [ObjectIdentifier: Probe] = [:]
   var tickTimer: TimerID?
   private var isPerforming = false
@@ -151,6 +152,7 @@ package final class ClusterNode: @unchecked Sendable {
       (core.isRestored, core.hasStore) = (store?.isRestored == true, storeLanes != nil)
       core.expected = options.expectedNodes.map { UInt8($0) }
       core.forgetAfter = options.forgetAfterNanoseconds
+      core.formsMax = UInt8(clamping: options.formatVersionMax ?? .max)
       if let address = options.sessionListen, let clientListenerNumber {
         try openClientListener(address, clientListenerNumber)
       }
@@ -296,6 +298,7 @@ package final class ClusterNode: @unchecked Sendable {
       if self.isStopped { return }
       self.storeLog?.advance()
       self.followSeeds()
+      if let log = self.options.onVersions { self.versions.logChanges(in: self.core, to: log) }
       self.departure.tick()
       self.departingPeers.forgetThoseGone()
       self.sessions.tick()
@@ -312,7 +315,12 @@ package final class ClusterNode: @unchecked Sendable {
   package static func monotonicNow() -> UInt64 { BootClock.now() }
 
   /// The cluster as this node knows it now.
-  package var status: ClusterStatus { addingStore(to: core.status(now: loop.machine.now())) }
+  package var status: ClusterStatus {
+    var status: ClusterStatus = addingStore(to: core.status(now: loop.machine.now()))
+    status.forms = core.state.forms
+    status.versions = versions.all(in: core)
+    return status
+  }
 
   /// Passes an event to the core, and carries out the resulting actions. Events that happen
   /// meanwhile are passed at once, and their actions are carried out in order.

@@ -1,10 +1,15 @@
 package import AloftLog
 
 extension NodeOptions {
-  /// Checks `expectedNodes` and `forgetAfter`.
+  /// Checks `expectedNodes`, `forgetAfter` and `formatVersionMax`.
   package func checkMembership() throws(NodeError) {
     if let forgetAfter, forgetAfter <= .zero {
       throw NodeError("the time after which members are forgotten must be above 0: \(forgetAfter)")
+    }
+    if let formatVersionMax, !(1...255).contains(formatVersionMax) {
+      throw NodeError(
+        "the limit of the format version must be between 1 and 255, not \(formatVersionMax): use "
+          + "the one in the cluster's status")
     }
     guard let expectedNodes else { return }
     guard (2...254).contains(expectedNodes) else {

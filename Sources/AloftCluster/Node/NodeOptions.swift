@@ -42,6 +42,10 @@ public struct NodeOptions: Sendable {
   /// under their names: one that was forgotten can only join with an empty data directory. With a
   /// ``store``, nil means ten minutes.
   public var forgetAfter: Duration?
+  /// While this node is a member, its cluster switches to no format version above this one, so the
+  /// nodes can return to the former release. Set it to ``Node/Status/formatVersion`` for an
+  /// upgrade. It never lowers the cluster's format version. 1 to 255; nil for no limit.
+  public var formatVersionMax: Int?
   /// The cluster's keys, of at least 16 bytes. The first one is used for proofs, and all are
   /// accepted. To change a key without downtime, see ``Node/setKeys(_:)``.
   public var keys: [[UInt8]]
@@ -92,6 +96,8 @@ public struct NodeOptions: Sendable {
   /// Called on the node's loop.
   package var onDiskSpace: (@Sendable (DiskSpaceNews) -> Void)?
   package var onLinkNews: (@Sendable (LinkNews) -> Void)?
+  /// Gets lines for the log, with their particulars, on the node's loop.
+  package var onVersions: (@Sendable (String, [(String, String)]) -> Void)?
   /// The engine that a node with these options runs.
   package var logEngineInUse: AloftLog.LogEngine {
     chosenLogEngine?.inner ?? .init(ofLogIn: NodeStore.logDirectory(in: data)) ?? .standard

@@ -209,7 +209,7 @@ package final class ClusterSessions: @unchecked Sendable {
     // A founder accepts requests a moment before it has raised the version, and those must wait.
     requests.router.needsUpgrade =
       core.isAccepting && !owner.hasFifthForm
-      && (core.state.members.count > 1 || core.description.forms < EntryForm.fifth)
+      && (core.state.members.count > 1 || !core.wantsNewerForms)
     publishLease()
     leaderIs(Leadership(id: core.leader, term: core.term, isSelf: core.isLeader))
     guard wasAccepting != core.isAccepting else { return }

@@ -10,7 +10,7 @@ extension ClusterCore {
       return propose(.found(cluster: identity.cluster, description.plain, birth: birth))
     }
     guard isMember else {
-      return propose(.admit(written(description), birth: birth, former: formerLife))
+      return propose(.admit(ownAdmission, birth: birth, former: formerLife))
     }
     raiseForms(upTo: Forms.newest)
     convictTheDead()
@@ -27,9 +27,24 @@ extension ClusterCore {
     state.forms > Forms.first ? description : description.plain
   }
 
+  var ownAdmission: MemberDescription { written(description.reading(allowedForms)) }
+
+  /// The newest form that this node claims to read. A leader of any release writes no newer one.
+  package var allowedForms: UInt8 { min(description.forms, max(formsMax, state.forms)) }
+
+  /// The same for any member, as far as this node has heard.
+  package func allowedForms(of member: Member) -> UInt8 {
+    duties.readers[member.incarnation]?.forms ?? member.description.forms
+  }
+
+  /// Whether this node would raise the form if it were alone.
+  package var wantsNewerForms: Bool {
+    state.forms < (allowedForms == Forms.paced ? Forms.usual : allowedForms)
+  }
+
   /// Newer forms may be written once they are read by all members, including those that may rejoin.
   mutating func raiseForms(upTo wanted: UInt8) {
-    var lowest: UInt8 = min(description.forms, wanted)
+    var lowest: UInt8 = min(allowedForms, wanted)
     guard state.forms < lowest else { return }
     let members = state.members.filter { $0.status != .left }
     var leases: [LeaseTerm] = []

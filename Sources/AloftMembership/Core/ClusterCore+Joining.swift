@@ -29,7 +29,7 @@ extension ClusterCore {
     // A founder whose log isn't ready yet isn't a node that rejoins.
     if former.incarnation.rawValue == 0, phase == .returning { return }
     let isWhole = joining.isWhole || state.forms > Forms.first
-    let description = isWhole ? self.description : self.description.plain
+    let description = isWhole ? self.description.reading(joining.forms) : self.description.plain
     let request = envelope(.joinRequest(description, birth: birth, former: former))
     if let leader, leader != identity.id, links[leader] != nil, !joining.hasHint,
       !joining.hasAskedLeader
@@ -88,6 +88,14 @@ extension ClusterCore {
       guard self.description.forms > Forms.first else { return stop(.notAdmitted(.outdated)) }
       if joining.isWhole { return }
       joining.isWhole = true
+      joining.askedAt = nil
+      askToJoin()
+    // The cluster is beyond `formsMax` already. Refusals that are still under way must not raise
+    // the offer further, so it takes a new birth.
+    case .outdated where joining.forms < description.forms:
+      if isLeader { return }
+      joining.forms = max(joining.forms + 1, state.forms)
+      self.birth = random.next()
       joining.askedAt = nil
       askToJoin()
     // Its departure was applied while it was offline, and the cluster has forgotten it.

@@ -64,7 +64,7 @@ extension ClusterCore {
 
   func introduction(isMember: Bool) -> ClusterMessage {
     .introduction(
-      forms: description.forms, leaseMs: description.leaseMs, isMember: isMember)
+      forms: allowedForms, leaseMs: description.leaseMs, isMember: isMember)
   }
 
   /// Tells a node that it was declared dead, if its message shows that it doesn't know. The log

@@ -18,7 +18,7 @@ extension ClusterCore {
       if member.isAlive { return .declareDead(member.incarnation) }
       return isFull && member.status == .down ? .forget(member.incarnation) : nil
     }
-    if due.isEmpty { propose(.admit(written(description), birth: birth, former: .none)) }
+    if due.isEmpty { propose(.admit(ownAdmission, birth: birth, former: .none)) }
     for command in due { propose(command) }
   }
 

@@ -69,6 +69,8 @@ package struct ClusterCore {
   package internal(set) var hasFounded: Bool = false
   /// Set before it starts: as a leader it forgets members that have been down for this time.
   package var forgetAfter: UInt64?
+  /// Set before it starts: it keeps the cluster from raising its form beyond this one.
+  package var formsMax: UInt8 = .max
   /// Set before it starts: a shared store keeps the log, which this node reads from the start.
   package var hasStore: Bool = false
   /// Sessions by slot, or empty; a leader uses them to balance slots.
@@ -188,6 +190,7 @@ package struct ClusterCore {
   private mutating func begin() {
     precondition(phase == .new, "started twice")
     birth = random.next()
+    joining.forms = allowedForms
     lease.hasStore = hasStore
     lease.mayHaveFollowed(until: now)
     switch start {

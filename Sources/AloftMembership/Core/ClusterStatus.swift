@@ -9,6 +9,10 @@ package struct ClusterStatus: Hashable, Sendable {
   package var term: Term
   package var epoch: Epoch
   package var members: [Member]
+  /// The form that the cluster writes.
+  package var forms: UInt8 = Forms.first
+  /// What each member runs.
+  package var versions: [NodeID: MemberVersion] = [:]
   /// Each member's role in the log; empty before the log has reported it.
   package var roles: [NodeID: LogRole]
   /// Members from which no heartbeat has come for too long.

@@ -9,6 +9,8 @@ struct Joining {
   var askedAt: UInt64?
   /// The cluster has no nodes of version 0.1, so a joining node must say which forms it reads.
   var isWhole = false
+  /// The form that its requests name: the same in all requests of one birth.
+  var forms = Forms.first
   /// Since when its name has been taken at each request.
   var takenSince: UInt64?
   /// On a leader: where to send the answer for each birth.

@@ -58,6 +58,13 @@ package struct MemberDescription: Hashable, Sendable {
     return plain
   }
 
+  /// The same for a node that claims to read no newer form than this one.
+  func reading(_ forms: UInt8) -> MemberDescription {
+    var limited = self
+    limited.forms = forms
+    return limited
+  }
+
   var isPlain: Bool { self == plain }
 
   /// - Parameter isWhole: including the fields of form 2.

@@ -46,6 +46,12 @@ struct RunCommand: AsyncParsableCommand {
   var forgetAfter: String?
   @Option(
     help: """
+      Defers the cluster's switch to a format version above this one, so that an upgrade can be \
+      undone. Default: no limit.
+      """)
+  var formatVersionMax: String?
+  @Option(
+    help: """
       Reads the cluster's keys from this file, one per line. The node uses the first, and accepts \
       all.
       """)
@@ -337,6 +343,9 @@ struct RunCommand: AsyncParsableCommand {
         throw UserError("forget-after must be a time such as 10m or 24h, not `\(text)`")
       }
       options.forgetAfter = time
+    }
+    if let text: String = formatVersionMax ?? settings["format-version-max"] {
+      options.formatVersionMax = try number(text, "format-version-max", 1...255)
     }
     guard let text: String = expect ?? settings["expect"] else { return }
     options.expectedNodes = try number(text, "expect", 2...254)

@@ -36,7 +36,17 @@ struct Answers {
     facts.append(("deaths-borne", Self.number(status?.deathsBorne)))
     facts.append(("name", .text(name)))
     facts.append(("state", .text(state)))
+    facts.append(("version", .text(aloftVersion)))
+    let members: [Node.Member] = status?.members.filter { $0.state != .left } ?? []
+    let versions: [String] = members.map { "\($0.name)=\($0.version ?? "unknown")" }
+    facts.append(("member-versions", Self.joined(versions)))
+    facts.append(("format-version", Self.number(status?.formatVersion)))
+    facts.append(("format-held-by", Self.joined(status?.formatHolders.map(\.name) ?? [])))
     return facts
+  }
+
+  private static func joined(_ words: [String]) -> JSONOutput {
+    words.isEmpty ? .null : .text(words.joined(separator: ","))
   }
 
   private static func number(_ value: (some BinaryInteger)?) -> JSONOutput {
@@ -87,6 +97,8 @@ struct Answers {
       ("draining", .bool(member.isDraining)), ("suspected", .bool(member.isSuspected)),
       ("weight", number(member.weight)), ("zone", .text(member.zone)),
       ("slots", number(member.slots)), ("address", .text(member.address)),
+      ("version", member.version.map(JSONOutput.text) ?? .null),
+      ("format_version_max", number(member.formatVersionMax)),
     ])
   }
 

@@ -1,0 +1,78 @@
+"""format_limit.py NEW [OLD]: an upgrade is seen, held, undone and finished, as UPGRADING.md says.
+
+NEW and OLD are folders with aloft-node. Without OLD, the cluster begins with nodes that are limited
+to format version 4. It needs a network of its own.
+"""
+
+import sys
+import tempfile
+from pathlib import Path
+
+from harness import Wrong, until
+from upgrade import PORTS, Cluster
+
+NEWEST = "5"
+
+
+def restart(cluster: Cluster, name: str, programs: Path, *more: str) -> None:
+    cluster.stop(name)
+    cluster.start(name, programs, *more)
+    cluster.wait_until_whole()
+
+
+def expect_shown(cluster: Cluster, versions: dict[str, str], written: str, holders: str) -> None:
+    """In the status, the metrics and the log of the node a."""
+    status = {
+        "member-versions": ",".join(f"{name}={version}" for name, version in versions.items()),
+        "format-version": written,
+        "format-held-by": "none" if written == NEWEST else holders,
+    }
+    until(f"the status has {status}", lambda: status.items() <= cluster.status("a").items())
+    metrics = [f'name="{name}",version="{version}"' for name, version in versions.items()]
+    metrics.append(f"aloft_cluster_format_version {written}")
+    until(f"the metrics {metrics}", lambda: has_all(cluster.ask("a", "metrics"), metrics))
+    lines = [f"name={name} version={version}" for name, version in versions.items()]
+    lines.append(f"formatVersion={written}")
+    until(f"the log has {lines}", lambda: has_all((cluster.folder / "a.log").read_text(), lines))
+
+
+def has_all(text: str, parts: list[str]) -> bool:
+    return all(part in text for part in parts)
+
+
+def follow(cluster: Cluster, new: Path, old: Path | None) -> str:
+    former = [old] if old else [new, "--format-version-max=4"]
+    for name in PORTS:
+        cluster.start(name, *former)
+    cluster.wait_until_whole()
+    restart(cluster, "a", new)
+    status = cluster.status("a")
+    written, release = status["format-version"], status["version"]
+    upgraded = dict.fromkeys(PORTS, release)
+    former_release = cluster.status("b").get("version", "unknown")
+    for name in "bc":
+        restart(cluster, name, new, f"--format-version-max={written}")
+    expect_shown(cluster, upgraded, written, "b,c")
+    restart(cluster, "b", *former)
+    expect_shown(cluster, upgraded | {"b": former_release}, written, "b,c")
+    restart(cluster, "b", new)
+    expect_shown(cluster, upgraded, written, "c")
+    restart(cluster, "c", new)
+    expect_shown(cluster, upgraded, NEWEST, "none")
+    return written
+
+
+def main(new: Path, old: Path | None = None) -> None:
+    with tempfile.TemporaryDirectory() as folder:
+        cluster = Cluster(Path(folder), "aloft", timing="relaxed")
+        try:
+            print(f"ok  format version {follow(cluster, new, old)} was held through an upgrade")
+        except Wrong as wrong:
+            cluster.show_logs()
+            sys.exit(f"FAILED: {wrong}")
+        finally:
+            cluster.kill_all()
+
+
+if __name__ == "__main__":
+    main(*map(Path, sys.argv[1:]))
