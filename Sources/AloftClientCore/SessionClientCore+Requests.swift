@@ -11,6 +11,8 @@ extension SessionClientCore {
   package enum Consistency: Hashable, Sendable {
     /// It shows everything that was acknowledged before.
     case linearizable
+    /// The same without trust in a lease: see ``ConfirmedRead``.
+    case confirmed
     /// It shows this version or a later one; the node that is asked answers by itself if it has
     /// that.
     case atLeast(UInt64)
@@ -96,6 +98,10 @@ extension SessionClientCore {
     case .beforeCreating where turns[session] != nil: answer(SessionOutcome(.unknown), nil)
     case .linearizable, .beforeCreating:
       query(session, .read, 0, milliseconds: milliseconds, answer)
+    case .confirmed:
+      ConfirmedRead(session, at: self, on: loop.machine, milliseconds: milliseconds) {
+        self.write(session, .barrier, key: 0, isCallersKey: false, milliseconds: $0, $1)
+      }.run(answer)
     case .peek: query(session, .peek, 0, milliseconds: milliseconds, answer)
     case .describe: query(session, .describe, 0, milliseconds: milliseconds, answer)
     case .atLeast(let token):

@@ -149,10 +149,24 @@ public func aloft_session_get(
   _ sessions: OpaquePointer!, _ id: UnsafePointer<CChar>!, _ at_least: UInt64,
   _ done: aloft_session_done!, _ context: UnsafeMutableRawPointer!
 ) -> Int32 {
+  unsafe get(sessions, id, at_least == .max ? .linearizable : .atLeast(at_least), done, context)
+}
+
+@c @implementation
+public func aloft_session_get_confirmed(
+  _ sessions: OpaquePointer!, _ id: UnsafePointer<CChar>!, _ done: aloft_session_done!,
+  _ context: UnsafeMutableRawPointer!
+) -> Int32 {
+  unsafe get(sessions, id, .confirmed, done, context)
+}
+
+private func get(
+  _ sessions: OpaquePointer?, _ id: UnsafePointer<CChar>?,
+  _ consistency: SessionClientCore.Consistency, _ done: aloft_session_done?,
+  _ context: UnsafeMutableRawPointer?
+) -> Int32 {
   completing {
     let id = unsafe try session(id)
-    let consistency: SessionClientCore.Consistency =
-      at_least == .max ? .linearizable : .atLeast(at_least)
     unsafe try asking(sessions, done, context) { handle, access, promise in
       access.read(id, consistency, milliseconds: handle.milliseconds) {
         handle.complete(promise, $0, id: id, $1)

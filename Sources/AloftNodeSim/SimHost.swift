@@ -154,6 +154,13 @@ package final class SimHost: CustomStringConvertible {
   /// Stops the process's threads for so long.
   package func freeze(ms: UInt64) { process.frozenUntil = sim.world.now + ms * 1_000_000 }
 
+  /// Stops the machine together with its clocks, as a hypervisor does. The check of slots goes by
+  /// a clock that runs on, so it doesn't count this host's leases any more.
+  func pause(ms: UInt64) {
+    freeze(ms: ms)
+    process.pausedTime += ms * 1_000_000
+  }
+
   /// Shuts the process's runtime down, and passes on the report when its loops have ended.
   func shutDown(withinMs limit: UInt64, then told: @escaping (ShutdownReport) -> Void) {
     guard let loops: [EventLoop] = running?.loops else { return }

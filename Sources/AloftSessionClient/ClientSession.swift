@@ -53,12 +53,18 @@ public struct ClientSession: ClusterSession {
   // MARK: Reading
 
   /// Reads the session. By default the result shows everything that was acknowledged to anyone
-  /// before; with `atLeast` it may be older, and costs less.
+  /// before, unless a machine is paused together with its clocks: see ``readConfirmed()``. With
+  /// `atLeast` it may be older, and costs less.
   public func read(
     _ consistency: SessionClient.Consistency = .linearizable
   ) async throws -> Contents {
     try await caller.read(consistency.inner)
   }
+
+  /// Reads the session, and has a quorum or the database confirm its state or its absence. So the
+  /// state isn't stale even if a machine was paused together with its clocks. It costs a write and
+  /// a read, changes nothing, and fails when a write would.
+  public func readConfirmed() async throws -> Contents { try await caller.read(.confirmed) }
 
   // MARK: The outbox
 
@@ -122,7 +128,9 @@ public struct ClientAttachment: Sendable {
 extension SessionClient {
   /// How recent a read has to be.
   public enum Consistency: Sendable, Hashable {
-    /// It shows everything that was acknowledged before. The session's owner answers.
+    /// It shows everything that was acknowledged before. The session's owner answers. Its lease
+    /// assumes that no machine is paused together with its clocks, which
+    /// ``ClientSession/readConfirmed()`` doesn't.
     case linearizable
     /// It shows this version or a later one. The node to which the client is connected answers by
     /// itself if it has that, and asks the owner otherwise. Use ``ClientSession/Contents/version``,

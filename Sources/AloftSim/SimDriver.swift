@@ -205,7 +205,7 @@ package final class SimDriver: Driver {
 
   // MARK: Any thread
 
-  package func now() -> UInt64 { world.now }
+  package func now() -> UInt64 { world.now - process.pausedTime }
 
   package func wake() {
     if losesWakes > 0, world.random.chance(losesWakes) { return }
@@ -234,10 +234,10 @@ extension SimDriver: SimulatedMachine {
     let isPreempted: Bool = period > 0 && world.random.below(period) == 0
     world.spend(
       nanoseconds: UInt64(world.random.in(isPreempted ? 100_000...4_000_000 : 20...1_500)))
-    return world.now &+ process.bootOffset
+    return now() &+ process.bootOffset
   }
 
-  package func timeOfDayMs() -> UInt64 { (world.now + process.wallOffset) / 1_000_000 }
+  package func timeOfDayMs() -> UInt64 { (now() + process.wallOffset) / 1_000_000 }
 
   package func randomWord() -> UInt64 { world.random.word() }
 }

@@ -23,6 +23,8 @@ package final class SimProcess {
   package var readingsPerPreemption: Int = 0
   /// Stopped until then, as by SIGSTOP.
   package var frozenUntil: UInt64 = 0
+  /// The time that none of its clocks has counted, because its machine was paused.
+  package var pausedTime: UInt64 = 0
   /// It runs for 20 ms of each 100 only, beginning at this offset.
   package var throttle: UInt64?
   /// Added to the way of all that it sends and receives.

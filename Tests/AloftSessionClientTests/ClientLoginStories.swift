@@ -27,6 +27,8 @@ struct ClientLoginStories {
       let renewed: ClientSession = try await foreign.regenerate()
       #expect(try await renewed.details().state == [1] && renewed != foreign)
       #expect(await failure { _ = try await foreign.details() } == .closed)
+      #expect(try await kept.read() == kept.readConfirmed())
+      #expect(await failure { _ = try await foreign.readConfirmed() } == .closed)
       #expect(await failure { try await kept.append([], key: "") } == .invalid)
       #expect(await failure { try await kept.setIdleTimeout(.seconds(50 * 86_400)) } == .invalid)
 

@@ -711,12 +711,17 @@ static void test_logins(aloft_sessions *s) {
   EXPECT(ALOFT_EINVAL, aloft_session_for_each_field("x", 1, count_field, &fields));
   EXPECT(ALOFT_EINVAL, aloft_session_for_each_field(NULL, 0, NULL, NULL));
   CHECK(fields == 1);
+  EXPECT(0, ASK(&a, aloft_session_get_confirmed(s, id, answered, &a)));
+  OK(aloft_session_for_each_field(a.state, a.length, count_field, &fields));
+  CHECK(fields == 2);
+  EXPECT(ALOFT_EINVAL, aloft_session_get_confirmed(s, NULL, answered, &a));
 
   EXPECT(0, ASK(&a, aloft_session_set_lifetime(s, id, 0, 0, answered, &a)));
   EXPECT(0, ASK(&a, aloft_session_peek(s, id, answered, &a)));
   CHECK(a.number == 0);
   EXPECT(0, ASK(&a, aloft_session_set_idle_timeout(s, id, 100, answered, &a)));
   EVENTUALLY(ASK(&a, aloft_session_peek(s, id, answered, &a)) == ALOFT_ECLOSED);
+  EXPECT(ALOFT_ECLOSED, ASK(&a, aloft_session_get_confirmed(s, id, answered, &a)));
   test_keys(s);
   test_update(s, 0);
   test_update(s, 1);

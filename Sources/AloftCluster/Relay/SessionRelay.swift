@@ -110,7 +110,7 @@ package final class SessionRelay: @unchecked Sendable {
   ) -> Bool {
     switch consistency {
     case .linearizable: return readLatest(id, principal, body)
-    case .peek, .describe, .beforeCreating: return false
+    case .peek, .describe, .beforeCreating, .confirmed: return false
     case .atLeast(let token):
       var isRecent: Bool = false
       _ = readLatest(id, principal) { view in

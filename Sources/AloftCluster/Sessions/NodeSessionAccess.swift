@@ -55,6 +55,11 @@ package struct NodeSessionAccess: SessionAccess {
     case .beforeCreating where sessions.requests.router.isWriting(session):
       answer(SessionOutcome(.unknown), nil)
     case .linearizable, .beforeCreating: query(.read, session, milliseconds, answer)
+    case .confirmed:
+      let barrier = SessionRequest(id: session, principal: principal, operation: .barrier)
+      ConfirmedRead(session, at: self, on: sessions.loop.machine, milliseconds: milliseconds) {
+        sessions.write(barrier, deadline: deadline($0), $1)
+      }.run(answer)
     case .peek: query(.peek, session, milliseconds, answer)
     case .describe: query(.describe, session, milliseconds, answer)
     case .atLeast(let token):

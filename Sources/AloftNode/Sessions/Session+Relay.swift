@@ -7,7 +7,8 @@ internal import AloftSession
 /// The most frequent calls. They stay on the caller's executor, and their answers come in batches.
 extension Session: ReadableSession {
   /// Reads the session. By default the result shows everything that was acknowledged to anyone
-  /// before; with `atLeast` it may be older, and costs less.
+  /// before, unless a machine is paused together with its clocks: see ``readConfirmed()``. With
+  /// `atLeast` it may be older, and costs less.
   ///
   /// At the session's owner it doesn't wait for another thread, once the session is attached or
   /// has been read. Nor does it at the one node that is attached, while the owner lends it a copy.

@@ -63,7 +63,8 @@ public struct Session: ClusterSession {
   /// How recent a read has to be.
   public enum Consistency: Sendable, Hashable {
     /// It shows everything that was acknowledged before. The session's owner answers, or the copy
-    /// that it has lent to this node.
+    /// that it has lent to this node. Their leases assume that no machine is paused together with
+    /// its clocks, which ``Session/readConfirmed()`` doesn't.
     case linearizable
     /// It shows this version or a later one. This node answers by itself if it has that, and asks
     /// the owner otherwise. With the greatest version that you ever received, you never read an
@@ -73,6 +74,11 @@ public struct Session: ClusterSession {
 
   private var caller: RoutedCaller<NodeRoute> { sessions.caller(id, principal) }
   public var calls: SessionCalls { SessionCalls(caller) }
+
+  /// Reads the session, and has a quorum or the database confirm its state or its absence. So the
+  /// state isn't stale even if a machine was paused together with its clocks. It costs a write and
+  /// a read, changes nothing, and fails when a write would.
+  public func readConfirmed() async throws -> Contents { try await caller.read(.confirmed) }
 
   // MARK: Use
 

@@ -17,7 +17,8 @@ extension Topic {
     public func fields() throws -> [String: [UInt8]] { try SessionField.decode(state) }
   }
 
-  /// The state with its cursor. It shows all that was acknowledged before this call.
+  /// The state with its cursor. It shows all that was acknowledged before this call, unless a
+  /// machine is paused together with its clocks.
   public func read() async throws -> Contents { try await read(patience: nil) }
 
   /// Stores an event and sets fields of the state, both or neither. Nil removes a field.

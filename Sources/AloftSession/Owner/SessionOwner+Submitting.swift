@@ -76,13 +76,18 @@ extension SessionOwner {
     if !hasFifthForm, unsafe head.formNeeded(body) > forms { return SessionOutcome(.notReady) }
     // Before any check, whose result may depend on the writes that wait already.
     if lender.isOut(head.id, at: self) { return SessionOutcome(because: .lent) }
-    let number = store.number(of: head.id)
+    var number = store.number(of: head.id)
     if number == 0, head.kind != .create, let twin: OperationHead = twinHead(head) {
       return unsafe submitToTwin(twin, body, token: token)
     }
     if let outcome = unsafe check(head, body, number) {
       if outcome.isDone { touched(number) }
-      return store.visible(outcome, of: head.id)
+      guard outcome.code.isAbsent, unsafe head.isBarrier(body) else {
+        return store.visible(outcome, of: head.id)
+      }
+      // Only the lease says that there is no session, so the log has to confirm it. That is no
+      // use of a closed session's record.
+      number = 0
     }
     if head.id.isLocal { return unsafe performLocal(head, body, number) }
     guard pendingBytes + body.count <= limits.queuedBytesMax else {

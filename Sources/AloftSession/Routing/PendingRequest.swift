@@ -98,3 +98,11 @@ extension SessionOperation {
   /// session.
   package static var barrier: SessionOperation { .acknowledge(through: 0) }
 }
+
+extension OperationHead {
+  /// Whether it is a ``SessionOperation/barrier``. A caller's own write has a key or a sequence.
+  func isBarrier(_ body: UnsafeRawBufferPointer) -> Bool {
+    guard kind == .acknowledge, key == 0, !sequence.isSet, body.count == 8 else { return false }
+    return unsafe body.loadUnaligned(as: UInt64.self) == 0
+  }
+}
