@@ -70,6 +70,14 @@ public struct HTTPResponse: Sendable {
     HTTPResponse(status, as: .plainText, body: Array(text.utf8))
   }
 
+  /// Status 503 with a text, and `Retry-After` (RFC 9110, 10.2.3): for a failure that will pass,
+  /// such as a session's `busy`.
+  public static func unavailable(_ text: String, retryAfterSeconds: UInt32 = 1) -> HTTPResponse {
+    var response: HTTPResponse = .text(text, .serviceUnavailable)
+    response.fields.add("retry-after", String(retryAfterSeconds))
+    return response
+  }
+
   /// A page.
   public static func html(_ page: String, _ status: HTTPStatus = .ok) -> HTTPResponse {
     HTTPResponse(status, as: .hypertext, body: Array(page.utf8))

@@ -126,6 +126,14 @@ def check_kill(victim: Server, writer: Server, reader: Server) -> None:
         expect({server.ask(f"get/brief{key}") for key in keys}, {"nil"})
 
 
+def is_unavailable(server: Server) -> bool:
+    connection = http.client.HTTPConnection("127.0.0.1", server.port, timeout=60)
+    with contextlib.closing(connection):
+        connection.request("POST", "/set/early", "value")
+        response = connection.getresponse()
+        return (response.status, response.getheader("retry-after")) == (503, "1")
+
+
 def main() -> None:
     ports = free_ports()
     servers: list[Server] = []
@@ -134,6 +142,8 @@ def main() -> None:
             seeds = [server.link for server in servers[:1]]
             servers.append(Server(name, folder, [next(ports), next(ports), *seeds]))
             cleanup.callback(servers[-1].kill)
+            if not seeds:
+                wait_until("one node alone answers 503", lambda: is_unavailable(servers[0]))
         settle(servers)
         check_contract(*servers)
         check_race(servers)

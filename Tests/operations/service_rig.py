@@ -125,6 +125,8 @@ async def read_response(reader: asyncio.StreamReader) -> tuple[int, str, bool]:
     """Its status, its body, and whether the connection stays open."""
     head = (await reader.readuntil(b"\r\n\r\n")).decode().lower()
     body = await reader.readexactly(int(re.search(r"content-length: (\d+)", head)[1]))
+    if head.split()[1] == "503" and "\r\nretry-after: 1\r\n" not in head:
+        raise Wrong(f"a 503 has no Retry-After: {head}")
     return int(head.split()[1]), body.decode(), "connection: close" not in head
 
 

@@ -45,7 +45,12 @@ struct ChatCluster: AsyncProgram {
     if request.method != .post { return .events(of: [room], resuming: request, from: .oldest) }
     // Other sites' pages can't send this field.
     guard let key = request.fields["idempotency-key"] else { return .text("no key\n", .badRequest) }
-    return .text("\(try await room.publish(request.body.collect(upTo: 3 << 10), key: key))")
+    do {
+      return .text("\(try await room.publish(request.body.collect(upTo: 3 << 10), key: key))")
+    } catch let failure as SessionFailure {
+      let isPermanent: Bool = [.limit, .invalid, .exists].contains(failure.code)
+      return isPermanent ? .text("\(failure)\n", .badRequest) : .unavailable("\(failure)\n")
+    }
   }
 
   @Sendable static func report(_ event: Node.Event) {

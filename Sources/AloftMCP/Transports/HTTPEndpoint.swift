@@ -232,7 +232,7 @@ package final class HTTPEndpoint: Sendable {
   private static func response(to error: any Error) throws -> HTTPResponse {
     switch error {
     // The sessions' keeper can't be reached.
-    case let error as ProtocolError: .text("\(error.message)\n", .serviceUnavailable)
+    case let error as ProtocolError: .unavailable("\(error.message)\n")
     case let full as SessionTable.Full: full.response
     default: throw error
     }

@@ -33,6 +33,7 @@ struct PersistServer: AsyncProgram {
 
   static func routes(_ persist: any PersistDriver) -> Router<BasicRequestContext> {
     let router = Router()
+    router.add(middleware: RetryAfterMiddleware())
     router.post(":call/:key") { request, context -> String in
       let key: String = try context.parameters.require("key")
       let value = String(buffer: try await request.body.collect(upTo: 1 << 20))

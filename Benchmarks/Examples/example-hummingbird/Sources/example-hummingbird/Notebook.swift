@@ -115,6 +115,6 @@ extension SessionFailure: @retroactive HTTPResponseError {
   }
 
   public func response(from request: Request, context: some RequestContext) -> Response {
-    Response(status: status)
+    Response(status: status, headers: status == .serviceUnavailable ? [.retryAfter: "1"] : [:])
   }
 }
