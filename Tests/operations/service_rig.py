@@ -126,7 +126,7 @@ async def read_response(reader: asyncio.StreamReader) -> tuple[int, str, bool]:
     head = (await reader.readuntil(b"\r\n\r\n")).decode().lower()
     body = await reader.readexactly(int(re.search(r"content-length: (\d+)", head)[1]))
     if head.split()[1] == "503" and "\r\nretry-after: 1\r\n" not in head:
-        raise Wrong(f"a 503 has no Retry-After: {head}")
+        raise ConnectionError(f"a 503 has no Retry-After: {head}")
     return int(head.split()[1]), body.decode(), "connection: close" not in head
 
 

@@ -105,6 +105,10 @@ final class SessionNodes: SessionServers {
     for node in nodes { _ = try node.order("settled \(nodes.count)", "settled") }
   }
 
+  func sessionAddresses() throws -> [String] {
+    try nodes.map { String(try $0.order("door", "door")[1]) }
+  }
+
   func setAwaits(_ awaits: Bool) throws {
     for node in nodes { _ = try node.order(awaits ? "serve-await" : "serve-callbacks", "ok") }
   }

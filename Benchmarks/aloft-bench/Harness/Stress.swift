@@ -18,7 +18,7 @@ package struct Stress<Catalog: ScenarioCatalog>: ParsableCommand {
   @Option(help: "Scenarios by number or name, such as 5,10 or micro-inbox.")
   var only: String?
   @Option(
-    help: "Of scenarios 2, 3, 4, 6, 11 and 13, the parts with one of these words: kill=leader,tls.")
+    help: "Of scenarios 2-4, 6, 11, 13 and 14, parts with one of these words: kill=leader,tls.")
   var parts: String?
   @Option(help: "The clients of scenario 11, instead of 100,000. A million need about 12 GB.")
   var connections: Int?

@@ -1,6 +1,6 @@
 internal import AloftAtomics
 package import AloftEngine
-package import AloftSession
+internal import AloftSession
 
 /// A read that trusts no lease, and so no clock. Used on the event loop of its access.
 ///

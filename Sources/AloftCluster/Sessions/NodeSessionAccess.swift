@@ -57,7 +57,8 @@ package struct NodeSessionAccess: SessionAccess {
     case .linearizable, .beforeCreating: query(.read, session, milliseconds, answer)
     case .confirmed:
       let barrier = SessionRequest(id: session, principal: principal, operation: .barrier)
-      ConfirmedRead(session, at: self, on: sessions.loop.machine, milliseconds: milliseconds) {
+      let machine: Machine = sessions.scheduler.loop.machine
+      ConfirmedRead(session, at: self, on: machine, milliseconds: milliseconds) {
         sessions.write(barrier, deadline: deadline($0), $1)
       }.run(answer)
     case .peek: query(.peek, session, milliseconds, answer)

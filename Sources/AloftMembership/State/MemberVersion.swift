@@ -17,7 +17,7 @@ package struct MemberVersion: Hashable, Sendable {
   package init?(bytes: [UInt8]) {
     guard bytes.count >= 2, (1...Self.releaseBytesMax).contains(Int(bytes[1])) else { return nil }
     let text: ArraySlice<UInt8> = bytes.dropFirst(2).prefix(Int(bytes[1]))
-    guard text.count == bytes[1], text.allSatisfy((0x21...0x7E).contains) else { return nil }
+    guard text.count == bytes[1], text.allSatisfy({ $0 > 0x20 && $0 < 0x7F }) else { return nil }
     self.init(release: String(decoding: text, as: UTF8.self), formsMax: bytes[0])
   }
 

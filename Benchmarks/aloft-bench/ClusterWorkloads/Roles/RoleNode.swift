@@ -49,7 +49,7 @@ package struct RoleNode: ParsableCommand {
 
   package init() {}
 
-  static let key = Array("the bench's own cluster key".utf8)
+  package static let key = Array("the bench's own cluster key".utf8)
   /// With a connection string, each cluster is a schema there, named after its folder.
   static let store: String? = ProcessInfo.processInfo.environment["ALOFT_BENCH_STORE"]
 

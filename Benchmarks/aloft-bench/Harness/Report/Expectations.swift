@@ -4,7 +4,7 @@
 package let expectations: [Expectation] = [
   clusterRows, poolRows, registryRows, queueRows, memoryRows, balanceRows, sessionRows,
   internodeRows, chaosRows, echoRows, endToEndRows, toolRows, doorRows, slowDripRows, timerRows,
-  inboxRows, readRows, microRows,
+  inboxRows, readRows, microRows, overloadRows,
 ].flatMap { $0 }
 
 private let clusterRows: [Expectation] = [
@@ -193,6 +193,14 @@ private let doorRows: [Expectation] = [
     bar: .atMost(1_024)),
   .init(scenario: "13-door", config: "topic", figure: "server_cpu_ratio_to_nchan", bar: .atMost(1)),
   .init(scenario: "13-door", config: "topic", figure: "bytes_per_reader", bar: .atMost(1_024)),
+]
+
+private let overloadRows: [Expectation] = [
+  .init(scenario: "14-overload", config: "load=200%", figure: "goodput_pct", bar: .atLeast(80)),
+  .init(scenario: "14-overload", config: "load=400%", figure: "goodput_pct", bar: .atLeast(60)),
+  .init(scenario: "14-overload", config: "load=400%", figure: "offered_pct", bar: .atLeast(390)),
+  .init(scenario: "14-overload", figure: "refusal_p99_ms", bar: .atMost(1_000)),
+  .init(scenario: "14-overload", figure: "leases_lost", bar: .exactly(0)),
 ]
 
 private let slowDripRows: [Expectation] = [

@@ -15,6 +15,7 @@ package struct Summary {
     key("11-endtoend", "anywhere store=embedded", "ops_per_s", "requests at any node"),
     key("12-tools", "clients=64 closed-loop", "calls_per_s", "tool calls over HTTP"),
     key("13-door", "http", "answers_per_s", "HTTP requests"),
+    key("14-overload", "load=200% store=embedded", "goodput_pct", "of capacity at twice that"),
     key("timers", "call=schedule", "lives_per_s", "timers started and ended"),
     key("micro-inbox", "", "ratio_to_c_twin", "the speed of a ring in C"),
     key("reads", "stream", "async_ns", "to read a message, async"),

@@ -126,6 +126,8 @@ final class PostgresServer {
     for process in children where found.contains("\(process)") { kill(process, SIGSTOP) }
   }
 
+  var processes: [pid_t] { postmaster.map { [$0.pid] + children } ?? [] }
+
   var children: [pid_t] {
     guard let parent: pid_t = postmaster?.pid else { return [] }
     let names: [String] = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []

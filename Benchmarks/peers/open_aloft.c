@@ -1,0 +1,129 @@
+// `open-aloft KEY ADDRESS...`: the generator of open_loop.h for Aloft. Its clients have the default
+// options, are spread evenly over the nodes, and replace the states of replicated sessions.
+#include <aloft_sessions.h>
+#include <errno.h>
+#include <semaphore.h>
+#include <unistd.h>
+
+#include "open_loop.h"
+
+// A generator that is behind must still read its answers, so a tick offers no more than this.
+enum { TICK_WRITES_MAX = 2048, WAIT_S = 80 };
+
+static aloft_runtime *runtime;
+static aloft_sessions *clients[OPEN_CLIENTS];
+static char ids[OPEN_KEYS][ALOFT_SESSION_ID_SIZE];
+static const char state[OPEN_BYTES];
+static size_t created_count;
+static aloft_timer ticks;
+// Posted by the loop, which has all other variables while the main thread waits for it.
+static sem_t finished;
+
+static void must(int status) {
+  if (status != 0) peer_fail(aloft_strerror(status));
+}
+
+static void await(aloft_task task) {
+  struct timespec limit = {.tv_sec = time(NULL) + WAIT_S};
+  must(aloft_execute(runtime, 0, task, NULL));
+  while (sem_timedwait(&finished, &limit) != 0)
+    if (errno != EINTR) peer_fail("the cluster hasn't answered within 80 s");
+}
+
+// ---- The sessions ----
+
+static void create(uintptr_t key);
+
+static void created(int status, const aloft_session_result *result, void *context) {
+  uintptr_t key = (uintptr_t)context;
+  if (status == ALOFT_EFULL || status == ALOFT_ENODE || status == ALOFT_EUNDECIDED) {
+    create(key);
+    return;
+  }
+  must(status);
+  memcpy(ids[key], result->id, ALOFT_SESSION_ID_SIZE);
+  if (key + OPEN_WINDOW < OPEN_KEYS) create(key + OPEN_WINDOW);
+  if (++created_count == OPEN_KEYS) sem_post(&finished);
+}
+
+static void create(uintptr_t key) {
+  must(aloft_session_create(clients[key % OPEN_CLIENTS], NULL, state, sizeof state, NULL, created,
+                            (void *)key));
+}
+
+static void create_all(int status, void *context) {
+  (void)context;
+  must(status);
+  for (uintptr_t key = 0; key < OPEN_WINDOW; key++) create(key);
+}
+
+// ---- A step ----
+
+static void written(int status, const aloft_session_result *result, void *due_at) {
+  (void)result;
+  open_outcome outcome = status == 0                  ? OPEN_DONE
+                         : status == ALOFT_EFULL      ? OPEN_BUSY
+                         : status == ALOFT_EUNDECIDED ? OPEN_UNCERTAIN
+                                                      : OPEN_FAILED;
+  open_answered(outcome, (uintptr_t)due_at, peer_now());
+}
+
+// Each refusal narrows a closed loop, or refusing would lower the capacity that it measures.
+static uint64_t window(void) {
+  uint64_t most = OPEN_CLIENTS * OPEN_WINDOW, least = most / 4, busy = step.outcomes[OPEN_BUSY];
+  return busy < most - least ? most - busy : least;
+}
+
+// Returns false if no write is due, or the loop's inbox has no room for it yet.
+static bool offer_next(uint64_t now) {
+  uint64_t due_at = step.rate == 0 ? now : open_due_at(step.offered);
+  if (due_at > now || (step.rate == 0 && step.under_way >= window())) return false;
+  size_t key = step.offered % OPEN_KEYS;
+  int status = aloft_session_put(clients[key % OPEN_CLIENTS], ids[key], ALOFT_SESSION_ANY_VERSION,
+                                 state, sizeof state, written, (void *)(uintptr_t)due_at);
+  if (status == ALOFT_EAGAIN) return false;
+  must(status);
+  step.offered++;
+  step.under_way++;
+  if (step.rate != 0) open_record(&step.lag, now - due_at);
+  return true;
+}
+
+static void tick(void *context) {
+  (void)context;
+  uint64_t now = peer_now();
+  for (int count = 0; now < step.ends && count < TICK_WRITES_MAX; count++)
+    if (!offer_next(now)) break;
+  if (!open_is_over(now)) return;
+  aloft_timer_cancel(runtime, ticks);
+  sem_post(&finished);
+}
+
+static void begin(int status, void *context) {
+  must(status);
+  must(aloft_timer_start(runtime, 1, 1, tick, context, &ticks));
+}
+
+static void run(void) { await(begin); }
+
+int main(int count, char **words) {
+  if (count < 3) peer_fail("usage: open-aloft KEY ADDRESS...");
+  aloft_node_key key = {words[1], strlen(words[1])};
+  // Each request has a timer, and a client holds 65,536 at most.
+  _Static_assert(OPEN_CLIENTS * 65536 < 1 << 20, "the default of timers_max is too low");
+  must(aloft_runtime_create(NULL, &runtime));
+  sem_init(&finished, 0, 0);
+  for (int at = 0; at < OPEN_CLIENTS; at++) {
+    char principal[16], token[ALOFT_CLIENT_TOKEN_SIZE];
+    const char *address = words[2 + at % (count - 2)];
+    snprintf(principal, sizeof principal, "writer %d", at);
+    must(aloft_client_token(&key, principal, 0, token, sizeof token));
+    aloft_client_options options = {
+        .struct_size = sizeof options, .addresses = &address, .addresses_count = 1, .token = token};
+    must(aloft_client_connect(runtime, &options, &clients[at]));
+  }
+  await(create_all);
+  open_offer_as_told(run);
+  // The loop still runs, and has nothing to save.
+  _exit(0);
+}
