@@ -44,7 +44,7 @@ extension SessionReason {
     case .attachmentsFull(let limit): "the session has \(limit) attachments, the maximum"
     case .needsForm(let form):
       "the request needs format version \(form), which not all members of the cluster read: "
-        + "upgrade them, lift their limits of the format version, and forget those that won't return"
+        + "upgrade them, lift their format version limits, and forget those that won't return"
     case .weaker(voters: 0):
       "a replicated session needs a database with a synchronous standby: add one, declare that "
         + "the provider replicates its disk (the node's option store-replicated), or ask for "
