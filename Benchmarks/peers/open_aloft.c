@@ -16,6 +16,9 @@ static char ids[OPEN_KEYS][ALOFT_SESSION_ID_SIZE];
 static const char state[OPEN_BYTES];
 static size_t created_count;
 static aloft_timer ticks;
+// Calls reach their clients through the loop's jobs. No more are made while some wait there, or a
+// slow generator would count writes as offered that no client has seen.
+static bool are_calls_queued;
 // Posted by the loop, which has all other variables while the main thread waits for it.
 static sem_t finished;
 
@@ -89,12 +92,21 @@ static bool offer_next(uint64_t now) {
   return true;
 }
 
-static void tick(void *context) {
+static void calls_taken(int status, void *context) {
   (void)context;
+  must(status);
+  are_calls_queued = false;
+}
+
+static void tick(void *context) {
+  if (are_calls_queued) return;
   uint64_t now = peer_now();
   for (int count = 0; now < step.ends && count < TICK_WRITES_MAX; count++)
     if (!offer_next(now)) break;
-  if (!open_is_over(now)) return;
+  if (!open_is_over(now)) {
+    are_calls_queued = aloft_execute(runtime, 0, calls_taken, context) == 0;
+    return;
+  }
   aloft_timer_cancel(runtime, ticks);
   sem_post(&finished);
 }

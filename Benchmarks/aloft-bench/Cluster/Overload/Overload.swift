@@ -11,7 +11,7 @@ package struct OverloadScenario: Scenario {
   /// A multiple of the capacity, and for how long it is offered.
   private typealias Step = (load: Double, milliseconds: Int)
 
-  /// An overload outlasts the default patience, after which a system that only queues breaks down.
+  /// An overload outlasts the default patience, so that a system which only queues times out.
   private static let steps: [Step] = [(0.5, 3_000), (1, 3_000), (2, 14_000), (4, 14_000)]
   private static let quickSteps: [Step] = [(0.5, 200), (2, 200)]
 
@@ -38,7 +38,7 @@ package struct OverloadScenario: Scenario {
       let config: String = "\(words) \(rig.config)"
       return lines.map { figure(context, system: name, config: config, $0.name, $0.value, $0.unit) }
     }
-    let closed: [Line] = try rig.offer(perSecond: 0, milliseconds: context.size(5_000, quick: 400))
+    let closed: [Line] = try bestClosedLoop(rig, context)
     var all: [Figure] = figures("closed-loop", closed)
     let capacity: Double = closed[figure: "goodput_per_s"]
     guard capacity >= 2 else {
@@ -54,6 +54,19 @@ package struct OverloadScenario: Scenario {
       all += figures("open-loop load=\(Int(100 * step.load))%", lines)
     }
     return all
+  }
+
+  /// A round that a cold start or a lost lease has slowed would flatter all shares of the capacity.
+  private func bestClosedLoop(_ rig: OverloadRig, _ context: RunContext) throws -> [Line] {
+    let rounds: [[Line]] = try context.size([2_000, 2_000, 2_000], quick: [400]).map {
+      try rig.offer(perSecond: 0, milliseconds: $0)
+    }
+    let best: [Line] =
+      rounds.max { $0[figure: "goodput_per_s"] < $1[figure: "goodput_per_s"] } ?? []
+    return best.map { line in
+      guard ["leases_lost", "unaccounted"].contains(line.name) else { return line }
+      return (line.name, rounds.reduce(0) { $0 + $1[figure: line.name] }, line.unit)
+    }
   }
 }
 
