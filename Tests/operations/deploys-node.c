@@ -20,8 +20,6 @@ enum {
   PATIENCE_MS = 120000,
   TICK_MS = 10,
   SLOW_MS = 300,
-  // A shutdown waits this long for the answers to the node's own calls.
-  OWN_CALLS_MS = 1000,
   // A node that has left is still sent to for a while, as by a program that learns of it late.
   LINGER_TICKS = 50,
   ANSWERS_UNTIL_READY = 20,
@@ -51,7 +49,7 @@ static atomic_uint mailbox_handled;
 static aloft_node *node;
 static uint32_t process, own_number, ticks;
 static bool has_store, is_ready, has_told_quiet;
-static double shutdown_ms;
+static bool is_shutting_down;
 // The longest time between two ticks, and what the loop has computed in it.
 static struct {
   double began_ms, began_work_ms, ms, work_ms;
@@ -59,7 +57,7 @@ static struct {
 static source sources[NUMBERS];
 static peer peers[NUMBERS];
 static struct {
-  uint32_t under_way, arrived, answered, abandoned, failed;
+  uint32_t under_way, arrived, answered, failed;
   int failure;
 } calls;
 static struct {
@@ -116,8 +114,8 @@ static void relay(note head) {
   aloft_message_release(message);
   broadcasts.relayed++;
   // Once the shutdown has begun, the client's connection may end at any time.
-  broadcasts.owed_to_client += shutdown_ms == 0;
-  if (accepted < (shutdown_ms == 0 ? 2 : 1)) fail("a member of the group refuses a broadcast");
+  broadcasts.owed_to_client += !is_shutting_down;
+  if (accepted < (is_shutting_down ? 1 : 2)) fail("a member of the group refuses a broadcast");
 }
 
 static void on_message(aloft_node *own, uint32_t from, uint32_t channel, const void *data,
@@ -154,8 +152,6 @@ static void on_answered(int status, const void *data, size_t length, void *to) {
   if (status == 0) {
     calls.answered++;
     ((peer *)to)->answers++;
-  } else if (shutdown_ms != 0 && now_ms() - shutdown_ms >= OWN_CALLS_MS) {
-    calls.abandoned++;
   } else if (status != ALOFT_ENOLINK && status != ALOFT_EAGAIN) {
     calls.failed++;
     calls.failure = status;
@@ -169,7 +165,7 @@ static void on_undelivered(aloft_node *own, uint32_t to, uint32_t channel, uint3
 
 static void on_stopped(aloft_node *own, int status, void *context) {
   MUST(status);
-  if (shutdown_ms == 0) fail("the node has stopped by itself");
+  if (!is_shutting_down) fail("the node has stopped by itself");
 }
 
 // ---- What it sends
@@ -209,7 +205,7 @@ static int see_member(const aloft_node_member *member, void *fit) {
 static void on_tick(void *context) {
   NEW(aloft_node_status, status);
   int fit = 0;
-  if (shutdown_ms != 0) return;
+  if (is_shutting_down) return;
   note_pause();
   ticks++;
   MUST(aloft_node_status_get(node, &status));
@@ -225,7 +221,7 @@ static void on_tick(void *context) {
     puts("{\"quiet\": true}");
   }
   if (!is_terminated) return;
-  shutdown_ms = now_ms();
+  is_shutting_down = true;
   MUST(aloft_runtime_shutdown(runtime, PATIENCE_MS, NULL, NULL));
 }
 
@@ -277,8 +273,8 @@ static void print_account(aloft_shutdown_report r) {
   for (source *s = sources; s < sources + NUMBERS; s++) {
     printf("%s[%u, %u, %u]", s > sources ? ", " : "", s->first, s->count, s->broadcasts);
   }
-  printf("], \"arrived\": %u, \"answered\": %u, \"abandoned\": %u, \"failed\": %u, ", calls.arrived,
-         calls.answered, calls.abandoned, calls.failed + calls.under_way);
+  printf("], \"arrived\": %u, \"answered\": %u, \"failed\": %u, ", calls.arrived, calls.answered,
+         calls.failed + calls.under_way);
   printf("\"failure\": \"%s\", \"taken\": %u, \"relayed\": %u, \"handled\": %u, \"owed\": %u, ",
          calls.failure > 0 ? "refused" : aloft_err_name(calls.failure), broadcasts.taken,
          broadcasts.relayed, mailbox_handled, broadcasts.owed_to_client);

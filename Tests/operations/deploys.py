@@ -4,7 +4,7 @@ Each round shuts each node down under the traffic of deploys-node.c, and starts 
 ALOFT_TEST_STORE the nodes are on PostgreSQL, and each successor is a new node. Accepted are:
 
 - a call for which `aloft_node_call` returned 0, unless it is refused as not having run. It must be
-  answered. A node that shuts down waits only a second for the answers to its own calls.
+  answered.
 - an acknowledged message for which `aloft_node_send` returned 0. It must arrive once and in order.
 - a broadcast, for each node that `aloft_node_broadcast` has counted. It must reach that node's
   mailbox, and also its client unless that node had begun to shut down.
@@ -146,7 +146,7 @@ def judge(everyone):
         for process in everyone
         for fault in (*own_faults(process), *message_faults(process, everyone))
     ]
-    if not total("answered") <= total("arrived") <= total("answered") + total("abandoned"):
+    if total("answered") != total("arrived"):
         faults.append(f"{total('answered')} of {total('arrived')} calls that arrived are answered")
     messages = sum(accepted for process in everyone for accepted, _ in process.account["sent"])
     if not (messages and total("answered") and total("taken")):
