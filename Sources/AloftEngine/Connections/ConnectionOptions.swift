@@ -34,6 +34,7 @@ public struct ConnectionOptions: Sendable {
   /// being reset. For streams in which the next message makes up for a lost one.
   public var skipsWhenFull: Bool = false
   /// The connection is closed if no byte passes in either direction for this long. Nil for never.
+  /// It isn't idle while only a mailbox's back-pressure or a shutdown keeps it from being read.
   public var idleTimeout: Duration?
   /// How long an attempt to connect may take. Nil for as long as the system tries.
   public var connectTimeout: Duration? = .seconds(10)
@@ -146,6 +147,12 @@ package struct SocketOption: Hashable {
   package var level: Int32
   package var name: Int32
   package var value: Int32
+
+  package init(level: Int32, name: Int32, value: Int32) {
+    self.level = level
+    self.name = name
+    self.value = value
+  }
 }
 
 extension ConnectionSettings {

@@ -219,6 +219,13 @@ extension EventLoop {
       let handler = unsafe state.pointee.handler
     else { return }
     unsafe state.pointee.timer = 0
+    // A peer can't show that it is active while the runtime alone leaves its input unread.
+    let flags: ConnectionState.Flags = unsafe state.pointee.flags
+    if flags.contains(.pausedByMailbox), !flags.contains(.pausedByUser),
+      unsafe state.pointee.queued == 0
+    {
+      unsafe state.pointee.activity = UInt32(truncatingIfNeeded: hot.pointee.tick)
+    }
     let next = unsafe handler._withUnsafeGuaranteedRef { unsafe nextTimeout(state, $0) }
     guard let next else { return }
     if unsafe next.left > 0 || next.reason == .writeStalled && isTaking(slot, state) {
