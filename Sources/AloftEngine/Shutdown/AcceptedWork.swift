@@ -14,6 +14,12 @@ extension AcceptedWork {
   package func isAwaited() -> Bool { countUnfinished() > 0 }
 }
 
+/// Work that may answer held connections, and that a shutdown may stop waiting for.
+protocol AnsweringWork: AcceptedWork {
+  /// How many answers may still come, also those that aren't awaited any more.
+  func countOwedAnswers() -> UInt64
+}
+
 /// Work that its owner counts.
 final class CountedWork: AcceptedWork {
   private let count: () -> Int

@@ -17,6 +17,10 @@ final class ConnectionDrain {
   private var leaving: Set<ConnectionID> = []
   /// Those that are counted as cut off already.
   private var counted: Set<ConnectionID> = []
+  /// The held ones that the shutdown has closed.
+  private var released: Set<ConnectionID> = []
+  /// A client that takes none of its output for so long doesn't hold up the others.
+  var stuckAfterMs: UInt64 = .max
 
   init(_ loop: EventLoop) { self.loop = loop }
 
@@ -29,10 +33,13 @@ final class ConnectionDrain {
     return untold + expected.count
   }
 
-  /// Whether a client that isn't read has queued output; nil without such clients.
+  /// Whether a client that isn't read has queued output and isn't stuck; nil if all are read.
   var hasQueuedOutput: Bool? {
-    paused.isEmpty ? nil : paused.contains { loop.queuedBytes($0) > 0 }
+    paused.isEmpty ? nil : paused.contains { loop.queuedBytes($0) > 0 && !isStuck($0) }
   }
+
+  /// How many held connections were closed in the belief that they had all their answers.
+  func countPresumedAnswered() -> Int { released.subtracting(counted).count }
 
   /// Has the clients send no more requests, while those that they have sent are answered.
   func stopRequests() {
@@ -95,7 +102,8 @@ final class ConnectionDrain {
   func closeHeld(areAnswered: Bool) {
     // Behind the calls of `draining` that the time limit has overtaken.
     loop.callEach([areAnswered]) { [self] loop, areAnswered in
-      if !areAnswered { for id in held where loop.isOpen(id) { count(id) } }
+      released = Set(held.filter(loop.isOpen))
+      if !areAnswered { for id in released { count(id) } }
       isHolding = false
       loop.callEach(held) { $0.close($1) }
       held = []
@@ -113,6 +121,15 @@ final class ConnectionDrain {
   private func count(_ id: ConnectionID) {
     let isNew: Bool = counted.insert(id).inserted
     if isNew { loop.shutdown.noteCutOff(\.connections) }
+  }
+
+  private func isStuck(_ id: ConnectionID) -> Bool {
+    guard let state = unsafe loop.find(id), unsafe state.pointee.queued > 0 else { return false }
+    let tick: UInt32 = unsafe UInt32(truncatingIfNeeded: loop.hot.pointee.tick)
+    let quietMs: UInt32 = unsafe tick &- state.pointee.progress
+    guard UInt64(quietMs) >= stuckAfterMs else { return false }
+    // It may be taking what the kernel has for it.
+    return UInt64(loop.driver.sinceTaken(by: id.slot) ?? quietMs) >= stuckAfterMs
   }
 
   private func pause(_ id: ConnectionID) {

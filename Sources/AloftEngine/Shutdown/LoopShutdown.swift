@@ -11,6 +11,12 @@ package final class LoopShutdown {
   private(set) var tasks: Set<Task<Void, Never>> = []
   /// Posts that still come were accepted when their connections had closed, and so don't count.
   private(set) var hasEndedInTime: Bool = false
+  /// Work that held connections had stopped waiting for has gone on. Set when the loop ends.
+  private(set) var hasAnsweredLate: Bool = false
+  /// The connections that a late answer of any loop may have missed. Set when the loop ends.
+  private(set) var presumedAnswered: Int = 0
+  /// What held connections waited for last, and how many answers it owed when they stopped.
+  private var unawaited: (account: WorkAccount, owed: UInt64)?
   private var cutOff = ShutdownReport()
   private var phase: ShutdownPhase?
   /// What the present phase waits for.
@@ -106,6 +112,8 @@ package final class LoopShutdown {
     case .draining:
       loop.closeListeners { !$0.isInternal }
       drain.tell(.clients)
+    case .lastAnswers:
+      drain.stuckAfterMs = time.limitMs / 2
     case .names:
       drain.releaseNamesOfHeld()
     case .requests:
@@ -129,7 +137,7 @@ package final class LoopShutdown {
       drain.tell(.all)
     case .refusal:
       loop.refuseMessages()
-    case .answers, .lastAnswers, .remoteMessages, .messages, .leases, .lateMessages, .lastMessages:
+    case .answers, .remoteMessages, .messages, .leases, .lateMessages, .lastMessages:
       break
     }
   }
@@ -138,6 +146,7 @@ package final class LoopShutdown {
     guard let phase, let account else { preconditionFailure("no phase has begun") }
     if phase == .workers, loop.workers.processes.isEmpty { patienceMs = 0 }
     let isFinished: Bool = account.isSettled()
+    if phase == .lastAnswers, isFinished { unawaited = (account, account.countOwedAnswers()) }
     let expectsAnswers: Bool =
       phase <= .answers ? !OpenConnections.list(.clients, of: loop).isEmpty : drain.expectsAnswers
     return ShutdownProgress(
@@ -164,6 +173,8 @@ package final class LoopShutdown {
   /// The loop is about to close what is left, with or without the phases before.
   func loopEnds() {
     account = nil
+    hasAnsweredLate = unawaited.take().map { $0.account.countOwedAnswers() < $0.owed } ?? false
+    presumedAnswered = drain.countPresumedAnswered()
     hasEndedInTime = phase == .lastMessages && !loop.isOverdue
     cancelTasks()
     WorkAccount.close(on: loop)

@@ -1,10 +1,11 @@
 // The loop's tables are no sequences.
 // swift-format-ignore-file: ReplaceForEachWithForLoop
 
+import AloftAtomics
 import AloftQueue
 
 /// The messages that wait in a loop's mailboxes at one moment. Later ones aren't waited for.
-final class MailboxBacklog: AcceptedWork {
+final class MailboxBacklog: AnsweringWork {
   /// After so long at one message, a task may be waiting for what the shutdown does next.
   static let stallMs: UInt64 = 1_000
 
@@ -64,6 +65,17 @@ final class MailboxBacklog: AcceptedWork {
       let taken: UInt64 =
         unsafe finished(mark.mailbox.slot, state) + UInt64(state.pointee.queue.lent)
       return count + Int(mark.finished - min(taken, mark.finished))
+    }
+  }
+
+  func countOwedAnswers() -> UInt64 {
+    marks.reduce(0) { count, mark in
+      // A process answers later than its mailbox passes a message on: see `ProcessAnswers`.
+      guard let state = unsafe loop.findMailbox(mark.mailbox),
+        unsafe !(state.pointee.handler?.takeUnretainedValue() is ProcessWorker)
+      else { return count }
+      let done: UInt64 = unsafe finished(mark.mailbox.slot, state)
+      return count + mark.finished.saturatingMinus(done)
     }
   }
 

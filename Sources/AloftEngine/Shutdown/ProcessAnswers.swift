@@ -1,13 +1,14 @@
 // The loop's tables are no sequences.
 // swift-format-ignore-file: ReplaceForEachWithForLoop
 
+import AloftAtomics
 import AloftQueue
 
 /// The answers that a loop's worker processes may still owe for the messages of one moment.
 ///
 /// Nothing on a channel says which message an answer belongs to, or whether one follows. So a
 /// process is waited for while it keeps answering, for the time of its stop at most.
-final class ProcessAnswers: AcceptedWork {
+final class ProcessAnswers: AnsweringWork {
   /// A process that has answered as often as it was asked may have several answers to a message.
   private static let pauseMsMax: UInt64 = 100
 
@@ -15,6 +16,8 @@ final class ProcessAnswers: AcceptedWork {
   private let sinceMs: UInt64
   /// Each with the number of messages that it will have been given in its life.
   private var marks: [(worker: ProcessWorker, given: UInt64)] = []
+  /// Those of them that are still waited for.
+  private lazy var awaited: [(worker: ProcessWorker, given: UInt64)] = marks
 
   /// - Parameter sinceMs: the time from which a worker's limit counts.
   init(_ loop: EventLoop, sinceMs: UInt64) {
@@ -29,8 +32,12 @@ final class ProcessAnswers: AcceptedWork {
 
   func countUnfinished() -> Int {
     let nowMs: UInt64 = loop.nowMs
-    marks.removeAll { nowMs >= deadlineMs(of: $0.worker, given: $0.given) }
-    return marks.count
+    awaited.removeAll { nowMs >= deadlineMs(of: $0.worker, given: $0.given) }
+    return awaited.count
+  }
+
+  func countOwedAnswers() -> UInt64 {
+    marks.reduce(0) { $0 + $1.given.saturatingMinus($1.worker.traffic.answered) }
   }
 
   private func deadlineMs(of worker: ProcessWorker, given: UInt64) -> UInt64 {

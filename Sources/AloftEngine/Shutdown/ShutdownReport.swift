@@ -34,6 +34,10 @@ public struct ShutdownReport: Hashable, Sendable, CustomStringConvertible {
     for (kind, _) in Self.kinds {
       self[keyPath: kind] = loops.reduce(0) { $0 + $1.shutdown.report[keyPath: kind] }
     }
+    // Nothing says which of them a late answer was for.
+    if loops.contains(where: { $0.shutdown.hasAnsweredLate }) {
+      connections += loops.reduce(0) { $0 + $1.shutdown.presumedAnswered }
+    }
   }
 
   /// Whether nothing was cut off.

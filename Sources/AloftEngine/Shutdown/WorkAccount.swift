@@ -58,6 +58,10 @@ struct WorkAccount {
   /// Whether nothing is left that is worth waiting for.
   func isSettled() -> Bool { !entries.contains { $0.work.isAwaited() } }
 
+  func countOwedAnswers() -> UInt64 {
+    entries.reduce(0) { $0 + (($1.work as? any AnsweringWork)?.countOwedAnswers() ?? 0) }
+  }
+
   /// Adds what a loop leaves unfinished to its report.
   static func close(on loop: EventLoop) {
     let parts: [Part] = Part.allCases.filter { $0.kind != nil }
