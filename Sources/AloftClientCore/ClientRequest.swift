@@ -24,6 +24,10 @@ package final class ClientRequest {
   var since: UInt64 = 0
   /// It was sent on an earlier connection.
   var isRepeated = false
+  var sentAt: UInt64 = 0
+  /// Its places in the backlogs of the client, and of its session's writes.
+  var ticket: Backlog.Ticket?
+  var turnTicket: Backlog.Ticket?
   var timer: TimerID?
   package var isOver = false
 

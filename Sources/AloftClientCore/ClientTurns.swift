@@ -1,9 +1,14 @@
 import AloftAtomics
+import AloftSession
 
 /// Writes of one session: a number of them are under way at a time, and the others wait.
 final class ClientTurns {
   var underWay = 0
+  /// When the last of those began.
+  var beganAt: UInt64 = 0
   var waiting = TurnQueue<ClientRequest>()
+  /// Of the writes that had to wait, until their answers.
+  var backlog = Backlog()
 }
 
 extension ClientRequest: Turn {}

@@ -178,14 +178,18 @@ extension SessionClientCore {
       unsafe answer(SessionOutcome(.notAccepting), none)
       return number
     }
-    guard requests.count + heldCount < options.requestsMax else {
-      unsafe answer(SessionOutcome(because: .queueFull(count: UInt64(requests.count))), none)
+    let now = loop.machine.now()
+    let earlier: ClientTurns? = session.flatMap { turns[$0] }
+    guard requests.count + heldCount < options.requestsMax,
+      backlog.admits(deadline: deadline, now: now, otherNs: turnNs(behind: earlier, now: now)),
+      earlier?.backlog.admits(deadline: deadline, now: now) != false
+    else {
+      unsafe answer(busy, none)
       return number
     }
     statistics.requests += 1
     let request = unsafe ClientRequest(
       number, kind, body, deadline: deadline, session: session, answer)
-    let now = loop.machine.now()
     let wait = deadline.saturatingMinus(now) / 1_000_000
     // The node answers a little before that, with what it knows.
     request.timer = loop.startTimer(
@@ -195,20 +199,37 @@ extension SessionClientCore {
       self?.giveUp(request)
     }
     if let session {
-      let others = turns[session] ?? ClientTurns()
+      let others = earlier ?? ClientTurns()
       turns[session] = others
       guard others.underWay < options.writesPerSession else {
+        request.turnTicket = others.backlog.enter(cost: 1, now: now)
         others.waiting.append(request)
         heldCount += 1
         return number
       }
       others.underWay += 1
+      others.beganAt = now
     }
-    begin(request)
+    begin(request, now: now)
     return number
   }
 
-  private func begin(_ request: ClientRequest) {
+  /// The least time until a write may follow the earlier ones of its session.
+  private func turnNs(behind earlier: ClientTurns?, now: UInt64) -> UInt64 {
+    guard let earlier, earlier.underWay >= options.writesPerSession else { return 0 }
+    let passes: UInt64 = earlier.waiting.all.isEmpty ? 1 : 2
+    return (earlier.beganAt + passes * backlog.waitNs).saturatingMinus(now)
+  }
+
+  private var busy: SessionOutcome {
+    SessionOutcome(because: .queueFull(count: UInt64(requests.count + heldCount)))
+  }
+
+  /// What a request costs a node beside its bytes.
+  private static let overheadBytes = 128
+
+  private func begin(_ request: ClientRequest, now: UInt64) {
+    request.ticket = backlog.enter(cost: request.body.count + Self.overheadBytes, now: now)
     requests[request.number] = request
     order.append(request.number)
     if order.count > 64, order.count > 2 * requests.count {
@@ -225,6 +246,10 @@ extension SessionClientCore {
 
   /// Sends the waiting requests, as far as there is room.
   func pump() {
+    // A refusal leads here again, and thousands may follow each other.
+    if isPumping { return }
+    isPumping = true
+    defer { isPumping = false }
     while onTheirWay < Self.onTheirWayMax, unsentFirst < unsent.count {
       // A previous frame may have ended the connection.
       guard let connection, connection.isUp, !connection.isBlocked else { return }
@@ -239,6 +264,11 @@ extension SessionClientCore {
   }
 
   private func send(_ request: ClientRequest, _ connection: ClientConnection) {
+    let now: UInt64 = loop.machine.now()
+    if !request.wasSent, isTooLate(request, now: now) {
+      return unsafe finish(request, busy, UnsafeRawBufferPointer(start: nil, count: 0))
+    }
+    request.sentAt = now
     if request.wasSent {
       statistics.repeated += 1
     } else {
@@ -247,16 +277,26 @@ extension SessionClientCore {
     (request.isSent, request.wasSent) = (true, true)
     onTheirWay += 1
     bytesOnTheirWay += request.body.count
-    connection.send(request.frame(now: loop.machine.now()))
+    connection.send(request.frame(now: now))
+  }
+
+  /// Whether a request has waited behind others until its answer can't come in time any more.
+  private func isTooLate(_ request: ClientRequest, now: UInt64) -> Bool {
+    guard request.deadline < now + flightNs.usual else { return false }
+    if request.turnTicket != nil, let session: String = request.session {
+      if turns[session]?.backlog.isCongested == true { return true }
+    }
+    return backlog.isCongested && onTheirWay > 1
   }
 
   /// Sends the next write of a session when one of its writes has been answered.
-  private func goOn(_ session: String) {
+  private func goOn(_ session: String, now: UInt64) {
     // At the client's end all requests are answered, including the waiting ones.
     guard !isOver, let others = turns[session] else { return }
     if let next = others.waiting.next() {
       heldCount -= 1
-      return begin(next)
+      others.beganAt = now
+      return begin(next, now: now)
     }
     others.underWay -= 1
     if others.underWay == 0 { turns[session] = nil }
@@ -264,9 +304,10 @@ extension SessionClientCore {
 
   /// The time of the request is over, or the client has ended.
   func giveUp(_ request: ClientRequest) {
-    var outcome = SessionOutcome(.notAccepting)
+    let isCongested: Bool = connection?.isUp == true && backlog.isCongested
+    var outcome: SessionOutcome = isCongested ? busy : SessionOutcome(.notAccepting)
     if request.wasSent {
-      outcome.code = .uncertain
+      outcome = SessionOutcome(.uncertain)
       statistics.uncertain += 1
     }
     unsafe finish(request, outcome, UnsafeRawBufferPointer(start: nil, count: 0))
@@ -279,13 +320,24 @@ extension SessionClientCore {
     request.isOver = true
     if let timer = request.timer { loop.cancelTimer(timer) }
     request.timer = nil
+    let now: UInt64 = loop.machine.now()
+    if let ticket = request.ticket {
+      backlog.leave(ticket, with: outcome, deadline: request.deadline, now: now)
+    }
+    if let ticket = request.turnTicket, let session = request.session {
+      turns[session]?.backlog.leave(ticket, with: outcome, deadline: request.deadline, now: now)
+    }
+    if !outcome.code.isInconclusive {
+      let tookNs: UInt64 = now.saturatingMinus(request.sentAt)
+      flightNs = (min(flightNs.last, tookNs), tookNs)
+    }
     if request.isSent {
       request.isSent = false
       onTheirWay -= 1
       bytesOnTheirWay -= request.body.count
     }
     if requests.removeValue(forKey: request.number) != nil {
-      if let session = request.session { goOn(session) }
+      if let session = request.session { goOn(session, now: now) }
     } else if let session = request.session {
       heldCount -= 1
       turns[session]?.waiting.noteOver()
@@ -312,7 +364,7 @@ extension SessionClientCore {
       // The caller of a request that was given up doesn't wait any more.
       guard let request = requests[number] else { return true }
       if request.isRepeated, request.kind == .write, Self.leavesFirstAttemptOpen(outcome.code) {
-        outcome.code = .uncertain
+        outcome = SessionOutcome(.uncertain, version: outcome.version)
       }
       if outcome.code == .uncertain { statistics.uncertain += 1 }
       unsafe finish(request, outcome, reader.rest())

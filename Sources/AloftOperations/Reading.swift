@@ -1,5 +1,6 @@
 @_exported public import AloftFigures
 package import AloftNode
+import AloftSession
 
 /// The figures of a node, its cluster and their sessions.
 extension Reading {
@@ -79,7 +80,16 @@ extension Reading {
       .total("session_snapshots", sessions.snapshots, "Snapshots of the sessions."),
       .total("session_loans", sessions.loans, "Copies of sessions that owners lent to this node."),
       .total("session_recalls", sessions.recalls, "Lent copies that a write had to wait for."),
+      Reading(
+        name: "aloft_session_storage_wait_seconds", labels: [],
+        value: .level(Double(sessions.storageWaitNs) / 1e9),
+        help: "How long a new write would wait for a congested log or database."),
     ]
+      + RequestQueue.allCases.map {
+        .total(
+          "session_requests_shed", sessions.shed[$0],
+          "Requests refused as busy because this queue was too long.", [("queue", $0.rawValue)])
+      }
   }
 }
 

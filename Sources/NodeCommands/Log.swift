@@ -126,6 +126,12 @@ extension Log {
     }
   }
 
+  func write(_ news: OverloadNews) {
+    let fields: [(String, String)] = [("queue", news.queue), ("refused", "\(news.refused)")]
+    guard news.isOverloaded else { return write(.notice, "an overload is over", fields) }
+    write(.warning, "a queue is overloaded: requests that would be late fail as busy", fields)
+  }
+
   func write(_ news: DiskSpaceNews) {
     let fields: [(String, String)] = [("data", news.directory), ("free", "\(news.freeBytes)")]
     guard news.isLow else { return write(.notice, "the disk has room again", fields) }

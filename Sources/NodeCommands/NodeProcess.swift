@@ -74,6 +74,7 @@ final class NodeProcess: Sendable {
     manager.reportJoining(within: options.joinLimit)
     let joining = Task {
       var node: NodeOptions = options.node
+      node.onOverload = { [log] in log.write($0) }
       node.onDiskSpace = { [log] in log.write($0) }
       node.onLinkNews = { [log] in log.write($0) }
       node.onVersions = { [log] in log.write(.info, $0, $1) }

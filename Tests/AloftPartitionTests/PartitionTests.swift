@@ -123,7 +123,7 @@ struct PartitionTests {
     let world: PartitionWorld = try PartitionWorld(SimJournal(), seed: 1)
     let slot: Slot = PartitionWorld.slots[0]
     world.append(to: slot, at: world.owners[0])
-    let entry: [UInt8] = try #require(world.owners[0].node.owner.firstEntry)
+    let entry: [UInt8] = try #require(world.owners[0].node.owner.takeFirstEntry())
     let image: [UInt8] = world.owners[0].node.store.image(of: slot)[0].bytes
     var random: SeededRandom = SeededRandom(seed: 1)
     var refused: Int = 0

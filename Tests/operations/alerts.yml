@@ -106,6 +106,23 @@ tests:
         exp_samples:
           - {labels: '{alertname="AloftLinkBroken",member="faulty"}', value: 1}
           - {labels: '{alertname="AloftLinkStalls",member="faulty"}', value: 1}
+  - name: a lasting overload raises alerts that name the queue, and a burst none
+    interval: 1m
+    input_series:
+      - series: aloft_session_requests_shed_total{instance="faulty",queue="topic"}
+        values: 0+90x30
+      - series: aloft_session_requests_shed_total{instance="sound",queue="storage"}
+        values: 0+0x10 900+0x20
+      - series: aloft_session_storage_wait_seconds{instance="faulty"}
+        values: 2+0x30
+      - series: aloft_session_storage_wait_seconds{instance="sound"}
+        values: 0+0x10 4 0+0x19
+    promql_expr_test:
+      - expr: count by (alertname, instance, queue) (max_over_time(ALERTS{alertstate="firing"}[30m]))
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="AloftOverloaded",instance="faulty",queue="topic"}', value: 1}
+          - {labels: '{alertname="AloftStorageCongested",instance="faulty"}', value: 1}
   - name: each fault of a store raises its alert, and a failover or a single database none
     interval: 1m
     input_series:

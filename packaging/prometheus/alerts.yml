@@ -84,6 +84,20 @@ groups:
         annotations:
           summary: >-
             {{ $labels.instance }} refuses writes for lack of disk space.
+      - alert: AloftOverloaded
+        expr: rate(aloft_session_requests_shed_total[2m]) > 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.instance }} refuses requests, because its {{ $labels.queue }} queue is too long.
+      - alert: AloftStorageCongested
+        expr: avg_over_time(aloft_session_storage_wait_seconds[2m]) > 1
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Writes at {{ $labels.instance }} wait {{ $value | humanizeDuration }} for the storage.
       - alert: AloftMemoryFilling
         # The histories of topics take what is free, and give way. Older nodes lack some metrics.
         expr: >-

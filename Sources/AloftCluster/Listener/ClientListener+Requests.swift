@@ -28,7 +28,7 @@ extension ClientListener {
     guard let limit: UInt32 = try? reader.number() else { return .malformed }
     guard let sessions, let keys = sessions.keys else { return .notReady }
     let call = ClientCall(
-      connection, number, deadline: sessions.deadline(inMs: limit), bytes: bytes,
+      connection, number, limitMs: limit, now: loop.machine.now(), bytes: bytes,
       isQuestion: kind == .query || kind == .list)
     if kind == .list { return list(call, sessions, keys, &reader) }
     if kind == .newID { return newID(call, sessions, keys, &reader) }
@@ -95,10 +95,12 @@ extension ClientListener {
     // A write that had to wait may have been done elsewhere meanwhile, if its client has changed to
     // another node. Any other wasn't sent before the client's welcome.
     let repeated: UInt64? = since ?? call.connection.waitsSince
+    // A client that gets the answer hasn't changed, so for it a refusal is certain.
+    let changedFrom: UInt64 = repeated == nil ? ticks.earlier.at + Self.clientStaysNs : 0
     sessions.write(
       request, deadline: call.deadline,
       repeatedSince: repeated ?? max(ticks.earlier.index, call.connection.welcomeIndex),
-      doubtedFrom: repeated == nil ? ticks.earlier.at + Self.clientStaysNs : nil
+      doubtedFrom: since == nil ? changedFrom : nil
     ) { [weak self] outcome in
       self?.end(call, outcome, nil)
     }
@@ -203,6 +205,7 @@ struct ClientCall {
   /// The principal's share when the request began; nil if the connection has ended.
   let share: PrincipalShare?
   let number: UInt32
+  let beganAt: UInt64
   let deadline: UInt64
   /// The size of the request, which the node partly keeps.
   let bytes: Int
@@ -210,13 +213,14 @@ struct ClientCall {
   let isQuestion: Bool
 
   init(
-    _ connection: ListenerConnection, _ number: UInt32, deadline: UInt64, bytes: Int,
+    _ connection: ListenerConnection, _ number: UInt32, limitMs: UInt32, now: UInt64, bytes: Int,
     isQuestion: Bool
   ) {
     self.connection = connection
     share = connection.share
     self.number = number
-    self.deadline = deadline
+    beganAt = now
+    deadline = (connection.heldAt ?? now) + UInt64(limitMs) * 1_000_000
     self.bytes = bytes
     self.isQuestion = isQuestion
   }

@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftClientCore
 import AloftEngine
 import AloftMembership
@@ -8,6 +9,7 @@ import AloftSession
 ///
 /// A request that can wait is never refused. If a connection's answers aren't read yet, or its
 /// principal has its maximum number of requests under way, it isn't read from until there is room.
+/// That time counts against the request's limit.
 extension ClientListener {
   // MARK: Connections
 
@@ -54,32 +56,66 @@ extension ClientListener {
     }
     held[connection.channel.id] = nil
     guard let share = connection.share else { return }
+    if let ticket = connection.ticket.take() { share.backlog?.held.drop(ticket) }
     share.connections -= 1
     if share.connections == 0 { shares[connection.principal] = nil }
   }
 
   // MARK: Requests
 
-  /// Whether the next request has to wait, and isn't read before `goOn`.
-  func hasToWait(_ connection: ListenerConnection, _ frame: UnsafeRawBufferPointer) -> Bool {
+  /// Nil if the next request may begin. One that has to wait isn't read before `goOn`.
+  func holdOrRefuse(
+    _ connection: ListenerConnection, _ frame: UnsafeRawBufferPointer
+  ) -> FrameParser.Step? {
     switch unsafe frame.first.flatMap(ClientFrameKind.init) {
     case .newID, .write, .repeatedWrite, .query, .subscribe: break
-    default: return false
+    default: return nil
     }
-    guard let share = connection.share else { return false }
+    guard let share = connection.share else { return nil }
     if !hasRoom(connection) {
       connection.waits = .forItself
     } else if !hasRoom(share) {
+      if unsafe connection.ticket == nil && !admit(frame, of: connection, to: share) {
+        return connection.isOver ? .over : .taken
+      }
       connection.waits = .forOthers
       share.waiting.append(connection)
     } else {
-      return false
+      if let ticket = connection.ticket.take() {
+        share.backlog?.held.serve(ticket, now: loop.machine.now())
+      }
+      return nil
     }
     if connection.waitsSince == nil {
       connection.waitsSince = max(ticks.earlier.index, connection.welcomeIndex)
+      connection.heldAt = loop.machine.now()
     }
     held[connection.channel.id] = connection
     connection.channel.pauseReading()
+    return .later
+  }
+
+  /// Enters a request into the share's backlog, or refuses it and returns false.
+  private func admit(
+    _ frame: UnsafeRawBufferPointer, of connection: ListenerConnection, to share: PrincipalShare
+  ) -> Bool {
+    let backlog: ShareBacklog = share.backlog ?? ShareBacklog()
+    share.backlog = backlog
+    let now: UInt64 = loop.machine.now()
+    var reader = unsafe ByteReader(UnsafeRawBufferPointer(rebasing: frame.dropFirst()))
+    if let number: UInt32 = try? reader.number(), let limit: UInt32 = try? reader.number(),
+      let owner: SessionOwner = sessions?.owner, !owner.store.has(.queuesUnbounded)
+    {
+      let call = ClientCall(
+        connection, number, limitMs: limit, now: now, bytes: 0, isQuestion: false)
+      guard backlog.held.admits(deadline: call.deadline, now: now, otherNs: backlog.serviceNs)
+      else {
+        statistics.requests += 1
+        answer(call, owner.shed.refuse(at: .principal, waiting: share.requests))
+        return false
+      }
+    }
+    connection.ticket = backlog.held.enter(cost: frame.count, now: now)
     return true
   }
 
@@ -117,6 +153,9 @@ extension ClientListener {
     guard let share = call.share else { return }
     share.requests -= 1
     share.bytes -= call.bytes
+    if let backlog: ShareBacklog = share.backlog, !call.isQuestion, outcome.isDone {
+      backlog.serviceNs = loop.machine.now().saturatingMinus(call.beganAt)
+    }
     goOn(share)
   }
 
@@ -146,6 +185,7 @@ extension ClientListener {
     if !isWellFormed { return refuse(connection, .malformed) }
     if connection.waits == .no {
       connection.waitsSince = nil
+      connection.heldAt = nil
       held[connection.channel.id] = nil
       connection.channel.resumeReading()
     }

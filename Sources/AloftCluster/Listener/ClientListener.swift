@@ -229,7 +229,7 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
   func show(
     _ connection: ListenerConnection, _ frame: UnsafeRawBufferPointer
   ) -> FrameParser.Step {
-    if connection.isUp, unsafe hasToWait(connection, frame) { return .later }
+    if connection.isUp, let step = unsafe holdOrRefuse(connection, frame) { return step }
     if let problem = unsafe self.frame(connection, frame) { refuse(connection, problem) }
     return connection.isOver ? .over : .taken
   }

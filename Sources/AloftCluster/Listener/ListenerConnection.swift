@@ -38,6 +38,10 @@ final class ListenerConnection: Turn {
   var waits = Wait.no
   /// The last applied entry when the waiting request was read.
   var waitsSince: UInt64?
+  /// When that was.
+  var heldAt: UInt64?
+  /// Its place in its share's backlog, until the request that waits for others is taken.
+  var ticket: Backlog.Ticket?
   /// The index in its welcome: every write that is first sent here gets a higher one.
   var welcomeIndex: UInt64 = 0
   var subscriptions: [UInt32: OutboxFollower] = [:]
@@ -52,4 +56,13 @@ final class PrincipalShare {
   var bytes = 0
   /// Connections whose next request waits until there are fewer.
   var waiting = TurnQueue<ListenerConnection>()
+  /// Of those requests; nil until one has had to wait.
+  var backlog: ShareBacklog?
+}
+
+/// How long a principal's requests wait. It is apart from the share, because few need one.
+final class ShareBacklog {
+  var held = Backlog()
+  /// The time that the last write took after its wait.
+  var serviceNs: UInt64 = 0
 }

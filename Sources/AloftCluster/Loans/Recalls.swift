@@ -44,7 +44,7 @@ final class Recalls {
     scheduler.due()
     let bytes: Int = write.bytes + Self.overheadBytes
     guard waitingBytes + bytes <= owner.limits.queuedBytesMax else {
-      return write.resume(SessionOutcome(because: .queueFull(count: UInt64(waiting.count))))
+      return write.resume(owner.shed.refuse(at: .owner, waiting: waiting.count))
     }
     waitingBytes += bytes
     deadline = min(deadline, write.deadline)

@@ -13,7 +13,6 @@ extension ClusterNode {
     core.progress = LogProgress(
       stalledMs: UInt32(clamping: health.stalledMilliseconds),
       applied: max(sessions.store.appliedIndex, core.state.appliedIndex))
-    syncMicroseconds = health.syncMicroseconds
   }
 
   package var snapshotFigures: SnapshotFigures { log?.statistics.snapshots ?? SnapshotFigures() }

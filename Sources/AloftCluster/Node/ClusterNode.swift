@@ -36,8 +36,6 @@ package final class ClusterNode: @unchecked Sendable {
   let store: NodeStore?
   let storeLanes: StoreLanes?
   var storeLog: StoreLog?
-  /// How long the log's disk takes for a write.
-  var syncMicroseconds: UInt64 = 0
   weak var storeCopy: StoreCopy?
   package internal(set) var links: LinkTable!
   package var log: (any NodeLog)?

@@ -98,6 +98,7 @@ public struct NodeOptions: Sendable {
   package var onLinkNews: (@Sendable (LinkNews) -> Void)?
   /// Gets lines for the log, with their particulars, on the node's loop.
   package var onVersions: (@Sendable (String, [(String, String)]) -> Void)?
+  package var onOverload: (@Sendable (OverloadNews) -> Void)?
   /// The engine that a node with these options runs.
   package var logEngineInUse: AloftLog.LogEngine {
     chosenLogEngine?.inner ?? .init(ofLogIn: NodeStore.logDirectory(in: data)) ?? .standard

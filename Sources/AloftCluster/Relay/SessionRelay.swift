@@ -1,3 +1,4 @@
+import AloftAtomics
 package import AloftClientCore
 import AloftEngine
 import AloftMembership
@@ -158,10 +159,15 @@ package final class SessionRelay: @unchecked Sendable {
   package func write(
     _ request: SessionRequest, milliseconds: UInt32, _ answer: @escaping HomeRequest.Answer
   ) {
+    let sentAt: UInt64 = home.machine.now()
     let write: HomeRequest.Request = { sessions, call in
-      sessions.writeInOrder(request, deadline: sessions.deadline(inMs: milliseconds)) {
-        call.finish($0)
+      let patienceNs: UInt64 = UInt64(milliseconds) * 1_000_000
+      let waitedNs: UInt64 = sessions.scheduler.now().saturatingMinus(sentAt)
+      guard waitedNs <= max(patienceNs / 5 * 4, Backlog.quickNs) else {
+        let owner: SessionOwner = sessions.owner
+        return call.finish(owner.shed.refuse(at: .loop, waiting: owner.pendingOperations))
       }
+      sessions.writeInOrder(request, deadline: sentAt + patienceNs) { call.finish($0) }
     }
     call(write, answer: answer)
   }

@@ -55,6 +55,7 @@ package final class ClusterSessions: @unchecked Sendable {
   /// The number of other nodes' requests.
   @safe @exclusivity(unchecked) private var callCount: UInt64 = 0
   private var countAt: UInt64 = 0
+  private var overload = OverloadMonitor()
 
   /// - Parameter hasAllSessions: whether the sessions are in the log, and not in a store.
   init(_ options: NodeOptions, on loop: EventLoop, hasAllSessions: Bool) {
@@ -109,6 +110,8 @@ package final class ClusterSessions: @unchecked Sendable {
     all.readsHere = requests.readsHere
     all.looksForEvents = followers.lookCount
     (all.requestsOut, all.requestsIn) = (requests.forwarder.callCount, callCount)
+    all.shed = owner.shed
+    all.storageWaitNs = owner.backlog.waitNs
     all.requestsHeld = requests.router.waits
     (all.loans, all.recalls) = (borrower.loanCount, owner.lender.recallCount)
     (all.topics, all.historyBytes) = (store.histories.topicCount, store.histories.bytes)
@@ -316,6 +319,7 @@ package final class ClusterSessions: @unchecked Sendable {
     requests.forwarder.tick(now: now)
     followers.tick(now: now)
     topics.tick(now: now)
+    overload.tick(at: owner, now: now) { node.options.onOverload?($0) }
   }
 
   // MARK: Entries of the log

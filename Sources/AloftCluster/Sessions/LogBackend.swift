@@ -8,6 +8,9 @@ import AloftSession
 /// Stores an owner's entries in the replicated log. Several are in flight at a time. Only the
 /// leader can propose, so other owners send it their entries, and get the verdict as soon as the
 /// leader has applied them.
+///
+/// An entry is sent again for a new leader, a new link or a refusal. That the log is slow is no
+/// reason, because copies would make it slower.
 final class LogBackend: SessionBackend {
   /// An answer to an entry that isn't its verdict.
   private enum Refusal: UInt8 {
@@ -19,7 +22,8 @@ final class LogBackend: SessionBackend {
   /// unless `worthwhileBytes` wait; operations that arrive meanwhile are gathered.
   private static let eagerEntries: Int = 2
   private static let worthwhileBytes: Int = 64 << 10
-  private static let verdictTimeoutMinMs: UInt64 = 2_000
+  /// The last resort, far longer than it takes to replace a leader or a link that hangs.
+  private static let verdictTimeoutMs: UInt32 = 30_000
   /// Limits for a snapshot's work between two turns of the loop: this number of pieces, and no
   /// further one after this time. Memory that is used for the first time costs 0.1 to 1 us a KiB.
   private static let piecesMax: Int = 8
@@ -32,16 +36,10 @@ final class LogBackend: SessionBackend {
   private let owner: SessionOwner
   // Variables that are used for each entry aren't checked for exclusive access.
   @safe @exclusivity(unchecked) private(set) var counts = SessionStatistics()
-  /// Entries that were sent to the present leader. Earlier results say nothing about them.
-  @safe @exclusivity(unchecked) private var inFlight: Int = 0
   /// The link to the leader has no room.
   @safe @exclusivity(unchecked) private var isBlocked: Bool = false
   @safe @exclusivity(unchecked) private var lastVerdict: SessionVerdict?
-  /// Entries of other nodes that this node has proposed, by their tokens' numbers.
-  @safe @exclusivity(unchecked) private var forwarded: [UInt64: IncomingCall] = [:]
-  @safe @exclusivity(unchecked) private var forwardedCount: UInt64 = 0
-  /// The time for the leader's verdict: more with slow disks.
-  private var verdictTimeoutMs: UInt64 = verdictTimeoutMinMs
+  @safe @exclusivity(unchecked) private var pending = PendingEntries()
   private var snapshot: (any LogImage)?
   /// What the last count of the slots' loads has seen.
   private var counted: (changes: UInt64, epoch: Epoch) = (0, Epoch(rawValue: 0))
@@ -62,10 +60,7 @@ final class LogBackend: SessionBackend {
   var loadingSince: UInt64? { nil }
   private var leader: Leadership { announcer.leader }
 
-  func tick(now: UInt64) {
-    let syncMs: UInt64 = node.syncMicroseconds / 1_000
-    verdictTimeoutMs = max(Self.verdictTimeoutMinMs, 6 * syncMs)
-  }
+  func tick(now: UInt64) {}
 
   func stop() { cancelSnapshot() }
 
@@ -74,27 +69,17 @@ final class LogBackend: SessionBackend {
   func advance() {
     guard leader.id != nil || leader.isSelf else { return }
     let now: UInt64 = scheduler.now()
-    while !isBlocked, inFlight < Self.eagerEntries || owner.waitingBytes >= Self.worthwhileBytes,
+    while !isBlocked,
+      owner.nextToSend < Self.eagerEntries || owner.waitingBytes >= Self.worthwhileBytes,
       let entry: SessionEntry = owner.takeEntry(now: now)
     {
       counts.entries += 1
-      let isSent: Bool = leader.isSelf ? propose(entry) : send(entry)
-      if isSent { inFlight += 1 } else { failed(entry.sequence) }
+      let isSent: Bool =
+        leader.isSelf
+        ? unsafe entry.bytes.withUnsafeBytes { unsafe propose($0, for: nil, copy: entry.bytes) }
+        : send(entry)
+      if !isSent { failed(entry.sequence) }
     }
-  }
-
-  private func propose(_ entry: SessionEntry) -> Bool {
-    let node: ClusterNode = node
-    guard let log: any NodeLog = node.log else { return false }
-    let token: UInt64 = SessionToken.isOurs | entry.sequence
-    if node.space.isLow {
-      unsafe entry.bytes.withUnsafeBytes {
-        unsafe node.propose(sessions: $0, token: token, to: log)
-      }
-    } else {
-      log.propose(entry.bytes, token: token)
-    }
-    return true
   }
 
   private func send(_ entry: SessionEntry) -> Bool {
@@ -102,10 +87,9 @@ final class LogBackend: SessionBackend {
     let start = unsafe entry.bytes.withUnsafeBytes { bytes in
       unsafe node.links.call(
         to: id, stream: NodeStream.entries, kind: NodeKind.entry, bytes,
-        timeout: UInt32(clamping: verdictTimeoutMs)
+        timeout: owner.store.has(.entriesRepeated) ? 2_000 : Self.verdictTimeoutMs
       ) { [self, asked = leader, sequence = entry.sequence] reply in
         guard !scheduler.hasStopped else { return }
-        if asked == leader { inFlight = max(0, inFlight - 1) }
         if case .reply(let bytes) = reply,
           let verdict = try? SessionVerdict(bytes: unsafe Array(bytes))
         {
@@ -126,7 +110,7 @@ final class LogBackend: SessionBackend {
   }
 
   func leaderChanged() {
-    inFlight = 0
+    pending.endTerm()
     isBlocked = false
   }
 
@@ -138,26 +122,58 @@ final class LogBackend: SessionBackend {
 
   /// Another owner's entry, which this node is to propose.
   func called(_ call: IncomingCall, entry: UnsafeRawBufferPointer) {
-    guard leader.isSelf, let log = node.log, unsafe entry.first == LogEntryKind.session,
-      // An entry that this node can't read would end it, and all others of its version.
-      entry.count > 1, unsafe EntryForm.read.contains(entry[1])
-    else { return refuse(call, .notLeader) }
-    forwardedCount += 1
-    forwarded[forwardedCount] = call
-    let token: UInt64 = SessionToken.isOurs | SessionToken.isForwarded | forwardedCount
-    unsafe node.propose(sessions: entry, token: token, to: log)
+    let isTaken: Bool = unsafe leader.isSelf && propose(entry, for: call)
+    if !isTaken { refuse(call, .notLeader) }
+  }
+
+  /// Returns whether the log has the entry now.
+  /// - Parameter copy: the same bytes, which the log may keep.
+  private func propose(
+    _ entry: UnsafeRawBufferPointer, for call: IncomingCall?, copy: [UInt8]? = nil
+  ) -> Bool {
+    let node: ClusterNode = node
+    // An entry that this node can't read would end it, and all others of its version.
+    guard let log: any NodeLog = node.log, let header = try? unsafe SessionEntryHeader(entry: entry)
+    else { return false }
+    if !owner.store.has(.entriesRepeated), absorb(copy: header, for: call) { return true }
+    let token: UInt64 = SessionToken.isOurs | pending.add(header, for: call)
+    if let copy, !node.space.isLow {
+      log.propose(copy, token: token)
+    } else {
+      unsafe node.propose(sessions: entry, token: token, to: log)
+    }
+    return true
+  }
+
+  /// Deals with an entry that is applied or pending already, or returns false.
+  private func absorb(copy header: SessionEntryHeader, for call: IncomingCall?) -> Bool {
+    var answered: IncomingCall? = call
+    if !owner.store.fence.isCurrent(header.origin, header.incarnation)
+      || header.sequence > owner.store.fence.sequence(of: header.origin)
+    {
+      guard let first: PendingEntries.Entry = pending.redirect(header, to: call) else {
+        return false
+      }
+      answered = first.call
+    }
+    // The owner gets the result from its own log.
+    var verdict = SessionVerdict(index: owner.store.appliedIndex, kind: .duplicate)
+    verdict.incarnation = header.incarnation
+    if let answered { reply(verdict, to: answered) }
+    return true
   }
 
   func applied(_ verdict: SessionVerdict) { lastVerdict = verdict }
 
   func proposed(token: UInt64, _ outcome: LogOutcome) {
-    let number: UInt64 = token & SessionToken.numberMask
-    if token & SessionToken.isForwarded == 0 {
-      inFlight = max(0, inFlight - 1)
-      // For a committed entry, applying it has reported the result.
-      if case .committed = outcome {} else { failed(number) }
-    } else if let call: IncomingCall = forwarded.removeValue(forKey: number) {
+    let isCommitted: Bool = if case .committed = outcome { true } else { false }
+    let entry: PendingEntries.Entry? = pending.remove(
+      token & SessionToken.numberMask, hasCounted: isCommitted && lastVerdict?.kind != .gap)
+    if let call: IncomingCall = entry?.call {
       answer(call, outcome)
+    } else if let entry, !isCommitted {
+      // For a committed entry, applying it has reported the result.
+      failed(entry.sequence)
     }
     scheduler.due()
   }
@@ -166,13 +182,15 @@ final class LogBackend: SessionBackend {
     switch outcome {
     case .committed(let index):
       guard let lastVerdict, lastVerdict.index == index else { return refuse(call, .unknown) }
-      _ = unsafe lastVerdict.bytes.withUnsafeBytes {
-        unsafe node.links.reply(to: call, $0)
-      }
+      reply(lastVerdict, to: call)
     case .notLeader: refuse(call, .notLeader)
     case .busy: refuse(call, .busy)
     case .unknown, .failed: refuse(call, .unknown)
     }
+  }
+
+  private func reply(_ verdict: SessionVerdict, to call: IncomingCall) {
+    _ = unsafe verdict.bytes.withUnsafeBytes { unsafe node.links.reply(to: call, $0) }
   }
 
   private func refuse(_ call: IncomingCall, _ why: Refusal) {

@@ -83,10 +83,12 @@ final class OwnerService {
     case .write(let write):
       let outcome: SessionOutcome? = submit(.local(request)) { token, now in
         guard let since: UInt64 = request.repeatedSince(now: now) else {
-          return owner.submit(write, in: request.attempt, token: token, now: now)
+          return owner.submit(
+            write, in: request.attempt, token: token, deadline: request.deadline, now: now)
         }
         return unsafe write.bytes.withUnsafeBytes {
-          unsafe owner.submit(bytes: $0, repeatedSince: since, token: token, now: now)
+          unsafe owner.submit(
+            bytes: $0, repeatedSince: since, token: token, deadline: request.deadline, now: now)
         }
       }
       guard let outcome else { return }
@@ -157,7 +159,9 @@ final class OwnerService {
     _ call: IncomingCall, from node: NodeID
   ) {
     let outcome: SessionOutcome? = submit(caller) { token, now in
-      unsafe owner.submit(bytes: request, repeatedSince: since, token: token, now: now)
+      unsafe owner.submit(
+        bytes: request, repeatedSince: since, token: token,
+        deadline: now + UInt64(call.timeout) * 1_000_000, now: now)
     }
     guard let outcome else { return }
     guard outcome.isLent, let (id, _) = unsafe SessionRequest.target(of: request) else {

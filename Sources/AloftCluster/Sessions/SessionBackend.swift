@@ -45,8 +45,6 @@ struct Leadership: Equatable {
 /// The tokens of the sessions' proposals. The core counts its own from 1.
 package enum SessionToken {
   static let isOurs: UInt64 = 1 << 63
-  /// For an entry of another owner.
-  static let isForwarded: UInt64 = 1 << 62
   /// For the cluster's secret.
   package static let secret: UInt64 = isOurs | 1 << 61
   static let numberMask: UInt64 = 1 << 61 - 1

@@ -95,7 +95,7 @@ package final class NodeTopics {
     }
     guard queuedBytes + bytes <= owner.limits.queuedBytesMax else {
       let count: Int = backlog.count + (publishers[spec.sessionName]?.count ?? publishers.count)
-      return answer(SessionOutcome(because: .queueFull(count: UInt64(count))), nil)
+      return answer(owner.shed.refuse(at: .topic, waiting: count), nil)
     }
     queuedBytes += bytes
     let deadline: UInt64 = scheduler.deadline(inMs: milliseconds)

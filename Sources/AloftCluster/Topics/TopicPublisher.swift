@@ -9,6 +9,7 @@ final class TopicPublisher {
     let write: TopicWrite
     let byteCount: Int
     let deadline: UInt64
+    let ticket: Backlog.Ticket
     /// Nil once it has been answered ahead of its turn.
     var answer: Answer?
   }
@@ -25,6 +26,7 @@ final class TopicPublisher {
   private let requests: RequestDispatcher
   private let ticket: TopicBacklog.Ticket
   private var queue: ArraySlice<Waiting> = []
+  private var backlog: Backlog = .init()
   /// So many at the front of the queue may be stored already.
   private var sent: Int = 0
   /// The owner takes fewer at a time than the spec suggests if the topic has a shorter history.
@@ -46,8 +48,14 @@ final class TopicPublisher {
 
   /// - Parameter bytes: what the node has counted for it.
   func add(_ write: TopicWrite, bytes: Int, deadline: UInt64, _ answer: @escaping Answer) {
+    guard backlog.admits(deadline: deadline, now: owner.now) else {
+      topics.queuedBytes -= bytes
+      return answer(owner.shed.refuse(at: .topic, waiting: count), nil)
+    }
     self.deadline = min(self.deadline, deadline)
-    queue.append(Waiting(write: write, byteCount: bytes, deadline: deadline, answer: answer))
+    let ticket: Backlog.Ticket = backlog.enter(cost: max(1, bytes), now: owner.now)
+    queue.append(
+      Waiting(write: write, byteCount: bytes, deadline: deadline, ticket: ticket, answer: answer))
     advance()
   }
 
@@ -71,7 +79,7 @@ final class TopicPublisher {
     isAdvancing = true
     while !isBusy, let first = queue.first {
       if first.answer == nil {
-        _ = removeFirst()
+        _ = removeFirst(topics.unavailable)
         continue
       }
       isBusy = true
@@ -129,7 +137,7 @@ final class TopicPublisher {
       let epoch: UInt64 = topics.epoch(of: address, version: outcome.version)
       var later: Int = queue.prefix(receipt.count).reduce(0) { $0 + $1.write.events.count }
       for _ in 0..<receipt.count {
-        let done: Waiting = removeFirst()
+        let done: Waiting = removeFirst(outcome)
         later -= done.write.events.count
         done.answer?(outcome, TopicCursor(epoch: epoch, number: receipt.lastEvent - UInt64(later)))
       }
@@ -157,7 +165,7 @@ final class TopicPublisher {
   }
 
   private func finish(failing count: Int, _ outcome: SessionOutcome) {
-    for _ in 0..<count { removeFirst().answer?(outcome, nil) }
+    for _ in 0..<count { removeFirst(outcome).answer?(outcome, nil) }
     finish()
   }
 
@@ -167,10 +175,11 @@ final class TopicPublisher {
     advance()
   }
 
-  private func removeFirst() -> Waiting {
+  private func removeFirst(_ outcome: SessionOutcome) -> Waiting {
     let first: Waiting = queue.removeFirst()
     if queue.startIndex > queue.count { queue = Array(queue)[...] }
     topics.queuedBytes -= first.byteCount
+    backlog.leave(first.ticket, with: outcome, deadline: first.deadline, now: owner.now)
     return first
   }
 }

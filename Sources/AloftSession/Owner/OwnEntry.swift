@@ -1,6 +1,10 @@
+internal import AloftMembership
+
 /// An operation whose entry hasn't come back from the log yet.
 package struct PendingOperation {
   package var token: UInt64
+  /// When its caller stops waiting.
+  var deadline: UInt64
   /// The session's record; 0 when it had none.
   var number: UInt32
   /// The principal's entry in ``PrincipalRoom``; 0 for none.
@@ -22,8 +26,52 @@ package struct OwnEntry {
   package var sequence: UInt64
   var bytes: [UInt8]
   package var operations: [PendingOperation]
+  /// No operation has a deadline before this time.
+  var deadline: UInt64
+  var ticket: Backlog.Ticket
+  /// When it last went to the log or the journal. From the first time on it must not change.
+  var sentAt: UInt64?
   /// The leader's verdict, which is kept until all entries before it have results.
   var verdict: SessionVerdict?
+
+  /// Removes and returns the operations for which there is a refusal.
+  mutating func removeOperations(
+    _ refusal: (PendingOperation, SessionID) -> SessionOutcome?
+  ) -> [(PendingOperation, SessionID, SessionOutcome)] {
+    let former: OwnEntry = self
+    var rest: ArraySlice<PendingOperation> = operations[...]
+    var offset: Int = SessionEntryHeader.byteCount
+    var refused: [(PendingOperation, SessionID, SessionOutcome)] = []
+    bytes = Array(bytes[..<offset])
+    operations = []
+    deadline = .max
+    try? SessionEntry.forEachOperation(in: former.bytes, index: 0) { view, _ in
+      let operation: PendingOperation = rest.removeFirst()
+      if let outcome: SessionOutcome = refusal(operation, view.head.id) {
+        refused.append((operation, view.head.id, outcome))
+      } else {
+        bytes += former.bytes[offset..<offset + Int(operation.bytes)]
+        operations.append(operation)
+        deadline = min(deadline, operation.deadline)
+      }
+      offset += Int(operation.bytes)
+    }
+    precondition(rest.isEmpty, "an own entry is malformed")
+    set(UInt32(operations.count), at: SessionEntryHeader.operationsOffset)
+    return refused
+  }
+
+  mutating func renumber(_ number: UInt64) {
+    guard number != sequence else { return }
+    sequence = number
+    set(number, at: SessionEntryHeader.sequenceOffset)
+  }
+
+  private mutating func set(_ value: some FixedWidthInteger, at offset: Int) {
+    for place in 0..<value.bitWidth / 8 {
+      bytes[offset + place] = UInt8(truncatingIfNeeded: value >> (8 * place))
+    }
+  }
 }
 
 /// The room that principals need for operations in flight, so that two operations can't both use

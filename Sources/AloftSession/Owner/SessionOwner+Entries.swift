@@ -1,3 +1,4 @@
+internal import AloftAtomics
 internal import AloftMembership
 
 extension SessionOwner {
@@ -19,9 +20,12 @@ extension SessionOwner {
     lastSequence += 1
     building.set(UInt32(buildingOperations.count), at: SessionEntryHeader.operationsOffset)
     building.set(lastSequence, at: SessionEntryHeader.sequenceOffset)
+    let ticket: Backlog.Ticket = backlog.enter(cost: building.count, now: now)
     entries.append(
       OwnEntry(
-        sequence: lastSequence, bytes: building.take(), operations: buildingOperations))
+        sequence: lastSequence, bytes: building.take(), operations: buildingOperations,
+        deadline: buildingDeadline, ticket: ticket))
+    buildingDeadline = .max
     let count = buildingOperations.count
     buildingOperations = []
     buildingOperations.reserveCapacity(count)
@@ -36,9 +40,10 @@ extension SessionOwner {
   /// there is none, or the maximum is in flight.
   package func takeEntry(now: UInt64) -> SessionEntry? {
     self.now = now
-    guard nextToSend < limits.entriesInFlightMax, now >= retryAt else { return nil }
+    guard nextToSend < window.size, now >= retryAt else { return nil }
     if nextToSend == entries.count { closeEntry() }
     guard nextToSend < entries.count else { return nil }
+    entries[nextToSend].sentAt = now
     nextToSend += 1
     let entry = entries[nextToSend - 1]
     return SessionEntry(sequence: entry.sequence, bytes: entry.bytes)
@@ -60,6 +65,45 @@ extension SessionOwner {
     self.now = now
     nextToSend = entries.firstIndex { $0.verdict == nil } ?? entries.count
     retryAt = now
+  }
+
+  // MARK: Dropping what waits
+
+  /// Drops the writes whose callers won't see their result, unless the log may have them.
+  func dropOverdue() {
+    guard pendingOperations > 0, !store.has(.queuesUnbounded) else { return }
+    let doneAt: UInt64 = backlog.isCongested ? now + window.flightNs : now
+    if buildingDeadline < doneAt { closeEntry() }
+    dropOperations(from: { $0.sentAt == nil && $0.deadline < doneAt }) { operation, _ in
+      guard operation.deadline < doneAt else { return nil }
+      guard doneAt > now else { return SessionOutcome(.notAccepting) }
+      return shed.refuse(at: .storage, waiting: pendingOperations)
+    }
+  }
+
+  /// Answers the operations of some entries for which there is a refusal; the others keep their
+  /// order. Neither these entries nor those behind them may be in flight.
+  func dropOperations(
+    from isChosen: (OwnEntry) -> Bool, refusal: (PendingOperation, SessionID) -> SessionOutcome?
+  ) {
+    guard let first: Int = entries.firstIndex(where: isChosen) else { return }
+    assert(first >= nextToSend)
+    let waiting = Array(entries[first...])
+    entries.removeSubrange(first...)
+    lastSequence = waiting[0].sequence - 1
+    var refused: [(PendingOperation, SessionID, SessionOutcome)] = []
+    for var entry in waiting {
+      if isChosen(entry) { refused += entry.removeOperations(refusal) }
+      guard !entry.operations.isEmpty else {
+        backlog.drop(entry.ticket)
+        continue
+      }
+      backlog.reduce(&entry.ticket, to: entry.bytes.count)
+      lastSequence += 1
+      entry.renumber(lastSequence)
+      entries.append(entry)
+    }
+    for (operation, id, outcome) in refused { operationApplied(operation, id, Evaluation(outcome)) }
   }
 
   // MARK: Results
@@ -93,7 +137,7 @@ extension SessionOwner {
           position += 1
         }
       }
-      removeFirst()
+      removeFirst(isStored: true)
     case .malformed:
       store.fence.show(identity.id, entry.sequence)
       dropFirst(as: .malformed)
@@ -133,8 +177,7 @@ extension SessionOwner {
     }
     switch verdict.kind {
     case .applied:
-      removeFirst()
-      nextToSend = max(nextToSend, 0)
+      removeFirst(isStored: true)
     case .malformed: dropFirst(as: .malformed)
     case .stale: dropFirst(as: .moved)
     case .gap: entryFailed(first.sequence, now: now)
@@ -146,16 +189,25 @@ extension SessionOwner {
   /// Notes an entry of another kind, which counts as applied, too.
   package func skip(to index: UInt64) { store.appliedIndex = max(store.appliedIndex, index) }
 
-  private func removeFirst() {
-    entries.removeFirst()
+  @discardableResult
+  func removeFirst(isStored: Bool) -> OwnEntry {
+    let entry: OwnEntry = entries.removeFirst()
     nextToSend = max(0, nextToSend - 1)
+    if isStored {
+      backlog.serve(entry.ticket, now: now)
+      let flightNs: UInt64 = now.saturatingMinus(entry.sentAt ?? now)
+      if !store.has(.entriesRepeated) { window.note(flightNs: flightNs) }
+    } else {
+      backlog.drop(entry.ticket)
+    }
+    return entry
   }
 
   /// Resolves the first entry with this code: as far as this node knows, none of its operations is
   /// done, or it isn't known.
   func dropFirst(as code: SessionCode) {
     guard let entry = entries.first else { return }
-    removeFirst()
+    removeFirst(isStored: false)
     drop(entry.operations, entry.bytes, code)
   }
 

@@ -11,14 +11,17 @@ extension SessionOwner {
 
   /// The same with another sequence than the request's own, which spares the caller a copy.
   package func submit(
-    _ request: SessionRequest, in sequence: WriteSequence, token: UInt64, now: UInt64
+    _ request: SessionRequest, in sequence: WriteSequence, token: UInt64,
+    deadline: UInt64 = .max, now: UInt64
   ) -> SessionOutcome? {
     scratch.removeAll()
     request.operation.writeBody(&scratch)
     var head = request.head
     head.sequence = sequence
     head.principal = request.principal
-    return unsafe scratch.withBytes { unsafe submit(head, $0, token: token, now: now) }
+    return unsafe scratch.withBytes {
+      unsafe submit(head, $0, token: token, deadline: deadline, now: now)
+    }
   }
 
   /// Accepts a write in the form in which nodes forward it: ``SessionRequest/bytes``.
@@ -26,7 +29,8 @@ extension SessionOwner {
   ///   was first requested, at that time. If its key may be forgotten by now, the answer is
   ///   `uncertain` and `unresolvable`: doing it again could mean doing it twice.
   package func submit(
-    bytes: UnsafeRawBufferPointer, repeatedSince since: UInt64? = nil, token: UInt64, now: UInt64
+    bytes: UnsafeRawBufferPointer, repeatedSince since: UInt64? = nil, token: UInt64,
+    deadline: UInt64 = .max, now: UInt64
   ) -> SessionOutcome? {
     var reader = unsafe ByteReader(bytes)
     guard let view = try? OperationView(&reader), reader.remaining == 0, view.head.kind.isUsers
@@ -43,7 +47,7 @@ extension SessionOwner {
         return SessionOutcome(because: .unresolvable)
       }
     }
-    return unsafe submit(head, view.body, token: token, now: now)
+    return unsafe submit(head, view.body, token: token, deadline: deadline, now: now)
   }
 
   /// Whether its key may be forgotten when its turn comes, because of the other operations that
@@ -64,7 +68,8 @@ extension SessionOwner {
   /// `head.principal` is the principal to which the session must belong.
   @inline(__always)
   private func submit(
-    _ head: OperationHead, _ body: UnsafeRawBufferPointer, token: UInt64, now: UInt64
+    _ head: OperationHead, _ body: UnsafeRawBufferPointer, token: UInt64, deadline: UInt64,
+    now: UInt64
   ) -> SessionOutcome? {
     self.now = now
     if let slot = head.id.slot {
@@ -78,7 +83,7 @@ extension SessionOwner {
     if lender.isOut(head.id, at: self) { return SessionOutcome(because: .lent) }
     var number = store.number(of: head.id)
     if number == 0, head.kind != .create, let twin: OperationHead = twinHead(head) {
-      return unsafe submitToTwin(twin, body, token: token)
+      return unsafe submitToTwin(twin, body, token: token, deadline: deadline)
     }
     if let outcome = unsafe check(head, body, number) {
       if outcome.isDone { touched(number) }
@@ -90,11 +95,21 @@ extension SessionOwner {
       number = 0
     }
     if head.id.isLocal { return unsafe performLocal(head, body, number) }
-    guard pendingBytes + body.count <= limits.queuedBytesMax else {
-      return SessionOutcome(because: .queueFull(count: UInt64(pendingOperations)))
-    }
-    unsafe add(head, body, number, token: token, isAwaited: true)
+    guard pendingBytes + body.count <= limits.queuedBytesMax,
+      !backlog.isCongested || hasTime(until: deadline, isPipelined: head.sequence.unanswered != 0)
+    else { return shed.refuse(at: .storage, waiting: pendingOperations) }
+    unsafe add(head, body, number, token: token, deadline: deadline, isAwaited: true)
     return nil
+  }
+
+  /// Whether a new write is likely to be stored by then.
+  @inline(never)
+  private func hasTime(until deadline: UInt64, isPipelined: Bool) -> Bool {
+    // The storage has room as long as no entry waits for it.
+    if entries.last?.sentAt != nil || store.has(.queuesUnbounded) { return true }
+    // Its router has admitted it. A refusal here makes all writes behind it go round again.
+    if isPipelined { return now + backlog.waitNs < deadline }
+    return backlog.admits(deadline: deadline, now: now)
   }
 
   /// The same operation for the topic that has the twin of its ID; nil if that isn't meant.
@@ -114,9 +129,9 @@ extension SessionOwner {
 
   @inline(never)
   private func submitToTwin(
-    _ head: OperationHead, _ body: UnsafeRawBufferPointer, token: UInt64
+    _ head: OperationHead, _ body: UnsafeRawBufferPointer, token: UInt64, deadline: UInt64
   ) -> SessionOutcome? {
-    unsafe submit(head, body, token: token, now: now)
+    unsafe submit(head, body, token: token, deadline: deadline, now: now)
   }
 
   /// The outcome as far as it is known at once: if nothing of the session is in flight, everything
@@ -139,7 +154,7 @@ extension SessionOwner {
         return repeated(answer, of: number)
       }
       guard records[number].inFlight < .max else {
-        return SessionOutcome(because: .queueFull(count: UInt64(UInt16.max)))
+        return shed.refuse(at: .session, waiting: Int(UInt16.max))
       }
       if head.kind != .create {
         if records[number].durability == .replicated, voters < 2 { return weaker }
@@ -318,7 +333,7 @@ extension SessionOwner {
   @inline(__always)
   func add(
     _ head: OperationHead, _ body: UnsafeRawBufferPointer, _ number: UInt32, token: UInt64,
-    isAwaited: Bool
+    deadline: UInt64 = .max, isAwaited: Bool
   ) {
     if isEntryFull(operations: 1, bytes: body.count) { closeEntry() }
     if building.count == 0 { beginEntry() }
@@ -333,7 +348,8 @@ extension SessionOwner {
     unsafe write(stored, body, to: &building)
     let bytes = building.count - start
     var operation = PendingOperation(
-      token: token, number: number, room: 0, bytes: UInt32(truncatingIfNeeded: bytes),
+      token: token, deadline: deadline, number: number, room: 0,
+      bytes: UInt32(truncatingIfNeeded: bytes),
       isCreate: head.kind == .create && isAwaited, isAwaited: isAwaited,
       retiresName: !isAwaited && head.principal != nil, isUpkeep: head.kind == .upkeep)
     if head.kind.adds, let principal = head.principal, principal != .anyone {
@@ -342,6 +358,7 @@ extension SessionOwner {
         principal, sessions: operation.isCreate ? 1 : 0, bytes: Int(operation.growth))
     }
     buildingOperations.append(operation)
+    buildingDeadline = min(buildingDeadline, deadline)
     pendingBytes &+= bytes
     pendingOperations &+= 1
     if operation.isCreate { pendingCreates &+= 1 }

@@ -67,6 +67,7 @@ extension SessionOwner {
   package func tick(now: UInt64) -> UInt64? {
     self.now = now
     settleSlots()
+    dropOverdue()
     armSome()
     store.wheel.advance(to: nowMs)
     for _ in 0..<Self.expiredAtATime {

@@ -69,10 +69,16 @@ package final class SessionOwner {
   // Entries in flight.
   @safe @exclusivity(unchecked) var building = ByteWriter(capacity: 64 << 10)
   @safe @exclusivity(unchecked) var buildingOperations: [PendingOperation] = []
+  @safe @exclusivity(unchecked) var buildingDeadline: UInt64 = .max
   /// In order: those that were returned by `takeEntry`, and those that wait for room.
   @safe @exclusivity(unchecked) package var entries: [OwnEntry] = []
-  /// The index of the next entry that `takeEntry` returns.
-  @safe @exclusivity(unchecked) var nextToSend = 0
+  /// The index of the next entry that `takeEntry` returns, and so the number of those in flight.
+  @safe @exclusivity(unchecked) package internal(set) var nextToSend = 0
+  @safe @exclusivity(unchecked) var window: EntryWindow
+  /// Of the entries, in bytes.
+  @safe @exclusivity(unchecked) package internal(set) var backlog = Backlog()
+  /// By all parts of this node.
+  @safe @exclusivity(unchecked) package var shed = ShedRequests()
   @safe @exclusivity(unchecked) var lastSequence: UInt64 = 0
   @safe @exclusivity(unchecked) var retryAt: UInt64 = 0
   /// Bytes and number of the operations that wait or are in flight.
@@ -89,7 +95,8 @@ package final class SessionOwner {
   /// Slots whose sessions have no timers yet.
   @safe @exclusivity(unchecked) var unarmed: [Slot] = []
   @safe @exclusivity(unchecked) var placer = SlotPlacer()
-  @safe @exclusivity(unchecked) var now: UInt64 = 0
+  /// The time of its last event, which is at most a tick ago.
+  @safe @exclusivity(unchecked) package internal(set) var now: UInt64 = 0
   /// The number of writes that were refused because of the memory limit.
   @safe @exclusivity(unchecked) package internal(set) var refusedForMemory: UInt64 = 0
   /// Writes that need room in the log are refused meanwhile.
@@ -111,6 +118,7 @@ package final class SessionOwner {
     self.limits = limits
     self.wallOffsetMs = wallOffsetMs
     self.lease = lease
+    window = EntryWindow(sizeMax: limits.entriesInFlightMax)
   }
 
   /// Call it until it returns nil, after every other call.

@@ -118,7 +118,7 @@ package final class Partition {
         StreamOpening(
           id: random.next() | 1, epoch: owner.epoch, slots: SlotMask(owner.slots.owned),
           former: stream?.position))
-    } else if let position: StreamPosition = stream?.position, let entry = owner.firstEntry {
+    } else if let position: StreamPosition = stream?.position, let entry = owner.takeFirstEntry() {
       write = .append(entry, after: position)
     }
     return write

@@ -2,16 +2,17 @@ package import AloftMembership
 
 /// What an owner does differently when a ``Partition`` stores its entries.
 extension SessionOwner {
-  /// The oldest entry without a result.
-  package var firstEntry: [UInt8]? {
+  /// The oldest entry without a result, which is about to be sent.
+  package func takeFirstEntry() -> [UInt8]? {
     if entries.isEmpty { closeEntry() }
+    if !entries.isEmpty { entries[0].sentAt = now }
     return entries.first?.bytes
   }
 
   /// Applies that entry, and adds its slots to `changed`. The journal was the fence.
   func firstEntryStored(at index: UInt64, isReplicated: Bool, changed: inout SlotMask) {
     if !isReplicated { voters = 0 }
-    let entry: OwnEntry = entries.removeFirst()
+    let entry: OwnEntry = removeFirst(isStored: true)
     var position: Int = 0
     try? SessionEntry.forEachOperation(in: entry.bytes, index: index) { view, version in
       changed.insert(Slot(rawValue: view.head.id.place))
@@ -44,23 +45,8 @@ extension SessionOwner {
   /// Refuses the operations on these slots; the others keep their order. None may be in flight.
   func dropOperations(on lost: SlotMask) {
     closeEntry()
-    let waiting: [OwnEntry] = entries
-    entries = []
-    for entry in waiting {
-      var operations: ArraySlice<PendingOperation> = entry.operations[...]
-      var offset: Int = SessionEntryHeader.byteCount
-      try? SessionEntry.forEachOperation(in: entry.bytes, index: 0) { view, _ in
-        let operation: PendingOperation = operations.removeFirst()
-        let range: Range<Int> = offset..<offset + Int(operation.bytes)
-        offset = range.upperBound
-        if lost.contains(Slot(rawValue: view.head.id.place)) {
-          return operationApplied(operation, view.head.id, Evaluation(SessionOutcome(.moved)))
-        }
-        if building.count == 0 { beginEntry() }
-        building.put(raw: Array(entry.bytes[range]))
-        buildingOperations.append(operation)
-      }
-      closeEntry()
+    dropOperations(from: { _ in true }) { _, id in
+      lost.contains(Slot(rawValue: id.place)) ? SessionOutcome(.moved) : nil
     }
   }
 

@@ -37,6 +37,8 @@ package final class PendingRequest {
   @safe @exclusivity(unchecked) var waits: Int = 0
   /// It is a read that has waited behind a write, which it does only once.
   @safe @exclusivity(unchecked) var wasHeld: Bool = false
+  /// Its place in a backlog of the router: that of an owner, or without one that of its session.
+  @safe @exclusivity(unchecked) var admission: (ticket: Backlog.Ticket, owner: NodeID?)?
   /// Its bytes, while it waits for room on the link to the owner.
   var bytesHeld: Int = 0
   /// The time from which on another node may have done it.

@@ -35,6 +35,9 @@ package struct RequestRouter: ~Copyable {
 
   private let heldBytesMax: Int
   private let forgetsAttempts: Bool
+  private let admitsAll: Bool
+  /// By the owner's ID: the writes that are forwarded, or follow others of their session.
+  private var backlogs: [Backlog] = Array(repeating: Backlog(), count: 256)
   private var waiting: WaitingRequests = .init()
   private var ordered: OrderedWrites
   private var queuedBytes: Int = 0
@@ -49,6 +52,7 @@ package struct RequestRouter: ~Copyable {
   package init(for owner: SessionOwner, writer: UInt64) {
     heldBytesMax = owner.limits.queuedBytesMax
     forgetsAttempts = owner.store.has(.repetitionUnmarked)
+    admitsAll = owner.store.has(.queuesUnbounded)
     ordered = OrderedWrites(writer: writer)
   }
 
@@ -71,7 +75,13 @@ package struct RequestRouter: ~Copyable {
     let server: NodeID? = owner.server(of: request.id)
     request.server = server
     guard let server else { return hold(request, SessionOutcome(.notAccepting)) }
-    return server == owner.identity.id ? .serve(request) : .forward(request, to: server)
+    if server == owner.identity.id { return .serve(request) }
+    if case .write(let write) = request.body, request.admission == nil, request.waits == 0,
+      let refusal = admit(request, bytes: write.byteCount + Self.overheadBytes, to: server, owner)
+    {
+      return finish(request, refusal)
+    }
+    return .forward(request, to: server)
   }
 
   /// A new write, which takes effect after all that were given here for its session.
@@ -80,7 +90,7 @@ package struct RequestRouter: ~Copyable {
   ) -> Action? {
     if hasSequence { write.sequence.writer = ordered.writer }
     guard let queue: WriteQueue = ordered.admit(write) else { return route(write, at: owner) }
-    return append(write, to: queue)
+    return append(write, to: queue, at: owner)
   }
 
   /// An attempt has this outcome. If that only says that the owner can't serve the session at the
@@ -125,6 +135,7 @@ package struct RequestRouter: ~Copyable {
     let outcome: SessionOutcome = isDoubtful ? SessionOutcome(.uncertain) : outcome
     if request.isQueued { return returnToQueue(request, outcome) }
     if request.sequence.number != 0 { ordered.remove(single: request) }
+    if request.admission != nil { release(request, outcome) }
     return .answer(request, outcome)
   }
 
@@ -185,20 +196,60 @@ package struct RequestRouter: ~Copyable {
     queuedDeadline = .max
     for queue in ordered.queues.values {
       for (write, outcome) in queue.takeOverdue(now: now, next: &queuedDeadline) {
+        release(write, outcome, from: queue)
         steps.add(.answer(write, outcome))
       }
+    }
+  }
+
+  // MARK: Admission
+
+  /// Enters a write into that owner's backlog, or returns its refusal.
+  private mutating func admit(
+    _ write: PendingRequest, bytes: Int, to server: NodeID, _ owner: SessionOwner
+  ) -> SessionOutcome? {
+    let index = Int(server.rawValue)
+    guard admitsAll || backlogs[index].admits(deadline: write.deadline, now: now) else {
+      let queue: RequestQueue = server == owner.identity.id ? .storage : .owner
+      return owner.shed.refuse(at: queue, waiting: backlogs[index].count)
+    }
+    write.admission = (backlogs[index].enter(cost: bytes, now: now), server)
+    return nil
+  }
+
+  @inline(never)
+  private mutating func release(
+    _ write: PendingRequest, _ outcome: SessionOutcome, from queue: WriteQueue? = nil
+  ) {
+    guard let (ticket, owner) = write.admission else { return }
+    write.admission = nil
+    if let owner {
+      backlogs[Int(owner.rawValue)].leave(ticket, with: outcome, deadline: write.deadline, now: now)
+    } else {
+      assert(queue != nil)
+      queue?.backlog.leave(ticket, with: outcome, deadline: write.deadline, now: now)
     }
   }
 
   // MARK: Queues of writes
 
   @inline(never)
-  private mutating func append(_ write: PendingRequest, to queue: WriteQueue) -> Action? {
+  private mutating func append(
+    _ write: PendingRequest, to queue: WriteQueue, at owner: SessionOwner
+  ) -> Action? {
     guard case .write(let request) = write.body else { preconditionFailure("a queued query") }
     if hasStopped { return .answer(write, SessionOutcome(.notAccepting)) }
     let bytes: Int = request.byteCount + Self.overheadBytes
-    guard queuedBytes + bytes <= 2 * heldBytesMax else {
-      return .answer(write, SessionOutcome(because: .queueFull(count: UInt64(queue.count))))
+    guard queuedBytes + bytes <= 2 * heldBytesMax,
+      admitsAll || queue.backlog.admits(deadline: write.deadline, now: now)
+    else { return .answer(write, owner.shed.refuse(at: .session, waiting: queue.count)) }
+    // One busy session must not make its owner look slow.
+    if queue.count < WriteSequence.windowMax, let server: NodeID = owner.server(of: write.id) {
+      if let refusal = admit(write, bytes: bytes, to: server, owner) {
+        return .answer(write, refusal)
+      }
+    } else {
+      write.admission = (queue.backlog.enter(cost: bytes, now: now), nil)
     }
     queuedBytes += bytes
     queuedDeadline = min(queuedDeadline, write.deadline)
@@ -231,7 +282,9 @@ package struct RequestRouter: ~Copyable {
       schedule(queue)
       switch action {
       case .send(let write): return route(write, at: owner)
-      case .answer(let write, let outcome): return .answer(write, outcome)
+      case .answer(let write, let outcome):
+        release(write, outcome, from: queue)
+        return .answer(write, outcome)
       }
     }
     guard queue.isEmpty else { return nil }

@@ -30,6 +30,8 @@ final class WriteQueue {
   private(set) var outcomesKept: Int = 0
   /// The router is about to ask for its next action.
   var isScheduled: Bool = false
+  /// Of the writes that had to wait for the window.
+  var backlog: Backlog = .init()
   let id: SessionID
   let principal: Principal
 
@@ -64,6 +66,8 @@ final class WriteQueue {
     items[index].isInFlight = false
     inFlight -= 1
     guard let outcome else { return interrupt() }
+    // The session would refuse those behind it, after they have been through the log.
+    if outcome.code == .busy { interrupt() }
     if isInterrupted, request.isPipelined, Self.dependsOnOrder(outcome) { return }
     items[index].outcome = outcome
   }
@@ -127,7 +131,10 @@ final class WriteQueue {
         continue
       }
       let known: SessionOutcome? = item.outcome.flatMap { Self.dependsOnOrder($0) ? nil : $0 }
-      let outcome: SessionOutcome = known ?? item.request.lastOutcome
+      var outcome: SessionOutcome = known ?? item.request.lastOutcome
+      if backlog.isCongested, item.request.server == nil, outcome.code == .notAccepting {
+        outcome = SessionOutcome(because: .queueFull(count: UInt64(count)))
+      }
       items[index].outcome = outcome
       items[index].isAnswered = true
       answers.append((item.request, outcome))

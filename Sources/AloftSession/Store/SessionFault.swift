@@ -22,6 +22,10 @@ package enum SessionFault: String, Hashable, CaseIterable, Sendable {
   case endUntold
   /// Lost reports of service count as lost changes of the cluster.
   case reportsAreChanges
+  /// A full window of entries is sent again after two seconds, and the leader logs each copy.
+  case entriesRepeated
+  /// A node's queues are bounded by size alone.
+  case queuesUnbounded
   /// A write enters the log while a loan is out.
   case writtenWithoutRecall
   /// A session is lent while a write is in flight.

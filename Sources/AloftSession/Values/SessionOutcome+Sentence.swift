@@ -66,7 +66,8 @@ extension SessionReason {
     case .memoryFull(let limit):
       "the sessions have reached the node's memory limit of \(limit >> 20) MiB: close some, or "
         + "raise the limit"
-    case .queueFull(let count): "\(count) operations are waiting, the maximum: try again later"
+    case .queueFull(let count):
+      "\(count) operations are waiting, and there is no room or time for more: try again later"
     case .outcomeForgotten:
       "an earlier write has this key, but the session has had too many since to keep its result"
     case .badNumber, .moved, .notReady, .lent, .unresolvable: nil

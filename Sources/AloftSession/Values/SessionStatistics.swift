@@ -30,6 +30,9 @@ public struct SessionStatistics: Sendable, Hashable {
   public var evictedEvents: UInt64 = 0
   /// How often the store was searched for new events of attached programs.
   package var looksForEvents: UInt64 = 0
+  package var shed = ShedRequests()
+  /// How long a new write would wait for the storage, if that is congested.
+  package var storageWaitNs: UInt64 = 0
 
   package init() {}
 }

@@ -1,0 +1,35 @@
+/// What a request waits for at a node. The raw value is a metric's label.
+package enum RequestQueue: String, CaseIterable, Sendable {
+  /// The log or the database.
+  case storage
+  /// The session's owner, the link to it, or its recall of a loan.
+  case owner
+  /// Earlier writes to the same session.
+  case session
+  /// Earlier publishes.
+  case topic
+  /// Other clients of the same principal.
+  case principal
+  /// The node's event loop.
+  case loop
+}
+
+/// The requests that a node has refused or dropped because a queue was too long.
+package struct ShedRequests: Hashable, Sendable {
+  private var counts: [RequestQueue: UInt64] = [:]
+
+  /// None so far.
+  package init() {}
+
+  /// Those of one queue.
+  package subscript(queue: RequestQueue) -> UInt64 { counts[queue] ?? 0 }
+
+  /// Counts one, and returns its answer.
+  @inline(never)
+  package mutating func refuse(at queue: RequestQueue, waiting: Int) -> SessionOutcome {
+    counts[queue, default: 0] += 1
+    // A greater number would read as another reason.
+    let count = UInt64(min(waiting, SessionLimits.memoryBytesMin - 1))
+    return SessionOutcome(because: .queueFull(count: count))
+  }
+}
