@@ -46,6 +46,10 @@ package final class NodeSim {
     (network.streamBytes, network.fragmentBytes) = (65_536...262_144, 64...32_768)
     (network.readBytes, network.readsPerArena) = (1_024...4_096, 2...3)
     (network.partialPolls, network.shortCalls, network.slotChunks) = (5, 3, 1)
+    if !options.hasSmallSizes {
+      network.readBytes = 65_536...65_536
+      network.fragmentBytes = 32_768...65_536
+    }
     world = SimWorld(seed: seed, options: network)
     self.options = options
     began = world.now
@@ -135,6 +139,10 @@ package final class NodeSim {
 
   // MARK: For its parts
 
+  var hasAllVoters: Bool {
+    database != nil || hosts.count < 3 || hosts.allSatisfy { $0.node?.core.voters.count == 3 }
+  }
+
   func makeProcess() -> SimProcess {
     let process = SimProcess()
     process.bootOffset = UInt64(world.random.below(1 << 50))
@@ -153,6 +161,10 @@ package final class NodeSim {
     var small = EventLoopOptions()
     (small.timersMax, small.connectionsMax, small.mailboxesMax) = (4_096, 1_024, 1_024)
     (small.laneCapacity, small.inboxCapacity, small.firstGeneration) = (64, 256, 0)
+    if !options.hasSmallSizes {
+      small.timersMax = 16_384
+      small.inboxCapacity = 4_096
+    }
     let made: [EventLoop] = try world.makeLoops(count, process: process, options: small)
     loops += count
     for loop in made {

@@ -31,6 +31,8 @@ package struct NodeSimOptions: Sendable {
   package var hasMixedReleases: Bool = false
   /// The first node behaves like a release whose heartbeats report no progress.
   package var hasUnwatchedLinks: Bool = false
+  /// Files, reads and the distance of snapshots are small, so that a short history has many.
+  package var hasSmallSizes: Bool = true
   /// For how long faults happen.
   package var durationMs: Int = 4_000
   /// The latency of the network, in nanoseconds.

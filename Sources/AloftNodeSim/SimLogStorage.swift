@@ -9,6 +9,8 @@ import AloftSystem
 package final class SimVolume {
   /// The duration of a piece of work.
   package var delay: ClosedRange<Int> = SimVolume.usualDelay
+  /// The part that the log gets, beside snapshots.
+  var bandwidth = SimBandwidth()
   /// It finishes nothing until then.
   package var hangsUntil: UInt64 = 0
   var isFull: Bool = false { didSet { wasFull = wasFull || isFull } }
@@ -25,6 +27,16 @@ final class SimLogStorage: LogStorage, @unchecked Sendable {
   private struct Job {
     let steps: [DiskStep]
     let finish: () -> Void
+
+    var writtenBytes: Int {
+      steps.reduce(0) { sum, step in
+        switch step {
+        case .write(_, _, let bytes): sum + bytes.count
+        case .writeThrough(_, let blocks): sum + blocks.records.count
+        default: sum
+        }
+      }
+    }
   }
 
   let freeBytes: UInt64? = 1 << 40
@@ -38,6 +50,7 @@ final class SimLogStorage: LogStorage, @unchecked Sendable {
   func memberOptions(_ options: RaftLogOptions) -> MemberOptions {
     let isEmpty: Bool = (try? LogRecovery(volume.files))?.isEmpty == true
     var member: MemberOptions = options.forMember(isFounding: options.bootstraps && isEmpty)
+    guard sim.options.hasSmallSizes else { return member }
     (member.fileBytes, member.pieceBytes, member.blocks) = (16_384, 4_000, .simulated)
     member.keptEntries = member.snapshotEntries / 2
     member.faults = RaftFaults(sim.options.faults.compactMap(\.ofLog))
@@ -119,7 +132,9 @@ final class SimLogStorage: LogStorage, @unchecked Sendable {
   }
 
   private func work(_ lane: DiskLane) {
-    sim.world.after(nanoseconds: sim.world.random.in(volume.delay)) { [self] in
+    let bytes: Int = lane == .log ? jobs[lane]?.first?.writtenBytes ?? 0 : 0
+    let transferNs: Int = volume.bandwidth.transfer(bytes: bytes, now: sim.world.now)
+    sim.world.after(nanoseconds: sim.world.random.in(volume.delay) + transferNs) { [self] in
       guard sim.world.now >= volume.hangsUntil else {
         return sim.after(ms: 20...20) { self.work(lane) }
       }

@@ -71,6 +71,9 @@ struct AloftSimCommand: ParsableCommand {
   @Option(help: "A fault to be injected, with --departures.")
   var departureFault: DepartureFault?
 
+  @Flag(help: "Simulate whole nodes that get more writes than their storage takes.")
+  var overload: Bool = false
+
   @Flag(help: "Simulate the replicated log by itself, with its storage.")
   var log = false
 

@@ -106,6 +106,23 @@ struct HistoryTests {
     #expect(run.output.contains("no service"), "\(run.output)")
   }
 
+  @Test("Under overload the capacity is used, and the rest is refused early", arguments: stores)
+  func overload(store: String) throws {
+    let run: Run = try Self.simulate("--overload --seeds 1...\(testSize(9, long: 90)) \(store)")
+    #expect(run.status == 0, "\(run.output)")
+    #expect(run["writes"] > 10_000 && run["convictions"] == 0, "\(run.output)")
+  }
+
+  @Test(
+    "A fault under overload is found within 200 seeds",
+    arguments: [(SessionFault.entriesRepeated, "a burst"), (.queuesUnbounded, "aren't busy")])
+  func overloadFaults(fault: SessionFault, symptom: String) throws {
+    let run: Run = try Self.simulate(
+      "--overload --seeds 0...199 --stop-at-failure --session-fault \(fault)")
+    #expect(run.status == 1)
+    #expect(run.output.contains(symptom), "\(run.output)")
+  }
+
   @Test("A node departs, and all that was accepted is delivered or reported", arguments: stores)
   func departures(store: String) throws {
     let run: Run = try Self.simulate("--departures --seeds 1...\(testSize(21, long: 500)) \(store)")

@@ -96,7 +96,7 @@ package struct SimFiles: DiskReader, Sendable {
     _ name: String, _ blocks: BlockWrite, part: Int
   ) throws(DiskFailure) {
     var bytes: [UInt8] = blocks.kept + blocks.records
-    bytes += repeatElement(0, count: blocks.length - bytes.count)
+    bytes += [UInt8](repeating: 0, count: blocks.length - bytes.count)
     let step: DiskStep =
       declinesBlocks
       ? .write(name, at: blocks.offset + UInt64(blocks.kept.count), blocks.records)
@@ -139,7 +139,7 @@ package struct SimFiles: DiskReader, Sendable {
     case .write(let offset, let new):
       if offset == bytes.count { return bytes.append(contentsOf: new) }
       let end = offset + new.count
-      if end > bytes.count { bytes.append(contentsOf: repeatElement(0, count: end - bytes.count)) }
+      if end > bytes.count { bytes += [UInt8](repeating: 0, count: end - bytes.count) }
       bytes.replaceSubrange(offset..<end, with: new)
     }
   }

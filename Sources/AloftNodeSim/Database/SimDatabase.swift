@@ -11,6 +11,9 @@ package final class SimDatabase {
   private(set) var server: UInt64 = 1
   /// The way of a call, and that of its answer.
   var latency: ClosedRange<Int> = SimDatabase.usualLatency
+  /// What an entry of the journal takes beside that: for its commit, and for its bytes.
+  var commitNs: Int = 0
+  var bandwidth = SimBandwidth()
   /// Connections are refused until then.
   var downUntil: UInt64 = 0
   /// Calls hang until then.

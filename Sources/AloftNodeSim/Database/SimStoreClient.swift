@@ -24,6 +24,8 @@ final class SimStoreClient: StoreClient, JobThread, @unchecked Sendable {
   private var jobs: [() -> () -> Void] = []
   private var fate: Fate = .answered
   private var isInterrupted: Bool = false
+  /// How long the server's disk delays the present job's answer.
+  private var diskNs: Int = 0
   /// The server that the connection leads to; nil without one.
   private var verified: UInt64?
   private var lastImage: (slot: Slot, index: UInt64)?
@@ -64,7 +66,9 @@ final class SimStoreClient: StoreClient, JobThread, @unchecked Sendable {
   }
 
   private func travel(_ then: @escaping () -> Void) {
-    world.after(nanoseconds: world.random.in(database.latency) + Int(driver.process.distance), then)
+    let wayNs: Int = world.random.in(database.latency) + Int(driver.process.distance)
+    world.after(nanoseconds: wayNs + diskNs, then)
+    diskNs = 0
   }
 
   private func arrive(isSent: Bool, sentAt: UInt64) {
@@ -165,6 +169,7 @@ final class SimStoreClient: StoreClient, JobThread, @unchecked Sendable {
   func append(_ entry: [UInt8], after position: StreamPosition) throws -> JournalOutcome {
     let outcome: JournalOutcome = try statement { tables in
       tables.appends += 1
+      diskNs = database.commitNs + database.bandwidth.transfer(bytes: entry.count, now: world.now)
       return tables.journal.append(entry, after: position)
     }
     try history.note(outcome, head: (position.stream, position.number + 1))

@@ -67,18 +67,13 @@ package final class DepartureSim {
       }
       host.start(afterMs: 0...100)
     }
-    sim.expect("no start") { sim.unrest() ?? (hasAllVoters ? nil : "not all vote") }
+    sim.expect("no start") { sim.unrest() ?? (sim.hasAllVoters ? nil : "not all vote") }
     if sim.result.violation == nil { live() }
     for program in programs { program.isKilled = true }
     sim.result.deliveries = ledger.items.count { $0.deliveries > 0 }
     sim.result.reported =
       report.nodeMessages + report.calls + ledger.undelivered.values.reduce(0, +)
     return sim.end()
-  }
-
-  private var hasAllVoters: Bool {
-    sim.database != nil || sim.hosts.count < 3
-      || sim.hosts.allSatisfy { $0.node?.core.voters.count == 3 }
   }
 
   private func live() {
