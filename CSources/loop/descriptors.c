@@ -40,6 +40,14 @@ static _Thread_local descriptor_table *of_thread;
 static descriptor_table *of_child;
 static int child_done[2];
 
+// close() and poll() are cancellation points, and a thread that ended there would keep the lock.
+// Nor may they make one of fork(). Returns the state to restore.
+static int disable_cancellation(void) {
+  int state;
+  pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &state);
+  return state;
+}
+
 static descriptor_table *current_table(void) {
   if (of_thread != NULL) return of_thread;
   for (descriptor_table *table = newest_private; table != NULL; table = table->older) {
@@ -109,11 +117,13 @@ void aloft__own(int descriptor) {
 
 void aloft__close(int descriptor) {
   if (descriptor < 0) return;
+  int cancellation = disable_cancellation();
   pthread_rwlock_rdlock(&lock);
   _Atomic uint64_t *word = word_at(current_table(), (uint32_t)descriptor / 64);
   if (word != NULL) atomic_fetch_and(word, ~(1ull << descriptor % 64));
   close(descriptor);
   pthread_rwlock_unlock(&lock);
+  pthread_setcancelstate(cancellation, NULL);
 }
 
 static void before_fork(void) {
@@ -127,6 +137,7 @@ static void before_fork(void) {
 // What the parent closes once fork() has returned must be closed for good.
 static void in_parent(void) {
   int error = errno;
+  int cancellation = disable_cancellation();
   struct pollfd done = {.fd = child_done[0], .events = POLLIN};
   if (done.fd >= 0) close(child_done[1]);
   pthread_rwlock_unlock(&lock);
@@ -137,6 +148,7 @@ static void in_parent(void) {
     }
     close(done.fd);
   }
+  pthread_setcancelstate(cancellation, NULL);
   errno = error;
 }
 
@@ -144,6 +156,7 @@ static void in_parent(void) {
 // The marks go, so that a grandchild keeps what this child opens under the same numbers.
 static void in_child(void) {
   int error = errno;
+  int cancellation = disable_cancellation();
   for (uint32_t index = 0; index < of_child->words; index++) {
     _Atomic uint64_t *word = word_at(of_child, index);
     if (word == NULL || *word == 0) continue;
@@ -158,6 +171,7 @@ static void in_child(void) {
   }
   // The lock knows its writer by a thread's ID, which is another one here.
   lock = (pthread_rwlock_t)PTHREAD_RWLOCK_WRITER_NONRECURSIVE_INITIALIZER_NP;
+  pthread_setcancelstate(cancellation, NULL);
   errno = error;
 }
 

@@ -1,5 +1,6 @@
 // A child that was forked beside event loops: it is told that it has none, whichever thread forked,
 // it ends at once, it passes no descriptor on by exec, and its parent doesn't notice.
+#include <pthread.h>
 #include <sys/wait.h>
 #include <unistd.h>
 #include "check.h"
@@ -72,6 +73,27 @@ static void fork_here(void *argument) {
   join(pid);
 }
 
+// fork() is no cancellation point, so a pending request takes effect after it.
+static void *fork_cancelled(void *result) {
+  pthread_cancel(pthread_self());
+  pid_t pid = fork();
+  if (pid == 0) _exit(7);
+  *(pid_t *)result = pid;
+  pthread_testcancel();
+  return NULL;
+}
+
+static void test_cancelled(void) {
+  pthread_t thread;
+  pid_t pid = 0;
+  void *result;
+  int status = -1;
+  CHECK(pthread_create(&thread, NULL, fork_cancelled, &pid) == 0);
+  CHECK(pthread_join(thread, &result) == 0 && result == PTHREAD_CANCELED);
+  CHECK(pid > 0 && waitpid(pid, &status, 0) == pid);
+  CHECK(WIFEXITED(status)); // libuv's own handler can end the child before its _exit.
+}
+
 // The count of the descriptors that a program has which a child becomes.
 static int passed_on(void) {
   int status = -1;
@@ -107,6 +129,7 @@ int main(void) {
     on_loop(runtime, 0, fork_here, NULL);
     on_loop(runtime, 1, fork_here, &options);
   }
+  test_cancelled();
   CHECK(passed_on() == before);
   on_loop(runtime, 0, speak, NULL);
   OK(aloft_mailbox_send_bytes(mailbox, "x", 1, ALOFT_PRIORITY_NORMAL));
