@@ -139,7 +139,7 @@ final class Gateway: LoopBound, @unchecked Sendable {
     // Each reload repeats the warnings that still hold.
     ruleWarnings = []
     lintRules()
-    for warning in configuration.keyWarnings { say("warning: \(warning)") }
+    for warning in configuration.warnings { say("warning: \(warning)") }
     for file in configuration.stale { report(file.warning, of: "reload") }
     for link in links.values {
       guard let principal = link.principal else { continue }
@@ -161,7 +161,7 @@ final class Gateway: LoopBound, @unchecked Sendable {
   /// What operators have written, and is not in effect.
   var warnings: [String] {
     guard let configuration else { return [] }
-    return configuration.stale.map(\.warning) + configuration.keyWarnings + ruleWarnings
+    return configuration.stale.map(\.warning) + configuration.warnings + ruleWarnings
       + (team.tokens.fetcher?.warnings ?? [])
   }
 

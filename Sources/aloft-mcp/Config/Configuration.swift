@@ -39,6 +39,8 @@ struct Configuration: Sendable {
   private(set) var keys: JWTKeySet?
   /// The files that the last reload found invalid, each with a sentence for operators.
   private(set) var stale: [(file: File, warning: String)] = []
+  /// Sentences about what valid files say without effect, such as unusable keys.
+  private(set) var warnings: [String] = []
 
   init(_ sources: Sources) throws {
     self.sources = sources
@@ -47,6 +49,8 @@ struct Configuration: Sendable {
     sources.command.map(Redaction.add(command:))
     sources.jwt?.keyURL.map(Redaction.add(url:))
     for (file, path) in sources.files { try read(file, at: path, isReload: false) }
+    servers.refuseSignIns(without: policy)
+    findWarnings()
     if sources.jwt?.keyURL != nil { try CurlClient.checkLibrary() }
     // At a reload, an empty file revokes the last token.
     if let path = sources.tokens, tokens.isEmpty, sources.jwt == nil {
@@ -65,7 +69,19 @@ struct Configuration: Sendable {
         stale.append((file, "the former configuration stays for \(reason)"))
       }
     }
+    if !isStale(.servers) {
+      servers.refuseSignIns(without: policy)
+      servers.inheritFilters(from: former.servers)
+    }
+    findWarnings()
     if !stale.isEmpty { withholdPermissions(beyond: former) }
+  }
+
+  private mutating func findWarnings() {
+    warnings = (keys?.faults ?? []) + servers.warnings
+    guard let policy else { return }
+    warnings += UnresolvedReferences.warnings(about: policy)
+    warnings += LostIdentities.warnings(policy, servers)
   }
 
   /// An invalid file may hold the restriction that goes with another file's new permission. New
@@ -87,19 +103,14 @@ struct Configuration: Sendable {
     if urls.contains(where: \.isSecure) { trust.read() }
   }
 
-  /// What the last reload has left out of the key set.
-  var keyWarnings: [String] { keys?.faults ?? [] }
-
   /// Changes nothing if it throws.
   private mutating func read(_ file: File, at path: String, isReload: Bool) throws {
     switch file {
     case .servers:
       let variables = Variables(
         environment: ServerDefinition.inherited, workspace: Variables.workspace(of: path))
-      var next = try ServerFile(Self.json(at: path), from: path, variables)
-      next.inheritFilters(from: servers)
-      servers = next
-      for server in next.servers { server.registerSecrets() }
+      servers = try ServerFile(Self.json(at: path), from: path, variables)
+      for server in servers.servers { server.registerSecrets() }
     case .tokens: tokens = try Tokens.read(path, besideJWTs: sources.jwt != nil)
     case .policy: policy = try Policy(Self.json(at: path), from: path)
     case .keySet:
@@ -142,7 +153,7 @@ struct Configuration: Sendable {
   func checkRules() -> Bool {
     let lint = PolicyLint(self)
     for error in lint.errors { print(error) }
-    for warning in lint.warnings { print("warning: \(warning)") }
+    for warning in lint.warnings + warnings { print(Redaction.apply(to: "warning: \(warning)")) }
     if lint.hasUncheckedTools {
       print("names of tools are not checked: --check-tools starts the servers to do so")
     }

@@ -1,71 +1,81 @@
 import AloftMCP
 
-/// Finds the members of a file that restrict a server in a way that the gateway can't apply. Such a
-/// server is withheld: serving it would lose the restriction.
+/// Finds the members of an entry that restrict a server in a way that the gateway can't apply. Such
+/// a server is withheld: serving it would lose the restriction.
 enum EntryRestrictions {
-  private static let granting: [String] = ["allow", "enable", "include", "only", "whitelist"]
-  private static let denying: [String] = [
-    "blacklist", "block", "denied", "deny", "disable", "disallow", "exclude", "filter", "forbid",
-    "hidden", "hide", "ignore", "restrict",
-  ]
-  private static let nouns: [String] = ["tool", "prompt", "resource"]
+  /// Their members are names that a user has chosen, or belong to a sign-in.
+  private static let opaque: Set<String> = ["args", "auth", "env", "headers", "oauth"]
   /// Members that switch a whole entry, with the value that leaves it on.
   private static let switches: [String: Bool] = [
     "active": true, "disable": false, "disabled": false, "enable": true, "enabled": true,
     "isactive": true, "isdisabled": false, "isenabled": true,
   ]
 
-  /// A member's name without its case and separators, in which clients' formats differ.
-  static func normalized(_ key: String) -> String {
-    key.lowercased().filter { $0 != "_" && $0 != "-" }
-  }
+  static func isSwitch(_ key: String) -> Bool { switches[MemberName(key).text] != nil }
 
   /// Why an entry is withheld; nil if it can be served.
-  /// - Parameter file: the object that has the list of entries.
-  static func fault(of entry: JSONText, titled title: String, in file: JSONText) -> String? {
+  static func fault(of entry: JSONText) -> String? {
     for (key, value) in entry.members where value.kind != .null {
-      let name: String = normalized(key)
-      if let on = switches[name] {
-        if flag(value) == on { continue }
+      let name: String = MemberName(key).text
+      if let on = switches[name], flag(value) != on {
         return "\"\(key)\" may turn it off, and isn't \"disabled\": true or \"enabled\": false"
       }
-      guard ServerEntry.Filter.isDenial(key) == nil else { continue }
-      if name == "sandboxenabled" || name == "sandbox" && value.kind != .object, !isVoid(value) {
+      let isInactive: Bool = value.kind == .object && value["enabled"]?.boolean != true
+      if name == "sandboxenabled" || name == "sandbox" && !isInactive, !isVoid(value) {
         return "\"\(key)\" can't be applied: start the server in a container, and remove the member"
       }
-      if seemsToRestrict(name, value) {
-        return "\"\(key)\" seems to restrict it, and is unknown: "
-          + "write \"includeTools\" or \"excludeTools\", or remove the member"
-      }
     }
-    return exclusion(of: title, in: file).map {
-      "the file's \"\($0)\" leaves it out: give its entry \"disabled\": true"
+    let unknown = UnknownMembers.all(inEntry: entry).filter { $0.name != "sandbox" }
+    return restriction(among: unknown, below: "").map {
+      "\"\($0)\" seems to restrict it, and is unknown: "
+        + "write \"includeTools\" or \"excludeTools\", or remove the member"
     }
   }
 
-  private static func seemsToRestrict(_ name: String, _ value: JSONText) -> Bool {
-    // Those that spare a user the client's questions restrict nothing.
-    guard !name.hasPrefix("always"), !name.hasPrefix("auto") else { return false }
-    let isBare: Bool = (granting + denying).contains { name == $0 || name == $0 + "list" }
-    guard isBare || nouns.contains(where: name.contains) else { return false }
-    if name == "toolconfiguration" || denying.contains(where: name.contains) {
+  /// The path of the first member, at any depth, that may restrict.
+  private static func restriction(among members: [UnknownMembers.Member], below path: String)
+    -> String?
+  {
+    for (key, value) in members where value.kind != .null && !opaque.contains(key) {
+      let name = MemberName(key)
+      if name.isApproval { continue }
+      if mayRestrict(name, value, below: MemberName(path)) { return path + key }
+      let inner: [UnknownMembers.Member] = value.members + value.elements.flatMap(\.members)
+      if let found = restriction(among: inner, below: "\(path)\(key).") { return found }
+    }
+    return nil
+  }
+
+  private static func mayRestrict(_ name: MemberName, _ value: JSONText, below path: MemberName)
+    -> Bool
+  {
+    if let on = switches[name.text] {
+      // Elsewhere it switches something else, as in "retry": {"enabled": false}.
+      let isOfServer: Bool = ["config.", "options.", "settings."].contains(path.text)
+      return flag(value) != on && (isOfServer || path.namesFeature)
+    }
+    if name.has("readonly", "permission", "accesscontrol")
+      || ["access", "acl", "policies", "policy", "rules", "toolconfiguration"].contains(name.text)
+    {
       return !isVoid(value)
     }
-    return granting.contains(where: name.contains) && flag(value) != true
+    // A flag such as "ignoreCase" selects nothing.
+    let selects: Bool =
+      name.isBare || name.namesFeature || name.namesTags || name.has("write", "destructive")
+      || value.kind == .array || value.kind == .object
+      || value.kind == .string && flag(value) == nil
+    if name.denies { return selects && !isVoid(value) }
+    if name.grants { return selects && flag(value) != true }
+    if name.has("tool"), value.elements.contains(where: { $0.string ?? "*" != "*" }) { return true }
+    let isFeature: Bool = ["prompts", "resources", "tools"].contains(name.text) || path.has("tool")
+    return isOff(value) && (isFeature || value.kind == .string && !name.has("name", "title"))
+      && !name.has("listchanged", "hint")
   }
 
-  /// The list of Gemini CLI or Claude Code that turns an entry off.
-  private static func exclusion(of title: String, in file: JSONText) -> String? {
-    let members: [(name: String, value: JSONText)] = file.members + (file["mcp"]?.members ?? [])
-    return members.first { key, value in
-      let isListed: Bool = value.elements.contains { $0.string == title }
-      switch key {
-      case "allowed", "allowMCPServers": return value.kind == .array && !isListed
-      case "excluded", "excludeMCPServers", "disabledMcpServers", "disabledMcpjsonServers":
-        return isListed
-      default: return false
-      }
-    }?.name
+  /// Whether a value forbids what its member names.
+  static func isOff(_ value: JSONText) -> Bool {
+    let words: [String] = ["block", "blocked", "denied", "deny", "readonly"]
+    return value.boolean == false || words.contains(MemberName(value.string ?? "").text)
   }
 
   /// A boolean, also as a text or a digit.

@@ -5,6 +5,9 @@ import Synchronization
 /// Keeps configured secrets out of log lines, pages and errors, on any thread. A secret stays known
 /// after a reload, because a server or a running process may still quote it.
 enum Redaction {
+  /// Secrets by their first bytes, the longest first.
+  private typealias Table = [ArraySlice<UInt8>: [[UInt8]]]
+
   /// Anything shorter would be found in every text.
   private static let bytesMin: Int = 4
   /// A shorter secret counts only as a whole word, and only if its name says that it is one.
@@ -16,13 +19,24 @@ enum Redaction {
     "auth", "authorization", "cookie", "credential", "credentials", "key", "pass", "passwd",
     "password", "_pat", "secret", "token",
   ]
-  private static let publicWords: [String] = ["host", "origin", "transport", "version"]
-  /// By their first bytes, the longest first.
-  private static let secrets = Mutex<[ArraySlice<UInt8>: [[UInt8]]]>([:])
+  /// Ends of the names of headers that say who calls or how, and prove nothing.
+  private static let publicWords: [String] = [
+    "account", "agent", "database", "department", "domain", "email", "env", "environment", "format",
+    "group", "groups", "host", "language", "locale", "mode", "name", "namespace", "org",
+    "organization", "origin", "project", "region", "role", "roles", "site", "stage", "team",
+    "tenant", "tools", "toolsets", "transport", "user", "version", "workspace", "zone",
+  ]
+  /// By an error's code, the member of its data that a client acts on.
+  private static let definedData: [Int: String] = [-32042: "elicitations", -32002: "uri"]
+  /// Values that are declared to be secret, by their names or their places.
+  private static let declared = Mutex<Table>([:])
+  /// Those, and the values that only may be secret.
+  private static let possible = Mutex<Table>([:])
 
   /// The text with a mark in place of each secret.
-  static func apply(to text: String) -> String {
-    let known: [ArraySlice<UInt8>: [[UInt8]]] = secrets.withLock { $0 }
+  static func apply(to text: String) -> String { apply(possible.withLock { $0 }, to: text) }
+
+  private static func apply(_ known: Table, to text: String) -> String {
     guard !known.isEmpty else { return text }
     let bytes = Array(text.utf8)
     var result: [UInt8] = []
@@ -44,8 +58,15 @@ enum Redaction {
     let text: String = error.text
     let clean: String = apply(to: text)
     if clean == text { return error }
-    if let whole = try? JSONScanner.check(Array(clean.utf8)) { return .text(whole) }
-    return error.with("data", nil).editingString("message", apply)
+    guard let whole = try? JSONScanner.check(Array(clean.utf8)) else {
+      return error.with("data", nil).editingString("message", apply)
+    }
+    // A guess must not break the link to which a server sends its user.
+    guard let name: String = definedData[error["code"]?.asInteger ?? 0],
+      let data: String = error["data"]?[name]?.text,
+      let kept = try? JSONScanner.check(Array(apply(declared.withLock { $0 }, to: data).utf8))
+    else { return .text(whole) }
+    return JSON.text(whole).editing("data") { $0.with(name, .text(kept)) }
   }
 
   /// The start of a server's text. Secrets go first, because a cut could leave a part of one.
@@ -57,32 +78,40 @@ enum Redaction {
   // MARK: What is secret
 
   /// Also as a server has it that takes it from a URL.
-  static func add(_ secret: some StringProtocol) {
-    addSpellings(of: String(secret))
-    addSpellings(of: String(decoding: JWTPrincipals.unescaped(secret) { _ in true }, as: UTF8.self))
+  static func add(_ secret: some StringProtocol, isDeclared: Bool = true) {
+    let unescaped = String(decoding: JWTPrincipals.unescaped(secret) { _ in true }, as: UTF8.self)
+    for text in [String(secret), unescaped] where text.utf8.count >= bytesMin {
+      possible.withLock { addSpellings(of: text, to: &$0) }
+      if isDeclared { declared.withLock { addSpellings(of: text, to: &$0) } }
+    }
   }
 
   /// As it is, and as JSON has it.
-  private static func addSpellings(of secret: String) {
-    guard secret.utf8.count >= bytesMin else { return }
+  private static func addSpellings(of secret: String, to known: inout Table) {
     let quoted = String(JSON.string(secret).text.dropFirst().dropLast())
-    secrets.withLock { known in
-      for spelling in [secret, quoted, quoted.replacing("/", with: "\\/")] {
-        let bytes = Array(spelling.utf8)
-        var alike: [[UInt8]] = known[bytes.prefix(bytesMin)] ?? []
-        if alike.contains(bytes) { continue }
-        alike.insert(bytes, at: alike.firstIndex { $0.count < bytes.count } ?? alike.count)
-        known[bytes.prefix(bytesMin)] = alike
-      }
+    for spelling in [secret, quoted, quoted.replacing("/", with: "\\/")] {
+      let bytes = Array(spelling.utf8)
+      var alike: [[UInt8]] = known[bytes.prefix(bytesMin)] ?? []
+      if alike.contains(bytes) { continue }
+      alike.insert(bytes, at: alike.firstIndex { $0.count < bytes.count } ?? alike.count)
+      known[bytes.prefix(bytesMin)] = alike
     }
   }
 
   /// The value, and what follows a scheme such as `Bearer` or a cookie's name.
   static func add(header name: String, _ value: String) {
-    let isNamed: Bool = isSecret(name: name)
-    let isPublic: Bool = publicWords.contains(where: name.lowercased().hasSuffix)
-    if isNamed || !isPublic && value.utf8.count >= distinctBytesMin { add(value) }
-    guard isNamed else { return }
+    guard isSecret(name: name) else {
+      let text: String = MemberName(name).text
+      let isDeclared: Bool = secretWords.contains(where: text.contains)
+      let isPublic: Bool = publicWords.contains { text.hasSuffix($0) || text.hasSuffix($0 + "id") }
+      if value.utf8.count >= distinctBytesMin,
+        !isPublic || MemberName(name).has("key", "secret", "token")
+      {
+        add(value, isDeclared: isDeclared)
+      }
+      return
+    }
+    add(value)
     for part in value.split(separator: ";").compactMap({ $0.split(separator: " ").last }) {
       add(part)
       add(part.drop { $0 != "=" }.dropFirst())
@@ -117,7 +146,7 @@ enum Redaction {
   static func add(url: RemoteURL) {
     addPassword(of: url.text)
     for segment in url.path.split(separator: "/") where segment.utf8.count >= segmentBytesMin {
-      add(segment)
+      add(segment, isDeclared: false)
     }
     for pair in url.text.drop(while: { $0 != "?" }).dropFirst().split(separator: "&") {
       let name: Substring = pair.prefix { $0 != "=" }

@@ -15,6 +15,8 @@ struct RemoteServer: Equatable, Sendable {
   private(set) var headers: [String: String] = [:]
   /// The entry has `Connection: close`, so no call can cross the close of a kept connection.
   private(set) var closesConnections: Bool = false
+  /// The entry asks for an OAuth sign-in, and has no headers.
+  private(set) var needsCredentials: Bool = false
 
   /// Errors quote no value, because any may be secret.
   init(_ entry: JSONText, _ variables: Variables) throws(Complaint) {
@@ -46,11 +48,11 @@ struct RemoteServer: Equatable, Sendable {
     if headers.isEmpty, let oauth = member("oauth", "auth"), oauth.boolean != false,
       oauth["enabled"]?.boolean != false
     {
-      throw Complaint(Self.oauthAdvice)
+      needsCredentials = true
     }
   }
 
-  private static let oauthAdvice: String =
+  static let oauthAdvice: String =
     "each user's own OAuth sign-in is not supported: "
     + "give a token in \"headers\", of the entry or of a policy, or connect to it directly"
 

@@ -11,12 +11,13 @@ struct ServerEntry: Equatable, Sendable {
     let isMalformed: Bool
     /// What it means to restrict can't be told, so it turns off all tools.
     var isUnreadable: Bool
-
-    var isDenial: Bool { Self.isDenial(key) == true }
+    let isDenial: Bool
+    /// It is from beside the entries, where it may name a client's own tools.
+    var isOfFile: Bool = false
 
     /// Nil for a member that selects no tools.
     static func isDenial(_ key: String) -> Bool? {
-      switch EntryRestrictions.normalized(key) {
+      switch MemberName(key).text {
       case "tools", "includetools", "allowedtools", "enabledtools": false
       case "disabledtools", "excludetools", "blockedtools", "disallowedtools": true
       default: nil
@@ -45,9 +46,12 @@ struct ServerEntry: Equatable, Sendable {
         $0.kind != .string && $0.kind != .number && $0.kind != .null
           && !EntryRestrictions.isVoid($0)
       }
-      let isUnreadable: Bool = isDenial ? mayName : isMalformed && patterns.isEmpty
+      let hasReference: Bool = patterns.contains { $0.contains("${") }
+      let isUnreadable: Bool = isDenial ? mayName || hasReference : isMalformed && patterns.isEmpty
       filters.append(
-        Filter(key: key, patterns: patterns, isMalformed: isMalformed, isUnreadable: isUnreadable))
+        Filter(
+          key: key, patterns: patterns, isMalformed: isMalformed, isUnreadable: isUnreadable,
+          isDenial: isDenial))
     }
   }
 
@@ -88,4 +92,12 @@ struct ServerEntry: Equatable, Sendable {
   }
 
   mutating func add(_ more: [Filter]) { filters += more.filter { !filters.contains($0) } }
+}
+
+extension ServerEntry.Filter {
+  init(besideEntries key: String, _ patterns: [String], isDenial: Bool) {
+    self.init(
+      key: key, patterns: patterns, isMalformed: false, isUnreadable: false, isDenial: isDenial,
+      isOfFile: true)
+  }
 }

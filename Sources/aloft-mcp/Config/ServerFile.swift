@@ -14,6 +14,8 @@ package struct ServerFile: Sendable {
   private(set) var refused: [Refusal] = []
   /// By the name that is served. Rules may name disabled and refused entries, too.
   private(set) var entries: [String: ServerEntry] = [:]
+  /// Sentences about what is written, and may not have the effect that was meant.
+  package private(set) var warnings: [String] = []
 
   /// A single server, given as a line for the shell.
   init(command: String) {
@@ -38,7 +40,16 @@ package struct ServerFile: Sendable {
     // Of two entries with one name the editors take the last.
     let last = Dictionary(zip(entries.map(\.name), entries.indices)) { $1 }
     for (index, (title, entry)) in entries.enumerated() where last[title] == index {
-      add(title, entry, in: top, variables)
+      add(title, entry, in: file, variables)
+    }
+    warnings += UnknownMembers.warnings(about: UnknownMembers.all(inFile: file), of: path)
+    let applied = Set(self.entries.values.flatMap(\.filters).filter(\.isOfFile).map(\.key))
+    warnings += applied.sorted().map { "\(path): \"\($0)\" is taken to restrict servers' tools" }
+    let shadowed: [String] = (top["mcpServers"]?.members ?? []).map(\.name).filter {
+      top["servers"]?[$0] != nil
+    }
+    warnings += (UnknownMembers.repeated(in: file) + shadowed).map {
+      "\(path): \"\($0)\" is there twice: keep one"
     }
   }
 
@@ -46,11 +57,15 @@ package struct ServerFile: Sendable {
     _ title: String, _ json: JSONText, in file: JSONText, _ variables: Variables
   ) {
     var entry = ServerEntry(title: title, json)
+    let owner: String = "server '\(title)'"
+    warnings += UnknownMembers.warnings(about: UnknownMembers.all(inEntry: json), of: owner)
     if json["disabled"]?.boolean == true || json["enabled"]?.boolean == false {
       if entries[entry.name] == nil { entries[entry.name] = entry }
       return
     }
-    if let fault = EntryRestrictions.fault(of: json, titled: title, in: file) {
+    let beside = FileRestrictions(of: entry, in: file)
+    entry.add(beside.filters)
+    if let fault = EntryRestrictions.fault(of: json) ?? beside.fault {
       refused.append(Refusal(name: title, reason: fault, isWithheld: true))
       if entries[entry.name] == nil { entries[entry.name] = entry }
       return
@@ -60,11 +75,24 @@ package struct ServerFile: Sendable {
       var server: ServerDefinition = try definition(title, json, variables)
       server.settings = try ProcessSettings(json)
       servers.append(server)
+      warnings += UnresolvedReferences.warnings(about: server, of: owner, entry: json.text)
     } catch {
       refused.append(Refusal(name: title, reason: error.description))
       entry.isRefused = true
     }
     if !isTaken { entries[entry.name] = entry }
+  }
+
+  /// Refuses the entries that ask for a sign-in, unless the policy has headers in its place.
+  mutating func refuseSignIns(without policy: Policy?) {
+    for server in servers where server.remote?.needsCredentials == true {
+      guard let entry = entries[server.name], policy?.hasHeaders(for: entry) != true else {
+        continue
+      }
+      servers.removeAll { $0.name == server.name }
+      refused.append(Refusal(name: entry.title ?? entry.name, reason: RemoteServer.oauthAdvice))
+      entries[server.name]?.isRefused = true
+    }
   }
 
   mutating func inheritFilters(from former: ServerFile) {

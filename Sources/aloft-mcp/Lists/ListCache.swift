@@ -7,8 +7,10 @@ import AloftMCP
 final class ListCache {
   /// Beyond it the variant that has been unused longest is dropped.
   static let variantsMax: Int = 256
-  /// Processes that read lists at a time.
+  /// Processes that read lists at a time, or remote sessions with one principal's headers.
   private static let readersMax: Int = 8
+  /// Remote sessions of all principals that do so. Each takes two of the 4,096 spare descriptors.
+  private static let remoteReadersMax: Int = 1_024
 
   private unowned let server: Upstream
   private var variants: [ListVariant: CachedLists] = [:]
@@ -146,8 +148,7 @@ final class ListCache {
   func startIfDue(_ lists: CachedLists) {
     // While the server doesn't start, the probe is what tries it.
     guard lists.isQueued, server.problem == nil, server.isRemote || !server.isProbing,
-      !server.health(for: lists.variant.environment).isLimited,
-      variants.values.count(where: { $0.link != nil }) < Self.readersMax
+      !server.health(for: lists.variant.environment).isLimited, hasRoom(for: lists.variant)
     else { return }
     let environment: PrincipalEnvironment = lists.variant.environment
     if environment.isEmpty || environment == server.environment(of: lists.principal) {
@@ -158,6 +159,12 @@ final class ListCache {
     review()
   }
 
+  private func hasRoom(for variant: ListVariant) -> Bool {
+    let readers: [CachedLists] = variants.values.filter { $0.link != nil }
+    let own: Int = readers.count { $0.variant.environment.owner == variant.environment.owner }
+    return own < Self.readersMax && readers.count < Self.remoteReadersMax
+  }
+
   /// Brings ``problem`` and ``warnings`` up to date, and reports what is new in them.
   func review() {
     let watched: CachedLists? = variants[primary]
@@ -166,6 +173,8 @@ final class ListCache {
     // Such a refusal is no fault of the server.
     if server.isPersonal || server.health.isLimited && problem == nil { current = nil }
     if let current, current != problem { server.report(current) }
+    // It may have begun to ask for its users' keys, which the probe finds out.
+    if current != nil, problem == nil, server.hasUsersHeaders { server.checkHealth() }
     if current == nil, problem != nil { say("\(server.label) lists its tools again") }
     problem = current
     var all: Set<String> = []

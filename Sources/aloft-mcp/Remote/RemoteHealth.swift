@@ -8,12 +8,19 @@ final class RemoteHealth {
   private static let usualPause: Duration = .seconds(5)
 
   private let now: () -> Duration
+  /// If this is one principal's: that of the whole server.
+  private let common: RemoteHealth?
+  /// A tool call is among the failures, so a list that works doesn't end them.
+  private var hasFailedCall: Bool = false
   private var limit: (end: Duration, reason: String)?
   private var failure: (count: Int, time: Duration, reason: String)?
   /// A proxy holds back the head of the server's own stream until its first event.
   var delaysStreamHead: Bool = false
 
-  init(now: @escaping () -> Duration) { self.now = now }
+  init(sharing common: RemoteHealth? = nil, now: @escaping () -> Duration) {
+    self.common = common
+    self.now = now
+  }
 
   /// The server has asked for a pause, in which the gateway sends no request of its own.
   var isLimited: Bool { limit.map { now() < $0.end } ?? false }
@@ -30,6 +37,8 @@ final class RemoteHealth {
     return ["its last call has failed: \(recent.reason)"]
   }
 
+  var lastFailure: String? { isLimited ? limit?.reason : recent?.reason }
+
   private var recent: (count: Int, time: Duration, reason: String)? {
     failure.flatMap { now() < $0.time + Self.memory ? $0 : nil }
   }
@@ -40,9 +49,27 @@ final class RemoteHealth {
     limit = (now() + (head.retryAfter ?? Self.usualPause), reason)
   }
 
-  func callFailed(_ reason: String) {
-    if !isLimited { failure = ((recent?.count ?? 0) + 1, now(), reason) }
+  /// A tool call has failed, or a principal's handshake or list.
+  /// - Parameter status: nil without a response.
+  func requestFailed(_ reason: String, status: Int?, isCall: Bool) {
+    // One principal's wrong key or spent quota says nothing about the server.
+    let isOwnFault: Bool = status.map { 400..<500 ~= $0 && $0 != 404 && $0 != 408 } ?? false
+    if let common, !isOwnFault {
+      return common.requestFailed(reason, status: status, isCall: isCall)
+    }
+    guard !isLimited else { return }
+    hasFailedCall = isCall || hasFailedCall && recent != nil
+    failure = ((recent?.count ?? 0) + 1, now(), reason)
   }
 
-  func callSucceeded() { (failure, limit) = (nil, nil) }
+  func callSucceeded() {
+    (failure, limit) = (nil, nil)
+    common?.failure = nil
+  }
+
+  /// Only a principal's list counts, because only such a list counts when it fails.
+  func listSucceeded() {
+    guard let common else { return }
+    for health in [self, common] where !health.hasFailedCall { health.failure = nil }
+  }
 }

@@ -26,6 +26,7 @@ extension RemoteSession {
       let reason = "its message has more than \(bytesMax) bytes, the limit of --response-max"
       received(.end(OutboundRequest.Failure(reason: reason, mayHaveArrived: true)), for: exchange)
     case .end(let failure):
+      if failure?.mayHaveArrived == true { hasReachedServer = true }
       let wasResumed: Bool = exchange.request.take()?.method == .get
       if exchange === listener { return listenerEnded(exchange, failure) }
       if failure == nil, exchange.head?.isSuccess == true, transport == .streamable,
@@ -40,6 +41,7 @@ extension RemoteSession {
 
   private func received(_ head: OutboundRequest.Head, for exchange: RemoteExchange) {
     exchange.head = head
+    hasReachedServer = true
     if head.isEventStream { exchange.hasStreamed = true }
     if exchange === listener {
       if barrier === listener { health.delaysStreamHead = false }
@@ -140,7 +142,9 @@ extension RemoteSession {
     }
     let keepsError: Bool = phase == .greeting ? !head.isDenial : head.status != 401
     if let number = exchange.number, let error = exchange.error, keepsError, head.status != 405 {
-      if !exchange.hasOwnError || head.isDenial { onCallError?(number, reason(exchange, nil)) }
+      if !exchange.hasOwnError || head.isDenial {
+        onCallError?(number, reason(exchange, nil), head.status)
+      }
       let response: JSON = [
         "jsonrpc": "2.0", "id": .integer(number), "error": annotated(error, of: exchange, head),
       ]

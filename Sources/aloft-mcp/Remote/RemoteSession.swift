@@ -49,10 +49,10 @@ final class RemoteSession: ServerTransport, LoopBound, @unchecked Sendable {
   private let cookies = CookieJar()
   private let mirrored: (_ tool: String) -> [MirroredArgument]
   var onEnd: ((String) -> Void)?
-  /// Gets a request that will have no response.
-  var onCallLoss: ((Int, String, Loss) -> Void)?
+  /// Gets a request that will have no response, and the status that it has got instead.
+  var onCallLoss: ((Int, String, Loss, _ status: Int?) -> Void)?
   /// Gets a request whose response will be an error that no handler has made, and the reason.
-  var onCallError: ((Int, String) -> Void)?
+  var onCallError: ((Int, String, _ status: Int) -> Void)?
   /// The session takes no more requests. `onEnd` follows when those in flight have ended.
   var onVoid: ((String) -> Void)?
   /// A harmless request has failed, and only a probe can tell whether the whole server is down.
@@ -71,6 +71,8 @@ final class RemoteSession: ServerTransport, LoopBound, @unchecked Sendable {
   private(set) var offeredList: String?
   /// The response with which the server has refused the handshake.
   var greetingRefusal: OutboundRequest.Head?
+  /// A request has got as far as the server, or its proxy.
+  var hasReachedServer: Bool = false
   /// The stream of the server's own messages.
   var listener: RemoteExchange?
   /// HTTP requests can overtake each other, so messages wait for a step of the handshake.
@@ -273,7 +275,7 @@ final class RemoteSession: ServerTransport, LoopBound, @unchecked Sendable {
     guard isPending(exchange) else { return }
     remove(exchange)
     guard let number = exchange.number, !exchange.isSettled else { return }
-    onCallLoss?(number, reason, loss)
+    onCallLoss?(number, reason, loss, exchange.head?.status)
   }
 
   /// The server has taken a message, and sends any response on its own stream.
@@ -285,7 +287,9 @@ final class RemoteSession: ServerTransport, LoopBound, @unchecked Sendable {
 
   /// The server's own stream has ended for good.
   func loseAccepted(_ reason: String) {
-    for number in exchange(&accepted, with: []).sorted() { onCallLoss?(number, reason, .inDoubt) }
+    for number in exchange(&accepted, with: []).sorted() {
+      onCallLoss?(number, reason, .inDoubt, nil)
+    }
     endIfIdle()
   }
 

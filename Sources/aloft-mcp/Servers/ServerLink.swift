@@ -42,6 +42,8 @@ final class ServerLink: LoopBound, @unchecked Sendable {
   private(set) var speaker: (any ServerTransport)?
   /// The response with which a remote server has last refused a handshake.
   private(set) var refusal: OutboundRequest.Head?
+  /// Its last failed handshake has got as far as a remote server.
+  private(set) var hasReachedServer: Bool = false
   /// By their ids at the server, which are their progress tokens, too.
   private(set) var calls: [Int: Call] = [:]
   private(set) var lastUse: Duration
@@ -218,6 +220,11 @@ extension ServerLink {
   private func greeted(_ outcome: Call.Outcome) {
     guard let result = outcome.result else {
       refusal = (process as? RemoteSession)?.greetingRefusal
+      hasReachedServer = true
+      if case .error(let error) = outcome {
+        // An error with status 200 is a refusal, too.
+        userFailed(Redaction.start(of: error.bytes), status: refusal?.status ?? 400)
+      }
       if case .error = outcome, let fallback = fallbackHandshake.take() {
         handshake = fallback
         handshakeNumber = nextNumber()
@@ -256,6 +263,8 @@ extension ServerLink {
         return
       }
       refusal = session.greetingRefusal
+      hasReachedServer = session.hasReachedServer
+      userFailed(reason, status: refusal?.status)
       guard let refusal, refusal.isDenial || refusal.status < 500 else {
         return update { $0.failed(reason, now: now) }
       }
@@ -272,33 +281,44 @@ extension ServerLink {
     }
     session.wasHandedBack = { [self] in core.wasHandedBack($0) }
     session.onDoubt = { [self] in server.checkHealth() }
-    session.onCallError = { [self] in callFailed($0, $1, "a call is refused") }
-    session.onCallLoss = { [self] in callLost($0, $1, $2) }
+    session.onCallError = { [self] in callFailed($0, $1, "a call is refused", status: $2) }
+    session.onCallLoss = { [self] in callLost($0, $1, $2, status: $3) }
   }
 
-  private func callLost(_ number: Int, _ reason: String, _ loss: RemoteSession.Loss) {
+  private func callLost(_ number: Int, _ reason: String, _ loss: RemoteSession.Loss, status: Int?) {
     guard let call = calls[number] else { return }
     let certain: String = Self.withoutDoubt(reason, about: call)
     switch loss {
-    case .unsent: update { $0.lost(number, certain, mayHaveArrived: false, now: now) }
+    case .unsent:
+      if status == 401 { userFailed(reason, status: status) }
+      update { $0.lost(number, certain, mayHaveArrived: false, now: now) }
     case .disowned:
       update {
         $0.lost(number, certain, mayHaveArrived: false, sessionsMax: Self.sessionsMax, now: now)
       }
     case .refused:
-      callFailed(number, reason, "a call is refused")
+      callFailed(number, reason, "a call is refused", status: status)
       update { $0.refused(number, certain) }
     case .inDoubt:
-      callFailed(number, reason, "a call has no response")
+      callFailed(number, reason, "a call has no response", status: status)
       update { $0.lost(number, reason, mayHaveArrived: true, now: now) }
     }
   }
 
-  private func callFailed(_ number: Int, _ reason: String, _ what: String) {
+  private func callFailed(_ number: Int, _ reason: String, _ what: String, status: Int?) {
+    if calls[number]?.method == "tools/list" { userFailed(reason, status: status) }
     guard let call = calls[number], !isProbe else { return }
     server.report("\(what): \(reason)")
-    if call.method == "tools/call" { server.health(for: environment).callFailed(reason) }
+    if call.method == "tools/call" {
+      server.health(for: environment).requestFailed(reason, status: status, isCall: true)
+    }
     if environment.owner == nil { server.checkHealth() }
+  }
+
+  /// Counts a failed handshake or list if it had a principal's headers, which no probe has.
+  private func userFailed(_ reason: String, status: Int?) {
+    guard environment.owner != nil else { return }
+    server.health(for: environment).requestFailed(reason, status: status, isCall: false)
   }
 
   private static func withoutDoubt(_ reason: String, about call: Call) -> String {
@@ -393,6 +413,8 @@ extension ServerLink {
     guard isAwaited, let call = remove(number) else { return }
     if server.isRemote, call.method == "tools/call", outcome.result != nil {
       server.health(for: environment).callSucceeded()
+    } else if environment.owner != nil, call.method == "tools/list", outcome.result != nil {
+      server.health(for: environment).listSucceeded()
     }
     if !isModern, call.request?.progressToken != nil, outcome.result?["task"] != nil {
       if tasks.count >= Self.tasksMax, let oldest = tasks.keys.min() { tasks[oldest] = nil }

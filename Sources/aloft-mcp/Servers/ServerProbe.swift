@@ -60,6 +60,26 @@ final class ServerProbe {
   /// The response with which a remote server has refused the current handshake.
   var refusal: OutboundRequest.Head? { link.refusal }
 
+  /// Why a server that has answered the handshake has given no list of tools, unless it is slow.
+  var listRefusal: Complaint? {
+    let outcomes: [ListRequest.Outcome] = lists.values.compactMap { $0[.tools] }
+    guard !hasStalled, outcomes.allSatisfy({ (try? $0.get()) == nil }),
+      case .failure(let complaint) = outcomes.first
+    else { return nil }
+    return complaint
+  }
+
+  /// Whether the failed handshake may be a remote server's answer to a request without a key.
+  /// Servers also say that by an error, a page or a redirect, or they crash on it.
+  /// - Parameter hasWorked: an earlier probe has needed no key.
+  func mayLackKey(hasWorked: Bool) -> Bool {
+    switch refusal?.status ?? 0 {
+    case 408, 429, 502...: false
+    case 400..<500: true
+    default: link.hasReachedServer && !hasWorked
+    }
+  }
+
   func cancel() { link.close() }
 
   /// Called now and then, until it returns the result.

@@ -8,6 +8,8 @@ final class Upstream: LoopBound, @unchecked Sendable {
   private static let remoteProbePause: Duration = .seconds(2)
   /// How long the legacy revision is used after some replicas have refused the modern one.
   private static let fallbackTime: Duration = .seconds(60)
+  /// Between two probes of a server that refuses the entry's own headers.
+  private static let recheckPauseMax: Duration = .seconds(300)
 
   let gateway: Gateway
   let definition: ServerDefinition
@@ -21,11 +23,13 @@ final class Upstream: LoopBound, @unchecked Sendable {
   private(set) var problem: String?
   /// Some replicas of a remote server refuse the modern revision, whatever the next probe finds.
   var isMixed: Bool = false
-  /// What the sessions with the entry's own headers have learnt of a remote server.
+  /// What all sessions have learnt of a remote server, apart from single principals' refusals.
   let health: RemoteHealth
   /// A remote server refuses the entry's own headers, and serves principals who have theirs.
   var isPersonal: Bool { commonRefusal != nil }
   private var commonRefusal: String?
+  /// The entry's own headers have been enough for a probe.
+  private var hasServedProbe: Bool = false
   /// Of principals with their own headers, whose refusals and limits concern nobody else.
   private var personalHealth: [String: RemoteHealth] = [:]
   private(set) var spares: [ServerProcess] = []
@@ -37,7 +41,9 @@ final class Upstream: LoopBound, @unchecked Sendable {
   private var probeWaiters: [(_ hasSucceeded: Bool) -> Void] = []
   /// The status with which a remote server has refused the last probe.
   private var probeRefusal: Int?
-  private var fallbackEnd: Duration?
+  /// When it is probed again, because what the last probe has found may pass.
+  private var recheckAt: Duration?
+  private var recheckPause: Duration = remoteProbePause
   private(set) var isRetired: Bool = false
 
   init(_ definition: ServerDefinition, _ gateway: Gateway) {
@@ -53,12 +59,18 @@ final class Upstream: LoopBound, @unchecked Sendable {
   /// Its first probe has not ended.
   var isStarting: Bool { profile == nil && problem == nil }
   var isRemote: Bool { definition.remote != nil }
+  var hasUsersHeaders: Bool { isRemote && gateway.team.hasHeaders(for: name) }
   var givesLists: Bool { profile != nil && problem == nil && lists.problem == nil }
   var isUp: Bool { givesLists && health.problem == nil }
   /// What is wrong with it although it is served. An entry without headers expects a refusal.
   var warnings: [String] {
-    let refusal: String? = definition.remote?.headers.isEmpty == false ? commonRefusal : nil
-    return lists.warnings + health.warnings + [refusal].compactMap { $0 }
+    let isExpected: Bool = definition.remote?.headers.isEmpty != false && !hasServedProbe
+    let refusal: String? = isExpected ? nil : commonRefusal
+    let reasons: [String] = personalHealth.values.compactMap(\.lastFailure)
+    let personal: String? = reasons.min().map {
+      "it refuses \(reasons.count) of the principals with headers of their own: \($0)"
+    }
+    return lists.warnings + health.warnings + [refusal, personal].compactMap { $0 }
   }
   var isProbing: Bool { probe != nil }
   var probeStep: String? { probe?.step }
@@ -83,7 +95,7 @@ final class Upstream: LoopBound, @unchecked Sendable {
     guard let owner = environment.owner else { return health }
     if let known = personalHealth[owner] { return known }
     if personalHealth.count >= ListCache.variantsMax { personalHealth.removeAll() }
-    let own = RemoteHealth { [gateway] in gateway.now }
+    let own = RemoteHealth(sharing: health) { [gateway] in gateway.now }
     own.delaysStreamHead = health.delaysStreamHead
     personalHealth[owner] = own
     return own
@@ -111,8 +123,8 @@ final class Upstream: LoopBound, @unchecked Sendable {
   }
 
   func tick(now: Duration) {
-    if let end = fallbackEnd, end <= now {
-      fallbackEnd = nil
+    if let due = recheckAt, due <= now {
+      recheckAt = nil
       checkHealth()
     }
     if let due = probeAt, due <= now, !isRetired, !health.isLimited {
@@ -176,21 +188,24 @@ final class Upstream: LoopBound, @unchecked Sendable {
     let ended: ServerProbe? = probe.take()
     probedAt = gateway.now
     probeRefusal = ended?.refusal?.status
-    let isDenied: Bool = [401, 403].contains(probeRefusal)
+    let mayLackKey: Bool = hasUsersHeaders && ended?.mayLackKey(hasWorked: hasServedProbe) == true
     let fallsBack: Bool = exchange(&isMixed, with: false)
     switch result {
     case .success(var found):
       if fallsBack, found.isLegacy, found.discovery.take() != nil {
         report("some replicas refuse the modern revision: calls use the legacy one for now")
-        fallbackEnd = probedAt + Self.fallbackTime
+        recheckAt = probedAt + Self.fallbackTime
+      }
+      if hasUsersHeaders, !health.isLimited, let complaint = ended?.listRefusal {
+        serveUsersAlone(found, because: complaint)
+        break
       }
       commonRefusal = nil
+      hasServedProbe = true
+      recheckPause = Self.remoteProbePause
       adopt(found, ended?.lists ?? [:])
-    case .failure(let complaint) where isDenied && gateway.team.hasHeaders(for: name):
-      let sentence: String = "only principals with headers of their own are served: \(complaint)"
-      if !isPersonal { report(sentence) }
-      commonRefusal = sentence
-      adopt(profile ?? ServerProbe.Profile.assumed, [:])
+    case .failure(let complaint) where mayLackKey:
+      serveUsersAlone(profile ?? .assumed, because: complaint)
     case .failure where health.isLimited && profile != nil: checkHealth()
     case .failure(let complaint):
       if problem != complaint.description { report(complaint.description) }
@@ -201,6 +216,19 @@ final class Upstream: LoopBound, @unchecked Sendable {
     probePause = min(probePause * 2, Self.probePauseMax)
     if isRemote, problem == nil { probePause = .milliseconds(500) }
     for waiter in exchange(&probeWaiters, with: []) { waiter(problem == nil) }
+  }
+
+  /// The probe has no user's headers, so only the users' own requests can judge the server.
+  private func serveUsersAlone(_ found: ServerProbe.Profile, because complaint: Complaint) {
+    let sentence: String = "only principals with headers of their own are served: \(complaint)"
+    if !isPersonal { report(sentence) }
+    commonRefusal = sentence
+    // Any other answer may also be that of an outage.
+    if ![401, 403].contains(probeRefusal) {
+      recheckAt = probedAt + recheckPause
+      recheckPause = min(recheckPause * 2, Self.recheckPauseMax)
+    }
+    adopt(found, [:])
   }
 
   private func adopt(

@@ -99,9 +99,27 @@ package struct Policy: Equatable, Sendable {
   func entryName(of principal: String) -> String? {
     if principals[principal] != nil { return principal }
     if let written = spellings[principal] { return written }
+    return pattern(matching: principal)
+  }
+
+  /// The entry that would govern the principals of this one if that weren't there.
+  func replacedEntry(of name: String) -> String? {
+    guard Memberships.isEntry(name) else { return pattern(matching: JWTPrincipals.canonical(name)) }
+    guard principals[name]?.isGrant == true else { return nil }
+    return spellings[JWTPrincipals.prefix + "*"] ?? spellings["*"]
+  }
+
+  /// Whether somebody has headers for a server.
+  func hasHeaders(for server: ServerEntry) -> Bool {
+    principals.values.contains { !server.merged($0.headers).isEmpty }
+  }
+
+  /// The most specific entry with a wildcard that matches another name.
+  private func pattern(matching principal: String) -> String? {
     let isOfJWT: Bool = principal.hasPrefix(JWTPrincipals.prefix)
     let pattern: String? = patterns.first {
-      $0.hasPrefix(JWTPrincipals.prefix) == isOfJWT && Self.matches($0, principal)
+      $0.hasPrefix(JWTPrincipals.prefix) == isOfJWT && $0 != principal
+        && Self.matches($0, principal)
     }
     return spellings[pattern ?? "*"]
   }
@@ -109,7 +127,9 @@ package struct Policy: Equatable, Sendable {
   /// Refuses what it doesn't know, because a misspelt rule would allow too much.
   init(_ file: JSONText, from path: String) throws(Complaint) {
     guard let all = file["principals"], all.kind == .object, file.members.count == 1 else {
-      throw Complaint("\(path) must have an object \"principals\", and nothing else")
+      let other: String? = file.members.map(\.name).first { $0 != "principals" }
+      let advice: String = other.map { ": remove \"\($0)\"" } ?? ""
+      throw Complaint("\(path) must have an object \"principals\", and nothing else\(advice)")
     }
     let folder: String = path.lastIndex(of: "/").map { String(path[...$0]) } ?? ""
     for (name, entry) in all.members {

@@ -109,7 +109,7 @@ struct PolicyLint {
 
   private mutating func checkFilters(of server: ServerEntry) {
     let owner: String = "server '\(server.title ?? server.name)'"
-    for filter in server.filters {
+    for filter in server.filters where !filter.isOfFile {
       if filter.isMalformed {
         let effect: String = filter.isUnreadable ? "all tools are off" : "all else is ignored"
         errors.append("\(owner): \"\(filter.key)\" must be an array of strings: \(effect)")

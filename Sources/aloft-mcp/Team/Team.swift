@@ -34,7 +34,7 @@ final class Team: LoopBound, @unchecked Sendable {
 
   /// Whether the policy gives somebody headers for a server.
   func hasHeaders(for server: String) -> Bool {
-    policy?.principals.values.contains { !entry(of: server).merged($0.headers).isEmpty } ?? false
+    policy?.hasHeaders(for: entry(of: server)) ?? false
   }
 
   func allows(server: String, for principal: String?) -> Bool {

@@ -1,0 +1,124 @@
+"""Nothing in the gateway's files is ignored in silence."""
+
+import random
+from collections.abc import Iterator
+
+from harness import Case, entry
+from stub_server import Stub
+from test_jwt import public
+from test_signin import TRUST
+
+NAMED: dict = {"headers": {"far": {"X-User": "${claim:email}"}}}
+BLOCK: dict = {"toolFilter": {"mode": "block", "list": ["write"]}}
+BOTH: list[str] = ["read", "write"]
+
+
+def objects(value: object) -> Iterator[dict]:
+    """At any depth, except for tables of variables and headers, in which no name is unknown."""
+    if isinstance(value, dict) and "A" not in value:
+        yield value
+        value = list(value.values())
+    for inner in value if isinstance(value, list) else []:
+        yield from objects(inner)
+
+
+class Members(Case):
+    def setUp(self) -> None:
+        super().setUp()
+        self.far = {"url": Stub(self).url}
+        self.keys = ["--jwks", self.write("jwks.json", {"keys": [public("RS256")]}), *TRUST]
+
+    def file(self, content: dict | str) -> list[str]:
+        return ["--config", self.write("mcp.json", content)]
+
+    def valid_files(self, is_nested: bool) -> list[dict]:
+        far = self.far | {"type": "http", "headers": {"A": "${input:a}"}, "share": True}
+        servers = {"far": far, "near": entry(A="b"), "off": entry(A="b") | {"disabled": True}}
+        file = {"servers": servers, "inputs": [{"id": "a", "type": "promptString", "default": "b"}]}
+        rules = {"headers": {"far": {"A": "b"}}, "env": {"near": {"A": "b"}}}
+        file = {"mcp": file} if is_nested else file | {"mcp": {"excluded": ["gone"]}}
+        return [file, {"principals": {"jwt:*": rules}}]
+
+    def report(self, servers: dict, policy: dict) -> str:
+        path = self.write("policy.json", policy)
+        return self.check(*self.file(servers), *self.keys, "--policy", path)[1]
+
+    def test_an_unknown_member_at_a_random_place_is_named(self) -> None:
+        for is_nested in [False, True]:
+            report = self.report(*self.valid_files(is_nested))
+            self.assertEqual(report, "far: ok, at /mcp/far\nnear: ok, at /mcp/near\n")
+        for seed in range(60):
+            rng = random.Random(seed)
+            files = self.valid_files(rng.random() < 0.5)
+            name = rng.choice(["", "auto", "always", "_", "deny"]) + f"x{rng.getrandbits(32):x}"
+            value = rng.choice([None, True, False, 0, "", "text", [], ["a"], {}, {"a": "b"}])
+            rng.choice(list(objects(files)))[name] = value
+            self.assertRegex(self.report(*files), f"{name}|object for each server", f"seed {seed}")
+
+    def test_what_may_restrict_an_entry_withholds_it(self) -> None:
+        restricting = [
+            {"options": BLOCK},
+            {"exclude_tags": ["a"]},
+            {"include_tags": []},
+            {"permissions": {"deny": ["write"]}},
+            {"a": [{"b": {"disabledTools": ["write"]}}]},
+            {"options": {"disabled": True}},
+            {"toolSettings": {"write": {"enabled": False}}},
+            {"alwaysDeny": ["write"]},
+            {"readOnly": True},
+            {"exlcudeTools": ["write"]},
+        ]
+        harmless = [{"timeout": 5}, {"retry": {"enabled": False}}, {"ignoreCase": True}]
+        harmless += [{"autoApprove": ["read"]}, {"exclude_tags": []}, {"env": {"HIDE_TOOLS": "a"}}]
+        servers = {f"s{n}": self.far | one for n, one in enumerate(restricting + harmless)}
+        gateway = self.gateway(*self.config(**servers))
+        for name, members in zip(servers, restricting + harmless, strict=True):
+            found = gateway.client().call(f"{name}__write")
+            self.assertEqual(found == "done", members in harmless, members)
+            self.assertIn(f"'{name}': unknown here: \"{min(members)}", gateway.log.read_text())
+
+    def test_restrictions_beside_the_entries(self) -> None:
+        for beside, running in [
+            ({"permissions": {"deny": ["mcp__far__write"]}}, ["read"]),
+            ({"permissions": {"deny": ["mcp__far"]}}, []),
+            ({"permissions": {"deny": ["Bash(rm *)"], "allow": ["mcp__far__read"]}}, BOTH),
+            ({"excludeTools": ["write"]}, ["read"]),
+            ({"tools": {"far_write": False}}, ["read"]),
+            ({"mcpProxy": {"options": BLOCK}}, ["read"]),
+            ({"toolFilter": {"mode": "allow", "list": ["read"]}}, ["read"]),
+            ({"deniedMcpServers": [{"serverName": "far"}]}, []),
+            ({"allowedMcpServers": [{"serverName": "other"}]}, []),
+            ({"files.exclude": {"far": True}, "globalShortcut": ""}, BOTH),
+        ]:
+            servers = {"mcpServers": {"far": self.far, "other": self.far}}
+            gateway = self.gateway(*self.file(servers | beside))
+            client = gateway.client()
+            ran = [tool for tool in BOTH if client.call(f"far__{tool}") == "done"]
+            self.assertEqual((ran, client.call("other__read")), (running, "done"), beside)
+            self.assertIn(f'"{min(beside)}"', gateway.get("/status").text)
+            gateway.process.kill()
+
+    def test_a_repeated_member_is_named(self) -> None:
+        text = '{"servers": {"a": {"command": "sh", "args": [], "args": []}}}'
+        self.assertIn('"servers.a.args" is there twice', self.check(*self.file(text))[1])
+
+    def test_an_unresolved_reference_is_named(self) -> None:
+        far = self.far | {"headers": NAMED["headers"]["far"]}
+        config = self.config(far=far, near=entry("${file:key}", A="${B"))
+        policy = self.policy({"*": {"env": {"near": {"C": "${claim:sub}"}}}})
+        status, report = self.check(*config, *self.keys, *policy)
+        self.assertEqual((status, report.count("stays as it is")), (0, 4), report)
+        self.assertIn("${claim:email} in the header x-user", report)
+
+    def test_an_entry_that_loses_a_header_is_named(self) -> None:
+        options = self.config(far=self.far, other=self.far) + self.keys
+        for name, rules, is_lost in [
+            ("group:a", {"servers": ["far"]}, True),
+            ("jwt:ada", {"admin": True}, True),
+            ("jwt:*@example.com", {}, True),
+            ("group:a", NAMED, False),
+            ("group:a", {"servers": ["other"]}, False),
+            ("role:a", {"rate": "1/s"}, False),
+        ]:
+            status, report = self.check(*options, *self.policy({"jwt:*": NAMED, name: rules}))
+            self.assertEqual((status, "'far' without x-user" in report), (0, is_lost), name)
