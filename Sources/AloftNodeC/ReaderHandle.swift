@@ -70,7 +70,7 @@ final class ReaderHandle: OpaqueObject, TopicConsumer, @unchecked Sendable {
       guard let opened, let feed = opened.feed else { return fail(outcome) }
       let first: TopicCursor = opened.bounds.resolve(cursor, else: .oldest)
       let reader = TopicReader(feed, after: first, on: loop, self)
-      if cursor == nil || cursor == first { return begin(reader) }
+      if !opened.bounds.hasGap(after: cursor) { return begin(reader) }
       state = .atGap(reader)
       offerGap()
     }
@@ -100,10 +100,10 @@ final class ReaderHandle: OpaqueObject, TopicConsumer, @unchecked Sendable {
         guard takesGap(before: event.number, of: reader), case .reading = state else {
           return false
         }
-        reader.position = event.number
+        reader.move(behind: event.number - 1, proof: nil)
       }
       if batch.revocations[event.number] != nil {
-        reader.position += 1
+        reader.move(behind: event.number, proof: event.proof)
         continue
       }
       let cursor = aloft_cursor(epoch: reader.cursor.epoch, number: event.number)
@@ -111,7 +111,7 @@ final class ReaderHandle: OpaqueObject, TopicConsumer, @unchecked Sendable {
         unsafe app.functions.on_event?(cursor, $0.baseAddress, $0.count, app.context)
       }
       if status == Int32(ALOFT_EAGAIN) { return false }
-      reader.position += 1
+      reader.move(behind: event.number, proof: event.proof)
       if reader.isTimeUp { break }
     }
     return true

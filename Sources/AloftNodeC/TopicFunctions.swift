@@ -127,6 +127,24 @@ public func aloft_http_respond_topics(
   _ stream: UnsafePointer<aloft_topic_stream>!, _ lastEventID: UnsafePointer<CChar>!,
   _ query: UnsafePointer<CChar>!
 ) -> Int32 {
+  unsafe respond(exchange, sessions, stream, lastEventID, query, hasProofs: false)
+}
+
+// swift-format-ignore: AlwaysUseLowerCamelCase
+@c @implementation
+public func aloft_http_respond_topics_with_proofs(
+  _ exchange: aloft_exchange, _ sessions: OpaquePointer!,
+  _ stream: UnsafePointer<aloft_topic_stream>!, _ lastEventID: UnsafePointer<CChar>!,
+  _ query: UnsafePointer<CChar>!
+) -> Int32 {
+  unsafe respond(exchange, sessions, stream, lastEventID, query, hasProofs: true)
+}
+
+private func respond(
+  _ exchange: aloft_exchange, _ sessions: OpaquePointer?,
+  _ stream: UnsafePointer<aloft_topic_stream>?, _ lastEventID: UnsafePointer<CChar>?,
+  _ query: UnsafePointer<CChar>?, hasProofs: Bool
+) -> Int32 {
   withExchange(exchange) { exchange in
     let handle: SessionsHandle = unsafe try SessionsHandle.of(sessions)
     let route: TopicRoute = try handle.topicRoute()
@@ -140,7 +158,8 @@ public func aloft_http_respond_topics(
       lastEventID: lastEventID.map { unsafe String(cString: $0) },
       query: query.map { unsafe String(cString: $0) },
       start: given.from_oldest == 0 ? .latest : .oldest,
-      login: text(given.login, "login").map { (route, handle.finder(of: $0)) })
+      login: text(given.login, "login").map { (route, handle.finder(of: $0)) },
+      hasProofs: hasProofs)
     var response: HTTPResponse = .events(deferred: topics)
     let fields: HTTPFields = unsafe try readFields(given.fields, given.fields_count)
     for field in fields { response.fields.add(field.name, field.value) }

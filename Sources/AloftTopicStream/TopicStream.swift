@@ -46,9 +46,11 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
   private var login: SessionEndWatch?
   /// That of the login.
   private var principal: Principal?
+  private let hasProofs: Bool
 
   init(_ response: TopicResponse, _ fields: HTTPFields, to output: Output) {
     self.output = output
+    hasProofs = response.hasProofs
     state = .opening(Opening(response, fields))
   }
 
@@ -94,8 +96,9 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
         cursors.first { $0.epoch == feed.epoch }
           ?? (isPartial ? nil : TopicCursor(epoch: 0, number: 0))
       }
-      let first: TopicCursor = topic.bounds.resolve(given, else: opening.response.start)
-      if given != nil, given != first { gaps.append(feed.name) }
+      var first: TopicCursor = topic.bounds.resolve(given, else: opening.response.start)
+      if !hasProofs { first = TopicCursor(epoch: first.epoch, number: first.number) }
+      if topic.bounds.hasGap(after: given) { gaps.append(feed.name) }
       readers.append(TopicReader(feed, after: first, on: loop, self))
     }
     state = readers.count == 1 ? .one(readers[0]) : .several(readers)
@@ -118,15 +121,22 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
     let bytes: [UInt8]
     switch state {
     case .one where last == nil:
-      bytes = batch.framed ?? Self.frame(batch, through: .max, of: reader, among: [])
-      batch.framed = bytes
+      if let framed = batch.framed, framed.hasProofs == hasProofs {
+        bytes = framed.bytes
+      } else {
+        bytes = frame(batch, through: .max, of: reader, among: [])
+        batch.framed = (bytes, hasProofs)
+      }
     case .one, .several:
-      bytes = Self.frame(batch, through: last ?? .max, of: reader, among: state.readers)
+      bytes = frame(batch, through: last ?? .max, of: reader, among: state.readers)
     case .opening, .over: return false
     }
     guard output.send(bytes) else { return false }
-    reader.position = (last ?? batch.events[batch.events.count - 1].number) + 1
-    if last != nil { draining() }
+    if last == nil, let event: NumberedEvent = batch.events.last {
+      reader.move(behind: event.number, proof: hasProofs ? event.proof : nil)
+    } else {
+      draining()
+    }
     return true
   }
 
@@ -146,7 +156,7 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
     return nil
   }
 
-  private static func frame(
+  private func frame(
     _ batch: TopicBatch, through last: UInt64, of reader: TopicReader, among readers: [TopicReader]
   ) -> [UInt8] {
     // Cursors are found by their epochs, so the one that changes can come last.
@@ -155,19 +165,19 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
     let prefix: [UInt8] = Array("id: \(others)\(zero)".utf8.dropLast())
     var out: [UInt8] = []
     out.reserveCapacity(batch.events.reduce(0) { $0 + prefix.count + $1.bytes.count + 32 })
-    func appendID(_ number: UInt64) {
+    func appendID(_ number: UInt64, proof: CursorProof?) {
       out += prefix
-      out += String(number).utf8
+      out += TopicCursor(epoch: zero.epoch, number: number, proof: proof).textAfterEpoch.utf8
       out.append(10)
     }
     var expected: UInt64 = reader.position
     for event in batch.events where expected <= last {
       if event.number != expected {
-        appendID(event.number - 1)
-        appendGap([reader.name], to: &out)
+        appendID(event.number - 1, proof: nil)
+        Self.appendGap([reader.name], to: &out)
       }
       if event.number > last { break }
-      appendID(event.number)
+      appendID(event.number, proof: hasProofs ? event.proof : nil)
       // An ID without data moves the browser's cursor, and is no message.
       if batch.revocations[event.number] == nil {
         EventFraming.appendData(event.bytes, to: &out)

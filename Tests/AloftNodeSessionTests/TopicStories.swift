@@ -82,6 +82,29 @@ struct TopicStories {
     }
   }
 
+  @Test("All calls give a place the same text, and one with another event's proof is refused")
+  func proofs() async throws {
+    try await withCluster(["a"]) { nodes, _ in
+      let topic: Topic = nodes[0].node.sessions.topic("t", durability: .durable)
+      let own: TopicCursor = try await topic.publish([1], key: "k")
+      var found: [TopicCursor?] = try await [
+        topic.publish([2], key: "k"), topic.cursor, topic.read().cursor, topic.info()?.cursor,
+      ]
+      for try await case .event(_, let cursor) in topic.events(from: .oldest).prefix(1) {
+        found.append(cursor)
+      }
+      #expect(found.map { $0?.description } == Array(repeating: "\(own)", count: 5))
+      let lost: TopicCursor = try #require(TopicCursor(own.description.dropLast(6) + "zzzzzz"))
+      let failure = await #expect(throws: SessionFailure.self) {
+        try await topic.publish([2], state: [2], ifUnchangedSince: lost)
+      }
+      #expect(failure?.code == .conflict)
+      try await topic.publish([2], state: [2], ifUnchangedSince: own)
+      var reader = topic.events(after: lost).makeAsyncIterator()
+      #expect(try await reader.next() == .gap(TopicCursor(epoch: own.epoch, number: 0)))
+    }
+  }
+
   @Test("What isn't possible is refused, and the largest event isn't")
   func limits() async throws {
     try await withCluster(["a"]) { nodes, _ in

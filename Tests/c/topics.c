@@ -117,7 +117,11 @@ static void on_request(aloft_exchange exchange, const aloft_http_request *reques
     return;
   }
   stream.topics_count = 1;
-  OK(aloft_http_respond_topics(exchange, sessions, &stream, NULL, request->query));
+  if (strcmp(request->path, "/proven") == 0) {
+    OK(aloft_http_respond_topics_with_proofs(exchange, sessions, &stream, NULL, request->query));
+  } else {
+    OK(aloft_http_respond_topics(exchange, sessions, &stream, NULL, request->query));
+  }
   EXPECT(ALOFT_ECLOSED, aloft_http_respond_topics(exchange, sessions, &stream, NULL, NULL));
 }
 
@@ -195,6 +199,23 @@ static void test_ended_stream(void) {
   EXPECT(ALOFT_EINVAL, aloft_topic_end_streams(sessions, NULL, NULL, "bob", NULL, NULL));
 }
 
+// An ID is the text of the event's cursor, which has a proof only if the program has asked for one.
+static void test_id(const char *topic, size_t proof_length) {
+  char line[32 + ALOFT_CURSORS_TEXT_SIZE], text[ALOFT_CURSORS_TEXT_SIZE];
+  aloft_cursor parsed;
+  publish(topic, NULL, "one");
+  OK(aloft_cursors_format(&last, 1, text, sizeof text));
+  snprintf(line, sizeof line, "GET %.9s?after=%s-zzzzzz", topic, text);
+  const int connection = send_body(line, "");
+  receive_until(connection, "data: one\n\n");
+  char *id = strstr(answer, text);
+  CHECK(strstr(answer, "event: gap") != NULL && id != NULL);
+  id[strcspn(id, "\n")] = 0;
+  CHECK(strlen(id) == strlen(text) + proof_length && aloft_cursors_parse(id, &parsed, 1) == 1);
+  CHECK(parsed.epoch == last.epoch && parsed.number == last.number);
+  close(connection);
+}
+
 static void test_streams(void) {
   const aloft_http_callbacks http = {.struct_size = sizeof http, .on_request = on_request};
   const aloft_attachment_callbacks watch = {sizeof watch, NULL, logged_out};
@@ -210,6 +231,8 @@ static void test_streams(void) {
   use_server(address);
   test_stalled();
   test_ended_stream();
+  test_id("/plain", 0);
+  test_id("/proven", 7);
   receive(send_body("GET /many", ""));
   expect("HTTP/1.1 400");
   expect("a stream must have between 1 and 16 topics, not 17");

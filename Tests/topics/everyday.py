@@ -141,7 +141,8 @@ def a_topic_is_changed_and_deleted(a: Node, b: Node, c: Node) -> None:
 
 
 def the_first_sample_reads_its_event(a: Node, *_: Node) -> None:
-    same(a.call("node/first-sample").partition("-")[2], f"1, {list(b'hello')}]", "what it prints")
+    printed = re.sub(r"\w+-(\d+)-\w{6}", r"\1", a.call("node/first-sample"))
+    same(printed, f"[1, {list(b'hello')}]", "what it prints")
 
 
 STORIES: list[Callable[..., None]] = [

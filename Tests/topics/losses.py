@@ -105,3 +105,43 @@ def a_restored_dump_gives_a_gap_and_a_restart_none(program: Path) -> None:
         expect_gap(follow(node, after), f"an old cursor at node {node.number}")
     cluster.stop()
     server.stop()
+
+
+def restores_that_look_like_restarts_give_a_gap(program: Path) -> None:
+    """The database keeps its identity, so only the cursors can tell."""
+    server = Server(fsync="off")
+    cluster = Cluster(program, url(server))
+    kept = publish(cluster.nodes[0], KEPT)
+    cluster.stop()
+    server.tool("pg_dump", "-Fc", "-f", FOLDER / "dump", "aloft")
+    base = server.base_backup()
+
+    def restore_data() -> None:
+        tables = "string_agg('aloft.' || tablename, ',') from pg_tables where schemaname = 'aloft'"
+        server.sql("truncate " + server.sql(f"select {tables}"))
+        server.tool("pg_restore", "--data-only", "--exit-on-error", "-d", "aloft", FOLDER / "dump")
+
+    def restore_base() -> None:
+        server.stop()
+        server.start_on(base)
+
+    cluster.start()
+    lost = publish(cluster.nodes[0], LOST)
+    # The second time, the new events have the same bytes as the lost ones.
+    for restore in (restore_data, restore_base):
+        ids = {follow(node).pending["id"] for node in cluster.nodes}
+        same(ids, {lost}, "the first IDs of streams")
+        cluster.stop()
+        restore()
+        cluster.start()
+        latest = publish(cluster.nodes[0], NEW)
+        for node in cluster.nodes:
+            expect_gap(follow(node, lost), f"a lost cursor after {restore.__name__}")
+            # Earlier releases have given out cursors without a proof.
+            for cursor in (kept, kept.rpartition("-")[0]):
+                stream = follow(node, cursor)
+                same(stream.through(NEW[-1]), NEW, "the events after a cursor that is kept")
+                same(stream.last, latest, "the ID of the last event")
+        lost = latest
+    cluster.stop()
+    server.stop()

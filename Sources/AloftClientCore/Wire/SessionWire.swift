@@ -9,6 +9,8 @@ package enum SessionWire {
   private static var loanOffset: Int { 51 }
   /// Bytes of an answer before the session's bytes.
   static let answerBytes = SessionOutcome.byteCount + 17
+  /// Stands between events and their proofs. No event has this length, so all releases stop there.
+  private static var proofsMark: UInt32 { .max }
 
   /// Appends a query.
   package static func put(
@@ -25,8 +27,9 @@ package enum SessionWire {
       case .events(let from, let countMax, let bytesMax):
         (5, from, UInt64(bytesMax) << 32 | UInt64(countMax))
       case .follow(let from, let version): (6, from, version)
-      case .topic(let part): (8, part.rawValue, 0)
+      case .topic(let part, let proofs): (8, part.rawValue, proofs?.rawValue ?? 0)
       case .describe: (9, 0, 0)
+      case .proof(let key): (16, key, 0)
       }
     writer.put(kind)
     writer.put(id.high)
@@ -72,8 +75,9 @@ package enum SessionWire {
     case 7: query = .peek
     case 8:
       guard let part = SessionQuery.TopicPart(rawValue: a) else { return nil }
-      query = .topic(part)
+      query = .topic(part, proofs: CursorProofs.Selection(rawValue: b))
     case 9: query = .describe
+    case 16: query = .proof(key: a)
     default: return nil
     }
     return id.map { (query, $0, principal) }
@@ -127,6 +131,10 @@ package enum SessionWire {
     let session: SessionSummary = batch.session
     var writer = ByteWriter()
     put(batch.events.events[...], &writer)
+    if !batch.events.proofs.isEmpty {
+      writer.put(proofsMark)
+      batch.events.proofs.write(to: &writer)
+    }
     unsafe writer.withBytes { bytes in
       var view = unsafe SessionView(session, bytes)
       view.firstEvent = batch.events.first
@@ -141,7 +149,9 @@ package enum SessionWire {
     let session = SessionSummary(
       phase: view.phase, version: view.version, firstEvent: outcome.result.firstEvent,
       nextEvent: view.nextEvent)
-    let found = SessionEvents(first: view.firstEvent, events: unsafe events(view.bytes))
+    var reader = unsafe ByteReader(view.bytes)
+    var found = SessionEvents(first: view.firstEvent, events: events(&reader))
+    if reader.remaining > 0 { found.proofs = CursorProofs(&reader) }
     return .found(OutboxBatch(found, of: session))
   }
 
@@ -176,6 +186,10 @@ package enum SessionWire {
   /// Reads such events.
   package static func events(_ bytes: UnsafeRawBufferPointer) -> [[UInt8]] {
     var reader = unsafe ByteReader(bytes)
+    return events(&reader)
+  }
+
+  private static func events(_ reader: inout ByteReader) -> [[UInt8]] {
     var events: [[UInt8]] = []
     while let length: UInt32 = try? reader.number(), let event = try? reader.array(Int(length)) {
       events.append(event)

@@ -98,7 +98,7 @@ package final class ClusterSessions: @unchecked Sendable {
     attachments = Attachments(owner, requests, scheduler, hasOtherLoops: relay.hasOtherLoops)
     followers = OutboxFollowers(owner, reader, requests, attachments, links, membership, scheduler)
     feeds = SharedFeeds(followers)
-    topics = NodeTopics(owner, requests, followers, secret, waiters, membership, scheduler)
+    topics = NodeTopics(owner, requests, followers, secret, waiters, links, membership, scheduler)
     census = CensusTaker(owner, reader, requests, backend, links, membership, scheduler)
     scheduler.begin { [unowned self] in turnEnds() }
     relay.begin(self)
@@ -191,6 +191,7 @@ package final class ClusterSessions: @unchecked Sendable {
   /// A call on the sessions' stream.
   func called(_ peer: LinkPeer, _ call: IncomingCall, _ message: UnsafeRawBufferPointer) {
     if call.kind == NodeKind.recall { return unsafe requests.forwarder.recalled(call, message) }
+    if call.kind == NodeKind.proofs { return topics.proofSupport.called(call) }
     callCount &+= 1
     if call.kind == NodeKind.census { return unsafe census.called(call, message) }
     unsafe requests.service.called(peer, call, message)
@@ -279,6 +280,7 @@ package final class ClusterSessions: @unchecked Sendable {
 
   /// There is a new link to that node.
   func linkUp(to id: NodeID) {
+    topics.proofSupport.ask(id)
     writable(id)
     followers.linkUp(to: id)
     usageReports?.linkUp(to: id)

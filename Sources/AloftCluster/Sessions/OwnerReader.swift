@@ -130,7 +130,9 @@ package final class OwnerReader {
   ) {
     let now: UInt64 = machine.now()
     guard isInTime(now) else { return body(SessionOutcome(.notAccepting), nil) }
-    if case .topic(let part) = query { return answer(part, ofTopic: id, now: now, body) }
+    if case .topic(let part, let proofs) = query {
+      return answer(part, proofs, ofTopic: id, now: now, body)
+    }
     // A read, which is the most frequent, makes this check with its own look-up.
     if case .read = query {
     } else if query.isUse, owner.isStoringUse(of: id, by: principal, now: now) {
@@ -153,6 +155,11 @@ package final class OwnerReader {
       case .found(let ref): pass(owner.description(of: ref), of: ref, result: .empty, body)
       }
     case .topic: preconditionFailure("a topic's query is answered as a session's")
+    case .proof(let key):
+      switch owner.peek(store.topicID(near: id), by: principal, now: now) {
+      case .refused(let outcome): body(outcome, nil)
+      case .found(let ref): pass([], of: ref, result: .proof(store.proof(of: key, ref)), body)
+      }
     case .touch: body(owner.touch(id, by: principal, now: now), nil)
     case .attach(let number, let since):
       guard owner.term(of: id) >= since else { return body(SessionOutcome(.notReady), nil) }
@@ -181,19 +188,29 @@ package final class OwnerReader {
 
   @inline(never)
   private func answer(
-    _ part: SessionQuery.TopicPart, ofTopic given: SessionID, now: UInt64,
-    _ body: PendingRequest.Answer
+    _ part: SessionQuery.TopicPart, _ proofs: CursorProofs.Selection?, ofTopic given: SessionID,
+    now: UInt64, _ body: PendingRequest.Answer
   ) {
     let id: SessionID = store.topicID(near: given)
     if part != .description, owner.isStoringUse(of: id, by: .anyone, now: now) {
       return body(SessionOutcome(.notReady), nil)
     }
     let reading: SessionReading = owner.peek(id, by: .anyone, now: now)
-    let result: SessionResult = .topic(isAtTwin: id != given)
-    guard let ref: SessionRef = reading.ref, part != .state else {
-      return pass(reading, result: { _ in result }, body)
+    guard let ref: SessionRef = reading.ref else {
+      return pass(reading, result: { _ in .empty }, body)
     }
-    pass(part == .description ? store.topicDescription(ref) : [], of: ref, result: result, body)
+    let last: UInt64 = store.nextEvent(ref) - 1
+    let latest: CursorProof? =
+      proofs == nil ? nil : CursorProofs(last..<last + 1, of: ref, in: store)[last]
+    let result: SessionResult = .topic(isAtTwin: id != given, latestProof: latest)
+    switch part {
+    case .state: pass(reading, result: { _ in result }, body)
+    case .description: pass(store.topicDescription(ref), of: ref, result: result, body)
+    case .nothing:
+      var writer = ByteWriter()
+      if let proofs { CursorProofs(proofs.numbers, of: ref, in: store).write(to: &writer) }
+      pass(writer.take(), of: ref, result: result, body)
+    }
   }
 
   private func pass(

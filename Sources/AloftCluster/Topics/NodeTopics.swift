@@ -1,6 +1,7 @@
 import AloftAtomics
 import AloftClientCore
 import AloftEngine
+import AloftLinks
 import AloftMembership
 package import AloftSession
 
@@ -42,6 +43,7 @@ package final class NodeTopics {
 
   let backlog: TopicBacklog
   let feeds: TopicFeeds
+  let proofSupport: ProofSupport
   /// By the name of the session, while a publish waits.
   var publishers: [[UInt8]: TopicPublisher] = [:]
   /// What all waiting publishes count for.
@@ -61,8 +63,8 @@ package final class NodeTopics {
 
   init(
     _ owner: SessionOwner, _ requests: RequestDispatcher, _ followers: OutboxFollowers,
-    _ secret: ClusterSecret, _ waiters: ReadinessWaiters, _ membership: MembershipView,
-    _ scheduler: SessionScheduler
+    _ secret: ClusterSecret, _ waiters: ReadinessWaiters, _ links: LinkTable,
+    _ membership: MembershipView, _ scheduler: SessionScheduler
   ) {
     self.owner = owner
     self.requests = requests
@@ -71,7 +73,8 @@ package final class NodeTopics {
     self.membership = membership
     self.scheduler = scheduler
     backlog = TopicBacklog(scheduler)
-    feeds = TopicFeeds(followers, scheduler, limits: owner.limits)
+    proofSupport = ProofSupport(owner, links, membership, scheduler)
+    feeds = TopicFeeds(followers, scheduler, proofSupport, limits: owner.limits)
   }
 
   /// Whether all members can read `publishAll`.
@@ -153,6 +156,7 @@ package final class NodeTopics {
   func tick(now: UInt64) {
     let index: UInt64 = membership.lossIndex
     if exchange(&lossIndex, with: index) != index { feeds.dropAll() }
+    proofSupport.tick()
     feeds.tick(now: now)
     backlog.tick(now: now)
     if now >= deadline { endOverdue(now: now) }
@@ -209,9 +213,21 @@ package final class NodeTopics {
     TopicCursor.epoch(of: address.named, version: version, cluster: salt)
   }
 
-  func bounds(of view: SessionView, at address: TopicAddress) -> TopicBounds {
-    TopicBounds(
-      epoch: epoch(of: address, version: view.version), events: view.firstEvent..<view.nextEvent)
+  func query(_ part: SessionQuery.TopicPart, proofs: CursorProofs.Selection) -> SessionQuery {
+    .topic(part, proofs: proofSupport.isEnabled ? proofs : nil)
+  }
+
+  /// What the answer to a query says.
+  func bounds(
+    from query: SessionQuery, _ outcome: SessionOutcome, _ view: SessionView,
+    at address: TopicAddress
+  ) -> TopicBounds {
+    var reader = unsafe ByteReader(view.bytes)
+    var proofs = CursorProofs()
+    if case .topic(.nothing, _) = query { proofs = CursorProofs(&reader) }
+    return TopicBounds(
+      epoch: epoch(of: address, version: view.version), events: view.firstEvent..<view.nextEvent,
+      latestProof: outcome.result.latestProof, proofs: proofs)
   }
 
   /// Passes nil if the topic may exist now, and otherwise why not.
@@ -235,24 +251,25 @@ package final class NodeTopics {
 
   /// Asks the topic's owner. Only its description is found without creating it.
   func find(
-    _ part: SessionQuery.TopicPart, of spec: TopicSpec, deadline: UInt64,
-    _ answer: @escaping (SessionOutcome, Found?) -> Void
+    _ part: SessionQuery.TopicPart, of spec: TopicSpec, proofs: CursorProofs.Selection = .latest,
+    deadline: UInt64, _ answer: @escaping (SessionOutcome, Found?) -> Void
   ) {
     whenAvailable(deadline: deadline) { [self] keys in
       guard let keys else { return answer(unavailable, nil) }
       let address: TopicAddress = address(of: spec, keys)
-      let query: SessionQuery = address.isTwin || part == .description ? .topic(part) : .read
+      let query: SessionQuery =
+        address.isTwin || part == .description ? query(part, proofs: proofs) : .read
       requests.query(query, address.id, .anyone, deadline: deadline) { [self] outcome, view in
         guard !scheduler.hasStopped else { return answer(unavailable, nil) }
         if let view {
-          let bounds: TopicBounds = bounds(of: view, at: address)
+          let bounds: TopicBounds = bounds(from: query, outcome, view, at: address)
           let id: SessionID = outcome.result.isAtTwin ? address.id.twin : address.id
           return answer(outcome, Found(id: id, bounds: bounds, view: view, keys: keys))
         }
         guard outcome.code.isAbsent, part != .description else { return answer(outcome, nil) }
         create(spec, at: address, deadline: deadline) { [self] refusal in
           if let refusal { return answer(refusal, nil) }
-          find(part, of: spec, deadline: deadline, answer)
+          find(part, of: spec, proofs: proofs, deadline: deadline, answer)
         }
       }
     }
@@ -286,7 +303,8 @@ package final class NodeTopics {
     _ spec: TopicSpec, after cursors: [TopicCursor], wantsFeed: Bool, deadline: UInt64,
     isOwnerCurrent: Bool = false, _ answer: @escaping (SessionOutcome, Opened?) -> Void
   ) {
-    find(.nothing, of: spec, deadline: deadline) { [self] outcome, found in
+    let proofs = CursorProofs.Selection(numbers: cursors.map(\.number))
+    find(.nothing, of: spec, proofs: proofs, deadline: deadline) { [self] outcome, found in
       guard let found else { return answer(outcome, nil) }
       let bounds: TopicBounds = found.bounds
       let own: [TopicCursor] = cursors.filter { $0.epoch == bounds.epoch }

@@ -7,7 +7,7 @@ import Synchronization
 package final class TopicBatch {
   package let events: [NumberedEvent]
   /// The events as they are sent, left here by the first reader for the others.
-  package var framed: [UInt8]?
+  package var framed: (bytes: [UInt8], hasProofs: Bool)?
   /// By number, the events that no reader gets, and the principals whose streams they end.
   package let revocations: [UInt64: Principal]
   fileprivate let position: UInt64
@@ -39,11 +39,13 @@ package protocol TopicConsumer: AnyObject {
 /// A position in a topic that needs no task. Used on one event loop; it must be closed.
 package final class TopicReader: Subscriber {
   /// The number of the next event.
-  package var position: UInt64
+  package private(set) var position: UInt64
   var place: Int = 0
   fileprivate var consumer: (any TopicConsumer)?
   fileprivate let group: ReaderGroup
   fileprivate var isPaused: Bool = true
+  /// That of its cursor.
+  private var proof: CursorProof?
 
   /// It is paused at first.
   package init(
@@ -51,16 +53,25 @@ package final class TopicReader: Subscriber {
   ) {
     assert(cursor.epoch == feed.epoch && loop.isCurrent)
     position = cursor.number + 1
+    proof = cursor.proof
     group = feed.group(on: loop)
     self.consumer = consumer
   }
 
   package var name: String { group.feed.name }
-  package var cursor: TopicCursor { TopicCursor(epoch: group.feed.epoch, number: position - 1) }
+  package var cursor: TopicCursor {
+    TopicCursor(epoch: group.feed.epoch, number: position - 1, proof: proof)
+  }
   /// Whether a consumer should leave the rest of its batch for later.
   package var isTimeUp: Bool { group.isTimeUp }
   /// Whether a gap at its position may hide a revocation.
   package var mayMissRevocation: Bool { group.feed.mayHaveRevoked(from: position) }
+
+  package func move(behind number: UInt64, proof: CursorProof?) {
+    assert(number + 1 >= position)
+    position = number + 1
+    self.proof = proof
+  }
 
   package func resume() { if isPaused { group.enqueue(self) } }
 

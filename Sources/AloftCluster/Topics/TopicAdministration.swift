@@ -70,12 +70,13 @@ package struct TopicAdministration {
   ) {
     var (missing, result): (Int, SessionOutcome) = (ids.count, SessionOutcome(.done))
     var found: [Described] = []
+    let query: SessionQuery = topics.query(.description, proofs: .latest)
     for id in ids {
-      requests.query(.topic(.description), id, .anyone, deadline: deadline) { outcome, view in
+      requests.query(query, id, .anyone, deadline: deadline) { outcome, view in
         if let view, let description = TopicDescription(view) {
           let name: [UInt8] = TopicName.prefix + description.name.utf8
           let address: TopicAddress = topics.address(named: name, keys)
-          found.append((description, topics.bounds(of: view, at: address).latest))
+          found.append((description, topics.bounds(from: query, outcome, view, at: address).latest))
         } else if !outcome.code.isAbsent {
           result = outcome.isDone ? SessionOutcome(.uncertain) : outcome
         }

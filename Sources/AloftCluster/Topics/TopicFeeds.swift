@@ -76,7 +76,9 @@ final class TopicFeeds {
         end(.closed)
         return batch.end
       }
-      source.feed?.append(batch, generation: generation)
+      var events: SessionEvents = batch.events
+      if !feeds.proofSupport.isEnabled { events.proofs = CursorProofs() }
+      source.feed?.append(OutboxBatch(events, of: batch.session), generation: generation)
       feeds.recount(source)
       return max(number, batch.end)
     }
@@ -104,6 +106,7 @@ final class TopicFeeds {
   private(set) var byteCount: Int = 0
   private let followers: OutboxFollowers
   private let scheduler: SessionScheduler
+  private let proofSupport: ProofSupport
   private let bytesMax: Int
   private var sources: [SessionID: Source] = [:]
   /// Oldest first.
@@ -111,7 +114,11 @@ final class TopicFeeds {
   /// Those of an earlier epoch, whose readers haven't been told yet.
   private var stale: [Source] = []
 
-  init(_ followers: OutboxFollowers, _ scheduler: SessionScheduler, limits: SessionLimits) {
+  init(
+    _ followers: OutboxFollowers, _ scheduler: SessionScheduler, _ proofSupport: ProofSupport,
+    limits: SessionLimits
+  ) {
+    self.proofSupport = proofSupport
     self.followers = followers
     self.scheduler = scheduler
     bytesMax = limits.memoryBytesMax / Self.limitDivisor

@@ -120,12 +120,15 @@ final class TopicPublisher {
       id: address.id, principal: .anyone, key: requests.newKey(),
       operation: hasFifthForm
         ? EventPublication.topicWrite(batch) : .publishAll(EventPublication.body(batch)))
-    requests.write(request, deadline: deadline) { [self] in
-      answered($0, address, deadline: deadline)
+    requests.write(request, deadline: deadline) { [self, batch] in
+      answered($0, to: batch, address, deadline: deadline)
     }
   }
 
-  private func answered(_ outcome: SessionOutcome, _ address: TopicAddress, deadline: UInt64) {
+  private func answered(
+    _ outcome: SessionOutcome, to batch: [EventPublication], _ address: TopicAddress,
+    deadline: UInt64
+  ) {
     let count: Int = exchange(&sent, with: 0)
     switch outcome.code {
     case .done, .repeated:
@@ -134,14 +137,7 @@ final class TopicPublisher {
         return finish(failing: count, SessionOutcome(.uncertain))
       }
       batchCountMax = receipt.count < count ? 2 * receipt.count : max(batchCountMax, 2 * count)
-      let epoch: UInt64 = topics.epoch(of: address, version: outcome.version)
-      var later: Int = queue.prefix(receipt.count).reduce(0) { $0 + $1.write.events.count }
-      for _ in 0..<receipt.count {
-        let done: Waiting = removeFirst(outcome)
-        later -= done.write.events.count
-        done.answer?(outcome, TopicCursor(epoch: epoch, number: receipt.lastEvent - UInt64(later)))
-      }
-      finish()
+      confirm(batch.prefix(receipt.count), outcome, address)
     case .unknown, .closed:
       topics.create(spec, at: address, deadline: deadline) { [self] refusal in
         if let refusal { finish(failing: count, refusal) } else { finish() }
@@ -162,6 +158,42 @@ final class TopicPublisher {
       finish()
     default: finish(failing: count, outcome)
     }
+  }
+
+  /// Answers the publishes at the front of the queue, which are stored.
+  private func confirm(
+    _ stored: ArraySlice<EventPublication>, _ outcome: SessionOutcome, _ address: TopicAddress
+  ) {
+    let epoch: UInt64 = topics.epoch(of: address, version: outcome.version)
+    let hasProofs: Bool = address.isTwin && topics.proofSupport.isEnabled
+    var number: UInt64 = stored.reduce(outcome.result.receipt.lastEvent) {
+      $0 &- UInt64($1.events.count)
+    }
+    var cursors: [TopicCursor] = stored.map { one in
+      number &+= UInt64(one.events.count)
+      let proof = CursorProof(key: one.key, fingerprint: one.fingerprint, lastEvent: number)
+      return TopicCursor(epoch: epoch, number: number, proof: hasProofs ? proof : nil)
+    }
+    let done: [Waiting] = stored.map { _ in removeFirst(outcome) }
+    let deadline: UInt64 = done.reduce(.max) { min($0, $1.deadline) }
+    var missing: Int = 1
+    func answerAfterLast() {
+      missing -= 1
+      guard missing == 0 else { return }
+      for (waiting, cursor) in zip(done, cursors) { waiting.answer?(outcome, cursor) }
+      finish()
+    }
+    // The first publish with a caller's key may have had other contents, and so another proof.
+    for (index, one) in stored.enumerated()
+    where hasProofs && outcome.code == .repeated && done[index].write.hasCallersKey {
+      missing += 1
+      requests.query(.proof(key: one.key), address.id, .anyone, deadline: deadline) { found, _ in
+        let proof: CursorProof? = found.isDone ? found.result.proof : nil
+        cursors[index] = TopicCursor(epoch: epoch, number: cursors[index].number, proof: proof)
+        answerAfterLast()
+      }
+    }
+    answerAfterLast()
   }
 
   private func finish(failing count: Int, _ outcome: SessionOutcome) {

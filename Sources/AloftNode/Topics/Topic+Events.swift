@@ -42,7 +42,9 @@ extension Topic {
           }
           if let event = taken.first {
             let isNext: Bool = event.number == cursor.number + 1
-            let behind = Cursor(epoch: feed.epoch, number: event.number - (isNext ? 0 : 1))
+            let behind = Cursor(
+              epoch: feed.epoch, number: event.number - (isNext ? 0 : 1),
+              proof: isNext ? event.proof : nil)
             self.cursor = behind
             guard isNext else { return .gap(behind) }
             taken.removeFirst()
@@ -62,7 +64,7 @@ extension Topic {
         let first: Cursor = opened.bounds.resolve(cursor, else: start)
         feed = opened.feed
         defer { cursor = first }
-        return cursor == nil || cursor == first ? nil : .gap(first)
+        return opened.bounds.hasGap(after: cursor) ? .gap(first) : nil
       }
 
       private mutating func refill(_ source: TopicFeed, from position: UInt64) async throws {

@@ -36,7 +36,7 @@ extension Topic {
   ) async throws -> TopicCursor {
     let change = TopicChange(.patch(fields))
     return try await store(
-      TopicWrite([event], key: Self.bytes(of: key), change: change, after: cursor))
+      TopicWrite([event], key: Self.bytes(of: key), change: change, after: verified(cursor)))
   }
 
   /// Stores an event and replaces the state, as ``publish(_:patch:ifUnchangedSince:key:)``
@@ -48,7 +48,7 @@ extension Topic {
   ) async throws -> TopicCursor {
     let change = TopicChange(state: state)
     return try await store(
-      TopicWrite([event], key: Self.bytes(of: key), change: change, after: cursor))
+      TopicWrite([event], key: Self.bytes(of: key), change: change, after: verified(cursor)))
   }
 
   /// Changes the state by a closure, which returns the event that tells of it. If another write has
@@ -90,6 +90,14 @@ extension Topic {
         try await contention.wait(after: failure, isUrgent: turn.isStarving)
       }
     }
+  }
+
+  /// A stored condition has no proof. So a cursor whose event is lost is replaced by one that fits
+  /// no topic, with which only a repetition succeeds.
+  private func verified(_ cursor: TopicCursor?) async throws -> TopicCursor? {
+    guard let cursor, cursor.proof != nil else { return cursor }
+    let bounds: TopicBounds = try await open(after: cursor, wantsFeed: false).bounds
+    return bounds.contradicts(cursor) ? TopicCursor(epoch: 0, number: 0) : cursor
   }
 
   /// Nil if no update had this key. No topic has the epoch 0, so this writes nothing.

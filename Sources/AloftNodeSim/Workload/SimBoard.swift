@@ -25,7 +25,7 @@ package final class SimBoard {
       for event in batch.events {
         if event.number < reader.position { board.sim.violate("a page gets an event twice") }
         if event.number > reader.position { board.gaps += 1 }
-        reader.position = event.number + 1
+        reader.move(behind: event.number, proof: event.proof)
         board.note(event.bytes, at: reader.cursor)
         board.deliveries += 1
       }

@@ -81,7 +81,9 @@ final class SimTopic: Activity {
           return open(reader, afterMs: 1...20)
         }
         reader.cursor = opened.bounds.resolve(given, else: .oldest)
-        if let given, given != reader.cursor, !mayHaveNewEpoch(after: given, at: opened.bounds) {
+        if let given, opened.bounds.hasGap(after: given),
+          !mayHaveNewEpoch(after: given, at: opened.bounds)
+        {
           era.violate("a topic's reader has a false gap at \(caller), after \(given.number)")
         }
         poll(reader, feed, at: caller)
@@ -104,7 +106,7 @@ final class SimTopic: Activity {
         for (number, event) in zip((cursor.number + 1)..., found) {
           if event.number != number { era.violate("a topic's reader skips event \(number)") }
           note(SimWords.read(event.bytes).first ?? 0, at: number)
-          reader.cursor = TopicCursor(epoch: cursor.epoch, number: number)
+          reader.cursor = TopicCursor(epoch: cursor.epoch, number: number, proof: event.proof)
         }
         sim.result.deliveries += found.count
         if era.isActive, sim.chance(20) { return open(reader, afterMs: 0...0) }

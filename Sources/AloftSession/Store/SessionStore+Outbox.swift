@@ -5,6 +5,8 @@ package struct SessionEvents: Hashable, Sendable {
   /// The number of the first one in `events`; of the next event if there are none.
   package var first: UInt64
   package var events: [[UInt8]]
+  /// Empty unless they are a topic's, for a follower.
+  package var proofs = CursorProofs()
 
   package init(first: UInt64, events: [[UInt8]]) {
     self.first = first

@@ -95,7 +95,11 @@ extension SessionStore {
     {
       return .refused(outcome)
     }
-    let found = events(ref, from: next, countMax: limit.events, bytesMax: limit.bytes)
+    var found = events(ref, from: next, countMax: limit.events, bytesMax: limit.bytes)
+    if version != 0, histories.isTopic(ref.number) {
+      let numbers: Range<UInt64> = found.first..<found.first + UInt64(found.events.count)
+      found.proofs = CursorProofs(numbers, of: ref, in: self)
+    }
     return .found(OutboxBatch(found, of: session))
   }
 

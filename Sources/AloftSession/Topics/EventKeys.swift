@@ -11,6 +11,8 @@ struct EventKeys {
     var seconds: UInt32 = 0
     /// A ``KeyFingerprint``; 0 unless the key is known to be a caller's.
     var fingerprint: UInt32 = 0
+
+    var proof: CursorProof { .init(key: key, fingerprint: fingerprint, lastEvent: lastEvent) }
   }
 
   /// What a key counts for against the limits of memory.
@@ -21,8 +23,25 @@ struct EventKeys {
   private var lastEvents: [UInt64: UInt64] = [:]
   /// The version of the newest key that was dropped.
   private(set) var droppedVersion: UInt64 = 0
+  /// That key, for the cursor before the oldest event. It isn't part of a snapshot.
+  private var lastDropped: Entry?
 
   init() {}
+
+  /// The proofs of the cursors with these numbers, in a history that begins with `firstEvent`.
+  func proofs(of numbers: Range<UInt64>, firstEvent: UInt64) -> [CursorProof?] {
+    assert(numbers.lowerBound + 1 >= firstEvent)
+    var rest: ArraySlice<Entry> =
+      entries[entries.partitionPoint { $0.lastEvent < numbers.lowerBound }...]
+    return numbers.map { number in
+      if number < firstEvent {
+        guard let lastDropped else { return nil }
+        if lastDropped.lastEvent == number { return lastDropped.proof }
+      }
+      if let passed: Entry = rest.first, passed.lastEvent < number { rest.removeFirst() }
+      return rest.first?.proof
+    }
+  }
 
   func entry(of key: UInt64) -> Entry? {
     lastEvents[key].map { last in entries[entries.partitionPoint { $0.lastEvent < last }] }
@@ -53,6 +72,7 @@ struct EventKeys {
       entries.removeFirst()
       lastEvents[oldest.key] = nil
       droppedVersion = oldest.version
+      lastDropped = oldest
       dropped(oldest)
     }
     guard entries.startIndex > entries.count else { return }

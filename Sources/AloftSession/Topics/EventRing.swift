@@ -2,6 +2,8 @@
 package struct NumberedEvent: Hashable, Sendable {
   package let number: UInt64
   package let bytes: [UInt8]
+  /// For the cursor behind an event of a topic.
+  package var proof: CursorProof?
 }
 
 /// The events of one session that all its readers in a process share. A reader is a position: the
@@ -34,7 +36,7 @@ package struct EventRing: Sendable {
   package mutating func append(_ batch: SessionEvents, keepingFrom oldest: UInt64) {
     assert(batch.events.isEmpty || !hasEvents(from: batch.first), "events are out of order")
     for (number, bytes) in zip(batch.first..., batch.events) {
-      events.append(NumberedEvent(number: number, bytes: bytes))
+      events.append(NumberedEvent(number: number, bytes: bytes, proof: batch.proofs[number]))
       byteCount += bytes.count + Self.overheadBytes
     }
     historyStart = oldest

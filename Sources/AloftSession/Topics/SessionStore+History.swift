@@ -47,7 +47,7 @@ extension SessionStore {
     let version: UInt64 = records[number].version
     var receipt = PublicationReceipt(count: 0, lastEvent: 0)
     for one in all {
-      let finding: CallerKeys.Finding = find(one, number)
+      let finding: CallerKeys.Finding = find(one.key, number)
       if case .keyAlone = finding, receipt.count == 0 {
         return SessionOutcome(because: .outcomeForgotten)
       }
@@ -65,15 +65,21 @@ extension SessionStore {
     return SessionOutcome(.repeated, version: version, result: .receipt(receipt))
   }
 
-  private func find(_ publication: PublicationView, _ number: UInt32) -> CallerKeys.Finding {
-    if let entry: EventKeys.Entry = histories[number]?.keys.entry(of: publication.key) {
+  /// That of the publication with this key, whose events may be gone.
+  package func proof(of key: UInt64, _ ref: SessionRef) -> CursorProof? {
+    guard case .entry(let entry) = find(key, ref.number) else { return nil }
+    return CursorProof(key: key, fingerprint: entry.fingerprint, lastEvent: entry.number)
+  }
+
+  private func find(_ key: UInt64, _ number: UInt32) -> CallerKeys.Finding {
+    if let entry: EventKeys.Entry = histories[number]?.keys.entry(of: key) {
       return .entry(CallerKeys.Entry(entry))
     }
-    return callerKeys[number]?.find(publication.key) ?? .nothing
+    return callerKeys[number]?.find(key) ?? .nothing
   }
 
   private func isKnown(_ publication: PublicationView, _ number: UInt32) -> Bool {
-    if case .nothing = find(publication, number) { false } else { true }
+    if case .nothing = find(publication.key, number) { false } else { true }
   }
 
   /// Stores all of it and returns nil, or changes nothing and says why.

@@ -20,7 +20,11 @@ package enum SessionQuery: Hashable, Sendable {
   /// The bytes are a ``SessionDescription``. This is no use.
   case describe
   /// A topic, which may have the twin of the ID: see ``SessionResult/isAtTwin``.
-  case topic(TopicPart)
+  /// With `proofs` the result has that of the latest cursor, and the part `nothing` has the
+  /// selected ones as its bytes. Owners of earlier releases send none.
+  case topic(TopicPart, proofs: CursorProofs.Selection?)
+  /// The result is the ``CursorProof`` of a topic's publication with this key. This is no use.
+  case proof(key: UInt64)
 
   /// What a query of a topic returns as its bytes.
   package enum TopicPart: UInt64, Sendable {
@@ -32,7 +36,7 @@ package enum SessionQuery: Hashable, Sendable {
   /// It can be sent only once all members read this ``EntryForm``.
   var formNeeded: UInt8 {
     switch self {
-    case .describe, .topic: EntryForm.fifth
+    case .describe, .topic, .proof: EntryForm.fifth
     case .peek: EntryForm.fourth
     default: EntryForm.first
     }
@@ -42,7 +46,7 @@ package enum SessionQuery: Hashable, Sendable {
   package var isUse: Bool {
     switch self {
     case .read, .touch, .events: true
-    case .topic(let part): part != .description
+    case .topic(let part, _): part != .description
     case .attach(let number, _): number & SessionConnection.passiveBit == 0
     default: false
     }

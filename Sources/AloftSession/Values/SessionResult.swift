@@ -44,8 +44,18 @@ package struct SessionResult: Hashable, Sendable {
   package var creation: UInt64 { rawValue }
 
   /// Of a query of a topic: whether the topic has the twin of the ID that was asked for.
-  package static func topic(isAtTwin: Bool) -> Self { Self(rawValue: isAtTwin ? 1 : 0) }
-  package var isAtTwin: Bool { rawValue != 0 }
+  /// Earlier releases take any other result than 0 for a yes, and ask for no proof.
+  package static func topic(isAtTwin: Bool, latestProof: CursorProof?) -> Self {
+    Self(rawValue: UInt64(latestProof?.rawValue ?? 0) << 32 | (isAtTwin ? 1 : 0))
+  }
+  package var isAtTwin: Bool { rawValue & 1 != 0 }
+  package var latestProof: CursorProof? { CursorProof(rawValue: UInt32(rawValue >> 32)) }
+
+  /// Of a query of a proof; nil if the key is forgotten.
+  package static func proof(_ proof: CursorProof?) -> Self {
+    Self(rawValue: UInt64(proof?.rawValue ?? 0))
+  }
+  package var proof: CursorProof? { CursorProof(rawValue: UInt32(truncatingIfNeeded: rawValue)) }
 
   /// Of an attach that another loop of the node has asked for: the node's number for it.
   package static func attachment(_ number: UInt64) -> Self { Self(rawValue: number) }
