@@ -16,6 +16,7 @@ import everyday
 import guides
 import losses
 import memory
+import navigation
 import page
 from board import Cluster
 from harness import ROOT
@@ -54,9 +55,12 @@ SCENARIOS: dict[str, Callable[[Path], None]] = {
     "standby": partial(tell, losses.a_promoted_standby_gives_a_gap),
     "owner": partial(tell, losses.so_it_does_when_the_owner_dies_too),
     "dump": partial(tell, losses.a_restored_dump_gives_a_gap_and_a_restart_none),
+    "restores": partial(tell, losses.restores_that_look_like_restarts_give_a_gap),
+    "links": partial(on_cluster, navigation.STORIES, 256, 1, False),
+    "many-links": partial(on_cluster, navigation.LONG_STORIES, 256, 1, False),
 }
 # These run one at a time, after the others.
-LONG: list[str] = ["page-postgres", "crowd-log", "crowd-postgres"]
+LONG: list[str] = ["page-postgres", "crowd-log", "crowd-postgres", "many-links"]
 
 
 def run_inside(name: str, program: Path) -> None:
