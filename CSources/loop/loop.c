@@ -1,11 +1,23 @@
 // The loop itself: set-up, the turn, sleeping and waking, the end.
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 #include "internal.h"
+
+// libuv's handler of fork() calls close() in the child, where a pending cancellation would end it.
+// These handlers are added after libuv's, and so run before and after it.
+static _Thread_local int cancellation;
+static void hold_cancellation(void) {
+  pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancellation);
+}
+static void restore_cancellation(void) { pthread_setcancelstate(cancellation, NULL); }
+static void guard_forks(void) {
+  pthread_atfork(hold_cancellation, restore_cancellation, restore_cancellation);
+}
 
 // Hands over what has been gathered; afterwards the arena and the records are free again.
 void aloft__flush(aloft__loop *loop, int final) {
@@ -124,6 +136,8 @@ int aloft__loop_create(const aloft__options *options, uv_loop_t *host,
     loop_free(loop);
     return status;
   }
+  static pthread_once_t forks_guarded = PTHREAD_ONCE_INIT;
+  pthread_once(&forks_guarded, guard_forks);
   status = uv_poll_init(loop->uv, &loop->wake, loop->wake_descriptor);
   if (status != 0) {
     if (host == NULL) uv_loop_close(&loop->own);

@@ -91,7 +91,7 @@ static void test_cancelled(void) {
   CHECK(pthread_create(&thread, NULL, fork_cancelled, &pid) == 0);
   CHECK(pthread_join(thread, &result) == 0 && result == PTHREAD_CANCELED);
   CHECK(pid > 0 && waitpid(pid, &status, 0) == pid);
-  CHECK(WIFEXITED(status)); // libuv's own handler can end the child before its _exit.
+  CHECK(WIFEXITED(status) && WEXITSTATUS(status) == 7);
 }
 
 // The count of the descriptors that a program has which a child becomes.
