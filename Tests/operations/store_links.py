@@ -158,7 +158,7 @@ def lost_database_flows(cluster):
     node = next(node for node in cluster.nodes if node is not leader)
     lose_flows_to_host(node, server.host)
     run("iptables", "-A", "INPUT", "-p", "tcp", "--tcp-flags", "RST", "RST", "-j", "DROP")
-    expect_service(cluster, ids, REPLACED_S)
+    expect_service(cluster, ids, CONTAINED_S)
 
 
 def unheard_client(cluster):

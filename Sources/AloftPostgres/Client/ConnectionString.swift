@@ -8,11 +8,11 @@ package struct ConnectionString: Sendable, CustomStringConvertible {
   package let description: String
   private let allowsPlaintext: Bool
 
-  /// Unless the string or the environment has them. A connection whose packets are lost is
-  /// replaced before the leader takes its node for one with a hung disk, after two seconds.
+  /// Unless the string or the environment has them. A primary that vanishes without closing its
+  /// connections is given up after three seconds.
   private static let defaults: [String: String] = [
     "connect_timeout": "2", "fallback_application_name": "aloft", "keepalives_idle": "1",
-    "keepalives_interval": "1", "tcp_user_timeout": "1000",
+    "keepalives_interval": "1", "tcp_user_timeout": "3000",
   ]
 
   /// - Parameter allowsPlaintext: whether other machines may be reached without encryption.
