@@ -181,7 +181,8 @@ extension SessionClientCore {
     let now = loop.machine.now()
     let earlier: ClientTurns? = session.flatMap { turns[$0] }
     guard requests.count + heldCount < options.requestsMax,
-      backlog.admits(deadline: deadline, now: now, otherNs: turnNs(behind: earlier, now: now)),
+      !isInBacklog(kind)
+        || backlog.admits(deadline: deadline, now: now, otherNs: turnNs(behind: earlier, now: now)),
       earlier?.backlog.admits(deadline: deadline, now: now) != false
     else {
       unsafe answer(busy, none)
@@ -214,6 +215,11 @@ extension SessionClientCore {
     return number
   }
 
+  /// A node answers other requests while writes wait, so those wait only for the window.
+  private func isInBacklog(_ kind: ClientFrameKind) -> Bool {
+    kind == .write || onTheirWay >= Self.onTheirWayMax
+  }
+
   /// The least time until a write may follow the earlier ones of its session.
   private func turnNs(behind earlier: ClientTurns?, now: UInt64) -> UInt64 {
     guard let earlier, earlier.underWay >= options.writesPerSession else { return 0 }
@@ -229,7 +235,9 @@ extension SessionClientCore {
   private static let overheadBytes = 128
 
   private func begin(_ request: ClientRequest, now: UInt64) {
-    request.ticket = backlog.enter(cost: request.body.count + Self.overheadBytes, now: now)
+    if isInBacklog(request.kind) {
+      request.ticket = backlog.enter(cost: request.body.count + Self.overheadBytes, now: now)
+    }
     requests[request.number] = request
     order.append(request.number)
     if order.count > 64, order.count > 2 * requests.count {
@@ -282,7 +290,9 @@ extension SessionClientCore {
 
   /// Whether a request has waited behind others until its answer can't come in time any more.
   private func isTooLate(_ request: ClientRequest, now: UInt64) -> Bool {
-    guard request.deadline < now + flightNs.usual else { return false }
+    guard request.deadline < now + (request.kind == .write ? flight.usualNs : 0) else {
+      return false
+    }
     if request.turnTicket != nil, let session: String = request.session {
       if turns[session]?.backlog.isCongested == true { return true }
     }
@@ -327,9 +337,8 @@ extension SessionClientCore {
     if let ticket = request.turnTicket, let session = request.session {
       turns[session]?.backlog.leave(ticket, with: outcome, deadline: request.deadline, now: now)
     }
-    if !outcome.code.isInconclusive {
-      let tookNs: UInt64 = now.saturatingMinus(request.sentAt)
-      flightNs = (min(flightNs.last, tookNs), tookNs)
+    if request.kind == .write, !outcome.code.isInconclusive {
+      flight.note(now.saturatingMinus(request.sentAt))
     }
     if request.isSent {
       request.isSent = false

@@ -36,8 +36,8 @@ package final class SessionClientCore: @unchecked Sendable {
   var isPumping = false
   /// Of `requests`, in bytes.
   var backlog = Backlog()
-  /// The shorter of the times that the node took for its last two results, and the last of them.
-  var flightNs: (usual: UInt64, last: UInt64) = (0, 0)
+  /// Of writes.
+  var flight = FlightTime()
   /// The last entry of the log that some node is known to have applied.
   var knownIndex: UInt64 = 0
   package var subscriptions: [UInt32: ClientSubscription] = [:]

@@ -107,7 +107,7 @@ struct OrderStories {
       try await eventually("the impatient are answered") { log.count == 300 }
       await nodes[0].end()
       try await eventually("all are answered") { log.count == 600 }
-      #expect(log.codes.withLock { Set($0) }.isSubset(of: [.notAccepting, .uncertain]))
+      #expect(log.codes.withLock { Set($0) }.isSubset(of: [.notAccepting, .uncertain, .busy]))
     }
   }
 

@@ -7,9 +7,9 @@ import AloftSession
 /// Shares a node's resources between principals: a client with many requests waits for its own, and
 /// doesn't exclude others.
 ///
-/// A request that can wait is never refused. If a connection's answers aren't read yet, or its
-/// principal has its maximum number of requests under way, it isn't read from until there is room.
-/// That time counts against the request's limit.
+/// If a connection's answers aren't read yet, or its principal has its maximum number of requests
+/// under way, it isn't read from until there is room. That time counts against a request's limit,
+/// and one that would be late is refused.
 extension ClientListener {
   // MARK: Connections
 

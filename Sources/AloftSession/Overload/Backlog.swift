@@ -3,8 +3,8 @@ internal import AloftAtomics
 /// The account of a queue's unfinished work, which bounds that queue by time. It estimates how long
 /// new work would take, and refuses what would be late. Times are in nanoseconds.
 ///
-/// Only slow progress is overload. A queue that stands still, as in a failover, gives no estimate,
-/// and neither does one that has just been empty or quick: its rate is not its capacity.
+/// Only slow progress is overload. A queue that has just been empty or quick gives no estimate,
+/// because its rate is not its capacity. That stays so if it then stands still, as in a failover.
 package struct Backlog {
   /// One piece of work in the queue.
   package struct Ticket {

@@ -7,8 +7,7 @@ struct EntryWindow {
   private static var flightMaxNs: UInt64 { 1_000_000_000 }
 
   private(set) var size: Int
-  /// The time from the last stored entry's departure to its result.
-  private(set) var flightNs: UInt64 = 0
+  private(set) var flight: FlightTime = .init()
   private let sizeMax: Int
 
   init(sizeMax: Int) {
@@ -17,7 +16,7 @@ struct EntryWindow {
   }
 
   mutating func note(flightNs: UInt64) {
-    self.flightNs = flightNs
+    flight.note(flightNs)
     if flightNs > Self.flightMaxNs, size > Self.sizeMin { size -= 1 }
     if flightNs < Self.flightMaxNs / 2, size < sizeMax { size += 1 }
   }

@@ -72,7 +72,7 @@ extension SessionOwner {
   /// Drops the writes whose callers won't see their result, unless the log may have them.
   func dropOverdue() {
     guard pendingOperations > 0, !store.has(.queuesUnbounded) else { return }
-    let doneAt: UInt64 = backlog.isCongested ? now + window.flightNs : now
+    let doneAt: UInt64 = backlog.isCongested ? now + window.flight.usualNs : now
     if buildingDeadline < doneAt { closeEntry() }
     dropOperations(from: { $0.sentAt == nil && $0.deadline < doneAt }) { operation, _ in
       guard operation.deadline < doneAt else { return nil }
