@@ -303,7 +303,9 @@ package final class NodeTopics {
     _ spec: TopicSpec, after cursors: [TopicCursor], wantsFeed: Bool, deadline: UInt64,
     isOwnerCurrent: Bool = false, _ answer: @escaping (SessionOutcome, Opened?) -> Void
   ) {
-    let proofs = CursorProofs.Selection(numbers: cursors.map(\.number))
+    // The numbers of other topics' cursors could span the whole history, so those go first.
+    let isMixed: Bool = cursors.contains { $0.epoch != cursors[0].epoch }
+    let proofs = CursorProofs.Selection(numbers: isMixed ? [] : cursors.map(\.number))
     find(.nothing, of: spec, proofs: proofs, deadline: deadline) { [self] outcome, found in
       guard let found else { return answer(outcome, nil) }
       let bounds: TopicBounds = found.bounds
@@ -314,6 +316,9 @@ package final class NodeTopics {
             spec, after: own, wantsFeed: wantsFeed, deadline: deadline, isOwnerCurrent: true, answer
           )
         }
+      }
+      if isMixed, own.contains(where: { $0 != bounds.latest }) {
+        return open(spec, after: own, wantsFeed: wantsFeed, deadline: deadline, answer)
       }
       guard wantsFeed else {
         return answer(outcome, Opened(bounds: bounds, feed: nil, keys: found.keys))
