@@ -175,8 +175,10 @@ struct Service: Sendable {
     repeat {
       try? await Task.sleep(for: Self.pause)
     } while (try? await gateway.loop.run(isBusy)) == true && .now < end
-    gateway.loop.executeSurely { gateway.close() }
+    let isClosed: Bool = (try? await gateway.loop.run { gateway.close() }) != nil
     await closed
+    // Another thread may touch an ended loop's timers only when its own thread has left it.
+    if !isClosed { gateway.loop.executeSurely { gateway.close() } }
     await exit.drain(until: end + lastWords)
     await gateway.launcher.wait()
     await servers.shutdown(within: Launcher.patience)
