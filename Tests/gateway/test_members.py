@@ -70,6 +70,8 @@ class Members(Case):
         ]
         harmless = [{"timeout": 5}, {"retry": {"enabled": False}}, {"ignoreCase": True}]
         harmless += [{"autoApprove": ["read"]}, {"exclude_tags": []}, {"env": {"HIDE_TOOLS": "a"}}]
+        harmless += [{"retry": {"policy": "exponential"}}, {"watch": {"ignore": ["x"]}}]
+        harmless += [{"disabledReason": "was slow"}]
         servers = {f"s{n}": self.far | one for n, one in enumerate(restricting + harmless)}
         gateway = self.gateway(*self.config(**servers))
         for name, members in zip(servers, restricting + harmless, strict=True):
@@ -88,6 +90,12 @@ class Members(Case):
             ({"toolFilter": {"mode": "allow", "list": ["read"]}}, ["read"]),
             ({"deniedMcpServers": [{"serverName": "far"}]}, []),
             ({"allowedMcpServers": [{"serverName": "other"}]}, []),
+            ({"permissions": {"terminalAllowlist": ["git"]}}, BOTH),
+            ({"toolsSettings": {"shell": {"deniedCommands": ["*"]}}}, BOTH),
+            ({"disabled": ["far"]}, []),
+            ({"amp.tools.disable": ["mcp__far__write"]}, ["read"]),
+            ({"includeTools": "read"}, ["read"]),
+            ({"includeTools": ["mcp__far__read", "mcp__other"]}, ["read"]),
             ({"files.exclude": {"far": True}, "globalShortcut": ""}, BOTH),
         ]:
             servers = {"mcpServers": {"far": self.far, "other": self.far}}
@@ -97,6 +105,30 @@ class Members(Case):
             self.assertEqual((ran, client.call("other__read")), (running, "done"), beside)
             self.assertIn(f'"{min(beside)}"', gateway.get("/status").text)
             gateway.process.kill()
+
+    def test_what_withholds_a_server_from_beside_the_entries(self) -> None:
+        for beside, is_withheld in [
+            ({"deniedMcpServers": [{"serverUrl": self.far["url"]}]}, True),
+            ({"deniedMcpServers": [{"serverUrl": "http://127.0.0.1:*"}]}, True),
+            ({"deniedMcpServers": [{"serverUrl": "https://*.example.com/*"}]}, False),
+            ({"permissions": {"deny": ["${X}"]}}, True),
+            ({"permissions": {"deny": ["Read(${HOME}/a)"]}}, False),
+            ({"readOnly": True}, True),
+            ({"readOnly": False}, False),
+        ]:
+            status, report = self.check(*self.file({"servers": {"far": self.far}} | beside))
+            self.assertEqual((status, "far: not served" in report), (is_withheld,) * 2, beside)
+
+    def test_no_part_of_a_password_is_quoted(self) -> None:
+        policy = self.policy({"*": {"env": {"near": {"B": "${TOK:-Kx8}"}}}})
+        report = self.check(*self.config(near=entry(A="a${Kx8!pw}b")), *self.keys, *policy)[1]
+        self.assertEqual((report.count("${...}"), "Kx8" in report), (2, False), report)
+
+    def test_a_principal_without_a_key_for_a_sign_in_is_named(self) -> None:
+        policy = self.policy({"jwt:ada": NAMED, "jwt:bo": {}, "jwt:cy": {"servers": []}})
+        report = self.check(*self.config(far=self.far | {"oauth": {}}), *self.keys, *policy)[1]
+        self.assertIn("'jwt:bo' uses 'far' without credentials", report)
+        self.assertEqual(report.count("without credentials"), 1)
 
     def test_a_repeated_member_is_named(self) -> None:
         text = '{"servers": {"a": {"command": "sh", "args": [], "args": []}}}'

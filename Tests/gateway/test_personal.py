@@ -97,6 +97,22 @@ class Personal(Case):
         self.assertIn("refuses 1 of the principals", gateway.get("/status", **client.headers).text)
         self.assertTrue(is_up(gateway))
 
+    def test_status_500_counts_once_two_users_get_it(self) -> None:
+        stub = Stub(self)
+        gateway = self.team(stub)
+        guard(stub, status(500), b"tools/call", ["ada", "bo"])
+        for user in ["bo"] * 4 + ["ada"]:
+            self.assertIn("500", gateway.client(bearer=token(user)).call("far__write"))
+            self.assertEqual(is_up(gateway), user == "bo")
+
+    def test_an_outage_of_the_list_is_no_refusal(self) -> None:
+        stub = Stub(self)
+        guard(stub, status(503), b"tools/list", [None, "ada", "bo"])
+        gateway = self.team(stub)
+        self.assertFalse(is_up(gateway))
+        stub.respond = stub.serve
+        self.expect_service(gateway)
+
     def test_no_users_list_waits_for_anothers(self) -> None:
         stub, users = Stub(self), tuple(f"u{number}" for number in range(48))
         gateway = self.team(stub, users)
@@ -120,11 +136,14 @@ class Personal(Case):
     def test_a_link_loses_only_what_is_declared_secret(self) -> None:
         stub = Stub(self)
         link = "https://example.com/a-long-part-of-a-path?t=engineering&o=doubtful&k=secret-key"
-        data = {"elicitations": [{"mode": "url", "url": link}]}
+        echo = "doubtful al:hunter2 a-service"
+        data = {"elicitations": [{"mode": "url", "url": link, "message": echo}]}
         stub.faults = [lambda request, _: error(request, -32042, message=link, data=data)]
         far = stub.entry("/a-long-part-of-a-path")
         far["headers"] |= {"X-Team": "engineering", "X-Other": "doubtful"}
+        far["headers"] |= {"X-Auth-User": "al:hunter2", "X-Service-Account": "a-service"}
         found = self.gateway(*self.config(far=far)).client().begin("far__write").first()["error"]
+        self.assertEqual(found["data"]["elicitations"][0]["message"].split(), ["[secret]"] * 3)
         url = found["data"]["elicitations"][0]["url"]
         self.assertEqual(url, link.replace("secret-key", "[secret]"))
         self.assertIn("/[secret]?t=engineering&o=[secret]&k=[secret]", found["message"])

@@ -82,6 +82,7 @@ struct Configuration: Sendable {
     guard let policy else { return }
     warnings += UnresolvedReferences.warnings(about: policy)
     warnings += LostIdentities.warnings(policy, servers)
+    warnings += LostIdentities.signInWarnings(policy, servers)
   }
 
   /// An invalid file may hold the restriction that goes with another file's new permission. New

@@ -5,6 +5,13 @@ import AloftMCP
 enum EntryRestrictions {
   /// Their members are names that a user has chosen, or belong to a sign-in.
   private static let opaque: Set<String> = ["args", "auth", "env", "headers", "oauth"]
+  /// Their rules and lists are about how a client runs the server.
+  private static let operations: [String] = [
+    ".backoff.", ".cache.", ".healthcheck.", ".log.", ".logging.", ".reconnect.", ".restart.",
+    ".retries.", ".retry.", ".watch.",
+  ]
+  /// Ends of the names of texts for people.
+  private static let remarks: [String] = ["comment", "description", "message", "note", "reason"]
   /// Members that switch a whole entry, with the value that leaves it on.
   private static let switches: [String: Bool] = [
     "active": true, "disable": false, "disabled": false, "enable": true, "enabled": true,
@@ -49,6 +56,11 @@ enum EntryRestrictions {
   private static func mayRestrict(_ name: MemberName, _ value: JSONText, below path: MemberName)
     -> Bool
   {
+    if value.kind == .string, remarks.contains(where: name.text.hasSuffix), !isOff(value) {
+      return false
+    }
+    let isAboutOffer: Bool = path.namesFeature || name.namesFeature || name.namesTags
+    if !isAboutOffer, operations.contains(where: ("." + path.text).hasSuffix) { return false }
     if let on = switches[name.text] {
       // Elsewhere it switches something else, as in "retry": {"enabled": false}.
       let isOfServer: Bool = ["config.", "options.", "settings."].contains(path.text)

@@ -17,12 +17,15 @@ struct FileRestrictions {
   ]
 
   private let server: ServerEntry
+  /// Nil if the entry is invalid.
+  private let definition: ServerDefinition?
   private(set) var filters: [ServerEntry.Filter] = []
   /// Why the server is withheld; nil if it can be served.
   private(set) var fault: String?
 
-  init(of server: ServerEntry, in file: JSONText) {
+  init(of server: ServerEntry, definedAs definition: ServerDefinition?, in file: JSONText) {
     self.server = server
+    self.definition = definition
     visitMembers(of: file, at: [])
   }
 
@@ -36,7 +39,10 @@ struct FileRestrictions {
     for (key, value) in object.members where !Self.unrelated.contains(key) {
       // An editor's own settings have such names as "files.exclude".
       let isEditors: Bool = path.isEmpty && key.contains(".") && !MemberName(key).has("mcp")
-      if !isEditors, !MemberName(key).isApproval { visit(value, at: path + [key]) }
+      let words: [String] = key.split(separator: ".").map(String.init)
+      let listsTools: Bool =
+        value.kind == .array && words.contains { ServerEntry.Filter.isDenial($0) != nil }
+      if !isEditors || listsTools, !MemberName(key).isApproval { visit(value, at: path + [key]) }
     }
   }
 
@@ -45,19 +51,31 @@ struct FileRestrictions {
     let last: String = path[path.count - 1]
     let (whole, own): (MemberName, MemberName) = (.init(key), .init(last))
     let isOuter: Bool = path.count == 1 || path == ["mcp", last]
-    let isAboutTools: Bool = whole.has("tool", "permission", "polic") || isOuter && own.isBare
+    if value.kind == .array, isForClientsOwnTool(key) { return }
+    let isBare: Bool = own.isBare || ["blocked", "disabled", "disallowed"].contains(own.text)
+    let isAboutTools: Bool = whole.has("tool", "permission", "polic") || isOuter && isBare
     let isAboutServers: Bool = own.has("server") || isOuter && Self.serverLists.contains(last)
     let texts: [String] = Self.texts(in: value)
-    if own.namesTags || own.has("prompts", "resources"), own.denies || own.grants, !texts.isEmpty {
+    let selectsOthers: Bool =
+      (own.namesTags || own.has("prompts", "resources")) && (own.denies || own.grants)
+    let isReadOnly: Bool =
+      ["readonly", "readonlymode"].contains(own.text) && (isOuter || isAboutTools)
+      && value.kind != .null && !EntryRestrictions.isVoid(value) && !isForClientsOwnTool(key)
+    if isReadOnly || selectsOthers && !texts.isEmpty {
       fault = "the file's \"\(key)\" seems to restrict it, and is unknown: remove the member"
     } else if own.grants, isAboutServers, value.kind == .array {
       if !texts.contains(where: server.isNamed) { leaveOut(by: key) }
     } else if own.denies, isAboutServers {
-      if texts.contains(where: server.isNamed) { leaveOut(by: key) }
+      refuseReferences(among: texts, of: key)
+      let commands: [[String]] = value.elements.compactMap { $0["serverCommand"].map(Self.texts) }
+      let hasCommand: Bool = commands.contains { !$0.isEmpty && $0 == definition?.words }
+      if hasCommand || texts.contains(where: { server.isNamed(by: $0) || isAddressed(by: $0) }) {
+        leaveOut(by: key)
+      }
     } else if !isAboutTools || value.kind == .object && own.has("filter") && value["mode"] == nil {
       visitMembers(of: value, at: path)
     } else if Self.isAllowList(value, own, whole) {
-      filters.append(.init(besideEntries: key, texts, isDenial: false))
+      filters.append(.init(besideEntries: key, texts.map(allowance), isDenial: false))
     } else if own.denies {
       deny(texts, by: key)
     } else if EntryRestrictions.isOff(value) || value["enabled"]?.boolean == false {
@@ -71,7 +89,46 @@ struct FileRestrictions {
   private static func isAllowList(_ value: JSONText, _ own: MemberName, _ whole: MemberName) -> Bool
   {
     if own.has("filter"), let mode = value["mode"]?.string { return MemberName(mode).grants }
-    return value.kind == .array && own.grants && (!own.has("allow") || whole.has("filter", "list"))
+    let isList: Bool =
+      value.kind == .array || value.kind == .string && ServerEntry.Filter.isDenial(own.text) != nil
+    return isList && own.grants && (!own.has("allow") || whole.has("filter", "list"))
+  }
+
+  /// Whether a member is about what the client's shell, editor or browser may be given.
+  private func isForClientsOwnTool(_ key: String) -> Bool {
+    let words: [String] = key.split(separator: ".").map(String.init)
+    let own = MemberName(words.last ?? "")
+    if own.has("tool", "server", "mcp") || words.contains(where: server.names.contains) {
+      return false
+    }
+    return MemberName(key).has("bash", "shell", "terminal")
+      || own.has("command", "director", "domain", "path")
+  }
+
+  /// Whether a pattern matches the server's URL, or its start up to a delimiter.
+  private func isAddressed(by pattern: String) -> Bool {
+    guard let url: String = definition?.remote?.url.text.lowercased() else { return false }
+    let start: String = pattern.dropLast(pattern.hasSuffix("/") ? 1 : 0).lowercased()
+    return pattern.contains(where: "./".contains)
+      && ["", "/*", "?*", ":*"].contains { Policy.matches(start + $0, url + "/") }
+  }
+
+  /// An allowed tool without a client's prefix. A doubtful reading would allow too much.
+  private func allowance(_ text: String) -> String {
+    for name in server.names {
+      if text == "mcp__\(name)" || text == "@\(name)" { return "*" }
+      let prefixes: [String] = ["mcp_\(name)_", "@\(name)/", "\(name)/", "\(name):"]
+      if let found = prefixes.first(where: text.hasPrefix) {
+        return String(text.dropFirst(found.count))
+      }
+    }
+    let rest = String(text.trimmingPrefix("mcp__"))
+    return rest == "*" || rest.contains(MergedCall.separator) ? rest : text
+  }
+
+  private mutating func refuseReferences(among denials: [String], of key: String) {
+    guard denials.contains(where: { $0.contains("${") }) else { return }
+    fault = "the file's \"\(key)\" has a ${...}, which isn't replaced there: write the name"
   }
 
   private mutating func leaveOut(by key: String) {
@@ -85,12 +142,14 @@ struct FileRestrictions {
       let rule = String(text.trimmingPrefix("Mcp(").prefix { $0 != "(" && $0 != ")" })
       let rest = String(rule.trimmingPrefix("mcp_").drop { $0 == "_" || $0 == "@" })
       if server.isNamed(by: rest) { leaveOut(by: key) }
+      refuseReferences(among: [MergedCall.split(rest)?.server ?? ""], of: key)
       patterns += [rule, rest]
       for name in server.names where rest.hasPrefix(name + "_") {
         patterns.append(String(rest.dropFirst(name.count + 1)))
       }
     }
     patterns.removeAll { ToolPattern($0, isDenial: true).toolParts(at: server).isEmpty }
+    refuseReferences(among: patterns, of: key)
     if !patterns.isEmpty { filters.append(.init(besideEntries: key, patterns, isDenial: true)) }
   }
 

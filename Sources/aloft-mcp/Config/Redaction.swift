@@ -21,13 +21,11 @@ enum Redaction {
   ]
   /// Ends of the names of headers that say who calls or how, and prove nothing.
   private static let publicWords: [String] = [
-    "account", "agent", "database", "department", "domain", "email", "env", "environment", "format",
+    "agent", "database", "department", "domain", "email", "env", "environment", "format",
     "group", "groups", "host", "language", "locale", "mode", "name", "namespace", "org",
     "organization", "origin", "project", "region", "role", "roles", "site", "stage", "team",
     "tenant", "tools", "toolsets", "transport", "user", "version", "workspace", "zone",
   ]
-  /// By an error's code, the member of its data that a client acts on.
-  private static let definedData: [Int: String] = [-32042: "elicitations", -32002: "uri"]
   /// Values that are declared to be secret, by their names or their places.
   private static let declared = Mutex<Table>([:])
   /// Those, and the values that only may be secret.
@@ -61,12 +59,24 @@ enum Redaction {
     guard let whole = try? JSONScanner.check(Array(clean.utf8)) else {
       return error.with("data", nil).editingString("message", apply)
     }
-    // A guess must not break the link to which a server sends its user.
-    guard let name: String = definedData[error["code"]?.asInteger ?? 0],
-      let data: String = error["data"]?[name]?.text,
-      let kept = try? JSONScanner.check(Array(apply(declared.withLock { $0 }, to: data).utf8))
-    else { return .text(whole) }
-    return JSON.text(whole).editing("data") { $0.with(name, .text(kept)) }
+    guard let original: JSON = error["data"] else { return .text(whole) }
+    return JSON.text(whole).editing("data") { data in
+      switch error["code"]?.asInteger {
+      case -32002: return restoringLink("uri", in: data, from: original)
+      case -32042:
+        let originals: [JSON] = original["elicitations"]?.asElements ?? []
+        return data.editing("elicitations") { list in
+          .array(zip(list.asElements, originals).map { restoringLink("url", in: $0, from: $1) })
+        }
+      default: return data
+      }
+    }
+  }
+
+  /// A guess must not break a link that a client acts on, so it loses only declared secrets.
+  private static func restoringLink(_ name: String, in clean: JSON, from original: JSON) -> JSON {
+    guard let link: String = original[name]?.asString else { return clean }
+    return clean.with(name, .string(apply(declared.withLock { $0 }, to: link)))
   }
 
   /// The start of a server's text. Secrets go first, because a cut could leave a part of one.
@@ -104,9 +114,8 @@ enum Redaction {
       let text: String = MemberName(name).text
       let isDeclared: Bool = secretWords.contains(where: text.contains)
       let isPublic: Bool = publicWords.contains { text.hasSuffix($0) || text.hasSuffix($0 + "id") }
-      if value.utf8.count >= distinctBytesMin,
-        !isPublic || MemberName(name).has("key", "secret", "token")
-      {
+      let hasPassword: Bool = text.hasSuffix("user") && value.contains(":") && value.first != "$"
+      if value.utf8.count >= distinctBytesMin, !isPublic || isDeclared || hasPassword {
         add(value, isDeclared: isDeclared)
       }
       return

@@ -63,7 +63,10 @@ package struct ServerFile: Sendable {
       if entries[entry.name] == nil { entries[entry.name] = entry }
       return
     }
-    let beside = FileRestrictions(of: entry, in: file)
+    let defined = Result<ServerDefinition, Complaint> { () throws(Complaint) in
+      try definition(title, json, variables)
+    }
+    let beside = FileRestrictions(of: entry, definedAs: try? defined.get(), in: file)
     entry.add(beside.filters)
     if let fault = EntryRestrictions.fault(of: json) ?? beside.fault {
       refused.append(Refusal(name: title, reason: fault, isWithheld: true))
@@ -72,7 +75,7 @@ package struct ServerFile: Sendable {
     }
     let isTaken: Bool = servers.contains { $0.name == entry.name }
     do throws(Complaint) {
-      var server: ServerDefinition = try definition(title, json, variables)
+      var server: ServerDefinition = try defined.get()
       server.settings = try ProcessSettings(json)
       servers.append(server)
       warnings += UnresolvedReferences.warnings(about: server, of: owner, entry: json.text)

@@ -32,10 +32,11 @@ enum UnresolvedReferences {
     }.sorted()
   }
 
-  /// One without an end may be a part of a password, and is abbreviated.
+  /// All but those of claims and files may be parts of passwords, and are abbreviated.
   private static func references(in text: String) -> [String] {
     text.ranges(of: "${").map { start in
       let rest: Substring = text[start.lowerBound...]
+      guard rest.hasPrefix("${claim:") || rest.hasPrefix("${file:") else { return "${...}" }
       return rest.firstIndex(of: "}").map { String(rest[...$0]) } ?? "${...}"
     }
   }

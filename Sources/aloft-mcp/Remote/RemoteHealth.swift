@@ -12,6 +12,8 @@ final class RemoteHealth {
   private let common: RemoteHealth?
   /// A tool call is among the failures, so a list that works doesn't end them.
   private var hasFailedCall: Bool = false
+  /// The principal's health, if all the failures are status 500 for one: its key may be the cause.
+  private var suspect: ObjectIdentifier?
   private var limit: (end: Duration, reason: String)?
   private var failure: (count: Int, time: Duration, reason: String)?
   /// A proxy holds back the head of the server's own stream until its first event.
@@ -27,7 +29,7 @@ final class RemoteHealth {
 
   /// Why its calls fail; nil unless they do so again and again.
   var problem: String? {
-    guard let recent, recent.count >= Self.failuresMax else { return nil }
+    guard let recent, recent.count >= Self.failuresMax, suspect == nil else { return nil }
     return "its calls fail: \(recent.reason)"
   }
 
@@ -54,10 +56,13 @@ final class RemoteHealth {
   func requestFailed(_ reason: String, status: Int?, isCall: Bool) {
     // One principal's wrong key or spent quota says nothing about the server.
     let isOwnFault: Bool = status.map { 400..<500 ~= $0 && $0 != 404 && $0 != 408 } ?? false
-    if let common, !isOwnFault {
-      return common.requestFailed(reason, status: status, isCall: isCall)
-    }
+    guard let common, !isOwnFault else { return count(reason, isCall: isCall, suspect: nil) }
+    common.count(reason, isCall: isCall, suspect: status == 500 ? ObjectIdentifier(self) : nil)
+  }
+
+  private func count(_ reason: String, isCall: Bool, suspect: ObjectIdentifier?) {
     guard !isLimited else { return }
+    self.suspect = recent == nil || self.suspect == suspect ? suspect : nil
     hasFailedCall = isCall || hasFailedCall && recent != nil
     failure = ((recent?.count ?? 0) + 1, now(), reason)
   }

@@ -42,6 +42,8 @@ final class ServerLink: LoopBound, @unchecked Sendable {
   private(set) var speaker: (any ServerTransport)?
   /// The response with which a remote server has last refused a handshake.
   private(set) var refusal: OutboundRequest.Head?
+  /// The status with which a remote server has last failed to list its tools.
+  private(set) var listStatus: Int?
   /// Its last failed handshake has got as far as a remote server.
   private(set) var hasReachedServer: Bool = false
   /// By their ids at the server, which are their progress tokens, too.
@@ -290,6 +292,7 @@ extension ServerLink {
     let certain: String = Self.withoutDoubt(reason, about: call)
     switch loss {
     case .unsent:
+      if call.method == "tools/list" { listStatus = status }
       if status == 401 { userFailed(reason, status: status) }
       update { $0.lost(number, certain, mayHaveArrived: false, now: now) }
     case .disowned:
@@ -306,7 +309,10 @@ extension ServerLink {
   }
 
   private func callFailed(_ number: Int, _ reason: String, _ what: String, status: Int?) {
-    if calls[number]?.method == "tools/list" { userFailed(reason, status: status) }
+    if calls[number]?.method == "tools/list" {
+      listStatus = status
+      userFailed(reason, status: status)
+    }
     guard let call = calls[number], !isProbe else { return }
     server.report("\(what): \(reason)")
     if call.method == "tools/call" {

@@ -36,6 +36,8 @@ final class ServerProbe {
   private var isDiscoveryLost: Bool = false
   /// The server has not listed its tools in time.
   private var hasStalled: Bool = false
+  /// A list of tools has failed by a status that no key would change.
+  private var hasListOutage: Bool = false
   private var isAwaitingTools: Bool = false
   /// Its tools take so long that comparing variants isn't worth the clients' wait.
   private var isSlow: Bool = false
@@ -60,10 +62,10 @@ final class ServerProbe {
   /// The response with which a remote server has refused the current handshake.
   var refusal: OutboundRequest.Head? { link.refusal }
 
-  /// Why a server that has answered the handshake has given no list of tools, unless it is slow.
+  /// Why a server that has answered the handshake has listed no tools, unless it is slow or down.
   var listRefusal: Complaint? {
     let outcomes: [ListRequest.Outcome] = lists.values.compactMap { $0[.tools] }
-    guard !hasStalled, outcomes.allSatisfy({ (try? $0.get()) == nil }),
+    guard !hasStalled, !hasListOutage, outcomes.allSatisfy({ (try? $0.get()) == nil }),
       case .failure(let complaint) = outcomes.first
     else { return nil }
     return complaint
@@ -73,11 +75,12 @@ final class ServerProbe {
   /// Servers also say that by an error, a page or a redirect, or they crash on it.
   /// - Parameter hasWorked: an earlier probe has needed no key.
   func mayLackKey(hasWorked: Bool) -> Bool {
-    switch refusal?.status ?? 0 {
-    case 408, 429, 502...: false
-    case 400..<500: true
-    default: link.hasReachedServer && !hasWorked
-    }
+    let status: Int = refusal?.status ?? 0
+    return !Self.isOutage(status) && (400..<500 ~= status || link.hasReachedServer && !hasWorked)
+  }
+
+  private static func isOutage(_ status: Int) -> Bool {
+    status == 408 || status == 429 || status >= 502
   }
 
   func cancel() { link.close() }
@@ -152,6 +155,7 @@ final class ServerProbe {
     listDeadline = now + (isAwaitingTools ? server.gateway.options.limits.start : usual)
     let reader = ListReader(link, variant, greeting: greeting) { [self] kind, outcome in
       lists[variant, default: [:]][kind] = outcome
+      if kind == .tools, Self.isOutage(link.listStatus ?? 0) { hasListOutage = true }
       if kind == .tools, exchange(&isAwaitingTools, with: false) {
         let taken: Duration = server.gateway.now - now
         listDeadline = server.gateway.now + usual + taken

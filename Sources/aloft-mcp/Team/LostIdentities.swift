@@ -23,4 +23,17 @@ enum LostIdentities {
       }
     }.sorted()
   }
+
+  /// A sentence for each entry that permits a server with `oauth`, and has no headers for it.
+  static func signInWarnings(_ policy: Policy, _ file: ServerFile) -> [String] {
+    let entries: [ServerEntry] = file.servers.filter { $0.remote?.needsCredentials == true }
+      .compactMap { file.entries[$0.name] }
+    return policy.principals.flatMap { name, rules -> [String] in
+      if !rules.isGrant, policy.groupEntries.contains(name) { return [] }
+      return entries.filter { rules.allows(server: $0) && $0.merged(rules.headers).isEmpty }.map {
+        "principal '\(name)' uses '\($0.name)' without credentials, though it asks for a sign-in: "
+          + "add a key to its \"headers\", or leave the server out of its \"servers\""
+      }
+    }.sorted()
+  }
 }
