@@ -40,6 +40,7 @@ final class SessionWork: NodePart, @unchecked Sendable {
         sessions.put(state, to: made[number &* 7_919 % made.count], answer)
         return true
       }
+    case ("burst", 2): return try await burst(count: numbers[0], bytes: numbers[1])
     case ("reads", 1): return try await read(count: numbers[0])
     case ("fill", 2):
       let fresh = SessionLoad(node, bytes: numbers[1])
@@ -71,6 +72,18 @@ final class SessionWork: NodePart, @unchecked Sendable {
     case ("settled", 1): return try await settle(owners: numbers[0])
     default: return nil
     }
+  }
+
+  /// Creates short-lived sessions all at once, as a load beside the operations that are judged.
+  private func burst(count: Int, bytes: Int) async throws -> String {
+    try await node.eventLoop.run { [node] in
+      let state: [UInt8] = Array(repeating: 0, count: bytes)
+      let options = SessionOptions(lifetimeMs: 1_000)
+      for _ in 0..<count {
+        _ = node.sessions.create(state.span.bytes, options: options) { _, _ in }
+      }
+    }
+    return "bursting"
   }
 
   /// Waits until so many nodes have work, and three of them vote.

@@ -18,6 +18,7 @@ package enum ChaosFault: String, CaseIterable {
   case hung = "disk of one hangs"
   case hungLeader = "disk of the leader hangs"
   case slow = "200 ms a sync"
+  case burst = "a burst of 12 MB, at 200 ms a sync"
   case far = "150 ms a round trip"
   case throttled = "all stopped for 80 of each 100 ms"
   case rolledBack = "directory of one rolled back"
@@ -51,7 +52,9 @@ package enum ChaosFault: String, CaseIterable {
     ].contains(self)
   }
 
-  var needsDisk: Bool { [.disk, .hung, .hungLeader, .slow, .rolledBack, .replaced].contains(self) }
+  var needsDisk: Bool {
+    [.disk, .hung, .hungLeader, .slow, .burst, .rolledBack, .replaced].contains(self)
+  }
 
   var needsNetwork: Bool {
     [.lone, .apart, .halves, .deaf, .rejected, .rejectedLeader, .far].contains(self)
@@ -59,7 +62,7 @@ package enum ChaosFault: String, CaseIterable {
   }
 
   /// Whether it needs what `script/chaos` compiles from `Benchmarks/faults`.
-  var needsTools: Bool { [.hung, .hungLeader, .slow, .far].contains(self) }
+  var needsTools: Bool { [.hung, .hungLeader, .slow, .burst, .far].contains(self) }
 
   /// How long it lasts. What a cluster notices only after seconds lasts longer.
   var seconds: ClosedRange<Double> {
@@ -69,7 +72,7 @@ package enum ChaosFault: String, CaseIterable {
     case .hung, .hungLeader, .databasePause, .lateStatements, .storeless: 0.5...8
     case .slow, .far, .throttled, .storelessLeader, .cloned, .scaledOut, .scaledIn: 1...4
     case .lostFlow: 1.5...3
-    case .oneWay, .lateLeader: 2.5...4
+    case .oneWay, .lateLeader, .burst: 2.5...4
     case .largePackets: 4...8
     default: 0.1...1.2
     }

@@ -23,7 +23,7 @@ final class SessionHarm {
       case .killLeader, .disk, .rejectedLeader, .hungLeader, .storelessLeader, .lateLeader:
         [try cluster.leader() ?? order[0]]
       case .halves, .scaledIn: Array(order[0...1])
-      case .all, .slow, .far, .throttled, .scaledToZero: order
+      case .all, .slow, .burst, .far, .throttled, .scaledToZero: order
       case .kill, .stop, .lone, .apart, .deaf, .two, .rejected, .hung, .rolledBack, .replaced,
         .databaseCrash, .databasePause, .standbyAway, .failover, .terminated, .lateStatements,
         .storeless, .pgUpgrade, .logicalSwitch, .pointInTime, .cloned, .newPassword, .scaledOut,
@@ -74,6 +74,9 @@ final class SessionHarm {
       try cluster.network?.reject(places[0], bothWays: order[1] < order[2])
     case .hung, .hungLeader: try delaySyncs(milliseconds: .max)
     case .slow: try delaySyncs(milliseconds: 200)
+    case .burst:
+      try delaySyncs(milliseconds: 200)
+      for node in cluster.nodes { _ = try node.order("burst 750 4000", "bursting") }
     case .far: try cluster.moveApart(roundTripMilliseconds: 150)
     case .throttled: break
     case .rolledBack:
@@ -180,7 +183,7 @@ final class SessionHarm {
     case .lone, .apart, .halves, .deaf, .rejected, .rejectedLeader: try cluster.heal()
     case .lostFlow, .largePackets, .oneWay, .lateLeader: try cluster.heal()
     case .disk: try? FileManager.default.removeItem(atPath: cluster.filler(places[0]))
-    case .hung, .hungLeader, .slow: try delaySyncs(milliseconds: 0)
+    case .hung, .hungLeader, .slow, .burst: try delaySyncs(milliseconds: 0)
     case .far: try cluster.network?.bringNear()
     case .rolledBack:
       try rollBack(places[0])
