@@ -223,7 +223,10 @@ extension SessionClientCore {
   /// The least time until a write may follow the earlier ones of its session.
   private func turnNs(behind earlier: ClientTurns?, now: UInt64) -> UInt64 {
     guard let earlier, earlier.underWay >= options.writesPerSession else { return 0 }
-    let passes: UInt64 = earlier.waiting.all.isEmpty ? 1 : 2
+    // Each earlier write passes the whole backlog, which stays as long as others wait, too.
+    let isFull: Bool = onTheirWay >= Self.onTheirWayMax
+    let usualCount: Int = isFull ? heldCount / max(1, requests.count) : 0
+    let passes = UInt64(1 + min(earlier.waiting.all.count, 1 + usualCount))
     return (earlier.beganAt + passes * backlog.waitNs).saturatingMinus(now)
   }
 
