@@ -37,8 +37,8 @@ struct OutcomeFormTests {
     (.receipt(PublicationReceipt(count: 3, lastEvent: 9)), 0x0003_0000_0000_0009),
     (.remainingLifetime(ms: 9), 9),
     (.creation(9), 9),
-    (.topic(isAtTwin: false), 0),
-    (.topic(isAtTwin: true), 1),
+    (.topic(isAtTwin: false, latestProof: nil), 0),
+    (.topic(isAtTwin: true, latestProof: nil), 1),
     (.attachment(9), 9),
   ]
 

@@ -45,9 +45,9 @@ extension SessionOwner {
   /// Refuses the operations on these slots; the others keep their order. None may be in flight.
   func dropOperations(on lost: SlotMask) {
     closeEntry()
-    dropOperations(from: { _ in true }) { _, id in
-      lost.contains(Slot(rawValue: id.place)) ? SessionOutcome(.moved) : nil
-    }
+    dropOperations(
+      from: { _ in true },
+      refusal: { lost.contains(Slot(rawValue: $1.place)) ? SessionOutcome(.moved) : nil })
   }
 
   /// Takes the slots' owners from a snapshot of the log, which has no sessions.
