@@ -284,7 +284,7 @@ let modules: [Target] = [
     name: "AloftOperations",
     dependencies: [
       "Aloft", "AloftAtomics", "AloftCluster", "AloftFigures", "AloftHTTPCodec", "AloftNode",
-      "AloftHTTP", "AloftSystem",
+      "AloftHTTP", "AloftSession", "AloftSystem",
     ] + nodeParts,
     resources: [.embedInCode("Page/live.html")], swiftSettings: strict),
   // Uses a cluster's sessions from outside of it.
