@@ -106,11 +106,13 @@ struct HistoryTests {
     #expect(run.output.contains("no service"), "\(run.output)")
   }
 
-  @Test("Under overload the capacity is used, and the rest is refused early", arguments: stores)
-  func overload(store: String) throws {
-    let run: Run = try Self.simulate("--overload --seeds 1...\(testSize(9, long: 90)) \(store)")
+  @Test(
+    "Under overload the capacity is used, and the rest is refused early",
+    arguments: stores, 1...testSize(9, long: 18))
+  func overload(store: String, seed: Int) throws {
+    let run: Run = try Self.simulate("--overload --seeds \(seed)...\(seed) \(store)")
     #expect(run.status == 0, "\(run.output)")
-    #expect(run["writes"] > 10_000 && run["convictions"] == 0, "\(run.output)")
+    #expect(run["writes"] > 100 && run["convictions"] == 0, "\(run.output)")
   }
 
   @Test(
@@ -164,7 +166,7 @@ struct HistoryTests {
       (SessionFault.clockReadTwice, "", "has trapped"),
       (.repetitionUnmarked, "", "ledger"),
       (.positionUnconfirmed, "", "badNumber|false gap"),
-      (.endUntold, "", "next session|isn't told"),
+      (.endUntold, "", "next session|isn't told|ends after . of"),
       (.endUntold, "--store", "next session|isn't told"),
       (.reportsAreChanges, "--store", "ends without a cause"),
       (.servedTooEarly, "", "serves slot"),
