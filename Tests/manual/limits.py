@@ -1,20 +1,29 @@
-"""Fills the guides' limits in from the constants in the sources. See script/reference."""
+"""Fills the manual's limits in from the constants in the sources. See script/reference."""
 
 import math
 import re
 
 from processes import ROOT
 
-# For each guide: a phrase, and the constant for each of its gaps, as `File.name`. A `#` stands for
+# For each page: a phrase, and the constant for each of its gaps, as `File.name`. A `#` stands for
 # a count and a `$` for a size. `[1]` chooses a file's second constant of that name.
 LIMITS: dict[str, dict[str, str]] = {
-    "MCP.md": {
+    "guides/MCP.md": {
         "a message | $, over HTTP $": "Lines.lengthMax HTTP.messageBytesMax",
         "nested up to # levels": "JSONScanner.depthMax",
         "calls of one client in flight | #": "ToolClient.callsMax",
         "while $ wait for it": "Lines.waitingMax",
     },
-    "MCP-CLUSTER.md": {
+    "guides/MCP-GATEWAY.md": {
+        "nested # deep, and a server's # deep": "JSONScanner.depthMax MendedLine.depthMax",
+        "has up to # messages": "HTTPEndpoint+Batches.batchMax",
+    },
+    "guides/SESSIONS.md": {
+        "have at most $ each": "SessionOptions.stateMax",
+        "for # sessions in each turn": "SessionHandlerDispatcher.startsPerTurn",
+    },
+    "guides/TOPICS.md": {"have at most $ each": "SessionOptions.outboxBytesMax[1]"},
+    "reference/LIMITS.md": {
         "saved value together | $": "TaskRecord.bytesMax",
         "its result | $": "TaskRecord.bytesMax",
         "the last #, or $": (
@@ -24,12 +33,6 @@ LIMITS: dict[str, dict[str, str]] = {
         "above $ log messages": "TaskRun.batchesMax*TaskRun.batchBytesMax",
         "a log message | $": "TaskRun.logBytesMax",
         "a progress message | #": "TaskEvent.messageMax",
-    },
-    "MCP-GATEWAY.md": {
-        "nested # deep, and a server's # deep": "JSONScanner.depthMax MendedLine.depthMax",
-        "has up to # messages": "HTTPEndpoint+Batches.batchMax",
-    },
-    "SESSIONS.md": {
         "of one principal to a node | #": "ConnectionBudget.clientsUsual",
         "not authenticated yet | #": "ClientListener.greetingsMax",
         "of a connection and of one principal | #": "ClientListener.requestsMax",
@@ -47,9 +50,6 @@ LIMITS: dict[str, dict[str, str]] = {
             "SessionOptions.keysMax SessionOptions.keysMax[1]"
         ),
         "255 bytes; #": "FieldList.fieldsMax",
-        "for # sessions in each turn": "SessionHandlerDispatcher.startsPerTurn",
-    },
-    "TOPICS.md": {
         "events and $; by default # events": "SessionOptions.outboxBytesMax[1] Topic.events",
         "with # bytes more for each publish": "EventKeys.entryBytes",
         "topics on one stream | #": "TopicResponse.topicsMax",
@@ -78,8 +78,8 @@ def size(count: int) -> str:
     return next(f"{count // unit:,} {name}" for name, unit in units if count % unit == 0)
 
 
-def guide_with_limits(name: str) -> str:
-    text = (ROOT / "docs/guides" / name).read_text()
+def page_with_limits(name: str) -> str:
+    text = (ROOT / "docs" / name).read_text()
     for phrase, references in LIMITS[name].items():
         pattern = "".join(GAPS.get(letter, re.escape(letter)) for letter in phrase)
         if len(matches := list(re.finditer(pattern, text))) != 1:

@@ -7,6 +7,7 @@ from processes import ROOT
 
 # Of what a user reads, counted as `wc -w` does, with samples. To make room, remove a repetition.
 WORDS_MAX: int = 38_000
+PAGE_WORDS_MAX: int = 2_500
 READ_FOLDERS: set[Path] = {ROOT, ROOT / "docs/start", ROOT / "docs/guides", ROOT / "docs/operating"}
 LINK: re.Pattern = re.compile(r"\]\((?!\w+://)([^)#\s]*)(?:#([^)]+))?\)")
 
@@ -26,6 +27,8 @@ def faults(pages: dict[Path, str]) -> list[str]:
     if (words := words_read(pages)) > WORDS_MAX:
         found.append(f"README and the guides have {words:,} words, and may have {WORDS_MAX:,}")
     for page, text in pages.items():
+        if (words := words_read({page: text})) > PAGE_WORDS_MAX:
+            found.append(f"{page.name} has {words:,} words, and may have {PAGE_WORDS_MAX:,}")
         for name, section in LINK.findall(text):
             target = (page.parent / name).resolve() if name else page
             if section and target.suffix == ".md" and section not in anchors(target.read_text()):
@@ -41,7 +44,7 @@ def main() -> None:
     if found := faults(pages):
         raise SystemExit("FAILED: " + "\n".join(found))
     seeded = "[a](README.md#misspelt) [b](Sources/A.swift)" + " word" * WORDS_MAX
-    if len(faults({ROOT / "Seeded.md": seeded})) != 3:
+    if len(faults({ROOT / "Seeded.md": seeded})) != 4:
         raise SystemExit("FAILED: not every seeded fault is reported")
     print(f"ok  {len(pages)} pages, {words_read(pages):,} words in README and the guides")
 

@@ -13,7 +13,7 @@ import urllib.request
 from pathlib import Path
 
 from c_index import c_index
-from limits import LIMITS, guide_with_limits
+from limits import LIMITS, page_with_limits
 from processes import ROOT, free_ports, running
 
 OPTIONS: str = """# Options
@@ -183,7 +183,7 @@ def metrics_page(products: Path) -> str:
 
 def main() -> None:
     products = Path(sys.argv[1]).resolve()
-    pages = {f"guides/{name}": guide_with_limits(name) for name in LIMITS}
+    pages = {name: page_with_limits(name) for name in LIMITS}
     pages["reference/C-API.md"] = c_index()
     pages["reference/OPTIONS.md"] = options_page(products)
     pages["reference/METRICS.md"] = metrics_page(products)
