@@ -108,6 +108,62 @@ extension Sessions {
     (isHome ? inner?.keys : node.relay.keys)?.text(id)
   }
 
+  /// The ID that has this text, without a request; nil if this cluster never made the text. Use it
+  /// to write without reading first.
+  /// - Throws: `notAccepting` before the node has joined, and after its end.
+  public func idNow(of text: String) throws(SessionFailure) -> SessionID? {
+    guard let keys: SessionKeys = node.relay.keys else { throw Self.outsideCluster }
+    return keys.id(text: text)
+  }
+
+  /// A session's ID, its version, and its state, which is valid until the closure returns. The ID
+  /// is nil if, and only if, there is a failure.
+  public typealias Found = (
+    _ id: SessionID?, _ state: RawSpan, _ version: UInt64, _ failure: SessionFailure?
+  ) -> Void
+
+  /// Finds the session whose ID has this text, such as a cookie, by one linearizable read. This
+  /// counts as use.
+  ///
+  /// Where ``find(_:principal:)`` returns nil, the failure is `unknown` or `closed`. It is
+  /// `forbidden` if the session belongs to another principal.
+  public func find(_ text: String, principal: Principal = .anyone, _ answer: @escaping Found) {
+    guard let keys: SessionKeys = node.relay.keys else {
+      return findOnceJoined(text, principal, answer)
+    }
+    guard let id: SessionID = keys.id(text: text) else {
+      return answer(nil, RawSpan(), 0, SessionFailure(SessionOutcome(.unknown)))
+    }
+    guard isHome, let inner else {
+      return read(id, principal: principal) { answer($2 == nil ? id : nil, $0, $1, $2) }
+    }
+    // By way of `read`, each request would allocate one more closure.
+    let isHere: Bool = unsafe inner.reader.read(id, principal) { outcome, state in
+      let failure: SessionFailure? = SessionFailure(outcome)
+      unsafe answer(failure == nil ? id : nil, state.bytes, outcome.version, failure)
+    }
+    if isHere { return }
+    inner.query(.read, id, principal, deadline: deadline()) { outcome, view in
+      if let view { return unsafe answer(id, view.bytes.bytes, view.version, nil) }
+      answer(nil, RawSpan(), 0, SessionFailure(outcome) ?? Self.ended)
+    }
+  }
+
+  /// Waits for the cluster's secret, without which no text can be read.
+  @inline(never)
+  private func findOnceJoined(_ text: String, _ principal: Principal, _ answer: @escaping Found) {
+    node.relay.call { sessions, call in
+      sessions.whenReady(within: milliseconds) { _ in
+        node.relay.keys
+      } answer: { _ in
+        call.finish(SessionOutcome(.done))
+      }
+    } answer: { _, _ in
+      guard node.relay.keys != nil else { return answer(nil, RawSpan(), 0, Self.outsideCluster) }
+      find(text, principal: principal, answer)
+    }
+  }
+
   /// Attaches to the session with that text, and reads it, with one request to the node that serves
   /// it: for a client that reconnects.
   public func attach(
@@ -147,6 +203,8 @@ extension Sessions {
   }
 
   static let ended = SessionFailure(.notAccepting, "the node has ended")
+  static let outsideCluster = SessionFailure(
+    .notAccepting, "the node has not joined its cluster, or has ended")
 
   private var isHome: Bool { node.eventLoop.isCurrent }
   private var inner: ClusterSessions? { node.sessionsHere }

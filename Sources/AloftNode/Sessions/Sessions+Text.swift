@@ -9,9 +9,7 @@ extension Sessions {
     _ text: String, principal: Principal = .anyone,
     _ consistency: Session.Consistency = .linearizable
   ) async throws -> (session: Session, contents: Session.Contents)? {
-    guard let keys = node.relay.keys else {
-      throw SessionFailure(.notAccepting, "the node has not joined its cluster, or has ended")
-    }
+    guard let keys = node.relay.keys else { throw Self.outsideCluster }
     guard let id = keys.id(text: text) else { return nil }
     let session = session(id, principal: principal)
     do {

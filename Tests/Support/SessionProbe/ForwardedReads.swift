@@ -13,6 +13,8 @@ final class ForwardedReads: @unchecked Sendable {
     case tasks
     /// A task for each request, which finds its session by a text.
     case cookies
+    /// The same with a callback, and no task.
+    case cookieCallbacks = "cookie-callbacks"
   }
 
   private static let readers: Int = 100
@@ -76,6 +78,7 @@ final class ForwardedReads: @unchecked Sendable {
           case .callbacks: read()
           case .tasks: Task(executorPreference: node.eventLoop.executor) { await self.readInTask() }
           case .cookies: find()
+          case .cookieCallbacks: findWithCallback()
           }
         }
       }
@@ -107,6 +110,14 @@ final class ForwardedReads: @unchecked Sendable {
     Task(executorPreference: node.eventLoop.executor) { [self] in
       finish(bytes: (try? await sessions.find(texts[place])?.contents.state.count) ?? 0)
       find()
+    }
+  }
+
+  private func findWithCallback() {
+    guard let place: Int = nextPlace() else { return }
+    sessions.find(texts[place]) { [self] _, state, _, _ in
+      finish(bytes: state.byteCount)
+      findWithCallback()
     }
   }
 
