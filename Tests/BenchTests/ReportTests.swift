@@ -88,13 +88,17 @@ func aJSONLineReadsBackAsItself(value: Double) throws {
 @Test func everyExpectationNamesAScenario() {
   let known = Set(AllScenarios.scenarios.map { $0.id })
   #expect(expectations.allSatisfy { known.contains($0.scenario) })
+  #expect(goals.allSatisfy { known.contains($0.scenario) || $0.scenario == "async" })
+  #expect(known.isSuperset(of: extraParts.keys))
   #expect(Headline.all.allSatisfy { known.contains($0.scenario) })
 }
 
 /// A speed says as much of the processor as of Aloft. Only the rate that is required of 100,000
-/// clients is one.
+/// clients is one, as a goal.
 @Test func noBarIsASpeed() {
-  let speeds = expectations.filter { $0.figure.hasSuffix("_per_s") || $0.figure.hasSuffix("_ns") }
+  let speeds = (expectations + goals).filter {
+    $0.figure.hasSuffix("_per_s") || $0.figure.hasSuffix("_ns")
+  }
   #expect(
     speeds.map(\.config) == [
       "snapshots connections=100000", "recovery-anywhere connections=100000",
@@ -177,8 +181,9 @@ private func echo(_ kind: ServerKind, ops: [Double], cpu: Double) -> EchoResult 
   turns.add([("msgs_per_s", 1, "1/s")], of: "go")
   turns.leaveOut("go")
   let ratios = turns.ratios(of: "aloft", to: ["floor-mutex", "go", "otp"])
-  #expect(ratios.map(\.name) == ["ratio_to_floor_mutex", "p99_ratio_to_floor_mutex"])
-  #expect(ratios.map(\.value) == [3, 0.5])
+  let names: [String] = ["ratio_to_floor_mutex", "p99_ratio_to_floor_mutex"]
+  #expect(ratios.map(\.name) == names.flatMap { [$0, $0 + "_q1", $0 + "_q3"] })
+  #expect(ratios.map(\.value) == [3, 3, 3.15, 0.5, 0.5, 0.5])
   let ours = turns.lines(of: "aloft")
   #expect(ours.map(\.name) == ["msgs_per_s", "p99_us", "lost"])
   #expect(ours.map(\.value) == [300, 5, 3], "faults add up")

@@ -34,6 +34,19 @@ private struct LateScenario: Scenario {
   }
 }
 
+/// Has a part of the first page, and an extra one.
+private struct PartedScenario: Scenario, ScenarioCatalog {
+  static let id: String = "3-registry"
+  static let title: String = "Parted"
+  static let scenarios: [any Scenario.Type] = [Self.self]
+
+  func run(_ context: RunContext) throws -> [Figure] {
+    try context.chosen(["names=1000", "names=100000"]) { $0 }.map {
+      figure(context, system: "aloft", config: $0, "lost", 0, "1")
+    }
+  }
+}
+
 private enum FirstStage: ScenarioCatalog {
   static let scenarios: [any Scenario.Type] = [EarlyScenario.self]
 }
@@ -94,6 +107,23 @@ final class StageTests {
     let saved: StressResults = try #require(try StressResults.load(from: checkpoint))
     #expect(saved.skipped == ["4-queue"])
     #expect(abs(saved.othersPercent - 20) < 1e-9)
+  }
+
+  @Test(arguments: [
+    [], ["--all"], ["--quick"], ["--only=1,3"], ["--parts=names=1000,names=100000"],
+  ])
+  func onlyTheDefaultRunLeavesPartsOut(arguments: [String]) throws {
+    #expect(try !fails(PartedScenario.self, arguments))
+    let saved: StressResults = try #require(try StressResults.load(from: checkpoint))
+    let extra: [String] = arguments.isEmpty ? [] : ["names=100000"]
+    #expect(saved.figures.map(\.config) == ["names=1000"] + extra)
+  }
+
+  @Test func noHeadlineNamesAnExtraPart() {
+    for headline in Headline.all + Summary.keyFigures {
+      let extra: [String] = extraParts[headline.scenario] ?? []
+      #expect(extra.filter(headline.config.hasWords) == [], "\(headline.text)")
+    }
   }
 
   @Test func aDamagedCheckpointIsAnError() throws {

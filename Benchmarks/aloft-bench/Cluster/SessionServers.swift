@@ -113,6 +113,12 @@ final class SessionNodes: SessionServers {
     for node in nodes { _ = try node.order(awaits ? "serve-await" : "serve-callbacks", "ok") }
   }
 
+  func setFindsByCallback(_ isOn: Bool) throws {
+    for node in nodes {
+      _ = try node.order(isOn ? "serve-cookie-callbacks" : "serve-cookies", "ok")
+    }
+  }
+
   /// The requests that the nodes have forwarded to each other.
   func requestsOut() throws -> Int {
     try nodes.reduce(0) { $0 + (Int(try $1.order("entries", "entries")[3]) ?? 0) }

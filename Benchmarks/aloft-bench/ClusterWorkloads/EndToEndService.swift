@@ -37,6 +37,8 @@ final class EndToEndService: MailboxHandler, @unchecked Sendable {
     case tasks = "serve-await"
     /// The same without an attachment or a worker: each request finds its session by a text.
     case cookies = "serve-cookies"
+    /// As `cookies`, with callbacks instead of a task.
+    case cookieCallbacks = "serve-cookie-callbacks"
   }
 
   private enum Kind {
@@ -117,6 +119,8 @@ final class EndToEndService: MailboxHandler, @unchecked Sendable {
     switch bytes.unsafeLoad(as: UInt8.self) {
     case Kind.create: create(place, bytes)
     case Kind.resume...Kind.update where style == .cookies: serveByCookie(place, bytes)
+    case Kind.resume where style == .cookieCallbacks: serveByCookie(place, bytes)
+    case Kind.read...Kind.update where style == .cookieCallbacks: serveWithoutTask(place, bytes)
     case Kind.resume: resume(place, bytes)
     case Kind.read, Kind.update: route(place, bytes)
     default: connection.reset()
@@ -250,6 +254,27 @@ final class EndToEndService: MailboxHandler, @unchecked Sendable {
       } catch {
         answer(connection, kind, error as? SessionFailure, nil, number, [])
       }
+    }
+  }
+
+  private func serveWithoutTask(_ place: Int, _ bytes: RawSpan) {
+    let connection: Connection = clients[place].connection
+    let number: UInt64 = bytes.unsafeLoadUnaligned(fromByteOffset: 8, as: UInt64.self)
+    guard let cookie: String = cookies[place] else { return connection.reset() }
+    if bytes.unsafeLoad(as: UInt8.self) == Kind.read {
+      return sessions.find(cookie) { [self] id, state, _, failure in
+        send(connection, Kind.read, Self.code(failure), id, number, state)
+      }
+    }
+    do {
+      guard let id: SessionID = try sessions.idNow(of: cookie) else {
+        return send(connection, Kind.update, Code.gone, nil, number, RawSpan())
+      }
+      sessions.put(bytes.extracting(droppingFirst: Self.headBytes), to: id) { [self] _, failure in
+        send(connection, Kind.update, Self.code(failure), id, number, RawSpan())
+      }
+    } catch {
+      answer(connection, Kind.update, error, nil, number, [])
     }
   }
 

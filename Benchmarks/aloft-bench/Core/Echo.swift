@@ -18,6 +18,7 @@ struct EchoScenario: Scenario {
       EchoShape(connections: 1, pipeline: 1, busyPoll: true),
       EchoShape(connections: 1_000, pipeline: 1, rate: 40_000),
     ]
+    shapes = context.included(shapes, name: \.config)
     return try measureEach(shapes.filter { fits($0, context) }, name: \.config) {
       try measure($0, context)
     }

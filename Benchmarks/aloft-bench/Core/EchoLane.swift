@@ -176,16 +176,14 @@ package struct EchoReport {
     neighbours.filter { $0.kind != result.kind && $0.kind != .aloft }.flatMap { neighbour in
       let pairs = Array(zip(result.slices, neighbour.slices))
       let name = neighbour.kind.rawValue.figureName
-      return [
-        Line(
-          name: "ratio_to_\(name)",
-          value: Quantiles.median(pairs.map { $0.opsPerSecond / $1.opsPerSecond }), unit: "x"),
-        // The load costs as much an operation as the plainest server, and so hides what a server
-        // may do beyond that. This ratio does not: above 1, ours takes less processor time.
-        Line(
-          name: "cpu_ratio_to_\(name)",
-          value: Quantiles.median(pairs.map { $1.serverCPU / $0.serverCPU }), unit: "x"),
-      ]
+      let rates: [Double] = pairs.map { $0.opsPerSecond / $1.opsPerSecond }
+      // The load costs as much an operation as the plainest server, and so hides what a server
+      // may do beyond that. This ratio does not: above 1, ours takes less processor time.
+      let costs: [Double] = pairs.map { $1.serverCPU / $0.serverCPU }
+      let lines: [BenchSupport.Line] =
+        Turns.ratio("ratio_to_\(name)", rounds: rates)
+        + Turns.ratio("cpu_ratio_to_\(name)", rounds: costs)
+      return lines.map { Line(name: $0.name, value: $0.value, unit: $0.unit) }
     }
   }
 

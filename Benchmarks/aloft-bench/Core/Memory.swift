@@ -21,7 +21,7 @@ struct MemoryScenario: Scenario {
         sockets: sockets, descriptorsMax: context.machine.descriptorsMax, processesMin: 4)
     else { throw BenchError("\(context.machine.descriptorsMax) descriptors are not enough") }
     let mailboxes = server == .aloft ? try mailboxes(context) : []
-    let layouts = ConnectionLayout.allCases
+    let layouts = context.included(ConnectionLayout.allCases) { $0.config(plan) }
     return try mailboxes
       + measureEach(layouts, name: { $0.config(plan) }) { layout in
         let fits = layout.servers(plan) * context.machine.descriptorsMax > sockets
@@ -49,6 +49,7 @@ struct MemoryScenario: Scenario {
         figure(
           context, system: "memcached", config: config, "rss_bytes_per_connection", bytes, "B"))
     }
+    if context.isAbridged { return figures }
     // The load's core alone can't open as many as one server's core can accept: most of what a
     // connection costs to open is the kernel's, and the client's side of it. So once more with
     // both ends on all cores.

@@ -60,7 +60,7 @@ struct QueueScenario: Scenario {
         lines(try waitFor { try await part.run(shape) })
       }
       // The program for moodycamel's queue doesn't pack.
-      let others = peers.filter { part.pack == 1 || $0.kind != .moodycamel }.map { peer in
+      var others = peers.filter { part.pack == 1 || $0.kind != .moodycamel }.map { peer in
         // Some tenths of a second of each.
         let messages = shape.messages / (peer.kind == .otp ? 20 : 4) * (part.pack > 1 ? 4 : 1)
         let order: String =
@@ -68,10 +68,19 @@ struct QueueScenario: Scenario {
           + (peer.kind == .go ? " \(max(Self.room, shape.window))" : "")
         return Contender(name: peer.kind.rawValue) { try peer.measure(order) }
       }
+      let isBesideTwo: Bool = part.pack > 1 && part.batch > 0 && part.producers > 2
+      if isBesideTwo {
+        shape.producers = 2
+        let two = Contender(name: "two-threads") { [shape] in
+          lines(try waitFor { try await part.run(shape) })
+        }
+        others.insert(two, at: 0)
+      }
       // A packed round is short, and its rate depends on where the host has put the cores.
       let isLonger: Bool = part.pack > 1 && context.isChosen && !context.quick
       let rounds: Int = isLonger && !others.isEmpty ? 9 : context.rounds(of: 1 + others.count)
-      let turns = try Turns("\(Self.id) \(config)", context, rounds: rounds, [ours] + others)
+      let turns = try Turns(
+        "\(Self.id) \(config)", context, rounds: rounds, ours: isBesideTwo ? 2 : 1, [ours] + others)
       return ([ours] + others).map(\.name).flatMap { system in
         let ratios: [Line] = system == ours.name ? ratios(turns, to: others.map(\.name)) : []
         return (turns.lines(of: system) + ratios).map {
@@ -83,9 +92,9 @@ struct QueueScenario: Scenario {
 
   private func ratios(_ turns: Turns, to peers: [String]) -> [Line] {
     peers.flatMap { peer in
-      turns.ratio("ratio_to_\(peer)", "msgs_per_s", of: "aloft", to: peer)
-        + turns.ratio("p99_ratio_to_\(peer)", "p99_us", of: "aloft", to: peer)
-        + turns.ratio("cpu_ratio_to_\(peer)", "cpu_ns", of: "aloft", to: peer)
+      turns.ratio("ratio_to_\(peer.figureName)", "msgs_per_s", of: "aloft", to: peer)
+        + turns.ratio("p99_ratio_to_\(peer.figureName)", "p99_us", of: "aloft", to: peer)
+        + turns.ratio("cpu_ratio_to_\(peer.figureName)", "cpu_ns", of: "aloft", to: peer)
     }
   }
 

@@ -77,10 +77,20 @@ package struct RunContext {
   package var measuresLibraft: Bool = false
   /// That of `--connections`.
   package var connections: Int?
+  /// The scenario's `extraParts`, if this run leaves them out.
+  var omitted: [String]?
 
-  /// The parts whose names have one of `partWords`; all without those.
+  /// Whether this is the default run, which measures little more than its first page shows.
+  package var isAbridged: Bool { omitted != nil }
+
+  /// All parts, but for the extra ones in an abridged run.
+  package func included<Part>(_ parts: [Part], name: (Part) -> String) -> [Part] {
+    parts.filter { omitted?.contains(where: name($0).hasWords) != true }
+  }
+
+  /// The parts whose names have one of `partWords`; without those, all that are included.
   package func chosen<Part>(_ parts: [Part], name: (Part) -> String) throws -> [Part] {
-    guard let partWords else { return parts }
+    guard let partWords else { return included(parts, name: name) }
     let found: [Part] = parts.filter { !partWords.isDisjoint(with: name($0).split(separator: " ")) }
     guard found.isEmpty else { return found }
     throw BenchError(

@@ -24,6 +24,8 @@ package struct Stress<Catalog: ScenarioCatalog>: ParsableCommand {
   var connections: Int?
   @Flag(help: "Every scenario at least ten times smaller: about a minute. None begins after five.")
   var quick = false
+  @Flag(help: "Also runs the parts that the report's first page doesn't need, as --only does.")
+  var all: Bool = false
   @Option(help: "How often to run each scenario: the report gives median and spread.")
   var runs = 1
   @Option(help: "A file for the figures, one line of JSON each.")
@@ -78,6 +80,7 @@ package struct Stress<Catalog: ScenarioCatalog>: ParsableCommand {
       quick: quick, server: server, machine: machine, draws: html != nil, writer: writer,
       results: results)
     run.areChosen = only != nil
+    run.isAbridged = !all && !quick && only == nil && parts == nil && connections == nil
     run.partWords = parts.map { Set($0.split(separator: ",")) }
     run.measuresLibraft = withLibraft
     run.connections = connections

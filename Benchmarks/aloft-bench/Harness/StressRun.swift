@@ -6,6 +6,7 @@ final class StressRun {
   private let quick: Bool
   /// The scenarios were asked for by name.
   var areChosen = false
+  var isAbridged: Bool = false
   var partWords: Set<Substring>?
   var measuresLibraft: Bool = false
   var connections: Int?
@@ -42,7 +43,7 @@ final class StressRun {
     let context = RunContext(
       quick: quick, isChosen: areChosen, run: run, server: server, machine: machine,
       progress: progress, charts: charts, partWords: partWords, measuresLibraft: measuresLibraft,
-      connections: connections)
+      connections: connections, omitted: isAbridged ? extraParts[scenario.id, default: []] : nil)
     let start: ContinuousClock.Instant = .now
     let before = ProcessorTime.now()
     let hogs = isShared ? try Hogs(machine) : nil
@@ -66,6 +67,7 @@ final class StressRun {
     results.figures += measured
     try writer?.write(measured)
     tellHeadlines(measured, isShared: isShared)
+    progress.note("  \(scenario.id) took \(Int(start.duration(to: .now).seconds)) s")
   }
 
   private func note(_ error: any Error, of scenario: String, _ name: String, isBusy: Bool) {
@@ -97,11 +99,13 @@ final class StressRun {
     }
   }
 
-  /// What others took of the processors while scenarios ran.
+  /// How long the scenarios ran, and what others took of the processors meanwhile.
   var meanwhile: String {
     let others = results.othersPercent
     return "\n  other programs took \(String(format: "%.0f", others)) % of the processors meanwhile"
       + (others > Self.othersMin ? ": only ratios tell something" : "")
+      + "\n  the scenarios took \(String(format: "%.1f", results.elapsed.seconds / 60)) minutes"
+      + (isAbridged ? "; --all also runs the parts that the first page doesn't need" : "")
   }
 }
 

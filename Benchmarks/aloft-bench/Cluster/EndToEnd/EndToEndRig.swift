@@ -46,9 +46,11 @@ final class EndToEndRig {
   func run(_ command: ClientsCommand) throws { counts = try fleet.run(command) }
 
   /// Those of the servers, and of their database if the bench has started it.
-  func threadTimes() -> ThreadTimes {
-    ThreadTimes(of: servers.processes.map(\.pid) + (cluster?.database?.children ?? []))
+  private var processIDs: [pid_t] {
+    servers.processes.map(\.pid) + (cluster?.database?.children ?? [])
   }
+
+  func threadTimes() -> ThreadTimes { ThreadTimes(of: processIDs) }
 
   /// Of the last run's requests that were answered within a span of time, or outside of it.
   func latencies(_ span: ClosedRange<UInt64>, isInside: Bool = true) throws -> Latencies {
@@ -60,10 +62,32 @@ final class EndToEndRig {
 
   /// One turn of requests, after a warm-up.
   func turn(_ duration: Duration, readsOnly: Bool) throws -> [Line] {
+    try warmUp(before: duration, readsOnly: readsOnly)
+    return try measure { try run(.run(duration: duration.nanoseconds, readsOnly: readsOnly)) }
+  }
+
+  /// One turn in which the servers' system calls and the like are counted, and nothing is timed.
+  func countedTurn(_ duration: Duration) throws -> [Line] {
+    let counters = ProcessCounters(of: processIDs)
+    try warmUp(before: duration, readsOnly: false)
+    let before: UInt64 = counts.requests
+    let totals: [ProcessCounters.Event: Double] = try counters.count {
+      try run(.run(duration: duration.nanoseconds, readsOnly: false))
+    }
+    let requests = Double(counts.requests - before)
+    return ProcessCounters.Event.allCases.compactMap { event in
+      let name: String = "\(event.rawValue)_per_op"
+      if let reason: String = counters.missing[event] {
+        context.progress.noteOnce("without \(name): \(reason)")
+      }
+      return requests > 0 ? totals[event].map { (name, $0 / requests, "1") } : nil
+    }
+  }
+
+  private func warmUp(before duration: Duration, readsOnly: Bool) throws {
     // A cluster that was suspended may have lost the copies that it had lent to attached nodes.
     if plan.isAnywhere { try run(.verify(timeout: timeout.nanoseconds)) }
     try run(.run(duration: duration.nanoseconds / 6, readsOnly: readsOnly))
-    return try measure { try run(.run(duration: duration.nanoseconds, readsOnly: readsOnly)) }
   }
 
   /// The rate and the costs of the run that `body` makes.

@@ -11,6 +11,7 @@ struct EndToEndTable {
     let part: String
     let plan: EndToEndPlan
     var awaits: Bool = false
+    var findsByCallback: Bool = false
     var readsOnly: Bool = false
 
     var config: String { plan.config(part, readsOnly: readsOnly) }
@@ -52,7 +53,8 @@ struct EndToEndTable {
     guard !isBrief else { return parts + [("crowd", measureCrowd)] }
     return parts + [
       ("table recovery", { try measureRecovery(isAnywhere: false) }),
-      ("table balancer cookie", measureCookies), ("table balancer delay", measureDelay),
+      ("table balancer cookie cookie-callback", measureCookies),
+      ("table balancer delay", measureDelay),
       ("table balancer memory", measureMemory),
       ("table balancer recovery-anywhere", { try measureRecovery(isAnywhere: true) }),
       ("table loops", measureLoops), ("crowd", measureCrowd),
@@ -106,9 +108,11 @@ struct EndToEndTable {
       let plans: [EndToEndPlan] = [owners.plan, try threeNodes(count, loopsMin: 1)]
       ours += plans.flatMap(anywhere).map { Row(part: "anywhere", plan: $0) }
     }
-    if isWanted("await") { ours += [Row(part: "await", plan: owners.plan, awaits: true)] }
+    if isWanted("await"), !context.isAbridged {
+      ours += [Row(part: "await", plan: owners.plan, awaits: true)]
+    }
     if isWanted("rates", "await", "anywhere", "balancer") { ours += [owners] }
-    if isWanted("three-nodes"), !isBrief {
+    if isWanted("three-nodes"), !isBrief, !context.isAbridged {
       ours += [Row(part: "three-nodes", plan: try threeNodes(count, loopsMin: 1))]
     }
     func peers(of row: Row) throws -> [Row] {
@@ -122,17 +126,33 @@ struct EndToEndTable {
       }
       return plans.map { Row(part: "rates", plan: $0) }
     }
-    return try compare(ours, with: peers) { row, turns in
+    func isAlike(_ row: Row) -> Bool { row.plan == owners.plan.with(\.isAnywhere, true) }
+    var counted: [Row] = ours.filter { context.isAbridged ? isAlike($0) : $0.plan.isAnywhere }
+    if !counted.isEmpty { counted.append(owners) }
+    return try compare(ours, counting: counted, with: peers) { row, turns in
       if row.awaits { return ratios(of: row, to: owners, as: "callbacks", turns) }
-      let isAlike: Bool = row.plan == owners.plan.with(\.isAnywhere, true)
-      return isAlike ? ratios(of: row, to: owners, as: "owners", turns) : []
+      guard isAlike(row) else { return [] }
+      return ratios(of: row, to: owners, as: "owners", turns)
+        + ProcessCounters.Event.allCases.map(\.rawValue).flatMap {
+          turns.ratio("\($0)_ratio_to_owners", "\($0)_per_op", of: row.name, to: owners.name)
+        }
     }
   }
 
   private func measureCookies() throws -> [Figure] {
     let plan: EndToEndPlan = try threeNodes(min(clients, Self.fewClients), loopsMin: 1)
-    let ours: [Row] = anywhere(plan.with(\.isStateless, true)).map { Row(part: "cookie", plan: $0) }
-    return try compare(ours) { [Row(part: $0.part, plan: try redis(beside: $0.plan))] }
+    let ours: [Row] = anywhere(plan.with(\.isStateless, true)).flatMap {
+      [
+        Row(part: "cookie", plan: $0),
+        Row(part: "cookie-callback", plan: $0, findsByCallback: true),
+      ]
+    }
+    return try compare(ours) {
+      [Row(part: "cookie", plan: try redis(beside: $0.plan))]
+    } more: { row, turns in
+      guard row.findsByCallback else { return [] }
+      return ratios(of: row, to: Row(part: "cookie", plan: row.plan), as: "tasks", turns)
+    }
   }
 
   /// With writes among the requests, and with reads alone.
@@ -279,12 +299,12 @@ struct EndToEndTable {
   /// The figures of our rows, each with those of its peers and the ratios to them.
   /// - Parameter more: further lines of a row.
   private func compare(
-    _ ours: [Row], with peers: (Row) throws -> [Row],
+    _ ours: [Row], counting counted: [Row] = [], with peers: (Row) throws -> [Row],
     more: (Row, Turns) -> [Line] = { _, _ in [] }
   ) throws -> [Figure] {
     var names: Set<String> = []
     let others: [Row] = try ours.flatMap(peers).filter { names.insert($0.name).inserted }
-    let turns: Turns = try alternate(ours, others, title: ours[0].config)
+    let turns: Turns = try alternate(ours, others, counting: counted, title: ours[0].config)
     return try ours.flatMap { row -> [Figure] in
       var lines: [Line] = turns.lines(of: row.name)
       if lines.isEmpty { return [] }
@@ -308,7 +328,10 @@ struct EndToEndTable {
   }
 
   /// Lets the rows take turns, and then reads all their sessions.
-  private func alternate(_ ours: [Row], _ peers: [Row], title: String) throws -> Turns {
+  /// - Parameter counted: those that take further turns, in which their servers' work is counted.
+  private func alternate(
+    _ ours: [Row], _ peers: [Row], counting counted: [Row] = [], title: String
+  ) throws -> Turns {
     let title: String = "\(EndToEndScenario.id) \(title)"
     let rows: [Row] = ours + peers
     try rigs.prepare(rows.map(\.plan))
@@ -322,14 +345,20 @@ struct EndToEndTable {
       Contender(name: row.name) {
         try rigs.use(row.plan) { rig in
           if row.awaits { try rig.cluster?.setAwaits(true) }
+          if row.findsByCallback { try rig.cluster?.setFindsByCallback(true) }
           let lines: [Line] = try rig.turn(duration, readsOnly: row.readsOnly)
           if row.awaits { try rig.cluster?.setAwaits(false) }
+          if row.findsByCallback { try rig.cluster?.setFindsByCallback(false) }
           return lines
         }
       }
     }
     let rounds: Int = context.size(rows.count > 4 && !isBalancer ? 7 : 5, quick: 1)
     var turns = try Turns(title, context, rounds: rounds, ours: ours.count, contenders)
+    for row in repeatElement(counted, count: min(rounds, 3)).joined() {
+      context.progress.detail("counting, \(row.name)")
+      turns.add(try rigs.use(row.plan) { try $0.countedTurn(duration) }, of: row.name)
+    }
     var verdicts: [EndToEndPlan: [Line]] = [:]
     for row in rows where !turns.lines(of: row.name).isEmpty {
       let lines: [Line] = try verdicts[row.plan] ?? rigs.use(row.plan) { try $0.verify() }

@@ -51,7 +51,7 @@ package struct ClusterScenario: Scenario {
 
   /// From the start of the last of three processes, because etcd doesn't say when it has booted.
   private func besideEtcd(_ context: RunContext) throws -> [Figure] {
-    guard context.hasTimeForSlowPeers,
+    guard context.hasTimeForSlowPeers, !context.isAbridged,
       FileManager.default.isExecutableFile(atPath: PeerKind.etcdServer)
     else { return [] }
     let config = "nodes=3 with-boot"
@@ -71,7 +71,7 @@ package struct ClusterScenario: Scenario {
   }
 
   private func larger(_ context: RunContext) throws -> [Figure] {
-    try context.size([12, 24, 40], quick: []).flatMap { count in
+    try context.size(context.isAbridged ? [] : [12, 24, 40], quick: []).flatMap { count in
       let config = "nodes=\(count)"
       context.progress.step("\(Self.id) \(config)")
       return try again(context) {

@@ -44,7 +44,8 @@ package struct InternodeScenario: Scenario {
     let shapes =
       [64, 1_024].map { Shape.flood(bytes: $0) }
       + [1, 64, 1_000].map { Shape.calls(outstanding: $0) }
-    let figures = try measureEach(shapes, name: \.config) { shape in
+    let figures = try measureEach(context.included(shapes, name: \.config), name: \.config) {
+      shape in
       context.progress.step("\(Self.id) \(shape.config)")
       let contenders = groups.map { group in
         Contender(name: group.kind.rawValue) {

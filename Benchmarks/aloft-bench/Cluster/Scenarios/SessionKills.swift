@@ -154,6 +154,7 @@ extension SessionsScenario {
     }
     var figures: [Figure] = []
     for (isLeader, name) in [(true, "leader"), (false, "follower")] {
+      if isLeader, context.isAbridged { continue }
       context.progress.step("\(Self.id) \(shape) kill -9 of a \(name), \(times) times")
       let recovery = try kills.kill(leader: isLeader, times: times)
       figures += rows("kill=\(name) times=\(times)", recovery)

@@ -22,12 +22,14 @@ package struct SessionsScenario: Scenario {
       shapes.map { Part.writers($0.writers, count: $0.count) } + stops.map(Part.stops) + [.kills]
     var peers = ServerGroup.start(
       context.hasTimeForSlowPeers ? [.redis, .etcd] : [.redis], context)
-    return try measureEach(parts, name: \.name) { part in
+    return try measureEach(context.included(parts, name: \.name), name: \.name) { part in
       switch part {
       case .stops(let sessions):
         peers = []
         return try self.stops(sessions, context)
-      case .kills: return try kills(context)
+      case .kills:
+        peers = []
+        return try kills(context)
       case .writers(let writers, let count):
         return try throughput(
           writers: writers, count: context.size(count, quick: count / 20), beside: peers, context)

@@ -32,6 +32,7 @@ package struct ToolsScenario: Scenario {
     let onLoop: [Figure] = try Turns.figures(
       self, context, config: "clients=64 bytes=400 closed-loop",
       rounds: context.rounds(of: contenders.count), contenders)
+    if context.isAbridged { return onLoop }
     let threads = try ToolRig(.aloftOnThreads, context)
     defer { threads.stop() }
     let onThreads: [Figure] = try Turns.figures(

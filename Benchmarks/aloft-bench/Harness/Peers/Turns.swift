@@ -71,7 +71,11 @@ package struct Turns {
   package func ratio(_ name: String, _ figure: String, of system: String, to peer: String) -> [Line]
   {
     let pairs = zip(values[system]?[figure] ?? [], values[peer]?[figure] ?? [])
-    let ratios: [Double] = pairs.filter { $0 > 0 && $1 > 0 }.map { $0 / $1 }
+    return Self.ratio(name, rounds: pairs.filter { $0 > 0 && $1 > 0 }.map { $0 / $1 })
+  }
+
+  /// The same of ratios that the caller has taken.
+  package static func ratio(_ name: String, rounds ratios: [Double]) -> [Line] {
     if ratios.isEmpty { return [] }
     let median: Line = (name, Quantiles.median(ratios), "x")
     if ratios.count < 3 { return [median] }
@@ -128,21 +132,15 @@ package struct Turns {
     guard let ours = values[system] else { return [] }
     return peers.flatMap { peer -> [Line] in
       guard let theirs = values[peer] else { return [] }
-      func ratio(_ name: String) -> Double? {
-        guard let a = ours[name], let b = theirs[name] else { return nil }
-        let ratios = zip(a, b).filter { $1 > 0 }.map { $0 / $1 }
-        return ratios.isEmpty ? nil : Quantiles.median(ratios)
+      func rounds(_ name: String) -> [Double] {
+        zip(ours[name] ?? [], theirs[name] ?? []).filter { $1 > 0 }.map { $0 / $1 }
       }
       var lines: [Line] = []
       let rate = order.first { $0.hasSuffix("_per_s") && theirs[$0] != nil && ours[$0] != nil }
-      if let rate, let times = ratio(rate) {
-        lines.append(("ratio_to_\(peer.figureName)", times, "x"))
-      }
+      if let rate { lines += Self.ratio("ratio_to_\(peer.figureName)", rounds: rounds(rate)) }
       for name in order {
-        guard let ratioName = Self.ratioName(name, to: peer), let times = ratio(name) else {
-          continue
-        }
-        lines.append((ratioName, times, "x"))
+        guard let ratioName = Self.ratioName(name, to: peer) else { continue }
+        lines += Self.ratio(ratioName, rounds: rounds(name))
       }
       return lines
     }

@@ -1,4 +1,4 @@
-/// The bar that a figure of Aloft's must clear: a ratio to what ran in turn with it, or something
+/// A bar or a goal for a figure of Aloft's: a ratio to what ran in turn with it, or something
 /// that doesn't depend on the machine, such as bytes, counts, and times that users feel.
 package struct Expectation: Sendable {
   package enum Bar: Sendable, Equatable {
@@ -22,7 +22,7 @@ package struct Expectation: Sendable {
   /// Words that must all be in the figure's config; none: any config.
   package var config: String = ""
   package var figure: String
-  var bar: Bar
+  package var bar: Bar
 
   package init(scenario: String, config: String = "", figure: String, bar: Bar) {
     self.scenario = scenario
@@ -38,10 +38,7 @@ package struct Expectation: Sendable {
 
 extension Figure {
   /// Whether all these words are in its config.
-  func hasWords(_ words: String) -> Bool {
-    let own = config.split(separator: " ")
-    return words.split(separator: " ").allSatisfy { own.contains($0) }
-  }
+  func hasWords(_ words: String) -> Bool { config.hasWords(words) }
 }
 
 /// Figures that count faults: Aloft's must be 0, or the run itself fails.

@@ -42,6 +42,7 @@ package struct HTMLPage {
       <pre>\(Self.escaped(heading))</pre>
       \(Self.firstPage(report.headlines(rows)))
       <pre>\(Self.escaped(report.verdict(rows)))</pre>
+      \(Self.goals(GoalTable(rows, system: report.system)))
       <nav>\(links.joined(separator: "\n"))</nav>
       \(sections.joined(separator: "\n"))
       </html>
@@ -63,13 +64,13 @@ package struct HTMLPage {
   private func table(_ rows: [Report.Row]) -> String {
     let ours = rows.filter { $0.figure.system == report.system }
     guard let config = ours.first?.figure.config else { return "" }
-    let head = ["", "figure", "ours", "spread", "bar"]
+    let head = ["", "figure", "ours", "quartiles", "spread", "bar"]
     let lines = ours.map { row -> String in
       let expected = expectations.first { $0.covers(row.figure) }
       let met = Report.isMet(row, expected, among: rows)
       let cells = [
         met.map { $0 ? "pass" : "MISS" } ?? "", row.figure.figure,
-        Report.number(row.median, row.figure.unit, hasUnit: true),
+        Report.number(row.median, row.figure.unit, hasUnit: true), row.quartilesText,
         row.values.count > 1 ? Report.percent(Quantiles.spreadPercent(row.values)) : "",
         expected.map { Report.bar($0.bar, row.figure.unit, hasUnit: true) } ?? "",
       ]
@@ -79,6 +80,19 @@ package struct HTMLPage {
     return "<details><summary>\(Self.escaped(config))</summary><div class=wide><table><tr>"
       + head.map { "<th>\($0)</th>" }.joined() + "</tr>\n" + lines.joined(separator: "\n")
       + "</table></div></details>\n"
+  }
+
+  private static func goals(_ table: GoalTable) -> String {
+    guard let tally: String = table.tally else { return "" }
+    let head: String = GoalTable.columns.map { "<th>\($0)</th>" }.joined()
+    let sections: [String] = table.sections.map { scenario, lines in
+      let rows: [String] = lines.map { line in
+        "<tr>" + line.map { "<td>\(escaped($0))</td>" }.joined() + "</tr>\n"
+      }
+      return "<details><summary>\(scenario)</summary><div class=wide><table><tr>\(head)</tr>\n"
+        + rows.joined() + "</table></div></details>\n"
+    }
+    return "<h2>\(GoalTable.title)</h2>\n<p>\(tally)</p>\n" + sections.joined()
   }
 
   private static func firstPage(_ tables: [(title: String, lines: [[String]])]) -> String {

@@ -104,6 +104,9 @@ package struct Headline {
       scenario: "11-endtoend", config: "cookie store=embedded", figure: "server_cpu_us_per_op",
       text: "servers' processor time for a request with a cookie"),
     Headline(
+      scenario: "11-endtoend", config: "cookie-callback store=embedded",
+      figure: "server_cpu_us_per_op", text: "the same by the fast path: find with a callback"),
+    Headline(
       scenario: "11-endtoend", config: "rates", figure: "server_cpu_us_per_op",
       text: "servers' processor time for a request at a session's owner"),
     Headline(

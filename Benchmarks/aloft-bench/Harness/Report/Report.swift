@@ -2,7 +2,7 @@ import BenchSupport
 import Foundation
 
 /// The report at the end: a page that says what was done, how fast and how fast others were, then
-/// every figure with its bar.
+/// every figure with its bar, and apart from those the goals.
 package struct Report {
   package var figures: [Figure]
   /// The system whose figures are held against the bars.
@@ -19,6 +19,9 @@ package struct Report {
   package struct Row {
     package var figure: Figure
     var values: [Double]
+    /// Of a ratio's rounds; with several runs, the medians of their quartiles.
+    var quartiles: [Double] = []
+    var quartilesText: String { quartiles.map { Report.number($0, "") }.joined(separator: "-") }
     package var median: Double { Quantiles.median(values) }
 
     package init(figure: Figure, values: [Double]) {
@@ -35,6 +38,10 @@ package struct Report {
         .joined(separator: "\u{1}")
       if byName[name] == nil { order.append(name) }
       byName[name, default: Row(figure: figure, values: [])].values.append(figure.value)
+    }
+    for name in order {
+      let quartiles: [Row] = ["_q1", "_q3"].compactMap { byName.removeValue(forKey: name + $0) }
+      byName[name]?.quartiles = quartiles.map(\.median)
     }
     return order.compactMap { byName[$0] }
   }
@@ -74,7 +81,7 @@ package struct Report {
       if own.isEmpty { text += "  no figures\n" }
       text += section(own)
     }
-    text += "\n" + verdict(rows)
+    text += GoalTable(rows, system: system).text + "\n" + verdict(rows)
     return text
   }
 
@@ -144,8 +151,8 @@ package struct Report {
     "answers_per_s", "formation_ms", "recovery_p99_ms",
   ]
 
-  private static let widths = [-4, -34, 13, 8, 14]
-  private static let header = padded(["", "figure", "ours", "spread", "bar"], widths)
+  private static let widths = [-4, -34, 13, 11, 8, 14]
+  private static let header = padded(["", "figure", "ours", "quartiles", "spread", "bar"], widths)
 
   private func line(_ row: Row, among rows: [Row]) -> String {
     let figure = row.figure
@@ -153,6 +160,7 @@ package struct Report {
     return Self.padded(
       [
         mark(row, expected, among: rows), figure.figure, Self.number(row.median, figure.unit),
+        row.quartilesText,
         row.values.count > 1 ? Self.percent(Quantiles.spreadPercent(row.values)) : "",
         expected.map { Self.bar($0.bar, figure.unit) } ?? "",
       ], Self.widths)
@@ -184,6 +192,15 @@ package struct Report {
     let verdicts = barsMet(rows)
     let met = verdicts.count { $0 }
     var text = "Bars met: \(met) of \(verdicts.count) that were measured.\n"
+    for row in rows where row.figure.system == system {
+      let figure: Figure = row.figure
+      guard let expected = expectations.first(where: { $0.covers(figure) }),
+        Self.isMet(row, expected, among: rows) == false
+      else { continue }
+      text +=
+        "Missed: \(figure.scenario) \(figure.config): \(figure.figure) = "
+        + "\(Self.number(row.median, figure.unit)), bar \(Self.bar(expected.bar, figure.unit))\n"
+    }
     for fault in faults {
       let value = Self.number(fault.value, fault.unit)
       text +=
@@ -218,6 +235,7 @@ package struct Report {
       case 1e5...: String(format: "%.1f K", value / 1e3)
       case _ where value == value.rounded(): String(Int(value))
       case 100...: String(format: "%.0f", value)
+      case ..<0.1: String(format: "%.3f", value)
       default: String(format: "%.2f", value)
       }
     return switch unit {

@@ -51,6 +51,7 @@ package struct Summary {
     }
     return lines.map { Report.padded($0, [-16, 13, -25, -1]) }.joined()
       + (hasFailed ? "FAILED: the reasons are above." : "No fault. A missed bar is no failure.")
+      + (GoalTable(ours, system: report.system).tally.map { " " + $0 } ?? "")
   }
 
   /// A value and its meaning. Where `--parts` leaves the key figure out, the first one serves.

@@ -55,7 +55,7 @@ package struct MicroScenario: Scenario {
   package func run(_ context: RunContext) throws -> [Figure] {
     context.progress.step(Self.id)
     let shapes = Self.tables(context) + Self.queues + Self.pools
-    return try measureEach(shapes, name: \.config) { shape in
+    return try measureEach(context.included(shapes, name: \.config), name: \.config) { shape in
       try shape.figures(context, rounds: context.size(context.isChosen ? 5 : 3, quick: 1))
     }
   }

@@ -21,7 +21,7 @@ package struct RegistryScenario: Scenario {
     let figures = try measureEach(sizes, name: { "names=\($0)" }) {
       try RegistryPart(context, names: $0, peers).figures()
     }
-    return try context.partWords == nil ? figures + growth(context) : figures
+    return try context.partWords == nil && !context.isAbridged ? figures + growth(context) : figures
   }
 
   private func growth(_ context: RunContext) throws -> [Figure] {
@@ -145,15 +145,17 @@ private struct RegistryPart {
       let others =
         form == .string ? hashingPeers : peers.filter { form == .hashed && $0.kind == .liburcu }
       return try inTurn(form == .hashed ? "" : "by=\(form)", beside: others, order) {
+        let start = registryClock()
         let outcomes = try onEach(rig.loops) { position in
-          let start = registryClock()
           let found = Self.lookUp(rig, strings[position], form, count, seed: UInt64(position) + 7)
           return (found, registryClock() - start)
         }
         guard outcomes.allSatisfy({ $0.0 == count }) else {
           throw BenchError("\(outcomes.map(\.0)) of \(count) names found")
         }
-        let rate = outcomes.reduce(0) { $0 + Double(count) * 1e9 / Double($1.1) }
+        // As the peers count: from before the first thread begins until the last one has ended.
+        let nanoseconds: UInt64 = outcomes.reduce(0) { max($0, $1.1) }
+        let rate = Double(count * outcomes.count) * 1e9 / Double(nanoseconds)
         return [("lookups_per_s", rate, "1/s")]
       }
     }

@@ -1,0 +1,33 @@
+/// The parts that run only with `--all`, `--only`, `--parts` or `--quick`, because the report's
+/// first page and summary don't need them. A part is meant if its name has all words of an entry.
+///
+/// Steps that have no name ask `RunContext.isAbridged` themselves.
+package let extraParts: [String: [String]] = [
+  "2-pool": [
+    "callers=1", "callers=2 owner-loops", "callers=2 foreign-threads", "callers=1000",
+  ],
+  "3-registry": ["names=100000", "names=1000000"],
+  "4-queue": [
+    "producers=100 on-loops", "producers=100 on-threads", "producers=2 pack=64",
+    "pack=256 from=tasks",
+  ],
+  "5-memory": ["one-process"],
+  "7-sessions": ["writers=1", "writers=1000", "stops"],
+  "8-internode": ["bytes=1024", "outstanding=1", "outstanding=1000"],
+  "10-echo": ["conns=1", "conns=64 pipeline=16", "conns=1000 pipeline=1", "conns=10000"],
+  "11-endtoend": [
+    "kill=follower", "tls", "snapshots", "recovery", "delay", "memory", "recovery-anywhere",
+    "loops", "crowd",
+  ],
+  "13-door": [
+    "http-pipeline", "bytes=16384", "two-loops-http", "two-loops-http-tasks", "idle-tls", "topic",
+  ],
+  "micro": ["100000", "1000000", "10000000"].flatMap { ["ids=\($0)", "names=\($0)"] } + ["mpmc"],
+]
+
+extension String {
+  /// Whether each of these words is one of its own.
+  package func hasWords(_ words: String) -> Bool {
+    Set(split(separator: " ")).isSuperset(of: words.split(separator: " "))
+  }
+}

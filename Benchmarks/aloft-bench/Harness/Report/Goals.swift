@@ -1,0 +1,119 @@
+/// Where we want figures to be, beyond their bars. Rows apply as those of `expectations` do.
+package let goals: [Expectation] = goalRows.flatMap { scenario, rows in
+  rows.map { Expectation(scenario: scenario, config: $0.config, figure: $0.figure, bar: $0.goal) }
+}
+
+private typealias GoalRow = (config: String, figure: String, goal: Expectation.Bar)
+
+private let goalRows: KeyValuePairs<String, [GoalRow]> = [
+  "1-cluster": [
+    ("", "formation_ratio_to_otp", .atMost(0.1)),
+    ("", "detect_p50_ratio_to_otp", .atMost(0.5)),
+    ("SIGSTOP", "detect_p99_ms", .atMost(250)),
+  ],
+  "2-pool": [
+    ("tcp loops=2", "cpu_ratio_to_one_loop", .atMost(1.2)),
+    ("call=withLease", "ratio_to_go", .atLeast(2)),
+    ("call=aloft_pool_lease", "ratio_to_go", .atLeast(2)),
+    ("owner-loops", "ratio_to_go", .atLeast(4)),
+    ("foreign-threads", "ratio_to_go", .atLeast(2)),
+    ("owner-loops", "ratio_to_floor_mutex", .atLeast(4)),
+    ("foreign-threads", "ratio_to_floor_mutex", .atLeast(2)),
+    ("callers=5000 callbacks", "p99_ratio_to_go", .atMost(1)),
+    ("callers=5000", "p99_ratio_to_floor_swift", .atMost(1.2)),
+    ("tcp", "lost_to_pool_pct", .atMost(5)),
+  ],
+  "3-registry": [
+    ("senders=2", "ratio_to_go", .atLeast(4)),
+    ("", "ratio_to_go", .atLeast(2)),
+  ],
+  "4-queue": [
+    ("", "ratio_to_two_threads", .atLeast(0.7)),
+    ("receivers=100", "ratio_to_go", .atLeast(1)),
+    ("on-loops", "p99_ratio_to_go", .atMost(0.1)),
+    ("receivers=100", "p99_ratio_to_go", .atMost(1)),
+  ],
+  "5-memory": [
+    ("", "accepts_ratio_to_floor_epoll", .atLeast(0.95)),
+    ("", "growth_bytes", .atMost(0)),
+  ],
+  "7-sessions": [
+    ("", "ratio_to_redis", .atLeast(2)),
+    ("", "ratio_to_etcd", .atLeast(10)),
+    ("writers=1000", "of_engine_pct", .atLeast(85)),
+    ("", "recovery_p99_ms", .atMost(300)),
+    ("", "restart_ms", .atMost(1_000)),
+  ],
+  "8-internode": [
+    ("", "p99_over_idle", .atMost(2))
+  ],
+  "9-chaos": [
+    ("", "recovery_ratio_to_otp", .atMost(0.1))
+  ],
+  "10-echo": [
+    ("", "ratio_to_floor_epoll", .atLeast(0.95)),
+    ("", "ratio_to_swiftnio", .atLeast(1.25)),
+  ],
+  "11-endtoend": [
+    ("rates", "ratio_to_redis", .atLeast(1.1)),
+    ("three-nodes", "ratio_to_redis", .atLeast(1.25)),
+    ("kill=leader", "ratio_to_redis", .atLeast(1)),
+    ("anywhere store=postgres", "ratio_to_redis", .atLeast(0.7)),
+    ("anywhere nodes=3", "ratio_to_redis", .atLeast(1)),
+    ("anywhere", "ratio_to_redis", .atLeast(0.85)),
+    ("anywhere", "cpu_ratio_to_owners", .atMost(1.2)),
+    ("cookie", "cpu_ratio_to_redis", .atMost(1.6)),
+    ("cookie-callback", "cpu_ratio_to_redis", .atMost(1.2)),
+    ("", "cpu_ratio_to_floor_durable", .atMost(1.4)),
+    ("", "cpu_ratio_to_callbacks", .atMost(1.25)),
+    ("", "ratio_to_owners", .atLeast(0.85)),
+    ("reads=100%", "busiest_thread_gain", .atLeast(12)),
+    ("", "busiest_thread_gain", .atLeast(4)),
+    ("store=postgres", "recovery_p99_ratio_to_redis", .atMost(1.3)),
+    ("", "recovery_p99_ratio_to_redis", .atMost(1)),
+    ("kill=follower", "recovery_p99_ms", .atMost(500)),
+    ("kill=leader", "recovery_p99_ms", .atMost(500)),
+    ("recovery", "recovery_p99_ms", .atMost(2_000)),
+    ("recovery-anywhere", "recovery_p99_ms", .atMost(2_000)),
+    // The rate that is required of 100,000 clients, which is the one speed among all goals.
+    ("snapshots connections=100000", "ops_per_s", .atLeast(50_000)),
+    ("recovery-anywhere connections=100000", "steady_ops_per_s", .atLeast(50_000)),
+  ],
+  "12-tools": [
+    ("closed-loop", "ratio_to_plain_http", .atLeast(0.8))
+  ],
+  "13-door": [
+    ("http", "ratio_to_nginx", .atLeast(1)),
+    ("", "ratio_to_one_loop", .atLeast(1.8)),
+    ("", "ratio_to_swiftnio", .atLeast(1.3)),
+    ("", "ratio_to_floor_openssl", .atLeast(0.95)),
+    ("topic", "server_cpu_ratio_to_nchan", .atMost(1)),
+  ],
+  "async": [
+    ("call worker=plain", "cpu_ratio_to_go", .atMost(1.2)),
+    ("echo", "cpu_ratio_to_callbacks", .atMost(1.3)),
+    ("echo", "ratio_to_swiftnio", .atLeast(1.3)),
+  ],
+  "timers": [
+    ("", "ratio_to_libuv", .atLeast(5)),
+    ("", "timers", .atLeast(20)),
+    ("", "start_x", .atLeast(20)),
+    ("", "cancel_x", .atLeast(20)),
+    ("", "rearm_x", .atLeast(20)),
+    ("", "expire_x", .atLeast(20)),
+  ],
+  "micro-inbox": [
+    ("", "ratio_to_c_twin", .atLeast(0.95))
+  ],
+  "robust-slow-drip": [
+    ("", "p99_ratio", .atMost(1.2))
+  ],
+  "reads": [
+    ("", "async_to_callback", .atMost(3))
+  ],
+  "micro": [
+    ("insertion", "ratio_to_liburcu", .atLeast(1)),
+    ("insertion", "ratio_to_ck", .atLeast(1)),
+    ("insertion", "ratio_to_tbb", .atLeast(1)),
+  ],
+]
