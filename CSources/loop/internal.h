@@ -126,6 +126,8 @@ struct aloft__loop {
   uint64_t urgent_due; // by uv_hrtime; 0 until a poll has filled the events or the arena
   uint32_t urgent_count;
   uint32_t urgent[URGENT_MAX]; // slots
+  uv_poll_t watches; // of `watch_set`; its data is NULL until the first watch
+  int watch_set;
 };
 
 // descriptors.c: what is made or owned by these is closed in a child of fork(), and must be closed
@@ -157,6 +159,9 @@ void aloft__urgent_add(aloft__loop *loop, uint32_t slot);
 void aloft__urgent_remove(aloft__loop *loop, uint32_t slot);
 // Called behind a flush in the midst of a poll. Any connection may be closed afterwards.
 void aloft__urgent_serve(aloft__loop *loop);
+
+// watch.c
+void aloft__watches_close(aloft__loop *loop);
 
 // system.c
 // In a child of this process, on its way to another program: it gets the descriptor limit that this

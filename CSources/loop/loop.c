@@ -212,6 +212,7 @@ static void close_handles(aloft__loop *loop) {
     }
   }
   aloft__processes_free(loop);
+  aloft__watches_close(loop);
   uv_close((uv_handle_t *)&loop->prepare, on_own_closed);
   uv_close((uv_handle_t *)&loop->check, on_own_closed);
   uv_close((uv_handle_t *)&loop->idle, on_own_closed);

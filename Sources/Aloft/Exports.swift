@@ -8,6 +8,7 @@
 @_exported public import enum AloftEngine.CloseReason
 @_exported public import struct AloftEngine.ConnectionOptions
 @_exported public import struct AloftEngine.ConnectionSecurity
+@_exported public import struct AloftEngine.DescriptorEvents
 @_exported public import enum AloftEngine.EndReason
 @_exported public import enum AloftEngine.GroupPolicy
 @_exported public import enum AloftEngine.MailboxCloseReason

@@ -88,6 +88,7 @@ package final class EventLoop: @unchecked Sendable {
   private let generationBefore: UInt32
   private let timerGenerationFirst: UInt32
   let inlineCells: InlineCells
+  package private(set) lazy var descriptorWatches = DescriptorWatches(self)
 
   package init(position: Int, loops: Int, options: EventLoopOptions, driver: any Driver)
     throws(AloftError)
@@ -255,6 +256,7 @@ package final class EventLoop: @unchecked Sendable {
     for pool in unsafe hot.pointee.pools { pool.home?.loopEnded() }
     unsafe hot.pointee.pools.removeAll()
     runWork()
+    descriptorWatches.loopEnded()
     // What timers keep often keeps this loop in turn.
     withExtendedLifetime(unsafe hot.pointee.timers.removeAll()) {}
     // Nobody else serves what comes late before this thread is through with its own.

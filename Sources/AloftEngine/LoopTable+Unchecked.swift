@@ -31,13 +31,15 @@ extension LoopTable {
   @inline(never)
   static func isOfRunningLoop(_ id: ConnectionID) -> Bool {
     guard unsafe entries[id.loop].thread.load(ordering: .relaxed) != 0 else { return false }
-    return ForeignThread.withLoop(id.loop) { $0.mayHave(connection: id.generation) } ?? false
+    return ForeignThread.withLoop(id.loop) { !$0.hasEnded && $0.mayHave(connection: id.generation) }
+      ?? false
   }
 
   @inline(never)
   static func isOfRunningLoop(_ id: TimerID) -> Bool {
     guard unsafe entries[id.loop].thread.load(ordering: .relaxed) != 0 else { return false }
-    return ForeignThread.withLoop(id.loop) { $0.mayHave(timer: id.generation) } ?? false
+    return ForeignThread.withLoop(id.loop) { !$0.hasEnded && $0.mayHave(timer: id.generation) }
+      ?? false
   }
 
   /// Any thread. `EventLoop.write`, or nil when the ID's loop runs on another thread. Counts no
@@ -85,4 +87,7 @@ extension EventLoop {
 
   /// The loop has not begun to end.
   package var isRunning: Bool { unsafe !hot.pointee.stopped }
+
+  /// Any thread: its jobs run on other threads from now on, even while it still has its own.
+  package var hasEnded: Bool { ended.load(ordering: .acquiring) }
 }

@@ -23,6 +23,8 @@ package enum EventKind: UInt8 {
   case exited = 9
   /// The slot's socket is broken. `failed` follows when the bytes that came before have been read.
   case broke = 10
+  /// `slot` is a watched descriptor, `length` its serial number, and `flags` are its events.
+  case ready = 11
 }
 
 @safe

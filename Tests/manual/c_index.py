@@ -14,6 +14,7 @@ library has which header.
 SUBJECTS: dict[str, str] = {
     "aloft/base.h": "Versions and errors",
     "aloft.h": "Runtimes, connections and timers",
+    "aloft/descriptor.h": "Watches of descriptors",
     "aloft/message.h": "Messages",
     "aloft/mailbox.h": "Mailboxes",
     "aloft/queue.h": "Queues",

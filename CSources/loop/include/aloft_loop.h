@@ -30,6 +30,7 @@ enum {
   ALOFT__EVENT_REFUSED = 8,   // status: an arriving connection was turned away; tag: listener
   ALOFT__EVENT_EXITED = 9,    // slot << 32 | length: a process's tag; status: see the flags
   ALOFT__EVENT_BROKE = 10,    // the slot's socket is broken; FAILED follows its unread bytes
+  ALOFT__EVENT_READY = 11,    // slot: a watched descriptor; length: its serial; flags: its events
 };
 enum {
   // With REFUSED: the listener has been paused, because nothing can be accepted at all.
@@ -174,6 +175,12 @@ void aloft__linger_keep(aloft__loop *loop);
 int aloft__linger_is_awaited(aloft__loop *loop);
 // How many of those peers lack output, including those given up since `aloft__linger_keep`.
 uint32_t aloft__linger_undelivered(aloft__loop *loop);
+
+// Asks for one READY when a descriptor of the program's is UV_READABLE or UV_WRITABLE. With
+// `is_new`, -EEXIST if the same file has been armed under this number and not removed.
+int aloft__watch_arm(aloft__loop *loop, int descriptor, int events, uint32_t serial, int is_new);
+// For one that was armed. It may have been closed since.
+void aloft__watch_remove(aloft__loop *loop, int descriptor);
 
 // A process of which we hold nothing but a pidfd and a channel.
 typedef struct aloft__process aloft__process;

@@ -48,6 +48,7 @@ extension EventLoop {
     case .handed: handed(descriptor: Int32(bitPattern: event.length), listener: event.tag)
     case .refused: refused(event)
     case .exited: exited(event)
+    case .ready: descriptorWatches.ready(event)
     case .broke: broke(event.slot)
     case .connected: connected(event.slot)
     case .end: ended(event.slot)
