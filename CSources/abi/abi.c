@@ -18,7 +18,7 @@ AT(aloft_allocator, allocate, 8);
 AT(aloft_allocator, release, 16);
 AT(aloft_allocator, context, 24);
 
-SIZE(aloft_runtime_options, 48);
+SIZE(aloft_runtime_options, 56);
 AT(aloft_runtime_options, struct_size, 0);
 AT(aloft_runtime_options, event_loops, 8);
 AT(aloft_runtime_options, connections_max, 12);
@@ -29,8 +29,10 @@ AT(aloft_runtime_options, busy_poll_us_max, 28);
 AT(aloft_runtime_options, flags, 32);
 AT(aloft_runtime_options, processors_count, 36);
 AT(aloft_runtime_options, processors, 40);
+AT(aloft_runtime_options, blocking_threads_max, 48);
+AT(aloft_runtime_options, blocking_queue_max, 52);
 
-SIZE(aloft_connection_options, 80);
+SIZE(aloft_connection_options, 88);
 AT(aloft_connection_options, struct_size, 0);
 AT(aloft_connection_options, framing, 8);
 AT(aloft_connection_options, frame_bytes_max, 12);
@@ -46,8 +48,9 @@ AT(aloft_connection_options, tcp_keep_alive_s, 48);
 AT(aloft_connection_options, tls, 56);
 AT(aloft_connection_options, trusted_proxies, 64);
 AT(aloft_connection_options, skips_when_full, 72);
+AT(aloft_connection_options, keeps_peer_address, 80);
 
-SIZE(aloft_callbacks, 64);
+SIZE(aloft_callbacks, 72);
 AT(aloft_callbacks, struct_size, 0);
 AT(aloft_callbacks, on_open, 8);
 AT(aloft_callbacks, on_data, 16);
@@ -56,6 +59,7 @@ AT(aloft_callbacks, on_writable, 32);
 AT(aloft_callbacks, on_drain, 40);
 AT(aloft_callbacks, on_close, 48);
 AT(aloft_callbacks, on_refused, 56);
+AT(aloft_callbacks, frame_length, 64);
 
 SIZE(aloft_statistics, 96);
 AT(aloft_statistics, struct_size, 0);

@@ -553,7 +553,17 @@ int aloft__connection_name(aloft__loop *loop, uint32_t slot, int peer,
   *length = sizeof *name;
   int status = peer ? getpeername(descriptor_of(c), (struct sockaddr *)name, length)
                     : getsockname(descriptor_of(c), (struct sockaddr *)name, length);
+  // After a reset only this option still knows the peer. It wants the address's exact length.
+  if (status != 0 && peer && c->state == SLOT_OPEN &&
+      getsockname(descriptor_of(c), (struct sockaddr *)name, length) == 0) {
+    status = getsockopt(descriptor_of(c), SOL_SOCKET, SO_PEERNAME, name, length);
+  }
   return status == 0 ? 0 : -errno;
+}
+
+int aloft__connection_has_unread(aloft__loop *loop, uint32_t slot) {
+  connection *c = slot_at(loop, slot);
+  return c->state == SLOT_OPEN && unread(c);
 }
 
 void aloft__set_option(aloft__loop *loop, uint32_t slot, int level, int name, int value) {

@@ -196,6 +196,12 @@ int aloft__pin_thread(int cpu) {
   return sched_setaffinity(0, sizeof set, &set) == 0 ? 0 : -errno;
 }
 
+void aloft__helper_thread(const char *name) {
+  cpu_set_t set;
+  if (sched_getaffinity(getpid(), sizeof set, &set) == 0) sched_setaffinity(0, sizeof set, &set);
+  (void)pthread_setname_np(pthread_self(), name);
+}
+
 int aloft__may_pin_thread(int cpu) {
   cpu_set_t before, set;
   if (cpu < 0 || cpu >= CPU_SETSIZE) return -EINVAL;

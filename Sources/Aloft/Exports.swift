@@ -10,6 +10,7 @@
 @_exported public import struct AloftEngine.ConnectionSecurity
 @_exported public import struct AloftEngine.DescriptorEvents
 @_exported public import enum AloftEngine.EndReason
+@_exported public import protocol AloftEngine.Framer
 @_exported public import enum AloftEngine.GroupPolicy
 @_exported public import enum AloftEngine.MailboxCloseReason
 @_exported public import struct AloftEngine.HashedName

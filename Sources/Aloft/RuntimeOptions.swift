@@ -21,6 +21,10 @@ extension Runtime {
     public var timersMax = 1 << 20
     /// Jobs that may wait for a loop from all foreign threads together.
     public var inboxCapacity = 4_096
+    /// Threads of each loop for ``BlockingWork``, 1 to 1,024. They start on demand.
+    public var blockingThreadsMax: Int = 4
+    /// Jobs of each loop that may wait for those threads, 1 to 65,536.
+    public var blockingQueueMax: Int = 4_096
     /// For how long at most a loop polls before it sleeps; zero never polls. A message that comes
     /// while it polls is answered some 40-80 us sooner; the price is a processor that is busy all
     /// that time. The loop polls no longer than has paid lately.
@@ -64,6 +68,8 @@ extension Runtime {
       options.processors = processors
       options.loop.timersMax = timersMax
       options.loop.inboxCapacity = inboxCapacity
+      options.loop.blockingThreadsMax = blockingThreadsMax
+      options.loop.blockingQueueMax = blockingQueueMax
       options.busyPoll = busyPoll
       return options
     }

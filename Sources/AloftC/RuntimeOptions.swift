@@ -18,6 +18,9 @@ func readRuntimeOptions(
   options.loop.timersMax = timersMax.or(options.loop.timersMax)
   options.loop.inboxCapacity = unsafe given.inbox_capacity.or(options.loop.inboxCapacity)
   options.loop.laneCapacity = unsafe given.sibling_inbox_capacity.or(options.loop.laneCapacity)
+  options.loop.blockingThreadsMax = unsafe given.blocking_threads_max.or(
+    options.loop.blockingThreadsMax)
+  options.loop.blockingQueueMax = unsafe given.blocking_queue_max.or(options.loop.blockingQueueMax)
   let busyPoll: UInt32 = unsafe given.busy_poll_us_max
   if busyPoll > 0 { options.busyPoll = .microseconds(busyPoll) }
   let flags = unsafe given.flags

@@ -31,6 +31,10 @@ package protocol Driver: AnyObject {
   func sinceTaken(by slot: UInt32) -> UInt32?
   /// Bytes that the system has taken for the peer and not yet sent; 0 where it doesn't say.
   func unsentBytes(of slot: UInt32) -> Int
+  /// Whether bytes of the peer's wait in the system to be read.
+  func hasUnreadInput(_ slot: UInt32) -> Bool
+  /// On a thread that the loop's has started: names it, and frees it of the loop's pinning.
+  func adoptHelperThread(named name: String)
   /// A shutdown begins: closed sockets linger for as long as their peers go on taking their output,
   /// however many they are.
   func keepLingering()
@@ -92,6 +96,9 @@ extension Driver {
 
   /// For sockets that send at once whatever they take.
   package func unsentBytes(of slot: UInt32) -> Int { 0 }
+
+  /// For loops without a thread of their own.
+  package func adoptHelperThread(named name: String) {}
 
   /// For listeners that have no queue.
   package func quiesceListener(_ index: UInt16) -> Int { 0 }

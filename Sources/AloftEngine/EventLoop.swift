@@ -13,6 +13,9 @@ package struct EventLoopOptions: Sendable {
   /// Words that wait from each sibling loop, and from all foreign threads together.
   package var laneCapacity = 1_024
   package var inboxCapacity = 4_096
+  /// Threads for blocking work, as many as libuv has by default, and jobs that wait for them.
+  package var blockingThreadsMax: Int = 4
+  package var blockingQueueMax: Int = 4_096
   /// For how long at most to poll before sleeping, in nanoseconds; 0 sleeps at once.
   package var busyPollMax: UInt64 = 0
   /// The same for times at which an answer is expected.
@@ -89,6 +92,10 @@ package final class EventLoop: @unchecked Sendable {
   private let timerGenerationFirst: UInt32
   let inlineCells: InlineCells
   package private(set) lazy var descriptorWatches = DescriptorWatches(self)
+  package private(set) lazy var blockingJobs = BlockingJobs(self)
+  package private(set) lazy var connectionTimers = ConnectionTimers(self)
+  private(set) lazy var roomLine = RoomLine(self)
+  private(set) lazy var outputReserve = OutputReserve(self)
 
   package init(position: Int, loops: Int, options: EventLoopOptions, driver: any Driver)
     throws(AloftError)
@@ -257,6 +264,8 @@ package final class EventLoop: @unchecked Sendable {
     unsafe hot.pointee.pools.removeAll()
     runWork()
     descriptorWatches.loopEnded()
+    blockingJobs.loopEnded()
+    roomLine.loopEnded()
     // What timers keep often keeps this loop in turn.
     withExtendedLifetime(unsafe hot.pointee.timers.removeAll()) {}
     // Nobody else serves what comes late before this thread is through with its own.

@@ -77,6 +77,10 @@ package struct HotState: ~Copyable {
   var arrivals = ArrivalQueue()
   /// The names and groups that connections have lost whose `closed` is still to come.
   var formerKeys: [ConnectionID: [UInt]] = [:]
+  /// The peers of those of them with `keepsPeerAddress`, by slot.
+  var formerPeers: [UInt32: SocketAddress] = [:]
+  /// Messages wait in the `OutputReserve`.
+  var hasReservedOutput: Bool = false
 
   init(
     driver: any Driver, timersMax: Int, generation: UInt32, timerGeneration: UInt32, number: Int,

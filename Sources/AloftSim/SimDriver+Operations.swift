@@ -160,6 +160,10 @@ extension SimDriver {
   /// Here written bytes are either the peer's at once, or still in the queue.
   package func sinceTaken(by slot: UInt32) -> UInt32? { nil }
 
+  package func hasUnreadInput(_ slot: UInt32) -> Bool {
+    (slots[slot]?.socket.incoming?.readable ?? 0) > 0
+  }
+
   package func keepLingering() {}
 
   package func isLingering() -> Bool { countUndelivered() > 0 }

@@ -93,6 +93,8 @@ package final class LoopGroup: @unchecked Sendable {
     try AloftError.check(options.loop.inboxCapacity, 1...(1 << 24), "inboxCapacity")
     try AloftError.check(
       options.loop.laneCapacity, 1...(1 << 24), "siblingInboxCapacity")
+    try AloftError.check(options.loop.blockingThreadsMax, 1...1_024, "blockingThreadsMax")
+    try AloftError.check(options.loop.blockingQueueMax, 1...65_536, "blockingQueueMax")
     try checkResources(options)
     if let busyPoll = options.busyPoll {
       try AloftError.check(busyPoll, .zero ... .seconds(1), "busyPoll")

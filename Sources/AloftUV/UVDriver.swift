@@ -220,6 +220,12 @@ package final class UVDriver: Driver, @unchecked Sendable {
     unsafe max(Int(aloft__connection_unsent(loop, slot)), 0)
   }
 
+  package func hasUnreadInput(_ slot: UInt32) -> Bool {
+    unsafe aloft__connection_has_unread(loop, slot) != 0
+  }
+
+  package func adoptHelperThread(named name: String) { unsafe aloft__helper_thread(name) }
+
   package func keepLingering() { unsafe aloft__linger_keep(loop) }
 
   package func isLingering() -> Bool { unsafe aloft__linger_is_awaited(loop) != 0 }

@@ -15,6 +15,7 @@ SUBJECTS: dict[str, str] = {
     "aloft/base.h": "Versions and errors",
     "aloft.h": "Runtimes, connections and timers",
     "aloft/descriptor.h": "Watches of descriptors",
+    "aloft/blocking.h": "Blocking work",
     "aloft/message.h": "Messages",
     "aloft/mailbox.h": "Mailboxes",
     "aloft/queue.h": "Queues",

@@ -167,6 +167,7 @@ void aloft__set_option(aloft__loop *loop, uint32_t slot, int level, int name, in
 int64_t aloft__connection_taken(aloft__loop *loop, uint32_t slot);
 // Bytes that the system has taken for a TCP peer and not yet sent, or a negative errno value.
 int aloft__connection_unsent(aloft__loop *loop, uint32_t slot);
+int aloft__connection_has_unread(aloft__loop *loop, uint32_t slot);
 
 // A shutdown begins: closed sockets linger for as long as their peers go on taking their output,
 // however many they are.
@@ -249,6 +250,8 @@ void aloft__pages_free(void *pages, size_t bytes);
 int aloft__pin_thread(int cpu);
 // 0 if a thread of this process can be pinned there. The caller stays as it is.
 int aloft__may_pin_thread(int cpu);
+// Names the calling thread, and gives it the processors of the process's first one.
+void aloft__helper_thread(const char *name);
 const char *aloft__error_name(int status);
 const char *aloft__error_text(int status);
 

@@ -7,9 +7,10 @@ public import AloftQueue
 /// no effect and report that. A handle is never reused for another connection.
 ///
 /// **Threads**: all calls must be made on the connection's own event loop, where its handler is
-/// called. Use `EventLoop.execute` to get there from other threads; only `post`, `whenRoom`,
-/// `remoteAddress` and `tls` may be used on any thread. Any other call on another thread while the
-/// loop runs traps, with a message: it is a programming error. **Blocking**: no call blocks.
+/// called. Use `EventLoop.execute` to get there from other threads; only `post`, `postClose`,
+/// `postReset`, `whenRoom`, `remoteAddress` and `tls` may be used on any thread. Any other call on
+/// another thread while the loop runs traps, with a message: it is a programming error.
+/// **Blocking**: no call blocks.
 public struct Connection: Hashable, Sendable {
   let id: ConnectionID
 
@@ -142,8 +143,9 @@ public struct Connection: Hashable, Sendable {
     unsafe loop?._withUnsafeGuaranteedRef { $0.queuedBytes(id) } ?? 0
   }
 
-  /// Whether the peer's silence means nothing at present.
-  package var isHeldUp: Bool {
+  /// Whether the peer's silence means nothing at present: reading is paused, input waits to be
+  /// read, or the peer has yet to take what was sent. A keep-alive should wait on while it is true.
+  public var isHeldUp: Bool {
     unsafe loop?._withUnsafeGuaranteedRef { $0.isHeldUp(id) } ?? false
   }
 
@@ -160,6 +162,7 @@ public struct Connection: Hashable, Sendable {
 
   /// The peer's address; nil once the connection has ended. On other threads than its loop's it is
   /// known only for a connection that has a ``ConnectionPeer``, as that of an `HTTPRequest` has.
+  /// With `keepsPeerAddress` it is still known within the handler's `closed`.
   public var remoteAddress: SocketAddress? {
     guard case .here(let loop) = LoopTable.whereabouts(of: id) else {
       return ConnectionPeer.find(self)?.address

@@ -289,7 +289,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
     let limit: UInt32
     var count = bytes.count
     switch settings.framing {
-    case .none: return
+    case .none, .custom: return
     case .lengthPrefixed(let max): limit = max
     case .lines(let max):
       limit = max

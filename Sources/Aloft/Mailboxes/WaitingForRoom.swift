@@ -44,6 +44,8 @@ extension Connection {
   /// `writeQueueMax` that it posts, or sends by name, never overfills the queue. May be called on
   /// any thread; never blocks. `body` is called as by ``EventLoop/whenRoom(within:_:)``, and with
   /// `closed` when the connection has ended.
+  ///
+  /// Several threads that each wait before each such burst don't have the connection reset either.
   public func whenRoom(
     within limit: Duration = .seconds(30), _ body: @escaping @Sendable (SendResult) -> Void
   ) {
@@ -86,6 +88,10 @@ extension Registry.Group {
   /// (512 KiB by default) has no member reset that keeps reading. A connection isn't waited for if
   /// it has `skipsWhenFull`, or if its peer has taken nothing for a second. May be called on any
   /// thread; never blocks. `body` is called as by ``EventLoop/whenRoom(within:_:)``.
+  ///
+  /// Each answer is a promise to its own sender, however many there are: for that half, or for one
+  /// message of any size, and for one broadcast in each mailbox. So wait before the first burst,
+  /// too. Promised messages that find a member full wait for it, in order.
   public func whenRoom(
     within limit: Duration = .seconds(30), _ body: @escaping @Sendable (SendResult) -> Void
   ) {

@@ -10,9 +10,14 @@ final class CallbackHandler: ConnectionHandler, @unchecked Sendable {
 
   init(
     _ source: UnsafePointer<aloft_callbacks>?, _ context: UnsafeMutableRawPointer?,
-    _ settings: ConnectionSettings
+    _ settings: ConnectionSettings, _ options: UnsafePointer<aloft_connection_options>?
   ) throws(AloftError) {
     app = unsafe try Callbacks(source, aloft_callbacks(), context)
+    var settings: ConnectionSettings = settings
+    if unsafe app.functions.frame_length != nil {
+      let given: UInt32 = unsafe try read(options, or: aloft_connection_options()).frame_bytes_max
+      try settings.useCustomFraming(max: given.or(1 << 20), named: "frame_length")
+    }
     super.init(settings: settings)
   }
 
@@ -22,6 +27,11 @@ final class CallbackHandler: ConnectionHandler, @unchecked Sendable {
 
   override func received(_ id: ConnectionID, _ bytes: UnsafeRawBufferPointer) {
     unsafe app.functions.on_data?(handle(id), bytes.baseAddress, bytes.count, app.context)
+  }
+
+  override func frameLength(_ id: ConnectionID, _ input: UnsafeRawBufferPointer) -> Int {
+    unsafe Int(
+      app.functions.frame_length?(handle(id), input.baseAddress, input.count, app.context) ?? -1)
   }
 
   override func ended(_ id: ConnectionID) {

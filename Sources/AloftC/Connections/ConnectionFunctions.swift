@@ -14,7 +14,7 @@ public func aloft_connect(
     let remote = unsafe try parseAddress(address)
     let from = unsafe local == nil ? nil : try parseAddress(local)
     let (settings, _, security) = unsafe try readConnectionOptions(options)
-    let handler = unsafe try CallbackHandler(callbacks, context, settings)
+    let handler = unsafe try CallbackHandler(callbacks, context, settings, options)
     try handler.secure(by: security, at: .client)
     let id =
       remote.isName

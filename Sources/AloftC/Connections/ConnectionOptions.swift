@@ -35,6 +35,9 @@ func readConnectionOptions(
   let skips: UInt32 = unsafe given.skips_when_full
   try AloftError.check(skips, 0...1, "skips_when_full")
   options.skipsWhenFull = skips == 1
+  let keeps: UInt32 = unsafe given.keeps_peer_address
+  try AloftError.check(keeps, 0...1, "keeps_peer_address")
+  options.keepsPeerAddress = keeps == 1
   if let list = unsafe given.trusted_proxies {
     let text: String = unsafe String(cString: list)
     options.trustedProxies = text.split { $0 == "," || $0 == " " }.map { String($0) }

@@ -37,7 +37,7 @@ public func aloft_listen(
 ) -> Int32 {
   unsafe RuntimeHandle.with(runtime) { runtime in
     unsafe try runtime.listen(address, options, listener) { settings throws(AloftError) in
-      unsafe try CallbackHandler(callbacks, context, settings)
+      unsafe try CallbackHandler(callbacks, context, settings, options)
     }
   }
 }

@@ -24,6 +24,11 @@ open class ConnectionHandler: @unchecked Sendable {
   /// Frames as they came, one behind the other, each with its length before it: for a handler whose
   /// settings ask for them so, and valid until the call returns.
   open func receivedFrames(_ id: ConnectionID, _ frames: UnsafeRawBufferPointer) {}
+  /// With custom framing: the length of the frame with which the input begins, 0 if that takes more
+  /// input to tell, or a negative number if it is no frame.
+  open func frameLength(_ id: ConnectionID, _ input: UnsafeRawBufferPointer) -> Int {
+    unsafe Framers.frameLength(of: input, by: settings.framer)
+  }
   /// The peer will send no more.
   open func ended(_ id: ConnectionID) {}
   /// The peer has reset it. What it had sent is still to be read, and then `closed` follows.

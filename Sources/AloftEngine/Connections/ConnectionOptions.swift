@@ -18,6 +18,12 @@ public struct ConnectionOptions: Sendable {
   /// with LF or CR LF, which doesn't count and isn't passed on. What follows the last end is the
   /// last line. A peer that sends a longer line is reset. Only for connections without `framing`.
   public var lineBytesMax: Int?
+  /// Divides the input into the frames of the program's own protocol. Only for connections without
+  /// `framing` and `lineBytesMax`.
+  public var framer: (any Framer.Type)?
+  /// Whether the peer's address can still be read while the handler is told of the end. That costs
+  /// a system call at each end, and no memory before it.
+  public var keepsPeerAddress: Bool = false
   /// Queued output above which the connection's own reads pause, in bytes. For a connection that
   /// `connect` has opened this holds only if it is set: two peers that both pause would wait for
   /// each other until the stall time-out.
@@ -34,7 +40,8 @@ public struct ConnectionOptions: Sendable {
   /// being reset. For streams in which the next message makes up for a lost one.
   public var skipsWhenFull: Bool = false
   /// The connection is closed if no byte passes in either direction for this long. Nil for never.
-  /// It isn't idle while only a mailbox's back-pressure or a shutdown keeps it from being read.
+  /// It isn't idle while only a mailbox's back-pressure or a shutdown keeps it from being read,
+  /// nor while its input waits because reading is paused.
   public var idleTimeout: Duration?
   /// How long an attempt to connect may take. Nil for as long as the system tries.
   public var connectTimeout: Duration? = .seconds(10)
@@ -75,6 +82,11 @@ public struct ConnectionOptions: Sendable {
       }
       settings.framing = .lines(max: UInt32(lineBytesMax))
     }
+    if let framer {
+      try settings.useCustomFraming(max: framer.frameBytesMax, named: "framer")
+      settings.framer = try Framers.register(framer)
+    }
+    settings.keepsPeerAddress = keepsPeerAddress
     guard 0 <= writeLowWater, writeLowWater <= writeHighWater, writeHighWater <= writeQueueMax,
       writeQueueMax <= 1 << 30
     else {
@@ -116,6 +128,8 @@ public struct ConnectionSettings: Sendable {
     case lengthPrefixed(max: UInt32)
     /// A message is what stands before LF or CR LF.
     case lines(max: UInt32)
+    /// A message is as long as the handler's `frameLength` says.
+    case custom(max: UInt32)
   }
 
   public var framing = Framing.none
@@ -123,6 +137,8 @@ public struct ConnectionSettings: Sendable {
   public var takesFrames = false
   /// `ConnectionOptions.skipsWhenFull`.
   public var skipsWhenFull: Bool = false
+  /// `ConnectionOptions.keepsPeerAddress`.
+  package var keepsPeerAddress: Bool = false
   /// Above this much queued output the connection's own reads pause.
   public var highWater: UInt32 = 64 << 10
   /// At or below it they go on, and `writable` is called after a `wouldBlock`.
@@ -136,10 +152,22 @@ public struct ConnectionSettings: Sendable {
   public var keepAliveSeconds: UInt16 = 0
   /// `highWater` doesn't pause a connection that `connect` has opened.
   package var readsOnIfOutgoing: Bool = false
+  /// The number of its type among the `Framers`.
+  var framer: UInt8 = 0
   /// The number of its `TrustedProxies`; 0 for none.
   package var trustedProxies: UInt32 = 0
 
   public init() {}
+
+  /// - Parameter option: what the program has set to ask for it.
+  package mutating func useCustomFraming(max: Int, named option: String) throws(AloftError) {
+    try AloftError.check(max, 1...1 << 30, "frameBytesMax")
+    guard framing == .none else {
+      throw AloftError(
+        .invalidOption, "\(option) is set beside another framing: messages can have one form only")
+    }
+    framing = .custom(max: UInt32(max))
+  }
 }
 
 /// An option of a connection's socket, as setsockopt(2) takes it.

@@ -130,6 +130,16 @@ extension EventLoop {
     case .connecting, .securing:
       unsafe drop(slot, state, reason)
     case .open:
+      unsafe notePeer(slot, state)
+      if unsafe hot.pointee.hasReservedOutput,
+        unsafe outputReserve.postpone(.close, of: id(slot, state.pointee.generation))
+      {
+        // A peer that isn't read from may not read, either.
+        unsafe state.pointee.phase = .closing
+        unsafe state.pointee.setReason(reason)
+        unsafe state.pointee.flags.insert(.pausedByOutput)
+        return unsafe enqueue(Operation(.resume, slot: slot))
+      }
       if unsafe state.pointee.flags.contains(.secured) {
         unsafe finishSecured(slot, state)
         guard unsafe state.pointee.phase == .open else { return }
@@ -141,6 +151,16 @@ extension EventLoop {
     case .free, .closing, .dead:
       break
     }
+  }
+
+  /// Before the driver closes the socket.
+  @inline(__always)
+  private func notePeer(_ slot: UInt32, _ state: UnsafeMutablePointer<ConnectionState>) {
+    guard
+      unsafe state.pointee.handler?._withUnsafeGuaranteedRef({ $0.settings.keepsPeerAddress })
+        == true, let peer: SocketAddress = driver.name(of: slot, peer: true)
+    else { return }
+    unsafe hot.pointee.formerPeers[slot] = peer
   }
 
   /// Closes at once with RST; what is queued is lost.
@@ -159,6 +179,7 @@ extension EventLoop {
       if reason == .idleTimeout || reason == .shutdown { unsafe finishSecured(slot, state) }
       guard unsafe state.pointee.phase != .dead else { return }
     }
+    unsafe notePeer(slot, state)
     unsafe state.pointee.phase = .dead
     unsafe state.pointee.setReason(reason)
     unsafe willEnd(slot, state)
@@ -174,6 +195,9 @@ extension EventLoop {
     if unsafe state.pointee.flags.contains(.peerEnded) {
       unsafe beginClose(id.slot, state, .peer)
       return
+    }
+    if unsafe hot.pointee.hasReservedOutput, outputReserve.postpone(.finishWriting, of: id) {
+      return seal(id)
     }
     if unsafe state.pointee.flags.contains(.secured) {
       unsafe finishSecured(id.slot, state)
@@ -209,11 +233,17 @@ extension EventLoop {
     }
   }
 
+  package func isReadingPaused(_ id: ConnectionID) -> Bool {
+    unsafe isOpen(id) && find(id)?.pointee.isPaused == true
+  }
+
   /// Whether the peer's silence means nothing: it isn't read at present, or has yet to take what
   /// was sent, and so hasn't got to a question at its end.
   package func isHeldUp(_ id: ConnectionID) -> Bool {
-    guard let state = unsafe find(id) else { return false }
+    guard isAlive(id), let state = unsafe find(id) else { return false }
     if unsafe state.pointee.isPaused || queuedBytes(id) > 0 { return true }
+    // Reading may have resumed in this very turn.
+    if driver.hasUnreadInput(id.slot) { return true }
     // What the system has yet to send counts for as long as the peer takes of it.
     guard driver.unsentBytes(of: id.slot) > 0, let since = driver.sinceTaken(by: id.slot),
       let limit = settings(of: id)?.stallTimeout
@@ -242,6 +272,7 @@ extension EventLoop {
       unsafe endPauseByOutput(id.slot, state)
     }
     unsafe watchTime(id.slot, state)
+    if unsafe hot.pointee.hasReservedOutput { outputReserve.refill(id) }
   }
 
   /// Those of its present handler; nil when the ID is stale.
@@ -281,6 +312,7 @@ extension EventLoop {
     if let proxied = unsafe hot.pointee.proxied.addresses[id.slot] {
       return peer ? proxied.source : proxied.destination
     }
+    if peer, let former = unsafe hot.pointee.formerPeers[id.slot] { return former }
     return driver.name(of: id.slot, peer: peer)
   }
 
@@ -334,7 +366,11 @@ extension EventLoop {
     statistics.closed.add(1)
     let name = unsafe id(slot, state.pointee.generation)
     let reason = unsafe state.pointee.closeReason
-    if unsafe state.pointee.flags.contains(.watched) { workers.ends.failed(name, reason) }
+    if unsafe state.pointee.flags.contains(.watched) {
+      connectionTimers.cancelAll(of: name)
+      workers.ends.failed(name, reason)
+    }
+    if unsafe hot.pointee.hasReservedOutput { outputReserve.remove(name) }
     if unsafe state.pointee.flags.contains(.unannounced) {
       unsafe endUnannounced(slot, state)
     } else {
@@ -345,6 +381,10 @@ extension EventLoop {
       _ = unsafe hot.pointee.secure.waiting.take(name)
     }
     unsafe hot.pointee.proxied.remove(slot)
+    if unsafe !hot.pointee.formerPeers.isEmpty {
+      unsafe hot.pointee.formerPeers[slot] = nil
+      if unsafe hot.pointee.formerPeers.isEmpty { unsafe hot.pointee.formerPeers = [:] }
+    }
     if unsafe state.pointee.flags.contains(.givesWay) { forgetMark() }
     if unsafe state.pointee.flags.contains(.watched) { workers.ends.ended(name, reason, on: self) }
     // A handler set during `closed` is the one to release.

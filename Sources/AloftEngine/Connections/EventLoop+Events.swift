@@ -221,12 +221,16 @@ extension EventLoop {
     else { return }
     guard unsafe state.pointee.phase != .free && state.pointee.phase != .dead else { return }
     let tick = unsafe UInt32(truncatingIfNeeded: hot.pointee.tick)
-    let queued = unsafe state.pointee.queued - sent
-    unsafe state.pointee.queued = queued
+    unsafe state.pointee.queued -= sent
     // A handshake has one time-out for all of it.
     if unsafe state.pointee.phase == .securing { return }
     unsafe state.pointee.progress = tick
     unsafe state.pointee.activity = tick
+    if unsafe hot.pointee.hasReservedOutput {
+      let hasEnded: Bool = unsafe outputReserve.refill(id(slot, state.pointee.generation))
+      if hasEnded { return }
+    }
+    let queued = unsafe state.pointee.queued
     switch unsafe state.pointee.phase {
     case .open:
       let low = unsafe handler._withUnsafeGuaranteedRef { $0.settings.lowWater }

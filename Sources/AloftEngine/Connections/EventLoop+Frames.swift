@@ -25,6 +25,10 @@ extension EventLoop {
     switch handler.settings.framing {
     case .lengthPrefixed(let max): limit = max
     case .lines(let max): return unsafe receivedLines(slot, state, handler, &rest, max)
+    case .custom(let max):
+      let id: ConnectionID = unsafe id(slot, state.pointee.generation)
+      return unsafe CustomFrames(loop: self, id: id, state: state, handler: handler, limit: max)
+        .receive(&rest)
     case .none:
       let bytes = unsafe UnsafeRawBufferPointer(rebasing: rest)
       unsafe rest = rest[rest.endIndex...]

@@ -48,7 +48,7 @@ extension EventLoop {
   }
 
   /// Adds to a line of which only a part has arrived; false if it is too long.
-  private func keepLine(
+  func keepLine(
     _ slot: UInt32, _ state: UnsafeMutablePointer<ConnectionState>, _ part: UnsafeRawBufferPointer,
     _ limit: UInt32
   ) -> Bool {

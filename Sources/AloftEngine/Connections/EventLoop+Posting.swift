@@ -32,6 +32,22 @@ extension EventLoop {
     return result ?? .closed
   }
 
+  /// Any thread: closes or resets a connection, behind what the same thread has sent to it. False
+  /// if its loop has ended.
+  package static func postEnd(of id: ConnectionID, resets: Bool) -> Bool {
+    let isSent: Bool? = withExistingLoop(id.loop) { loop in
+      guard !loop.hasEnded, loop.mayHave(connection: id.generation) else { return false }
+      let end: @Sendable () -> Void = { [unowned loop] in
+        // An orderly end must not hide a broadcast that was missed.
+        loop.resetMissing()
+        if resets { loop.reset(id) } else { loop.close(id) }
+      }
+      if loop.isCurrent { end() } else { loop.executeUnrefused(end) }
+      return true
+    }
+    return isSent ?? false
+  }
+
   /// The calling thread's, or one that stays until `body` returns; nil when there is none.
   static func withExistingLoop<Value>(
     _ number: Int, _ body: (EventLoop) -> Value
@@ -74,10 +90,13 @@ private final class PostedWrite: @unchecked Sendable {
     loop.resetMissing()
     let result = asFrame ? loop.writeFrame(id, adopting: block) : loop.write(id, adopting: block)
     self.block = nil
+    let isKept: Bool =
+      result == .wouldBlock && done == nil && !asFrame
+      && loop.outputReserve.keep(block, for: id, isBroadcast: false)
     if result != .accepted { MessageBlock.release(block) }
     if result == .closed { loop.shutdown.drain.noteRefusedPost(to: id) }
     guard let done else {
-      if result == .wouldBlock { loop.giveUp(id, errno: ENOBUFS) }
+      if result == .wouldBlock, !isKept { loop.giveUp(id, errno: ENOBUFS) }
       // An overdue shutdown closes connections without waiting for their posts.
       if result == .closed, loop.isOverdue, !loop.shutdown.hasEndedInTime {
         loop.shutdown.noteCutOff(\.messages)
@@ -93,13 +112,21 @@ private final class PostedWrite: @unchecked Sendable {
 extension EventLoop {
   /// Writes a message whose sender doesn't learn the result, and takes the reference over in any
   /// case. Returns whether it was written.
-  func writeOrReset(_ id: ConnectionID, adopting block: MessageBlock) -> Bool {
+  func writeOrReset(_ id: ConnectionID, adopting block: MessageBlock, isBroadcast: Bool) -> Bool {
     resetMissing()
     var result = write(id, adopting: block)
     if result == .closed { result = shutdown.drain.writeIfLeaving(id, adopting: block) }
     if result == .accepted { return true }
-    MessageBlock.release(block)
-    if result == .wouldBlock { resetUnlessSkipping(id) }
+    defer { MessageBlock.release(block) }
+    return result == .wouldBlock && keepOrReset(id, block, isBroadcast: isBroadcast)
+  }
+
+  /// For such a message that the queue has refused. Returns whether it will be written after all.
+  @inline(never)
+  func keepOrReset(_ id: ConnectionID, _ block: MessageBlock, isBroadcast: Bool) -> Bool {
+    guard settings(of: id)?.skipsWhenFull == false else { return false }
+    if outputReserve.keep(block, for: id, isBroadcast: isBroadcast) { return true }
+    giveUp(id, errno: ENOBUFS)
     return false
   }
 
@@ -133,7 +160,7 @@ extension EventLoop {
     for id in all { resetUnlessSkipping(id, errno: EOVERFLOW) }
   }
 
-  fileprivate func giveUp(_ id: ConnectionID, errno: Int32) {
+  func giveUp(_ id: ConnectionID, errno: Int32) {
     guard let state = unsafe find(id) else { return }
     unsafe drop(id.slot, state, .system(errno: errno), .reset)
   }

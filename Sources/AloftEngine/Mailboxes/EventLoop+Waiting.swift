@@ -117,16 +117,30 @@ extension EventLoop {
     if !isSent { tell(.closed) }
   }
 
+  /// Any thread: a message for a full mailbox of this process, whose sender was told of room. It
+  /// counts as accepted, and gets the next free place.
+  static func sendPromised(_ message: consuming Message, to id: MailboxID, _ priority: UInt8) {
+    let waiting = WaitingSend(message.take(), to: id, for: id, priority: priority, deadline: .max) {
+      _ in
+    }
+    waiting.isAccepted = true
+    _ = withLoop(id.loop) { loop in
+      if loop.isCurrent, loop.isRunning { return loop.await(waiting) }
+      loop.executeUnrefused { loop.await(waiting) }
+    }
+  }
+
   private static func withLoop(_ number: Int, _ body: (EventLoop) -> Void) -> Bool {
     withExistingLoop(number, body) != nil
   }
 
   private func await(_ waiting: WaitingSend) {
     guard let state = unsafe findMailbox(waiting.id),
-      unsafe !state.pointee.flags.contains(.draining)
+      unsafe !state.pointee.flags.contains(.draining) || waiting.isAccepted
     else { return waiting.finish(.closed) }
     let slot = waiting.id.slot
-    guard unsafe state.pointee.flags.contains(.bounded) else {
+    guard unsafe state.pointee.flags.contains(.bounded) && !state.pointee.flags.contains(.draining)
+    else {
       return unsafe admit(waiting, slot, state)
     }
     let extras = unsafe extras(slot, state)

@@ -73,7 +73,7 @@ extension EventLoop {
   }
 
   @inline(__always)
-  private func add(
+  func add(
     _ slot: UInt32, _ state: UnsafeMutablePointer<ConnectionState>, _ block: MessageBlock
   ) {
     let count = unsafe Int(block.header.pointee.count)

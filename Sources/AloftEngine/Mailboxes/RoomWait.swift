@@ -17,15 +17,10 @@ package final class RoomWait: Sendable {
     var alarm: UInt64?
   }
 
-  /// A member of a group whose peer has taken nothing for this long isn't waited for.
-  private static let silenceMillisecondsMax: UInt32 = 1_000
-  /// Queues are looked at after a millisecond, and then ever more seldom, down to this interval.
-  private static let intervalMillisecondsMax: UInt64 = 16
-
   private let asker: EventLoop? = EventLoop.current
   private let limit: UInt64
   /// Whether there is one receiver, whose end is the answer. A group goes on without a member.
-  private let isSingle: Bool
+  let isSingle: Bool
   private let state: Mutex<State>
 
   private init(
@@ -98,41 +93,13 @@ package final class RoomWait: Sendable {
     let promise = Promise<WaitOutcome>(ended: .closed) { [self] in answer($0) }
     _ = EventLoop.withExistingLoop(number) { loop in
       loop.executeUnrefused { [self, unowned loop] in
-        watch(connections, on: loop, interval: 1, promise)
+        if connections.isEmpty { return promise.complete(.accepted) }
+        loop.roomLine.add(self, for: connections, promise)
       }
     }
   }
 
-  private func watch(
-    _ connections: [ConnectionID], on loop: EventLoop, interval: UInt64,
-    _ promise: Promise<WaitOutcome>
-  ) {
-    if state.withLock({ $0.completion == nil }) { return }
-    // Only the driver knows how much of this turn's output the sockets take.
-    if !connections.isEmpty { loop.submit() }
-    if isSingle, let id = connections.first, !loop.isOpen(id) { return promise.complete(.closed) }
-    let full: [ConnectionID] = connections.filter { mustWait(for: $0, on: loop) }
-    if full.isEmpty { return promise.complete(.accepted) }
-    let next: UInt64 = min(interval * 2, Self.intervalMillisecondsMax)
-    let timer: TimerID? = loop.startTimer(afterMilliseconds: interval) { [self, unowned loop] in
-      watch(full, on: loop, interval: next, promise)
-    }
-    if timer == nil { promise.complete(.timedOut) }
-  }
-
-  private func mustWait(for id: ConnectionID, on loop: EventLoop) -> Bool {
-    guard let state = unsafe loop.find(id), loop.isOpen(id), let settings = loop.settings(of: id)
-    else { return false }
-    // Not the low-water mark: a message that was refused may be larger than the rest.
-    if isSingle { return loop.queuedBytes(id) > 0 }
-    guard !settings.skipsWhenFull, loop.queuedBytes(id) > settings.queuedMax / 2 else {
-      return false
-    }
-    let tick = unsafe UInt32(truncatingIfNeeded: loop.hot.pointee.tick)
-    if unsafe tick &- state.pointee.progress < Self.silenceMillisecondsMax { return true }
-    // The system takes more only when megabytes are free, though the peer reads all the time.
-    return (loop.driver.sinceTaken(by: id.slot) ?? UInt32.max) < Self.silenceMillisecondsMax
-  }
+  var isAnswered: Bool { state.withLock { $0.completion == nil } }
 
   private func answer(_ outcome: WaitOutcome) {
     let last: State? = state.withLock { state in
@@ -158,7 +125,22 @@ extension Names {
     in group: NameKey, withinMilliseconds limit: UInt64,
     _ completion: @escaping @Sendable (WaitOutcome) -> Void
   ) {
-    RoomWait.begin(
-      members: members(group), or: loops[0].number, withinMilliseconds: limit, completion)
+    let fingerprint: UInt = directory.fingerprint(group: group)
+    pacedGroups.insert(fingerprint)
+    let members: [Target] = members(group)
+    let hasMailboxes: Bool = members.contains(where: \.isMailbox)
+    RoomWait.begin(members: members, or: loops[0].number, withinMilliseconds: limit) {
+      [pacedGroups] outcome in
+      if hasMailboxes, outcome == .accepted { pacedGroups.promisePlace(in: fingerprint) }
+      completion(outcome)
+    }
+  }
+
+  /// A connection has joined a group whose senders may have been told of room before.
+  func notePaced(_ id: ConnectionID) {
+    _ = EventLoop.withExistingLoop(id.loop) { loop in
+      if loop.isCurrent { return loop.outputReserve.promise(0, to: id) }
+      loop.executeUnrefused { [unowned loop] in loop.outputReserve.promise(0, to: id) }
+    }
   }
 }

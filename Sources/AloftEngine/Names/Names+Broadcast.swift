@@ -16,10 +16,11 @@ extension Names {
   ) -> (accepted: Int, members: Int) {
     let message = message
     let tally = completion.map { BroadcastTally($0) }
+    let hasPlace: Bool = pacedGroups.takePlace(in: directory.fingerprint(group: group))
     let counts =
       section { directory in
         directory.withMembers(of: group) {
-          broadcast(message, to: $0, priority, tally)
+          broadcast(message, to: $0, priority, tally, hasPlace: hasPlace)
         }
       } ?? (accepted: 0, members: 0)
     tally?.finish(members: counts.members)
@@ -28,7 +29,7 @@ extension Names {
 
   private func broadcast(
     _ message: borrowing Message, to members: GroupMembers, _ priority: UInt8,
-    _ tally: BroadcastTally?
+    _ tally: BroadcastTally?, hasPlace: Bool
   ) -> (accepted: Int, members: Int) {
     let own = EventLoop.current?.number
     var accepted = 0
@@ -54,13 +55,16 @@ extension Names {
         if result == .accepted {
           accepted += 1
           tally?.count(1)
-        } else if result == .full, target.kind == .connection {
-          EventLoop.current?.resetUnlessSkipping(ConnectionID(rawValue: target.rawValue))
+        } else if result == .full {
+          accepted += keep(message, for: target, priority, tally, hasPlace: hasPlace)
         }
         return
       }
       if target.isMailbox {
         let result = EventLoop.reservePlace(MailboxID(rawValue: target.rawValue))
+        if result == .full {
+          accepted += keep(message, for: target, priority, tally, hasPlace: hasPlace)
+        }
         guard result == .accepted else { return }
       }
       let parcel =
@@ -70,6 +74,24 @@ extension Names {
     }
     for number in parcels.keys.sorted() { post(number) }
     return (accepted, members.count)
+  }
+
+  /// For a member that is full. Returns 1 if the message waits for it, because room was promised.
+  @inline(never)
+  private func keep(
+    _ message: borrowing Message, for target: Target, _ priority: UInt8, _ tally: BroadcastTally?,
+    hasPlace: Bool
+  ) -> Int {
+    if target.isMailbox {
+      guard hasPlace, target.loop != nil else { return 0 }
+      EventLoop.sendPromised(message.share(), to: MailboxID(rawValue: target.rawValue), priority)
+    } else {
+      let id = ConnectionID(rawValue: target.rawValue)
+      let isKept: Bool? = EventLoop.current?.keepOrReset(id, message.block, isBroadcast: true)
+      guard isKept == true else { return 0 }
+    }
+    tally?.count(1)
+    return 1
   }
 }
 

@@ -193,7 +193,7 @@ extension Names {
         }
       }
     }
-    let parcel = Parcel(message, priority: 1, tally: nil)
+    let parcel = Parcel(message, priority: 1, tally: nil, isBroadcast: false)
     parcel.targets = [.connection(id.rawValue)]
     return RouteResult(EventLoop.post(parcel, to: loop.number))
   }
@@ -288,6 +288,9 @@ extension Names {
       if let binding = try directory.enter(group: group, member) {
         bind(binding, member, on: loop)
       }
+    }
+    if member.kind == .connection, pacedGroups.contains(directory.fingerprint(group: group)) {
+      notePaced(ConnectionID(rawValue: member.rawValue))
     }
   }
 

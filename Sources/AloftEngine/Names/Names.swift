@@ -14,6 +14,7 @@ package final class Names: DirectoryHost, @unchecked Sendable {
   private let numbers: InlineArray<4, UInt64>
   let loops: [EventLoop]
   let directory: Directory
+  let pacedGroups = PacedGroups()
   /// The directory's, for look-ups that count no reference.
   package let looker: NameLooker
   /// Written once, before `isObserved` says so. To be read by whoever wrote it.

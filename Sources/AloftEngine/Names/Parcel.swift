@@ -9,6 +9,7 @@ final class Parcel: @unchecked Sendable {
   // @unchecked: filled by the thread that sends it, then read by the one that delivers it.
   private let message: Message
   private let priority: UInt8
+  private let isBroadcast: Bool
   private let tally: BroadcastTally?
   var targets: [Target] = []
   /// Targets that it was offered to, and those of them that took it.
@@ -16,7 +17,10 @@ final class Parcel: @unchecked Sendable {
   private var reached = 0
   private var charge: ParcelBacklog.Charge?
 
-  init(_ message: consuming Message, priority: UInt8, tally: BroadcastTally?) {
+  init(
+    _ message: consuming Message, priority: UInt8, tally: BroadcastTally?, isBroadcast: Bool = true
+  ) {
+    self.isBroadcast = isBroadcast
     self.message = message
     self.priority = priority
     self.tally = tally
@@ -37,7 +41,9 @@ final class Parcel: @unchecked Sendable {
       let block = message.share().take()
       if target.isMailbox {
         reached += loop.deliverReserved(block, to: MailboxID(rawValue: target.rawValue), priority)
-      } else if loop.writeOrReset(ConnectionID(rawValue: target.rawValue), adopting: block) {
+      } else if loop.writeOrReset(
+        ConnectionID(rawValue: target.rawValue), adopting: block, isBroadcast: isBroadcast)
+      {
         reached += 1
       }
       if loop.isTimeUp(after: 1), done < targets.count { return false }
@@ -69,8 +75,8 @@ final class Parcel: @unchecked Sendable {
   }
 
   /// False when the backlog has no room for it.
-  fileprivate func charge(to backlog: ParcelBacklog) -> Bool {
-    charge = backlog.charge(messageBytes: message.block.byteCount, to: &targets)
+  fileprivate func charge(to backlog: ParcelBacklog, atMs now: UInt64) -> Bool {
+    charge = backlog.charge(messageBytes: message.block.byteCount, to: &targets, atMs: now)
     return charge != nil
   }
 
@@ -104,7 +110,7 @@ extension EventLoop {
       let word: UInt = parcel.word | Tag.parcel
       let sender: EventLoop? = current
       if sender?.gather(word, for: number) ?? loop.pushForeign(word) { return .accepted }
-      guard parcel.charge(to: loop.backlog) else {
+      guard parcel.charge(to: loop.backlog, atMs: loop.nowMs) else {
         _ = Parcel.take(word)
         return .busy
       }

@@ -6,6 +6,9 @@ import Synchronization
 final class ParcelBacklog: Sendable {
   /// Bytes that may wait: a few seconds of a loop's output to a large group.
   static let bytesMax: Int = 64 << 20
+  /// Senders that were told of room may each have a burst of small messages on its way.
+  private static let bytesPerPromise: Int = 16 << 20
+  private static let promisedBytesMax: Int = 512 << 20
   /// What a parcel takes beside its message and its targets.
   private static let parcelBytes: Int = 256
   /// Lists of targets that are kept to be shared, for bursts to several groups in turn.
@@ -33,6 +36,7 @@ final class ParcelBacklog: Sendable {
 
   private struct State {
     var parcels: Int = 0
+    var promises = RoomPromises()
     /// The newest last; none without parcels.
     var lists: [(targets: [Target], charge: Charge)] = []
   }
@@ -40,15 +44,20 @@ final class ParcelBacklog: Sendable {
   private let used = Atomic<Int>(0)
   private let state = Mutex(State())
 
+  /// A sender is told that connections of the loop have room.
+  func promise(atMs now: UInt64) { state.withLock { $0.promises.add(1, atMs: now) } }
+
   /// Charges for a message to these targets, and replaces their list by an equal one that waits
   /// already. Nil if that would exceed the limit; the only parcel may have any size.
-  func charge(messageBytes: Int, to targets: inout [Target]) -> Charge? {
+  func charge(messageBytes: Int, to targets: inout [Target], atMs now: UInt64) -> Charge? {
     let bytes: Int = messageBytes + Self.parcelBytes
     let listBytes: Int = targets.capacity * MemoryLayout<Target>.stride
     return state.withLock { state in
       let known = state.lists.last { $0.targets == targets }
       let total: Int = used.load(ordering: .relaxed) + bytes + (known == nil ? listBytes : 0)
-      guard total <= Self.bytesMax || state.parcels == 0 else { return nil }
+      let promised: Int = Int(state.promises.count(atMs: now)) * Self.bytesPerPromise
+      let limit: Int = max(Self.bytesMax, min(promised, Self.promisedBytesMax))
+      guard total <= limit || state.parcels == 0 else { return nil }
       let list = known ?? (targets: targets, charge: Charge(listBytes, of: self))
       if known == nil {
         if state.lists.count == Self.listsMax { state.lists.removeFirst() }

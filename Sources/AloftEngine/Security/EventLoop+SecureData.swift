@@ -88,7 +88,7 @@ extension EventLoop: SecureSink {
     return result
   }
 
-  private func gatherPlain(
+  func gatherPlain(
     _ slot: UInt32, _ state: UnsafeMutablePointer<ConnectionState>, _ bytes: UnsafeRawBufferPointer
   ) {
     if unsafe hot.pointee.secure.gatheredSlot != slot { encryptGathered() }

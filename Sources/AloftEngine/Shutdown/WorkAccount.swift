@@ -26,6 +26,8 @@ struct WorkAccount {
     case processAnswers
     /// The mailboxes that were closed with `drain`.
     case closingMailboxes
+    /// Blocking work whose result hasn't reached the loop.
+    case blockingWork
     case supervisors
     case leases
     /// The resources that pools have yet to close.
@@ -37,6 +39,7 @@ struct WorkAccount {
       switch self {
       case .connections, .lingering: \.connections
       case .messages: \.messages
+      case .blockingWork: \.tasks
       case .supervisors: \.supervisors
       case .leases: \.leases
       case .node: \.nodes
@@ -85,6 +88,7 @@ struct WorkAccount {
     case .promptMessages: MailboxBacklog(loop, sinceMs: sinceMs, awaitsStalled: false)
     case .processAnswers: ProcessAnswers(loop, sinceMs: sinceMs)
     case .closingMailboxes: ClosingMailboxes(loop)
+    case .blockingWork: loop.blockingJobs.accepted()
     case .supervisors: RunningSupervisors(loop)
     case .leases: LeaseBacklog(loop)
     case .resources: CountedWork { loop.homePools.count(where: \.hasResourcesToClose) }

@@ -220,9 +220,10 @@ extension EventLoop {
     else { return }
     unsafe state.pointee.timer = 0
     // A peer can't show that it is active while the runtime alone leaves its input unread.
+    // Nor is one idle whose input waits for the end of the program's own pause.
     let flags: ConnectionState.Flags = unsafe state.pointee.flags
-    if flags.contains(.pausedByMailbox), !flags.contains(.pausedByUser),
-      unsafe state.pointee.queued == 0
+    if unsafe state.pointee.queued == 0 && state.pointee.phase == .open,
+      flags.contains(.pausedByUser) ? driver.hasUnreadInput(slot) : flags.contains(.pausedByMailbox)
     {
       unsafe state.pointee.activity = UInt32(truncatingIfNeeded: hot.pointee.tick)
     }

@@ -1,0 +1,52 @@
+// swift-format-ignore-file: AlwaysUseLowerCamelCase
+
+import AloftAtomics
+import AloftEngine
+public import CAloft
+
+// `aloft.h` is the manual of all of these.
+
+@c @implementation
+public func aloft_post_close(_ connection: aloft_connection) -> Int32 {
+  postEnd(of: connection, resets: false)
+}
+
+@c @implementation
+public func aloft_post_reset(_ connection: aloft_connection) -> Int32 {
+  postEnd(of: connection, resets: true)
+}
+
+private func postEnd(of connection: aloft_connection, resets: Bool) -> Int32 {
+  returning {
+    try RuntimeHandle.checkProcess()
+    let isSent: Bool = EventLoop.postEnd(of: ConnectionID(rawValue: connection.id), resets: resets)
+    return isSent ? ALOFT_OK : ALOFT_ECLOSED
+  }
+}
+
+@c @implementation
+public func aloft_is_reading_paused(_ connection: aloft_connection) -> Int32 {
+  onLoop(of: connection) { $0.isReadingPaused($1) ? 1 : 0 }
+}
+
+@c @implementation
+public func aloft_is_held_up(_ connection: aloft_connection) -> Int32 {
+  onLoop(of: connection) { $0.isHeldUp($1) ? 1 : 0 }
+}
+
+@c @implementation
+public func aloft_connection_timer_start(
+  _ connection: aloft_connection, _ delay_ms: UInt64, _ period_ms: UInt32,
+  _ fired: aloft_connection_timer_fired!, _ context: UnsafeMutableRawPointer!,
+  _ timer: UnsafeMutablePointer<aloft_timer>!
+) -> Int32 {
+  onLoop(of: connection) { loop, id in
+    guard let fired = unsafe fired else { throw AloftError.null("fired") }
+    let started: TimerID? = try loop.connectionTimers.start(
+      for: id, afterMilliseconds: delay_ms, period: period_ms
+    ) { unsafe fired(connection, context) }
+    guard let started else { return ALOFT_ECLOSED }
+    unsafe timer?.pointee = aloft_timer(id: started.rawValue)
+    return ALOFT_OK
+  }
+}

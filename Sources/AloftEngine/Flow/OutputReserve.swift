@@ -1,0 +1,210 @@
+import AloftQueue
+import AloftSystem
+
+/// Messages that wait behind the full queues of one loop's connections, because their senders were
+/// told of room. The members of a group share them. Used on the loop's thread only.
+///
+/// While messages wait here, the connection's queue is kept above its limit. So every other write
+/// is refused, and none overtakes them, without a check on the path of ordinary writes.
+final class OutputReserve {
+  /// The bytes of a message that no promise covers. They count until its last receiver has it.
+  private final class Charge {
+    unowned let reserve: OutputReserve
+    let address: UInt
+    private var bytes: Int = 0
+
+    init(_ reserve: OutputReserve, address: UInt) {
+      self.reserve = reserve
+      self.address = address
+    }
+
+    deinit { reserve.unpromisedBytes -= bytes }
+
+    func add(_ count: Int) {
+      bytes += count
+      reserve.unpromisedBytes += count
+    }
+  }
+
+  private typealias Item = (block: MessageBlock, charge: Charge?)
+
+  /// What the program has asked for behind the last message.
+  enum Ending {
+    case finishWriting, close
+  }
+
+  /// The messages of one connection; never none.
+  private final class Backlog {
+    /// A queue of two stacks: the oldest is the last of `front`, the newest the last of `back`.
+    var front: [Item] = []
+    var back: [Item] = []
+    /// What is left of the promise that was taken last.
+    var promisedBytes: Int = 0
+    /// Only senders that wait for this very connection go at the pace of a peer that pauses.
+    var needsReader: Bool = false
+    var ending: Ending?
+
+    deinit { while let item: Item = popFirst() { MessageBlock.release(item.block) } }
+
+    var isEmpty: Bool { front.isEmpty && back.isEmpty }
+
+    func popFirst() -> Item? {
+      if front.isEmpty {
+        front = back.reversed()
+        back = []
+      }
+      return front.popLast()
+    }
+  }
+
+  /// A peer that has taken nothing for this long doesn't count as reading.
+  private static let silenceMsMax: UInt32 = 1_000
+  private static let checkIntervalMs: UInt32 = 100
+  /// For senders whose promises have faded, or that were promised room before a member joined.
+  private static let unpromisedBytesMax: Int = 64 << 20
+  /// What a message takes beside its bytes.
+  private static let headerBytes: Int = 64
+
+  private unowned let loop: EventLoop
+  private var backlogs: [ConnectionID: Backlog] = [:]
+  private var unpromisedBytes: Int = 0
+  /// A broadcast comes to its members one after the other.
+  private weak var lastCharge: Charge?
+  private var timer: TimerID?
+
+  init(_ loop: EventLoop) { self.loop = loop }
+
+  /// Each promise is for half a queue, or for one message of any size. With none, this only notes
+  /// that the connection has senders that wait.
+  func promise(_ count: Int, to id: ConnectionID) {
+    guard loop.isAlive(id) else { return }
+    unsafe loop.find(id)?.pointee.promises.add(count, atMs: loop.hot.pointee.tick)
+  }
+
+  /// For a connection with queued output.
+  func isReading(_ id: ConnectionID) -> Bool {
+    guard let state = unsafe loop.find(id) else { return false }
+    let tick = unsafe UInt32(truncatingIfNeeded: loop.hot.pointee.tick)
+    if unsafe tick &- state.pointee.progress < Self.silenceMsMax { return true }
+    // The system takes more only when megabytes are free, though the peer reads all the time.
+    return (loop.driver.sinceTaken(by: id.slot) ?? UInt32.max) < Self.silenceMsMax
+  }
+
+  /// Takes a reference to a message for which the connection's queue had no room. False if the
+  /// connection has to miss it.
+  func keep(_ block: MessageBlock, for id: ConnectionID, isBroadcast: Bool) -> Bool {
+    guard let state = unsafe loop.find(id), unsafe state.pointee.promises.isPaced,
+      let settings: ConnectionSettings = loop.settings(of: id)
+    else { return false }
+    if block.byteCount == 0 { return true }
+    let backlog: Backlog = backlogs[id] ?? Backlog()
+    let share: Int = max(Int(settings.queuedMax) / 2, 1)
+    let size: Int = min(block.byteCount, share)
+    let promises: UInt32 = unsafe state.pointee.promises.count(atMs: loop.hot.pointee.tick)
+    if backlog.promisedBytes < size, promises > 0 {
+      promise(-1, to: id)
+      backlog.promisedBytes += share
+    }
+    let isPromised: Bool = backlog.promisedBytes >= size
+    if isBroadcast || !isPromised {
+      guard isReading(id) else { return false }
+      backlog.needsReader = true
+    }
+    let charge: Charge? = isPromised ? nil : charge(block)
+    guard isPromised || charge != nil else { return false }
+    if isPromised { backlog.promisedBytes -= size }
+    MessageBlock.retain(block)
+    backlog.back.append((block, charge))
+    if backlogs[id] == nil { add(backlog, for: id) }
+    refill(id)
+    return true
+  }
+
+  /// Moves messages to the queue until that is above its limit. Returns whether the connection has
+  /// failed, or has come to its `Ending`.
+  @discardableResult
+  func refill(_ id: ConnectionID) -> Bool {
+    guard let backlog: Backlog = backlogs[id], loop.isAlive(id), let state = unsafe loop.find(id),
+      let limit: UInt32 = loop.settings(of: id)?.queuedMax
+    else { return false }
+    // Only an open connection encrypts, and only that can begin to close.
+    if backlog.ending == .close { unsafe state.pointee.phase = .open }
+    while unsafe state.pointee.queued <= limit, loop.isOpen(id), !backlog.isEmpty {
+      while loop.queuedBytes(id) <= limit, loop.isOpen(id), let item: Item = backlog.popFirst() {
+        unsafe write(item.block, id.slot, state)
+      }
+      loop.submit()
+    }
+    guard loop.isOpen(id) else { return true }
+    guard backlog.isEmpty else {
+      if backlog.ending == .close { unsafe state.pointee.phase = .closing }
+      return false
+    }
+    remove(id)
+    guard let ending: Ending = backlog.ending else { return false }
+    unsafe loop.endPauseByOutput(id.slot, state)
+    if ending == .close { loop.close(id) } else { loop.finishWriting(id) }
+    return true
+  }
+
+  /// Puts an ending behind the connection's messages. False if it has none.
+  func postpone(_ ending: Ending, of id: ConnectionID) -> Bool {
+    guard let backlog: Backlog = backlogs[id] else { return false }
+    backlog.ending = ending
+    return true
+  }
+
+  func remove(_ id: ConnectionID) {
+    backlogs[id] = nil
+    guard backlogs.isEmpty else { return }
+    backlogs = [:]
+    unsafe loop.hot.pointee.hasReservedOutput = false
+    if let timer: TimerID = timer.take() { loop.cancelTimer(timer) }
+  }
+
+  private func add(_ backlog: Backlog, for id: ConnectionID) {
+    backlogs[id] = backlog
+    unsafe loop.hot.pointee.hasReservedOutput = true
+    guard timer == nil else { return }
+    let interval: UInt32 = Self.checkIntervalMs
+    timer = loop.startTimer(afterMilliseconds: UInt64(interval), period: interval) {
+      [unowned self] in resetSilent()
+    }
+  }
+
+  /// One that is ending gets nothing more, and has the stall time-out or the shutdown's limit.
+  private func resetSilent() {
+    guard !loop.isShuttingDown else { return }
+    let silent: [ConnectionID] = backlogs.compactMap { id, backlog in
+      backlog.needsReader && backlog.ending == nil && !isReading(id) ? id : nil
+    }
+    for id in silent.sorted(by: { $0.slot < $1.slot }) { loop.giveUp(id, errno: ENOBUFS) }
+  }
+
+  private func write(
+    _ block: MessageBlock, _ slot: UInt32, _ state: UnsafeMutablePointer<ConnectionState>
+  ) {
+    guard unsafe state.pointee.flags.contains(.secured) else {
+      return unsafe loop.add(slot, state, block)
+    }
+    let start = unsafe UnsafeRawPointer(block.header.pointee.bytes)
+    unsafe loop.gatherPlain(
+      slot, state, UnsafeRawBufferPointer(start: start, count: block.byteCount))
+    MessageBlock.release(block)
+  }
+
+  /// Nil beyond the limit, which the last message may exceed.
+  private func charge(_ block: MessageBlock) -> Charge? {
+    let address = unsafe UInt(bitPattern: block.header)
+    if let known: Charge = lastCharge, known.address == address {
+      guard unpromisedBytes - block.byteCount < Self.unpromisedBytesMax else { return nil }
+      known.add(MemoryLayout<Item>.stride)
+      return known
+    }
+    guard unpromisedBytes < Self.unpromisedBytesMax else { return nil }
+    let charge = Charge(self, address: address)
+    charge.add(block.byteCount + Self.headerBytes)
+    lastCharge = charge
+    return charge
+  }
+}

@@ -1,0 +1,108 @@
+import AloftAtomics
+import AloftSystem
+import Synchronization
+
+/// One loop's blocking work, from its submission to its result. Used on the loop's thread, and
+/// after the loop's end by its late jobs, one at a time.
+///
+/// Each loop has threads of its own, which therefore share its table of descriptors.
+package final class BlockingJobs {
+  /// What came of a job. It isn't running when this is told.
+  package enum Outcome: Sendable {
+    case done
+    /// No thread was free in time.
+    case timedOut
+    case cancelled
+    /// The loop has ended, before the work or during it.
+    case closed
+  }
+
+  /// Its loop's number in the highest byte, and a count that no other job of the process has.
+  package typealias ID = UInt64
+
+  private struct Job {
+    let completion: (Outcome) -> Void
+    let timer: TimerID?
+  }
+
+  private static let submitted = Atomic<UInt64>(0)
+
+  private unowned let loop: EventLoop
+  private let threads: BlockingThreads
+  private var jobs: [ID: Job] = [:]
+
+  init(_ loop: EventLoop) {
+    self.loop = loop
+    nonisolated(unsafe) let driver: any Driver = loop.driver
+    let name: String = "aloft-work-\(loop.position)"
+    threads = BlockingThreads(
+      threadsMax: loop.options.blockingThreadsMax, waitingMax: loop.options.blockingQueueMax
+    ) { unsafe driver.adoptHelperThread(named: name) }
+  }
+
+  /// Runs `work` on another thread, and calls `completion` once, after this has returned.
+  /// - Parameter limit: how long it may wait for a thread; nil if the caller keeps the time.
+  package func submit(
+    startingWithinMilliseconds limit: UInt64?, _ work: @escaping @Sendable () -> Void,
+    completion: @escaping (Outcome) -> Void
+  ) throws(AloftError) -> ID {
+    loop.preconditionOnLoop()
+    guard loop.isRunning else { throw .runtimeClosed }
+    let id: ID = UInt64(loop.number) << 56 | Self.submitted.add(1, ordering: .relaxed).newValue
+    var timer: TimerID?
+    if let limit {
+      timer = try loop.startUserTimer(afterMilliseconds: limit) { [unowned self] in
+        if threads.withdraw(number: id) { finish(id, .timedOut) }
+      }
+    }
+    let status: Int32 = threads.submit(number: id) { [loop] in
+      work()
+      loop.executeSurely { loop.blockingJobs.finish(id, .done) }
+    }
+    guard status == 0 else {
+      if let timer { loop.cancelTimer(timer) }
+      throw refusal(status)
+    }
+    jobs[id] = Job(completion: completion, timer: timer)
+    return id
+  }
+
+  /// Whether its completion is still to come.
+  package func contains(_ id: ID) -> Bool { jobs[id] != nil }
+
+  /// False unless it was waiting for a thread. Its completion is called after this has returned.
+  @discardableResult
+  package func cancel(_ id: ID) -> Bool {
+    guard threads.withdraw(number: id) else { return false }
+    loop.executeSurely { [loop] in loop.blockingJobs.finish(id, .cancelled) }
+    return true
+  }
+
+  /// The jobs of this moment, for a shutdown.
+  func accepted() -> any AcceptedWork {
+    let ids: [ID] = Array(jobs.keys)
+    return CountedWork { [self] in ids.count(where: contains) }
+  }
+
+  func loopEnded() {
+    for id in threads.close() { finish(id, .closed) }
+  }
+
+  private func finish(_ id: ID, _ outcome: Outcome) {
+    guard let job: Job = jobs.removeValue(forKey: id) else { return }
+    guard loop.isRunning else { return job.completion(.closed) }
+    if let timer: TimerID = job.timer { loop.cancelTimer(timer) }
+    job.completion(outcome)
+  }
+
+  private func refusal(_ errno: Int32) -> AloftError {
+    guard errno == ENOSPC else {
+      return AloftError(.system, errno: errno, "thread for blocking work: \(describeErrno(errno))")
+    }
+    return AloftError(
+      .inboxFull,
+      "the threads for blocking work of event loop \(loop.position) are busy, and "
+        + "\(loop.options.blockingQueueMax) jobs wait: try again after a result, or raise the "
+        + "runtime's limits for blocking work")
+  }
+}

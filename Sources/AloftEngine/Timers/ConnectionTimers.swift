@@ -1,0 +1,35 @@
+import AloftAtomics
+
+/// The program's timers that end with a connection of one loop. Used on the loop's thread only.
+package final class ConnectionTimers {
+  private unowned let loop: EventLoop
+  /// Some may have ended. Those are left out whenever a list would have to grow.
+  private var timers: [ConnectionID: [TimerID]] = [:]
+
+  init(_ loop: EventLoop) { self.loop = loop }
+
+  /// As `EventLoop.startUserTimer`. Nil if the connection has ended.
+  package func start(
+    for id: ConnectionID, afterMilliseconds delay: UInt64, period: UInt32,
+    _ body: @escaping () -> Void
+  ) throws(AloftError) -> TimerID? {
+    guard loop.watchConnection(id) else { return nil }
+    let timer: TimerID = try loop.startUserTimer(afterMilliseconds: delay, period: period, body)
+    var list: [TimerID] = timers.removeValue(forKey: id) ?? []
+    if list.count == list.capacity {
+      list.removeAll { unsafe loop.hot.pointee.timers.find($0) == nil }
+      list.reserveCapacity(2 * list.count)
+    }
+    list.append(timer)
+    timers[id] = list
+    return timer
+  }
+
+  /// Before the connection's handler is told of its end.
+  func cancelAll(of id: ConnectionID) {
+    guard let list: [TimerID] = timers.removeValue(forKey: id) else { return }
+    // A dictionary keeps the memory of its largest size.
+    if timers.isEmpty { timers = [:] }
+    for timer in list { loop.cancelTimer(timer) }
+  }
+}
