@@ -782,7 +782,7 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
     // A slow client is busy with an answer, and has all of the time once it isn't any more. One
     // that takes nothing has a time-out of its own.
     let wasHeldUp = isHeldUp
-    isHeldUp = connection.isHeldUp
+    isHeldUp = connection.isPausedOrBehind
     if isHeldUp || wasHeldUp { return expect(wait) }
     if wait == .request { return close() }
     if wait == .answer { return connection.reset() }

@@ -11,6 +11,7 @@ struct ProgramTests {
       "echo", "loops", "lives", "errors", "host", "mailbox", "registry", "pool", "queue",
       "supervision", "closing", "ports", "rounds", "posts", "addresses", "paths",
       "http", "together", "order", "backlogs", "calls", "room", "returning",
+      "watches", "blocking", "framing",
     ]
     // Theirs are the exits and the signals, too, and a fork copies their threads' state.
     + (Workbench.sanitizer == nil ? ["quiet", "fork", "children", "guest", "limits", "sends"] : [])

@@ -68,7 +68,7 @@ struct UnreadClientStories {
   }
 
   @Test(
-    "Back-pressure makes no client idle, unlike the program's pause and output that isn't taken",
+    "No pause makes a client idle whose input waits, unlike output that isn't taken",
     arguments: [false, true], [false, true])
   func idleUnderPressure(isPaused: Bool, isStuck: Bool) throws {
     let scene: Scene = try Scene()
@@ -88,10 +88,11 @@ struct UnreadClientStories {
     }
     client.send([1])
     scene.run(1_000)
-    #expect((server.reason() == .idleTimeout) == (isPaused || isStuck))
+    #expect((server.reason() == .idleTimeout) == isStuck)
     #expect(server.bytes[server.ids[0]] == nil)
     scene.on(scene.loop, run: 110) { scene.loop.resumeMailbox(mailbox) }
     #expect((server.bytes[server.ids[0]] == nil) == (isPaused || isStuck))
+    if isPaused { scene.on(scene.loop, run: 110) { scene.loop.resumeReading(server.ids[0]) } }
     #expect(server.reason() == .idleTimeout)
     scene.end()
   }

@@ -23,6 +23,11 @@ extension Connection {
     AloftEngine.EventLoop.owner(of: id)?.isReadingPaused(id) ?? false
   }
 
+  /// As `isHeldUp`, for a deadline that a peer must not put off by sending more.
+  package var isPausedOrBehind: Bool {
+    AloftEngine.EventLoop.owner(of: id)?.isHeldUp(id, byInput: false) ?? false
+  }
+
   /// Calls ``close()`` on the connection's loop, after everything that the calling thread has sent
   /// to it. May be called on any thread, and a full inbox doesn't refuse it.
   public func postClose() { _ = AloftEngine.EventLoop.postEnd(of: id, resets: false) }

@@ -239,11 +239,11 @@ extension EventLoop {
 
   /// Whether the peer's silence means nothing: it isn't read at present, or has yet to take what
   /// was sent, and so hasn't got to a question at its end.
-  package func isHeldUp(_ id: ConnectionID) -> Bool {
+  /// - Parameter byInput: whether unread input counts, for reading may have resumed in this turn.
+  package func isHeldUp(_ id: ConnectionID, byInput: Bool = true) -> Bool {
     guard isAlive(id), let state = unsafe find(id) else { return false }
     if unsafe state.pointee.isPaused || queuedBytes(id) > 0 { return true }
-    // Reading may have resumed in this very turn.
-    if driver.hasUnreadInput(id.slot) { return true }
+    if byInput, driver.hasUnreadInput(id.slot) { return true }
     // What the system has yet to send counts for as long as the peer takes of it.
     guard driver.unsentBytes(of: id.slot) > 0, let since = driver.sinceTaken(by: id.slot),
       let limit = settings(of: id)?.stallTimeout

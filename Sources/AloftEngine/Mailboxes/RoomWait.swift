@@ -92,6 +92,8 @@ package final class RoomWait: Sendable {
     // Released unanswered by a loop that has ended.
     let promise = Promise<WaitOutcome>(ended: .closed) { [self] in answer($0) }
     _ = EventLoop.withExistingLoop(number) { loop in
+      // What the caller sends to its own loop from here on doesn't wait for the job.
+      if loop.isCurrent { for id in connections { loop.outputReserve.promise(0, to: id) } }
       loop.executeUnrefused { [self, unowned loop] in
         if connections.isEmpty { return promise.complete(.accepted) }
         loop.roomLine.add(self, for: connections, promise)
