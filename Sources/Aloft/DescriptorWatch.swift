@@ -63,7 +63,12 @@ extension EventLoop {
           wait.end()
           reply.complete(.success(ready))
         }
+        // The loop's end releases its timers, and so tells the task.
+        let deadline = Promise<Void>(ended: ()) {
+          if !core.isRunning { reply.complete(.failure(AloftError.runtimeClosed)) }
+        }
         wait.timer = try schedule(after: limit) {
+          deadline.withdraw()
           wait.end()
           let error = AloftError(.timedOut, "descriptor \(descriptor) wasn't ready for \(limit)")
           reply.complete(.failure(error))

@@ -1,7 +1,7 @@
 /// How many waits for room were answered lately, and haven't been made use of.
 ///
 /// A sender doesn't say when it has finished, and most bursts fit into their queues. So promises
-/// fade: their number halves every eight seconds.
+/// fade: a sixteenth of them lapses each second, and the rest after a minute without a change.
 struct RoomPromises {
   /// With the default queue, half a gibibyte.
   private static let countMax: UInt32 = 1_024
@@ -16,7 +16,8 @@ struct RoomPromises {
   func count(atMs now: UInt64) -> UInt32 {
     // Another thread may have read the clock just before the last change.
     let periods = Int16(bitPattern: Self.period(now) &- UInt16(rawValue >> 16))
-    return (rawValue & 0x7FFF) >> periods.magnitude
+    guard periods.magnitude < 60 else { return 0 }
+    return (0..<periods.magnitude).reduce(rawValue & 0x7FFF) { count, _ in count - count / 16 }
   }
 
   mutating func add(_ change: Int, atMs now: UInt64) {
@@ -24,7 +25,7 @@ struct RoomPromises {
     rawValue = UInt32(Self.period(now)) << 16 | 0x8000 | count
   }
 
-  private static func period(_ nowMs: UInt64) -> UInt16 { UInt16(truncatingIfNeeded: nowMs >> 13) }
+  private static func period(_ nowMs: UInt64) -> UInt16 { UInt16(truncatingIfNeeded: nowMs >> 10) }
 }
 
 extension ConnectionState {

@@ -6,8 +6,7 @@ import Synchronization
 final class ParcelBacklog: Sendable {
   /// Bytes that may wait: a few seconds of a loop's output to a large group.
   static let bytesMax: Int = 64 << 20
-  /// Senders that were told of room may each have a burst of small messages on its way.
-  private static let bytesPerPromise: Int = 16 << 20
+  /// Each sender that was told of room has as much, for a burst of small messages, up to this.
   private static let promisedBytesMax: Int = 512 << 20
   /// What a parcel takes beside its message and its targets.
   private static let parcelBytes: Int = 256
@@ -55,7 +54,7 @@ final class ParcelBacklog: Sendable {
     return state.withLock { state in
       let known = state.lists.last { $0.targets == targets }
       let total: Int = used.load(ordering: .relaxed) + bytes + (known == nil ? listBytes : 0)
-      let promised: Int = Int(state.promises.count(atMs: now)) * Self.bytesPerPromise
+      let promised: Int = Int(state.promises.count(atMs: now)) * Self.bytesMax
       let limit: Int = max(Self.bytesMax, min(promised, Self.promisedBytesMax))
       guard total <= limit || state.parcels == 0 else { return nil }
       let list = known ?? (targets: targets, charge: Charge(listBytes, of: self))
