@@ -21,7 +21,7 @@ public final class BlockingWork {
   public func cancel() {
     if loop.core.hasEnded { return }
     if !loop.isCurrent { LoopCheck.trap("BlockingWork.cancel") }
-    loop.core.blockingJobs.cancel(id)
+    loop.core.blockingJobs.abandon(id)
     end()?(CancellationError())
   }
 
@@ -32,7 +32,7 @@ public final class BlockingWork {
   }
 
   fileprivate func timeOut(after limit: Duration) {
-    let hasWaited: Bool = loop.core.blockingJobs.cancel(id)
+    let hasWaited: Bool = loop.core.blockingJobs.abandon(id)
     let state: String = hasWaited ? "got no thread, and won't run" : "is still running"
     end()?(AloftError(.timedOut, "after \(limit), the blocking work \(state)"))
   }

@@ -93,7 +93,7 @@ struct PromisedRoomStories {
     let stage = try Stage()
     let peer: SimPeer = stage.connect()
     stage.start(senders: load.senders, on: loop, bursts: 3, of: load.sizes)
-    #expect(stage.bursts <= load.senders)
+    #expect(stage.bursts < 2 * load.senders)
     stage.readSlowly(peer, forMs: 4_000)
     #expect(stage.bursts == 3 * load.senders && stage.server.reason() == nil)
     expectSame(peer.received, stage.sent)
@@ -107,7 +107,7 @@ struct PromisedRoomStories {
     peers[0].reads = true
     stage.start(senders: 8, bursts: 2, of: [20_000])
     stage.scene.run(900)
-    #expect(stage.bursts == 8 && stage.server.reason(1) == nil)
+    #expect(stage.bursts < 16 && stage.server.reason(1) == nil)
     stage.scene.run(150)
     #expect(stage.bursts == 16 && stage.server.reason(1) == .system(errno: 105))
     expectSame(peers[0].received, stage.sent)
@@ -124,6 +124,17 @@ struct PromisedRoomStories {
     stage.readSlowly(peer, forMs: 2_000)
     #expect(stage.bursts == 80)
     expectSame(peer.received, stage.sent)
+    stage.end()
+  }
+
+  @Test("A group's promises keep no posts for a peer that doesn't read")
+  func leftOverPromises() throws {
+    let stage = try Stage()
+    let peer: SimPeer = stage.connect()
+    stage.start(senders: 20, bursts: 1, of: [])
+    stage.posts = true
+    stage.scene.on(stage.scene.loop, run: 1_200) { for _ in 0..<8 { stage.send(20_000) } }
+    #expect(stage.server.reason() == .system(errno: 105) && peer.received.isEmpty)
     stage.end()
   }
 
@@ -167,7 +178,7 @@ struct PromisedRoomStories {
     stage.end()
   }
 
-  @Test("A full mailbox misses no promised broadcast, and any other", arguments: [0, 1])
+  @Test("A full mailbox takes as many broadcasts as were promised", arguments: [0, 1])
   func mailbox(loop: Int) throws {
     let stage = try Stage()
     let scene: Scene = stage.scene
@@ -178,9 +189,10 @@ struct PromisedRoomStories {
       scene.loop.suspendMailbox(id)
     }
     stage.start(senders: 8, on: loop, bursts: 2, of: [8])
-    scene.on(scene.loops[loop]) { stage.send(8) }
+    // The first broadcast has found room, and left its promise over.
+    scene.on(scene.loops[loop]) { for _ in 0..<5 { stage.send(8) } }
     scene.on(scene.loop, run: 100) { scene.loop.resumeMailbox(id) }
-    #expect(stage.bursts == 16 && script.got[id]?.count == 16)
+    #expect(stage.bursts == 16 && script.got[id]?.count == 17)
     stage.end()
   }
 

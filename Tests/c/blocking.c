@@ -120,10 +120,40 @@ static void test_hung_work(void) {
   expect_end(&hung, ALOFT_ESHUTDOWN, 1);
 }
 
+static void read_to_end(int client) {
+  char byte;
+  CHECK(read(client, &byte, 1) == 0);
+  close(client);
+}
+
+static job slow = JOB(0);
+
+static void submit_slow(aloft_connection connection, void *context) {
+  (void)connection, (void)context;
+  submit(&slow);
+}
+
+// A client is closed before the limit. A later result may have been for it, which is reported.
+static void test_slow_work(void) {
+  char address[ALOFT_ADDRESS_SIZE] = "127.0.0.1:0";
+  aloft_shutdown_report report = {.struct_size = sizeof report};
+  start(1);
+  listen_at(runtime, address, (aloft_callbacks){.on_open = submit_slow});
+  int client = dial_surely(address);
+  latch_wait(&slow.began);
+  OK(aloft_runtime_shutdown(runtime, 100000, NULL, NULL));
+  read_to_end(client);
+  latch_down(&slow.gate);
+  expect_end(&slow, 0, 1);
+  OK(aloft_runtime_wait_for(runtime, ALOFT_NEVER, &report));
+  CHECK(report.connections == 1 && count_cut_off() == 0);
+}
+
 int main(void) {
   test_bounds();
   test_shutdown_waits();
   test_hung_work();
+  test_slow_work();
   puts("blocking: ok");
   return 0;
 }

@@ -67,7 +67,7 @@ def packet(kind: int, body: bytes) -> bytes:
 
 def expect(peer: socket.socket, wanted: bytes) -> None:
     got = peer.recv(len(wanted) or 1, socket.MSG_WAITALL)
-    assert got == wanted, (got, wanted)
+    assert got == wanted, (got[:50], wanted[:50])
 
 
 def join(peer: socket.socket, topic: bytes) -> None:
@@ -105,6 +105,31 @@ def ends(server: Server) -> None:
         expect(peer, b"")
 
 
+def repeats(server: Server) -> None:
+    peer = server.connect(b"repeater")
+    join(peer, b"once")
+    body = string(b"once") + b"\0\7"
+    for _ in range(2):
+        peer.sendall(packet(0x34, body) + packet(0x3C, body) + b"\x62\2\0\7")
+        expect(peer, packet(0x30, string(b"once")) + b"\x50\2\0\7" * 2 + b"\x70\2\0\7")
+    peer.close()
+
+
+def crowd(server: Server) -> None:
+    """Each publisher has one message of twice a queue's size."""
+    subscriber = server.connect(b"reader")
+    join(subscriber, b"big")
+    large = b"\x30\x80\x80\x80\1" + string(b"big").ljust(1 << 21)
+    publishers = [server.connect(b"%d" % k) for k in range(50)]
+    for part in (large[:-1], large[-1:]):
+        for publisher in publishers:
+            publisher.sendall(part)
+    for publisher in publishers:
+        expect(subscriber, large)
+        publisher.close()
+    subscriber.close()
+
+
 def flood(server: Server, has_stuck: bool) -> None:
     """Eight publishers, and a subscriber whose output is read at 16 MB a second at most."""
     subscriber = server.subscribe("-t flood/#", 8 * 3000)
@@ -138,6 +163,8 @@ def broker(server: Server) -> None:
     server.publish("-t ready -m yes -r -q 1")
     topics(server)
     ends(server)
+    repeats(server)
+    crowd(server)
     flood(server, has_stuck=False)
     flood(server, has_stuck=True)
 

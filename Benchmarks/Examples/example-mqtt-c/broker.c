@@ -1,5 +1,6 @@
 // An MQTT 3.1.1 broker with wildcards, retained messages, wills and keep-alives. It accepts every
-// QoS and delivers at QoS 0. It has no passwords, and no session outlives its connection.
+// QoS and delivers at QoS 0. It has no passwords, and no session outlives its connection. A
+// packet may have 16 MiB, and a filter 255 bytes.
 //
 //   ./broker 127.0.0.1:1883 &
 //   mosquitto_sub -t 'rooms/#' &
@@ -20,13 +21,15 @@ enum { CONNECT = 0x10, CONNACK = 0x20, PUBLISH = 0x30, PUBACK = 0x40, PUBREC = 0
        PINGREQ = 0xC0, PINGRESP = 0xD0, DISCONNECT = 0xE0 };
 enum {
   QUEUE_BYTES = 1 << 20,
-  BURST_BYTES = QUEUE_BYTES / 4,        // with the rest of a read, less than half a queue
+  BURST_BYTES = QUEUE_BYTES / 2,        // what one wait for room is good for
   RETAINED_BYTES_MAX = QUEUE_BYTES / 2, // a new subscriber may get all of them at once
   ENTRIES_MAX = 1024,                   // of each list below, which is searched in turn
-  RECENT_GROUPS = 16, CONNECT_MS = 10000, ROOM_MS = 30000
+  PACKET_BYTES_MAX = 16 << 20, RECENT_GROUPS = 32, CONNECT_MS = 10000, ROOM_MS = 300000
 };
 
 typedef struct { const uint8_t *at; size_t length; } bytes; // `at` is NULL once it was too short
+
+typedef struct held { struct held *next; size_t length; uint8_t packet[]; } held;
 
 typedef struct client {
   aloft_connection connection;
@@ -34,6 +37,8 @@ typedef struct client {
   uint32_t silence_ms;
   bool is_connected, retains_will;
   aloft_message *will;
+  uint8_t *unreleased; // a bit for each number of a packet at QoS 2
+  held *first, *last;  // a packet that waits for room, and those that were read with it
   size_t burst_bytes;
   uint32_t waits, recent[RECENT_GROUPS]; // hashes of the groups that this burst has waited for
 } client;
@@ -153,25 +158,14 @@ static bool matches(bytes filter, bytes topic) {
   return t == topic.length;
 }
 
-static void on_room(int status, void *context) {
-  aloft_connection connection = {(uintptr_t)context};
-  client *c = status == ALOFT_ESHUTDOWN ? NULL : aloft_user_data(connection);
-  if (c != NULL && --c->waits == 0) aloft_resume_reading(connection);
+static void for_each_group(bytes topic, void (*visit)(bytes group, void *), void *context) {
+  visit(topic, context);
+  for (size_t i = 0; i < filters_count; i++) {
+    if (matches(view(filters[i]), topic)) visit(view(filters[i]), context);
+  }
 }
 
-// Once in each burst, the publisher isn't read until the group has room.
-static void send_to(bytes group, aloft_message *packet, client *c) {
-  if (aloft_group_count(runtime, key(group)) <= 0) return;
-  uint32_t hash = 2166136261u; // FNV-1a
-  for (size_t i = 0; i < group.length; i++) hash = (hash ^ group.at[i]) * 16777619u;
-  if (c->recent[hash % RECENT_GROUPS] != hash) {
-    c->recent[hash % RECENT_GROUPS] = hash;
-    void *context = (void *)(uintptr_t)c->connection.id; // the client may end meanwhile
-    if (aloft_group_when_room(runtime, key(group), ROOM_MS, on_room, context) == 0) {
-      c->waits++;
-      aloft_pause_reading(c->connection);
-    }
-  }
+static void send_to(bytes group, void *packet) {
   aloft_group_broadcast(runtime, key(group), packet, ALOFT_PRIORITY_NORMAL, NULL);
 }
 
@@ -193,19 +187,11 @@ static void retain(aloft_message *packet) {
 }
 
 // Takes the packet over.
-static void publish(client *c, aloft_message *packet, bool retains) {
+static void publish(aloft_message *packet, bool retains) {
   bytes topic = topic_of(packet);
-  c->burst_bytes += aloft_message_length(packet);
-  if (c->burst_bytes > BURST_BYTES) {
-    c->burst_bytes = 0;
-    memset(c->recent, 0, sizeof c->recent);
-  }
   (retains ? pthread_rwlock_wrlock : pthread_rwlock_rdlock)(&lock);
   if (retains) retain(packet);
-  send_to(topic, packet, c);
-  for (size_t i = 0; i < filters_count; i++) {
-    if (matches(view(filters[i]), topic)) send_to(view(filters[i]), packet, c);
-  }
+  for_each_group(topic, send_to, packet);
   pthread_rwlock_unlock(&lock);
   aloft_message_release(packet);
 }
@@ -256,10 +242,21 @@ static bool on_publish(client *c, uint8_t type, bytes body) {
   bytes topic = take_string(&body);
   unsigned qos = type >> 1 & 3, number = qos > 0 ? take_number(&body, 2) : 0;
   if (body.at == NULL || qos == 3 || !is_topic(topic)) return false;
+  if (qos == 2) {
+    if (c->unreleased == NULL) c->unreleased = calloc(65536 / 8, 1);
+    if (c->unreleased == NULL) return false;
+    if (c->unreleased[number / 8] >> number % 8 & 1) return acknowledge(c, PUBREC, number);
+    c->unreleased[number / 8] |= 1 << number % 8;
+  }
   aloft_message *packet = make_packet(PUBLISH, topic.length, topic, body);
   if (packet == NULL) return false;
-  publish(c, packet, type & 1);
+  publish(packet, type & 1);
   return qos == 0 || acknowledge(c, qos == 1 ? PUBACK : PUBREC, number);
+}
+
+static bool on_release(client *c, unsigned number) {
+  if (c->unreleased != NULL) c->unreleased[number / 8] &= ~(1 << number % 8);
+  return acknowledge(c, PUBCOMP, number);
 }
 
 static bool on_subscribe(client *c, bytes body) {
@@ -298,10 +295,12 @@ static bool on_unsubscribe(client *c, bytes body) {
   return body.at != NULL && acknowledge(c, UNSUBACK, number);
 }
 
-static bool on_packet(client *c, uint8_t type, bytes body) {
+static bool on_packet(client *c, bytes packet) {
+  uint8_t type = packet.at[0];
+  bytes body = body_of(packet);
   if (!c->is_connected) return type == CONNECT && on_connect(c, body);
   switch (type) {
-  case PUBREL: return acknowledge(c, PUBCOMP, take_number(&body, 2));
+  case PUBREL: return on_release(c, take_number(&body, 2));
   case SUBSCRIBE: return on_subscribe(c, body);
   case UNSUBSCRIBE: return on_unsubscribe(c, body);
   case PINGREQ: return reply(c, (bytes){(uint8_t[]){PINGRESP, 0}, 2});
@@ -311,6 +310,67 @@ static bool on_packet(client *c, uint8_t type, bytes body) {
     return false;
   default: return (type & 0xF0) == PUBLISH && on_publish(c, type, body);
   }
+}
+
+// ---- Flow control: before each burst, a publisher waits for the groups that it sends to
+
+static void on_room(int status, void *context);
+
+static void ask_for_room(bytes group, void *publisher) {
+  client *c = publisher;
+  uint32_t hash = 2166136261u; // FNV-1a
+  for (size_t i = 0; i < group.length; i++) hash = (hash ^ group.at[i]) * 16777619u;
+  uint32_t *recent = &c->recent[hash % RECENT_GROUPS];
+  if (*recent == hash || aloft_group_count(runtime, key(group)) <= 0) return;
+  *recent = hash;
+  void *context = (void *)(uintptr_t)c->connection.id; // the client may end meanwhile
+  if (aloft_group_when_room(runtime, key(group), ROOM_MS, on_room, context) == 0) c->waits++;
+}
+
+static bool must_wait(client *c, bytes packet) {
+  bytes body = body_of(packet), topic = take_string(&body);
+  if (!c->is_connected || (packet.at[0] & 0xF0) != PUBLISH || !is_topic(topic)) return false;
+  c->burst_bytes += packet.length;
+  if (c->burst_bytes > BURST_BYTES) {
+    c->burst_bytes = packet.length;
+    memset(c->recent, 0, sizeof c->recent);
+  }
+  pthread_rwlock_rdlock(&lock);
+  for_each_group(topic, ask_for_room, c);
+  pthread_rwlock_unlock(&lock);
+  return c->waits > 0;
+}
+
+static bool hold(client *c, bytes packet) {
+  held *h = malloc(sizeof *h + packet.length);
+  if (h == NULL) return false;
+  *h = (held){.length = packet.length};
+  memcpy(h->packet, packet.at, packet.length);
+  *(c->first == NULL ? &c->first : &c->last->next) = h;
+  c->last = h;
+  return aloft_pause_reading(c->connection) == 0;
+}
+
+// The first one has had its wait.
+static void serve_held(client *c, bool may_wait) {
+  bool is_open = true;
+  for (bool is_first = true; c->first != NULL; is_first = false) {
+    held *h = c->first;
+    bytes packet = {h->packet, h->length};
+    if (is_open && may_wait && !is_first && must_wait(c, packet)) return;
+    is_open = is_open && on_packet(c, packet);
+    c->first = h->next;
+    free(h);
+  }
+  (is_open ? aloft_resume_reading : aloft_close)(c->connection);
+}
+
+static void on_room(int status, void *context) {
+  aloft_connection connection = {(uintptr_t)context};
+  client *c = status == ALOFT_ESHUTDOWN ? NULL : aloft_user_data(connection);
+  if (c == NULL || --c->waits > 0) return;
+  aloft_timer_rearm(runtime, c->timer, c->silence_ms);
+  serve_held(c, true);
 }
 
 // ---- Connections
@@ -335,7 +395,8 @@ static void on_data(aloft_connection connection, const void *data, size_t length
   client *c = aloft_user_data(connection);
   bytes packet = {data, length};
   (void)context;
-  if (!on_packet(c, packet.at[0], body_of(packet))) aloft_close(connection);
+  bool waits = c->first != NULL || must_wait(c, packet);
+  if (!(waits ? hold(c, packet) : on_packet(c, packet))) aloft_close(connection);
   else if (c->silence_ms > 0) aloft_timer_rearm(runtime, c->timer, c->silence_ms);
 }
 
@@ -346,7 +407,10 @@ static void on_close(aloft_connection connection, int reason, int error, void *c
   if (error != 0 && aloft_peer_address(connection, peer, sizeof peer) == 0) {
     fprintf(stderr, "dropped %s: %s\n", peer, aloft_strerror(error));
   }
-  if (c != NULL && c->will != NULL) publish(c, c->will, c->retains_will);
+  if (c == NULL) return;
+  serve_held(c, false);
+  if (c->will != NULL) publish(c->will, c->retains_will);
+  free(c->unreleased);
   free(c);
 }
 
@@ -362,7 +426,8 @@ int main(int count, char **words) {
   // With these marks, the pings of a subscriber that is behind are still read.
   aloft_connection_options limits = {
       .struct_size = sizeof limits, .queued_bytes_max = QUEUE_BYTES, .keeps_peer_address = 1,
-      .high_water_bytes = QUEUE_BYTES, .low_water_bytes = QUEUE_BYTES};
+      .high_water_bytes = QUEUE_BYTES, .low_water_bytes = QUEUE_BYTES,
+      .frame_bytes_max = PACKET_BYTES_MAX};
   aloft_callbacks callbacks = {.struct_size = sizeof callbacks, .frame_length = frame_length,
                                .on_open = on_open, .on_data = on_data, .on_close = on_close};
   const char *address = count > 1 ? words[1] : "127.0.0.1:1883";

@@ -113,8 +113,18 @@ extension Registry.Group {
     _ message: consuming Message, priority: MessagePriority = .normal, within limit: Duration
   ) async throws -> (accepted: Int, members: Int) {
     let message: Message = message
-    try await awaitRoom(within: limit, of: limit, "a member of the group", whenRoom)
-    return broadcast(message, priority: priority)
+    try await awaitRoom(within: limit, of: limit, "a member of the group") { left, body in
+      name.withKey { key in
+        registry.names.awaitRoom(
+          in: key, withinMilliseconds: left.waitMilliseconds, isForOneMessage: true
+        ) { body($0.sendResult) }
+      }
+    }
+    let block: MessageBlock = message.take()
+    return name.withKey {
+      registry.names.broadcast(
+        Message(adopting: block), to: $0, priority: priority.rawValue, isPromised: true)
+    }
   }
 
   /// Sends a copy of `bytes` to all members when they have room.

@@ -7,26 +7,7 @@ import AloftSystem
 /// While messages wait here, the connection's queue is kept above its limit. So every other write
 /// is refused, and none overtakes them, without a check on the path of ordinary writes.
 final class OutputReserve {
-  /// The bytes of a message that no promise covers. They count until its last receiver has it.
-  private final class Charge {
-    unowned let reserve: OutputReserve
-    let address: UInt
-    private var bytes: Int = 0
-
-    init(_ reserve: OutputReserve, address: UInt) {
-      self.reserve = reserve
-      self.address = address
-    }
-
-    deinit { reserve.unpromisedBytes -= bytes }
-
-    func add(_ count: Int) {
-      bytes += count
-      reserve.unpromisedBytes += count
-    }
-  }
-
-  private typealias Item = (block: MessageBlock, charge: Charge?)
+  private typealias Item = (block: MessageBlock, charge: MessageBudget.Charge)
 
   /// What the program has asked for behind the last message.
   enum Ending {
@@ -38,6 +19,7 @@ final class OutputReserve {
     /// A queue of two stacks: the oldest is the last of `front`, the newest the last of `back`.
     var front: [Item] = []
     var back: [Item] = []
+    var bytes: Int = 0
     /// What is left of the promise that was taken last.
     var promisedBytes: Int = 0
     /// Only senders that wait for this very connection go at the pace of a peer that pauses.
@@ -53,6 +35,7 @@ final class OutputReserve {
         front = back.reversed()
         back = []
       }
+      bytes -= front.last?.block.byteCount ?? 0
       return front.popLast()
     }
   }
@@ -60,16 +43,13 @@ final class OutputReserve {
   /// A peer that has taken nothing for this long doesn't count as reading.
   private static let silenceMsMax: UInt32 = 1_000
   private static let checkIntervalMs: UInt32 = 100
-  /// For senders whose promises have faded, or that were promised room before a member joined.
-  private static let unpromisedBytesMax: Int = 64 << 20
-  /// What a message takes beside its bytes.
-  private static let headerBytes: Int = 64
 
   private unowned let loop: EventLoop
   private var backlogs: [ConnectionID: Backlog] = [:]
-  private var unpromisedBytes: Int = 0
-  /// A broadcast comes to its members one after the other.
-  private weak var lastCharge: Charge?
+  /// Promises that weren't needed add up, so they alone would be no bound for many connections.
+  private let promised = MessageBudget(bytesMax: 512 << 20)
+  /// For senders whose promises have faded, or that were promised room before a member joined.
+  private let unpromised = MessageBudget(bytesMax: 64 << 20)
   private var timer: TimerID?
 
   init(_ loop: EventLoop) { self.loop = loop }
@@ -80,6 +60,9 @@ final class OutputReserve {
     guard loop.isAlive(id) else { return }
     unsafe loop.find(id)?.pointee.promises.add(count, atMs: loop.hot.pointee.tick)
   }
+
+  /// What waits here beside the connection's queue.
+  func bytes(of id: ConnectionID) -> Int { backlogs[id]?.bytes ?? 0 }
 
   /// For a connection with queued output.
   func isReading(_ id: ConnectionID) -> Bool {
@@ -106,15 +89,15 @@ final class OutputReserve {
       backlog.promisedBytes += share
     }
     let isPromised: Bool = backlog.promisedBytes >= size
-    if isBroadcast || !isPromised {
+    if unsafe isBroadcast || !isPromised || !state.pointee.promises.isAwaitedAlone {
       guard isReading(id) else { return false }
       backlog.needsReader = true
     }
-    let charge: Charge? = isPromised ? nil : charge(block)
-    guard isPromised || charge != nil else { return false }
+    guard let charge = (isPromised ? promised : unpromised).charge(block) else { return false }
     if isPromised { backlog.promisedBytes -= size }
     MessageBlock.retain(block)
     backlog.back.append((block, charge))
+    backlog.bytes += block.byteCount
     if backlogs[id] == nil { add(backlog, for: id) }
     refill(id)
     return true
@@ -191,20 +174,5 @@ final class OutputReserve {
     unsafe loop.gatherPlain(
       slot, state, UnsafeRawBufferPointer(start: start, count: block.byteCount))
     MessageBlock.release(block)
-  }
-
-  /// Nil beyond the limit, which the last message may exceed.
-  private func charge(_ block: MessageBlock) -> Charge? {
-    let address = unsafe UInt(bitPattern: block.header)
-    if let known: Charge = lastCharge, known.address == address {
-      guard unpromisedBytes - block.byteCount < Self.unpromisedBytesMax else { return nil }
-      known.add(MemoryLayout<Item>.stride)
-      return known
-    }
-    guard unpromisedBytes < Self.unpromisedBytesMax else { return nil }
-    let charge = Charge(self, address: address)
-    charge.add(block.byteCount + Self.headerBytes)
-    lastCharge = charge
-    return charge
   }
 }

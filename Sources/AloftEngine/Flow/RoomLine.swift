@@ -90,6 +90,7 @@ final class RoomLine {
         waiter.answer.complete(.closed)
         return true
       }
+      unsafe loop.find(id)?.pointee.promises.noteAwaitedAlone()
       // Not the low-water mark: a message that was refused may be larger than the rest.
       if loop.queuedBytes(id) > 0 {
         if windows[id] == nil { windows[id] = Window() }

@@ -23,13 +23,35 @@ package final class BlockingJobs {
   private struct Job {
     let completion: (Outcome) -> Void
     let timer: TimerID?
+    /// Nobody waits for its result any more.
+    var isAbandoned: Bool = false
   }
 
+  /// The jobs of one moment, which a shutdown waits for until a deadline.
+  private final class Accepted: AnsweringWork {
+    private let jobs: BlockingJobs
+    private let ids: [ID]
+    private let deadlineMs: UInt64
+
+    init(_ ids: [ID], of jobs: BlockingJobs, untilMs deadline: UInt64) {
+      self.ids = ids
+      self.jobs = jobs
+      deadlineMs = deadline
+    }
+
+    func countUnfinished() -> Int { ids.count(where: jobs.contains) }
+    func countOwedAnswers() -> UInt64 { UInt64(countUnfinished()) }
+    func isAwaited() -> Bool { countUnfinished() > 0 && jobs.loop.nowMs < deadlineMs }
+  }
+
+  /// Jobs hold up a shutdown's other work for half of its time, and this at most.
+  private static let patienceMsMax: UInt64 = 5_000
   private static let submitted = Atomic<UInt64>(0)
 
   private unowned let loop: EventLoop
   private let threads: BlockingThreads
   private var jobs: [ID: Job] = [:]
+  private var patientUntilMs: UInt64 = 0
 
   init(_ loop: EventLoop) {
     self.loop = loop
@@ -78,10 +100,23 @@ package final class BlockingJobs {
     return true
   }
 
-  /// The jobs of this moment, for a shutdown.
-  func accepted() -> any AcceptedWork {
-    let ids: [ID] = Array(jobs.keys)
-    return CountedWork { [self] in ids.count(where: contains) }
+  /// As `cancel`, for a caller that drops the result of a job that runs.
+  @discardableResult
+  package func abandon(_ id: ID) -> Bool {
+    jobs[id]?.isAbandoned = true
+    return cancel(id)
+  }
+
+  func shutdownBegan(limitMs: UInt64) {
+    patientUntilMs = loop.nowMs + min(limitMs / 2, Self.patienceMsMax)
+  }
+
+  /// All jobs of this moment.
+  func accepted() -> any AcceptedWork { Accepted(Array(jobs.keys), of: self, untilMs: .max) }
+
+  /// Those whose results may still lead to answers or messages.
+  func awaitedResults() -> any AcceptedWork {
+    Accepted(Array(jobs.filter { !$0.value.isAbandoned }.keys), of: self, untilMs: patientUntilMs)
   }
 
   func loopEnded() {

@@ -123,17 +123,20 @@ package final class RoomWait: Sendable {
 
 extension Names {
   /// Any thread: `completion` is told when the members of a group have room. See `RoomWait`.
+  /// - Parameter isForOneMessage: the caller broadcasts with `isPromised`, so no place is noted.
   package func awaitRoom(
-    in group: NameKey, withinMilliseconds limit: UInt64,
+    in group: NameKey, withinMilliseconds limit: UInt64, isForOneMessage: Bool = false,
     _ completion: @escaping @Sendable (WaitOutcome) -> Void
   ) {
     let fingerprint: UInt = directory.fingerprint(group: group)
     pacedGroups.insert(fingerprint)
     let members: [Target] = members(group)
-    let hasMailboxes: Bool = members.contains(where: \.isMailbox)
+    let needsPlace: Bool = !isForOneMessage && members.contains(where: \.isMailbox)
     RoomWait.begin(members: members, or: loops[0].number, withinMilliseconds: limit) {
-      [pacedGroups] outcome in
-      if hasMailboxes, outcome == .accepted { pacedGroups.promisePlace(in: fingerprint) }
+      [pacedGroups, first = loops[0]] outcome in
+      if needsPlace, outcome == .accepted {
+        pacedGroups.promisePlace(in: fingerprint, atMs: first.nowMs)
+      }
       completion(outcome)
     }
   }

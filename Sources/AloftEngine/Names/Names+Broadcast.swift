@@ -10,17 +10,17 @@ extension Names {
   /// many. A connection of another loop accepts with its loop; whether its queue had room is known
   /// when the loop comes to it. A connection that misses it is reset, unless it skips.
   /// - Parameter completion: told once how many got it, of how many, by the thread that knows last.
+  /// - Parameter isPromised: the caller has waited for room for this very message.
   package func broadcast(
-    _ message: consuming Message, to group: NameKey, priority: UInt8 = 1,
+    _ message: consuming Message, to group: NameKey, priority: UInt8 = 1, isPromised: Bool = false,
     completion: (@Sendable (_ reached: Int, _ members: Int) -> Void)? = nil
   ) -> (accepted: Int, members: Int) {
     let message = message
     let tally = completion.map { BroadcastTally($0) }
-    let hasPlace: Bool = pacedGroups.takePlace(in: directory.fingerprint(group: group))
     let counts =
       section { directory in
         directory.withMembers(of: group) {
-          broadcast(message, to: $0, priority, tally, hasPlace: hasPlace)
+          broadcast(message, to: $0, priority, tally, in: group, isPromised: isPromised)
         }
       } ?? (accepted: 0, members: 0)
     tally?.finish(members: counts.members)
@@ -29,10 +29,11 @@ extension Names {
 
   private func broadcast(
     _ message: borrowing Message, to members: GroupMembers, _ priority: UInt8,
-    _ tally: BroadcastTally?, hasPlace: Bool
+    _ tally: BroadcastTally?, in group: NameKey, isPromised: Bool
   ) -> (accepted: Int, members: Int) {
     let own = EventLoop.current?.number
     var accepted = 0
+    var hasPlace: Bool? = isPromised ? true : nil
     var parcels: [Int: Parcel] = [:]
     func post(_ number: Int) {
       guard let parcel = parcels.removeValue(forKey: number) else { return }
@@ -56,14 +57,14 @@ extension Names {
           accepted += 1
           tally?.count(1)
         } else if result == .full {
-          accepted += keep(message, for: target, priority, tally, hasPlace: hasPlace)
+          accepted += keep(message, for: target, in: group, priority, tally, &hasPlace)
         }
         return
       }
       if target.isMailbox {
         let result = EventLoop.reservePlace(MailboxID(rawValue: target.rawValue))
         if result == .full {
-          accepted += keep(message, for: target, priority, tally, hasPlace: hasPlace)
+          accepted += keep(message, for: target, in: group, priority, tally, &hasPlace)
         }
         guard result == .accepted else { return }
       }
@@ -79,11 +80,15 @@ extension Names {
   /// For a member that is full. Returns 1 if the message waits for it, because room was promised.
   @inline(never)
   private func keep(
-    _ message: borrowing Message, for target: Target, _ priority: UInt8, _ tally: BroadcastTally?,
-    hasPlace: Bool
+    _ message: borrowing Message, for target: Target, in group: NameKey, _ priority: UInt8,
+    _ tally: BroadcastTally?, _ hasPlace: inout Bool?
   ) -> Int {
     if target.isMailbox {
-      guard hasPlace, target.loop != nil else { return 0 }
+      if hasPlace == nil {
+        let fingerprint: UInt = directory.fingerprint(group: group)
+        hasPlace = pacedGroups.takePlace(in: fingerprint, atMs: loops[0].nowMs)
+      }
+      guard hasPlace == true, target.loop != nil else { return 0 }
       EventLoop.sendPromised(message.share(), to: MailboxID(rawValue: target.rawValue), priority)
     } else {
       let id = ConnectionID(rawValue: target.rawValue)

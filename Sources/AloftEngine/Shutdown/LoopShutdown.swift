@@ -106,6 +106,7 @@ package final class LoopShutdown {
     switch phase {
     case .listeners:
       loop.driver.keepLingering()
+      loop.blockingJobs.shutdownBegan(limitMs: time.limitMs)
     case .pause:
       loop.closeListeners { !$0.isInternal }
       drain.stopRequests()

@@ -28,6 +28,8 @@ struct WorkAccount {
     case closingMailboxes
     /// Blocking work whose result hasn't reached the loop.
     case blockingWork
+    /// The same for a part of the time only, so that a job that hangs cuts nothing else off.
+    case blockingResults
     case supervisors
     case leases
     /// The resources that pools have yet to close.
@@ -44,7 +46,7 @@ struct WorkAccount {
       case .leases: \.leases
       case .node: \.nodes
       case .arrivals, .undecided, .clients, .tasks, .calls, .remoteMessages, .promptMessages,
-        .processAnswers, .closingMailboxes, .resources:
+        .processAnswers, .closingMailboxes, .blockingResults, .resources:
         nil
       }
     }
@@ -89,6 +91,7 @@ struct WorkAccount {
     case .processAnswers: ProcessAnswers(loop, sinceMs: sinceMs)
     case .closingMailboxes: ClosingMailboxes(loop)
     case .blockingWork: loop.blockingJobs.accepted()
+    case .blockingResults: loop.blockingJobs.awaitedResults()
     case .supervisors: RunningSupervisors(loop)
     case .leases: LeaseBacklog(loop)
     case .resources: CountedWork { loop.homePools.count(where: \.hasResourcesToClose) }
