@@ -88,7 +88,9 @@ static void test_struct_sizes(void) {
   OK(aloft_runtime_destroy(made));
   newer.unknown[1] = 1;
   EXPECT(ALOFT_EINVAL, aloft_runtime_create(&newer.known, &made));
-  EXPECT_MESSAGE("64 bytes");
+  char size[32];
+  snprintf(size, sizeof size, "of %zu bytes", sizeof newer);
+  EXPECT_MESSAGE(size);
 }
 
 static void test_null_runtime(void) {
