@@ -474,6 +474,7 @@ let checkPrograms: [Target] = [
       "Aloft", "AloftAtomics", "AloftHTTP", "AloftMCP", "AloftNode", "AloftNodeMCP",
       "InstructionMarks",
     ]),
+  probe("async-probe", in: "AsyncProbe", ["Aloft", "AloftSystem", "InstructionMarks"]),
   // A runtime with more and more event loops: script/measure loops.
   probe("loops-probe", in: "LoopsProbe", ["Aloft"]),
   // Messages over a link between two loops, as fast as they go: script/measure link.

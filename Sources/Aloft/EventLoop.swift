@@ -76,6 +76,7 @@ public struct EventLoop: Sendable, Hashable {
   }
 
   /// Lets the loop's waiting work run before the calling task continues.
+  @usableFromInline
   func pass() async {
     await Promise.value(ended: ()) { turn in core.executeUnrefused { turn.complete(()) } }
   }

@@ -32,9 +32,16 @@ extension Message {
   public init<Failure: Error>(
     capacity: Int, initializingWith body: (inout OutputRawSpan) throws(Failure) -> Void
   ) throws(Failure) {
-    let message = Message(adopting: AloftEngine.EventLoop.newMessage(count: capacity))
+    try self.init(filling: AloftEngine.EventLoop.newMessage(count: capacity), by: body)
+  }
+
+  /// Takes over a new block, whose count is its capacity.
+  init<Failure: Error>(
+    filling block: MessageBlock, by body: (inout OutputRawSpan) throws(Failure) -> Void
+  ) throws(Failure) {
+    let message = Message(adopting: block)
     let buffer = unsafe UnsafeMutableRawBufferPointer(
-      start: message.block.header.pointee.bytes, count: capacity)
+      start: message.block.header.pointee.bytes, count: message.count)
     var output = unsafe OutputRawSpan(buffer: buffer, initializedCount: 0)
     try body(&output)
     unsafe message.block.header.pointee.count = UInt32(output.finalize(for: buffer))

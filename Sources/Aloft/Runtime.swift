@@ -214,7 +214,7 @@ public final class Runtime: Sendable {
   /// Of a shutdown that is under way.
   private func awaitEnd(within limit: Duration) async {
     let hurry = Task.detached { [group] in
-      do { try await Task.sleep(for: limit.clampedToClock) } catch { return }
+      do { try await Alarms.sleep(for: limit) } catch { return }
       group.requestStop()
     }
     await loopsEnd()

@@ -44,7 +44,7 @@ final class Waiter: Sendable {
       while true {
         let now = ContinuousClock.now
         if let end, now >= end { return self.end(late) }
-        try await Task.sleep(until: min(end ?? now + Self.period, now + Self.period))
+        try await Alarms.sleep(for: min(end.map(now.duration) ?? Self.period, Self.period))
         if await !loop.answer(orElse: false, { true }) {
           return self.end("the runtime has been shut down")
         }

@@ -118,8 +118,7 @@ final class TaskRun: LastingCall {
       if state.isOver { return }
       (state.options, state.isWorking) = (call.options, true)
       state.timer = Task { [weak self] in
-        try await Task.sleep(
-          for: Duration.milliseconds(deadline - WallClock.milliseconds).clampedToClock)
+        try await Alarms.sleep(for: .milliseconds(deadline - WallClock.milliseconds))
         self?.fail("the call took longer than \(limit)")
       }
       state.work = Task { returned(await call.run()) }

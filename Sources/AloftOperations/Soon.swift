@@ -12,7 +12,7 @@ package func soon<Value: Sendable>(
       Task { first.complete(await body()) },
       Task {
         // Cancelled when there is a result, so this has no effect then.
-        try? await Task.sleep(for: limit)
+        try? await Alarms.sleep(for: limit)
         first.complete(nil)
       },
     ]

@@ -116,10 +116,9 @@ extension MessageBlock {
   }
 
   /// From malloc, for what no pool has blocks.
-  static func allocateLarge(count: Int) -> MessageBlock {
+  static func allocateLarge(count: Int, alignment: Int = headerBytes) -> MessageBlock {
     precondition(count >= 0 && count <= UInt32.max, "a message of \(count) bytes")
-    let raw = UnsafeMutableRawPointer.allocate(
-      byteCount: headerBytes + count, alignment: headerBytes)
+    let raw = UnsafeMutableRawPointer.allocate(byteCount: headerBytes + count, alignment: alignment)
     let header = unsafe raw.bindMemory(to: Header.self, capacity: 1)
     unsafe header.initialize(
       to: Header(

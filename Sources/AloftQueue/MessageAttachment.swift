@@ -11,7 +11,8 @@ extension MessageBlock {
   package static func envelope(of block: MessageBlock, attaching object: AnyObject) -> MessageBlock
   {
     let envelope: MessageBlock = envelope(of: block)
-    let carrier: MessageBlock = allocateLarge(count: 0)
+    // Aligning it to a cache line would cost several times as much as allocating it.
+    let carrier: MessageBlock = allocateLarge(count: 0, alignment: 16)
     let address = unsafe UInt(bitPattern: Unmanaged.passRetained(object).toOpaque())
     unsafe carrier.header.pointee.sizeClass = carrierClass
     unsafe carrier.header.pointee.tag = UInt64(address)

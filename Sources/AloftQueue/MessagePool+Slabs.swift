@@ -59,10 +59,13 @@ struct MessageSlab {
 
 /// Slabs: where blocks come from when the list at hand is empty, and where they go. The owner's.
 extension MessagePool {
+  package static var smallSlabBytes: Int { 64 << 10 }
+  package static var largeSlabBytes: Int { 256 << 10 }
+
   private func slabBytes(size: Int) -> Int {
     switch MessageSlab.kind(ofSize: size) {
-    case 0: 64 << 10
-    case 1: 256 << 10
+    case 0: Self.smallSlabBytes
+    case 1: Self.largeSlabBytes
     default:
       // Whole pages.
       unsafe (MessageSlab.headerBytes + MessageBlock.headerBytes + state.pointee.arenaBytes + 4_095)
@@ -264,6 +267,12 @@ extension MessagePool {
       discardEmpty { true }
       if returns.end(missing: missing) { return }
     }
+  }
+
+  /// The same, and its slabs go to `source` instead of where they came from.
+  package func end(freeingTo source: MessageMemorySource) {
+    unsafe state.pointee.source = source
+    end()
   }
 
   /// Called by the last user: the owner, or the thread that freed the last block after the end.

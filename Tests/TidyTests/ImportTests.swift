@@ -35,7 +35,9 @@ struct ImportTests {
 
   /// What Swift programs get on top of the tool server's core, by folder.
   private static let toolExtras: [String: Set<String>] = [
-    "AloftMCP/Foundation": ["AloftMCPCore", "FoundationEssentials", "Synchronization"],
+    "AloftMCP/Foundation": [
+      "AloftAtomics", "AloftMCPCore", "FoundationEssentials", "Synchronization",
+    ],
     "AloftJWT": ["COpenSSL", "FoundationEssentials"],
     "AloftMCPHTTPTypes": ["AloftHTTP", "AloftMCP", "HTTPTypes"],
     "AloftMCPTelemetry": ["AloftMCP", "Logging", "Metrics", "Tracing"],

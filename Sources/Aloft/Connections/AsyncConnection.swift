@@ -1,3 +1,4 @@
+internal import AloftAtomics
 public import AloftEngine
 import Synchronization
 
@@ -72,18 +73,32 @@ public final class AsyncConnection: Sendable {
   /// - Throws: `AloftError` `closed` when the connection is no longer open for writing, or the
   ///   error that broke it; `messageTooLarge` for a message beyond the frame limit;
   ///   `CancellationError`.
+  @inlinable @inline(__always)
   public func write(_ bytes: [UInt8]) async throws {
-    if eventLoop.isCurrent {
-      if Task.isCancelled, !stream.hasCancelledTask {
-        stream.noteCancellation()
-        throw CancellationError()
-      }
-      if try stream.tryWrite(bytes) {
-        // A peer that keeps up would else have the loop to itself.
-        if eventLoop.core.isTimeToPass(after: bytes.count) { await eventLoop.pass() }
-        return
-      }
+    switch try writeIfRoom(bytes) {
+    case .written: break
+    case .writtenMustPass: await eventLoop.pass()
+    case .mustWait: try await writeWaiting(bytes)
     }
+  }
+
+  @frozen @usableFromInline
+  enum FirstTry { case written, writtenMustPass, mustWait }
+
+  @usableFromInline
+  func writeIfRoom(_ bytes: [UInt8]) throws -> FirstTry {
+    guard eventLoop.isCurrent else { return .mustWait }
+    if CurrentTask.isCancelled, !stream.hasCancelledTask {
+      stream.noteCancellation()
+      throw CancellationError()
+    }
+    guard try stream.tryWrite(bytes) else { return .mustWait }
+    // A peer that keeps up would else have the loop to itself.
+    return eventLoop.core.isTimeToPass(after: bytes.count) ? .writtenMustPass : .written
+  }
+
+  @usableFromInline
+  nonisolated(nonsending) func writeWaiting(_ bytes: [UInt8]) async throws {
     try await stream.write(bytes, on: eventLoop)
   }
 
@@ -121,20 +136,29 @@ public final class AsyncConnection: Sendable {
   /// Takes a message that has arrived already. On the connection's loop.
   @usableFromInline
   func takeMessage() -> [UInt8]? {
-    eventLoop.isCurrent && !Task.isCancelled ? stream.take() : nil
+    eventLoop.isCurrent && !CurrentTask.isCancelled ? stream.take() : nil
   }
 
   /// The same without copying it: valid until `dropMessage()`.
   @usableFromInline
   func peekMessage() -> UnsafeRawBufferPointer? {
-    eventLoop.isCurrent && !Task.isCancelled ? unsafe stream.peek() : nil
+    eventLoop.isCurrent && !CurrentTask.isCancelled ? unsafe stream.peek() : nil
   }
 
   @usableFromInline
   func dropMessage() { stream.drop() }
 
   @usableFromInline
-  func nextMessage() async throws -> [UInt8]? { try await stream.next(on: eventLoop) }
+  nonisolated(nonsending) func nextMessage() async throws -> [UInt8]? {
+    try await stream.next(on: eventLoop)
+  }
+
+  /// Leaves the caller's actor, which a peer that keeps sending would else have to itself.
+  @usableFromInline
+  func nextMessageOffActor() async throws -> [UInt8]? {
+    if let message = takeMessage() { return message }
+    return try await nextMessage()
+  }
 
   /// The messages of a connection, in the order of their arrival.
   public struct Messages: AsyncSequence, Sendable {
@@ -147,6 +171,14 @@ public final class AsyncConnection: Sendable {
       // whose beginning and end the runtime looks for the task's executor, under a lock.
       @inlinable
       public mutating func next() async throws -> [UInt8]? {
+        if let message = connection.takeMessage() { return message }
+        return try await connection.nextMessage()
+      }
+
+      /// The same as `next()`, for `for try await`.
+      @inlinable @inline(__always)
+      public mutating func next(isolation actor: isolated (any Actor)?) async throws -> [UInt8]? {
+        guard actor == nil else { return try await connection.nextMessageOffActor() }
         if let message = connection.takeMessage() { return message }
         return try await connection.nextMessage()
       }

@@ -4,22 +4,23 @@ import Synchronization
 
 /// Turns a connection's events into what an `async` reader and writer wait for. All state belongs
 /// to the connection's loop.
-final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable {
+final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchecked Sendable {
   // @unchecked: every access is on the loop's thread; the entries for tasks see to that.
-  private var id: ConnectionID?
+  @safe @exclusivity(unchecked) private var id: ConnectionID?
   // What each message touches goes without the runtime's check that nobody else does: no method is
   // called again from within itself.
   @safe @exclusivity(unchecked) private var backlog = MessageBacklog()
   @safe @exclusivity(unchecked) private var isPaused = false
+  @safe @exclusivity(unchecked) var waitCount: UInt32 = 0
   /// The peer has finished, or the connection is gone.
   private(set) var hasEnded = false
   private var failure: AloftError?
   /// Any thread may ask.
   let isDraining = Atomic<Bool>(false)
-  @safe @exclusivity(unchecked) private var reader: Reply<[UInt8]?>?
+  @safe @exclusivity(unchecked) private var reader: StreamReader<[UInt8]>?
   private var writers = TurnQueue<Writer>()
   /// Set if the connection belongs to a pool, by any thread.
-  let pooled = AtomicLazyReference<PooledStream>()
+  let pooled = PooledStreamReference()
   /// The task that `listen` has started for it, until that has finished.
   var task: Task<Void, Never>?
   /// The connection's end has cancelled that task. Its reads and writes still give what had
@@ -236,7 +237,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
     }
   }
 
-  private func wait(_ reply: Reply<[UInt8]?>) {
+  func wait(_ reply: StreamReader<[UInt8]>) {
     if reader != nil {
       fatalError("two tasks read one AsyncConnection: let one of them pass the messages on")
     }
@@ -250,19 +251,20 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, @unchecked Sendable
     }
   }
 
-  func next(on loop: EventLoop) async throws -> [UInt8]? {
-    if loop.isCurrent, hasCancelledTask {
-      // Everything has arrived, so this wait ends by itself.
-      return try await Reply.value(ended: .failure(AloftError.runtimeClosed)) { wait($0) }.get()
-    }
-    return try await loop.reply {
-      self.wait($0)
-    } cancelled: { _ in
-      self.reader = nil
-      self.pooled.load()?.gaveUp()
-    } interrupted: {
-      self.noteCancellation()
-    }
+  @inline(__always)
+  nonisolated(nonsending) func next(on loop: EventLoop) async throws -> [UInt8]? {
+    guard loop.isCurrent, hasCancelledTask else { return try await read(on: loop) }
+    // Everything has arrived, so this wait ends by itself.
+    return try await Reply.value(ended: .failure(AloftError.runtimeClosed)) { reply in
+      waitCount &+= 1
+      wait(.remote(reply))
+    }.get()
+  }
+
+  func withdrawReader() -> StreamReader<[UInt8]>? {
+    guard let withdrawn = reader.take() else { return nil }
+    pooled.load()?.gaveUp()
+    return withdrawn
   }
 
   /// Any thread: a read or a write is cancelled. A pool is told at once, because the lease may end

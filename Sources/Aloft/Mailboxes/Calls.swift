@@ -26,8 +26,8 @@ extension Mailbox {
     _ message: consuming Message, priority: MessagePriority = .normal,
     within limit: Duration = .seconds(5)
   ) async throws -> Message {
-    try await awaitReply(to: message, within: limit) { call, block, done throws(AloftError) in
-      try CallRequest.start(call, block, to: id, priority: priority.rawValue, done)
+    try await awaitReply(to: message, within: limit) { call, block, task throws(AloftError) in
+      try CallRequest.start(call, block, to: id, priority: priority.rawValue, for: task)
     }
   }
 
@@ -85,10 +85,10 @@ extension Registry {
     _ message: consuming Message, to key: some RegistryKey, priority: MessagePriority = .normal,
     within limit: Duration = .seconds(5)
   ) async throws -> Message {
-    try await awaitReply(to: message, within: limit) { call, block, done throws(AloftError) in
+    try await awaitReply(to: message, within: limit) { call, block, task throws(AloftError) in
       try key.withKey { key throws(AloftError) in
         try CallRequest.start(
-          call, block, to: key.key, in: names, priority: priority.rawValue, done)
+          call, block, to: key.key, in: names, priority: priority.rawValue, for: task)
       }
     }
   }
@@ -112,25 +112,24 @@ extension Registry {
 
 /// Suspends the task until the call that `start` begins has ended. `start` takes over the block's
 /// reference unless it throws.
+@inline(__always)
 private nonisolated(nonsending) func awaitReply(
   to message: consuming Message, within limit: Duration,
-  _ start: (PendingCall, MessageBlock, @escaping (PendingCall.Outcome) -> Void) throws(AloftError)
-    -> Void
+  _ start: (PendingCall, MessageBlock, PendingCall.Caller) throws(AloftError) -> Void
 ) async throws -> Message {
-  try Task.checkCancellation()
+  if CurrentTask.isCancelled { throw CancellationError() }
   let block: MessageBlock = message.take()
   let call = PendingCall(withinMilliseconds: UInt64(max(0, limit.milliseconds)))
-  let outcome: PendingCall.Outcome = await withTaskCancellationHandler {
-    await Reply<MessageBlock>.value(ended: .failure(AloftError.runtimeClosed)) { reply in
-      do throws(AloftError) {
-        try start(call, block) { reply.complete($0) }
-      } catch {
-        MessageBlock.release(block)
-        reply.complete(.failure(error))
-      }
+  defer { call.cleanUp() }
+  let reply: MessageBlock = unsafe try await suspend { task in
+    do throws(AloftError) {
+      try start(call, block, unsafe .task(task))
+    } catch {
+      MessageBlock.release(block)
+      unsafe task.resume(throwing: error)
     }
   } onCancel: {
     call.cancel()
   }
-  return Message(adopting: try outcome.get())
+  return Message(adopting: reply)
 }

@@ -98,11 +98,25 @@ public struct Mailbox: Hashable, Sendable {
   /// - Throws: `timedOut` when there was no room within `limit`, `closed` when the mailbox has
   ///   ended, `messageTooLarge` for more than another node takes. Cancelling the task doesn't end
   ///   the wait, which takes `limit` at most.
+  @inlinable @inline(__always)
   public func send(
     _ message: consuming Message, priority: MessagePriority = .normal, within limit: Duration
   ) async throws(AloftError) {
-    let count = message.count
-    let block = message.take()
+    let block: MessageBlock = message.take()
+    if sendIfRoom(block, priority) { return }
+    try await sendWaiting(block, priority, within: limit)
+  }
+
+  @usableFromInline
+  func sendIfRoom(_ block: MessageBlock, _ priority: MessagePriority) -> Bool {
+    AloftEngine.EventLoop.sendIfRoom(block, to: id, priority: priority.rawValue)
+  }
+
+  @usableFromInline
+  nonisolated(nonsending) func sendWaiting(
+    _ block: MessageBlock, _ priority: MessagePriority, within limit: Duration
+  ) async throws(AloftError) {
+    let count = unsafe Int(block.header.pointee.count)
     let wait = UInt64(max(0, limit.milliseconds))
     let outcome = await Promise.value(ended: .closed) { outcome in
       AloftEngine.EventLoop.send(

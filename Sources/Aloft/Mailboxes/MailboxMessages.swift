@@ -29,26 +29,27 @@ public final class AsyncMailbox: Sendable {
 
   /// Waits for the next message. Returns nil when the mailbox is closed and empty, or the task is
   /// cancelled.
+  @inlinable @inline(__always)
   public func next() async -> Message? {
-    if Task.isCancelled { return nil }
-    let block: MessageBlock? =
-      if eventLoop.isCurrent, let block = await takeInTurn() {
-        block
-      } else {
-        await stream.next(on: eventLoop)
-      }
-    guard let block else { return nil }
+    var mustPass: Bool = false
+    if let block: MessageBlock = takeInTurn(&mustPass) { return Message(adopting: block) }
+    guard let block: MessageBlock = await wait(passing: mustPass) else { return nil }
     return Message(adopting: block)
   }
 
   /// One that is there, on the loop, which others get at now and then, however many there are.
-  private func takeInTurn() async -> MessageBlock? {
-    if eventLoop.core.isTimeToPass(after: 1_024) {
-      await eventLoop.pass()
-      // Only a task that prefers the loop is sure to go on there.
-      guard eventLoop.isCurrent else { return nil }
-    }
-    return stream.take()
+  @usableFromInline
+  func takeInTurn(_ mustPass: inout Bool) -> MessageBlock? {
+    guard eventLoop.isCurrent, !CurrentTask.isCancelled else { return nil }
+    mustPass = eventLoop.core.isTimeToPass(after: 1_024)
+    return mustPass ? nil : stream.take()
+  }
+
+  @usableFromInline
+  nonisolated(nonsending) func wait(passing mustPass: Bool) async -> MessageBlock? {
+    if CurrentTask.isCancelled { return nil }
+    if mustPass { await eventLoop.pass() }
+    return try? await stream.read(on: eventLoop)
   }
 
   /// Copies of the messages' bytes, until the mailbox closes. Iterate over them once.
@@ -73,11 +74,12 @@ public final class AsyncMailbox: Sendable {
 
 /// Holds its mailbox suspended, and lets one message out for each that is asked for. All state
 /// belongs to the mailbox's loop.
-final class MailboxStream: AloftEngine.MailboxHandler, @unchecked Sendable {
+final class MailboxStream: AloftEngine.MailboxHandler, LoopStream, @unchecked Sendable {
   // @unchecked: every access is on the loop's thread; the entry for tasks sees to that.
-  private var id: MailboxID?
+  @safe @exclusivity(unchecked) private var id: MailboxID?
   private var hasEnded = false
-  private var reader: Reply<MessageBlock?>?
+  @safe @exclusivity(unchecked) private var reader: StreamReader<MessageBlock>?
+  @safe @exclusivity(unchecked) var waitCount: UInt32 = 0
   /// The loop's nanoseconds when the task last asked for a message, or got one.
   @safe @exclusivity(unchecked) private var askedAt: UInt64?
 
@@ -95,16 +97,14 @@ final class MailboxStream: AloftEngine.MailboxHandler, @unchecked Sendable {
     return loop.takeMessage(id)
   }
 
-  func next(on loop: EventLoop) async -> MessageBlock? {
-    try? await loop.reply {
-      self.wait($0)
-    } cancelled: { _ in
-      self.reader = nil
-      if let id = self.id { AloftEngine.EventLoop.current?.suspendMailbox(id) }
-    }
+  func withdrawReader() -> StreamReader<MessageBlock>? {
+    if let id { AloftEngine.EventLoop.current?.suspendMailbox(id) }
+    return reader.take()
   }
 
-  private func wait(_ reply: Reply<MessageBlock?>) {
+  func noteCancellation() {}
+
+  func wait(_ reply: StreamReader<MessageBlock>) {
     if reader != nil {
       fatalError("two tasks wait for messages of one AsyncMailbox: let one of them pass them on")
     }
@@ -128,8 +128,7 @@ final class MailboxStream: AloftEngine.MailboxHandler, @unchecked Sendable {
 
   override func closed(_ mailbox: MailboxID, _ reason: MailboxCloseReason) {
     hasEnded = true
-    reader?.complete(.success(nil))
-    reader = nil
+    reader.take()?.complete(.success(nil))
   }
 }
 

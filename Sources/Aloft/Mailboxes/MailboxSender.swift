@@ -22,6 +22,27 @@ public final class MailboxSender {
 
   init(_ runtime: Runtime) { sender = ForeignSender(runtime.group.loops) }
 
+  /// A message with a copy of `bytes`, in memory of the sender's own instead of the thread's.
+  ///
+  /// Use it where many threads take turns at one sender. They then reuse the same memory, whereas
+  /// each would keep its own while it sleeps. The message may be sent in any way, and may outlive
+  /// the sender. A sender keeps as much memory as a thread does.
+  public func makeMessage(copying bytes: RawSpan) -> Message {
+    let block: MessageBlock = sender.newMessage(count: bytes.byteCount)
+    unsafe bytes.withUnsafeBytes { source in
+      unsafe UnsafeMutableRawBufferPointer(start: block.header.pointee.bytes, count: source.count)
+        .copyMemory(from: source)
+    }
+    return Message(adopting: block)
+  }
+
+  /// A message of up to `capacity` bytes, which `body` writes, in memory of the sender's own.
+  public func makeMessage<Failure: Error>(
+    capacity: Int, initializingWith body: (inout OutputRawSpan) throws(Failure) -> Void
+  ) throws(Failure) -> Message {
+    try Message(filling: sender.newMessage(count: capacity), by: body)
+  }
+
   /// Sends a message; one that isn't accepted is released. Returns `busy` when the loop's inbox is
   /// full. To wait for room, pass a time limit.
   @discardableResult

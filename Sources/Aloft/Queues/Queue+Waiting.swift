@@ -12,8 +12,15 @@ extension Queue {
   /// - Parameter limit: how long to wait at most; nil for no limit.
   /// - Throws: `AloftError` `timedOut` when there was no room in time, `closed` when the queue is
   ///   closed; `CancellationError`. The message is released then.
+  @inlinable @inline(__always)
   public func push(_ message: consuming Message, within limit: Duration? = nil) async throws {
-    let block = message.take()
+    let block: MessageBlock = message.take()
+    guard let served: Served = tryFirst(block) else { return try await waitToPush(block, limit) }
+    if let loop: EventLoop = served.loopToPass { await loop.pass() }
+  }
+
+  @usableFromInline
+  nonisolated(nonsending) func waitToPush(_ block: MessageBlock, _ limit: Duration?) async throws {
     let outcome = await wait(forRoomFor: block, within: limit)
     if case .served = outcome { return }
     MessageBlock.release(block)
@@ -37,7 +44,15 @@ extension Queue {
   /// - Parameter limit: how long to wait at most; nil for no limit.
   /// - Throws: `AloftError` `timedOut` when no message came in time; `CancellationError`. No
   ///   message is lost then.
+  @inlinable @inline(__always)
   public func pop(within limit: Duration? = nil) async throws -> Message? {
+    guard let served: Served = tryFirst(nil) else { return try await waitToPop(limit) }
+    if let loop: EventLoop = served.loopToPass { await loop.pass() }
+    return served.block.map { Message(adopting: $0) }
+  }
+
+  @usableFromInline
+  nonisolated(nonsending) func waitToPop(_ limit: Duration?) async throws -> Message? {
     let outcome = await wait(forRoomFor: nil, within: limit)
     switch outcome {
     case .served(let block): return block.map { Message(adopting: $0) }
@@ -58,48 +73,59 @@ extension Queue {
     }
   }
 
+  /// A push or a pop that didn't have to wait.
+  @usableFromInline
+  struct Served {
+    @usableFromInline let block: MessageBlock?
+    /// On an event loop a task would else keep it for as long as there is something to do.
+    @usableFromInline let loopToPass: EventLoop?
+  }
+
+  /// Pushes `block`, or pops if it is nil. Returns nil if that has to wait, or fails.
+  @usableFromInline
+  func tryFirst(_ block: MessageBlock?) -> Served? {
+    guard !CurrentTask.isCancelled, case .served(let popped)? = core.tryInTurn(block) else {
+      return nil
+    }
+    return Served(block: popped, loopToPass: Self.loopToPass())
+  }
+
+  private static func loopToPass() -> EventLoop? {
+    guard let loop = EventLoop.current, loop.core.isTimeToPass(after: 1_024) else { return nil }
+    return loop
+  }
+
   /// For a message, when `block` is nil.
-  private func wait(
+  @inline(__always)
+  private nonisolated(nonsending) func wait(
     forRoomFor block: MessageBlock?, within limit: Duration?
   ) async -> QueueWaiter.Outcome {
-    if Task.isCancelled { return .cancelled }
-    if let outcome = core.tryInTurn(block), !outcome.isAgain {
-      // On an event loop a task would else keep it for as long as there is something to do.
-      if let loop = EventLoop.current, loop.core.isTimeToPass(after: 1_024) { await loop.pass() }
+    if CurrentTask.isCancelled { return .cancelled }
+    // The end of the queue comes before any time limit.
+    if core.isClosed, let outcome = core.tryInTurn(block), !outcome.isAgain {
+      await Self.loopToPass()?.pass()
       return outcome
     }
-    let deadline = limit.map { ContinuousClock.now + $0.clampedToClock }
+    var left: Duration? = limit
     while true {
-      let outcome = await waitOnce(TaskQueueWaiter(block), until: deadline)
-      guard outcome.isAgain else { return outcome }
-      if Task.isCancelled { return .cancelled }
-      if let deadline, deadline <= ContinuousClock.now { return .timedOut }
+      let waiter = TaskQueueWaiter(block)
+      let timeLimit: TimeLimit? = left.map { [core] delay in
+        TimeLimit(after: delay) { core.leave(waiter, .timedOut) }
+      }
+      let outcome: QueueWaiter.Outcome? = unsafe try? await suspend { task in
+        unsafe waiter.continuation = task
+        if let outcome = core.enter(waiter) { unsafe task.resume(returning: outcome) }
+      } onCancel: {
+        core.leave(waiter, .cancelled)
+      }
+      timeLimit?.cancel()
+      if let outcome, !outcome.isAgain { return outcome }
+      if CurrentTask.isCancelled { return .cancelled }
+      left = timeLimit?.remaining
+      if let left, left <= .zero { return .timedOut }
       // Somebody is in the middle of a push or pop, for some nanoseconds as a rule.
       await Task.yield()
     }
-  }
-
-  private func waitOnce(
-    _ waiter: TaskQueueWaiter, until deadline: ContinuousClock.Instant?
-  ) async -> QueueWaiter.Outcome {
-    var alarm: Task<Void, Never>?
-    if let deadline {
-      alarm = Task {
-        do { try await Task.sleep(until: deadline) } catch { return }
-        self.core.leave(waiter, .timedOut)
-      }
-    }
-    let outcome = await withTaskCancellationHandler {
-      unsafe await withUnsafeContinuation { continuation in
-        unsafe waiter.continuation = continuation
-        if let outcome = core.enter(waiter) { unsafe continuation.resume(returning: outcome) }
-      }
-    } onCancel: {
-      core.leave(waiter, .cancelled)
-    }
-    CurrentTask.acquireResumption()
-    alarm?.cancel()
-    return outcome
   }
 }
 
@@ -107,7 +133,7 @@ extension Queue {
 @safe
 private final class TaskQueueWaiter: QueueWaiter, @unchecked Sendable {
   // @unchecked: set before it is entered, read by the one who resumes it.
-  var continuation: UnsafeContinuation<Outcome, Never>?
+  var continuation: UnsafeContinuation<Outcome, any Error>?
 
   override func resume(_ outcome: Outcome) {
     unsafe continuation.unsafelyUnwrapped.resume(returning: outcome)

@@ -76,13 +76,7 @@ private final class AsyncWorkerAdapter: AsyncWorkerBehavior, @unchecked Sendable
   }
 
   func handle(_ worker: Worker, _ message: consuming Message, _ step: WorkerStep) {
-    // A task always runs, also one that is cancelled or whose loop has ended.
-    let block: MessageBlock = message.take()
-    run(step, of: worker) { [self] in
-      let message = Message(adopting: block)
-      try Task.checkCancellation()
-      try await handler.received(worker, message)
-    }
+    WorkerTask.begin(.init(handler: handler, worker: worker, block: message.take(), step: step))
   }
 
   func stop(_ worker: Worker, _ step: WorkerStep) {

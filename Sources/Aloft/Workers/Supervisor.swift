@@ -48,13 +48,11 @@ public final class Supervisor: Sendable {
   /// started are stopped first.
   func begin(_ children: [SupervisorChild]) async throws {
     let (core, group) = (core, group)
-    try await eventLoop.run {
-      do {
-        for child in children { try child.add(to: core, group, lasts: false) }
-      } catch {
-        core.shutDown()
-        throw error
-      }
+    do {
+      try await ChildLoader.load(children, into: core, group, lasts: false)
+    } catch {
+      try? await eventLoop.run { core.shutDown() }
+      throw error
     }
     // If the task is cancelled, this returns when all that had started is stopped again.
     let ending = try await withTaskCancellationHandler {
@@ -191,6 +189,9 @@ extension Supervisor {
     let (core, group) = (core, group)
     let made = try await eventLoop.run { try child.make(core, group) }
     do {
+      if let below = made as? AloftEngine.Supervisor {
+        try await ChildLoader.load(child.children, into: below, group, lasts: true)
+      }
       // Its mailbox is opened before its start, which may be far off.
       if let worker = made as? MailboxWorker {
         try await EventLoop(worker.loop).run { try worker.prepare() }

@@ -9,6 +9,8 @@ public struct SupervisorChild: Sendable {
     @Sendable (AloftEngine.Supervisor, LoopGroup) throws -> (any SupervisedChild)
 
   let kind: ChildKind
+  /// Those of a supervisor, which `make` leaves to a `ChildLoader`.
+  var children: [SupervisorChild] = []
   let make: Make
 
   /// A worker.
@@ -65,11 +67,10 @@ public struct SupervisorChild: Sendable {
     let limits = try options.validated()
     let children = try children()
     let kind = ChildKind(policy: restart, startLimit: 0, stopLimit: ChildKind.unlimited)
-    return SupervisorChild(kind: kind) { supervisor, group in
+    return SupervisorChild(kind: kind, children: children) { supervisor, _ in
       let below = AloftEngine.Supervisor(
         on: supervisor.loop, name: name, options: limits, below: supervisor)
       below.observer = options.onEvent
-      for child in children { try child.add(to: below, group, lasts: true) }
       return below
     }
   }
@@ -80,11 +81,6 @@ public struct SupervisorChild: Sendable {
     ChildKind(
       policy: restart, startLimit: try start.milliseconds("startWithin"),
       stopLimit: try stop.milliseconds("stopWithin"))
-  }
-
-  /// On the supervisor's loop.
-  func add(to supervisor: AloftEngine.Supervisor, _ group: LoopGroup, lasts: Bool) throws {
-    try supervisor.add(try make(supervisor, group), kind, lasts: lasts)
   }
 }
 

@@ -74,7 +74,7 @@ private enum Callee {
         try CallRequest.start(
           call, block, to: MailboxID(rawValue: mailbox.id), priority: rank, done)
       case .name(let key, let names):
-        try CallRequest.start(call, block, to: key, in: names, priority: rank, done)
+        try CallRequest.start(call, block, to: key, in: names, priority: rank, for: .function(done))
       }
     } catch {
       if id != 0 { _ = CancellableCalls.shared.remove(id) }

@@ -1,3 +1,4 @@
+internal import AloftAtomics
 package import AloftSession
 import Synchronization
 
@@ -88,7 +89,7 @@ package struct UpdateTurn {
         waited = ContinuousClock.now - max(arrivedAt, queue.succeededAt, queue.conflictAt)
         if queue.current == ticket || waited >= patience / 2 { return nil }
         queue.sleeps[ticket] = Task.detached { [waited] in
-          try await Task.sleep(for: patience / 2 - waited)
+          try await Alarms.sleep(for: patience / 2 - waited)
         }
         return queue.sleeps[ticket]
       }

@@ -16,13 +16,14 @@ package final class CallRequest: Sendable {
   private let priority: UInt8
 
   private init(
-    _ call: PendingCall, _ payload: MessageBlock, _ priority: UInt8, name: (Names, KeptKey)?
+    _ call: PendingCall, _ ticket: CallTicket, _ payload: MessageBlock, _ priority: UInt8,
+    name: (Names, KeptKey)?
   ) {
     self.call = call
     self.name = name
     self.payload = payload
     self.priority = priority
-    ticket = CallTicket(call)
+    self.ticket = ticket
   }
 
   deinit { MessageBlock.release(payload) }
@@ -34,28 +35,56 @@ package final class CallRequest: Sendable {
     _ call: PendingCall, _ payload: MessageBlock, to id: MailboxID, priority: UInt8,
     _ completion: @escaping (PendingCall.Outcome) -> Void
   ) throws(AloftError) {
+    try start(call, payload, to: id, priority: priority, for: .function(completion))
+  }
+
+  /// The same for any kind of caller.
+  package static func start(
+    _ call: PendingCall, _ payload: MessageBlock, to id: MailboxID, priority: UInt8,
+    for caller: PendingCall.Caller
+  ) throws(AloftError) {
     guard id.node == 0 else {
       throw AloftError(
         .notCallable, "the mailbox is on node \(id.node): send to it, or call that node itself")
     }
     guard EventLoop.isOpen(id), let home = callingLoop ?? loop(of: id) else { throw .mailboxEnded }
-    call.start(on: home, key: nil, completion)
-    CallRequest(call, payload, priority, name: nil).send(to: id)
+    call.start(on: home, key: nil, caller)
+    let ticket = CallTicket(call)
+    if sendIfRoom(call, ticket, payload, to: id, priority) { return }
+    CallRequest(call, ticket, payload, priority, name: nil).send(to: id)
   }
 
   /// The same for the mailbox that has a name, now or within the call's time.
   /// - Throws: `closed` when the runtime has ended, `notCallable`.
   package static func start(
     _ call: PendingCall, _ payload: MessageBlock, to key: DirectoryKey, in names: Names,
-    priority: UInt8, _ completion: @escaping (PendingCall.Outcome) -> Void
+    priority: UInt8, for caller: PendingCall.Caller
   ) throws(AloftError) {
     guard !names.loops[0].stopRequested.load(ordering: .acquiring) else { throw .runtimeClosed }
     let owner: MailboxID? = try openMailbox(named: key, in: names)
     let kept = KeptKey(key)
-    call.start(on: callingLoop ?? owner.flatMap(loop) ?? names.loops[0], key: kept, completion)
-    let request = CallRequest(call, payload, priority, name: (names, kept))
+    call.start(on: callingLoop ?? owner.flatMap(loop) ?? names.loops[0], key: kept, caller)
+    let ticket = CallTicket(call)
+    if let owner, CallsAwaitingNames.shared.isEmpty {
+      if sendIfRoom(call, ticket, payload, to: owner, priority) { return }
+    }
+    let request = CallRequest(call, ticket, payload, priority, name: (names, kept))
     guard let owner else { return CallsAwaitingNames.shared.add(request) }
     if !CallsAwaitingNames.shared.addBehindOthers(request) { request.send(to: owner) }
+  }
+
+  /// Most calls find room, and need no request. Takes over the reference if it returns true.
+  private static func sendIfRoom(
+    _ call: PendingCall, _ ticket: CallTicket, _ payload: MessageBlock, to id: MailboxID,
+    _ priority: UInt8
+  ) -> Bool {
+    guard !call.isOver else { return false }
+    call.isSent(to: id)
+    let envelope: MessageBlock = .envelope(of: payload, attaching: ticket)
+    let isAccepted: Bool = EventLoop.sendIfRoom(envelope, to: id, priority: priority)
+    MessageBlock.release(isAccepted ? payload : envelope)
+    if isAccepted { call.isAccepted(by: id) }
+    return isAccepted
   }
 
   /// Nil if the name has no owner, or one that takes no more messages.

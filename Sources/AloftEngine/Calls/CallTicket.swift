@@ -33,6 +33,8 @@ package final class CallTicket: Sendable {
 }
 
 extension MessageBlock {
-  /// Nil for a message that was only sent.
-  package var ticket: CallTicket? { attachment as? CallTicket }
+  /// Nil for a message that was only sent. Nothing but tickets is ever attached.
+  package var ticket: CallTicket? {
+    attachment.map { unsafe unsafeDowncast($0, to: CallTicket.self) }
+  }
 }

@@ -43,7 +43,7 @@ final class CallsAwaitingNames: @unchecked Sendable {
   private var places: [ObjectIdentifier: (line: Line, number: UInt64)] = [:]
   private var lastNumber: UInt64 = 0
 
-  private var isEmpty: Bool { lineCount.load(ordering: .sequentiallyConsistent) == 0 }
+  var isEmpty: Bool { lineCount.load(ordering: .sequentiallyConsistent) == 0 }
 
   /// Has a call by name wait for the name's next owner.
   func add(_ request: CallRequest) { _ = add(request, beginsLine: true) }

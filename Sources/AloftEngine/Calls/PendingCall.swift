@@ -6,10 +6,13 @@ import Synchronization
 ///
 /// Any thread may end it, and the first one wins. The outcome is reported by a job on the call's
 /// *home* loop, which also has its timer, so ending a call runs no code of the application. That
-/// matters, because the release of a message may end one anywhere in the engine.
+/// matters, because the release of a message may end one anywhere in the engine. A task that
+/// called from its home loop needs no such job: it is resumed, and calls `cleanUp` itself.
+@safe
 package final class PendingCall: @unchecked Sendable {
   // @unchecked: `start` writes the variables before it sets `isStarted` or hands the call on. Then
-  // `waiter` belongs to the thread that sets `isEnded`, and `timer` to the home loop.
+  // `waiter` belongs to the thread that sets `isEnded`, and `timer` to the home loop until the
+  // caller is resumed.
   /// The reply's reference is the receiver's.
   package typealias Outcome = Result<MessageBlock, any Error>
 
@@ -21,12 +24,30 @@ package final class PendingCall: @unchecked Sendable {
     case awaitingName, awaitingRoom, accepted
   }
 
+  /// Who gets the outcome.
+  @safe
+  package enum Caller {
+    case function((Outcome) -> Void)
+    /// It must call `cleanUp` when it goes on.
+    case task(UnsafeContinuation<MessageBlock, any Error>)
+  }
+
+  /// What the call's timer holds. A loop that ends releases its jobs and timers, and so this.
+  private final class Expiry: Sendable {
+    let call: PendingCall
+
+    init(_ call: PendingCall) { self.call = call }
+
+    deinit { if !call.isOver { call.fail(AloftError.runtimeClosed) } }
+  }
+
   private struct Waiter: @unchecked Sendable {
     // @unchecked: handed on whole, and called once.
     let home: EventLoop
     /// The tick from which on a reply is too late.
     let deadline: UInt64
-    let completion: (Outcome) -> Void
+    let caller: Caller
+    let isCallerAtHome: Bool
   }
 
   let milliseconds: UInt64
@@ -36,34 +57,40 @@ package final class PendingCall: @unchecked Sendable {
   private let stage = Atomic<Stage>(.awaitingRoom)
   /// The mailbox that it was last sent to.
   private let receiver = Atomic<UInt64>(0)
-  private var waiter: Waiter?
-  private var timer: TimerID?
+  /// It has an `EndWatch` on its mailbox's loop.
+  private let isWatching = Atomic<Bool>(false)
+  @safe @exclusivity(unchecked) private var waiter: Waiter?
+  @safe @exclusivity(unchecked) private var timer: (id: TimerID, loop: EventLoop)?
   /// For error messages; nil if it isn't a call by name.
-  private var key: KeptKey?
+  @safe @exclusivity(unchecked) private var key: KeptKey?
 
   package init(withinMilliseconds milliseconds: UInt64) { self.milliseconds = milliseconds }
 
   package var isOver: Bool { isEnded.load(ordering: .sequentiallyConsistent) }
 
   /// Once, before the message is sent.
-  func start(on home: EventLoop, key: KeptKey?, _ completion: @escaping (Outcome) -> Void) {
+  func start(on home: EventLoop, key: KeptKey?, _ caller: Caller) {
     let deadline: UInt64 = home.tick(after: milliseconds)
-    waiter = Waiter(home: home, deadline: deadline, completion: completion)
+    let isAtHome: Bool = home.isCurrent
+    waiter = Waiter(home: home, deadline: deadline, caller: caller, isCallerAtHome: isAtHome)
     self.key = key
     isStarted.store(true, ordering: .sequentiallyConsistent)
     if isCancelled.load(ordering: .sequentiallyConsistent) { fail(CancellationError()) }
-    // A loop that ends releases its jobs and timers, and this with them.
-    let expiry = Promise<Bool>(ended: false) { [self] isLate in
-      fail(isLate ? timeOutError : AloftError.runtimeClosed)
+    let expiry = Expiry(self)
+    if isAtHome { return startTimer(on: home, after: milliseconds, expiry) }
+    home.executeUnrefused { [self] in
+      startTimer(on: home, after: deadline.saturatingMinus(home.tick(after: 0)), expiry)
     }
-    if home.isCurrent { return startTimer(on: home, until: deadline, expiry) }
-    home.executeUnrefused { [self] in startTimer(on: home, until: deadline, expiry) }
   }
 
-  private func startTimer(on home: EventLoop, until deadline: UInt64, _ expiry: Promise<Bool>) {
+  private func startTimer(on home: EventLoop, after delay: UInt64, _ expiry: Expiry) {
     guard !isOver, home.isRunning else { return }
-    let left: UInt64 = deadline.saturatingMinus(home.tick(after: 0))
-    timer = home.startTimer(afterMilliseconds: left) { expiry.complete(true) }
+    // Without a timer, the expiry's release must not be what ends the call.
+    defer { withExtendedLifetime(expiry) {} }
+    let id: TimerID? = home.startTimer(afterMilliseconds: delay) {
+      expiry.call.fail(expiry.call.timeOutError)
+    }
+    timer = id.map { ($0, home) }
     guard timer == nil else { return }
     fail(AloftError(.timerLimit, "the event loop has no timer left for another call's deadline"))
   }
@@ -81,23 +108,42 @@ package final class PendingCall: @unchecked Sendable {
   func isAccepted(by id: MailboxID) {
     stage.store(.accepted, ordering: .sequentiallyConsistent)
     guard !isOver else { return }
-    let isMoot: () -> Bool = { [self] in isOver }
-    let watch = EndWatch(isMoot: isMoot) { [self] _ in
-      if !isOver { fail(Self.endError(of: id)) }
-    }
+    if let loop = EventLoop.current, loop.number == id.loop { return arrived(on: loop) }
+    // Released unrun by a loop that has ended.
+    let watch = EndWatch { [self] _ in failWithMailbox() }
     EventLoop.withMailboxLoop(id) { [self] loop in
-      if !isOver { loop.workers.ends.add(watch, mailbox: id, on: loop) }
+      watch.cancel()
+      arrived(on: loop)
     }
+  }
+
+  private var mailbox: MailboxID {
+    MailboxID(rawValue: receiver.load(ordering: .sequentiallyConsistent))
+  }
+
+  private func arrived(on loop: EventLoop) {
+    guard !isOver else { return }
+    guard loop.findsMailbox(mailbox) else { return failWithMailbox() }
+    loop.workers.recentCalls.add(self, on: loop)
+  }
+
+  /// On the loop of the mailbox that has accepted it.
+  func watchMailbox(on loop: EventLoop) {
+    isWatching.store(true, ordering: .sequentiallyConsistent)
+    guard !isOver else { return }
+    let isMoot: () -> Bool = { [self] in isOver }
+    let watch = EndWatch(isMoot: isMoot) { [self] _ in failWithMailbox() }
+    loop.workers.ends.add(watch, mailbox: mailbox, on: loop)
+  }
+
+  private func failWithMailbox() {
+    if !isOver { fail(Self.endError(of: mailbox)) }
   }
 
   /// Nobody holds the message any more.
   func isDropped() {
     guard !isOver else { return }
-    let id = MailboxID(rawValue: receiver.load(ordering: .sequentiallyConsistent))
-    guard EventLoop.isOpen(id) else {
-      fail(Self.endError(of: id))
-      return
-    }
+    guard EventLoop.isOpen(mailbox) else { return failWithMailbox() }
     fail(
       AloftError(
         .noReply,
@@ -137,16 +183,26 @@ package final class PendingCall: @unchecked Sendable {
   }
 
   private func report(_ outcome: Outcome, to waiter: Waiter) {
-    waiter.home.executeSurely { [self] in
-      let home: EventLoop = waiter.home
-      if home.isCurrent, home.isRunning, let timer { home.cancelTimer(timer) }
-      CallsAwaitingNames.shared.remove(self)
-      if stage.load(ordering: .sequentiallyConsistent) == .accepted {
-        let id = MailboxID(rawValue: receiver.load(ordering: .sequentiallyConsistent))
-        EventLoop.withMailboxLoop(id) { $0.workers.ends.noteOver(mailbox: id) }
-      }
-      waiter.completion(outcome)
+    if waiter.isCallerAtHome, case .task(let task) = waiter.caller {
+      return unsafe task.resume(with: outcome)
     }
+    waiter.home.executeSurely { [self] in
+      cleanUp()
+      switch waiter.caller {
+      case .function(let completion): completion(outcome)
+      case .task(let task): unsafe task.resume(with: outcome)
+      }
+    }
+  }
+
+  /// After the end, on any thread: gives up its timer, its place at a name and its watch.
+  package func cleanUp() {
+    if let timer = timer.take() { timer.loop.cancelTimerFromAnyThread(timer.id) }
+    if key != nil { CallsAwaitingNames.shared.remove(self) }
+    guard isWatching.load(ordering: .sequentiallyConsistent) else { return }
+    isWatching.store(false, ordering: .relaxed)
+    let id: MailboxID = mailbox
+    EventLoop.withMailboxLoop(id) { $0.workers.ends.noteOver(mailbox: id) }
   }
 
   // MARK: Errors

@@ -76,6 +76,7 @@ extension EventLoop {
     _ slot: UInt32, _ state: UnsafeMutablePointer<MailboxState>, reason: MailboxFlags
   ) {
     guard unsafe !state.pointee.flags.contains(.dead) else { return }
+    workers.recentCalls.watchAll(on: self)
     unsafe closeGate(slot, state)
     unsafe state.pointee.flags.formUnion(reason.union(.dead))
     unsafe state.pointee.flags.remove(.draining)

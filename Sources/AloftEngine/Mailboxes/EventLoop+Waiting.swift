@@ -93,6 +93,12 @@ extension EventLoop {
     }
   }
 
+  /// Any thread: the first try of such a send. Takes over the reference if it returns true, and
+  /// counts no refusal otherwise.
+  package static func sendIfRoom(_ block: MessageBlock, to id: MailboxID, priority: UInt8) -> Bool {
+    trySend(block, to: id, priority: priority) == .accepted
+  }
+
   /// Any thread: `completion` is told once when a send that was answered `full` or `busy` is worth
   /// another try, on the calling loop, or on the mailbox's for a thread that is no loop's. Others
   /// who were told the same may be quicker; then it's to be asked for again.

@@ -22,6 +22,8 @@ package final class ForeignSender {
     /// By the loop's number.
     var outboxes = OutboxTable()
     var creditCache = CreditCache()
+    /// Made for the first `newMessage`.
+    var memory: MessagePool?
   }
 
   package init(_ loops: [EventLoop]) {
@@ -33,6 +35,7 @@ package final class ForeignSender {
 
   deinit {
     flushFinally()
+    unsafe desk.pointee.memory?.end()
     unsafe desk.deinitialize(count: 1)
     unsafe desk.deallocate()
   }
@@ -47,6 +50,15 @@ package final class ForeignSender {
       }
     }
     unsafe desk.pointee.creditCache.giveAllBack()
+  }
+
+  /// As `EventLoop.newMessage`, in memory of the sender's own.
+  package func newMessage(count: Int) -> MessageBlock {
+    guard count <= MessagePool.pooledBytesMax else { return .allocate(count: count) }
+    let pool: MessagePool = unsafe desk.pointee.memory ?? MessageMemory.makeSenderPool()
+    let block: MessageBlock = pool.allocate(count: count)
+    unsafe desk.pointee.memory = MessagePool(address: block.header.pointee.pool)
+    return block
   }
 
   /// A reference that stays the caller's when it isn't accepted.

@@ -26,13 +26,32 @@ enum MessageMemory {
 
   /// The system's pages, so that what is freed is the system's at once.
   private static let source = unsafe MessageMemorySource(
-    allocate: { bytes in
-      let pages = unsafe mmap(
-        nil, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)
-      guard let pages = unsafe pages, UInt(bitPattern: pages) != .max else { return nil }
-      return unsafe pages
-    },
+    allocate: { bytes in unsafe MessageMemory.map(bytes) },
     free: { pages, bytes in unsafe munmap(pages, bytes) })
+  /// For a pool that nobody trims.
+  private static let foreignSource = unsafe MessageMemorySource(
+    allocate: { bytes in unsafe SlabCache.of(slabBytes: bytes).take() ?? MessageMemory.map(bytes) },
+    free: { pages, bytes in unsafe munmap(pages, bytes) })
+  /// For such a pool once it is replaced, because its successor is going to need as much.
+  private static let outgrownSource = unsafe MessageMemorySource(
+    allocate: { _ in nil },
+    free: { pages, bytes in unsafe SlabCache.of(slabBytes: bytes).keep(pages) })
+
+  private static func map(_ bytes: Int) -> UnsafeMutableRawPointer? {
+    let pages = unsafe mmap(nil, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)
+    guard let pages = unsafe pages, UInt(bitPattern: pages) != .max else { return nil }
+    return unsafe pages
+  }
+
+  /// A pool that is no thread's. An allocation may replace it: the block then names its successor.
+  static func makeSenderPool() -> MessagePool {
+    let pool = MessagePool(source: foreignSource, emptyBytesMax: foreignBytesMax)
+    pool.renew(above: foreignBytesMax) { full in
+      MessagePool(address: full).end(freeingTo: MessageMemory.outgrownSource)
+      return MessageMemory.makeSenderPool().address
+    }
+    return pool
+  }
 
   static func makeLoopPool(arenaBytes: Int) -> MessagePool {
     MessagePool(source: source, arenaBytes: arenaBytes, arenasMax: arenasMax, keepsSpares: true)
@@ -47,9 +66,9 @@ enum MessageMemory {
 
   @inline(never)
   private static func makeForeignPool() -> MessagePool {
-    let pool = MessagePool(source: source, emptyBytesMax: foreignBytesMax)
+    let pool = MessagePool(source: foreignSource, emptyBytesMax: foreignBytesMax)
     pool.renew(above: foreignBytesMax) { full in
-      MessagePool(address: full).end()
+      MessagePool(address: full).end(freeingTo: MessageMemory.outgrownSource)
       return MessageMemory.makeForeignPool().address
     }
     unsafe pthread_setspecific(ownKey, UnsafeRawPointer(bitPattern: pool.address))

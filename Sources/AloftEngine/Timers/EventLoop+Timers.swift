@@ -96,6 +96,13 @@ extension EventLoop {
     return true
   }
 
+  /// At once on the loop's thread, and from others by a job. A loop that is ending drops its timers
+  /// by itself.
+  package func cancelTimerFromAnyThread(_ id: TimerID) {
+    guard isCurrent else { return executeUnrefused { [self] in cancelTimerFromAnyThread(id) } }
+    if isRunning { cancelTimer(id) }
+  }
+
   /// The first tick that begins no sooner than `delay` from now: the turn's clock may be old, and
   /// would let a timer fire early.
   func tick(after delay: UInt64) -> UInt64 {

@@ -7,6 +7,7 @@ import AloftSupervision
 /// The mailbox is suspended during a step, and lends the message in hand, which keeps its room
 /// there until it is handled or given up. A step that fails by force is cancelled and not waited
 /// for: the next handler is another object, and the old one's `Worker` has no effect any more.
+@safe
 package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
   // @unchecked: all that is declared here belongs to the worker's loop.
   /// What is to happen after the present step.
@@ -30,13 +31,15 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
   }
 
   private let makeHandler: () throws -> any AsyncWorkerBehavior
-  private var handler: (any AsyncWorkerBehavior)?
+  @safe @exclusivity(unchecked) private var handler: (any AsyncWorkerBehavior)?
   /// Counts the handlers, and skips 0.
-  private var incarnation: UInt32 = 0
-  private var course: Course = .run
-  private var step: WorkerStep?
-  private var loan: Loan?
-  private var watch: ProgressWatch?
+  @safe @exclusivity(unchecked) private var incarnation: UInt32 = 0
+  @safe @exclusivity(unchecked) private var course: Course = .run
+  @safe @exclusivity(unchecked) private var step: WorkerStep?
+  @safe @exclusivity(unchecked) private var loan: Loan?
+  @safe @exclusivity(unchecked) private var watch: ProgressWatch?
+  /// The messages that it has taken since the loop last served its mailbox.
+  @safe @exclusivity(unchecked) private var runLength: UInt32 = 0
 
   package init(
     name: String?, on loop: EventLoop, options: WorkerLimits,
@@ -132,10 +135,29 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
     assert(step == nil && loan == nil, "the mailbox is suspended during a step")
     loop.suspendMailbox(batch.mailbox)
     guard let handler else { return course == .drain ? launch() : () }
-    guard let block = loop.lendMessage(batch.mailbox) else { return }
+    runLength = 0
+    if let block = loop.lendMessage(batch.mailbox) { accept(block, of: batch.mailbox, by: handler) }
+  }
+
+  /// Takes the next message without a round of the loop, if that round would do nothing else. So
+  /// whatever one message has caused on the loop still runs before the next.
+  private func continueRun() {
+    guard step == nil, loan == nil, course == .run, let handler, let mailbox,
+      runLength < options.mailbox.turnMax, !loop.hasOwnJobs,
+      unsafe loop.hot.pointee.mail.ready.count == 0 && !loop.hot.pointee.endsTurnEarly,
+      unsafe !loop.hot.pointee.clock.isOver, !loop.isTimeUp(after: TurnClock.jobWeight),
+      let block: MessageBlock = loop.lendMessage(mailbox)
+    else { return advance() }
+    accept(block, of: mailbox, by: handler)
+  }
+
+  private func accept(
+    _ block: MessageBlock, of mailbox: MailboxID, by handler: any AsyncWorkerBehavior
+  ) {
+    runLength += 1
     let message = Message(adopting: block)
     let kept: MessageBlock? = options.keepsMessages ? message.share().take() : nil
-    loan = Loan(mailbox: batch.mailbox, kept: kept, ticket: block.ticket)
+    loan = Loan(mailbox: mailbox, kept: kept, ticket: block.ticket)
     handle(message, by: handler)
   }
 
@@ -169,13 +191,13 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
     return WorkerFailure(.messageTookTooLong(milliseconds: milliseconds(of: step), limit: limit))
   }
 
-  func completed(_ done: WorkerStep, _ error: (any Error)?) {
+  func completed(_ done: WorkerStep, _ error: (any Error)?, continuesRun: Bool = false) {
     assert(step === done, "a cancelled step isn't reported")
     step = nil
     switch (done.kind, error) {
     case (.start, nil): started()
     case (.start, let error?): failed(error, how: .startFailure)
-    case (.message, nil): handled(done)
+    case (.message, nil): handled(done, continuesRun: continuesRun)
     case (.message, let error?):
       abandonHandler()
       settleLoan(after: error, mayRedeliver: true)
@@ -198,7 +220,7 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
     advance()
   }
 
-  private func handled(_ done: WorkerStep) {
+  private func handled(_ done: WorkerStep, continuesRun: Bool) {
     if let loan = loan.take() {
       if let kept = loan.kept { MessageBlock.release(kept) }
       loop.endLoan(loan.mailbox)
@@ -208,7 +230,7 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
     if options.messageLimit > 0, milliseconds(of: done) > UInt64(options.messageLimit) {
       return failed(tooLong(done), how: .failure)
     }
-    advance()
+    if continuesRun { continueRun() } else { advance() }
   }
 
   // MARK: Ends

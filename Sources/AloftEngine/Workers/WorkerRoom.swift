@@ -2,14 +2,23 @@ package import AloftQueue
 import AloftSupervision
 import Synchronization
 
+/// A task that waits for the next message of any async worker of its loop.
+package protocol IdleTask: AnyObject {
+  /// Resumes it. Unless it was given a message, it ends.
+  func wake()
+}
+
 /// What a loop knows of supervision: the supervisors that live on it, the ends that somebody waits
 /// for, and its processes. Touched on its thread only.
+@safe
 package final class WorkerRoom {
   /// Those at the top of their trees, kept alive while they run.
   package var supervisors: [ObjectIdentifier: Supervisor] = [:]
   package let ends = EndWatches()
-  /// The calls of async workers' handlers that are under way.
-  var steps: [ObjectIdentifier: WorkerStep] = [:]
+  let recentCalls = RecentCalls()
+  /// The calls of async workers' handlers that are under way, in no order.
+  @safe @exclusivity(unchecked) var steps: [WorkerStep] = []
+  @safe @exclusivity(unchecked) package var idleTasks: [any IdleTask] = []
   /// Whether an async worker of this loop is in the middle of a message, its start or its stop.
   package var isAwaiting: Bool { !steps.isEmpty }
   var processes: [UInt64: ChildProcess] = [:]
@@ -18,7 +27,8 @@ package final class WorkerRoom {
   /// On the loop's thread, after its last turn. Supervisors that have not ended never will: they
   /// are released, because they hold the loop.
   func loopEnded() {
-    for step in Array(steps.values) { step.cancel() }
+    for step in steps { step.cancel() }
+    while let task = idleTasks.popLast() { task.wake() }
     let left = supervisors
     supervisors = [:]
     for supervisor in left.values { supervisor.loopEnded() }

@@ -14,6 +14,7 @@ package protocol AsyncWorkerBehavior: AnyObject {
 
 /// One call of an async worker's handler, from its beginning until it is complete. The worker may
 /// cancel it and go on without it; its completion then has no effect.
+@safe
 package final class WorkerStep: @unchecked Sendable {
   // @unchecked: the variables belong to the worker's loop.
   enum Kind { case start, message, stop }
@@ -22,21 +23,24 @@ package final class WorkerStep: @unchecked Sendable {
   /// Nanoseconds.
   let began: UInt64
   /// For its time limit.
-  var timer: TimerID?
+  @safe @exclusivity(unchecked) var timer: TimerID?
   /// Set by the behaviour. Called on the loop if the worker gives the step up.
-  package var onCancel: (() -> Void)?
+  @safe @exclusivity(unchecked) package var onCancel: (() -> Void)?
   /// Set by the behaviour: what has to live until the step is complete, even if it is cancelled.
-  package var kept: AnyObject?
+  @safe @exclusivity(unchecked) package var kept: AnyObject?
   private let loop: EventLoop
   /// Nil once it is complete or cancelled.
-  private var worker: AsyncMailboxWorker?
+  @safe @exclusivity(unchecked) private var worker: AsyncMailboxWorker?
+  /// Its place in `WorkerRoom.steps`, while it has a worker.
+  @safe @exclusivity(unchecked) private var index: Int
 
   init(_ kind: Kind, of worker: AsyncMailboxWorker) {
     self.kind = kind
     self.worker = worker
     loop = worker.loop
     began = loop.driver.now()
-    loop.workers.steps[ObjectIdentifier(self)] = self
+    index = loop.workers.steps.count
+    loop.workers.steps.append(self)
   }
 
   /// Any thread, once. The worker goes on in a later job, never from within this call.
@@ -49,6 +53,14 @@ package final class WorkerStep: @unchecked Sendable {
     }
   }
 
+  /// Instead of `complete(nil)`, from a job of the running loop that is within no call of the
+  /// worker's. The behaviour may get its next step from within this call.
+  package func completeAtOnce() {
+    assert(loop.isCurrent && loop.isRunning && kept == nil)
+    onCancel = nil
+    detach()?.completed(self, nil, continuesRun: true)
+  }
+
   /// On the loop.
   func cancel() {
     if detach() != nil { loop.shutdown.noteCancelledWork() }
@@ -57,7 +69,13 @@ package final class WorkerStep: @unchecked Sendable {
 
   private func detach() -> AsyncMailboxWorker? {
     if let timer = timer.take(), loop.isRunning { loop.cancelTimer(timer) }
-    loop.workers.steps[ObjectIdentifier(self)] = nil
+    guard worker != nil else { return nil }
+    assert(loop.workers.steps[index] === self)
+    let last: WorkerStep = loop.workers.steps.removeLast()
+    if last !== self {
+      last.index = index
+      loop.workers.steps[index] = last
+    }
     return worker.take()
   }
 }

@@ -1,3 +1,4 @@
+internal import AloftAtomics
 public import AloftMCPCore
 internal import FoundationEssentials
 internal import Synchronization
@@ -85,7 +86,7 @@ public final class InMemoryClient: Sendable {
       return state.lastID
     }
     let timer: Task<Void, Never> = Task { [timeout] in
-      try? await Task.sleep(for: timeout)
+      try? await Alarms.sleep(for: timeout)
       waiter.finish()
     }
     defer {

@@ -69,7 +69,7 @@ extension HTTPSession {
     var (events, isLast) = next(&reader, isPrimed: true)
     if events.isEmpty, !isLast {
       let timer = Task { [news = reader.news] in
-        try await Task.sleep(for: .seconds(1))
+        try await Alarms.sleep(for: .seconds(1))
         news.send(())
       }
       defer { timer.cancel() }

@@ -70,7 +70,7 @@ final class ToolTask: LastingCall {
       }
     }
     let timer = Task { [weak self, options] in
-      try await Task.sleep(for: options.timeLimit.clampedToClock)
+      try await Alarms.sleep(for: options.timeLimit)
       let reason = "the call took longer than \(options.timeLimit)"
       self?.end(.failed(ProtocolError(code: -32603, message: reason)))
     }

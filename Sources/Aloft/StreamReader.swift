@@ -1,0 +1,82 @@
+internal import AloftAtomics
+internal import AloftEngine
+
+/// The task that waits for the next element of a `LoopStream`.
+@safe
+enum StreamReader<Element: Sendable> {
+  /// It has asked from another thread, by a job that the loop's end may release.
+  case remote(Reply<Element?>)
+  /// It has asked on the stream's loop.
+  case local(UnsafeContinuation<Element?, any Error>)
+
+  /// Must be called once.
+  @inline(__always)
+  func complete(_ result: Result<Element?, any Error>) {
+    switch self {
+    case .remote(let reply): reply.complete(result)
+    case .local(let task): unsafe task.resume(with: result)
+    }
+  }
+}
+
+/// Elements that arrive on one event loop, for one reader at a time. The stream answers its reader
+/// before the loop ends. All requirements but `noteCancellation` are used on the loop.
+protocol LoopStream: AnyObject, Sendable {
+  associatedtype Element: Sendable
+
+  /// Counts the waits, so that a cancellation that comes late doesn't end the next one.
+  var waitCount: UInt32 { get set }
+  /// Completes the reader, now or later.
+  func wait(_ reader: StreamReader<Element>)
+  /// Forgets the reader, whose task is cancelled. Returns nil if it has been completed.
+  func withdrawReader() -> StreamReader<Element>?
+  /// Called on any thread, from within the cancellation of a task that waits.
+  func noteCancellation()
+}
+
+/// The task can't wait on the loop after all. It has just been cancelled, or it was started by
+/// `Task.immediate` and has moved to its own executor.
+private struct NotParked: Error {}
+
+extension LoopStream {
+  /// Waits for the next element; nil at the end. The loop alone decides whether an element or a
+  /// cancellation came first, so a cancelled task takes none.
+  @inline(__always)
+  nonisolated(nonsending) func read(on loop: EventLoop) async throws -> Element? {
+    guard loop.isCurrent, loop.core.isRunning, !CurrentTask.isCancelled else {
+      return try await readByJob(on: loop)
+    }
+    waitCount &+= 1
+    let number: UInt32 = waitCount
+    do {
+      return unsafe try await suspend { task in
+        guard loop.isCurrent, waitCount == number, !CurrentTask.isCancelled else {
+          return unsafe task.resume(throwing: NotParked())
+        }
+        wait(unsafe .local(task))
+      } onCancel: {
+        cancelWait(number, on: loop)
+      }
+    } catch is NotParked {
+      return try await readByJob(on: loop)
+    }
+  }
+
+  private func cancelWait(_ number: UInt32, on loop: EventLoop) {
+    noteCancellation()
+    loop.core.executeUnrefused { [self] in
+      if waitCount == number { withdrawReader()?.complete(.failure(CancellationError())) }
+    }
+  }
+
+  private func readByJob(on loop: EventLoop) async throws -> Element? {
+    try await loop.reply { reply in
+      self.waitCount &+= 1
+      self.wait(.remote(reply))
+    } cancelled: { _ in
+      _ = self.withdrawReader()
+    } interrupted: {
+      self.noteCancellation()
+    }
+  }
+}

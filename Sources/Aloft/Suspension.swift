@@ -1,0 +1,24 @@
+internal import AloftAtomics
+
+@_silgen_name("aloft__add_cancellation_handler")
+private func addCancellationHandler(_ handler: () -> Void) -> UInt
+@_silgen_name("aloft__remove_cancellation_handler")
+private func removeCancellationHandler(_ record: UInt)
+
+/// As `withUnsafeThrowingContinuation` within `withTaskCancellationHandler`, without the four
+/// executor switches that the latter adds in Swift 6.3.
+///
+/// `onCancel` runs on the cancelling thread, and before `park` if the task is cancelled already.
+/// This function is never inlined: the handler must outlive its record, and the record lies on the
+/// task's stack, where no allocation of the caller's may come between its two ends.
+@inline(never)
+nonisolated(nonsending) func suspend<Value: Sendable>(
+  _ park: (UnsafeContinuation<Value, any Error>) -> Void, onCancel: @Sendable () -> Void
+) async throws -> Value {
+  let record: UInt = addCancellationHandler(onCancel)
+  defer {
+    CurrentTask.acquireResumption()
+    removeCancellationHandler(record)
+  }
+  return unsafe try await withUnsafeThrowingContinuation(park)
+}

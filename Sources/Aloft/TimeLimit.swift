@@ -1,0 +1,78 @@
+internal import AloftAtomics
+internal import AloftEngine
+import Synchronization
+
+/// The time limit of a wait that doesn't belong to a runtime. Cancelling it frees its memory at
+/// once, whereas a cancelled `Task.sleep` keeps that until its deadline (Swift issue 60441).
+///
+/// On an event loop it is a timer of that loop. Elsewhere, and after the loop's end, it is an alarm.
+@safe
+final class TimeLimit: @unchecked Sendable {
+  // @unchecked: `timer` is written in `init`, and read by the one caller of `cancel`.
+  /// What the loop's timer holds. A loop that ends releases its timers unfired.
+  private final class TimerContext {
+    let limit: TimeLimit
+
+    init(_ limit: TimeLimit) { self.limit = limit }
+
+    deinit { limit.startAlarm() }
+  }
+
+  /// In `alarm`: the limit has expired, or is cancelled.
+  private static var over: UInt64 { .max }
+  private static var resolution: Duration { .milliseconds(1) }
+
+  private let deadline: ContinuousClock.Instant
+  private let action: @Sendable () -> Void
+  /// The alarm's ID, 0 without one, or `over`.
+  private let alarm: Atomic<UInt64> = .init(0)
+  @safe @exclusivity(unchecked) private var timer: (id: TimerID, loop: AloftEngine.EventLoop)?
+
+  /// Calls `action` on any thread after `delay`. It may still be called while `cancel` runs.
+  init(after delay: Duration, _ action: @escaping @Sendable () -> Void) {
+    deadline = .now + delay.clampedToClock
+    self.action = action
+    guard delay >= Self.resolution, let loop = AloftEngine.EventLoop.current, loop.isRunning else {
+      startAlarm()
+      return
+    }
+    let context = TimerContext(self)
+    let id: TimerID? = loop.startTimer(afterMilliseconds: UInt64(delay.milliseconds)) {
+      context.limit.expire()
+    }
+    timer = id.map { ($0, loop) }
+  }
+
+  /// The time that is left; negative after the deadline.
+  var remaining: Duration { ContinuousClock.now.duration(to: deadline) }
+
+  /// Any thread, once.
+  func cancel() {
+    let alarmID: UInt64 = alarm.exchange(Self.over, ordering: .acquiringAndReleasing)
+    guard alarmID != Self.over else { return }
+    guard alarmID == 0 else { return Alarms.cancel(alarmID) }
+    if let timer { timer.loop.cancelTimerFromAnyThread(timer.id) }
+  }
+
+  private func expire() {
+    let before: UInt64 = alarm.exchange(Self.over, ordering: .acquiringAndReleasing)
+    if before != Self.over { action() }
+  }
+
+  private func startAlarm() {
+    guard alarm.load(ordering: .acquiring) == 0 else { return }
+    let delay: Duration = remaining
+    guard delay >= Self.resolution, let id = Alarms.start(after: delay, { self.expire() }) else {
+      // The time is shorter than a timer's tick, or the system has no thread left.
+      Task.detached { [self] in
+        try? await Task.sleep(until: deadline)
+        expire()
+      }
+      return
+    }
+    let isRunning: Bool = alarm.compareExchange(
+      expected: 0, desired: id, ordering: .acquiringAndReleasing
+    ).exchanged
+    if !isRunning { Alarms.cancel(id) }
+  }
+}
