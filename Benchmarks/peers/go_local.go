@@ -9,6 +9,8 @@
 //	                                      slices of up to N messages
 //	pool POOLS SIZE CALLERS CYCLES STREAK a channel that holds a pool's free resources; a caller
 //	                                      that never waits takes STREAK from one pool in a row
+//	calls MESSAGES BURST                  to one goroutine, on one processor; the last message of
+//	                                      each burst has a channel for its reply, and a timer
 //	names COUNT                           a channel and a goroutine for each name
 //	lookups COUNT                         by two goroutines, so many each
 //	routed MESSAGES                       looked up by name and sent, by two goroutines
@@ -207,6 +209,47 @@ func queueInSlices(receivers, producers, messages, length, room int) string {
 	})
 }
 
+type request struct {
+	message
+	reply chan message
+}
+
+func calls(messages, burst int) string {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	inbox := make(chan request, burst)
+	defer close(inbox)
+	go func() {
+		inOrder := uint64(0)
+		for one := range inbox {
+			if one.number == inOrder+1 {
+				inOrder++
+			}
+			if one.reply != nil {
+				one.reply <- message{number: inOrder}
+			}
+		}
+	}()
+	count, answer := messages/burst*burst, message{}
+	start, usedBefore := now(), processorTime()
+	for number := 1; number <= count; number++ {
+		one := request{message: message{number: uint64(number)}}
+		if number%burst != 0 {
+			inbox <- one
+			continue
+		}
+		one.reply = make(chan message, 1)
+		limit := time.NewTimer(5 * time.Second)
+		inbox <- one
+		select {
+		case answer = <-one.reply:
+			limit.Stop()
+		case <-limit.C:
+		}
+	}
+	return fmt.Sprintf("msgs_per_s %.0f cpu_ns %.2f lost %d", perSecond(count, now()-start),
+		float64(processorTime()-usedBefore)/float64(count), count-int(answer.number))
+}
+
 type resource struct{ uses uint64 }
 
 // Callers that are more than the resources wait, and give up their turn with one in hand.
@@ -374,6 +417,8 @@ func main() {
 			}
 		case "pool":
 			answer = pool(numbers[0], numbers[1], numbers[2], numbers[3], numbers[4])
+		case "calls":
+			answer = calls(numbers[0], numbers[1])
 		case "names":
 			answer = register(numbers[0])
 		case "lookups":

@@ -5,7 +5,7 @@ import Synchronization
 /// The time limit of a wait that doesn't belong to a runtime. Cancelling it frees its memory at
 /// once, whereas a cancelled `Task.sleep` keeps that until its deadline (Swift issue 60441).
 ///
-/// On an event loop it is a timer of that loop. Elsewhere, and after the loop's end, it is an alarm.
+/// On an event loop it is that loop's timer. Elsewhere, and after the loop's end, it is an alarm.
 @safe
 final class TimeLimit: @unchecked Sendable {
   // @unchecked: `timer` is written in `init`, and read by the one caller of `cancel`.

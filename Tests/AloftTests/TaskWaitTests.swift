@@ -9,12 +9,22 @@ import Testing
   actor Pump {
     private var isStopped: Bool = false
 
-    /// Returns only if a push or a pop that needn't wait lets another task into the actor.
-    func run(_ queue: Queue) async throws {
-      Task { isStopped = true }
-      while !isStopped {
-        try await queue.push(Message(copying: "a"))
-        _ = try await queue.pop()
+    /// Returns only if calls that needn't wait let another task into the actor.
+    func run(_ queue: Queue, _ inbox: AsyncMailbox) async throws {
+      for kind in 0..<3 {
+        isStopped = false
+        Task { isStopped = true }
+        while !isStopped {
+          switch kind {
+          case 0:
+            try await queue.push(Message(copying: "a"))
+            _ = try await queue.pop()
+          case 1: try await inbox.mailbox.send(Message(copying: "a"), within: ample)
+          default:
+            inbox.mailbox.send("a")
+            _ = await inbox.next()
+          }
+        }
       }
     }
   }
@@ -88,8 +98,32 @@ import Testing
     }
   }
 
-  @Test("A queue that never waits doesn't keep other tasks out of an actor")
-  func actorIsLeft() async throws { try await Pump().run(try Queue()) }
+  @Test("Calls that never wait don't keep other tasks out of an actor")
+  func actorIsLeft() async throws {
+    try await Runtime.with(.init(eventLoops: 1)) { runtime in
+      var options = MailboxOptions(capacity: 8)
+      options.overflow = .dropOldest
+      let inbox: AsyncMailbox = try await runtime.mailbox(options)
+      try await withTaskExecutorPreference(inbox.eventLoop.executor) {
+        try await Pump().run(try Queue(), inbox)
+      }
+    }
+  }
+
+  @Test("References and witnesses of the released types still compile")
+  func releasedTypes() async throws {
+    try await Runtime.with(.init(eventLoops: 1)) { runtime in
+      let inbox: AsyncMailbox = try await runtime.mailbox()
+      let send: @Sendable (consuming Message, MessagePriority, Duration) async throws -> Void =
+        inbox.mailbox.send(_:priority:within:)
+      let next: @Sendable () async -> Message? = inbox.next
+      try await send(Message(copying: "a"), .normal, ample)
+      try await (inbox.mailbox as any Sink).send(
+        Message(copying: "b"), priority: .normal, within: ample)
+      let texts: [String?] = [await next()?.text, await (inbox as any Source).next()?.text]
+      #expect(texts == ["a", "b"])
+    }
+  }
 
   @Test("An alarm's sleep ends in its time, or by its cancellation")
   func alarms() async throws {
@@ -142,3 +176,13 @@ import Testing
     }
   }
 }
+
+private protocol Sink {
+  func send(_: consuming Message, priority: MessagePriority, within: Duration)
+    async throws(AloftError)
+}
+
+private protocol Source { func next() async -> Message? }
+
+extension Mailbox: Sink {}
+extension AsyncMailbox: Source {}

@@ -5,6 +5,6 @@ import BenchHarness
 package enum CoreScenarios: ScenarioCatalog {
   package static let scenarios: [any Scenario.Type] = [
     QueueScenario.self, MemoryScenario.self, ChaosScenario.self, EchoScenario.self,
-    ReadsScenario.self, SlowDripScenario.self,
+    ReadsScenario.self, AsyncScenario.self, SlowDripScenario.self,
   ]
 }

@@ -12,11 +12,12 @@ final class EchoLane {
   private var latencies = Latencies()
   private var total = LoadReply()
 
-  init(_ kind: ServerKind, shape: EchoShape, machine: Machine) throws {
+  init(_ kind: ServerKind, shape: EchoShape, machine: Machine, isAsync: Bool = false) throws {
     self.kind = kind
     pauses = shape.busyPoll
-    let options = ServerOptions(
+    var options = ServerOptions(
       busyPoll: shape.busyPoll, connectionsMax: shape.connections + 64)
+    options.isAsync = isAsync
     server = try Server(kind, options: options, machine: machine)
     let sources = SourceAddresses.plan(sockets: shape.connections, processes: 1, index: 0)
     load = try LoadProcess(

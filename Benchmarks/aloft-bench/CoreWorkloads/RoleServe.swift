@@ -18,6 +18,8 @@ package struct RoleServe: ParsableCommand {
   var privateDescriptors = false
   @Flag(help: "Loops poll for a while before they sleep.")
   var busyPoll = false
+  @Flag(name: .customLong("async"), help: "A task for each connection, as in README.")
+  var isAsync = false
   @Option(help: "Connections to make room for.")
   var maxConnections = 1024
 
@@ -34,8 +36,11 @@ package struct RoleServe: ParsableCommand {
     let runtime = try Runtime(options)
     let address = SocketAddress(String(parts[0]), port)
     // The bench reads its orders on the main thread, which no loop needs.
-    let listener = try waitFor {
-      try await runtime.listen(on: address, handler: EchoHandler())
+    let listener = try waitFor { [isAsync] in
+      guard isAsync else { return try await runtime.listen(on: address, handler: EchoHandler()) }
+      return try await runtime.listen(on: address) { connection in
+        for try await message in connection.messages { try await connection.write(message) }
+      }
     }
     try FileHandle.standardOutput.write(
       contentsOf: Data("ready \(listener.address.port ?? 0)\n".utf8))

@@ -99,11 +99,13 @@ public struct Mailbox: Hashable, Sendable {
   ///   ended, `messageTooLarge` for more than another node takes. Cancelling the task doesn't end
   ///   the wait, which takes `limit` at most.
   @inlinable @inline(__always)
-  public func send(
+  public nonisolated(nonsending) func send(
     _ message: consuming Message, priority: MessagePriority = .normal, within limit: Duration
   ) async throws(AloftError) {
     let block: MessageBlock = message.take()
-    if sendIfRoom(block, priority) { return }
+    // An actor is left in any case, or one that sends in a loop would never let other tasks in.
+    let actor: (any Actor)? = #isolation
+    if actor == nil, sendIfRoom(block, priority) { return }
     try await sendWaiting(block, priority, within: limit)
   }
 
@@ -113,7 +115,7 @@ public struct Mailbox: Hashable, Sendable {
   }
 
   @usableFromInline
-  nonisolated(nonsending) func sendWaiting(
+  func sendWaiting(
     _ block: MessageBlock, _ priority: MessagePriority, within limit: Duration
   ) async throws(AloftError) {
     let count = unsafe Int(block.header.pointee.count)

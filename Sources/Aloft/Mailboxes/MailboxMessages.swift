@@ -30,12 +30,18 @@ public final class AsyncMailbox: Sendable {
   /// Waits for the next message. Returns nil when the mailbox is closed and empty, or the task is
   /// cancelled.
   @inlinable @inline(__always)
-  public func next() async -> Message? {
+  public nonisolated(nonsending) func next() async -> Message? {
+    let actor: (any Actor)? = #isolation
+    guard actor == nil else { return await nextOffActor() }
     var mustPass: Bool = false
     if let block: MessageBlock = takeInTurn(&mustPass) { return Message(adopting: block) }
     guard let block: MessageBlock = await wait(passing: mustPass) else { return nil }
     return Message(adopting: block)
   }
+
+  /// Leaves the caller's actor, which a mailbox that is never empty would else have to itself.
+  @usableFromInline @inline(never)
+  func nextOffActor() async -> Message? { await next() }
 
   /// One that is there, on the loop, which others get at now and then, however many there are.
   @usableFromInline

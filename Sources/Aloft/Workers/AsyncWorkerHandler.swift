@@ -76,7 +76,7 @@ private final class AsyncWorkerAdapter: AsyncWorkerBehavior, @unchecked Sendable
   }
 
   func handle(_ worker: Worker, _ message: consuming Message, _ step: WorkerStep) {
-    WorkerTask.begin(.init(handler: handler, worker: worker, block: message.take(), step: step))
+    WorkerTask.begin(step, handler, worker, message.take())
   }
 
   func stop(_ worker: Worker, _ step: WorkerStep) {

@@ -2,12 +2,6 @@ package import AloftQueue
 import AloftSupervision
 import Synchronization
 
-/// A task that waits for the next message of any async worker of its loop.
-package protocol IdleTask: AnyObject {
-  /// Resumes it. Unless it was given a message, it ends.
-  func wake()
-}
-
 /// What a loop knows of supervision: the supervisors that live on it, the ends that somebody waits
 /// for, and its processes. Touched on its thread only.
 @safe
@@ -18,7 +12,7 @@ package final class WorkerRoom {
   let recentCalls = RecentCalls()
   /// The calls of async workers' handlers that are under way, in no order.
   @safe @exclusivity(unchecked) var steps: [WorkerStep] = []
-  @safe @exclusivity(unchecked) package var idleTasks: [any IdleTask] = []
+  @safe @exclusivity(unchecked) var idleTasks: [any StepTask] = []
   /// Whether an async worker of this loop is in the middle of a message, its start or its stop.
   package var isAwaiting: Bool { !steps.isEmpty }
   var processes: [UInt64: ChildProcess] = [:]

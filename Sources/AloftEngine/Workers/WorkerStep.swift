@@ -12,12 +12,22 @@ package protocol AsyncWorkerBehavior: AnyObject {
   func linkEnded(_ worker: Worker, _ id: MailboxID) -> Bool
 }
 
+/// A task that runs the steps of any async worker of its loop, one after the other.
+package protocol StepTask: AnyObject {
+  /// Resumes it if it is idle. Unless it was given a step, it ends.
+  func wake()
+  func cancel()
+}
+
 /// One call of an async worker's handler, from its beginning until it is complete. The worker may
 /// cancel it and go on without it; its completion then has no effect.
 @safe
 package final class WorkerStep: @unchecked Sendable {
   // @unchecked: the variables belong to the worker's loop.
   enum Kind { case start, message, stop }
+
+  /// The number of idle tasks that a loop keeps, of about 2 KiB each.
+  private static var idleTasksMax: Int { 256 }
 
   let kind: Kind
   /// Nanoseconds.
@@ -28,6 +38,8 @@ package final class WorkerStep: @unchecked Sendable {
   @safe @exclusivity(unchecked) package var onCancel: (() -> Void)?
   /// Set by the behaviour: what has to live until the step is complete, even if it is cancelled.
   @safe @exclusivity(unchecked) package var kept: AnyObject?
+  /// Cancelled if the worker gives the step up.
+  @safe @exclusivity(unchecked) private var task: (any StepTask)?
   private let loop: EventLoop
   /// Nil once it is complete or cancelled.
   @safe @exclusivity(unchecked) private var worker: AsyncMailboxWorker?
@@ -53,18 +65,32 @@ package final class WorkerStep: @unchecked Sendable {
     }
   }
 
-  /// Instead of `complete(nil)`, from a job of the running loop that is within no call of the
-  /// worker's. The behaviour may get its next step from within this call.
-  package func completeAtOnce() {
-    assert(loop.isCurrent && loop.isRunning && kept == nil)
-    onCancel = nil
+  /// On the loop: gives the step the task that became idle last, or else a new one.
+  package func assignTask(orMake make: () -> any StepTask) -> any StepTask {
+    let assigned: any StepTask = loop.workers.idleTasks.popLast() ?? make()
+    task = assigned
+    return assigned
+  }
+
+  /// Instead of `complete(nil)`, by the step's task. Returns whether the loop keeps the task, which
+  /// may then have got its next step from within this call.
+  package func completeAndIdle() -> Bool {
+    guard loop.isCurrent, loop.isRunning, loop.workers.idleTasks.count < Self.idleTasksMax,
+      task != nil
+    else {
+      complete(nil)
+      return false
+    }
+    if let idle: any StepTask = task.take() { loop.workers.idleTasks.append(idle) }
     detach()?.completed(self, nil, continuesRun: true)
+    return true
   }
 
   /// On the loop.
   func cancel() {
     if detach() != nil { loop.shutdown.noteCancelledWork() }
     onCancel.take()?()
+    task.take()?.cancel()
   }
 
   private func detach() -> AsyncMailboxWorker? {

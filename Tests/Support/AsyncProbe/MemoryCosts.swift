@@ -17,7 +17,11 @@ enum MemoryCosts {
     print("wait-on-loop", try await bytesKeptByWait(on: runtime.eventLoops[0].executor))
     print("wait-off-loop", try await bytesKeptByWait(on: nil))
     let mappedBefore: Int = residentBytes()
-    print("backlog", faultsOfMessage(threads: 1) { _ in try keepQueueFull() })
+    // The cache of slabs expires by the clock, so a round that is held up counts more.
+    let rounds: [Double] = (0..<3).map { _ in
+      faultsOfMessage(threads: 1) { _ in try keepQueueFull() }
+    }
+    print("backlog", rounds.reduce(.infinity, min))
     print("backlog-kept", try await mebibytesKept(above: mappedBefore))
     print("packs", try await faultsOfPack(runtime))
     await runtime.shutdown(within: .zero)

@@ -32,11 +32,13 @@ struct Packs<Record: BitwiseCopyable>: ~Copyable {
   }
 
   /// Empties a pack into a message; nil if it has no records.
-  func take(_ index: Int) -> Message? {
+  func take(_ index: Int, for sender: MailboxSender? = nil) -> Message? {
     precondition(counts.indices.contains(index))
     let pack = UnsafeBufferPointer(start: records + index * recordsMax, count: counts[index])
     counts[index] = 0
-    return pack.isEmpty ? nil : Message(copying: pack.span.bytes)
+    if pack.isEmpty { return nil }
+    guard let sender else { return Message(copying: pack.span.bytes) }
+    return sender.makeMessage(copying: pack.span.bytes)
   }
 }
 

@@ -81,7 +81,7 @@ private final class LockedPacker: @unchecked Sendable {
   }
 
   private func sendPack(_ index: Int) throws {
-    guard let message = packs.take(index) else { return }
+    guard let message = packs.take(index, for: sender) else { return }
     try sender.send(message, to: mailboxes[index], within: .seconds(30))
   }
 }

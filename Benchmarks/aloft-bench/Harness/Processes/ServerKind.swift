@@ -34,7 +34,7 @@ package enum ServerKind: String, CaseIterable, ExpressibleByArgument {
   }
 
   package func arguments(_ options: ServerOptions) -> [String] {
-    let listen = ["--listen", "127.0.0.1:0"]
+    let listen = ["--listen", "127.0.0.1:0"] + (options.isAsync ? ["--async"] : [])
     let busyPoll = options.busyPoll ? ["--busy-poll"] : []
     switch self {
     case .aloft:
@@ -68,6 +68,8 @@ package struct ServerOptions {
   package var loops = 1
   package var privateDescriptors = false
   package var busyPoll = false
+  /// A task for each connection; only Aloft and SwiftNIO have that.
+  package var isAsync = false
   var connectionsMax = 1024
 
   package init(

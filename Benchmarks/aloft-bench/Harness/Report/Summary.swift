@@ -19,6 +19,7 @@ package struct Summary {
     key("timers", "call=schedule", "lives_per_s", "timers started and ended"),
     key("micro-inbox", "", "ratio_to_c_twin", "the speed of a ring in C"),
     key("reads", "stream", "async_ns", "to read a message, async"),
+    key("async", "call worker=plain", "cpu_ns", "for a call and its reply"),
     key("micro", "ids=1000", "lookup_ns", "to look up an ID"),
     key("robust-slow-drip", "", "connections_lost", "lost beside slow clients"),
   ]

@@ -38,7 +38,7 @@ package struct PoolScenario: Scenario {
     parts += [1, 2, 64, 1_000, 5_000].flatMap { callers in
       [Part.ownerLoops(callers), .foreignThreads(callers)]
     }
-    parts += [.callbacks(5_000), .tcp]
+    parts += [.callbacks(5_000), .tcp, .tcpOnTwoLoops]
     parts = try context.chosen(parts, name: \.config)
     let peers = PeerProgram.start([.go, .mutex], context)
     return try measureEach(parts, name: { $0.config }) { part in
@@ -51,6 +51,7 @@ package struct PoolScenario: Scenario {
         case .foreignThreads(let callers): try foreigners(callers, context)
         case .callbacks(let callers): try waiting(callers, .callbacks, context)
         case .tcp: try PoolOverTCP.measure(context)
+        case .tcpOnTwoLoops: try PoolOnTwoLoops.measure(context)
         }
       }
       let others = contenders(peers, part, context) + floors(part, context)
@@ -76,7 +77,7 @@ package struct PoolScenario: Scenario {
     switch part {
     case .ownerLoops: kind = .tasksOnLoops
     case .foreignThreads: kind = .tasks
-    case .withLease, .inC, .callbacks, .tcp: return []
+    case .withLease, .inC, .callbacks, .tcp, .tcpOnTwoLoops: return []
     }
     guard let callers = part.callers, callers > Self.pools * Self.size else { return [] }
     return [Contender(name: "floor-swift") { try waitingBare(callers, kind, context) }]
@@ -98,12 +99,13 @@ package struct PoolScenario: Scenario {
     case foreignThreads(Int)
     case callbacks(Int)
     case tcp
+    case tcpOnTwoLoops
 
     var callers: Int? {
       switch self {
       case .ownerLoops(let callers), .foreignThreads(let callers), .callbacks(let callers): callers
       case .withLease(let callers, _), .inC(let callers): callers
-      case .tcp: nil
+      case .tcp, .tcpOnTwoLoops: nil
       }
     }
 
@@ -111,7 +113,7 @@ package struct PoolScenario: Scenario {
     var streak: Int {
       switch self {
       case .withLease, .inC, .foreignThreads: PoolScenario.slice
-      case .ownerLoops, .callbacks, .tcp: 1
+      case .ownerLoops, .callbacks, .tcp, .tcpOnTwoLoops: 1
       }
     }
 
@@ -129,6 +131,7 @@ package struct PoolScenario: Scenario {
       case .callbacks(let callers):
         "pools=128 size=16 callers=\(callers) waiting callbacks loops=2"
       case .tcp: PoolOverTCP.config
+      case .tcpOnTwoLoops: PoolOnTwoLoops.config
       }
     }
   }
