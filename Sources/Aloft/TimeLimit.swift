@@ -62,7 +62,9 @@ final class TimeLimit: @unchecked Sendable {
   private func startAlarm() {
     guard alarm.load(ordering: .acquiring) == 0 else { return }
     let delay: Duration = remaining
-    guard delay >= Self.resolution, let id = Alarms.start(after: delay, { self.expire() }) else {
+    // A task whose loop has ended runs on the thread that resumes it, and would hold up all alarms.
+    let expireElsewhere: @Sendable () -> Void = { Task.detached { self.expire() } }
+    guard delay >= Self.resolution, let id = Alarms.start(after: delay, expireElsewhere) else {
       // The time is shorter than a timer's tick, or the system has no thread left.
       Task.detached { [self] in
         try? await Task.sleep(until: deadline)

@@ -1,5 +1,6 @@
 import Aloft
 import AloftAtomics
+import AloftSystem
 import RuntimeSupport
 import TestSupport
 import Testing
@@ -56,6 +57,47 @@ import Testing
     #expect(await waits[0].value == .timedOut)
     queue.tryPush("a")
     #expect(await waits[1].value == nil)
+  }
+
+  @Test("A task that times out after its loop's end holds up no other alarm")
+  func alarmsGoOn() async throws {
+    let runtime = try Runtime(.init(eventLoops: 1))
+    let executor: any TaskExecutor = runtime.eventLoops[0].executor
+    await runtime.shutdown(within: .zero)
+    await withTaskExecutorPreference(executor) {
+      _ = try? await Queue().pop(within: .milliseconds(20))
+      let rung = Future<Bool>()
+      _ = Alarms.start(afterMilliseconds: 1) { rung.set(true) }
+      #expect(rung.wait(until: Deadline(milliseconds: 30_000)) == true)
+    }
+  }
+
+  @Test("A connection's cancelled readers lose no message, and a shutdown ends the last")
+  func cancelledConnectionReaders() async throws {
+    let runtime = try Runtime(.init(eventLoops: 2))
+    let listener: Listener = try await runtime.listen(on: .init("127.0.0.1", 0)) { connection in
+      for try await message in connection.messages { try await connection.write(message) }
+    }
+    let client: AsyncConnection = try await runtime.connect(to: listener.address)
+    func read() -> Task<[UInt8]?, Never> {
+      Task(executorPreference: client.eventLoop.executor) {
+        try? await client.messages.first { _ in true }
+      }
+    }
+    for number in 0...UInt8.max {
+      let reader: Task<[UInt8]?, Never> = read()
+      if number % 5 == 0 { reader.cancel() }
+      try await client.write([number])
+      for _ in 0..<number % 4 { try await client.eventLoop.run {} }
+      reader.cancel()
+      var bytes: [UInt8]? = await reader.value
+      if bytes == nil { bytes = await read().value }
+      #expect(bytes == [number])
+    }
+    let last: Task<[UInt8]?, Never> = read()
+    try await client.eventLoop.run {}
+    await runtime.shutdown(within: .zero)
+    #expect(await last.value == nil)
   }
 
   @Test("A cancellation that comes after the message doesn't end the next task's wait")

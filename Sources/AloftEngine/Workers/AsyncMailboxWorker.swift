@@ -143,8 +143,7 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
   /// whatever one message has caused on the loop still runs before the next.
   private func continueRun() {
     guard step == nil, loan == nil, course == .run, let handler, let mailbox,
-      runLength < options.mailbox.turnMax, !loop.hasOwnJobs,
-      unsafe loop.hot.pointee.mail.ready.count == 0 && !loop.hot.pointee.endsTurnEarly,
+      runLength < options.mailbox.turnMax, !loop.hasJobs, unsafe !loop.hot.pointee.endsTurnEarly,
       unsafe !loop.hot.pointee.clock.isOver, !loop.isTimeUp(after: TurnClock.jobWeight),
       let block: MessageBlock = loop.lendMessage(mailbox)
     else { return advance() }
