@@ -88,7 +88,7 @@ func aJSONLineReadsBackAsItself(value: Double) throws {
 @Test func everyExpectationNamesAScenario() {
   let known = Set(AllScenarios.scenarios.map { $0.id })
   #expect(expectations.allSatisfy { known.contains($0.scenario) })
-  #expect(goals.allSatisfy { known.contains($0.scenario) || $0.scenario == "async" })
+  #expect(goals.allSatisfy { known.contains($0.scenario) })
   #expect(known.isSuperset(of: extraParts.keys))
   #expect(Headline.all.allSatisfy { known.contains($0.scenario) })
 }

@@ -226,4 +226,6 @@ private let slowDripRows: [Expectation] = [
 private let readRows: [Expectation] = [
   bar("reads", "stream", "async_to_callback", .atMost(6)),  // 5.06
   bar("reads", "", "async_to_callback", .atMost(3)),  // 1.36
+  bar("async", "", "lost", .exactly(0)),
+  bar("async", "echo", "mismatched", .exactly(0)),
 ]
