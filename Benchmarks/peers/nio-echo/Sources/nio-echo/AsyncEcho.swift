@@ -23,8 +23,8 @@ enum AsyncEcho {
       channel in
       channel.eventLoop.makeCompletedFuture { try Client(wrappingChannelSynchronously: channel) }
     }
-    print("ready \(server.channel.localAddress?.port ?? 0)")
-    fflush(nil)
+    // Flushing all streams would wait for the thread that reads standard input.
+    FileHandle.standardOutput.write(Data("ready \(server.channel.localAddress?.port ?? 0)\n".utf8))
     let executor = LoopExecutor(server.channel.eventLoop)
     try await server.executeThenClose { clients in
       for try await client in clients { Task(executorPreference: executor) { await echo(client) } }
