@@ -411,6 +411,7 @@ let examples: [Target] = [
   example("example-lines", ["Aloft"]),
   example("example-farm", ["Aloft"]),
   example("example-counter", ["Aloft", "AloftDistributed", "AloftNode"]),
+  example("example-hub", ["Aloft", "AloftNode"]),
   example("example-list", ["Aloft", "AloftNode"]),
   example("example-notes", ["Aloft", "AloftHTTP", "AloftNode"]),
   example("example-service", ["Aloft", "AloftHTTP", "AloftNode"]),
@@ -475,6 +476,8 @@ let checkPrograms: [Target] = [
       "InstructionMarks",
     ]),
   probe("async-probe", in: "AsyncProbe", ["Aloft", "AloftSystem", "InstructionMarks"]),
+  // A node with entities: script/chaos entities, and script/measure entities.
+  probe("entity-probe", in: "EntityProbe", ["Aloft", "AloftNode"]),
   // A runtime with more and more event loops: script/measure loops.
   probe("loops-probe", in: "LoopsProbe", ["Aloft"]),
   // Messages over a link between two loops, as fast as they go: script/measure link.

@@ -1,11 +1,21 @@
 // The same checks for the header of clusters.
 #include "aloft_node.h"
+#include "aloft_entities.h"
 #include "aloft_topics.h"
 
 #define SIZE(type, bytes) _Static_assert(sizeof(type) == (bytes), #type " has changed its size")
 #define AT(type, field, offset) \
   _Static_assert(offsetof(type, field) == (offset), #type "." #field " has moved")
 
+SIZE(aloft_entity_callbacks, 48);
+AT(aloft_entity_callbacks, on_call, 8);
+AT(aloft_entity_callbacks, on_stop, 32);
+SIZE(aloft_entity_options, 32);
+AT(aloft_entity_options, durability, 8);
+AT(aloft_entity_options, active_max, 24);
+SIZE(aloft_entity_call_options, 32);
+AT(aloft_entity_call_options, key, 8);
+AT(aloft_entity_call_options, timeout_ms, 24);
 SIZE(aloft_topic_options, 40);
 AT(aloft_topic_options, events_max, 8);
 AT(aloft_topic_options, idle_timeout_ms, 20);

@@ -68,7 +68,7 @@ public struct AloftError: Error, Hashable, Sendable, CustomStringConvertible {
     public static let startFailed = Code(value: 43)
     /// A call's message was dropped without a reply.
     public static let noReply = Code(value: 44)
-    /// The receiver of a call can't reply: it is a connection, a process, or on another node.
+    /// The receiver of a call can't reply: it is a connection, a process, or on an older node.
     public static let notCallable = Code(value: 45)
   }
 

@@ -49,6 +49,7 @@ extension AloftError {
     case .startFailed, .tooManyRestarts: ALOFT_EFAILED
     case .noReply: ALOFT_ENOREPLY
     case .notCallable: ALOFT_ENOTSUP
+    case .refused: ALOFT_EREFUSED
     default: ALOFT_EINVAL
     }
   }

@@ -147,6 +147,9 @@ package protocol LinkClient: AnyObject {
   /// The caller no longer waits for the answer. On `answersStream` this comes once for each call
   /// that ends unanswered, also at its deadline and at the end of its link.
   func cancelled(_ peer: LinkPeer, _ call: IncomingCall)
+  /// As `called` and `cancelled`, for a call on `answersStream` to the table's own number.
+  func calledItself(_ call: IncomingCall, message: UnsafeRawBufferPointer)
+  func cancelledItself(_ call: IncomingCall)
   /// There is room again on a stream on which a send returned `wouldBlock`.
   func writable(_ peer: LinkPeer, stream: UInt16)
   /// The peer is alive: a heartbeat, or the first bytes in a while. Nanoseconds of the loop's
@@ -167,6 +170,8 @@ package protocol LinkClient: AnyObject {
 }
 
 extension LinkClient {
+  package func calledItself(_ call: IncomingCall, message: UnsafeRawBufferPointer) {}
+  package func cancelledItself(_ call: IncomingCall) {}
   package func takesMessages(of peer: LinkPeer, stream: UInt16) -> Bool { true }
   package func posted(_ peer: LinkPeer, stream: UInt16, _ posts: inout PostReader) {}
   package func cancelled(_ peer: LinkPeer, _ call: IncomingCall) {}

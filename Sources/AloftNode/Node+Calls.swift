@@ -23,7 +23,7 @@ public enum NodeCallError: Error, Hashable, Sendable {
   case refused(code: UInt8)
 }
 
-/// The kinds of calls: each has a handler of its own.
+/// The kinds of calls: each has a handler of its own. `EntityCalls.kind` is another.
 package enum CallKind {
   package static let application: UInt8 = 0
   /// Calls of distributed actors.
@@ -118,8 +118,8 @@ extension Node {
     }
   }
 
-  /// Calls another node and returns its reply. Any thread; suspends. When the task is cancelled,
-  /// the call is cancelled and the other side is notified.
+  /// Calls a node, also this one, and returns its reply. Any thread; suspends. When the task is
+  /// cancelled, the call is cancelled and the other side is notified.
   /// - Parameter limit: how long to wait for the answer, up to 49 days.
   /// - Throws: ``NodeCallError``; ``NodeFailure`` for a longer `limit`; `CancellationError`.
   public func call(

@@ -233,6 +233,9 @@ final class NodeCalls: CallTaker, @unchecked Sendable {
 
   @inline(never)
   private func calledOther(_ call: IncomingCall, _ from: UInt8, _ bytes: UnsafeRawBufferPointer) {
+    if call.kind == EntityCalls.kind, let node {
+      return unsafe node.sessions.entities.called(call, bytes)
+    }
     let outer = Node.IncomingCall(call, from: from, self)
     if call.kind == CallKind.tools, let handler: Handler = tools.withLock({ $0 }) {
       return unsafe handler.body(outer, bytes.bytes)

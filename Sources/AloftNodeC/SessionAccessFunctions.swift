@@ -8,7 +8,7 @@ public import CAloft
 
 // `aloft_sessions.h` is the manual of all of these.
 
-private let defaultPatience: UInt32 = 10_000
+let defaultPatience: UInt32 = 10_000
 
 @c @implementation
 public func aloft_node_sessions(

@@ -20,6 +20,8 @@ final class SessionsHandle: OpaqueObject, @unchecked Sendable {
   /// For each request.
   let milliseconds: UInt32
   let way: Way
+  /// Set before the application has the pointer.
+  var fence: OwnerFence?
   private var found: (any SessionAccess<String>)?
   private var isOver = false
   /// Requests that wait for their answers.
@@ -62,7 +64,7 @@ final class SessionsHandle: OpaqueObject, @unchecked Sendable {
   func access(as principal: [UInt8]) -> (any SessionAccess<String>)? {
     guard case .node(let handle, _) = way else { return nil }
     if loop === handle.loop {
-      return handle.node.map { NamedSessionAccess($0, principal: principal) }
+      return handle.node.map { NamedSessionAccess($0, principal: principal, fence: fence) }
     }
     return handle.relay.map { RelayedSessionAccess($0, principal: principal) }
   }

@@ -74,6 +74,10 @@ struct AloftSimCommand: ParsableCommand {
   @Flag(help: "Simulate whole nodes that get more writes than their storage takes.")
   var overload: Bool = false
 
+  @Flag(
+    help: "Simulate whole nodes with entities: faults for an odd seed, a deploy for an even one.")
+  var entities: Bool = false
+
   @Flag(help: "Simulate the replicated log by itself, with its storage.")
   var log = false
 

@@ -10,7 +10,7 @@ extension AloftSimCommand {
 
   /// Faults that the simulator of membership makes by itself are simulated there, without sessions.
   func runsWholeNodes() throws -> Bool {
-    if departures || overload { return true }
+    if departures || overload || entities { return true }
     guard badLink == nil || sessions > 0 && nodes ?? 3 >= 3 else {
       throw ValidationError("--bad-link needs three nodes or more, and sessions: add --sessions 20")
     }
@@ -26,6 +26,7 @@ extension AloftSimCommand {
       return BadLinkSim(seed: seed, options: options, fault: badLink, killsThird: failover).run()
     }
     if overload { return OverloadSim(seed: seed, options: options).run() }
+    if entities { return EntitySim(seed: seed, options: options).run() }
     guard departures else { return NodeSim(seed: seed, options: options).run() }
     return DepartureSim(seed: seed, options: options, fault: departureFault).run()
   }

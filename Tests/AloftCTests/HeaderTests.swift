@@ -8,7 +8,9 @@ struct HeaderTests {
   static let headers = ["aloft.h", "aloft_http.h"] + parts
   /// What the libraries with encryption and with nodes have beyond those.
   static let tlsHeaders = ["aloft_tls.h"]
-  static let nodeHeaders = ["aloft_node.h", "aloft_sessions.h", "aloft_topics.h"]
+  static let nodeHeaders = [
+    "aloft_entities.h", "aloft_node.h", "aloft_sessions.h", "aloft_topics.h",
+  ]
   /// The same of the library with tools for agents.
   static let toolHeaders = ["aloft_mcp.h"]
   /// That of the library which has tools and nodes.

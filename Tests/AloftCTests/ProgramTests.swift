@@ -39,7 +39,10 @@ struct ProgramTests {
 
   @Test(
     "Nodes, and clients of nodes of which one is killed, do what aloft_node.h says",
-    arguments: ["node", "session", "backup", "topics", "topic_states", "deadlines", "shutdown"],
+    arguments: [
+      "node", "session", "backup", "topics", "topic_states", "deadlines", "shutdown", "entities",
+      "owners",
+    ],
     Workbench.compilers)
   func node(name: String, compiler: Workbench.Compiler) throws {
     let source = Workbench.root.appendingPathComponent("Tests/c/\(name).c")

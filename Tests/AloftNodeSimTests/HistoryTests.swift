@@ -62,6 +62,17 @@ struct HistoryTests {
     #expect(run["convictions"] > 0 && run["writes"] > 0)
   }
 
+  @Test("Entities keep their laws through faults and deploys", arguments: ["", "--store"])
+  func entities(store: String) throws {
+    let run: Run = try Self.simulate("--entities --seeds 1...\(testSize(4, long: 200)) \(store)")
+    #expect(run.status == 0, "\(run.output)")
+    #expect(run["writes"] > 0 && run["deliveries"] > 0 && run["ends"] > 0, "\(run.output)")
+    let twin: Run = try Self.simulate(
+      "--entities --seeds 1...20 --stop-at-failure --session-fault entitiesUnfenced \(store)")
+    #expect(
+      twin.output.contains("out twice") || twin.output.contains("goes back"), "\(twin.output)")
+  }
+
   @Test("And with hung disks, distance and throttling", arguments: ["", "--store"])
   func hardships(store: String) throws {
     let seeds: Int = testSize(2, long: 40)

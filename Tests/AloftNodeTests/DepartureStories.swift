@@ -1,5 +1,6 @@
 import Aloft
 import AloftNode
+import Dispatch
 import NodeSupport
 import Synchronization
 import TestSupport
@@ -251,11 +252,18 @@ struct DepartureStories {
       defer { withExtendedLifetime(stuck) {} }
       try staying.runtime.registry.register("stuck", stuck.mailbox)
       try await eventually("the name is known") { going.runtime.registry.lookUp("stuck") != nil }
-      let bytes: [UInt8] = Array(repeating: 1, count: 100_000)
-      let accepted: Int = try await going.runtime.eventLoops[1].run {
-        (0..<150).count { _ in
-          going.runtime.registry.send(bytes.span.bytes, to: "stuck") == .accepted
+      // More than the receiver keeps. The node's loop waits, or it would pause the mailbox first.
+      let bytes: [UInt8] = Array(repeating: 1, count: 500_000)
+      let accepted: Int = 150
+      try await going.node.eventLoop.run {
+        let sent = DispatchSemaphore(value: 0)
+        try going.runtime.eventLoops[1].execute {
+          for _ in 0..<accepted {
+            #expect(going.runtime.registry.send(bytes.span.bytes, to: "stuck") == .accepted)
+          }
+          sent.signal()
         }
+        sent.wait()
       }
       await going.runtime.shutdown(within: .milliseconds(300))
       await staying.runtime.shutdown(within: .milliseconds(300))

@@ -28,6 +28,7 @@ struct OutcomeFormTests {
     (.attachmentsFull(limit: 9), 20, 9),
     (.unresolvable, 21, 1),
     (.outcomeForgotten, 21, 2),
+    (.fenced, 18, 1),
   ]
 
   private static let results: [(result: SessionResult, number: UInt64)] = [

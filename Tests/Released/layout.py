@@ -13,12 +13,13 @@ import tempfile
 from pathlib import Path
 
 CORE = ["aloft.h", "aloft/*.h", "aloft_http.h"]
+NODE = ["aloft_node.h", "aloft_sessions.h", "aloft_topics.h", "aloft_entities.h"]
 ALL = ["*.h", "aloft/*.h"]
 LIBRARIES = {
     "AloftC": CORE,
     "AloftTLSC": [*CORE, "aloft_tls.h"],
     "AloftMCPC": [*CORE, "aloft_mcp.h"],
-    "AloftNodeC": [*CORE, "aloft_tls.h", "aloft_node.h", "aloft_sessions.h", "aloft_topics.h"],
+    "AloftNodeC": [*CORE, "aloft_tls.h", *NODE],
     "AloftNodeMCPC": ALL,
 }
 PRINTERS = r"""#include <stddef.h>

@@ -28,6 +28,7 @@ SUBJECTS: dict[str, str] = {
     "aloft_node.h": "Nodes",
     "aloft_sessions.h": "Sessions",
     "aloft_topics.h": "Topics",
+    "aloft_entities.h": "Entities",
     "aloft_mcp.h": "MCP",
     "aloft_node_mcp.h": "MCP on a cluster",
 }

@@ -20,6 +20,7 @@ IMPORT: re.Pattern = re.compile(r"^import \w+\n", re.M)
 # The pages whose whole programs programs.py builds and runs.
 PROGRAM_PAGES: list[Path] = [
     ROOT / "README.md",
+    ROOT / "docs/guides/ENTITIES.md",
     *(ROOT / f"docs/guides/{n}.md" for n in ("POOLS", "MAILBOXES", "NAMES", "WORKERS", "NODES")),
 ]
 

@@ -21,7 +21,7 @@ extension Mailbox {
   /// - Throws: `timedOut`; `CancellationError`; the handler's error if it refuses the call. At
   ///   once, `closed` when the mailbox or the runtime ends, and `noReply` when the message is
   ///   dropped unanswered, as when its handler throws. `notCallable` for the mailbox of a process
-  ///   worker or of another node, which gets no message.
+  ///   worker, which gets no message. A handler's own error comes from another node as `refused`.
   public nonisolated(nonsending) func call(
     _ message: consuming Message, priority: MessagePriority = .normal,
     within limit: Duration = .seconds(5)

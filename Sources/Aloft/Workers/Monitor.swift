@@ -32,9 +32,8 @@ extension Runtime {
   /// `action` is called on the mailbox's loop and must not block; for a mailbox that had ended, on
   /// that loop or the calling thread.
   ///
-  /// A mailbox on another node is monitored through the link to that node: `closed` is reported
-  /// when the link ends, whether or not the node has. The end of such a mailbox alone isn't
-  /// reported.
+  /// For a mailbox on another node it is called on this node's loop. `closed` is also reported when
+  /// the link to that node ends, whether or not the node has.
   @discardableResult
   public func monitor(
     _ mailbox: Mailbox, _ action: @escaping @Sendable (EndReason) -> Void

@@ -28,6 +28,7 @@ package final class NodeDeparture: DepartingNode {
   private weak var node: ClusterNode?
   /// The shutdown's time limit by the loop's clock, once the node departs.
   private var deadlineMs: UInt64?
+  private var isEnding: Bool = false
   /// Stops the node by way of whoever holds it for the program.
   package var stop: (() -> Void)?
   /// The program's own way to end the node, and the time that it may take.
@@ -70,15 +71,32 @@ package final class NodeDeparture: DepartingNode {
     let leaveMs: UInt64 = min(leftMs, Self.leaveMsMax)
     let endingMs: UInt64 = min(ending?.limitMs ?? leaveMs, Self.limitMsMax)
     deadlineMs = nowMs + leftMs
-    awaitWrites(and: acceptedCalls(), untilMs: nowMs + writesMs) { [self] in
-      if let ending { ending.begin() } else { leave(within: leaveMs) }
+    let hasWorkers: Bool = node?.sessions.entities.workerCount ?? 0 > 0
+    let entitiesMs: UInt64 = hasWorkers ? min(leftMs, EntityDrain.limitMs) : 0
+    drainEntities(withinMs: entitiesMs) { [self] in
+      awaitWrites(and: acceptedCalls(), untilMs: nowMs + writesMs) { [self] in
+        if let ending { ending.begin() } else { leave(within: leaveMs) }
+      }
     }
-    return max(leftMs, writesMs + endingMs) + Farewell.graceMs + Self.stopMs
+    return max(leftMs, entitiesMs + writesMs + endingMs) + Farewell.graceMs + Self.stopMs
   }
 
   /// Finishes the traffic with the other nodes and then calls `next`, maybe at once. Within the
   /// runtime's shutdown that has the shutdown's limit.
   package func flush(_ occasion: Occasion, then next: @escaping () -> Void) {
+    drainEntities(withinMs: isHurried ? 0 : .max) { [self] in finishTraffic(occasion, then: next) }
+  }
+
+  private func drainEntities(withinMs limit: UInt64, then next: @escaping () -> Void) {
+    isEnding = true
+    guard let node, !node.isStopped else { return next() }
+    node.sessions.entities.drain(withinMs: limit, then: next)
+  }
+
+  /// A leave was refused or interrupted.
+  func reopenEntities() { if !isEnding { node?.sessions.entities.reopen() } }
+
+  private func finishTraffic(_ occasion: Occasion, then next: @escaping () -> Void) {
     guard let node else { return next() }
     if occasion == .leave {
       hasLeft = true
@@ -109,7 +127,11 @@ package final class NodeDeparture: DepartingNode {
   }
 
   package func loopEnds() {
-    if let node, !node.isStopped { node.farewell.giveUp() }
+    if let node, !node.isStopped {
+      node.sessions.scheduler.stop()
+      node.sessions.entities.stop()
+      node.farewell.giveUp()
+    }
     let told: (() -> Void)? = onLoopEnds
     forgetProgram()
     told?()

@@ -70,6 +70,7 @@ extension ClusterNode {
     // Messages that it sent with its previous identity must not arrive now.
     owed = [:]
     farewell.noteOwn(identity.incarnation)
+    if identity.incarnation != links.incarnation { departure.reopenEntities() }
     // From now on the log may send messages, and the others have to know the sender.
     links.setIdentity(id: identity.id, incarnation: identity.incarnation)
     for peer in links.linkedPeers { greet(peer) }

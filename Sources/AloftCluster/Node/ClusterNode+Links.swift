@@ -57,6 +57,11 @@ enum NodeKind {
   static let space: UInt8 = 40
   /// One byte: the channel of a message that the sender has dropped. Earlier versions ignore it.
   static let dropped: UInt8 = 41
+  /// On the epochs' stream: see ``EntityHandovers``. Earlier versions ignore it.
+  static let hold: UInt8 = 50
+  /// A ``MailboxCall``, and on the names' stream a ``MailboxNotice``.
+  static let mailboxCall: UInt8 = 51
+  static let mailboxNotice: UInt8 = 52
 }
 
 extension ClusterNode: LinkClient {
@@ -132,6 +137,7 @@ extension ClusterNode: LinkClient {
     nameCluster(to: peer)
     tellSpace(to: peer)
     names.greet(peer)
+    sessions.entities.handovers.send(to: peer, now: loop.machine.now())
     sessions.announcer.announce(to: peer)
   }
 
@@ -144,6 +150,8 @@ extension ClusterNode: LinkClient {
   package func linkDown(_ peer: LinkPeer, reason: LinkEnd) {
     strangers[UInt64(peer.context)] = nil
     names.forget(peer)
+    mailboxCalls[ObjectIdentifier(peer)] = nil
+    remoteMonitors[ObjectIdentifier(peer)] = nil
     if reason == .stalled { linkMonitor.linkStalled(to: peer.name, in: core.state) }
     guard peer.id.rawValue != 0 else { return }
     // A caller is told that its link has ended, so an answer that is lost with it isn't counted.
@@ -186,7 +194,9 @@ extension ClusterNode: LinkClient {
 
   package func writable(_ peer: LinkPeer, stream: UInt16) {
     switch stream {
-    case NodeStream.names: names.goOn(peer)
+    case NodeStream.names:
+      remoteMonitors[ObjectIdentifier(peer)]?.sendRequests()
+      names.goOn(peer)
     case NodeStream.messages:
       gateways[peer.id]?.goOn()
     case NodeStream.entries, NodeStream.sessions: sessions.writable(peer.id)
@@ -233,8 +243,9 @@ extension ClusterNode: LinkClient {
       guard isOfThisCluster(peer) else { return }
       noteSpace(of: peer.id, isLow: unsafe message.first == 1)
     case NodeKind.version: versions.received(unsafe Array(message), from: peer.name)
+    case NodeKind.mailboxNotice: unsafe received(notice: message, from: peer)
     case NodeKind.names: unsafe names.received(peer, message)
-    case NodeKind.epoch, NodeKind.clock, NodeKind.wake, NodeKind.usage:
+    case NodeKind.epoch, NodeKind.clock, NodeKind.wake, NodeKind.usage, NodeKind.hold:
       unsafe sessions.received(message, kind: kind, from: peer)
     case NodeKind.channel:
       guard peer.id.rawValue != 0, let channel = Self.channel(stream) else { return }
@@ -259,11 +270,27 @@ extension ClusterNode: LinkClient {
       return unsafe sessions.called(call, entry: message)
     }
     if call.stream == NodeStream.farewells { return departingPeers.called(peer, call) }
+    if call.kind == EntityCalls.kind { return unsafe sessions.entities.called(call, message) }
+    if call.stream == NodeStream.messages { return unsafe calledMailbox(peer, call, message) }
+    unsafe callProgram(call, from: peer.id, message)
+  }
+
+  package func calledItself(_ call: IncomingCall, message: UnsafeRawBufferPointer) {
+    guard let callTaker else { return unsafe callProgram(call, from: links.id, message) }
+    unsafe callTaker.called(call, from: links.id.rawValue, message)
+  }
+
+  package func cancelledItself(_ call: IncomingCall) {
+    onCancelled?(NodeCall(call: call, from: links.id))
+  }
+
+  private func callProgram(_ call: IncomingCall, from id: NodeID, _ message: UnsafeRawBufferPointer)
+  {
     guard let onCall = unsafe onCall else {
       _ = unsafe links.fail(call, code: 1, UnsafeRawBufferPointer(start: nil, count: 0))
       return
     }
-    unsafe onCall(NodeCall(call: call, from: peer.id), message)
+    unsafe onCall(NodeCall(call: call, from: id), message)
   }
 
   package func undelivered(_ peer: LinkPeer, stream: UInt16, messages: Int) {
@@ -273,7 +300,9 @@ extension ClusterNode: LinkClient {
   }
 
   package func cancelled(_ peer: LinkPeer, _ call: IncomingCall) {
-    if call.stream == NodeStream.calls { onCancelled?(NodeCall(call: call, from: peer.id)) }
+    if call.stream == NodeStream.messages { mailboxCalls[ObjectIdentifier(peer)]?.cancelled(call) }
+    guard call.stream == NodeStream.calls, call.kind != EntityCalls.kind else { return }
+    onCancelled?(NodeCall(call: call, from: peer.id))
   }
 }
 

@@ -30,6 +30,41 @@ extension ClusterNode {
     return gateway.drain(delayingMonitors: !departure.awaitsWorkers)
   }
 
+  func calls(of peer: LinkPeer) -> MailboxCalls {
+    let calls = mailboxCalls[ObjectIdentifier(peer)] ?? MailboxCalls(peer, links)
+    mailboxCalls[ObjectIdentifier(peer)] = calls
+    return calls
+  }
+
+  func monitors(of peer: LinkPeer) -> RemoteMonitors {
+    let monitors = remoteMonitors[ObjectIdentifier(peer)] ?? RemoteMonitors(peer, links)
+    remoteMonitors[ObjectIdentifier(peer)] = monitors
+    return monitors
+  }
+
+  func received(notice bytes: UnsafeRawBufferPointer, from peer: LinkPeer) {
+    var reader = unsafe ByteReader(bytes)
+    guard let (notice, id) = MailboxNotice.read(&reader), let prefix: UInt8 = prefixes[peer.id],
+      prefixes.life(of: peer.id) == peer.life
+    else { return }
+    switch notice {
+    case .pause, .resume:
+      gateways[peer.id]?.setPaused(MailboxID(id, node: prefix), notice == .pause)
+    case .monitor: monitors(of: peer).serve(id, prefix: prefix)
+    }
+  }
+
+  func tickMailboxes() {
+    for calls in mailboxCalls.values { calls.tick() }
+    for waiting in deferredPosts.values { waiting.tick() }
+    for gateway in gateways.values { gateway.tick() }
+  }
+
+  /// Tells `told` of each name that this node and another one both have. Nil ends that.
+  package func reportNameConflicts(to told: (([UInt8], NodeID) -> Void)?) {
+    names.reportConflicts(to: told)
+  }
+
   // MARK: Calls
 
   /// Calls a node; see `LinkTable.call`.

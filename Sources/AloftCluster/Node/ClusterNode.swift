@@ -58,6 +58,8 @@ package final class ClusterNode: @unchecked Sendable {
   var gateways: [NodeID: NodeGateway] = [:]
   var prefixes = MailboxPrefixes()
   var deferredPosts: [ObjectIdentifier: DeferredPosts] = [:]
+  var mailboxCalls: [ObjectIdentifier: MailboxCalls] = [:]
+  var remoteMonitors: [ObjectIdentifier: RemoteMonitors] = [:]
   var strangers: [UInt64: LinkPeer] = [:]
   var strangersMet: UInt64 = 0
   var writes: StoreWrites = StoreWrites()
@@ -297,6 +299,7 @@ package final class ClusterNode: @unchecked Sendable {
       self.storeLog?.advance()
       self.followSeeds()
       if let log = self.options.onVersions { self.versions.logChanges(in: self.core, to: log) }
+      self.tickMailboxes()
       self.departure.tick()
       self.departingPeers.forgetThoseGone()
       self.sessions.tick()
@@ -366,6 +369,17 @@ package final class ClusterNode: @unchecked Sendable {
 
   /// Requests a change of the cluster; `answer` is called once.
   package func request(_ request: ClusterRequest, _ answer: @escaping (RequestOutcome) -> Void) {
+    guard case .leave = request, !isStopped else { return submit(request, answer) }
+    // A node that has left can't save for its entities any more.
+    sessions.entities.drain(withinMs: .max) { [self] in
+      submit(request) { [self] outcome in
+        if outcome != .done { departure.reopenEntities() }
+        answer(outcome)
+      }
+    }
+  }
+
+  private func submit(_ request: ClusterRequest, _ answer: @escaping (RequestOutcome) -> Void) {
     core.needsTwoVoters = sessions.store.hasReplicated
     if isStopped { return answer(.unknown) }
     requestsMade += 1

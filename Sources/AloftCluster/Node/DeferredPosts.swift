@@ -6,28 +6,39 @@ import AloftQueue
 ///
 /// They wait here, in a queue for each mailbox, and later ones for that mailbox behind them. The
 /// first of a queue waits at the mailbox, among its other senders. While too many wait, the peer
-/// gets no credit, so its senders are told `full` in the end.
+/// is asked to pause their mailboxes. If more come, as from an earlier release, it gets no credit.
 @safe
 final class DeferredPosts: @unchecked Sendable {
   // @unchecked: used on the home loop only.
 
-  /// Bytes from which on the credit is held, until half of them are delivered.
-  private static let bytesMax: Int = 4 << 20
+  /// Bytes from which on mailboxes are paused: those with a share worth it, until they have all.
+  private static let pauseBytes: Int = 4 << 20
+  private static let pausedShareBytes: Int = 64 << 10
+  /// Bytes from which on the credit is held, until half of them are delivered. Some 6 MiB may be
+  /// on the link when a pause begins.
+  private static let bytesMax: Int = 64 << 20
   /// What a message costs beside its bytes.
   private static let headerBytes: Int = 64
 
-  private final class Queue {
-    /// The next one last.
-    private var front: [MessageBlock] = []
-    private var back: [MessageBlock] = []
+  private enum Item {
+    case message(MessageBlock)
+    case call(MailboxCall)
+  }
 
-    deinit { for block in front + back { MessageBlock.release(block) } }
+  private final class Queue {
+    var bytes: Int = 0
+    var isPaused: Bool = false
+    /// The next one last.
+    private var front: [Item] = []
+    private var back: [Item] = []
+
+    deinit { for case .message(let block) in front + back { MessageBlock.release(block) } }
 
     var count: Int { front.count + back.count }
 
-    func append(_ block: MessageBlock) { back.append(block) }
+    func append(_ item: Item) { back.append(item) }
 
-    func popFirst() -> MessageBlock? {
+    func popFirst() -> Item? {
       if front.isEmpty { (front, back) = (back.reversed(), []) }
       return front.popLast()
     }
@@ -35,10 +46,11 @@ final class DeferredPosts: @unchecked Sendable {
 
   /// It owns this object.
   private unowned let node: ClusterNode
-  private let peer: LinkPeer
+  fileprivate let peer: LinkPeer
   /// There is a queue, which may be empty, as long as a message waits at the mailbox.
   private var queues: [MailboxID: Queue] = [:]
   private var bytes: Int = 0
+  private var pausedAt: UInt64 = 0
   private(set) var holdsCredit: Bool = false
   /// When a mailbox last took one, or the first had to wait.
   private(set) var movedAt: UInt64
@@ -62,10 +74,35 @@ final class DeferredPosts: @unchecked Sendable {
     let block: MessageBlock = unsafe EventLoop.newMessage(copying: post.bytes)
     unsafe block.header.pointee.tag = post.tag
     unsafe block.header.pointee.priority = post.priority
+    if hasQueue(for: id) { return append(.message(block), cost: Self.cost(block), for: id) }
     bytes += Self.cost(block)
-    if let queue: Queue = queues[id] { return queue.append(block) }
     queues[id] = Queue()
     wait(block, at: id)
+  }
+
+  /// Its mailbox must have a queue.
+  func append(_ call: MailboxCall) {
+    append(.call(call), cost: Self.headerBytes + call.byteCount, for: call.mailbox)
+  }
+
+  private func append(_ item: Item, cost: Int, for id: MailboxID) {
+    guard let queue: Queue = queues[id] else { preconditionFailure("nothing waits before it") }
+    queue.append(item)
+    queue.bytes += cost
+    bytes += cost
+    guard bytes > Self.pauseBytes, queue.bytes > Self.pausedShareBytes, !queue.isPaused else {
+      return
+    }
+    queue.isPaused = true
+    MailboxNotice.pause.send(about: id, to: peer, by: node.links)
+  }
+
+  func tick() {
+    guard node.loop.turnTime >= pausedAt + MailboxPauses.intervalNs else { return }
+    pausedAt = node.loop.turnTime
+    for (id, queue) in queues where queue.isPaused {
+      MailboxNotice.pause.send(about: id, to: peer, by: node.links)
+    }
   }
 
   /// After each record of the peer, because a new link begins with all of its credit.
@@ -103,14 +140,24 @@ final class DeferredPosts: @unchecked Sendable {
   /// Sends the messages for which there is room.
   private func sendQueue(for id: MailboxID) {
     guard let queue: Queue = queues[id] else { return }
-    while let block: MessageBlock = queue.popFirst() {
-      let cost: Int = Self.cost(block)
-      let priority: UInt8 = unsafe block.header.pointee.priority
-      let result: SendResult = EventLoop.send(block, to: id, priority: priority)
-      if result == .full || result == .busy { return wait(block, at: id) }
-      if result != .accepted { MessageBlock.release(block) }
-      finished(cost, isAccepted: result == .accepted)
+    while let item: Item = queue.popFirst() {
+      switch item {
+      case .call(let call):
+        // It waits for room by itself, and nothing overtakes it.
+        call.start(by: node.links)
+        queue.bytes -= Self.headerBytes + call.byteCount
+        finished(Self.headerBytes + call.byteCount, isAccepted: true)
+      case .message(let block):
+        let cost: Int = Self.cost(block)
+        queue.bytes -= cost
+        let priority: UInt8 = unsafe block.header.pointee.priority
+        let result: SendResult = EventLoop.send(block, to: id, priority: priority)
+        if result == .full || result == .busy { return wait(block, at: id) }
+        if result != .accepted { MessageBlock.release(block) }
+        finished(cost, isAccepted: result == .accepted)
+      }
     }
+    if queue.isPaused { MailboxNotice.resume.send(about: id, to: peer, by: node.links) }
     queues[id] = nil
     if queues.isEmpty { node.deferredPosts[ObjectIdentifier(peer)] = nil }
   }
@@ -126,7 +173,7 @@ extension ClusterNode {
       return deliver(&posts, beside: waiting)
     }
     while let post: Post = posts.next() {
-      if deliver(post, on: loop) { continue }
+      if deliver(post, of: peer, on: loop) { continue }
       let waiting: DeferredPosts = DeferredPosts(self, peer)
       deferredPosts[ObjectIdentifier(peer)] = waiting
       waiting.append(post)
@@ -136,7 +183,7 @@ extension ClusterNode {
 
   /// Returns false when the message has to wait.
   @inline(__always)
-  private func deliver(_ post: Post, on loop: EventLoop) -> Bool {
+  private func deliver(_ post: Post, of peer: LinkPeer, on loop: EventLoop) -> Bool {
     let id: MailboxID = MailboxID(rawValue: post.mailbox)
     let result: SendResult =
       if let holder: MessageBlock = post.holder {
@@ -146,8 +193,20 @@ extension ClusterNode {
       }
     if result == .accepted { return true }
     if result == .full || result == .busy { return false }
-    noteDroppedPost()
+    if post.mailbox == 0 {
+      unsafe monitors(of: peer).reported(post.bytes)
+    } else {
+      noteDroppedPost()
+    }
     return true
+  }
+
+  func calledMailbox(_ peer: LinkPeer, _ given: IncomingCall, _ bytes: UnsafeRawBufferPointer) {
+    guard let call = unsafe calls(of: peer).accept(given, bytes) else { return }
+    guard let waiting = deferredPosts[ObjectIdentifier(peer)], waiting.hasQueue(for: call.mailbox)
+    else { return call.start(by: links) }
+    waiting.append(call)
+    waiting.limitCredit()
   }
 
   /// Its sender was told that it is accepted, but its mailbox has ended.
@@ -160,9 +219,8 @@ extension ClusterNode {
   @inline(never)
   private func deliver(_ posts: inout PostReader, beside waiting: DeferredPosts) {
     while let post: Post = posts.next() {
-      if waiting.hasQueue(for: MailboxID(rawValue: post.mailbox)) || !deliver(post, on: loop) {
-        waiting.append(post)
-      }
+      let isBehind: Bool = waiting.hasQueue(for: MailboxID(rawValue: post.mailbox))
+      if isBehind || !deliver(post, of: waiting.peer, on: loop) { waiting.append(post) }
     }
     waiting.limitCredit()
   }

@@ -9,7 +9,7 @@ import AloftQueue
 /// room, senders on this loop get `full`, and the mailbox isn't served. When it is full as well,
 /// its senders get `full`, too.
 @safe
-final class NodeGateway: PeerWay, @unchecked Sendable {
+final class NodeGateway: PeerWay, MonitoringWay, @unchecked Sendable {
   // @unchecked: used on the home loop only.
   //
   // The node retains its gateways, and closes them before it ends.
@@ -19,6 +19,7 @@ final class NodeGateway: PeerWay, @unchecked Sendable {
   var mailbox = MailboxID(rawValue: 0)
   /// Taken from the mailbox, and not accepted by the link yet.
   private var held: Message?
+  private let pauses = MailboxPauses()
   private(set) var isDraining: Bool = false
   /// See `divertToTail`.
   private var tail: MailboxID?
@@ -49,20 +50,56 @@ final class NodeGateway: PeerWay, @unchecked Sendable {
 
   /// Passes a message to the link; returns the message when there is no room.
   private func pass(_ message: consuming Message) -> Message? {
-    let block = message.block
+    if !pauses.isEmpty, pauses.keep(message.block) { return nil }
+    if send(message.block) { return nil }
+    guard message.block.hasAttachment else { return message }
+    // The link may still take small messages, which must not overtake the call.
+    let id: MailboxID = unsafe message.block.header.pointee.target
+    pauses.pause(id, now: 0)
+    pauses.resume(id)
+    _ = pauses.keep(message.block)
+    return nil
+  }
+
+  /// Returns false when there is no room.
+  @inline(__always)
+  private func send(_ block: MessageBlock) -> Bool {
+    if block.hasAttachment, let ticket: CallTicket = block.ticket {
+      return unsafe node.calls(of: peer).send(block, ticket)
+    }
     let header = unsafe block.header
     let (id, tag) = unsafe (header.pointee.target, header.pointee.tag)
     let priority = unsafe header.pointee.priority
-    let result = unsafe message.withUnsafeBytes {
-      unsafe take($0, of: block, tag: tag, to: id, priority: priority)
-    }
-    if result == .full { return message }
+    let result = unsafe take(block.contents, of: block, tag: tag, to: id, priority: priority)
     if result == .closed { unsafe counts.pointee.messagesDropped += 1 }
-    return nil
+    return result != .full
+  }
+
+  func monitor(_ id: MailboxID, _ watch: EndWatch) {
+    // Released programs rely on a `link` outliving the other node's mailbox.
+    if !isDiscarding, !watch.hearsFailures { unsafe node.monitors(of: peer).add(watch, of: id) }
+  }
+
+  func setPaused(_ id: MailboxID, _ isPaused: Bool) {
+    if isPaused, !isDraining { return unsafe pauses.pause(id, now: node.loop.turnTime) }
+    pauses.resume(id)
+    advancePauses()
+  }
+
+  func tick() {
+    guard !pauses.isEmpty else { return }
+    unsafe pauses.expireSenders(on: node.loop)
+    advancePauses()
+  }
+
+  /// A gateway that ends passes on all that it has.
+  private func advancePauses() {
+    unsafe pauses.advance(now: isDraining ? .max : node.loop.turnTime, send)
   }
 
   /// The link has room again.
   func goOn() {
+    advancePauses()
     if let message = held.take() { held = pass(message) }
     serve()
   }
@@ -89,7 +126,7 @@ final class NodeGateway: PeerWay, @unchecked Sendable {
       if delayingMonitors { divertToTail() }
       unsafe node.loop.closeMailbox(mailbox, drain: true)
     }
-    return hasDrained && held == nil && ahead == 0
+    return hasDrained && held == nil && ahead == 0 && pauses.isEmpty
   }
 
   /// The monitors of the peer's mailboxes watch `mailbox`, which would end as soon as it is empty.
@@ -149,7 +186,7 @@ final class NodeGateway: PeerWay, @unchecked Sendable {
       loop.resumeMailbox(id)
       loop.closeMailbox(id, drain: loop.isRunning && depth(of: id) > 0)
     }
-    return held.take() == nil ? waiting : waiting + 1
+    return pauses.discard() + (held.take() == nil ? waiting : waiting + 1)
   }
 
   private func depth(of id: MailboxID) -> Int { unsafe node.loop.mailboxStatistics(id)?.depth ?? 0 }

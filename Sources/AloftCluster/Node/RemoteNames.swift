@@ -42,6 +42,7 @@ final class RemoteNames: @unchecked Sendable {
   private var outgoing: [UInt: Outgoing] = [:]
   /// What has come from other nodes, and had no time in its turn.
   private var backlogs: [NodeID: NameBacklog] = [:]
+  private var onConflict: ((Name, NodeID) -> Void)?
 
   typealias Name = [UInt8]
 
@@ -100,6 +101,7 @@ final class RemoteNames: @unchecked Sendable {
     removeAll()
     hasBegun = false
     isDetached = true
+    onConflict = nil
     guard let observer = names.observer as? Observer, observer.names === self else { return }
     observer.names = nil
   }
@@ -140,6 +142,30 @@ final class RemoteNames: @unchecked Sendable {
     }
     own.insert(name, target.rawValue)
     sendToAll(.came, target.rawValue, name)
+    reportConflicts(of: name)
+  }
+
+  func reportConflicts(to told: ((Name, NodeID) -> Void)?) {
+    guard !isDetached else { return }
+    onConflict = told
+    reportConflicts(from: 0)
+  }
+
+  private func reportConflicts(from start: Int) {
+    var place: Int = start
+    for _ in 0..<Self.namesPerTurn {
+      guard let (name, _, end) = own.next(from: place) else { return }
+      reportConflicts(of: name)
+      place = end
+    }
+    later { [place] in $0.reportConflicts(from: place) }
+  }
+
+  private func reportConflicts(of name: Name) {
+    guard onConflict != nil else { return }
+    for (id, held) in others where held[name] != nil && !hidden.contains(id) {
+      onConflict?(name, id)
+    }
   }
 
   fileprivate func unregistered(_ name: Name, _ target: Target) {
@@ -306,6 +332,7 @@ final class RemoteNames: @unchecked Sendable {
 
   private func enter(_ name: Name, _ mailbox: UInt64, of id: NodeID) {
     guard let target = target(mailbox, prefix: node.prefixes[id]) else { return }
+    if let onConflict, own[name] != nil { onConflict(name, id) }
     // Another node has the name: this one is entered when that one is removed.
     unsafe name.withUnsafeBytes { bytes in
       unsafe try? names.registerRemote(names.hashed(bytes), target)

@@ -42,6 +42,7 @@ package final class ClusterSessions: @unchecked Sendable {
   package private(set) var followers: OutboxFollowers!
   package private(set) var topics: NodeTopics!
   package private(set) var census: CensusTaker!
+  package private(set) var entities: EntityHost!
   private(set) var feeds: SharedFeeds!
   private(set) var announcer: Announcer!
   @safe @exclusivity(unchecked) private(set) var backend: (any SessionBackend)!
@@ -100,6 +101,7 @@ package final class ClusterSessions: @unchecked Sendable {
     feeds = SharedFeeds(followers)
     topics = NodeTopics(owner, requests, followers, secret, waiters, links, membership, scheduler)
     census = CensusTaker(owner, reader, requests, backend, links, membership, scheduler)
+    entities = EntityHost(owner, reader, requests, secret, links, scheduler)
     scheduler.begin { [unowned self] in turnEnds() }
     relay.begin(self)
     return storeBackend
@@ -179,6 +181,7 @@ package final class ClusterSessions: @unchecked Sendable {
 
   func received(_ message: UnsafeRawBufferPointer, kind: UInt8, from peer: LinkPeer) {
     switch kind {
+    case NodeKind.hold: unsafe entities.handovers.received(message, from: peer.id, now: now())
     case NodeKind.wake: unsafe followers.woken(message)
     case NodeKind.usage: unsafe usageReports?.received(message, from: peer.id)
     default:
@@ -207,6 +210,7 @@ package final class ClusterSessions: @unchecked Sendable {
   /// Called after each of the core's events, which may have changed anything.
   func coreChanged() {
     let core = node.core
+    if entities.workerCount > 0 { entities.checkLease(now: now()) }
     reader.acceptsUntil = core.acceptsUntil
     owner.forms = core.state.forms
     let wasAccepting: Bool = exchange(&owner.isAccepting, with: core.isAccepting)
@@ -295,7 +299,10 @@ package final class ClusterSessions: @unchecked Sendable {
 
   /// Slots may have become ready, or have another owner.
   private func slotsMoved() {
-    while let event: SlotEvent = owner.nextSlotEvent() { dispatcher?.handle(event) }
+    while let event: SlotEvent = owner.nextSlotEvent() {
+      dispatcher?.handle(event)
+      entities.alarms.handle(event)
+    }
     attachments.reportOwed()
     reviewRequests()
     requests.service.recalls.review(now: now())
@@ -321,6 +328,7 @@ package final class ClusterSessions: @unchecked Sendable {
     requests.forwarder.tick(now: now)
     followers.tick(now: now)
     topics.tick(now: now)
+    entities.tick(now: now)
     overload.tick(at: owner, now: now) { node.options.onOverload?($0) }
   }
 
@@ -336,6 +344,10 @@ package final class ClusterSessions: @unchecked Sendable {
   private func clusterChanged(index: UInt64) {
     let core = node.core
     relay.nodeNumber.store(Int(core.identity.id.rawValue), ordering: .relaxed)
+    let isSameMember: Bool =
+      core.identity == owner.identity
+      && core.state.isCurrent(core.identity.id, core.identity.incarnation)
+    entities.clusterChanged(from: owner.epoch, isPlanned: isSameMember)
     owner.clusterChanged(
       core.state, index: index, identity: core.identity, leaseEnds: core.leaseEnds, now: now())
     // Before the new owners are told that they may begin.
@@ -404,6 +416,7 @@ package final class ClusterSessions: @unchecked Sendable {
     dispatcher?.deliverNews()
     dispatcher?.restored()
     followers.restored()
+    entities.alarms.rescan()
   }
 
   // MARK: The turn's end
@@ -437,6 +450,7 @@ package final class ClusterSessions: @unchecked Sendable {
     relay.end()
     backend.stop()
     serve(nil)
+    entities.stop()
     requests.stop()
     attachments.stop()
     followers.stop()

@@ -8,8 +8,11 @@ package import AloftSession
 package struct NodeSessionAccess: SessionAccess {
   private let sessions: ClusterSessions
   private let principal: Principal
+  fileprivate var ownerTerm: UInt64
 
-  package init(_ sessions: ClusterSessions, _ principal: Principal) {
+  /// - Parameter ownerTerm: fences its writes, as `SessionRequest.ownerTerm` describes.
+  package init(_ sessions: ClusterSessions, _ principal: Principal, ownerTerm: UInt64 = 0) {
+    self.ownerTerm = ownerTerm
     self.sessions = sessions
     self.principal = principal
   }
@@ -41,9 +44,10 @@ package struct NodeSessionAccess: SessionAccess {
     milliseconds: UInt32,
     _ answer: @escaping Wrote
   ) {
-    let request = SessionRequest(
+    var request = SessionRequest(
       id: session, principal: principal, key: key, expected: expected,
       operation: operation)
+    request.ownerTerm = ownerTerm
     sessions.writeInOrder(request, deadline: deadline(milliseconds), answer)
   }
 
@@ -135,9 +139,11 @@ package struct NodeSessionAccess: SessionAccess {
 package final class NamedSessionAccess: SessionAccess {
   private weak var node: ClusterNode?
   private let name: [UInt8]
+  private let fence: OwnerFence?
 
   /// - Parameter name: the principal's name; empty for `Principal.anyone`.
-  package init(_ node: ClusterNode, principal name: [UInt8]) {
+  package init(_ node: ClusterNode, principal name: [UInt8], fence: OwnerFence? = nil) {
+    self.fence = fence
     self.node = node
     self.name = name
   }
@@ -156,7 +162,10 @@ package final class NamedSessionAccess: SessionAccess {
   /// Returns nil after `refuse`, if there can't be such a session.
   private func find(_ session: String, else refuse: Wrote) -> (NodeSessionAccess, SessionID)? {
     let found: Found? = found
-    if let found, let id = found.keys.id(text: session) { return (found.access, id) }
+    if var found, let id = found.keys.id(text: session) {
+      if let fence, fence.id == id { found.access.ownerTerm = fence.term }
+      return (found.access, id)
+    }
     refuse(SessionOutcome(found == nil ? .notAccepting : .unknown))
     return nil
   }

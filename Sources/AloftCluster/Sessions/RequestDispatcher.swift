@@ -82,9 +82,11 @@ final class RequestDispatcher {
     request.hasCallersKey = request.key != 0 && owner.hasFifthForm
     if !hasSequence, request.key == 0 { request.key = newKey() }
     let id: SessionID = request.id
+    let ownerTerm: UInt64 = request.ownerTerm
     let pending = PendingRequest(id, request.principal, .write(request), deadline: deadline) {
       outcome, _ in answer(outcome)
     }
+    pending.ownerTerm = ownerTerm
     carryOut(router.routeInOrder(pending, hasSequence: hasSequence, at: owner))
   }
 

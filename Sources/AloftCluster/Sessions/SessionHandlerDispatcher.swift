@@ -28,9 +28,8 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
   private let told: (SessionHandling) -> Void
   /// By the place in their IDs: a slot, or this node.
   private var running: [UInt16: Set<SessionID>] = [:]
-  /// Slots whose sessions are still to be reported, and the sessions that are next.
-  private var slots: [Slot] = []
-  private var ids: [SessionID] = []
+  /// The sessions that are still to be reported.
+  private var scan: SlotScan
   private var stopping: [SessionID] = []
   private var isStarting = false
   private var isOver = false
@@ -49,7 +48,7 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
     self.scheduler = scheduler
     self.told = told
     store = owner.store
-    ids = owner.store.listLocal()
+    scan = SlotScan(of: owner, beginningWith: owner.store.listLocal())
     readySlots = (0..<UInt16(Slot.count)).map { owner.isReady(Slot(rawValue: $0)) }
   }
 
@@ -59,7 +58,7 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
     switch event {
     case .ready(let slot):
       readySlots[Int(slot.rawValue)] = true
-      slots.append(slot)
+      scan.add(slot)
       goOnLater()
     case .lost(let slot):
       readySlots[Int(slot.rawValue)] = false
@@ -88,25 +87,18 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
   private func goOn() {
     if isOver { return }
     deliverNews()
-    var left = Self.startsPerTurn
-    while left > 0, !isOver {
-      if let id = ids.popLast() {
-        left -= 1
-        // The slot may have been lost in between, or the session may have ended.
-        if !isRunning(id), id.slot.map(isReady) ?? true {
-          look(id) { start(id, $0, $1, isNew: false) }
-        }
-      } else if let slot = slots.popLast() {
-        // Thousands may be lost at once, so they stay in the list until their turn.
-        if isReady(slot) { ids = store.list(slot: slot) }
-      } else {
-        return
+    for _ in 0..<Self.startsPerTurn {
+      guard !isOver, let id: SessionID = scan.next() else { return }
+      // The slot may have been lost in between, or the session may have ended.
+      if !isRunning(id), id.slot.map(isReady) ?? true {
+        look(id) { start(id, $0, $1, isNew: false) }
       }
     }
     goOnLater()
   }
 
   private func start(_ id: SessionID, _ principal: Principal, _ view: SessionView, isNew: Bool) {
+    if principal == .ofEntity(id) { return }
     guard running[id.place, default: []].insert(id).inserted else { return }
     told(.started(id, principal, view, isNew: isNew))
   }
@@ -176,7 +168,7 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
     }
     for number in 0..<UInt16(Slot.count) {
       let slot = Slot(rawValue: number)
-      if isReady(slot) { slots.append(slot) }
+      if isReady(slot) { scan.add(slot) }
     }
     goOnLater()
   }

@@ -30,7 +30,7 @@ package final class CallRequest: Sendable {
 
   /// Any thread, never blocks: starts `call`, and takes over the reference unless it throws.
   /// `completion` is called once, by a job of the calling loop, or else of the mailbox's.
-  /// - Throws: `closed`, `notCallable`.
+  /// - Throws: `closed`.
   package static func start(
     _ call: PendingCall, _ payload: MessageBlock, to id: MailboxID, priority: UInt8,
     _ completion: @escaping (PendingCall.Outcome) -> Void
@@ -43,11 +43,9 @@ package final class CallRequest: Sendable {
     _ call: PendingCall, _ payload: MessageBlock, to id: MailboxID, priority: UInt8,
     for caller: PendingCall.Caller
   ) throws(AloftError) {
-    guard id.node == 0 else {
-      throw AloftError(
-        .notCallable, "the mailbox is on node \(id.node): send to it, or call that node itself")
+    guard EventLoop.isReachable(id), let home = callingLoop ?? loop(of: id) else {
+      throw .mailboxEnded
     }
-    guard EventLoop.isOpen(id), let home = callingLoop ?? loop(of: id) else { throw .mailboxEnded }
     call.start(on: home, key: nil, caller)
     let ticket = CallTicket(call)
     if sendIfRoom(call, ticket, payload, to: id, priority) { return }
@@ -98,7 +96,7 @@ package final class CallRequest: Sendable {
         .notCallable, "the name \(KeptKey(key)) belongs to a connection, which can't reply")
     }
     let id = MailboxID(rawValue: target.rawValue)
-    return EventLoop.isOpen(id) ? id : nil
+    return EventLoop.isReachable(id) ? id : nil
   }
 
   private static var callingLoop: EventLoop? {
@@ -107,7 +105,7 @@ package final class CallRequest: Sendable {
   }
 
   private static func loop(of id: MailboxID) -> EventLoop? {
-    EventLoop.withExistingLoop(id.loop) { $0 }
+    EventLoop.withExistingLoop(id.firstHop.loop) { $0 }
   }
 
   func send(to id: MailboxID) {
@@ -121,7 +119,8 @@ package final class CallRequest: Sendable {
       case .accepted: call.isAccepted(by: id)
       case .timedOut: call.fail(call.timeOutError)
       case .closed where name != nil: CallsAwaitingNames.shared.add(self)
-      case .closed, .tooLarge: call.fail(PendingCall.endError(of: id))
+      case .tooLarge: call.fail(RemoteGateways.tooLarge(payload.byteCount, for: id))
+      case .closed: call.fail(PendingCall.endError(of: id))
       }
     }
   }

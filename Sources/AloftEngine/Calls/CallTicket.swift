@@ -16,6 +16,9 @@ package final class CallTicket: Sendable {
   /// Whether the caller still waits.
   package var isAwaited: Bool { !call.isOver }
 
+  /// The time that the whole call may take.
+  package var limitMs: UInt64 { call.milliseconds }
+
   /// Takes over the reference if it returns true; false if the caller waits no longer.
   package func reply(_ block: MessageBlock) -> Bool {
     call.answer(.success(MessageBlock.detaching(block)))

@@ -103,7 +103,7 @@ final class CallsAwaitingNames: @unchecked Sendable {
 
   private func lookUp(_ line: Line) {
     guard let owner = owner(of: line) else { return }
-    EventLoop.withMailboxLoop(owner) { [self] loop in
+    EventLoop.withMailboxLoop(owner.firstHop) { [self] loop in
       // By a job: this may be called from within a send that has failed.
       loop.executeUnrefused { [self] in send(line, to: owner) }
     }

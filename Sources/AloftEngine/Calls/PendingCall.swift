@@ -1,4 +1,4 @@
-import AloftAtomics
+public import AloftAtomics
 package import AloftQueue
 import Synchronization
 
@@ -107,7 +107,8 @@ package final class PendingCall: @unchecked Sendable {
   /// From here on it ends with the mailbox, whoever holds the message by then.
   func isAccepted(by id: MailboxID) {
     stage.store(.accepted, ordering: .sequentiallyConsistent)
-    guard !isOver else { return }
+    // Another node watches its own mailbox.
+    guard !isOver, id.node == 0 else { return }
     if let loop = EventLoop.current, loop.number == id.loop { return arrived(on: loop) }
     // Released unrun by a loop that has ended.
     let watch = EndWatch { [self] _ in failWithMailbox() }
@@ -222,11 +223,18 @@ package final class PendingCall: @unchecked Sendable {
 
   /// For a mailbox that has ended, alone or with its runtime.
   static func endError(of id: MailboxID) -> AloftError {
+    guard id.node == 0 else { return .mailboxEnded }
     let isShutDown: Bool? = EventLoop.withExistingLoop(id.loop) {
       $0.stopRequested.load(ordering: .acquiring)
     }
     return isShutDown ?? true ? .runtimeClosed : .mailboxEnded
   }
+}
+
+extension AloftError.Code {
+  /// A handler at another node has refused the call with an error of its own, whose description is
+  /// the message.
+  public static let refused = Self(value: 60)
 }
 
 extension AloftError {

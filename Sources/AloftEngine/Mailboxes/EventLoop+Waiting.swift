@@ -140,7 +140,8 @@ extension EventLoop {
     withExistingLoop(number, body) != nil
   }
 
-  private func await(_ waiting: WaitingSend) {
+  func await(_ waiting: WaitingSend) {
+    if waiting.target.node != 0, PausedMailboxes.keep(waiting) { return }
     guard let state = unsafe findMailbox(waiting.id),
       unsafe !state.pointee.flags.contains(.draining) || waiting.isAccepted
     else { return waiting.finish(.closed) }

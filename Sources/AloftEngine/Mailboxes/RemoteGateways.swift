@@ -17,6 +17,12 @@ open class RemoteWay: MailboxHandler, @unchecked Sendable {
   ) -> SendResult { .closed }
 }
 
+/// A way that hears of the ends of the other node's mailboxes.
+package protocol MonitoringWay {
+  /// On the way's loop.
+  func monitor(_ id: MailboxID, _ watch: EndWatch)
+}
+
 /// The ways that begin on one loop, by the number of the node where they lead.
 @safe
 struct RemoteWays: ~Copyable {
@@ -145,7 +151,11 @@ package enum RemoteGateways {
     let bytes = unsafe UnsafeRawBufferPointer(
       start: shared.header.pointee.bytes, count: Int(shared.header.pointee.count))
     let tag = unsafe shared.header.pointee.tag
-    if let result = unsafe sendHere(bytes, of: shared, tag: tag, id, priority) {
+    if PausedMailboxes.contains(id) { return .full }
+    // A call needs more than its bytes, so it goes through the mailbox.
+    if !shared.hasAttachment,
+      let result = unsafe sendHere(bytes, of: shared, tag: tag, id, priority)
+    {
       if result == .accepted { MessageBlock.release(shared) }
       return result
     }
@@ -160,6 +170,7 @@ package enum RemoteGateways {
   static func send(
     copying bytes: UnsafeRawBufferPointer, to id: MailboxID, priority: UInt8
   ) -> SendResult {
+    if PausedMailboxes.contains(id) { return .full }
     if let result = unsafe sendHere(bytes, of: nil, tag: 0, id, priority) { return result }
     guard let mailbox = mailbox(for: id.node), limit(below: bytes.count, for: id) == nil else {
       return .closed
@@ -265,6 +276,9 @@ extension EventLoop {
 }
 
 extension MailboxID {
+  /// The mailbox of this process that messages for this one enter.
+  var firstHop: MailboxID { node == 0 ? self : RemoteGateways.mailbox(for: node) ?? self }
+
   /// The same mailbox as another node names it; with node 0, as its own does.
   package init(_ id: MailboxID, node: UInt8) {
     self.init(rawValue: id.rawValue & ~(0xFF << 56) | UInt64(node) << 56)

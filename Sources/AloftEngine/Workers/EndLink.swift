@@ -59,12 +59,16 @@ private final class MonitorErrand: Sendable {
 }
 
 extension EventLoop {
-  /// Any thread: calls `watch` at the mailbox's end, or now if it has ended. Of a mailbox on
-  /// another node only the link to that node is known here: the link's end is reported.
+  /// Any thread: calls `watch` at the mailbox's end, or now if it has ended. A mailbox on
+  /// another node also ends with the link to that node.
   package static func monitor(_ id: MailboxID, _ watch: EndWatch) {
     if id.node != 0 {
       guard let way = RemoteGateways.mailbox(for: id.node) else { return watch.notify(.gone) }
-      return monitor(way, watch)
+      monitor(way, watch)
+      return withMailboxLoop(way) { loop in
+        let handler = unsafe loop.findMailbox(way)?.pointee.handler?.takeUnretainedValue()
+        (handler as? any MonitoringWay)?.monitor(id, watch)
+      }
     }
     // A job that finds no loop, or one that has ended, is released unrun.
     let errand = MonitorErrand(watch)

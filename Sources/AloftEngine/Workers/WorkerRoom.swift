@@ -147,8 +147,8 @@ package final class EndWatches {
 public enum EndReason: Hashable, Sendable {
   /// It had ended before, or never existed.
   case gone
-  /// It was closed, or its worker has ended for good. For a mailbox on another node: the link to
-  /// that node has ended.
+  /// It was closed, or its worker has ended for good. For a mailbox on another node, the link to
+  /// that node may have ended instead.
   case closed
   /// Its handler failed, and there was no supervisor to restart it. Also reported if that was
   /// before.
@@ -172,7 +172,7 @@ public enum EndReason: Hashable, Sendable {
 package final class EndWatch: @unchecked Sendable {
   // @unchecked: the flag is atomic; the action is immutable and called once.
   private let isTold = Atomic<Bool>(false)
-  let hearsFailures: Bool
+  package let hearsFailures: Bool
   private let isMoot: (() -> Bool)?
   private let action: (EndReason) -> Void
 
@@ -188,7 +188,7 @@ package final class EndWatch: @unchecked Sendable {
 
   deinit { notify(.shutdown) }
 
-  var isOver: Bool { isTold.load(ordering: .relaxed) || isMoot?() ?? false }
+  package var isOver: Bool { isTold.load(ordering: .relaxed) || isMoot?() ?? false }
 
   package func notify(_ reason: EndReason) {
     guard !isTold.exchange(true, ordering: .acquiringAndReleasing) else { return }

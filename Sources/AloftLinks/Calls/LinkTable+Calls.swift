@@ -12,7 +12,10 @@ extension LinkTable {
     to id: NodeID, stream: UInt16, kind: UInt8, _ bytes: UnsafeRawBufferPointer, timeout: UInt32,
     _ answer: @escaping (CallOutcome) -> Void
   ) -> CallStart {
-    guard let state = unsafe byID[Int(id.rawValue)] else { return .noLink }
+    guard let state = unsafe byID[Int(id.rawValue)] else {
+      return unsafe OwnCalls(table: self).start(
+        to: id, stream: stream, kind: kind, bytes, timeout: timeout, .closure(answer))
+    }
     return unsafe call(
       state, stream: stream, kind: kind, bytes, timeout: timeout, .closure(answer))
   }
@@ -22,7 +25,10 @@ extension LinkTable {
     to id: NodeID, stream: UInt16, kind: UInt8, _ bytes: UnsafeRawBufferPointer, timeout: UInt32,
     word: UInt32
   ) -> CallStart {
-    guard let state = unsafe byID[Int(id.rawValue)] else { return .noLink }
+    guard let state = unsafe byID[Int(id.rawValue)] else {
+      return unsafe OwnCalls(table: self).start(
+        to: id, stream: stream, kind: kind, bytes, timeout: timeout, .word(word))
+    }
     return unsafe call(state, stream: stream, kind: kind, bytes, timeout: timeout, .word(word))
   }
 
@@ -82,7 +88,7 @@ extension LinkTable {
 
   /// Reports a call's end.
   @inline(__always)
-  private func complete(_ owner: CallOwner, _ outcome: CallOutcome) {
+  func complete(_ owner: CallOwner, _ outcome: CallOutcome) {
     switch owner {
     case .closure(let answer): answer(outcome)
     case .word(let word):
@@ -99,7 +105,9 @@ extension LinkTable {
     let stream = unsafe slot.pointee.stream
     let link = unsafe slot.pointee.link
     unsafe calls.pointee.remove(slot)
-    if let peer = peers[number], peer.isUp, unsafe peer.state.pointee.link == link {
+    if number == OwnCalls.number {
+      OwnCalls(table: self).cancel(call)
+    } else if let peer = peers[number], peer.isUp, unsafe peer.state.pointee.link == link {
       // If there is no room for this message, the peer's work is wasted; its answer is dropped.
       unsafe writeControl(
         peer.state, RecordHeader(.cancel, stream: stream, word: call.rawValue), orElse: { _ in })
@@ -126,7 +134,9 @@ extension LinkTable {
   ) -> LinkSendResult {
     guard let state = unsafe byNumber.pointee.find(call.peer), unsafe state.pointee.isUp,
       unsafe state.pointee.link == call.link
-    else { return .noLink }
+    else {
+      return unsafe OwnCalls(table: self).answer(call, code: type == .reply ? nil : kind, bytes)
+    }
     unsafe keepBusy(state, call.stream)
     let result = unsafe put(state, type, call.stream, kind, (call.number, 0), bytes)
     if call.stream == options.answersStream, result == .accepted {
@@ -152,7 +162,11 @@ extension LinkTable {
 
   func reportCancelled(_ over: [IncomingCall]) {
     for call in over {
-      if let peer: LinkPeer = peers[Int(call.peer)] { unsafe client.cancelled(peer, call) }
+      if call.peer == OwnCalls.number {
+        unsafe client.cancelledItself(call)
+      } else if let peer: LinkPeer = peers[Int(call.peer)] {
+        unsafe client.cancelled(peer, call)
+      }
     }
   }
 
@@ -259,7 +273,7 @@ extension LinkTable {
   // MARK: Time
 
   /// One timer of the loop serves all calls.
-  private func armCallTimer(at tick: UInt64) {
+  func armCallTimer(at tick: UInt64) {
     unsafe calls.pointee.armed = tick
     let now = loop.turnTime / 1_000_000
     let delay = max(tick.saturatingMinus(now), 1)
@@ -284,7 +298,9 @@ extension LinkTable {
       let index = UInt64(unsafe slot - calls.pointee.slots)
       let call = unsafe UInt64(slot.pointee.generation) << 32 | index
       let owner = unsafe calls.pointee.remove(slot)
-      if let peer = peers[number], peer.isUp, unsafe peer.state.pointee.link == link {
+      if number == OwnCalls.number {
+        OwnCalls(table: self).cancel(CallID(rawValue: call))
+      } else if let peer = peers[number], peer.isUp, unsafe peer.state.pointee.link == link {
         unsafe writeControl(
           peer.state, RecordHeader(.cancel, stream: stream, word: call), orElse: { _ in })
       }

@@ -62,6 +62,11 @@ package struct OpenCalls {
 
   mutating func removeAll() -> [IncomingCall] { removeAll { _ in true } }
 
+  /// The call as it has arrived, because a cancellation doesn't repeat its kind.
+  func original(of call: IncomingCall) -> IncomingCall {
+    entries[Key(link: call.link, number: call.number)]?.call ?? call
+  }
+
   package func contains(_ call: IncomingCall) -> Bool {
     let key = Key(link: call.link, number: call.number)
     return handled == key || entries[key] != nil

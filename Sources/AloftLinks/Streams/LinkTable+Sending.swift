@@ -225,6 +225,8 @@ extension LinkTable {
         options.unacknowledgedMax
       } else if isAnswer, number == options.answersStream {
         options.answersWaitingMax
+      } else if type == .call, options.messageStreams.contains(where: { $0.contains(number) }) {
+        options.postsWaitingMax
       } else {
         type == .post ? options.postsWaitingMax : options.creditBytes
       }

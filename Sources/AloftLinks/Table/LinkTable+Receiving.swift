@@ -268,8 +268,9 @@ extension LinkTable {
       let call = unsafe IncomingCall(
         peer: state.pointee.number, link: state.pointee.link, number: header.word,
         stream: header.stream, kind: header.kind, timeout: 0)
+      let known: IncomingCall = openCalls.original(of: call)
       let wasOpen: Bool = unsafe calls.pointee.open.remove(call)
-      if wasOpen || call.stream != options.answersStream { unsafe client.cancelled(peer, call) }
+      if wasOpen || call.stream != options.answersStream { unsafe client.cancelled(peer, known) }
     case .identity:
       identify(
         peer, id: NodeID(rawValue: header.kind), incarnation: Incarnation(rawValue: header.word))

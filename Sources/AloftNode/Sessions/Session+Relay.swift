@@ -82,8 +82,9 @@ extension Session: ReadableSession {
   nonisolated(nonsending) private func write(
     _ operation: SessionOperation, expected: UInt64?
   ) async throws -> UInt64 {
-    let request = SessionRequest(
+    var request = SessionRequest(
       id: id, principal: principal, expected: expected, operation: operation)
+    request.ownerTerm = ownerTerm
     let outcome: SessionOutcome = unsafe await withUnsafeContinuation { task in
       sessions.node.relay.write(request, milliseconds: sessions.milliseconds) { outcome, _ in
         unsafe task.resume(returning: outcome)

@@ -20,6 +20,8 @@ public struct Session: ClusterSession {
   /// The principal to which it belongs.
   public let principal: Principal
   package let sessions: Sessions
+  /// For a session that a ``SessionHandler`` was given, the term that fences its writes; else 0.
+  var ownerTerm: UInt64 = 0
 
   package init(id: SessionID, principal: Principal, sessions: Sessions) {
     self.id = id
@@ -72,7 +74,15 @@ public struct Session: ClusterSession {
     case atLeast(UInt64)
   }
 
-  private var caller: RoutedCaller<NodeRoute> { sessions.caller(id, principal) }
+  /// The same session for a caller whose writes follow a failover.
+  package var unfenced: Session { sessions.session(id, principal: principal) }
+
+  var route: NodeRoute {
+    NodeRoute(node: sessions.node, principal: principal, ownerTerm: ownerTerm)
+  }
+  var caller: RoutedCaller<NodeRoute> {
+    RoutedCaller(route, id, milliseconds: sessions.milliseconds)
+  }
   public var calls: SessionCalls { SessionCalls(caller) }
 
   /// Reads the session, and has a quorum or the database confirm its state or its absence. So the

@@ -16,8 +16,11 @@ internal import AloftSession
 /// the session is started on another one with the stored state, and attached clients get the events
 /// that they have not acknowledged.
 ///
-/// A node that was cut off learns late that others serve its sessions. Until `stopped`, its writes
-/// are refused, so acting on outdated information does no harm.
+/// A node that was cut off learns late that others serve its sessions. So the writes through a
+/// ``Session`` that the handler was given are refused, with `notAccepting`, once the session has
+/// had another owner: acting on outdated information does no harm. Writes by the session's ID
+/// follow a failover, as any caller's do. For a worker with a state and timers, use an
+/// ``EntityHandler``.
 ///
 /// **Threads**: the node's loop; must not block. Write from a task, or with the functions of
 /// ``Sessions`` that are for the loop.
@@ -51,40 +54,47 @@ extension Sessions {
     let sessions = self
     _ = await here { inner in
       guard let handler else { return inner.serve(nil) }
-      // The principals of sessions, for events of sessions that don't exist any more.
       let known = Known()
-      inner.serve { sessions.notify(handler, $0, known) }
+      inner.serve { [owner = inner.owner] in sessions.notify(handler, $0, known, owner) }
     }
   }
 
-  /// The principals of known sessions.
+  /// What each session was started with, also for events of those that don't exist any more.
   private final class Known {
-    var principals: [SessionID: Principal] = [:]
+    var starts: [SessionID: (principal: Principal, term: UInt64)] = [:]
   }
 
-  private func notify(_ handler: any SessionHandler, _ handling: SessionHandling, _ known: Known) {
+  private func notify(
+    _ handler: any SessionHandler, _ handling: SessionHandling, _ known: Known,
+    _ owner: SessionOwner
+  ) {
     switch handling {
     case .started(let id, let principal, let view, let isNew):
-      known.principals[id] = principal
-      handler.started(
-        Session(id: id, principal: principal, sessions: self), Session.Contents(view), isNew: isNew)
+      known.starts[id] = (principal, OwnerFence(of: id, at: owner).term)
+      guard let session = session(id, known) else { return }
+      handler.started(session, Session.Contents(view), isNew: isNew)
     case .changed(let id, let principal, let view):
-      handler.changed(Session(id: id, principal: principal, sessions: self), Session.Contents(view))
+      known.starts[id]?.principal = principal
+      guard let session = session(id, known) else { return }
+      handler.changed(session, Session.Contents(view))
     case .published(let id, let number):
       guard let session = session(id, known) else { return }
       handler.published(session, number: number)
     case .ended(let id, let isExpired):
       guard let session = session(id, known) else { return }
-      known.principals[id] = nil
+      known.starts[id] = nil
       handler.ended(session, isExpired: isExpired)
     case .stopped(let id):
       guard let session = session(id, known) else { return }
-      known.principals[id] = nil
+      known.starts[id] = nil
       handler.stopped(session)
     }
   }
 
   private func session(_ id: SessionID, _ known: Known) -> Session? {
-    known.principals[id].map { Session(id: id, principal: $0, sessions: self) }
+    guard let (principal, term) = known.starts[id] else { return nil }
+    var session = Session(id: id, principal: principal, sessions: self)
+    session.ownerTerm = term
+    return session
   }
 }

@@ -40,7 +40,7 @@ extension Session {
   public func regenerate(principal: Principal? = nil) async throws -> Session {
     let heir: NodeRoute = sessions.route(principal ?? self.principal)
     let milliseconds: UInt32 = sessions.milliseconds
-    let copy: SessionID = try await sessions.route(self.principal).ask { [id] access, promise in
+    let copy: SessionID = try await route.ask { [id] access, promise in
       guard let new: NodeSessionAccess = heir.access else { return }
       SessionRegeneration(of: id, from: access, to: new, milliseconds: milliseconds)
         .run { promise.complete(($0, $1)) }

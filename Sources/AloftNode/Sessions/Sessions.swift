@@ -197,13 +197,14 @@ package struct NodeRoute: SessionRoute {
   package typealias Contents = Session.Contents
   let node: Node
   let principal: Principal
+  var ownerTerm: UInt64 = 0
 
   package func execute(_ body: sending @escaping () -> Void) {
     node.relay.execute(body)
   }
   package var updateScope: UpdateScope { UpdateScope(node, principal) }
   package var access: NodeSessionAccess? {
-    node.sessionsHere.map { NodeSessionAccess($0, principal) }
+    node.sessionsHere.map { NodeSessionAccess($0, principal, ownerTerm: ownerTerm) }
   }
 }
 

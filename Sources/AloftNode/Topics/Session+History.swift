@@ -17,7 +17,6 @@ extension Session {
       let last: UInt64 = try await read().nextEvent - 1
       if try await self.events(from: last, max: 1).events == [packed()] { return }
     }
-    let caller: RoutedCaller<NodeRoute> = sessions.caller(id, principal)
     let operation: SessionOperation =
       await sessions.here(\.topics.areAvailable) == true
       ? .publishAll(EventPublication.body([EventPublication(key: key, events: events)]))

@@ -67,7 +67,9 @@ final class RunSupervisor: Sendable {
   // MARK: Tracking
 
   /// Looks at a task now, and keeps track of it until it has ended.
-  func attend(to session: Session, _ contents: Session.Contents? = nil) {
+  func attend(to given: Session, _ contents: Session.Contents? = nil) {
+    // A run stays at its node when its session moves. The record's version fences its writes.
+    let session: Session = given.unfenced
     let isFirst: Bool = state.withLock { state in
       if state.isOver { return false }
       var entry: Entry = state.entries[session.id] ?? Entry(session: session)

@@ -23,6 +23,8 @@ package final class PendingRequest {
   /// Called once.
   package let answer: Answer
 
+  /// See ``SessionRequest/ownerTerm``.
+  @safe @exclusivity(unchecked) package var ownerTerm: UInt64 = 0
   /// The last entry that this node had applied when it was first requested.
   @safe @exclusivity(unchecked) var since: UInt64?
   /// The answer if no better one comes.

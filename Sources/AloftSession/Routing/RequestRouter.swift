@@ -71,6 +71,9 @@ package struct RequestRouter: ~Copyable {
       request.server = nil
       return returned(request, needsUpgrade ? .needsForm(form) : SessionOutcome(.notAccepting))
     }
+    if request.ownerTerm != 0, request.ownerTerm != owner.term(of: request.id) {
+      return finish(request, SessionOutcome(because: .fenced))
+    }
     if request.since == nil { request.since = owner.knownIndex }
     let server: NodeID? = owner.server(of: request.id)
     request.server = server

@@ -68,6 +68,9 @@ extension SessionReason {
         + "raise the limit"
     case .queueFull(let count):
       "\(count) operations are waiting, and there is no room or time for more: try again later"
+    case .fenced:
+      "the session has had another owner since its handler was started, so the handler's writes "
+        + "are refused: leave them to the present owner"
     case .outcomeForgotten:
       "an earlier write has this key, but the session has had too many since to keep its result"
     case .badNumber, .moved, .notReady, .lent, .unresolvable: nil

@@ -21,6 +21,8 @@ package enum SessionReason: Hashable, Sendable {
   case weaker(voters: UInt64)
   /// Another node serves the session. Its number is 0 if this node knows none.
   case moved(to: NodeID)
+  /// The write is a former owner's. No message or snapshot has this reason.
+  case fenced
   /// The slot's former owner may still serve it for so long at most; 0 if that isn't known.
   case notReady(waitMs: UInt64)
   /// The write has to wait for the end of a loan.
@@ -44,6 +46,7 @@ package enum SessionReason: Hashable, Sendable {
 /// The numbers that stand for a reason, and not for a quantity.
 private enum Sentinel {
   static var noEvent: UInt64 { 1 }
+  static var fenced: UInt64 { 1 }
   static var lent: UInt64 { .max }
   static var diskLow: UInt64 { 0xFFFF_FFFF }
   static var keysFull: UInt64 { 0xFFFF_FFFE }
@@ -71,6 +74,7 @@ extension SessionOutcome {
       case .weaker(let voters): outcome(.weaker, voters)
       case .moved(let node): outcome(.moved, UInt64(node.rawValue))
       case .notReady(let waitMs): outcome(.notReady, waitMs)
+      case .fenced: outcome(.notAccepting, Sentinel.fenced)
       case .lent: outcome(.notReady, Sentinel.lent)
       case .queueFull(let count): outcome(.busy, count)
       case .memoryFull(let limit): outcome(.busy, limit)
@@ -100,6 +104,7 @@ extension SessionOutcome {
     case .malformed where number >= EntryForm.fourth: .needsForm(UInt8(clamping: number))
     case .weaker: .weaker(voters: number)
     case .moved: .moved(to: NodeID(rawValue: UInt8(exactly: number) ?? 0))
+    case .notAccepting where number == Sentinel.fenced: .fenced
     case .notReady: isLent ? .lent : .notReady(waitMs: number)
     case .busy where number == Sentinel.diskLow: .diskLow
     case .busy where number == Sentinel.keysFull: .keysFull

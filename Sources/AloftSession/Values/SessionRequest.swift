@@ -58,6 +58,8 @@ package struct SessionRequest: Hashable, Sendable {
   package var operation: SessionOperation
   /// Set by the node that asks; never taken from a client.
   package var sequence = WriteSequence()
+  /// Unless it is 0, the node that asks must own the session in this term. It isn't sent.
+  package var ownerTerm: UInt64 = 0
 
   package init(
     id: SessionID, principal: Principal, key: UInt64 = 0, expected: UInt64? = nil,

@@ -1,0 +1,30 @@
+/// Activations that are visited in turn, a few at a time.
+struct ActivationRing {
+  private(set) var all: [Activation] = []
+  /// Those before it have been visited in this round.
+  private var place: Int = 0
+
+  var count: Int { all.count }
+  var isAtEnd: Bool { place >= all.count }
+
+  mutating func append(_ activation: Activation) { all.append(activation) }
+
+  mutating func rewind() { place = 0 }
+
+  /// Nil at the round's end.
+  mutating func next() -> Activation? {
+    if isAtEnd { return nil }
+    place += 1
+    return all[place - 1]
+  }
+
+  /// Removes what `next` has returned. Returns false if the ring has been rewound since.
+  mutating func remove(_ visited: Activation) -> Bool {
+    guard place > 0, all[place - 1] === visited else { return false }
+    place -= 1
+    all.swapAt(place, all.count - 1)
+    all.removeLast()
+    if all.isEmpty { all = [] }
+    return true
+  }
+}

@@ -1,0 +1,63 @@
+import AloftSession
+
+/// Why a call to an entity, or one of its saves, has failed.
+package struct EntityError: Error, Sendable {
+  /// The numbers are the codes by which nodes refuse each other's calls.
+  package enum Code: UInt8, Sendable {
+    /// The owner doesn't host the kind. Earlier releases and stopping nodes answer this, too.
+    case unhosted = 1
+    /// The node that was asked can't serve the entity now. The call hasn't run.
+    case unavailable
+    /// The entity has no room or no time for the call, which hasn't run.
+    case busy
+    /// The call may have run, and repeating it with a key can tell.
+    case interrupted
+    /// The call may have run, and isn't worth repeating.
+    case uncertain
+    /// The handler has failed.
+    case thrown
+    case limit
+    case weaker
+    case invalid
+    case cancelled
+  }
+
+  static let unavailable = EntityError(
+    .unavailable,
+    "no node could serve it in time: check that enough nodes are up and reach each other, and on "
+      + "PostgreSQL the database")
+  static let unhosted = EntityError(
+    .unhosted,
+    "its owner doesn't host this kind: every node with slots must, so finish the deploy, or give "
+      + "the other nodes a weight of 0")
+  static let late = EntityError(.uncertain, "there was no answer in time: the call may have run")
+  static let lost = EntityError(
+    .interrupted, "its node has stopped serving it meanwhile: the call may have run")
+  package static let ended = EntityError(.unavailable, "the node has ended")
+
+  package let code: Code
+  package let text: String
+
+  package init(_ code: Code, _ text: String) {
+    self.code = code
+    self.text = text
+  }
+
+  /// Of a save; nil if it was done.
+  init?(_ outcome: SessionOutcome) {
+    guard let sentence: String = outcome.sentence(durable: "the durability `durable`") else {
+      return nil
+    }
+    text = "the handler has run, but its save isn't confirmed: \(sentence)"
+    code =
+      switch outcome.code {
+      case .tooLarge, .principalFull, .storeFull: .limit
+      case .weaker: .weaker
+      case .busy, .forbidden, .malformed: .uncertain
+      default: .interrupted
+      }
+  }
+}
+
+/// A reply, or why there is none.
+package typealias EntityAnswer = Result<[UInt8], EntityError>

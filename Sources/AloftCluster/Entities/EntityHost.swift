@@ -1,0 +1,323 @@
+import AloftEngine
+package import AloftLinks
+import AloftMembership
+import AloftSession
+
+/// The entities of a node. An entity is a named session with a worker at the session's owner, so
+/// ownership, leases, fences and storage are those of the sessions.
+///
+/// Only an ``Activation`` takes memory here; an idle entity is nothing but its session. Used on the
+/// node's home loop only.
+package final class EntityHost {
+  /// The time that one kind of work may take in a row.
+  static var stretchNs: UInt64 { 2_000_000 }
+  /// All of 100,000 idle entities are visited in four seconds.
+  private static var idleVisitsPerTick: Int { 256 }
+  /// Beyond these, alarms and stops wait, so that a burst of them can't overload the storage.
+  private static var writesMax: Int { 4_096 }
+  /// The table grows in so many parts, one at a time.
+  private static var shardCount: Int { 64 }
+
+  let owner: SessionOwner
+  let links: LinkTable
+  let scheduler: SessionScheduler
+  let handovers: EntityHandovers
+  let alarms: EntityAlarms
+  let isUnfenced: Bool
+  @safe @exclusivity(unchecked) package private(set) var calls: EntityCalls!
+  package internal(set) var workerCount: Int = 0
+  /// Counts the gaps in the node's lease. No worker outlives one.
+  @safe @exclusivity(unchecked) private(set) var leasePeriod: UInt64 = 0
+  /// Changes when the node was declared down, after which no new owner waits for its workers.
+  private(set) var membership: UInt64 = 0
+  /// Since when the node is stopping its workers for good.
+  @safe @exclusivity(unchecked) private(set) var drainingSince: UInt64?
+  private let reader: OwnerReader
+  private let requests: RequestDispatcher
+  private var kinds: [EntityKind] = []
+  @safe @exclusivity(unchecked) private var table: [[SessionID: Activation]]
+  private var active = ActivationRing()
+  private var watched = ActivationRing()
+  @safe @exclusivity(unchecked) private var hadLease: Bool = false
+  @safe @exclusivity(unchecked) private var writeCount: Int = 0
+  /// All activations have to hear of a change soon.
+  private var isReviewing: Bool = false
+  private var isWorkScheduled: Bool = false
+  private var draining: EntityDrain?
+  private var stragglerCount: Int = 0
+
+  init(
+    _ owner: SessionOwner, _ reader: OwnerReader, _ requests: RequestDispatcher,
+    _ secret: ClusterSecret, _ links: LinkTable, _ scheduler: SessionScheduler
+  ) {
+    self.owner = owner
+    self.reader = reader
+    self.requests = requests
+    self.links = links
+    self.scheduler = scheduler
+    isUnfenced = owner.store.has(.entitiesUnfenced)
+    table = Array(repeating: [:], count: Self.shardCount)
+    alarms = EntityAlarms(owner)
+    handovers = EntityHandovers(owner, links, alarms)
+    calls = EntityCalls(for: self, secret)
+  }
+
+  /// Hosts a kind from now on.
+  package func add(_ kind: EntityKind) throws(EntityError) {
+    guard !scheduler.hasStopped else { throw .ended }
+    guard !kinds.contains(where: { $0.name == kind.name }) else {
+      let name = String(decoding: kind.name, as: UTF8.self)
+      throw EntityError(.invalid, "the node hosts the kind '\(name)' already: keep the first one")
+    }
+    kinds.append(kind)
+    alarms.begin()
+  }
+
+  // MARK: Calls
+
+  /// Another node's call.
+  package func called(_ call: IncomingCall, _ bytes: UnsafeRawBufferPointer) {
+    guard
+      let (request, name) = try? unsafe EntityRequest.read(bytes, of: call, now: scheduler.now())
+    else { return refuse(call, EntityError(.invalid, "the call is malformed")) }
+    accept(request, name: EntityName(bytes: unsafe Array(bytes[name])))
+  }
+
+  func accept(_ request: EntityRequest, name: @autoclosure () -> EntityName) {
+    guard admits(request), request.id.slot.map(owner.isReady) == true else {
+      // On a store, this has the slot loaded before others.
+      _ = owner.peek(request.id, by: .anyone, now: request.arrivedAt)
+      return answer(request, .failure(.unavailable))
+    }
+    guard let found: Activation = activation(request.id) ?? activate(request.id, name()) else {
+      return answer(request, .failure(.unhosted))
+    }
+    found.accept(request)
+  }
+
+  /// A draining node runs only the calls that can't go to the next owner instead.
+  func admits(_ request: EntityRequest) -> Bool {
+    guard let drainingSince else { return true }
+    if case .local = request.caller, request.arrivedAt < drainingSince { return true }
+    return request.chain & chainBit != 0 && draining != nil
+  }
+
+  func isAwaited(_ request: EntityRequest) -> Bool {
+    switch request.caller {
+    case .local(let call): !call.isOver
+    case .remote(let call): links.openCalls.contains(call)
+    }
+  }
+
+  func answer(_ request: EntityRequest, _ answer: EntityAnswer) {
+    switch (request.caller, answer) {
+    case (.local(let call), _): if !call.isOver { calls.returned(call, answer) }
+    case (.remote(let call), .failure(let error)): refuse(call, error)
+    case (.remote(let call), .success(let reply)):
+      _ = unsafe reply.withUnsafeBytes { unsafe links.reply(to: call, $0) }
+    }
+  }
+
+  private func refuse(_ call: IncomingCall, _ error: EntityError) {
+    _ = unsafe Array(error.text.utf8.prefix(4_096)).withUnsafeBytes {
+      unsafe links.fail(call, code: error.code.rawValue, $0)
+    }
+  }
+
+  // MARK: For its parts
+
+  var chainBit: UInt64 { 1 &<< UInt64(owner.identity.id.rawValue) }
+  var hasRoomForWrites: Bool { writeCount < Self.writesMax }
+
+  func isServing(now: UInt64) -> Bool {
+    reader.isInTime(now) && owner.isServing && owner.isClockSet && !scheduler.hasStopped
+  }
+
+  func clockMs(at time: UInt64) -> UInt64 { owner.clock(now: time) ?? 0 }
+
+  func activation(_ id: SessionID) -> Activation? { table[Int(id.place) % Self.shardCount][id] }
+
+  /// Nil if the node doesn't host its kind.
+  func activate(_ id: SessionID, _ name: EntityName) -> Activation? {
+    guard let kind = kinds.first(where: { $0.name[...] == name.kind }) else { return nil }
+    let made = Activation(id, name, kind, at: self)
+    table[Int(id.place) % Self.shardCount][id] = made
+    active.append(made)
+    if kind.workerCount >= kind.options.activeMax { scheduleWork() }
+    return made
+  }
+
+  func watch(_ activation: Activation) {
+    activation.isWatched = true
+    watched.append(activation)
+  }
+
+  /// `done` must call ``writeReturned()``.
+  func write(
+    _ request: consuming SessionRequest, deadline: UInt64,
+    _ done: @escaping (SessionOutcome) -> Void
+  ) {
+    writeCount += 1
+    requests.writeInOrder(request, deadline: deadline, done)
+  }
+
+  func writeReturned() { writeCount -= 1 }
+
+  // MARK: Events of the node
+
+  /// Must also precede each renewal of the lease, which would hide a gap.
+  func checkLease(now: UInt64) {
+    let hasLease: Bool = reader.isInTime(now) && owner.isAccepting
+    guard hasLease != hadLease else { return }
+    hadLease = hasLease
+    if !hasLease { endLeasePeriod() }
+  }
+
+  private func endLeasePeriod() {
+    leasePeriod += 1
+    reviewAll()
+  }
+
+  /// Called before the node confirms a change of members or slots.
+  /// - Parameter isPlanned: the node is still the member that it was, so new owners wait for it.
+  func clusterChanged(from former: Epoch, isPlanned: Bool) {
+    guard workerCount > 0 else { return }
+    guard isPlanned else {
+      membership += 1
+      return endLeasePeriod()
+    }
+    handovers.begin(after: former, now: scheduler.now())
+    reviewAll()
+  }
+
+  func tick(now: UInt64) {
+    calls.tick()
+    handovers.tick(now: now)
+    guard !kinds.isEmpty else { return }
+    checkLease(now: now)
+    visitWatched()
+    alarms.tick(nowMs: clockMs(at: now))
+    work()
+  }
+
+  // MARK: Visits
+
+  private func reviewAll() {
+    active.rewind()
+    isReviewing = true
+    scheduleWork()
+  }
+
+  private func scheduleWork() {
+    guard !isWorkScheduled, !scheduler.hasStopped else { return }
+    isWorkScheduled = true
+    scheduler.after(milliseconds: 1) { [self] in
+      isWorkScheduled = false
+      work()
+    }
+  }
+
+  private func work() {
+    let isCrowded: Bool = kinds.contains { $0.workerCount > $0.options.activeMax }
+    if active.isAtEnd, !isReviewing { active.rewind() }
+    if hasRoomForWrites || !hadLease {
+      visitActive(countMax: isReviewing || isCrowded ? 1_024 : Self.idleVisitsPerTick)
+    }
+    if isReviewing, active.isAtEnd {
+      isReviewing = false
+      handovers.noteAllAdded(now: scheduler.now())
+    }
+    let hasAlarmsLeft: Bool = drainingSince == nil && alarms.ring(at: self)
+    if draining != nil { advanceDrain(now: scheduler.now()) }
+    if isReviewing || hasAlarmsLeft || draining != nil { scheduleWork() }
+  }
+
+  private func visitActive(countMax: Int) {
+    visit(countMax: countMax) { now in
+      guard let next: Activation = active.next() else { return false }
+      next.review(now: now)
+      if next.kind.workerCount > next.kind.options.activeMax { next.evict(now: now) }
+      if next.isSpent(now: now) { forget(next) }
+      return true
+    }
+  }
+
+  private func visitWatched() {
+    if watched.isAtEnd { watched.rewind() }
+    visit(countMax: watched.count) { now in
+      guard let next: Activation = watched.next() else { return false }
+      next.review(now: now)
+      if !next.isBusy { next.isWatched = !watched.remove(next) }
+      return true
+    }
+  }
+
+  /// Calls `body` with the time, until it returns false or has had its share of the turn.
+  func visit(countMax: Int, _ body: (UInt64) -> Bool) {
+    var end: UInt64?
+    for _ in 0..<countMax {
+      let now: UInt64 = scheduler.now()
+      guard now < end ?? .max, body(now) else { return }
+      end = end ?? now + Self.stretchNs
+    }
+  }
+
+  private func forget(_ spent: Activation) {
+    guard active.remove(spent) else { return }
+    let shard: Int = Int(spent.id.place) % Self.shardCount
+    table[shard][spent.id] = nil
+    if table[shard].isEmpty { table[shard] = [:] }
+  }
+
+  // MARK: The end
+
+  /// Lets the steps under way finish and stops all workers, while they can still save. Further
+  /// calls wait for the next owner. `next` is called once, possibly at once.
+  func drain(withinMs limit: UInt64, then next: @escaping () -> Void) {
+    let now: UInt64 = scheduler.now()
+    if draining == nil { draining = EntityDrain(of: watched.all, now: now) }
+    draining?.shorten(toMs: limit, now: now)
+    draining?.waiting.append(next)
+    advanceDrain(now: now)
+    if draining != nil { scheduleWork() }
+  }
+
+  /// The node stays after all.
+  func reopen() { if draining == nil { drainingSince = nil } }
+
+  private func advanceDrain(now: UInt64) {
+    if drainingSince == nil {
+      guard let stuck: [Activation] = draining?.endFirstPhase(now: now) else { return }
+      drainingSince = now
+      for activation in stuck { activation.abort() }
+      if workerCount > 0 { reviewAll() }
+    }
+    guard let over: EntityDrain = draining, workerCount == 0 || now >= over.end else { return }
+    draining = nil
+    for activation in workerCount > 0 ? active.all : watched.all { activation.abort() }
+    for next in over.waiting { next() }
+  }
+
+  /// A worker goes on with a step that was given up.
+  func noteStraggler(_ worker: EntityWorker) {
+    stragglerCount += 1
+    worker.onLateFinish = { [self] in stragglerCount -= 1 }
+  }
+
+  /// The node or its loop has ended.
+  func stop() {
+    assert(scheduler.hasStopped)
+    if !kinds.isEmpty { scheduler.loop.shutdown.noteCutOff(\.tasks, stragglerCount) }
+    let left: [Activation] = active.all
+    kinds = []
+    table = Array(repeating: [:], count: Self.shardCount)
+    active = ActivationRing()
+    watched = ActivationRing()
+    for activation in left { activation.abort() }
+    calls.stop()
+    // Those that wait find the node stopped, when its end is through.
+    nonisolated(unsafe) let waiting: [() -> Void] = draining.take()?.waiting ?? []
+    if unsafe waiting.isEmpty { return }
+    scheduler.loop.executeUnrefused { for next in unsafe waiting { next() } }
+  }
+}

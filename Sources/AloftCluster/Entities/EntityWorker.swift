@@ -1,0 +1,202 @@
+package import AloftEngine
+import Synchronization
+
+/// Why an entity leaves its node's memory.
+public enum EntityStopReason: Hashable, Sendable {
+  /// It has had no message for a while. It may still save.
+  case idle
+  /// Another node is about to serve it, or its node is stopping. It may still save.
+  case handOver
+  /// Its node's lease has ended, or it has failed or exceeded its time. Its saves are refused.
+  case cancelled
+}
+
+/// One piece of an entity's work. A worker's last step is always `stop`.
+package enum EntityStep: Sendable {
+  case call([UInt8])
+  case alarm
+  case stop(EntityStopReason)
+}
+
+/// The program's side of a worker. Called on the node's home loop.
+package protocol EntityBehavior: AnyObject {
+  /// Must lead to ``EntityWorker/finish(_:)``, now or later. No other step begins until then.
+  func perform(_ step: EntityStep)
+  /// The step under way should end soon. Called once at most.
+  func cancel()
+}
+
+/// One stay of an entity in a node's memory, as the program sees it.
+///
+/// A step collects its changes here, and they become one write when it ends. So the state, the
+/// alarm and the receipt of a call's key are stored together or not at all.
+package final class EntityWorker: @unchecked Sendable {
+  // @unchecked: any thread may use the draft, which is locked. The other variables belong to the
+  // home loop.
+
+  /// What a step has changed since its last write.
+  struct Changes {
+    enum Alarm {
+      case set(afterMs: UInt64)
+      case cancel
+    }
+
+    var state: [UInt8]?
+    var alarm: Alarm?
+
+    var isEmpty: Bool { state == nil && alarm == nil }
+  }
+
+  private struct Flush {
+    let changes: Changes
+    let done: @Sendable (EntityError?) -> Void
+  }
+
+  private struct Draft {
+    var state: [UInt8]
+    var hasAlarm: Bool
+    var changes = Changes()
+    var isInStep: Bool = false
+    var isFenced: Bool = false
+    /// Those that the home loop has yet to begin.
+    var flushes: [Flush] = []
+
+    mutating func takeFlushes() -> [Flush] {
+      defer { flushes = [] }
+      return flushes
+    }
+  }
+
+  private static let fenced = EntityError(
+    .unavailable, "the save is refused, because another worker may serve the entity by now")
+  private static let betweenSteps = EntityError(
+    .invalid, "an entity can change only while its handler runs: call it, or set an alarm")
+
+  package let name: String
+  package let home: EventLoop
+  private let draft: Mutex<Draft>
+  /// Nil once nothing that the worker does has an effect.
+  @safe @exclusivity(unchecked) private var activation: Activation?
+  /// Nil once it has stopped.
+  @safe @exclusivity(unchecked) private var behavior: (any EntityBehavior)?
+  @safe @exclusivity(unchecked) private(set) var isPerforming: Bool = false
+  /// Called when a step ends that was given up.
+  @safe @exclusivity(unchecked) var onLateFinish: (() -> Void)?
+  @safe @exclusivity(unchecked) private(set) var isStopping: Bool = false
+  @safe @exclusivity(unchecked) private(set) var isCancelled: Bool = false
+
+  init(of activation: Activation, _ record: EntityRecord, on home: EventLoop) {
+    self.activation = activation
+    self.home = home
+    name = activation.name.name
+    draft = Mutex(Draft(state: record.state, hasAlarm: record.alarmMs != nil))
+    behavior = activation.kind.makeBehavior(self)
+  }
+
+  // MARK: For the program, on any thread
+
+  package var state: [UInt8] { draft.withLock { $0.state } }
+  package var hasAlarm: Bool { draft.withLock { $0.hasAlarm } }
+
+  package func save(_ state: [UInt8]) throws(EntityError) {
+    guard state.count <= EntityRecord.stateBytesMax else {
+      throw EntityError(
+        .limit,
+        "an entity's state must have at most \(EntityRecord.stateBytesMax) bytes, not "
+          + "\(state.count)")
+    }
+    try change { draft in
+      draft.state = state
+      draft.changes.state = state
+    }
+  }
+
+  /// Nil cancels the alarm.
+  package func setAlarm(afterMs delay: UInt64?) throws(EntityError) {
+    try change { draft in
+      draft.hasAlarm = delay != nil
+      // Thousands of years are as good as more, and their sum with the time doesn't overflow.
+      draft.changes.alarm = delay.map { .set(afterMs: min($0, 1 << 48)) } ?? .cancel
+    }
+  }
+
+  private func change(_ body: (inout Draft) -> Void) throws(EntityError) {
+    let refusal: EntityError? = draft.withLock { draft in
+      if draft.isFenced { return Self.fenced }
+      guard draft.isInStep else { return Self.betweenSteps }
+      body(&draft)
+      return nil
+    }
+    if let refusal { throw refusal }
+  }
+
+  /// Stores the step's changes so far. `done` is called once, later, on the home loop.
+  package func flush(_ done: @escaping @Sendable (EntityError?) -> Void) throws(EntityError) {
+    try change { draft in
+      draft.flushes.append(Flush(changes: draft.changes, done: done))
+      draft.changes = Changes()
+    }
+    home.executeSurely { [self] in begin(draft.withLock { $0.takeFlushes() }) }
+  }
+
+  // MARK: For the program, on the home loop
+
+  /// Ends the step. A failure discards the changes that weren't flushed, and the worker.
+  package func finish(_ answer: EntityAnswer) {
+    guard isPerforming else { return }
+    let (flushes, changes): ([Flush], Changes) = draft.withLock { draft in
+      draft.isInStep = false
+      defer { draft.changes = Changes() }
+      return (draft.takeFlushes(), draft.changes)
+    }
+    begin(flushes)
+    isPerforming = false
+    onLateFinish.take()?()
+    if isStopping { behavior = nil }
+    guard let activation else { return stopUnlessTold() }
+    activation.finish(answer, changes, of: self)
+  }
+
+  private func begin(_ flushes: [Flush]) {
+    for flush in flushes {
+      activation?.flush(flush.changes, of: self, flush.done) ?? flush.done(Self.fenced)
+    }
+  }
+
+  // MARK: For its activation
+
+  /// See ``EntityRequest/chain``. A process may have several nodes, each on its own loop.
+  func chain(at host: EntityHost) -> UInt64 {
+    home === host.scheduler.loop ? activation?.chain ?? 0 : 0
+  }
+
+  func perform(_ step: EntityStep) {
+    assert(!isPerforming && !isStopping)
+    isPerforming = true
+    if case .stop = step { isStopping = true }
+    draft.withLock { draft in
+      draft.isInStep = true
+      if case .alarm = step { draft.hasAlarm = false }
+    }
+    behavior?.perform(step)
+  }
+
+  /// The step's result still counts, if it can be stored.
+  func cancel() {
+    guard !isCancelled else { return }
+    isCancelled = true
+    if isPerforming { behavior?.cancel() }
+  }
+
+  /// The entity goes on without this worker.
+  func detach() {
+    activation = nil
+    draft.withLock { $0.isFenced = true }
+    cancel()
+    stopUnlessTold()
+  }
+
+  private func stopUnlessTold() {
+    if !isPerforming, !isStopping { perform(.stop(.cancelled)) }
+  }
+}

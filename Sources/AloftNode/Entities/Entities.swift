@@ -1,0 +1,113 @@
+internal import Aloft
+internal import AloftAtomics
+public import AloftCluster
+internal import AloftEngine
+
+extension Node {
+  /// Hosts a kind of entity. Every node that owns slots must do so, soon after it has joined.
+  ///
+  /// ```swift
+  /// let counters = try await node.entities("counter") { _ in Counter() }
+  /// print(try await counters["visits"].call("add"))
+  /// ```
+  /// - Parameters:
+  ///   - kind: 1 to 48 bytes.
+  ///   - idleAfter: the time without work after which an entity leaves memory. Its state stays.
+  ///   - options: its durability and limits.
+  ///   - makeHandler: called when an entity that isn't in memory gets a call or an alarm.
+  /// - Throws: ``SessionFailure``: `invalid` for an option that isn't possible, or a kind that this
+  ///   node hosts already; `notAccepting` after the node's end.
+  @discardableResult
+  public func entities<Handler: EntityHandler>(
+    _ kind: String, idleAfter: Duration = .seconds(60), options: EntityOptions = EntityOptions(),
+    _ makeHandler: @escaping @Sendable (Entity) throws -> Handler
+  ) async throws -> Entities {
+    let all: Entities = entities(kind)
+    let added: Result<Void, EntityError>? = await sessions.here { inner in
+      Result { () throws(EntityError) in
+        try inner.entities.add(
+          EntityKind(kind, idleAfter: idleAfter, options) { worker in
+            EntityTask(Entity(worker: worker, siblings: all), makeHandler)
+          })
+      }
+    }
+    if case .failure(let error) = added ?? .failure(.ended) { throw error.thrown }
+    return all
+  }
+
+  /// The entities of a kind, only to call them.
+  public func entities(_ kind: String) -> Entities { Entities(node: self, kind: kind) }
+}
+
+/// The entities of one kind, in the whole cluster. **Threads**: any.
+public struct Entities: Sendable {
+  /// The node through which they are called.
+  public let node: Node
+  /// The name of their kind.
+  public let kind: String
+
+  /// The entity with this name of 1 to 200 bytes. It starts at its first call.
+  public subscript(name: String) -> EntityReference {
+    EntityReference(
+      node: node, name: Result { () throws(EntityError) in try EntityName(kind: kind, name: name) })
+  }
+}
+
+/// An entity, whichever node serves it. **Threads**: any.
+public struct EntityReference: Sendable {
+  let node: Node
+  let name: Result<EntityName, EntityError>
+
+  /// Calls the entity, and returns its reply when its changes are stored. A call that hasn't run
+  /// waits through a failover.
+  /// - Parameters:
+  ///   - message: up to 1 MiB.
+  ///   - key: an idempotency key of 1 to 255 bytes. With one, a call that may have run is repeated,
+  ///     too, and its changes are stored once. An entity keeps its last 256 keys for two minutes.
+  ///   - limit: for all attempts together.
+  /// - Throws: ``EntityFailure`` if the handler has thrown; `CancellationError`;
+  ///   ``SessionFailure``, where `busy` and `notAccepting` say that the call hasn't run, and
+  ///   `uncertain` that it may have.
+  @discardableResult
+  nonisolated(nonsending) public func call(
+    _ message: [UInt8], key: String? = nil, within limit: Duration = .seconds(10)
+  ) async throws -> [UInt8] {
+    let limitNs = UInt64(limit.shortLimitMilliseconds ?? .max) * 1_000_000
+    do throws(EntityError) {
+      let call = try EntityCall(
+        name.get(), message, key: key, deadline: ClusterNode.monotonicNow() + limitNs,
+        parent: EntityTask.current)
+      return try await answer(to: call).get()
+    } catch {
+      throw error.thrown
+    }
+  }
+
+  /// Calls with a text, and returns the reply as a text; both are UTF-8.
+  @discardableResult
+  nonisolated(nonsending) public func call(
+    _ text: String, key: String? = nil, within limit: Duration = .seconds(10)
+  ) async throws -> String {
+    String(decoding: try await call(Array(text.utf8), key: key, within: limit), as: UTF8.self)
+  }
+
+  nonisolated(nonsending) private func answer(to call: EntityCall) async -> EntityAnswer {
+    if Task.isCancelled { return .failure(EntityError(.cancelled, "")) }
+    let node: Node = node
+    let home: AloftEngine.EventLoop = node.eventLoop.engineLoop
+    return await withTaskCancellationHandler {
+      await Promise<EntityAnswer>.value(ended: .failure(.ended)) { promise in
+        guard home.isCurrent else {
+          return home.executeUnrefused { Self.start(call, at: node, promise) }
+        }
+        Self.start(call, at: node, promise)
+      }
+    } onCancel: {
+      home.executeUnrefused { node.sessionsHere?.entities.calls.cancel(call) }
+    }
+  }
+
+  private static func start(_ call: EntityCall, at node: Node, _ promise: Promise<EntityAnswer>) {
+    node.sessionsHere?.entities.calls.start(call) { promise.complete($0) }
+  }
+}

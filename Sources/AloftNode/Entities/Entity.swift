@@ -1,0 +1,119 @@
+internal import AloftAtomics
+internal import AloftClientCore
+public import AloftCluster
+internal import AloftEngine
+
+/// The behaviour of an entity: a worker for one name, of which the cluster has one at a time.
+///
+/// ```swift
+/// struct Counter: EntityHandler {
+///   func received(_ entity: Entity, _ message: [UInt8]) throws -> [UInt8] {
+///     try entity.save("\((Int(entity.text) ?? 0) + 1)")
+///     return entity.state
+///   }
+/// }
+/// ```
+/// Each method begins when the one before has returned, and its changes are stored. If one throws,
+/// its changes are discarded, and a new handler gets the next message.
+///
+/// **Threads**: one task on an event loop, so a handler may suspend but must not block. The task is
+/// cancelled when the node's lease ends.
+public protocol EntityHandler: SendableMetatype {
+  /// Handles a call and returns its reply, which is sent when the changes are stored.
+  nonisolated(nonsending) mutating func received(
+    _ entity: Entity, _ message: [UInt8]
+  ) async throws -> [UInt8]
+  /// The alarm is due. It is repeated until this has returned and its changes are stored.
+  nonisolated(nonsending) mutating func alarm(_ entity: Entity) async throws
+  /// The handler is about to be released. A process that dies doesn't call this.
+  nonisolated(nonsending) mutating func stopping(
+    _ entity: Entity, _ reason: EntityStopReason
+  ) async throws
+}
+
+extension EntityHandler {
+  /// Does nothing.
+  public func alarm(_ entity: Entity) {}
+  /// Does nothing.
+  public func stopping(_ entity: Entity, _ reason: EntityStopReason) {}
+}
+
+/// An entity's name, state and alarm, for its handler.
+///
+/// The changes of one call or alarm are stored together when the handler returns. **Threads**: any,
+/// while a method of the handler runs.
+public struct Entity: Sendable {
+  let worker: EntityWorker
+  /// The entities of its kind, to call others. A call to itself would wait for itself.
+  public let siblings: Entities
+
+  /// Its name within its kind.
+  public var name: String { worker.name }
+  /// What was last saved; empty for a new entity.
+  public var state: [UInt8] { worker.state }
+  /// The state as UTF-8.
+  public var text: String { String(decoding: state, as: UTF8.self) }
+  /// Whether an alarm is set. It is false when the alarm's handler begins.
+  public var hasAlarm: Bool { worker.hasAlarm }
+
+  /// Replaces the state. An entity with an empty state and no alarm is deleted.
+  /// - Throws: ``SessionFailure``: `limit` above 512 KiB; `notAccepting` if another worker may
+  ///   serve the entity by now; `invalid` if no method of the handler runs.
+  public func save(_ state: [UInt8]) throws {
+    do { try worker.save(state) } catch { throw error.thrown }
+  }
+
+  /// Replaces the state by a text, as UTF-8.
+  public func save(_ text: String) throws { try save(Array(text.utf8)) }
+
+  /// Sets the entity's one alarm. The delay counts from when the change is stored.
+  /// - Throws: as `save` does.
+  public func setAlarm(after delay: Duration) throws {
+    let milliseconds = UInt64(max(0, delay.milliseconds))
+    do { try worker.setAlarm(afterMs: milliseconds) } catch { throw error.thrown }
+  }
+
+  /// Removes the alarm, if there is one.
+  /// - Throws: as `save` does.
+  public func cancelAlarm() throws {
+    do { try worker.setAlarm(afterMs: nil) } catch { throw error.thrown }
+  }
+
+  /// Stores the changes so far, for a handler that is about to tell others of them.
+  /// - Throws: ``SessionFailure``. The handler is then cancelled and replaced.
+  nonisolated(nonsending) public func flush() async throws {
+    let error: EntityError? = await Promise<EntityError?>.value(ended: .ended) { [worker] promise in
+      do throws(EntityError) {
+        try worker.flush { promise.complete($0) }
+      } catch {
+        promise.complete(error)
+      }
+    }
+    if let error { throw error.thrown }
+  }
+}
+
+/// An entity's handler has thrown an error, so the changes that it hadn't flushed are discarded.
+public struct EntityFailure: Error, Hashable, Sendable, CustomStringConvertible {
+  /// The description of the handler's error.
+  public let description: String
+
+  /// An error for a handler to throw.
+  public init(_ description: String) { self.description = description }
+}
+
+extension EntityError {
+  /// As a program gets it.
+  var thrown: any Error {
+    switch code {
+    case .unhosted, .unavailable: SessionFailure(.notAccepting, text)
+    case .busy: SessionFailure(.busy, text)
+    case .interrupted, .uncertain: SessionFailure(.uncertain, text)
+    case .limit: SessionFailure(.limit, text)
+    case .weaker: SessionFailure(.weaker, text)
+    case .invalid: SessionFailure(.invalid, text)
+    case .thrown: EntityFailure(text)
+    case .cancelled: CancellationError()
+    }
+  }
+}

@@ -1,0 +1,79 @@
+internal import AloftAtomics
+internal import AloftCluster
+internal import AloftEngine
+
+/// Runs an entity's handler in one task, from its first step to its last.
+@safe
+final class EntityTask: EntityBehavior, @unchecked Sendable {
+  // @unchecked: the variables are used on the node's home loop only.
+
+  /// The entity whose handler the present task runs for.
+  @TaskLocal static var current: EntityWorker?
+
+  private let entity: Entity
+  private let makeHandler: @Sendable (Entity) throws -> any EntityHandler
+  @safe @exclusivity(unchecked) private var task: Task<Void, Never>?
+  @exclusivity(unchecked) private var waiting: UnsafeContinuation<EntityStep, Never>?
+
+  init(_ entity: Entity, _ makeHandler: @escaping @Sendable (Entity) throws -> any EntityHandler) {
+    self.entity = entity
+    self.makeHandler = makeHandler
+  }
+
+  func perform(_ step: EntityStep) {
+    if case .stop(.cancelled) = step { cancel() }
+    if let waiting = unsafe waiting.take() { return unsafe waiting.resume(returning: step) }
+    assert(task == nil)
+    // Detached, because the first caller's task-local values aren't the entity's.
+    task = Task.detached(executorPreference: loop) { [self] in
+      await Self.$current.withValue(entity.worker) { await run(from: step) }
+    }
+  }
+
+  func cancel() { task?.cancel() }
+
+  /// The home loop renews the node's lease, so it gets handlers only if there is no other.
+  private var loop: EventLoop {
+    let home: EventLoop = entity.worker.home
+    return home.siblings.dropFirst().randomElement() ?? home
+  }
+
+  private func run(from first: EntityStep) async {
+    var handler: (any EntityHandler)?
+    var step: EntityStep = first
+    while true {
+      var answer: EntityAnswer = .success([])
+      do {
+        switch step {
+        case .call(let message):
+          if handler == nil { handler = try makeHandler(entity) }
+          answer = .success(try await handler?.received(entity, message) ?? [])
+        case .alarm:
+          if handler == nil { handler = try makeHandler(entity) }
+          try await handler?.alarm(entity)
+        case .stop(let reason): try await handler?.stopping(entity, reason)
+        }
+      } catch {
+        answer = .failure(EntityError(.thrown, "\(error)"))
+      }
+      if case .stop = step {
+        handler = nil
+        return unsafe finish(answer, nil)
+      }
+      step = unsafe await withUnsafeContinuation { unsafe finish(answer, $0) }
+      CurrentTask.acquireResumption()
+    }
+  }
+
+  private func finish(_ answer: EntityAnswer, _ next: UnsafeContinuation<EntityStep, Never>?) {
+    let home: EventLoop = entity.worker.home
+    if home.isCurrent { return unsafe finishAtHome(answer, next) }
+    home.executeSurely { [self] in unsafe finishAtHome(answer, next) }
+  }
+
+  private func finishAtHome(_ answer: EntityAnswer, _ next: UnsafeContinuation<EntityStep, Never>?)
+  {
+    unsafe waiting = unsafe next
+    entity.worker.finish(answer)
+  }
+}

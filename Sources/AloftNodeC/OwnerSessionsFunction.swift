@@ -1,0 +1,31 @@
+// swift-format-ignore-file: AlwaysUseLowerCamelCase
+
+import AloftC
+import AloftCluster
+import AloftEngine
+import AloftSession
+import CAloft
+
+// `aloft_sessions.h` is its manual.
+
+@c @implementation
+public func aloft_node_sessions_as_owner(
+  _ node: OpaquePointer!, _ id: UnsafePointer<CChar>!, _ principal: UnsafePointer<CChar>!,
+  _ timeout_ms: UInt32, _ sessions: UnsafeMutablePointer<OpaquePointer?>!
+) -> Int32 {
+  unsafe SessionsHandle.create(at: sessions) {
+    let handle: ClusterHandle = unsafe try ClusterHandle.of(node)
+    guard handle.isHere else {
+      throw AloftError(ALOFT_EWRONGTHREAD, "this needs the node's loop: call it in on_started")
+    }
+    guard let inner: ClusterSessions = handle.node?.sessions else { throw AloftError.stopped }
+    guard let session: SessionID = unsafe try inner.keys?.id(text: givenText(id, "id")) else {
+      throw AloftError(ALOFT_ENOENT, "id isn't that of a session of this cluster")
+    }
+    let made = SessionsHandle(
+      .node(handle, principal: unsafe try principalName(principal)), handle.loop,
+      milliseconds: timeout_ms == 0 ? defaultPatience : timeout_ms)
+    made.fence = OwnerFence(of: session, at: inner.owner)
+    return made
+  }
+}
