@@ -165,7 +165,7 @@ let modules: [Target] = [
   cModule("CAloftSystem", in: "CSources/system"),
   cModule("CAloftVersion", in: "CSources/version"),
   // libc, with clocks, locks and threads; texts, values and files as people write them.
-  module("AloftSystem"),
+  module("AloftSystem", ["CAloftSystem"]),
   module("AloftAtomics", ["AloftSystem", "CAloftSystem"]),
   .target(
     name: "CAloftLoop", dependencies: ["CUV"], path: "CSources/loop",
@@ -243,7 +243,9 @@ let modules: [Target] = [
   ),
 
   // Floor 5: the rim.
-  module("Aloft", ["AloftAtomics", "AloftEngine", "AloftSystem", "AloftUV"] + loopLogic, spans),
+  module(
+    "Aloft", ["AloftAtomics", "AloftEngine", "AloftFigures", "AloftSystem", "AloftUV"] + loopLogic,
+    spans),
   module("AloftHTTP", ["Aloft", "AloftAtomics", "AloftHTTPCodec", "AloftSystem"]),
   module("AloftDeflate", ["AloftHTTP", "AloftHTTPCodec", "CZlib"]),
   module(
@@ -278,7 +280,7 @@ let modules: [Target] = [
     ]),
   module("AloftNodeHTTP", ["AloftCluster", "AloftNode"] + topicStream),
   // Figures of runtimes and pools, under the names by which operators know them.
-  module("AloftFigures", ["Aloft"]),
+  module("AloftFigures", ["AloftEngine", "AloftPool"]),
   // What operators look at over HTTP: figures, health, a live page.
   .target(
     name: "AloftOperations",

@@ -18,7 +18,7 @@ AT(aloft_allocator, allocate, 8);
 AT(aloft_allocator, release, 16);
 AT(aloft_allocator, context, 24);
 
-SIZE(aloft_runtime_options, 56);
+SIZE(aloft_runtime_options, 80);
 AT(aloft_runtime_options, struct_size, 0);
 AT(aloft_runtime_options, event_loops, 8);
 AT(aloft_runtime_options, connections_max, 12);
@@ -31,6 +31,18 @@ AT(aloft_runtime_options, processors_count, 36);
 AT(aloft_runtime_options, processors, 40);
 AT(aloft_runtime_options, blocking_threads_max, 48);
 AT(aloft_runtime_options, blocking_queue_max, 52);
+AT(aloft_runtime_options, stall_ms, 56);
+AT(aloft_runtime_options, on_stall, 64);
+AT(aloft_runtime_options, stall_context, 72);
+
+SIZE(aloft_stall, 64);
+SIZE(aloft_loop_snapshot, 88);
+SIZE(aloft_connection_snapshot, 48);
+SIZE(aloft_mailbox_snapshot, 56);
+SIZE(aloft_pool_snapshot, 40);
+SIZE(aloft_worker_snapshot, 32);
+SIZE(aloft_snapshot, 112);
+AT(aloft_snapshot, owner, 104);
 
 SIZE(aloft_connection_options, 88);
 AT(aloft_connection_options, struct_size, 0);
@@ -101,13 +113,14 @@ AT(aloft_target, kind, 8);
 
 SIZE(aloft_lease, 8);
 SIZE(aloft_lease_wait, 8);
-SIZE(aloft_pool_options, 88);
+SIZE(aloft_pool_options, 96);
 AT(aloft_pool_options, size, 8);
 AT(aloft_pool_options, checks_returns, 48);
 AT(aloft_pool_options, kept_per_loop, 68);
 AT(aloft_pool_options, open_ms_max, 72);
 AT(aloft_pool_options, answer_ms_max, 76);
 AT(aloft_pool_options, check_after_idle_ms, 80);
+AT(aloft_pool_options, open_retry_ms, 88);
 SIZE(aloft_pool_callbacks, 40);
 AT(aloft_pool_callbacks, on_open, 8);
 AT(aloft_pool_callbacks, on_drained, 32);

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/random.h>
 #include <unistd.h>
 
@@ -247,6 +248,7 @@ static void *run(void *argument) {
   sigset_t all;
   sigfillset(&all);
   pthread_sigmask(SIG_BLOCK, &all, NULL);
+  prctl(PR_SET_NAME, "aloft-libraft", 0, 0, 0);
   start(r);
   if (!r->dead) {
     uv_prepare_start(&r->prepare, on_prepare);

@@ -14,12 +14,14 @@
 @_exported public import enum AloftEngine.GroupPolicy
 @_exported public import enum AloftEngine.MailboxCloseReason
 @_exported public import struct AloftEngine.HashedName
+@_exported public import struct AloftEngine.LoopStall
 @_exported public import struct AloftEngine.MailboxOptions
 @_exported public import struct AloftEngine.MailboxStatistics
 @_exported public import enum AloftEngine.ProcessEnd
 @_exported public import struct AloftEngine.ProcessOptions
 @_exported public import struct AloftEngine.ProcessProgram
 @_exported public import enum AloftEngine.RouteResult
+@_exported public import struct AloftEngine.RuntimeSnapshot
 @_exported public import struct AloftEngine.SendCounts
 @_exported public import enum AloftEngine.SendResult
 @_exported public import struct AloftEngine.ShutdownReport

@@ -1,5 +1,5 @@
 internal import AloftAtomics
-internal import AloftEngine
+public import AloftEngine
 internal import AloftUV
 
 extension Runtime {
@@ -46,6 +46,12 @@ extension Runtime {
     /// logger of the runtime's service, if there is one (`AloftService`), else to standard error, a
     /// line a second at most.
     public var onUncaughtError: (@Sendable (UncaughtError) -> Void)?
+    /// A loop that stays in one turn for this long is reported, once and up to half of the time
+    /// later. A thread samples the loops while they work; with nil there is no such thread.
+    public var stallThreshold: Duration? = .milliseconds(500)
+    /// Told of each stalled loop, on that thread, for which the runtime's end waits. Without it,
+    /// stalls go to the logger of the runtime's service, if there is one, else to standard error.
+    public var onStall: (@Sendable (LoopStall) -> Void)?
 
     public init() {}
 
@@ -71,6 +77,8 @@ extension Runtime {
       options.loop.blockingThreadsMax = blockingThreadsMax
       options.loop.blockingQueueMax = blockingQueueMax
       options.busyPoll = busyPoll
+      options.stallThresholdMs = try stallThreshold.milliseconds("stallThreshold")
+      options.onStall = onStall
       return options
     }
   }

@@ -58,7 +58,7 @@ public enum ShutdownSignal {
   }()
 
   private static func start(_ body: @escaping @Sendable () -> Void) {
-    let status: Int32 = startThread(body)
+    let status: Int32 = startThread(named: "aloft-signals", body)
     if status != 0 { fatalError("no thread can be started to wait for signals (error \(status))") }
   }
 }

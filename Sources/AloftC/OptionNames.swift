@@ -13,7 +13,7 @@ private let namesOfC: [Substring: String] = [
   "progressLimit": "progress_ms", "idleMax": "idle_ms_max", "lifetimeMax": "lifetime_ms_max",
   "lifetimeJitter": "lifetime_jitter_percent", "leaseMax": "lease_ms_max",
   "checkEvery": "check_ms", "openMax": "open_ms_max", "checkMax": "answer_ms_max",
-  "checkAfterIdle": "check_after_idle_ms",
+  "checkAfterIdle": "check_after_idle_ms", "openRetry": "open_retry_ms",
   "pause": "pause_ms", "pauseMax": "pause_ms_max",
 ]
 

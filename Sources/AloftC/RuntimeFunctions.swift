@@ -113,7 +113,7 @@ extension aloft_shutdown_report {
 }
 
 extension aloft_statistics {
-  fileprivate init(_ sum: Statistics) {
+  init(_ sum: Statistics) {
     self.init()
     connections_open = UInt64(sum.open)
     accepted = sum.accepted

@@ -38,6 +38,14 @@ func readRuntimeOptions(
     }
     options.processors = unsafe UnsafeBufferPointer(start: list, count: Int(count)).map { Int($0) }
   }
+  unsafe try AloftError.check(given.reserved, 0...0, "reserved")
+  options.stallThresholdMs = unsafe given.stall_ms == .max ? 0 : UInt32(given.stall_ms.or(500))
+  if let function = unsafe given.on_stall {
+    let hook = unsafe try Callback(function, given.stall_context, "on_stall")
+    options.onStall = { stall in
+      withExtendedLifetime(SnapshotMemory()) { unsafe hook.function($0.stall(stall), hook.context) }
+    }
+  }
   if attached {
     guard options.eventLoops == 1, flags == 0, options.processors.isEmpty else {
       throw AloftError(

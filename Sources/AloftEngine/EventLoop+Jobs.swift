@@ -79,6 +79,7 @@ extension EventLoop {
     // Executors are unowned: the job may hold the last reference to this loop, and after the end
     // it runs, and drops it, before this call has returned.
     let hold = isCurrent ? nil : unsafe Unmanaged.passRetained(self)
+    if unsafe hold == nil { taskCauses.note(word, causedBy: activity.call) }
     sendUnrefused(word)
     unsafe hold?.release()
   }
@@ -314,10 +315,14 @@ extension EventLoop {
     case Tag.job, Tag.sureJob:
       let job = Self.take(job: word)
       if job.followsMessages, unsafe hot.pointee.hasArrivals { catchUpWithMessages() }
+      activity.begin(LoopCall(.job))
       job.body()
+      activity.end()
     case Tag.executor, Tag.task:
       unsafe hot.pointee.mail.gatherMax = 1
+      activity.begin(taskCauses.take(word))
       runTaskJob(word)
+      activity.end()
       unsafe hot.pointee.mail.gatherMax = Outbox.gatherMax
     case Tag.message:
       let block = MessageBlock(address: word & ~Tag.mask)

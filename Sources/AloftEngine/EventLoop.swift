@@ -47,6 +47,10 @@ package final class EventLoop: @unchecked Sendable {
   package let machine: Machine
   package let inbox: LoopInbox
   package let statistics = LoopStatistics()
+  package let activity = LoopActivity()
+  package let notes = LoopNotes()
+  let depths = PublishedDepths()
+  let taskCauses = TaskCauses()
   let epochs = Epochs.shared
   let epochSlot: Epochs.Slot
   package let mailStatistics = MailStatistics()
@@ -337,8 +341,8 @@ package final class EventLoop: @unchecked Sendable {
     inbox.awake()
     enterEpoch()
     readClock()
-    unsafe hot.pointee.inTurn = true
-    defer { unsafe hot.pointee.inTurn = false }
+    if activity.beginTurn() { notes.wakeMonitor() }
+    defer { activity.endTurn() }
     if count > 0 { eventsCame() }
     for index in 0..<count { unsafe dispatch(events + index) }
     if final, unsafe !hot.pointee.arrivals.waiting.isEmpty { admitArrivals() }
@@ -370,7 +374,7 @@ package final class EventLoop: @unchecked Sendable {
   /// count from is as old as the last turn, and so is the time for which the host means to sleep.
   @inline(__always)
   func readClockBetweenTurns() {
-    if unsafe !hot.pointee.inTurn { enterBetweenTurns() }
+    if !activity.isInTurn { enterBetweenTurns() }
   }
 
   @inline(never)
@@ -383,7 +387,7 @@ package final class EventLoop: @unchecked Sendable {
   /// do, the driver has to hear of it.
   @inline(__always)
   func workCame() {
-    if unsafe !hot.pointee.inTurn { expectTurn() }
+    if !activity.isInTurn { expectTurn() }
   }
 
   @inline(never)

@@ -39,8 +39,6 @@ package struct HotState: ~Copyable {
   /// A periodic one that has fired is due again.
   var hasLateTimers = false
   var lastGeneration: UInt32
-  /// False while a host's own callbacks run on the thread, who may call us between turns.
-  var inTurn = false
   /// No further round of jobs begins in this turn.
   var endsTurnEarly = false
   var stopped = false

@@ -41,10 +41,10 @@ package struct Exposition {
     var sum: UInt64 = 0
     for (bound, count) in zip(Histogram.bounds, histogram.counts) {
       sum += count
-      line("\(name)_bucket", labels + [("le", Self.number(bound.seconds))], "\(sum)")
+      line("\(name)_bucket", labels + [("le", Self.number(bound.inSeconds))], "\(sum)")
     }
     line("\(name)_bucket", labels + [("le", "+Inf")], "\(histogram.count)")
-    line("\(name)_sum", labels, Self.number(histogram.sum.seconds))
+    line("\(name)_sum", labels, Self.number(histogram.sum.inSeconds))
     line("\(name)_count", labels, "\(histogram.count)")
   }
 
@@ -82,7 +82,7 @@ package struct Exposition {
 }
 
 extension Duration {
-  package var seconds: Double {
+  package var inSeconds: Double {
     let (seconds, attoseconds) = components
     return Double(seconds) + Double(attoseconds) * 1e-18
   }

@@ -1,4 +1,5 @@
-package import Aloft
+package import AloftEngine
+package import AloftPool
 
 /// A figure as it stood when it was read. Names follow Prometheus' practice: `aloft_` before, the
 /// unit and `_total` behind.

@@ -21,13 +21,13 @@ package final class DiskThread: JobThread, @unchecked Sendable {
   private var waiting: [() -> Void] = []
   private var isEnding = false
 
-  package init() throws(RaftLogError) {
+  package init(named name: String = "aloft-disk") throws(RaftLogError) {
     unsafe mutex.initialize(to: pthread_mutex_t())
     unsafe changed.initialize(to: pthread_cond_t())
     unsafe pthread_mutex_init(mutex, nil)
     unsafe pthread_cond_init(changed, nil)
     // No thread joins it: its last job reports its end.
-    let status = startThread { [self] in live() }
+    let status = startThread(named: name) { [self] in live() }
     guard status == 0 else {
       throw RaftLogError(errno: status, message: "No thread can be made for the log.")
     }

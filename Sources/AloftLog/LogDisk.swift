@@ -21,7 +21,7 @@ final class LogDisk: LogStorage {
     snapshotFiles = LogFiles(directory, room, isPatient: true)
     log = try DiskThread()
     do throws(RaftLogError) {
-      snapshots = try DiskThread()
+      snapshots = try DiskThread(named: "aloft-snapshot")
     } catch {
       log.end()
       throw error

@@ -99,7 +99,7 @@ final class LateFile: Sendable {
     // The previous thread has found nothing more to do, and ends.
     finish()
     let end = Future<Void>()
-    let status = startThread { [self] in
+    let status = startThread(named: "aloft-file") { [self] in
       writeAll()
       end.set(())
     }

@@ -53,7 +53,7 @@ final class CallThreads: Sendable {
       return true
     }
     guard needsThread else { return }
-    let status = startThread { self.work() }
+    let status = startThread(named: "aloft-tool") { self.work() }
     guard status != 0 else { return }
     let refused = state.withLock { state in
       state.threadCount -= 1

@@ -12,6 +12,7 @@ public struct Instruments: Sendable {
   /// Nil for a runtime without a cluster.
   package let place: NodePlace?
   package var node: Node? { place?.node }
+  private var snapshots: SnapshotSource
   private var sources: [@Sendable () async -> [Reading]] = []
 
   /// A runtime, and its node if it has one.
@@ -25,7 +26,7 @@ public struct Instruments: Sendable {
   private init(_ runtime: Runtime, _ place: NodePlace?) {
     self.runtime = runtime
     self.place = place
-    sources.append { Reading.all(of: runtime.statistics) }
+    snapshots = SnapshotSource { await runtime.snapshot(reusingMs: $0) }
     guard let place else { return }
     sources.append {
       guard let node = place.node else { return [] }
@@ -37,12 +38,9 @@ public struct Instruments: Sendable {
     }
   }
 
-  /// Adds a pool; its figures have the label `pool`.
+  /// Adds a pool, or renames one of the runtime's; its figures have the label `pool`.
   public mutating func add<Resource>(_ pool: Pool<Resource>, as name: String) {
-    sources.append {
-      guard let statistics = try? await pool.statistics else { return [] }
-      return Reading.all(of: statistics, labels: [("pool", name)])
-    }
+    snapshots.added.append(.init(name: name, number: pool.number) { try? await pool.statistics })
   }
 
   /// Adds a figure of the program.
@@ -51,10 +49,25 @@ public struct Instruments: Sendable {
   }
 
   /// All present values. Reads counters that exist anyway, so nothing is added to a message's path.
-  /// Figures of a loop that doesn't answer are left out.
-  package func read() async -> [Reading] {
-    var all: [Reading] = []
-    for source in sources { all += await soon(OperationsServer.answerMax, source) ?? [] }
+  /// Figures of a node whose loop doesn't answer are left out.
+  package func read() async -> [Reading] { await read(with: snapshot()) }
+
+  /// See `SnapshotSource.snapshot`.
+  func snapshot(reusingMs: UInt64 = 0) async -> RuntimeSnapshot {
+    await snapshots.snapshot(reusingMs: reusingMs)
+  }
+
+  func read(with snapshot: RuntimeSnapshot) async -> [Reading] {
+    var all: [Reading] = Reading.all(of: snapshot)
+    let others: @Sendable () async -> [Reading] = { await snapshots.readings(missingIn: snapshot) }
+    for source in sources + [others] { all += await soon(snapshot.patience, source) ?? [] }
     return all
+  }
+}
+
+extension RuntimeSnapshot {
+  /// How long to wait for a node's loop. The report of a stall must not miss a scraper's deadline.
+  var patience: Duration {
+    loops.contains(where: \.isStalled) ? .milliseconds(500) : OperationsServer.answerMax
   }
 }

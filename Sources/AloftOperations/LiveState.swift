@@ -5,6 +5,7 @@ struct LiveState {
   var status: Node.Status?
   /// The state that is shown without a node.
   var standing = "running"
+  var runtime: LiveRuntime
   var readings: [Reading]
   var delays: (median: Duration, p99: Duration, slowest: Duration)?
   var entries: [Journal.Entry]
@@ -14,7 +15,7 @@ struct LiveState {
   var json: String {
     JSONOutput.object([
       ("time", .whole(time)), ("node", node), ("standing", .text(standing)),
-      ("members", .list(members)),
+      ("members", .list(members)), ("runtime", runtime.json),
       ("figures", .object(figures)), ("delay", delay),
       ("events", .list(entries.reversed().map(event))),
       ("failovers", .list(failovers.reversed().map(failover))),
@@ -107,5 +108,5 @@ struct LiveState {
 
 extension Duration {
   /// Rounded to a tenth.
-  fileprivate var microseconds: Double { (seconds * 1e7).rounded() / 10 }
+  fileprivate var microseconds: Double { (inSeconds * 1e7).rounded() / 10 }
 }

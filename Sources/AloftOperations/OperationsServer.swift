@@ -224,10 +224,15 @@ public final class OperationsServer: Sendable {
 
   private func state() async -> String {
     var status: Node.Status?
-    if let node = instruments.node { status = await Self.status(of: node) ?? nil }
+    // However many pages are open, a loop is asked about once a second.
+    let snapshot = await instruments.snapshot(reusingMs: 900)
+    if let node = instruments.node {
+      status = await soon(snapshot.patience) { await node.status() } ?? nil
+    }
     return LiveState(
-      status: status, standing: standing,
-      readings: await instruments.read() + ProcessFigures.readings(), delays: delays.recent,
+      status: status, standing: standing, runtime: LiveRuntime(snapshot: snapshot),
+      readings: await instruments.read(with: snapshot) + ProcessFigures.readings(),
+      delays: delays.recent,
       entries: journal.entries, failovers: journal.failovers, time: Journal.wallClock()
     ).json
   }

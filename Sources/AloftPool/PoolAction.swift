@@ -2,6 +2,11 @@
 package enum PoolAction: Equatable, Sendable {
   /// Open a resource; `opened` or `openFailed` follows.
   case open(slot: Int, upstream: Int)
+  /// Make another attempt beside those under way in the slot. They have one outcome together: the
+  /// first resource, or the last failure.
+  /// It replaces the retry of the same `rank`. Unless it `isRequired`, it is made only for a
+  /// program that is known to tell a slot's attempts apart.
+  case retry(slot: Int, upstream: Int, rank: UInt8, isRequired: Bool)
   /// Close it; `closed` follows.
   case close(slot: Int)
   /// Check whether it works; `checked` follows.

@@ -3,6 +3,7 @@ extension PoolCore {
   /// Opens one for each waiter that has none under way, within the limits, and up to `sizeMin`.
   mutating func openWhatIsMissing(_ now: UInt64, _ actions: inout [PoolAction]) {
     if isSomethingMissing { openMissing(now, &actions) }
+    if openingCount + closingCount > 0 { relieveWaiters(now, &actions) }
   }
 
   // Separate, because the condition is evaluated with each hand-over and seldom true.
@@ -11,20 +12,28 @@ extension PoolCore {
     while isSomethingMissing, let upstream = upstreamToAsk(now),
       let slot = vacant.first
     {
-      if openCount + openingCount + closingCount >= limits.sizeMax { statistics.overflowed += 1 }
-      slots[slot].open()
-      vacant.remove(slot)
-      setDue(slot, limits.openMax, now)
-      slots[slot].upstream = upstream
-      if limits.upstreams > 1 {
-        slots[slot].slowAt = now &+ Self.slowOpening
-        nextDue = min(nextDue, slots[slot].slowAt)
-      }
-      breakers[upstream].began(now: now)
-      openingCount += 1
-      openPerUpstream[upstream] += 1
-      actions.append(.open(slot: slot, upstream: upstream))
+      open(slot, at: upstream, now, &actions)
     }
+  }
+
+  mutating func open(_ slot: Int, at upstream: Int, _ now: UInt64, _ actions: inout [PoolAction]) {
+    if openCount + openingCount + closingCount >= limits.sizeMax { statistics.overflowed += 1 }
+    slots[slot].open()
+    vacant.remove(slot)
+    setDue(slot, limits.openMax, now)
+    slots[slot].upstream = upstream
+    slots[slot].begunAt = now
+    slots[slot].retries = 0
+    retries.lastAttemptAt = now
+    if openingCount == 0 { retries.openingSince = now }
+    if limits.upstreams > 1 {
+      slots[slot].slowAt = now &+ Self.slowOpening
+      nextDue = min(nextDue, slots[slot].slowAt)
+    }
+    breakers[upstream].began(now: now)
+    openingCount += 1
+    openPerUpstream[upstream] += 1
+    actions.append(.open(slot: slot, upstream: upstream))
   }
 
   /// Whether one more would be opened, if an upstream allows an attempt.
@@ -82,6 +91,7 @@ extension PoolCore {
   ) {
     setSlow(slot, false)
     slots[slot].opened()
+    timeOpening(slot, now)
     openingCount -= 1
     openCount += 1
     statistics.opened += 1

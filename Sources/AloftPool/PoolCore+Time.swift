@@ -65,6 +65,7 @@ extension PoolCore {
     var next = min(nextSweep, nextDue)
     if drainsUntil > 0 { next = min(next, drainsUntil) }
     if let wait = queue.nextDeadline { next = min(next, wait) }
+    if openingCount + closingCount > 0 { next = min(next, nextRelief()) }
     // Only if a probe would follow: otherwise this deadline would stay in the past.
     if isSomethingMissing {
       let (isForSlow, isLastResort) = (isOnlyForSlow, isLastResort)
@@ -83,6 +84,7 @@ extension PoolCore {
     while let waiter = queue.popDue(now: now) {
       let waited = now.saturatingMinus(queue.remove(waiter))
       statistics.waits.record(waited)
+      retries.lastTimeoutAt = now
       actions.append(.refuse(waiter, refusal(waited: waited, now)))
     }
     if now >= nextSweep {

@@ -36,6 +36,9 @@ package struct PoolCore: ~Copyable {
   var drainsUntil = UInt64.max
   /// No deadline for opening, checking or closing is before this.
   var nextDue = UInt64.max
+  /// No slot's `yieldsAt` is before this.
+  var nextYield: UInt64 = .max
+  var retries: OpenRetries = .init()
   /// The handler can check resources.
   var canCheck = false
   /// For each upstream: until then, doubt about one resource doesn't extend to the others.
@@ -99,6 +102,7 @@ package struct PoolCore: ~Copyable {
     }
     if let down = upstreamsDown(now) { return refuse(waiter, down, &actions) }
     queue.append(waiter, since: min(since, now), deadline: deadline)
+    retries.lastRequestAt = now
     actions.append(.seek)
   }
 
@@ -177,10 +181,10 @@ package struct PoolCore: ~Copyable {
     switch why {
     case .reclaimed:
       statistics.reclaimed += 1
-      close(slot, now, &actions)
+      closeBroken(slot, now, &actions)
     case .broken:
       doubtOthers(slot, now, &actions)
-      close(slot, now, &actions)
+      closeBroken(slot, now, &actions)
     case .doubtful:
       doubtOthers(slot, now, &actions)
       settle(slot, checks: true, now, &actions)
@@ -285,7 +289,7 @@ package struct PoolCore: ~Copyable {
     } else {
       statistics.checksFailed += 1
       doubtOthers(slot, now, &actions)
-      close(slot, now, &actions)
+      closeBroken(slot, now, &actions)
     }
     // Its waiter may need another parked one.
     if purpose == .forWaiter, wantsParked { actions.append(.seek) }
@@ -340,6 +344,14 @@ package struct PoolCore: ~Copyable {
     slots[slot].isRecalled = isWanted
     recalledCount += isWanted ? 1 : -1
     actions.append(.recall(slot: slot, isWanted))
+  }
+
+  /// What has broken a resource may well make its close hang, too.
+  private mutating func closeBroken(_ slot: Int, _ now: UInt64, _ actions: inout [PoolAction]) {
+    close(slot, now, &actions)
+    guard limits.idleCheckMax > 0 else { return }
+    slots[slot].yieldsAt = now &+ limits.idleCheckMax
+    nextYield = min(nextYield, slots[slot].yieldsAt)
   }
 
   private mutating func close(

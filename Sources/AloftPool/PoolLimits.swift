@@ -12,10 +12,13 @@ package struct PoolLimits: Sendable, Equatable {
   package var leaseMax: UInt64 = 0
   package var checkEvery: UInt64 = 0
   package var checkAfterIdle: UInt64 = 0
-  /// `checkMax` for a resource that was parked.
+  /// `checkMax` for a resource that was parked, and for closing a dead one while requests wait.
   package var idleCheckMax: UInt64 = 0
   package var checksReturns = false
   package var openMax: UInt64 = 0
+  package var openRetry: UInt64 = 0
+  /// The program has asked for retries, and so expects several attempts in a slot.
+  package var expectsRetries: Bool = false
   package var checkMax: UInt64 = 0
   package var upstreams = 1
   package var breaker = BreakerLimits()

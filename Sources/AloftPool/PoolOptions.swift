@@ -40,9 +40,18 @@ public struct PoolOptions: Sendable {
   /// An attempt to open a resource that takes longer has failed. Its task is cancelled, and a
   /// resource that it opens later is closed.
   public var openMax: Duration? = .seconds(30)
+  /// While requests wait for attempts to open that don't end, a fresh one is made at this interval,
+  /// or at twice the time of the quickest success if that is longer. Until there has been a
+  /// success, each fresh attempt needs a new request. The first attempts go on.
+  ///
+  /// In a pool without a vacant slot such attempts exceed `size`, and surplus resources are closed.
+  /// Unless this is set, that happens only after two intervals, and once a request has timed out.
+  /// If this or `openMax` is nil, it never does.
+  public var openRetry: Duration? = .seconds(1) { didSet { isOpenRetrySet = true } }
   /// A resource whose check takes longer is considered broken. After the same time the pool no
   /// longer waits for one that is being closed. Unless this is set, the check of `checkAfterIdle`
-  /// has one second, so that its request has time left for another resource.
+  /// has one second, so that its request has time left for another resource. So has closing a
+  /// broken resource, if a request needs its slot.
   public var checkMax: Duration? = .seconds(10) { didSet { isCheckMaxSet = true } }
   /// Number of upstreams to which resources are opened. The one with the fewest open resources gets
   /// the next.
@@ -66,6 +75,7 @@ public struct PoolOptions: Sendable {
   public var keptPerLoop: Int?
   private var isBreakerSet: Bool = false
   private var isCheckMaxSet: Bool = false
+  private var isOpenRetrySet: Bool = false
 
   public init() {}
 
@@ -110,6 +120,8 @@ extension PoolOptions {
     limits.checkEvery = try Self.nanoseconds(checkEvery, "checkEvery")
     limits.checksReturns = checksReturns
     limits.openMax = try Self.nanoseconds(openMax, "openMax")
+    limits.openRetry = openMax == nil ? 0 : try Self.nanoseconds(openRetry, "openRetry")
+    limits.expectsRetries = isOpenRetrySet
     limits.checkMax = try Self.nanoseconds(checkMax, "checkMax")
     limits.checkAfterIdle = try Self.nanoseconds(checkAfterIdle, "checkAfterIdle")
     limits.idleCheckMax = isCheckMaxSet ? limits.checkMax : Self.idleCheckMax

@@ -27,6 +27,11 @@ struct PoolSlot {
   /// From when on opening it counts as slow, and whether it does.
   var slowAt = UInt64.max
   var isSlow = false
+  /// When opening it began, and how many further attempts have joined the first.
+  var begunAt: UInt64 = 0
+  var retries: UInt32 = 0
+  /// From when on closing it is given up for a waiter that needs the slot.
+  var yieldsAt: UInt64 = .max
   var expiresAt = UInt64.max
   /// The slot's word at the last look, and when it was first seen.
   var seen: UInt64 = 0

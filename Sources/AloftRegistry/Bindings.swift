@@ -50,7 +50,7 @@ struct Bindings: ~Copyable {
   ) -> Outcome {
     let index = pool.allocate(stack: Self.stack(node.hash))
     guard index != 0 else { return .noRoom }
-    pool.nodes.memory(of: index).write(0, node.hash)
+    pool.nodes.memory(of: index).storeRelaxed(0, node.hash)
     let list = list(words.make(owner))
     switch list.push(index, kind: node.kind, generation: owner.generation, isAlive: isAlive) {
     case .closed:
@@ -111,6 +111,22 @@ struct Bindings: ~Copyable {
     kept.finish(pool.nodes)
     if list.putBack(first: kept.first, last: kept.last, generation: owner.generation) { return }
     empty(kept.first, sweep)
+  }
+
+  /// Up to `limit` of the owner's newest nodes, without taking them. They are hints, to be checked
+  /// in the tables: each may be another owner's by now.
+  func peek(_ owner: Target, limit: Int) -> [Node] {
+    guard let word = words.find(owner) else { return [] }
+    let head = word.loadAcquire(0)
+    var found: [Node] = []
+    var node = List.first(of: head)
+    while node != 0, found.count < limit, word.loadAcquire(0) == head {
+      let memory = pool.nodes.memory(of: node)
+      let link = BindingLink(word: memory.loadAcquire(1))
+      found.append(Node(hash: memory.loadRelaxed(0), kind: link.kind))
+      node = link.next
+    }
+    return found
   }
 
   /// The owner has ended: calls `sweep` for each of its nodes, and for those of earlier owners.

@@ -189,6 +189,17 @@ extension Directory {
     }
   }
 
+  /// For diagnostics: the oldest name among the owner's last 256 names and groups.
+  package func anyName(of owner: Target) -> String? {
+    for node in bindings.peek(owner, limit: 256).reversed() where node.kind == Kind.name {
+      let name = unsafe names.table.pointee.name(hash: node.hash) {
+        Self.resolve(Target(word: $0)) == owner
+      }
+      if let name { return name }
+    }
+    return nil
+  }
+
   public func forEachID(_ body: (UInt64, Target) -> Bool) {
     ids.forEach { id, target in
       guard let target = Self.resolve(target) else { return true }

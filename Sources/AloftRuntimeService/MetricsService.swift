@@ -16,7 +16,8 @@ public import ServiceLifecycle
 public struct MetricsService: Service {
   private let interval: Duration
   private let factory: any MetricsFactory
-  private var sources: [@Sendable () async -> [Reading]]
+  private var snapshots: SnapshotSource
+  private var sources: [@Sendable () async -> [Reading]] = []
 
   /// - Parameters:
   ///   - interval: the time between two reports; at most the interval at which the collector
@@ -29,7 +30,7 @@ public struct MetricsService: Service {
     precondition(interval > .zero, "MetricsService: interval must be above 0, not \(interval)")
     self.interval = interval
     self.factory = factory
-    sources = [{ Reading.all(of: runtime.statistics) }]
+    snapshots = SnapshotSource { await runtime.snapshot(reusingMs: $0) }
   }
 
   /// Has something else read as well.
@@ -39,10 +40,7 @@ public struct MetricsService: Service {
 
   /// Adds a pool; its metrics have the label `pool`.
   public mutating func add<Resource>(_ pool: Pool<Resource>, as name: String) {
-    add {
-      guard let statistics = try? await pool.statistics else { return [] }
-      return Reading.all(of: statistics, labels: [("pool", name)])
-    }
+    snapshots.added.append(.init(name: name, number: pool.number) { try? await pool.statistics })
   }
 
   public func run() async throws {
@@ -62,6 +60,11 @@ public struct MetricsService: Service {
   }
 
   private func record(_ recorder: inout Recorder) async {
+    // A gauge would outlive a mailbox, or a pool that nobody has added.
+    let snapshot = await snapshots.snapshot(withAllPools: false)
+    let own = Reading.lasting(of: snapshot) + snapshot.pools.flatMap { Reading.all(of: $0) }
+    for reading in own { recorder.record(reading) }
+    for reading in await snapshots.readings(missingIn: snapshot) { recorder.record(reading) }
     for source in sources {
       for reading in await source() { recorder.record(reading) }
     }

@@ -59,8 +59,9 @@ public struct RuntimeService: Service {
 }
 
 extension Runtime {
-  /// Any thread. The last logger counts.
+  /// Any thread. Stalled loops are logged there, too. The last logger counts.
   package func logUncaughtErrors(to logger: Logger) {
+    logStalls { logger.warning("an event loop is stalled", metadata: ["stall": "\($0)"]) }
     logUncaughtErrors { uncaught in
       let place =
         switch uncaught.source {

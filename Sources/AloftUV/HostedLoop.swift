@@ -8,6 +8,7 @@ package final class HostedLoop: @unchecked Sendable {
   package let loop: EventLoop
   package let names: Names
   private let driver: UVDriver
+  private let monitor: StallMonitor?
   private var onEnded: (() -> Void)?
 
   /// The calling thread becomes the event loop's: it is the one that runs `host`.
@@ -23,6 +24,9 @@ package final class HostedLoop: @unchecked Sendable {
     loopOptions.connectionsMax = options.connectionsMax
     do throws(AloftError) {
       loop = try EventLoop(position: 0, loops: 1, options: loopOptions, driver: driver)
+      names = Names(loops: [loop])
+      monitor = options.monitor(of: names)
+      try monitor?.start()
     } catch {
       // Gone in the turns of the host's loop that follow, which keep the driver until then.
       driver.stop()
@@ -30,7 +34,7 @@ package final class HostedLoop: @unchecked Sendable {
     }
     driver.attach(loop)
     loop.setSiblings([loop])
-    names = Names(loops: [loop])
+    loop.notes.noteThread()
     loop.enterThread()
   }
 
@@ -39,6 +43,7 @@ package final class HostedLoop: @unchecked Sendable {
   package func whenEnded(_ action: @escaping () -> Void) {
     driver.whenClosed { [self] in
       loop.end()
+      monitor?.stop()
       loop.leaveThread()
       loop.forgetSiblings()
       action()

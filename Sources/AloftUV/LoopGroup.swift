@@ -19,8 +19,15 @@ package struct LoopGroupOptions: Sendable {
   /// How long at most a loop polls before it sleeps. With nil it polls for answers only.
   package var busyPoll: Duration?
   package var loop = EventLoopOptions()
+  /// After how many milliseconds in one turn a loop is reported; 0 for never.
+  package var stallThresholdMs: UInt32 = 0
+  package var onStall: StallMonitor.Report?
 
   package init() {}
+
+  func monitor(of names: Names) -> StallMonitor? {
+    stallThresholdMs == 0 ? nil : StallMonitor(names, thresholdMs: stallThresholdMs, hook: onStall)
+  }
 }
 
 /// The loops of one runtime, each on a thread of its own.
@@ -30,6 +37,7 @@ package final class LoopGroup: @unchecked Sendable {
   // `onEnded` is guarded by the lock.
   package let loops: [EventLoop]
   package let names: Names
+  package let monitor: StallMonitor?
   package let options: LoopGroupOptions
   private let drivers: [UVDriver]
   /// Connections of all loops, which the shim counts for as long as their threads live.
@@ -75,6 +83,7 @@ package final class LoopGroup: @unchecked Sendable {
     }
     for loop in loops { loop.setSiblings(loops) }
     names = Names(loops: loops)
+    monitor = options.monitor(of: names)
     self.loops = loops
     self.drivers = drivers
     try start()
@@ -209,6 +218,12 @@ package final class LoopGroup: @unchecked Sendable {
       }
       threads.append(thread)
     }
+    do {
+      try monitor?.start()
+    } catch {
+      stopAndJoin()
+      throw error
+    }
   }
 
   /// The threads up to `position` run, the rest never will.
@@ -224,6 +239,8 @@ package final class LoopGroup: @unchecked Sendable {
     }
     if options.privateDescriptors { _ = aloft__unshare_descriptors() }
     let loop = loops[position]
+    nameCurrentThread("aloft-loop-\(position)")
+    loop.notes.noteThread()
     loop.enterThread()
     drivers[position].run()
     loop.end()
@@ -254,6 +271,7 @@ package final class LoopGroup: @unchecked Sendable {
       _ = unsafe aloft__thread_join(&threads[index])
       if options.privateDescriptors { drivers[index].close() }
     }
+    monitor?.stop()
     for loop in loops { loop.forgetSiblings() }
   }
 

@@ -36,6 +36,11 @@ final class NodeProcess: Sendable {
     self.signals = signals
     runtime = try Runtime(.init(eventLoops: options.loops, connectionsMax: connections.node))
     control = try ControlServer(connectionsMax: connections.control)
+    for watched in [runtime, control.runtime] {
+      watched.logStalls { [log] in
+        log.write(.warning, "an event loop is stalled", [("stall", "\($0)")])
+      }
+    }
   }
 
   /// Has the process end when the node takes too long to stop.

@@ -33,7 +33,7 @@ package final class Output: Sendable {
   private init(_ file: Int32) {
     self.file = file
     work = Semaphore()
-    runOnThread { [self] in
+    runOnThread(named: "aloft-output") { [self] in
       while true {
         work.wait()
         while let line = next() { write(line) }
@@ -125,7 +125,7 @@ private struct Semaphore: @unchecked Sendable {
 }
 
 /// Starts a thread for a call that blocks.
-func runOnThread(_ body: @escaping @Sendable () -> Void) {
-  let status = startThread(body)
+func runOnThread(named name: String, _ body: @escaping @Sendable () -> Void) {
+  let status = startThread(named: name, body)
   guard status == 0 else { fatalError("the system has no further thread (error \(status))") }
 }

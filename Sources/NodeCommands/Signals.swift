@@ -42,7 +42,7 @@ final class Signals: Sendable {
     unsafe sigfillset(&all)
     unsafe pthread_sigmask(SIG_UNBLOCK, &all, nil)
     let end = pipes[0]
-    runOnThread { [self] in
+    runOnThread(named: "aloft-signals") { [self] in
       var byte: UInt8 = 0
       var leaves: Bool = leavesFirst
       while true {
@@ -70,7 +70,7 @@ final class Signals: Sendable {
   func stop() {
     guard !isToStop.exchange(true, ordering: .acquiringAndReleasing) else { return }
     continuation.yield(.stop)
-    runOnThread { [self] in
+    runOnThread(named: "aloft-signals") { [self] in
       usleep(Self.patienceMicroseconds)
       whenLate.withLock { $0 }?()
     }

@@ -46,6 +46,27 @@ struct ServerStories {
     }
   }
 
+  @Test("A stalled loop is in the metrics, which another runtime serves")
+  func stalled() async throws {
+    let gate = DispatchSemaphore(value: 0)
+    var options = Runtime.Options()
+    options.stallThreshold = .milliseconds(20)
+    options.onStall = { _ in }
+    let stalled = try Runtime(options)
+    try await Runtime.with { serving in
+      defer { gate.signal() }
+      var instruments = Instruments(stalled)
+      instruments.add(try Pool(serving, size: 1) { 7 }, as: "elsewhere")
+      let server = OperationsServer(instruments, servedBy: serving)
+      try stalled.eventLoops[0].execute { gate.wait() }
+      let wanted = [#"aloft_last_stall_seconds{call="job""#, #"{pool="elsewhere"} 0"#]
+      while !wanted.allSatisfy(await server.metrics().contains) {
+        try await Task.sleep(for: .milliseconds(20))
+      }
+    }
+    await stalled.shutdown(within: .zero)
+  }
+
   @Test("Health is reported when the application has no timer left")
   func withoutTimers() async throws {
     var options: Runtime.Options = .init(eventLoops: 1, connectionsMax: 16)

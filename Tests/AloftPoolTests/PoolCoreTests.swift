@@ -34,6 +34,7 @@ import struct TestSupport.SeededRandom
       $0.breaker.keepsTrying = Bool.random(using: &random)
       if Bool.random(using: &random) { $0.checkAfterIdle = 8 * millisecond }
       if Bool.random(using: &random) { $0.idleCheckMax = 15 * millisecond }
+      $0.openRetry = $0.checkAfterIdle
     }
   }
 

@@ -47,6 +47,9 @@ struct PoolWorld: ~Copyable {
   var refused: [Int: PoolRefusal] = [:]
   var actions: [PoolAction] = []
   var complaints: [String] = []
+  /// The slot of each attempt to open a resource.
+  private(set) var attempts: [Int] = []
+  private(set) var requiredRanks: [UInt8] = []
   var now: UInt64 = 1_000_000_000
   var isDrained = false
   let fault: Fault
@@ -262,7 +265,12 @@ struct PoolWorld: ~Copyable {
 
   private mutating func perform(_ action: PoolAction) {
     switch action {
+    case .retry(let slot, let upstream, let rank, let isRequired):
+      if isRequired { requiredRanks.append(rank) }
+      attempts.append(slot)
+      if upstreams[slot] != upstream { complain("retries slot \(slot) at another upstream") }
     case .open(let slot, let upstream):
+      attempts.append(slot)
       upstreams[slot] = upstream
       dead.remove(slot)
       doubted.remove(slot)

@@ -53,7 +53,7 @@ struct ImportTests {
   static func allowed(_ module: Substring) -> Set<String>? {
     switch module {
     case "AloftAtomics": system.union(["CAloftSystem"])
-    case "AloftSystem": ["Glibc"]
+    case "AloftSystem": ["CAloftSystem", "Glibc"]
     // Sessions are owned by what the membership says owns their slots.
     case "AloftSession": ["AloftAtomics", "AloftMembership"]
     // Members, their roles and what becomes of proposals are the membership's words.
@@ -86,7 +86,7 @@ struct ImportTests {
 
   private static func allowedAtRim(_ module: Substring) -> Set<String>? {
     switch module {
-    case "Aloft": belowWings.union(wings).union(system)
+    case "Aloft": belowWings.union(wings).union(system).union(["AloftFigures"])
     case "AloftHTTP": system.union(["Aloft", "AloftAtomics", "AloftHTTPCodec"])
     case "AloftDeflate": system.union(["AloftHTTP", "AloftHTTPCodec", "CZlib"])
     case "AloftTLS":
@@ -96,7 +96,7 @@ struct ImportTests {
       ])
     case "AloftTracing": ["Aloft", "AloftNode", "Instrumentation", "Tracing"]
     case "AloftConfiguration": ["Aloft", "AloftLinks", "AloftNode", "AloftSystem", "Configuration"]
-    case "AloftFigures": ["Aloft"]
+    case "AloftFigures": belowWings
     case "AloftOperations":
       system.union(nodeParts).union([
         "Aloft", "AloftAtomics", "AloftCluster", "AloftFigures", "AloftHTTPCodec", "AloftNode",

@@ -23,6 +23,7 @@ SUBJECTS: dict[str, str] = {
     "aloft/registry.h": "Names and groups",
     "aloft/pool.h": "Pools",
     "aloft/supervision.h": "Supervision",
+    "aloft/snapshot.h": "Stalls and snapshots",
     "aloft_http.h": "HTTP and WebSocket",
     "aloft_tls.h": "TLS",
     "aloft_node.h": "Nodes",

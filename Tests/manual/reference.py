@@ -30,7 +30,15 @@ subject exists, such as a pool, a certificate or a call log. Names that end in `
 counters, and the others are gauges unless stated. Labels are in braces.
 """
 # A `Reading` in the sources: its kind, name, help text and the arguments after that.
-READING: re.Pattern = re.compile(r'\.(total|level)\(\s*"(\w+)",[^"]*"([^"]+\.)"((?:,\s*)?.*)')
+READING: re.Pattern = re.compile(r'\.(total|level|time)\(\s*"(\w+)",[^"]*"([^"]+\.)"((?:,\s*)?.*)')
+# The labels of the readings that take them from a variable, by the first word of their names.
+LABELS: dict[str, list[str]] = {
+    "last": ["call", "id", "loop", "name"],
+    "loop": ["loop"],
+    "mailbox": ["id", "name"],
+    "pool": ["pool"],
+    "worker": ["name", "supervisor"],
+}
 # Pages that explain a command, so that its help isn't repeated.
 GUIDES: dict[str, str] = {
     f"aloft-node {name}": "../operating/BACKUP.md" for name in ("backup", "restore", "recover")
@@ -126,7 +134,9 @@ def declared(*modules: str) -> dict[str, list[str]]:
     for module in modules:
         for path in sorted((ROOT / "Sources" / module).rglob("*.swift")):
             for kind, name, meaning, rest in READING.findall(path.read_text()):
-                labels = ["pool"] if name.startswith("pool_") else re.findall(r'\("(\w+)",', rest)
+                labels = re.findall(r'\("(\w+)",', rest)
+                if re.match(r",\s*labels\b", rest):
+                    labels = LABELS.get(name.split("_")[0], labels)
                 suffix, kind = ("_total", "counter") if kind == "total" else ("", "gauge")
                 found[f"aloft_{name}{suffix}"] = [kind, ", ".join(labels), meaning]
     return found

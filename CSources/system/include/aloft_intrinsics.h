@@ -28,6 +28,12 @@ static inline uintptr_t aloft__thread_pointer(void) {
   return (uintptr_t)__builtin_thread_pointer();
 }
 
+// Sets the calling thread's name, which top and debuggers show. The kernel keeps 15 bytes of it.
+void aloft__thread_set_name(const char *name);
+
+// The kernel's number of the calling thread, which debuggers call its LWP.
+int aloft__thread_id(void);
+
 // Weak, because Swift compiles this header without the sanitizer's flags.
 void __tsan_acquire(void *address) __attribute__((weak));
 static inline bool aloft__has_thread_sanitizer(void) { return __tsan_acquire != 0; }

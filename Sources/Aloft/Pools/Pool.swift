@@ -224,6 +224,15 @@ public final class Pool<Resource: Sendable>: Sendable {
 
   // MARK: Control
 
+  /// What snapshots, metrics and reports of stalls call the pool; a number unless it is set.
+  public var name: String {
+    get { store.home.name }
+    set { store.home.name = newValue }
+  }
+
+  /// No other pool of the process has it at the same time.
+  package var number: Int { store.home.number }
+
   /// The pool's counters, as of one moment of its home loop. Suspends until that loop has answered.
   /// - Throws: `closed` after the runtime has ended.
   public var statistics: PoolStatistics {

@@ -4,7 +4,7 @@ import Synchronization
 
 /// Opens, closes and checks resources for a pool's home, in tasks on the home's loop.
 final class PoolOpener<Resource: Sendable>: ResourceHandler<Resource>, @unchecked Sendable {
-  // @unchecked: `attempts` is the home's; all else is immutable.
+  // @unchecked: the variables are the home's; all else is immutable or atomic.
 
   /// How a resource is opened, closed and checked.
   struct Actions: Sendable {
@@ -29,6 +29,8 @@ final class PoolOpener<Resource: Sendable>: ResourceHandler<Resource>, @unchecke
   let lastError = Locked<(any Error)?>(nil)
   /// The last one of each slot.
   private var attempts: [Int: PoolAttempt] = [:]
+  private var retriesBegun: Int = 0
+  private let retriesEnded: Atomic<Int> = .init(0)
 
   init(_ actions: Actions) { self.actions = actions }
 
@@ -42,8 +44,7 @@ final class PoolOpener<Resource: Sendable>: ResourceHandler<Resource>, @unchecke
   }
 
   override func abandon(_ slot: Int) -> Bool {
-    guard let attempt = attempts[slot], attempt.end() else { return false }
-    attempt.task?.cancel()
+    guard let attempt = attempts[slot], attempt.abandon() else { return false }
     if attempt.opens { lastError.value = PoolAttempt.TooSlow() }
     return true
   }
@@ -51,28 +52,44 @@ final class PoolOpener<Resource: Sendable>: ResourceHandler<Resource>, @unchecke
   /// Has a task make an attempt.
   private func start(
     _ slot: Int, of pool: PoolStore<Resource>, opens: Bool = false,
-    _ body: @escaping @Sendable (PoolAttempt) async -> Void
+    _ body: @escaping @Sendable (PoolAttempt.Try) async -> Void
   ) {
     let attempt = PoolAttempt(opens: opens)
     attempts[slot] = attempt
-    attempt.task = Task(executorPreference: pool.home.loop) { await body(attempt) }
+    attempt.first.start(on: pool.home.loop, body)
   }
 
   override func open(_ slot: Int, upstream: Int, of pool: PoolStore<Resource>) {
-    start(slot, of: pool, opens: true) { [actions, habits, lastError] attempt in
-      do {
-        let (resource, watched) = try await actions.openAndFindWatched(upstream)
-        // The attempt was abandoned, and the slot may be in use again.
-        guard attempt.end() else { return await actions.close(resource) }
-        unsafe pool.places[slot] = resource
-        lastError.value = nil
-        watched?.joinedPool(as: PoolMember(watch: pool.watch(slot), habits: habits))
-        pool.home.opened(slot)
-      } catch {
-        guard attempt.end() else { return }
-        lastError.value = error
-        pool.home.openFailed(slot)
-      }
+    start(slot, of: pool, opens: true) { await self.open($0, slot, upstream, of: pool) }
+  }
+
+  override func retry(_ slot: Int, upstream: Int, rank: UInt8, isRequired: Bool) {
+    guard isRequired, let pool,
+      retriesBegun - retriesEnded.load(ordering: .relaxed) < Self.attemptsMax,
+      let retry = attempts[slot]?.retry(number: retriesBegun + 1, rank: rank)
+    else { return }
+    retriesBegun += 1
+    retry.start(on: pool.home.loop) {
+      await self.open($0, slot, upstream, of: pool)
+      self.retriesEnded.add(1, ordering: .relaxed)
+    }
+  }
+
+  private func open(
+    _ attempt: PoolAttempt.Try, _ slot: Int, _ upstream: Int, of pool: PoolStore<Resource>
+  ) async {
+    do {
+      let (resource, watched) = try await actions.openAndFindWatched(upstream)
+      // The attempt was abandoned, and the slot may be in use again.
+      guard attempt.end() else { return await actions.close(resource) }
+      unsafe pool.places[slot] = resource
+      lastError.value = nil
+      watched?.joinedPool(as: PoolMember(watch: pool.watch(slot), habits: habits))
+      pool.home.opened(slot)
+    } catch {
+      guard attempt.fail() else { return }
+      lastError.value = error
+      pool.home.openFailed(slot)
     }
   }
 
@@ -88,22 +105,5 @@ final class PoolOpener<Resource: Sendable>: ResourceHandler<Resource>, @unchecke
       let isSound = await actions.check?(resource) ?? true
       if attempt.end() { pool.home.checked(slot, isSound: isSound) }
     }
-  }
-}
-
-/// To open, close or check one resource. Its outcome counts, unless the attempt was abandoned.
-private final class PoolAttempt: @unchecked Sendable {
-  // @unchecked: the flag is atomic, all else is the pool's home's.
-  private let isOver = Atomic<Bool>(false)
-  var task: Task<Void, Never>?
-  let opens: Bool
-
-  init(opens: Bool) { self.opens = opens }
-
-  /// True for the first.
-  func end() -> Bool { !isOver.exchange(true, ordering: .acquiringAndReleasing) }
-
-  struct TooSlow: Error, CustomStringConvertible {
-    var description: String { "it took longer than PoolOptions.openMax, or the pool ended first" }
   }
 }

@@ -90,6 +90,17 @@ public struct LoopInbox: ~Copyable, Sendable {
   /// Any thread. A mark behind all that it has pushed to the foreign ring.
   package var foreignMark: UInt { core.foreign.mark }
 
+  /// Any thread: about how many words wait.
+  package var depth: Int {
+    func count(_ ring: HardwareMemory) -> Int {
+      let tail = ring.loadRelaxed(RingLayout.tail)
+      return max(0, Int(bitPattern: tail &- ring.loadRelaxed(RingLayout.head)))
+    }
+    var all = count(core.foreign.memory)
+    for index in 0..<core.lanes { all += count(core.lane(index).memory) }
+    return all
+  }
+
   /// Any thread. Whether the owner has taken everything before such a mark.
   package func hasTakenForeign(upTo mark: UInt) -> Bool { core.foreign.isTaken(upTo: mark) }
 

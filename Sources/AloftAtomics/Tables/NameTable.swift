@@ -148,4 +148,25 @@ public struct NameTable: HashTable, ~Copyable, Sendable {
   public func forEachEntry(_ body: (NameKey, UInt64) -> Bool) {
     unsafe forEach { name, value in unsafe body(key(name), value) }
   }
+
+  /// Any thread: a name of this hash whose value `matches`, as text. For diagnostics: it doesn't
+  /// wait for a writer, and may miss a name whose line is being changed or split.
+  package func name(hash: UInt, where matches: (UInt64) -> Bool) -> String? {
+    var entries: [UInt] = []
+    var words: [UInt] = []
+    let depth = HashLine.depth(core.lines.line(for: hash, from: core.lines.home(hash)).header)
+    let index = Int(hash & (1 << depth - 1))
+    guard core.tryToRead(index, &entries, into: &words) != nil else { return nil }
+    var word = 0
+    for entry in entries {
+      let length = NameLayout.length(entry)
+      if NameLayout.mark(entry) == NameLayout.mark(hash, length), matches(UInt64(words[word + 1])) {
+        return unsafe words[(word + 2)...].withUnsafeBytes {
+          unsafe String(decoding: $0.prefix(length), as: UTF8.self)
+        }
+      }
+      word += 1 + NameRecord.words(length)
+    }
+    return nil
+  }
 }

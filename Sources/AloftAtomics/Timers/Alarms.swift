@@ -41,7 +41,7 @@ package enum Alarms {
       if let sleep = state.sleep {
         if due < sleep.untilNanoseconds { sleep.wake.set(()) }
       } else {
-        guard startThread({ run() }) == 0 else { return nil }
+        guard startThread(named: "aloft-alarms", { run() }) == 0 else { return nil }
         state.sleep = (untilNanoseconds: 0, wake: Future())
       }
       state.isBusy = true

@@ -41,6 +41,19 @@ public func aloft_pool_destroy(
 // MARK: What the application has done
 
 @c @implementation
+public func aloft_pool_attempt(
+  _ pool: OpaquePointer!, _ slot: UInt32, _ cancel: aloft_task!,
+  _ context: UnsafeMutableRawPointer!, _ attempt: UnsafeMutablePointer<UInt32>!
+) -> Int32 {
+  unsafe CPool.with(pool) { pool in
+    guard let attempt = unsafe attempt else { throw AloftError.null("attempt") }
+    unsafe attempt.pointee = try pool.callbacks.identify(slot, of: pool) {
+      unsafe cancel?(Int32(ALOFT_ECANCELED), context)
+    }
+  }
+}
+
+@c @implementation
 public func aloft_pool_opened(
   _ pool: OpaquePointer!, _ slot: UInt32, _ resource: UnsafeMutableRawPointer!
 ) -> Int32 {
@@ -242,6 +255,11 @@ public func aloft_pool_bind_loop(
 // MARK: Control
 
 @c @implementation
+public func aloft_pool_set_name(_ pool: OpaquePointer!, _ name: UnsafePointer<CChar>!) -> Int32 {
+  unsafe CPool.with(pool) { $0.home.name = unsafe try givenText(name, "name") }
+}
+
+@c @implementation
 public func aloft_pool_evict(_ pool: OpaquePointer!, _ resource: UnsafeMutableRawPointer!) -> Int32
 {
   unsafe CPool.with(pool) { pool in
@@ -271,7 +289,7 @@ public func aloft_pool_statistics_get(
 }
 
 extension aloft_pool_statistics {
-  fileprivate init(_ s: PoolStatistics) {
+  init(_ s: PoolStatistics) {
     self.init()
     in_use = UInt64(s.inUse)
     idle = UInt64(s.idle)

@@ -12,6 +12,7 @@ extension PoolOptions {
     try AloftError.check(given.lifetime_jitter_percent, 0...100, "lifetime_jitter_percent")
     try AloftError.check(given.checks_returns, 0...1, "checks_returns")
     try AloftError.check(given.reserved, 0...0, "reserved")
+    try AloftError.check(given.reserved2, 0...0, "reserved2")
     size = given.size.or(size)
     sizeMin = Int(given.size_min)
     overflow = Int(given.overflow)
@@ -39,6 +40,7 @@ extension PoolOptions {
     let failures: UInt32 = given.failures_max
     if failures != 0 { failuresMax = failures == .max ? 0 : Int(failures) }
     if given.answer_ms_max != 0 { checkMax = given.answer_ms_max.limit() }
+    if given.open_retry_ms != 0 { openRetry = given.open_retry_ms.limit() }
     // A suspension ends at some time: ALOFT_NEVER is a number like others here.
     if given.pause_ms != 0 { pause = .milliseconds(given.pause_ms) }
     if given.pause_ms_max != 0 { pauseMax = .milliseconds(given.pause_ms_max) }

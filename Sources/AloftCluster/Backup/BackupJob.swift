@@ -28,7 +28,7 @@ package final class BackupJob: @unchecked Sendable {
     _ done: @escaping (Result<BackupSummary, NodeError>) -> Void
   ) {
     let job = BackupJob(node, path, done)
-    if startThread({ job.run() }) != 0 {
+    if startThread(named: "aloft-backup", { job.run() }) != 0 {
       job.complete(.failure(NodeError("no thread can be created for the backup: raise the limit")))
     }
   }

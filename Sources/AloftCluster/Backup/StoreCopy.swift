@@ -38,7 +38,7 @@ final class StoreCopy: Sendable {
     } catch {
       throw NodeError(error.description)
     }
-    guard startThread({ self.run() }) == 0 else {
+    guard startThread(named: "aloft-backup", { self.run() }) == 0 else {
       throw NodeError("no thread can be created for the backup: raise the limit")
     }
   }

@@ -31,7 +31,9 @@ final class StoreLanes: @unchecked Sendable {
         let simulated = options.simulation!.connectToStore(silence: silence)
         return StoreLane(simulated, simulated, on: loop)
       }
-      return StoreLane(try PostgresStore(location, silence: silence), try DiskThread(), on: loop)
+      return StoreLane(
+        try PostgresStore(location, silence: silence), try DiskThread(named: "aloft-store"),
+        on: loop)
     }
     do {
       log = try lane(silence: .seconds(5))

@@ -35,6 +35,13 @@ package struct ConnectionTable: ~Copyable {
     return unsafe chunk + (Int(slot) & (Self.chunkSlots - 1))
   }
 
+  /// No slot from this one on is in use.
+  var slotsEnd: Int {
+    var end = Self.chunksMax
+    while end > 0, unsafe chunks[end - 1] == nil { end -= 1 }
+    return end << Self.shift
+  }
+
   /// False when the system has no memory left.
   mutating func insert(_ slot: UInt32, _ state: consuming ConnectionState) -> Bool {
     let index = Int(slot) >> Self.shift

@@ -374,7 +374,9 @@ extension EventLoop {
     if unsafe state.pointee.flags.contains(.unannounced) {
       unsafe endUnannounced(slot, state)
     } else {
-      unsafe handler._withUnsafeGuaranteedRef { $0.closed(name, reason) }
+      activity.during(LoopCall(.closed, name.rawValue)) {
+        unsafe handler._withUnsafeGuaranteedRef { $0.closed(name, reason) }
+      }
     }
     if unsafe state.pointee.flags.contains(.secured) {
       unsafe hot.pointee.secure.remove(slot)

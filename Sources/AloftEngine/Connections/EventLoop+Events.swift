@@ -32,6 +32,8 @@ extension EventLoop {
     _ slot: UInt32, _ state: UnsafeMutablePointer<ConnectionState>, _ bytes: UnsafeRawBufferPointer
   ) {
     guard let handler = unsafe state.pointee.handler else { return }
+    activity.begin(unsafe LoopCall(.received, slot, state))
+    defer { activity.end() }
     unsafe handler._withUnsafeGuaranteedRef {
       if case .none = $0.settings.framing {
         unsafe $0.received(id(slot, state.pointee.generation), bytes)
@@ -107,7 +109,9 @@ extension EventLoop {
       return unsafe beginHandshake(slot, state, security)
     }
     unsafe watchTime(slot, state)
-    unsafe handler.opened(id(slot, state.pointee.generation))
+    activity.during(unsafe LoopCall(.opened, slot, state)) {
+      unsafe handler.opened(id(slot, state.pointee.generation))
+    }
   }
 
   private func connected(_ slot: UInt32) {
@@ -136,8 +140,10 @@ extension EventLoop {
     guard let handler = unsafe state.pointee.handler else { return }
     unsafe state.pointee.activity = UInt32(truncatingIfNeeded: hot.pointee.tick)
     unsafe watchTime(slot, state)
-    unsafe handler._withUnsafeGuaranteedRef {
-      unsafe $0.opened(id(slot, state.pointee.generation))
+    unsafe handler._withUnsafeGuaranteedRef { handler in
+      activity.during(unsafe LoopCall(.opened, slot, state)) {
+        unsafe handler.opened(id(slot, state.pointee.generation))
+      }
     }
     // Who was still connecting when a shutdown asked the others to finish is asked now.
     guard unsafe state.pointee.phase == .open, unsafe shutdown.drains(state),
@@ -195,7 +201,9 @@ extension EventLoop {
       // Both sides have said all they had to say.
       unsafe beginClose(slot, state, .peer)
     } else {
-      unsafe handler._withUnsafeGuaranteedRef { $0.ended(name) }
+      activity.during(LoopCall(.ended, name.rawValue)) {
+        unsafe handler._withUnsafeGuaranteedRef { $0.ended(name) }
+      }
     }
   }
 
@@ -269,8 +277,10 @@ extension EventLoop {
       guard let state = unsafe hot.pointee.table.find(slot),
         unsafe state.pointee.phase == .open, let handler = unsafe state.pointee.handler
       else { continue }
-      unsafe handler._withUnsafeGuaranteedRef {
-        unsafe $0.writable(id(slot, state.pointee.generation))
+      activity.during(unsafe LoopCall(.writable, slot, state)) {
+        unsafe handler._withUnsafeGuaranteedRef {
+          unsafe $0.writable(id(slot, state.pointee.generation))
+        }
       }
     }
   }

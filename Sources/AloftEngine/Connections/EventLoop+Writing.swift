@@ -63,7 +63,7 @@ extension EventLoop {
       return unsafe refusal(state)
     }
     unsafe add(id.slot, state, bytes)
-    if unsafe !hot.pointee.inTurn { writtenBetweenTurns() }
+    if !activity.isInTurn { writtenBetweenTurns() }
     return .accepted
   }
 
@@ -99,7 +99,7 @@ extension EventLoop {
     var length = UInt32(truncatingIfNeeded: payload.count).bigEndian
     unsafe withUnsafeBytes(of: &length) { unsafe add(id.slot, state, $0) }
     unsafe add(id.slot, state, payload)
-    if unsafe !hot.pointee.inTurn { writtenBetweenTurns() }
+    if !activity.isInTurn { writtenBetweenTurns() }
     return .accepted
   }
 
@@ -200,7 +200,7 @@ extension EventLoop {
   func enqueue(_ operation: Operation) {
     append(operation)
     if unsafe hot.pointee.batch.count >= OperationBatch.submittedAt { submit() }
-    if unsafe !hot.pointee.inTurn { writtenBetweenTurns() }
+    if !activity.isInTurn { writtenBetweenTurns() }
   }
 
   func enqueueClose(_ operation: Operation) {

@@ -69,7 +69,7 @@ package final class HostNames: Sendable {
   package convenience init(
     _ lookUp: @escaping @Sendable (String) -> Answer = { HostNames.ask($0) }
   ) {
-    self.init(threadsMax: 256, start: { startThread($0) }, lookUp: lookUp)
+    self.init(threadsMax: 256, start: { startThread(named: "aloft-resolver", $0) }, lookUp: lookUp)
   }
 
   package init(

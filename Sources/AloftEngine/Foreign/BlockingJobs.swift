@@ -127,7 +127,7 @@ package final class BlockingJobs {
     guard let job: Job = jobs.removeValue(forKey: id) else { return }
     guard loop.isRunning else { return job.completion(.closed) }
     if let timer: TimerID = job.timer { loop.cancelTimer(timer) }
-    job.completion(outcome)
+    loop.activity.during(LoopCall(.blockingResult)) { job.completion(outcome) }
   }
 
   private func refusal(_ errno: Int32) -> AloftError {

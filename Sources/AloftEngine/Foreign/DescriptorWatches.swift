@@ -98,7 +98,9 @@ package final class DescriptorWatches {
   func ready(_ event: Event) {
     let descriptor = Int32(bitPattern: event.slot)
     guard let watch: Watch = owners[descriptor], watch.serial == event.length else { return }
-    watch.body(watch.id, watch.events.intersection(DescriptorEvents(rawValue: event.flags)))
+    loop.activity.during(LoopCall(.descriptor, UInt64(event.slot))) {
+      watch.body(watch.id, watch.events.intersection(DescriptorEvents(rawValue: event.flags)))
+    }
     guard owners[descriptor] === watch, watch.serial == event.length else { return }
     // This fails for a descriptor that the call has closed, whose watch then rests.
     try? arm(watch, descriptor, watch.events)

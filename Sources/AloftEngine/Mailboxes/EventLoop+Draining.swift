@@ -10,7 +10,9 @@ extension EventLoop {
       unsafe state.pointee.queue.load == 0, let handler = unsafe state.pointee.handler
     else { return }
     let id = unsafe mailboxID(slot, state)
-    unsafe handler._withUnsafeGuaranteedRef { $0.drained(id) }
+    activity.during(LoopCall(.mailboxEvent, id.rawValue)) {
+      unsafe handler._withUnsafeGuaranteedRef { $0.drained(id) }
+    }
     unsafe endMailbox(slot, state, reason: [])
   }
 

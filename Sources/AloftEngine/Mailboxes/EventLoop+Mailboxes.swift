@@ -116,7 +116,9 @@ extension EventLoop {
     mailStatistics.closed.add(1)
     let handler = unsafe state.pointee.handler
     unsafe forgetMade(handler)
-    unsafe handler?._withUnsafeGuaranteedRef { $0.closed(id, reason) }
+    activity.during(LoopCall(.mailboxEvent, id.rawValue)) {
+      unsafe handler?._withUnsafeGuaranteedRef { $0.closed(id, reason) }
+    }
     unsafe hot.pointee.mail.options.give(state.pointee.options)
     unsafe hot.pointee.mail.table.remove(slot)
     unsafe handler?.release()

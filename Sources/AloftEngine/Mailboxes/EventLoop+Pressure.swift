@@ -76,7 +76,9 @@ extension EventLoop {
         guard let state = unsafe loop.hot.pointee.mail.table.find(id),
           let handler = unsafe state.pointee.handler
         else { return }
-        unsafe handler._withUnsafeGuaranteedRef { $0.pressed(id, isHigh: isHigh) }
+        loop.activity.during(LoopCall(.mailboxEvent, id.rawValue)) {
+          unsafe handler._withUnsafeGuaranteedRef { $0.pressed(id, isHigh: isHigh) }
+        }
       }
     }
   }

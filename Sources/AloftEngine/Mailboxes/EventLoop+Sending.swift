@@ -143,7 +143,7 @@ extension EventLoop {
       let result = unsafe hot.pointee.mail.creditCache.reserve(id, at: gates.gate(id.slot))
       if result != .accepted { return result }
     }
-    if _slowPath(unsafe !hot.pointee.inTurn) { enterBetweenTurns() }
+    if _slowPath(!activity.isInTurn) { enterBetweenTurns() }
     let block = addressed()
     unsafe block.header.pointee.arrived = UInt32(truncatingIfNeeded: hot.pointee.tick)
     unsafe enqueue(block, id.slot, state)

@@ -144,7 +144,10 @@ extension EventLoop {
   ) -> Int {
     let options = unsafe state.pointee.options
     let limit = unsafe min(left, Int(hot.pointee.mail.options[options].turnMax))
-    var batch = unsafe MessageBatch(mailboxID(slot, state), state, limit: limit)
+    let id = unsafe mailboxID(slot, state)
+    var batch = unsafe MessageBatch(id, state, limit: limit)
+    depths.noteServed(depth: unsafe state.pointee.queue.depth)
+    activity.begin(LoopCall(.message, id.rawValue))
     // The slot is the mailbox's until the end of the turn, whatever the handler does.
     do {
       defer { countHandled(limit &- batch.left, slot) }
@@ -152,6 +155,7 @@ extension EventLoop {
     } catch {
       unsafe failed(slot, state, error)
     }
+    activity.end()
     let taken = limit &- batch.left
     unsafe madeRoom(slot, state, taken)
     if unsafe state.pointee.isServed {

@@ -38,7 +38,7 @@ extension EventLoop {
       return unsafe refusal(state)
     }
     unsafe add(id.slot, state, block)
-    if unsafe !hot.pointee.inTurn { writtenBetweenTurns() }
+    if !activity.isInTurn { writtenBetweenTurns() }
     return .accepted
   }
 
@@ -60,7 +60,7 @@ extension EventLoop {
         id.slot, state, $0.baseAddress.unsafelyUnwrapped.assumingMemoryBound(to: UInt8.self), 4)
     }
     unsafe add(id.slot, state, block)
-    if unsafe !hot.pointee.inTurn { writtenBetweenTurns() }
+    if !activity.isInTurn { writtenBetweenTurns() }
     return .accepted
   }
 

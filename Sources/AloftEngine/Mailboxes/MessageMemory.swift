@@ -108,6 +108,7 @@ extension EventLoop {
 
   @inline(never)
   private func trimMessages() {
+    unsafe depths.step(hot)
     messages.trim()
     unsafe hot.pointee.nextTrim = unsafe hot.pointee.tick + MessageMemory.trimPeriod
   }

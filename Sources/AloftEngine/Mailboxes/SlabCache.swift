@@ -65,7 +65,7 @@ final class SlabCache: @unchecked Sendable {
   private func expireSoon() {
     let wasExpiring: Bool = isExpiring.exchange(true, ordering: .sequentiallyConsistent)
     if wasExpiring { return }
-    let status: Int32 = startThread { [self] in
+    let status: Int32 = startThread(named: "aloft-slabs") { [self] in
       usleep(Self.keptMicroseconds)
       expire()
     }

@@ -372,5 +372,6 @@ extension EventLoop {
   func measureMailbox(_ id: MailboxID) {
     guard let state = unsafe findMailbox(id) else { return }
     unsafe state.pointee.flags.insert(.measured)
+    unsafe depths.publish(id.slot, hot)
   }
 }

@@ -12,14 +12,22 @@ extension PoolCoordinator {
     var statistics = core.statistics
     statistics.waiting = core.waitingCount
     statistics.opening = core.openingCount
-    for slot in 0..<core.slotsMax {
+    statistics.upstreamsDown = core.breakers.count { $0.reopensAt != nil }
+    countLeases(into: &statistics)
+    return statistics
+  }
+
+  /// Sets the figures that the slots' words have.
+  func countLeases(into statistics: inout PoolStatistics) {
+    statistics.leases = 0
+    statistics.inUse = 0
+    statistics.idle = 0
+    for slot in 0..<slots {
       let seen = table.core.observe(slot)
       statistics.leases += table.core.leases(of: slot)
       if seen.isLent { statistics.inUse += 1 }
       if seen.isIdle { statistics.idle += 1 }
     }
-    statistics.upstreamsDown = core.breakers.count { $0.reopensAt != nil }
-    return statistics
   }
 
   /// Calls `body` at home with the pool's statistics; not at all when the home has ended.

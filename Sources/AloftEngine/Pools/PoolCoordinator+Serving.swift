@@ -56,19 +56,24 @@ extension PoolCoordinator {
   private func perform(_ action: PoolAction, _ now: UInt64) {
     switch action {
     case .open(let slot, let upstream):
-      handler.open(slot, upstream: upstream)
+      calling(.poolOpen) { handler.open(slot, upstream: upstream) }
+      state.budget.count(on: loop)
+    case .retry(let slot, let upstream, let rank, let isRequired):
+      calling(.poolOpen) {
+        handler.retry(slot, upstream: upstream, rank: rank, isRequired: isRequired)
+      }
       state.budget.count(on: loop)
     case .close(let slot):
       watches.remove(slot)
-      handler.close(slot)
+      calling(.poolClose) { handler.close(slot) }
       state.budget.count(on: loop)
     case .check(let slot):
       watches[slot]?.beginCheck()
-      handler.check(slot)
+      calling(.poolCheck) { handler.check(slot) }
       state.budget.count(on: loop)
     case .lend(let slot, let id): lend(slot, to: id)
     case .refuse(let id, let refusal):
-      answer(id).refused(refusal)
+      calling(.leased) { answer(id).refused(refusal) }
       state.budget.count(on: loop)
     case .shareIdle(let slot):
       state.isSharedIdleEmpty = false
@@ -102,9 +107,14 @@ extension PoolCoordinator {
     let waiter = answer(id)
     guard isHere else { return waiter.granted(lease.rawValue) }
     loop.beginHandOver()
-    waiter.granted(lease.rawValue)
+    calling(.leased) { waiter.granted(lease.rawValue) }
     loop.endHandOver()
     state.budget.count(on: loop)
+  }
+
+  @inline(__always)
+  private func calling(_ kind: LoopCall.Kind, _ body: () -> Void) {
+    loop.activity.during(LoopCall(kind, UInt64(truncatingIfNeeded: number)), body)
   }
 
   // MARK: Finding idle resources
@@ -240,6 +250,7 @@ extension PoolCoordinator {
   }
 
   private func drained() {
+    loop.notes.pools.remove(self)
     let told = whenDrained
     whenDrained = []
     for drain in told { drain.then() }

@@ -1,5 +1,6 @@
 package import AloftAtomics
 package import AloftPool
+import AloftSystem
 import Synchronization
 
 /// A pool in the list of its home loop. The loop retains it until it is drained, and keeps a weak
@@ -39,6 +40,7 @@ package final class PoolCoordinator: @unchecked Sendable {
   // (`EventLoop.executeSurely`). Other threads use `core` and `state` as `access` permits.
 
   package let number: Int
+  private let givenName: Locked<String?> = .init(nil)
   let slots: Int
   package let loop: EventLoop
   package let table: LeaseTable
@@ -109,8 +111,15 @@ package final class PoolCoordinator: @unchecked Sendable {
     PoolNumbers.release(number)
   }
 
+  /// Any thread: what snapshots and reports of stalls call it.
+  package var name: String {
+    get { givenName.value ?? "\(number)" }
+    set { givenName.value = newValue }
+  }
+
   /// Any thread, once: opens the resources that are kept open, and starts the timer.
   package func start() {
+    loop.notes.pools.add(self)
     // An errand, because it also runs if the loop ends first. The pool is then in no list, and
     // nobody else would refuse its requests.
     post(
@@ -336,6 +345,7 @@ package final class PoolCoordinator: @unchecked Sendable {
   /// (`callHome`).
   func loopEnded() {
     serve(loop.driver.now()) { $0.end($1) }
+    handler.loopEnded()
     serve(loop.driver.now()) { home, _ in
       let all = home.whenDrained
       home.whenDrained = all.filter { !$0.endsWithLoop }
@@ -344,6 +354,7 @@ package final class PoolCoordinator: @unchecked Sendable {
 
   private func end(_ now: UInt64) {
     state.hasEnded = true
+    loop.notes.pools.remove(self)
     if !core.isDrained { core.drain(deadline: 0, now: now, into: &state.actions) }
   }
 

@@ -9,6 +9,14 @@ open class PoolHandler: @unchecked Sendable {
 
   /// `PoolCoordinator.opened` or `openFailed` follows.
   open func open(_ slot: Int, upstream: Int) {}
+  /// Makes another attempt to open the slot's resource, unless the outcome has been reported. See
+  /// `PoolAction.retry`.
+  open func retry(_ slot: Int, upstream: Int, rank: UInt8, isRequired: Bool) {}
+  /// With so many attempts that haven't ended, none is retried, for each may hold a thread. Linux
+  /// gives up connecting after 127 seconds.
+  package static var attemptsMax: Int { 128 }
+  /// The home has taken its last turn, so a call that waits there will never end by itself.
+  open func loopEnded() {}
   /// `PoolCoordinator.closed` follows.
   open func close(_ slot: Int) {}
   /// `PoolCoordinator.checked` follows. Not called unless `hasCheck`.

@@ -2,31 +2,58 @@ package import AloftPool
 import AloftSystem
 import Synchronization
 
-/// The resources of a pool whose program reports what became of a call by the slot alone, at any
-/// time and from any thread. Each report is matched with the call that it belongs to, also after
-/// the pool has abandoned that.
+/// The resources of a pool whose program reports what became of a call at any time and from any
+/// thread, by its attempt or by the slot alone. `AttemptLedger` matches the reports with the calls.
 ///
 /// Open, and so public, for the reason that `ConnectionHandler` is.
 @safe
 open class ReportedResources<Resource: Sendable>: ResourceHandler<Resource>, @unchecked Sendable {
-  // @unchecked: the calls are atomic, what is counted is guarded by the lock, all else that is
-  // `var` is the home's, and set before that starts; subclasses prove their own.
-
-  /// For each slot its `PoolCall`.
-  private var calls: UnsafeMutablePointer<Atomic<UInt8>>?
-  private let owed = OwedReports()
-
-  deinit { unsafe calls?.deallocate() }
+  // @unchecked: the ledger and what is counted are guarded by the lock, all else that is `var` is
+  // the home's, and set before that starts; subclasses prove their own.
+  private var ledger = AttemptLedger(slots: 0)
 
   override open func attach(_ pool: PoolStore<Resource>) {
     super.attach(pool)
-    let calls = UnsafeMutablePointer<Atomic<UInt8>>.allocate(capacity: pool.slots)
-    for slot in 0..<pool.slots { unsafe (calls + slot).initialize(to: Atomic(0)) }
-    unsafe self.calls = unsafe calls
+    ledger = AttemptLedger(slots: pool.slots)
   }
 
-  override public final func begin(_ slot: Int, _ call: PoolCall) {
-    unsafe calls![slot].store(call.rawValue, ordering: .releasing)
+  override public final func attempt(
+    _ call: PoolCall, in slot: Int, of pool: PoolStore<Resource>, _ body: () -> Void
+  ) {
+    let id = lock.withLock { ledger.begin(call, in: slot, of: pool, isAwaited: true) }
+    body()
+    lock.withLock { ledger.returned(id) }
+  }
+
+  override public final func retry(_ slot: Int, upstream: Int, rank: UInt8, isRequired: Bool) {
+    guard let pool else { return }
+    let id: UInt32? = lock.withLock {
+      guard ledger.awaits(.opening, in: slot), isRequired || ledger.isIdentified(in: slot),
+        ledger.count(in: slot) < Self.attemptsMax
+      else {
+        return nil
+      }
+      _ = ledger.abandon(in: slot, rank: rank)
+      return ledger.begin(.opening, in: slot, of: pool, isAwaited: true, rank: rank)
+    }
+    guard let id else { return }
+    cancelAttempts(in: slot)
+    open(slot, upstream: upstream, of: pool)
+    lock.withLock { ledger.returned(id) }
+  }
+
+  /// Within a callback for `slot`: the number by which its report names it exactly. `cancel` is
+  /// called at home if the pool stops waiting before the report.
+  package final func identify(_ slot: UInt32, of pool: PoolStore<Resource>, cancel: (() -> Void)?)
+    throws(PoolError) -> UInt32
+  {
+    if slot < pool.slots, let id = lock.withLock({ ledger.identify(in: Int(slot), cancel: cancel) })
+    {
+      return id
+    }
+    throw PoolError(
+      .staleReport,
+      "this thread is in no callback for slot \(slot): ask within it, before its report")
   }
 
   /// The last call.
@@ -52,7 +79,8 @@ open class ReportedResources<Resource: Sendable>: ResourceHandler<Resource>, @un
     guard expectLate() else {
       throw PoolError(.staleReport, "the pool has ended: the caller has to close the resource")
     }
-    pool.home.loop.executeSurely { self.closeLate(resource, in: Int(slot), of: pool) }
+    let late = AttemptLedger.slot(of: slot)
+    pool.home.loop.executeSurely { self.closeLate(resource, in: late, of: pool) }
   }
 
   package final func openFailed(
@@ -68,58 +96,53 @@ open class ReportedResources<Resource: Sendable>: ResourceHandler<Resource>, @un
   package final func checked(
     _ slot: UInt32, isSound: Bool, of pool: PoolStore<Resource>
   ) throws(PoolError) {
-    if let slot = try end(slot, .checking, of: pool) { pool.home.checked(slot, isSound: isSound) }
+    if let slot = try end(slot, .checking, of: pool) {
+      return pool.home.checked(slot, isSound: isSound)
+    }
+    // This may be the true verdict on a resource that has passed by an earlier call's report.
+    guard !isSound, lock.withLock({ ledger.guessedChecks.remove(Int(slot)) }) != nil else { return }
+    pool.home.post(
+      PoolErrand { home, _ in home.core.checkAgain(Int(slot), into: &home.state.actions) })
   }
 
-  /// A report counts if it is the first, and about the call that is under way. Nil: it was owed to
-  /// a call that was abandoned. `isResource`: it brings one, which is as good whichever call opened
-  /// it.
+  /// Returns the slot if the report is its outcome. Nil: its call was abandoned, or has failed to
+  /// open a resource while another attempt goes on. `name` is an attempt or a slot.
   private func end(
-    _ slot: UInt32, _ call: PoolCall, isResource: Bool = false, of pool: PoolStore<Resource>
+    _ name: UInt32, _ call: PoolCall, isResource: Bool = false, of pool: PoolStore<Resource>
   ) throws(PoolError) -> Int? {
+    let slot = AttemptLedger.slot(of: name)
     guard slot < pool.slots else {
       throw PoolError(
-        .staleReport, "slot must be below \(pool.slots), the pool's number of slots, not \(slot)")
+        .staleReport, "slot must be below \(pool.slots), the pool's number of slots, not \(name)")
     }
-    let slot = Int(slot)
-    if !isResource, settle(slot, call, of: pool) { return nil }
-    if claim(slot, call) { return slot }
-    if isResource, settle(slot, call, of: pool) { return nil }
-    throw PoolError(
-      .staleReport, "slot \(slot) has no such callback under way: report each outcome once")
-  }
-
-  private func claim(_ slot: Int, _ call: PoolCall) -> Bool {
-    unsafe calls![slot].compareExchange(
-      expected: call.rawValue, desired: PoolCall.none.rawValue, ordering: .acquiringAndReleasing
-    ).exchanged
+    lock.lock()
+    let attempt = ledger.take(name, call, isFailure: call == .opening && !isResource)
+    let hasLosers = attempt?.isAwaited == true && isResource && ledger.abandon(in: slot)
+    let isLast = !ledger.awaits(call, in: slot)
+    lock.unlock()
+    guard let attempt else {
+      throw PoolError(
+        .staleReport, "slot \(slot) has no such callback under way: report each outcome once")
+    }
+    if hasLosers { pool.home.loop.executeSurely { self.cancelAttempts(in: slot) } }
+    return attempt.isAwaited && isLast ? slot : nil
   }
 
   // MARK: Abandoned calls
 
   override public final func abandon(_ slot: Int) -> Bool {
-    guard let pool else { return false }
-    let call = unsafe PoolCall(rawValue: calls![slot].load(ordering: .acquiring)) ?? .none
-    guard call != .none else { return false }
-    // First, so that a report that comes meanwhile finds what it is for.
-    owe(slot, call, of: pool)
-    if claim(slot, call) { return true }
-    _ = settle(slot, call, of: pool)
-    return false
-  }
-
-  /// A report will come that nobody waits for. Until then the program's pointer to the pool has to
-  /// be good.
-  private func owe(_ slot: Int, _ call: PoolCall, of pool: PoolStore<Resource>) {
-    _ = unsafe Unmanaged.passRetained(pool)
-    owed.add(slot, call)
-  }
-
-  /// False when none is owed. The caller holds the pool.
-  private func settle(_ slot: Int, _ call: PoolCall, of pool: PoolStore<Resource>) -> Bool {
-    guard owed.take(slot, call) else { return false }
-    unsafe Unmanaged.passUnretained(pool).release()
+    guard lock.withLock({ ledger.abandon(in: slot) }) else { return false }
+    cancelAttempts(in: slot)
     return true
+  }
+
+  override public final func loopEnded() {
+    for slot in 0..<(pool?.slots ?? 0) { cancelAttempts(in: slot, all: true) }
+  }
+
+  /// At home. One at a time, because the program may report any of them meanwhile.
+  private func cancelAttempts(in slot: Int, all: Bool = false) {
+    while let cancel = lock.withLock({ ledger.takeCancel(in: slot, ofAny: all) }) { cancel() }
   }
 
   // MARK: Resources that come too late
@@ -141,13 +164,17 @@ open class ReportedResources<Resource: Sendable>: ResourceHandler<Resource>, @un
 
   /// At home: nobody will use the resource.
   private func closeLate(_ resource: Resource, in slot: Int, of pool: PoolStore<Resource>) {
-    owe(slot, .closing, of: pool)
+    let id = lock.withLock { ledger.begin(.closing, in: slot, of: pool, isAwaited: false) }
     close(resource, in: slot, of: pool)
-    lock.withLock { lateCount -= 1 }
+    lock.withLock {
+      ledger.returned(id)
+      lateCount -= 1
+    }
     if hasDrained { endUnlessLate() }
   }
 
   override public final func drained() {
+    for slot in 0..<(pool?.slots ?? 0) { cancelAttempts(in: slot) }
     super.drained()
     hasDrained = true
     endUnlessLate()
@@ -159,32 +186,5 @@ open class ReportedResources<Resource: Sendable>: ResourceHandler<Resource>, @un
       return isOver
     }
     if isLast { ended() }
-  }
-}
-
-/// Calls of a pool that were abandoned, and that will be reported all the same.
-private final class OwedReports: @unchecked Sendable {
-  // @unchecked: the list is touched under the lock; the count is atomic.
-  private let lock = Lock()
-  private var calls: [(slot: Int, call: PoolCall)] = []
-  private let count = Atomic<Int>(0)
-
-  func add(_ slot: Int, _ call: PoolCall) {
-    lock.withLock {
-      calls.append((slot, call))
-      count.store(calls.count, ordering: .releasing)
-    }
-  }
-
-  /// False when none is owed.
-  func take(_ slot: Int, _ call: PoolCall) -> Bool {
-    if count.load(ordering: .acquiring) == 0 { return false }
-    return lock.withLock {
-      guard let index = calls.firstIndex(where: { $0 == (slot, call) }) else { return false }
-      calls.swapAt(index, calls.count - 1)
-      calls.removeLast()
-      count.store(calls.count, ordering: .releasing)
-      return true
-    }
   }
 }

@@ -1,6 +1,6 @@
 /// What a pool waits for in a slot.
 public enum PoolCall: UInt8, Sendable {
-  case none, opening, closing, checking
+  case opening, closing, checking
 }
 
 /// A pool's handler that has the pool's resources: the part that the Swift and the C API have in
@@ -21,16 +21,14 @@ open class ResourceHandler<Resource: Sendable>: PoolHandler, @unchecked Sendable
 
   override public final func open(_ slot: Int, upstream: Int) {
     guard let pool else { return }
-    begin(slot, .opening)
-    open(slot, upstream: upstream, of: pool)
+    attempt(.opening, in: slot, of: pool) { open(slot, upstream: upstream, of: pool) }
   }
 
   override public final func close(_ slot: Int) {
     guard let pool else { return }
     guard let resource = unsafe pool.places[slot] else { return pool.home.closed(slot) }
     unsafe pool.places[slot] = nil
-    begin(slot, .closing)
-    close(resource, in: slot, of: pool)
+    attempt(.closing, in: slot, of: pool) { close(resource, in: slot, of: pool) }
   }
 
   override public final func check(_ slot: Int) {
@@ -38,12 +36,14 @@ open class ResourceHandler<Resource: Sendable>: PoolHandler, @unchecked Sendable
     guard hasCheck, let resource = unsafe pool.places[slot] else {
       return pool.home.checked(slot, isSound: true)
     }
-    begin(slot, .checking)
-    check(resource, in: slot, of: pool)
+    attempt(.checking, in: slot, of: pool) { check(resource, in: slot, of: pool) }
   }
 
-  /// One of the calls below follows.
-  open func begin(_ slot: Int, _ call: PoolCall) {}
+  /// Runs `body`, which makes one of the calls below.
+  open func attempt(
+    _ call: PoolCall, in slot: Int, of pool: PoolStore<Resource>, _ body: () -> Void
+  ) { body() }
+
   open func open(_ slot: Int, upstream: Int, of pool: PoolStore<Resource>) {}
   open func close(_ resource: Resource, in slot: Int, of pool: PoolStore<Resource>) {}
   open func check(_ resource: Resource, in slot: Int, of pool: PoolStore<Resource>) {}

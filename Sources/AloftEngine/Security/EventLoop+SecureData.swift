@@ -73,7 +73,7 @@ extension EventLoop: SecureSink {
       unsafe withUnsafeBytes(of: &length) { unsafe gatherPlain(id.slot, state, $0) }
     }
     unsafe gatherPlain(id.slot, state, bytes)
-    if unsafe !hot.pointee.inTurn { writtenBetweenTurns() }
+    if !activity.isInTurn { writtenBetweenTurns() }
     return .accepted
   }
 

@@ -50,7 +50,7 @@ final class ConnectionDrain {
   func tell(_ scope: OpenConnections.Scope) {
     isHolding = scope == .clients
     callOpen(scope) { [self] id, handler in
-      handler.draining(id)
+      loop.activity.during(LoopCall(.draining, id.rawValue)) { handler.draining(id) }
       guard held.last != id, paused.contains(id) else { return }
       paused.remove(id)
       loop.pressHere(id, isHigh: false)

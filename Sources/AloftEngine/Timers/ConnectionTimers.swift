@@ -14,7 +14,10 @@ package final class ConnectionTimers {
     _ body: @escaping () -> Void
   ) throws(AloftError) -> TimerID? {
     guard loop.watchConnection(id) else { return nil }
-    let timer: TimerID = try loop.startUserTimer(afterMilliseconds: delay, period: period, body)
+    let timer: TimerID = try loop.startUserTimer(afterMilliseconds: delay, period: period) {
+      [unowned loop] in
+      loop.activity.during(LoopCall(.connectionTimer, id.rawValue), body)
+    }
     var list: [TimerID] = timers.removeValue(forKey: id) ?? []
     if list.count == list.capacity {
       list.removeAll { unsafe loop.hot.pointee.timers.find($0) == nil }

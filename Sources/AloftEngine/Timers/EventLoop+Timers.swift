@@ -143,6 +143,7 @@ extension EventLoop {
     let entry = unsafe hot.pointee.timers.entries + Int(index)
     guard unsafe entry.pointee.isRunning else { return }
     statistics.timersFired.add(1)
+    let id = unsafe TimerID(loop: 0, index: index, generation: entry.pointee.generation)
     let action: TimerAction?
     if unsafe entry.pointee.period == 0 {
       action = unsafe hot.pointee.timers.remove(index)
@@ -156,7 +157,9 @@ extension EventLoop {
       unsafe hot.pointee.timers.setDue(index, to: next)
       if unsafe next <= hot.pointee.tick { unsafe hot.pointee.hasLateTimers = true }
     }
+    activity.begin(LoopCall(.timer, id.rawValue))
     action?.call()
+    activity.end()
   }
 
   /// Counted from when it was due, not from when it fired: no loop is awake at the very tick, and

@@ -26,7 +26,10 @@ package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendabl
   // The worker's loop.
   package internal(set) final var mailbox: MailboxID? {
     get { sharedMailbox.id }
-    set { sharedMailbox.id = newValue }
+    set {
+      loop.notes.noteWorker(name, leaves: sharedMailbox.id, for: newValue)
+      sharedMailbox.id = newValue
+    }
   }
   private let sharedMailbox = SharedMailboxID()
   @safe @exclusivity(unchecked) package internal(set) final var counts = WorkerStatistics()

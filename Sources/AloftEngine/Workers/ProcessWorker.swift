@@ -28,7 +28,10 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
   private var id: ChildID?
   package private(set) var mailbox: MailboxID? {
     get { sharedMailbox.id }
-    set { sharedMailbox.id = newValue }
+    set {
+      loop.notes.noteWorker(name, leaves: sharedMailbox.id, for: newValue)
+      sharedMailbox.id = newValue
+    }
   }
   private let sharedMailbox = SharedMailboxID()
   private var process: ChildProcess?

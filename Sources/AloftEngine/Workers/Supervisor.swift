@@ -221,7 +221,7 @@ package final class Supervisor: SupervisedChild, @unchecked Sendable {
     isPerforming = true
     var budget: CallBudget = budget
     while !isPostponed, let action = core.nextAction() {
-      perform(action)
+      loop.activity.during(LoopCall(.supervision)) { perform(action) }
       budget.count(on: loop)
       if budget.isSpent, core.hasActions { postpone() }
     }
@@ -252,6 +252,7 @@ package final class Supervisor: SupervisedChild, @unchecked Sendable {
       if !core.isEnding { failures[id] = nil }
       forget(id)
     case .restarting(let id, let wait):
+      loop.notes.noteRestart(of: children[Int(id.index)]?.name, by: name)
       let failure = failures[id]
       observer?(
         .restarting(

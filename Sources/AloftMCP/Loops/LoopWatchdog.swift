@@ -56,7 +56,7 @@ final class LoopWatchdog: Sendable {
   @inline(never)
   private func start(for server: ToolServer) {
     guard !hasThread.exchange(true, ordering: .relaxed) else { return }
-    let status: Int32 = startThread { [weak server] in
+    let status: Int32 = startThread(named: "aloft-watchdog") { [weak server] in
       var named: Set<String> = []
       for _ in 0..<Self.samplesPerPeriod {
         usleep(Self.intervalMicroseconds)

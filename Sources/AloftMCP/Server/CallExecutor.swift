@@ -83,7 +83,7 @@ final class CallExecutor: TaskExecutor {
     guard isNeeded else { return }
     if let idle {
       idle.signal()
-    } else if startThread({ self.serve() }) != 0 {
+    } else if startThread(named: "aloft-tool", { self.serve() }) != 0 {
       DispatchQueue.global().async { self.run() }
     }
   }

@@ -155,6 +155,6 @@ private func mayRetry(_ descriptor: Int32, _ event: Int32, after failure: Int32)
 
 /// Runs `body` on a thread of its own, which ends with it.
 package func runThread(_ body: @escaping @Sendable () -> Void) {
-  let status = startThread(body)
+  let status = startThread(named: "aloft-mcp-io", body)
   guard status == 0 else { fatalError("the system starts no further thread (error \(status))") }
 }

@@ -7,7 +7,7 @@ import Synchronization
 /// and `/metrics`. It has an event loop of its own, so it answers even if the node's loops are busy
 /// or have their maximum number of connections.
 final class ControlServer: Sendable {
-  private let runtime: Runtime
+  let runtime: Runtime
   private let files = Mutex<[SocketFile]>([])
 
   static let connectionsMax = 512

@@ -25,7 +25,7 @@ final class SocketWatcher: ConnectionHandler, LoopBound, @unchecked Sendable {
     if pipe != nil { launcher.pipeCount += 1 }
     // The pipe reports an error when the loop has closed its end, and the thread then ends.
     guard pipe != nil, arm(ends.write, for: 0, EPOLL_CTL_ADD),
-      startThread({ [self] in wait(reportingTo: ends.write) }) == 0
+      startThread(named: "aloft-curl", { [self] in wait(reportingTo: ends.write) }) == 0
     else {
       close()
       Glibc.close(ends.write)

@@ -64,7 +64,7 @@ enum CallLog: String, CaseIterable, ExpressibleByArgument, Sendable {
       ("time", WallClock.text.json), ("principal", record.principal.map(Memberships.name)?.json),
       ("server", record.server.json), ("method", cut(record.method)),
       ("tool", record.tool.map { cut($0) }), ("status", record.status.rawValue.json),
-      ("duration_ms", .number((record.duration.seconds * 1e6).rounded() / 1e3)),
+      ("duration_ms", .number((record.duration.inSeconds * 1e6).rounded() / 1e3)),
       ("prompt", record.subject?.prompt.map { cut($0) }),
       ("uri", uri.map { cut($0, to: Self.argumentBytesMax) }), ("arguments", arguments))
     Output.standard.say(line.text)

@@ -86,7 +86,7 @@ extension Gateway {
       all.append(
         Reading(
           name: "aloft_mcp_tool_call_seconds_total", labels: labels,
-          value: .totalSeconds(sum.time.seconds), help: "Total duration of tool calls."))
+          value: .totalSeconds(sum.time.inSeconds), help: "Total duration of tool calls."))
     }
     guard options.callLog != .none else { return all }
     let dropped = UInt64(Output.standard.lost)
