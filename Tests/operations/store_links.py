@@ -158,7 +158,21 @@ def lost_database_flows(cluster):
     node = next(node for node in cluster.nodes if node is not leader)
     lose_flows_to_host(node, server.host)
     run("iptables", "-A", "INPUT", "-p", "tcp", "--tcp-flags", "RST", "RST", "-j", "DROP")
-    expect_service(cluster, ids, CONTAINED_S)
+    expect_service(cluster, ids, REPLACED_S)
+
+
+def large_database_packets(cluster):
+    """A follower inherits slots, and gets only the database's small packets."""
+    server = Server()
+    cluster.start(url(server), count=4)
+    ids, leader = spread(cluster, 200, b"x"), cluster.leader()
+    node, victim, _ = (node for node in cluster.nodes if node is not leader)
+    lose(server, node, f"-p tcp --sport {server.port} {LARGE}")
+    victim.kill()
+    expect_service(cluster, ids, CONTAINED_S, unready=1)
+    until("the log names the cause", lambda: "MTU" in node.log())
+    inside(node, "iptables -F")
+    cluster.wait_for_owners()
 
 
 def unheard_client(cluster):
@@ -184,6 +198,6 @@ def unheard_client(cluster):
     expect_in_time(cluster, began, CONTAINED_S)
 
 
-ALL += [lost_database_flows, unheard_client]
+ALL += [lost_database_flows, large_database_packets, unheard_client]
 # Without `--long`, the others run only when they are named.
 QUICK = [each for each in ALL if each.__name__ in ("lost_flow_failover_log", "large_packets_log")]

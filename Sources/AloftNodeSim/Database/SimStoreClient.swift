@@ -99,6 +99,9 @@ final class SimStoreClient: StoreClient, JobThread, @unchecked Sendable {
 
   func leaveServer() { verified = nil }
 
+  /// Its path loses packets of all sizes alike, which the call after this one notices.
+  func probe() {}
+
   /// Runs a statement on the verified server.
   private func statement<Value>(_ body: (SimTables) -> Value) throws -> Value {
     do {

@@ -5,11 +5,13 @@ package struct ConnectionString: Sendable, CustomStringConvertible {
   /// What is passed to libpq.
   let options: [String: String]
   let hosts: HostList
+  /// Whether the user has chosen how long packets may be lost.
+  let hasOwnTimeout: Bool
   package let description: String
   private let allowsPlaintext: Bool
 
   /// Unless the string or the environment has them. A primary that vanishes without closing its
-  /// connections is given up after three seconds.
+  /// connections is given up after three seconds at the latest: see `FlowState`.
   private static let defaults: [String: String] = [
     "connect_timeout": "2", "fallback_application_name": "aloft", "keepalives_idle": "1",
     "keepalives_interval": "1", "tcp_user_timeout": "3000",
@@ -30,6 +32,7 @@ package struct ConnectionString: Sendable, CustomStringConvertible {
         isLasting: true)
     }
     var options: [String: String] = Self.defaults.filter { all[$0.key] == nil }
+    hasOwnTimeout = all["tcp_user_timeout"] != nil
     options.merge(given) { $1 }
     options["target_session_attrs"] = "any"
     options["client_encoding"] = "UTF8"

@@ -178,7 +178,8 @@ final class PostgresConnection {
   private func wait(for events: Int32) throws(PostgresError) {
     var socket: pollfd = unsafe pollfd(
       fd: library.socket(handle), events: Int16(events), revents: 0)
-    let deadline: ContinuousClock.Instant = .now + silence
+    let began: ContinuousClock.Instant = .now
+    let deadline: ContinuousClock.Instant = began + silence
     while unsafe poll(&socket, 1, 50) <= 0 {
       // Older versions of libpq can hold decrypted bytes while the socket is silent.
       guard unsafe library.consumeInput(handle) == 1 else { throw broken() }
@@ -187,13 +188,17 @@ final class PostgresConnection {
         close()
         throw PostgresError("another host has become the primary")
       }
+      if .now >= began + .milliseconds(FlowState.silenceMs), isFlowLost {
+        leaveServer()
+        throw PostgresError("packets to the database are lost: check its host and the network")
+      }
       guard isInterrupted.load(ordering: .relaxed) || .now >= deadline else { continue }
       stalledServer = server
       close()
       defer { silence = min(silence * 2, silenceMin * 8) }
       throw PostgresError(
-        "the database hasn't responded for \(silence.components.seconds) s: check its load, and "
-          + "that its synchronous standby runs")
+        "the database hasn't responded for \(silence.components.seconds) s: check its load, that "
+          + "its synchronous standby runs, and that large packets pass (MTU)")
     }
   }
 
@@ -208,6 +213,10 @@ final class PostgresConnection {
 
   private var hasPrimaryMoved: Bool {
     server != nil && server != target.hosts.primary.load(ordering: .relaxed)
+  }
+
+  private var isFlowLost: Bool {
+    unsafe !target.hasOwnTimeout && FlowState(of: library.socket(handle))?.isLost == true
   }
 
   /// Servers, poolers and proxies close connections that are idle.

@@ -61,6 +61,9 @@ package final class PostgresStore: @unchecked Sendable {
   /// The next call connects again, to another host if there is one.
   package func leaveServer() { connection.leaveServer() }
 
+  /// Asks for a response that is larger than a jumbo frame.
+  package func probe() throws { try connection.row("select repeat('x', 10000)") }
+
   /// Calls a function of the schema.
   func call(
     _ function: String, _ arguments: [PostgresValue], columns: Int,
