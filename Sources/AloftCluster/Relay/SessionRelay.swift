@@ -11,8 +11,8 @@ import Synchronization
 /// Requests use the home loop's inbox. In a batch of their own they could be overtaken by a job
 /// that their thread sends later, and that writes to the same session.
 package final class SessionRelay: @unchecked Sendable {
-  // @unchecked: `sessions` is used on the home loop only; the rest is constant, or says
-  // how it is shared.
+  // @unchecked: `sessions` and `backlog` are used on the home loop only; the rest is constant, or
+  // says how it is shared.
 
   /// Between the home loop and one other loop.
   final class Lane: @unchecked Sendable {
@@ -33,6 +33,7 @@ package final class SessionRelay: @unchecked Sendable {
 
   /// Nil after the node's end.
   @safe @exclusivity(unchecked) private(set) var sessions: ClusterSessions?
+  @safe @exclusivity(unchecked) private var backlog: Backlog = .init()
   private let own: ReadCache
   private let borrowed: ReadCache
   /// Never ahead of `SessionOwner.knownIndex`.
@@ -162,8 +163,10 @@ package final class SessionRelay: @unchecked Sendable {
     let sentAt: UInt64 = home.machine.now()
     let write: HomeRequest.Request = { sessions, call in
       let patienceNs: UInt64 = UInt64(milliseconds) * 1_000_000
-      let waitedNs: UInt64 = sessions.scheduler.now().saturatingMinus(sentAt)
-      guard waitedNs <= max(patienceNs / 5 * 4, Backlog.quickNs) else {
+      let now: UInt64 = sessions.scheduler.now()
+      let waitedNs: UInt64 = now.saturatingMinus(sentAt)
+      guard sessions.relay.backlog.admits(waitedNs: waitedNs, patienceNs: patienceNs, now: now)
+      else {
         let owner: SessionOwner = sessions.owner
         return call.finish(owner.shed.refuse(at: .loop, waiting: owner.pendingOperations))
       }

@@ -67,8 +67,8 @@ package struct Backlog {
 
   /// Whether new work is likely to be done by its deadline. If not, the caller must refuse it.
   ///
-  /// A burst may use four fifths of the patience. Once that wasn't enough, the queue is kept at
-  /// half of it, which leaves room for errors of the estimate.
+  /// A burst may use four fifths of the patience. Once that wasn't enough, or if the queue still
+  /// grows after a tenth, it is kept at half of it, which leaves room for errors of the estimate.
   /// - Parameter otherNs: the time that the work needs outside this queue.
   @inline(__always)
   package mutating func admits(deadline: UInt64, now: UInt64, otherNs: UInt64 = 0) -> Bool {
@@ -78,8 +78,26 @@ package struct Backlog {
 
   @inline(never)
   private mutating func admits(patienceNs: UInt64, now: UInt64, otherNs: UInt64) -> Bool {
+    let isGrowing: Bool = latencyNs > patienceNs / 10 && cost > ahead + ahead / 4
+    let allNs: UInt64 = waitNs + otherNs
+    if isGrowing, allNs > patienceNs / 2 { noteRefusal(patienceNs: patienceNs, now: now) }
+    return allows(allNs, of: patienceNs, overloadedNs: patienceNs / 2, now: now)
+  }
+
+  /// The same for a queue that can refuse only at its exit, and keeps no tickets. There a refusal
+  /// waits as long as the work, so an overload keeps the queue at a twentieth of the patience.
+  @inline(__always)
+  package mutating func admits(waitedNs: UInt64, patienceNs: UInt64, now: UInt64) -> Bool {
+    waitedNs <= Self.quickNs
+      || allows(waitedNs, of: patienceNs, overloadedNs: patienceNs / 20, now: now)
+  }
+
+  @inline(never)
+  private mutating func allows(
+    _ waitNs: UInt64, of patienceNs: UInt64, overloadedNs: UInt64, now: UInt64
+  ) -> Bool {
     let isOverloaded: Bool = now < overloadedUntil && patienceNs / 2 <= refusedPatienceNs
-    if waitNs + otherNs <= (isOverloaded ? patienceNs / 2 : patienceNs / 5 * 4) { return true }
+    if waitNs <= (isOverloaded ? overloadedNs : patienceNs / 5 * 4) { return true }
     noteRefusal(patienceNs: patienceNs, now: now)
     return false
   }

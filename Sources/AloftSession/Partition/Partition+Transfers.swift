@@ -137,19 +137,25 @@ extension Partition {
       (passAt, journalBytes) = (.max, 0)
       pass = Pass(slots: owner.slots.loaded, position: stream.position, rest: dirty.slots)
     }
-    guard var current: Pass = pass.take() else { return nil }
+    // The journal stays bounded, because a successor has to read it.
+    if owner.backlog.isCongested, journalBytes < max(8 * journalBytesMin, owner.store.totalBytes) {
+      pacer.noteCongestion(now: now)
+    }
+    guard pass != nil, let bytes: Int = pacer.beginStep(bytesMax: Self.stepBytes, now: now),
+      var current: Pass = pass.take()
+    else { return nil }
     defer { pass = current }
-    return advance(&current, at: stream.position, isWhole: true)
+    return advance(&current, at: stream.position, isWhole: true, bytesMax: bytes)
   }
 
   /// - Parameter position: up to which the slots in memory have their operations.
-  private func advance(_ pass: inout Pass, at position: StreamPosition, isWhole: Bool)
-    -> JournalCall?
-  {
+  private func advance(
+    _ pass: inout Pass, at position: StreamPosition, isWhole: Bool, bytesMax: Int = stepBytes
+  ) -> JournalCall? {
     precondition(pass.position.index <= position.index, "a trim is ahead of its images")
     var images: [SlotImage] = []
     var bytes: Int = 0
-    while bytes < Self.stepBytes, let slot: Slot = pass.rest.popLast() {
+    while bytes < bytesMax, let slot: Slot = pass.rest.popLast() {
       guard dirty.remove(slot) else { continue }
       let parts: [SlotImage] = owner.store.image(of: slot)
       bytes = parts.reduce(bytes) { $0 + 64 + $1.bytes.count }

@@ -150,14 +150,15 @@ package struct RequestRouter: ~Copyable {
   /// Time has passed, or the cluster has changed.
   package mutating func review(at owner: SessionOwner, now: UInt64) {
     self.now = now
-    endOverdue(now: now)
+    endOverdue(now: now, shed: &owner.shed)
     for request in waiting.takeDue(at: owner, now: now) { steps.add(.route(request)) }
   }
 
   /// The node has ended: no request waits any more.
   package mutating func stop() {
     hasStopped = true
-    endOverdue(now: .max)
+    var unread = ShedRequests()
+    endOverdue(now: .max, shed: &unread)
   }
 
   /// Call it until it returns nil, after every event.
@@ -189,7 +190,7 @@ package struct RequestRouter: ~Copyable {
     return nil
   }
 
-  private mutating func endOverdue(now: UInt64) {
+  private mutating func endOverdue(now: UInt64, shed: inout ShedRequests) {
     for request in waiting.takeOverdue(now: now) {
       guard case .answer(_, let outcome) = finish(request, request.lastOutcome) else { continue }
       steps.add(.answer(request, outcome))
@@ -198,7 +199,7 @@ package struct RequestRouter: ~Copyable {
     guard now >= queuedDeadline else { return }
     queuedDeadline = .max
     for queue in ordered.queues.values {
-      for (write, outcome) in queue.takeOverdue(now: now, next: &queuedDeadline) {
+      for (write, outcome) in queue.takeOverdue(now: now, next: &queuedDeadline, shed: &shed) {
         release(write, outcome, from: queue)
         steps.add(.answer(write, outcome))
       }

@@ -122,7 +122,9 @@ final class WriteQueue {
 
   /// Gives up the waiting writes whose time is over, and returns their answers.
   /// - Parameter next: lowered to the earliest deadline that is left.
-  func takeOverdue(now: UInt64, next: inout UInt64) -> [(PendingRequest, SessionOutcome)] {
+  func takeOverdue(
+    now: UInt64, next: inout UInt64, shed: inout ShedRequests
+  ) -> [(PendingRequest, SessionOutcome)] {
     var answers: [(PendingRequest, SessionOutcome)] = []
     for index in items.indices where !items[index].isAnswered {
       let item: Item = items[index]
@@ -133,7 +135,7 @@ final class WriteQueue {
       let known: SessionOutcome? = item.outcome.flatMap { Self.dependsOnOrder($0) ? nil : $0 }
       var outcome: SessionOutcome = known ?? item.request.lastOutcome
       if backlog.isCongested, item.request.server == nil, outcome.code == .notAccepting {
-        outcome = SessionOutcome(because: .queueFull(count: UInt64(count)))
+        outcome = shed.refuse(at: .session, waiting: count)
       }
       items[index].outcome = outcome
       items[index].isAnswered = true
