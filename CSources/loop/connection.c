@@ -193,10 +193,11 @@ static void on_writable(aloft__loop *loop, connection *c) {
 
 static void on_readable(aloft__loop *loop, connection *c) {
   uint8_t *into = loop->arena + loop->arena_used;
+  const uint32_t most = MIN(loop->options.read_bytes, loop->batch_bytes);
   ssize_t got;
   do {
-    got = recv(descriptor_of(c), into, loop->options.read_bytes, 0);
-    if (got < 0 && errno == ENOTSOCK) got = read(descriptor_of(c), into, loop->options.read_bytes);
+    got = recv(descriptor_of(c), into, most, 0);
+    if (got < 0 && errno == ENOTSOCK) got = read(descriptor_of(c), into, most);
   } while (got < 0 && errno == EINTR);
   if (got > 0) {
     aloft__event *event = event_add(loop, ALOFT__EVENT_DATA, c->slot);
@@ -221,8 +222,7 @@ void aloft__on_ready(uv_poll_t *handle, int status, int events) {
   connection *c = (connection *)handle;
   aloft__loop *loop = loop_of(c);
   // Room for all that this call can add, so that no flush happens halfway.
-  if (loop->event_count + 3 > loop->options.events_max ||
-      loop->arena_used + loop->options.read_bytes > loop->options.arena_bytes) {
+  if (loop->event_count + 3 > loop->options.events_max || loop->arena_used >= loop->batch_bytes) {
     aloft__flush(loop, 0);
     aloft__urgent_serve(loop);
     if (c->state == SLOT_CLOSING) return;

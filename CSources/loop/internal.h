@@ -4,6 +4,7 @@
 
 #include <assert.h>
 #include <stdatomic.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/un.h>
 #include "aloft_loop.h"
@@ -123,6 +124,9 @@ struct aloft__loop {
   listener *listeners[LISTENERS_MAX];
   aloft__process *processes;
   uring uring; // only while a loop of ours runs
+  uint32_t batch_bytes; // of the arena, at which a batch of events is full
+  uint64_t loaded_at; // by uv_now: the last batch that was timed
+  uint64_t slow_ns; // of all slow batches since the loop was last quiet
   uint64_t urgent_due; // by uv_hrtime; 0 until a poll has filled the events or the arena
   uint32_t urgent_count;
   uint32_t urgent[URGENT_MAX]; // slots
@@ -159,6 +163,14 @@ void aloft__urgent_add(aloft__loop *loop, uint32_t slot);
 void aloft__urgent_remove(aloft__loop *loop, uint32_t slot);
 // Called behind a flush in the midst of a poll. Any connection may be closed afterwards.
 void aloft__urgent_serve(aloft__loop *loop);
+// Around the handling of a batch of events. The first returns 0 for one that is too small to time.
+uint64_t aloft__batch_begin(aloft__loop *loop);
+void aloft__batch_end(aloft__loop *loop, uint64_t began);
+
+// Below this, the arena has room for one more read.
+static inline uint32_t batch_bytes_max(const aloft__loop *loop) {
+  return loop->options.arena_bytes - loop->options.read_bytes + 1;
+}
 
 // watch.c
 void aloft__watches_close(aloft__loop *loop);

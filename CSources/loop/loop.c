@@ -22,7 +22,9 @@ static void guard_forks(void) {
 // Hands over what has been gathered; afterwards the arena and the records are free again.
 void aloft__flush(aloft__loop *loop, int final) {
   uint32_t count = loop->event_count;
+  const uint64_t began = loop->urgent_count > 0 ? aloft__batch_begin(loop) : 0;
   loop->callbacks.turn(loop->callbacks.context, loop->events, count, final);
+  if (began != 0) aloft__batch_end(loop, began);
   // A socket that ended stays ready for ever, so whoever was not closed stops reading here.
   for (uint32_t i = 0; i < count; i++) {
     uint8_t kind = loop->events[i].kind;
@@ -124,6 +126,7 @@ int aloft__loop_create(const aloft__options *options, uv_loop_t *host,
   aloft__fill_standard_descriptors();
   if (host == NULL) aloft__uring_load();
   loop->options = *options;
+  loop->batch_bytes = batch_bytes_max(loop);
   loop->callbacks = *callbacks;
   loop->host = host != NULL;
   loop->uv = host != NULL ? host : &loop->own;

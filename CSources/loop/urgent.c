@@ -3,10 +3,16 @@
 // epoll reports ready sockets in turn, and libuv polls up to 48 times for 1,024 of them before it
 // lets the turn end. So a loop with urgent connections interrupts a long poll: it serves them,
 // and ends a turn, which runs jobs and timers.
+//
+// A few connections with many requests make a long turn too, and a lease's renewal takes seven
+// turns. So such a loop also reads only as much at a time as it can handle in a few milliseconds.
 #include "internal.h"
 
 // Half of a node's tick.
 #define URGENT_INTERVAL_NS 5000000u
+#define BATCH_BYTES_MIN (4u << 10)
+#define QUIET_MS 250u
+#define BATCH_NS_MAX 80000000u
 
 void aloft__urgent_add(aloft__loop *loop, uint32_t slot) {
   aloft__urgent_remove(loop, slot);
@@ -18,6 +24,7 @@ void aloft__urgent_remove(aloft__loop *loop, uint32_t slot) {
     if (loop->urgent[i] != slot) continue;
     loop->urgent_count--;
     loop->urgent[i] = loop->urgent[loop->urgent_count];
+    if (loop->urgent_count == 0) loop->batch_bytes = batch_bytes_max(loop);
     return;
   }
 }
@@ -36,4 +43,29 @@ void aloft__urgent_serve(aloft__loop *loop) {
   }
   aloft__flush(loop, 1);
   loop->urgent_due = uv_hrtime() + URGENT_INTERVAL_NS;
+}
+
+uint64_t aloft__batch_begin(aloft__loop *loop) {
+  if (loop->arena_used >= BATCH_BYTES_MIN) return uv_hrtime();
+  // The next load may cost more for each byte.
+  if (uv_now(loop->uv) > loop->loaded_at + QUIET_MS) {
+    loop->batch_bytes = MIN(2 * BATCH_BYTES_MIN, batch_bytes_max(loop));
+    loop->slow_ns = 0;
+  }
+  return 0;
+}
+
+void aloft__batch_end(aloft__loop *loop, uint64_t began) {
+  if (loop->urgent_count == 0) return;
+  const uint64_t took = uv_hrtime() - began;
+  // Small batches cost throughput, so a lasting load gets longer ones. Its leases grow before them.
+  const uint64_t allowed = MIN(URGENT_INTERVAL_NS + loop->slow_ns / 16, BATCH_NS_MAX);
+  if (took > allowed) {
+    loop->batch_bytes = MAX(MIN(loop->batch_bytes, loop->arena_used) / 2, BATCH_BYTES_MIN);
+  } else if (loop->arena_used >= loop->batch_bytes) {
+    loop->batch_bytes += loop->batch_bytes / 8;
+  }
+  loop->batch_bytes = MIN(loop->batch_bytes, batch_bytes_max(loop));
+  if (took > URGENT_INTERVAL_NS) loop->slow_ns += took;
+  loop->loaded_at = uv_now(loop->uv) + took / 1000000;
 }

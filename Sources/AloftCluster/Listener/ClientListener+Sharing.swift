@@ -200,11 +200,12 @@ extension ClientListener {
   func assure(_ now: UInt64) {
     guard !held.isEmpty, now >= assuredAt + Self.assureInterval else { return }
     assuredAt = now
+    for connection in held.values { assure(connection) }
+  }
+
+  func assure(_ connection: ListenerConnection) {
     var frame = ByteWriter(.pong)
     frame.put(UInt32(0))
-    let bytes = frame.finish()
-    for connection in held.values where !connection.channel.isBlocked {
-      connection.channel.send(bytes)
-    }
+    if !connection.channel.isBlocked { connection.channel.send(frame.finish()) }
   }
 }

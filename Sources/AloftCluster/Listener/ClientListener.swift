@@ -222,7 +222,11 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
 
   /// Handles plain bytes; returns false if they aren't well-formed.
   func take(_ bytes: UnsafeRawBufferPointer, of connection: ListenerConnection) -> Bool {
-    unsafe connection.parser.take(bytes) { unsafe show(connection, $0) }
+    // On a slow loop, a ping may wait behind requests until the client takes the node for dead.
+    if bytes.count >= 1 << 10, connection.isUp, node?.core.forecast.needMs != 0 {
+      assure(connection)
+    }
+    return unsafe connection.parser.take(bytes) { unsafe show(connection, $0) }
   }
 
   /// Handles a frame that has just arrived, or had to wait.

@@ -1,12 +1,18 @@
+import AloftEngine
 package import AloftLog
 import AloftMembership
 import AloftSession
+import Synchronization
 
 extension ClusterNode {
   /// Tells the core how far the log has come, and looks at the links; called before each tick.
   func noteProgress() {
     core.needsTwoVoters = sessions.store.hasReplicated
     linkMonitor.review(silent: core.silentMembers, in: core.state, now: core.now)
+    let work = LeaseForecast.Work(
+      bytesReceived: loop.statistics.bytesReceived.load(ordering: .relaxed),
+      connectionsAccepted: loop.statistics.accepted.load(ordering: .relaxed))
+    core.note(work, now: loop.machine.now())
     guard let health: LogHealth = log?.health else { return }
     // The lease has grown with the pauses that this node has measured.
     log?.tolerate(silenceMs: (core.state[core.identity.id]?.description.leaseMs ?? 0) / 2)

@@ -37,11 +37,15 @@ final class StoreLog: NodeLog, @unchecked Sendable {
   private var continuity: LogContinuity
   /// The term whose leader the node has been told to dial.
   private var namedTerm: UInt64 = 0
+  private var probeAt: UInt64 = 0
   private var wasReplicated: Bool = false
   /// Runs while the last call is under way.
   private var resignationTimer: TimerID?
 
   private static let snapshotEntries: Int = 64
+  /// A transfer that takes so long may wait for a lock, or for large packets that are lost. A probe
+  /// tells which: it stalls the log until they pass, so that other nodes get this one's slots.
+  private static let probeMs: UInt64 = 1_000
   private static let waitingMax: Int = 1_024
   /// A process has a second to end.
   private static let resignationMs: UInt64 = 400
@@ -108,6 +112,8 @@ final class StoreLog: NodeLog, @unchecked Sendable {
     return health
   }
 
+  func tolerate(silenceMs: UInt32) { election.tolerance = UInt64(silenceMs) * 1_000_000 }
+
   // MARK: Calls
 
   /// Makes the next call, if one is due; at each tick, too.
@@ -140,8 +146,12 @@ final class StoreLog: NodeLog, @unchecked Sendable {
   /// - Parameter tokens: of the proposed entries; nil if it is no proposal.
   private func send(_ call: LogCall, tokens: [UInt64]?) {
     let (began, failures): (UInt64, UInt64) = (machine.now(), lanes.log.failures)
+    let probes: Bool =
+      began >= probeAt && lanes.transfers.health.stalledMilliseconds >= Self.probeMs
+    if probes { probeAt = began + Self.probeMs * 1_000_000 }
     lanes.log.call {
-      try $0.perform(call)
+      if probes { try $0.probe() }
+      return try $0.perform(call)
     } done: { [self] result in
       guard case .success(let reading) = result, let node else { return }
       let verdict: LogContinuity.Verdict = continuity.read(reading)

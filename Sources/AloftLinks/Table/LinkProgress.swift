@@ -41,8 +41,8 @@ package struct LinkProgress {
   private static let probeIntervalNs: UInt64 = 3_000_000_000
   /// A peer without reports is made to send something after this time.
   package static let quietMaxNs: UInt64 = 250_000_000
-  /// A loop reads this much of a connection in one turn.
-  private static let backlogMax: Int32 = 64 << 10
+  /// A slow loop reads this much of a connection in one turn.
+  private static let backlogMax: Int32 = 4 << 10
 
   package init() {}
 

@@ -13,7 +13,7 @@ extension ClusterCore {
     HealthReport(
       progress: progress, slowestMs: health.slowestMs,
       leaseMinMs: UInt32(clamping: options.lease / 1_000_000),
-      leaseNeededMs: UInt32(clamping: lease.need.length / 1_000_000),
+      leaseNeededMs: max(forecast.needMs, UInt32(clamping: lease.need.length / 1_000_000)),
       unheard: Array(detector.suspects.prefix(HealthReport.unheardMax)))
   }
 
@@ -31,10 +31,22 @@ extension ClusterCore {
     return description.forms >= Forms.paced && max(forms ?? 0, state.forms) >= Forms.paced
   }
 
+  /// On a leader. A lease that is getting too short doesn't wait for the next look.
+  mutating func note(_ report: HealthReport, of sender: NodeIdentity) {
+    let formerMs: UInt32 = checkup.reports[sender.incarnation]?.leaseNeededMs ?? 0
+    checkup.note(report, of: sender.incarnation)
+    guard report.leaseNeededMs > max(formerMs, grantedMs(to: sender.id) / 5 * 4) else { return }
+    if isMember, lease.isBacked { fitLeases() }
+  }
+
   /// Called at each tick.
   mutating func checkHealth() {
     health.measured(stalledMs: progress.stalledMs, now: now)
-    guard isLeader, isMember, checkup.isDue(now: now) else { return }
+    guard isLeader, isMember else { return }
+    guard checkup.isDue(now: now) else {
+      if forecast.needMs > 0 { note(report, of: identity) }
+      return
+    }
     checkup.note(report, of: identity.incarnation)
     // All write to the same store, so the leader is the measure.
     let voters: [NodeID] = hasStore ? [identity.id] : voters

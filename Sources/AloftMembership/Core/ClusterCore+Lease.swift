@@ -25,6 +25,8 @@ extension ClusterCore {
     // the news. A leader whose own incarnation is over won't accept requests anyway, so that can
     // wait.
     if isBacked, !isAccepting, isMember { lease.beatAt = now }
+    // The grants would wait for a whole turn otherwise.
+    if isBacked, lease.wasLate { lease.beatAt = now }
     // No node is declared dead before that.
     if isBacked, !wasBacked { duties.isDue = true }
   }

@@ -25,7 +25,7 @@ extension ClusterCore {
     case .beatAnswer(let term, let round, let stamp, let turned):
       duties.noteEpoch(envelope.epoch, of: sender)
       if isLeader, case .report(let report) = envelope.addition {
-        checkup.note(report, of: sender.incarnation)
+        note(report, of: sender)
       }
       beatAnswered(by: sender, term: term, round: round, stamp: stamp, turned: turned)
     case .founding(let word): received(word, from: source)

@@ -15,11 +15,24 @@ extension ClusterCore {
     }
   }
 
+  /// Called before each tick.
+  package mutating func note(_ work: LeaseForecast.Work, now: UInt64) {
+    let heard: Int = state.members.count(where: \.isAlive) - detector.suspects.count
+    forecast.note(work, membersHeard: heard, now: now)
+  }
+
   /// Proposes other lengths of leases, and before that the form in which they can be written.
   mutating func fitLeases() {
     guard state.forms >= Forms.usual, !duties.areLeasesUnderWay else { return }
+    var needs: [Incarnation: HealthReport] = checkup.reports
+    // A leader's load delays all renewals. But it may be the return of a dead member's clients,
+    // which would have to wait for that member's longer lease.
+    for member in state.living where forecast.needMs > 0 && !detector.isSuspected(member.id) {
+      let neededMs: UInt32 = needs[member.incarnation]?.leaseNeededMs ?? 0
+      needs[member.incarnation]?.leaseNeededMs = max(neededMs, forecast.needMs)
+    }
     let changes: [LeaseTerm] = leaseLengths.changes(
-      of: state.living, checkup.reports, epoch: state.epoch, now: now)
+      of: state.living, needs, epoch: state.epoch, now: now)
     guard !changes.isEmpty else { return }
     guard state.forms >= Forms.paced else { return raiseForms(upTo: Forms.paced) }
     propose(.setLeases(base: state.epoch, changes))

@@ -78,6 +78,7 @@ package struct ClusterCore {
   /// The same by number of the node that serves them.
   package var sessionCounts: [Int] = []
   package var progress: LogProgress = LogProgress()
+  package internal(set) var forecast: LeaseForecast = .init()
   /// There are sessions that accept no write with a single voter.
   package var needsTwoVoters: Bool = false
 

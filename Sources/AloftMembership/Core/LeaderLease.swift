@@ -36,6 +36,8 @@ package struct LeaderLease {
   private(set) var until: UInt64 = 0
   /// On a leader, when the next heartbeat is due.
   var beatAt: UInt64 = 0
+  /// Whether the last round began late by an interval, as on a loop with long turns.
+  private(set) var wasLate: Bool = false
   private(set) var need: LeaseNeed = LeaseNeed()
   package private(set) var round: UInt64 = 0
   private var backed: UInt64 = 0
@@ -74,6 +76,7 @@ package struct LeaderLease {
     for id in followers.keys {
       if let stamp = followers[id]?.stamp { followers[id]?.stamps[Self.place(round)] = stamp }
     }
+    wasLate = now.saturatingMinus(beatAt) > next.saturatingMinus(now)
     beatAt = next
     return round
   }

@@ -46,8 +46,10 @@ package struct StoreElection {
   /// Whether the leader has written since the first reading. In a copy of a database it never does,
   /// and its address is that of a node of the original.
   package private(set) var hasSeenLeaderWrite: Bool = false
+  /// The leader's silence that the lease allows for. It lengthens the time-out.
+  package var tolerance: UInt64 = 0
   private let heartbeat: UInt64
-  private let timeout: UInt64
+  private let timeoutMin: UInt64
   /// When the last reading ended, and how long it took; nil if there is none to rely on.
   private var reading: (at: UInt64, took: UInt64)?
   /// When the leader's beats were first seen to be what they are.
@@ -63,7 +65,7 @@ package struct StoreElection {
   private static let idleInterval: UInt64 = 1_000_000_000
 
   package init(heartbeat: UInt64, timeout: UInt64) {
-    (self.heartbeat, self.timeout) = (heartbeat, timeout)
+    (self.heartbeat, timeoutMin) = (heartbeat, timeout)
   }
 
   package mutating func read(_ found: StoreLeader, began: UInt64, now: UInt64) {
@@ -93,13 +95,15 @@ package struct StoreElection {
     guard let reading else { return .follow }
     if leader.term == 0 || isHeir { return .seize(beats: nil) }
     if leader.hasResigned { return .seize(beats: leader.beats) }
+    let timeout: UInt64 = max(timeoutMin, tolerance)
     let patience: UInt64 = isNewcomer ? 5 * timeout : isLeaderGone ? 2 * heartbeat : timeout
     if reading.at >= stillSince + patience + 3 * reading.took { return .seize(beats: leader.beats) }
     // The leader reaches the store, but fewer nodes than this one.
     if !isNewcomer, reading.at >= heardAt + 3 * timeout, peers > leader.peers {
       return .seize(beats: nil)
     }
-    let hears: Bool = !isNewcomer && !isLeaderGone && now < heardAt + 4 * heartbeat
+    let hears: Bool =
+      !isNewcomer && !isLeaderGone && now < heardAt + max(4 * heartbeat, tolerance / 2)
     let isBehind: Bool = told.term > leader.term || told.last > leader.last
     told = (0, 0)
     return isBehind || now >= reading.at + (hears ? Self.idleInterval : heartbeat) ? .follow : nil

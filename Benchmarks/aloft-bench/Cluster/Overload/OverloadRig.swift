@@ -70,6 +70,8 @@ final class OverloadRig {
         "the servers have a whole core, so less may be offered: run as root, or set `ulimit -r 1`")
     }
     throttle = program
+    // The load meets idle servers, and not a processor that has slowed in the same moment.
+    Thread.sleep(forTimeInterval: 0.5)
   }
 
   /// Returns when all writes are answered. A rate of 0 makes it a closed loop.
