@@ -9,27 +9,11 @@ struct AdmissionTests {
   func refusalsAtTheExit() {
     var backlog = Backlog()
     let waits: [(ms: UInt64, at: UInt64)] =
-      [(7_000, 0), (9_000, 1), (600, 2), (400, 3), (600, 4_000)]
+      [(7_000, 0), (9_000, 1), (600, 2), (400, 3), (1, 4), (600, 5)]
     let admitted: [Bool] = waits.map {
       backlog.admits(waitedNs: $0.ms * Self.ms, patienceNs: 10_000 * Self.ms, now: $0.at * Self.ms)
     }
-    #expect(admitted == [true, false, false, true, true])
-  }
-
-  @Test("A queue that keeps growing never gets longer than about half of the patience")
-  func growth() {
-    var backlog = Backlog()
-    var tickets: [Backlog.Ticket] = []
-    var longest: Int = 0
-    for step: UInt64 in 1...200 {
-      let now: UInt64 = step * 100 * Self.ms
-      if !tickets.isEmpty { backlog.serve(tickets.removeFirst(), now: now) }
-      for _ in 0..<2 where backlog.admits(deadline: now + 10_000 * Self.ms, now: now) {
-        tickets.append(backlog.enter(cost: 1, now: now))
-      }
-      longest = max(longest, tickets.count)
-    }
-    #expect((45...55).contains(longest))
+    #expect(admitted == [true, false, false, true, true, true])
   }
 
   @Test("Images take small steps and an eighth of the time, until the writes are quick again")

@@ -112,7 +112,12 @@ final class StoreLog: NodeLog, @unchecked Sendable {
     return health
   }
 
-  func tolerate(silenceMs: UInt32) { election.tolerance = UInt64(silenceMs) * 1_000_000 }
+  func tolerate(silenceMs: UInt32) {
+    // A newcomer has no lease, and must wait longer than the members.
+    let members: [Member] = node?.core.isNewcomer == true ? node?.core.state.living ?? [] : []
+    let longestMs: UInt32 = members.reduce(silenceMs) { max($0, $1.description.leaseMs / 2) }
+    election.tolerance = UInt64(longestMs) * 1_000_000
+  }
 
   // MARK: Calls
 

@@ -96,7 +96,8 @@ package struct StoreElection {
     if leader.term == 0 || isHeir { return .seize(beats: nil) }
     if leader.hasResigned { return .seize(beats: leader.beats) }
     let timeout: UInt64 = max(timeoutMin, tolerance)
-    let patience: UInt64 = isNewcomer ? 5 * timeout : isLeaderGone ? 2 * heartbeat : timeout
+    let patience: UInt64 =
+      isNewcomer ? timeout + 4 * timeoutMin : isLeaderGone ? 2 * heartbeat : timeout
     if reading.at >= stillSince + patience + 3 * reading.took { return .seize(beats: leader.beats) }
     // The leader reaches the store, but fewer nodes than this one.
     if !isNewcomer, reading.at >= heardAt + 3 * timeout, peers > leader.peers {

@@ -21,6 +21,6 @@ struct FlowState {
   /// Whether a packet was sent three times, or a keep-alive twice, without any answer.
   var isLost: Bool {
     info.tcpi_last_ack_recv >= Self.silenceMs && info.tcpi_retransmits >= 2
-      || info.tcpi_probes >= 2 && info.tcpi_backoff == 0
+      || info.tcpi_probes >= 2 && info.tcpi_backoff == 0 && info.tcpi_last_ack_recv >= 2_500
   }
 }

@@ -67,8 +67,8 @@ package struct Backlog {
 
   /// Whether new work is likely to be done by its deadline. If not, the caller must refuse it.
   ///
-  /// A burst may use four fifths of the patience. Once that wasn't enough, or if the queue still
-  /// grows after a tenth, it is kept at half of it, which leaves room for errors of the estimate.
+  /// A burst may use four fifths of the patience. Once that wasn't enough, the queue is kept at
+  /// half of it, which leaves room for errors of the estimate.
   /// - Parameter otherNs: the time that the work needs outside this queue.
   @inline(__always)
   package mutating func admits(deadline: UInt64, now: UInt64, otherNs: UInt64 = 0) -> Bool {
@@ -78,18 +78,18 @@ package struct Backlog {
 
   @inline(never)
   private mutating func admits(patienceNs: UInt64, now: UInt64, otherNs: UInt64) -> Bool {
-    let isGrowing: Bool = latencyNs > patienceNs / 10 && cost > ahead + ahead / 4
-    let allNs: UInt64 = waitNs + otherNs
-    if isGrowing, allNs > patienceNs / 2 { noteRefusal(patienceNs: patienceNs, now: now) }
-    return allows(allNs, of: patienceNs, overloadedNs: patienceNs / 2, now: now)
+    allows(waitNs + otherNs, of: patienceNs, overloadedNs: patienceNs / 2, now: now)
   }
 
   /// The same for a queue that can refuse only at its exit, and keeps no tickets. There a refusal
   /// waits as long as the work, so an overload keeps the queue at a twentieth of the patience.
   @inline(__always)
   package mutating func admits(waitedNs: UInt64, patienceNs: UInt64, now: UInt64) -> Bool {
-    waitedNs <= Self.quickNs
-      || allows(waitedNs, of: patienceNs, overloadedNs: patienceNs / 20, now: now)
+    if waitedNs > Self.quickNs {
+      return allows(waitedNs, of: patienceNs, overloadedNs: patienceNs / 20, now: now)
+    }
+    overloadedUntil = 0
+    return true
   }
 
   @inline(never)

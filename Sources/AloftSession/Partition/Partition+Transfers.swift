@@ -135,6 +135,7 @@ extension Partition {
       pass == nil
     {
       (passAt, journalBytes) = (.max, 0)
+      pacer = ImagePacer()
       pass = Pass(slots: owner.slots.loaded, position: stream.position, rest: dirty.slots)
     }
     // The journal stays bounded, because a successor has to read it.
