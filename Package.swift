@@ -552,7 +552,7 @@ let suites: [Target] = [
   suite(
     "AloftNodeSimTests",
     of: ["AloftClientCore", "AloftCluster", "AloftNodeSim", "AloftPostgres", "aloft-sim"],
-    ["AloftLog", "TestSupport"] + clusterLogic),
+    ["AloftLog", "AloftSim", "TestSupport"] + clusterLogic),
   suite(
     "AloftRaftCoreTests", of: ["AloftClusterSim", "AloftRaft"],
     ["AloftMembership", "AloftSimRandom", "CAloftSystem"], tested),

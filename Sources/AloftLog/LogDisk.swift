@@ -67,11 +67,11 @@ final class LogDisk: LogStorage {
   }
 
   func load(
-    _ snapshot: StoredSnapshot,
-    _ told: @escaping @Sendable (Result<LoadedState, DiskFailure>) -> Void
+    _ snapshot: StoredSnapshot, into load: SnapshotLoad,
+    _ told: @escaping @Sendable (Result<Void, DiskFailure>) -> Void
   ) {
     snapshots.run { [self] in
-      told(Result { () throws(DiskFailure) in try snapshotFiles.load(snapshot) })
+      told(Result { () throws(DiskFailure) in try snapshotFiles.load(snapshot, into: load) })
     }
   }
 

@@ -151,41 +151,18 @@ final class LogFiles: DiskReader, @unchecked Sendable {
 
   // MARK: States
 
-  /// Reads a snapshot's state into memory, so that only this thread waits for the disk and sees its
-  /// errors.
-  func load(_ snapshot: StoredSnapshot) throws(DiskFailure) -> LoadedState {
-    let name = snapshot.name
-    let descriptor = unsafe openat(directory.descriptor, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW)
-    guard descriptor >= 0 else { throw failure("reading", name) }
-    defer { _ = Glibc.close(descriptor) }
-    let length = Int(snapshot.head.length)
-    guard let memory = unsafe malloc(max(length, 1)) else { throw failure("loading", name) }
-    let state = unsafe LoadedState(UnsafeMutableRawBufferPointer(start: memory, count: length))
-    var count = 0
-    while count < length {
-      let some = unsafe pread(
-        descriptor, memory + count, length - count, off_t(SnapshotHead.bytes + count))
-      if some < 0, errno == EINTR { continue }
-      guard some > 0 else {
-        if some == 0 { errno = ENODATA }
-        throw failure("reading", name)
+  /// Passes a snapshot's state on in parts, so that only this thread waits for the disk and sees
+  /// its errors.
+  func load(_ snapshot: StoredSnapshot, into load: SnapshotLoad) throws(DiskFailure) {
+    let head: SnapshotHead = snapshot.head
+    for number in 0..<head.pieces {
+      let count: Int = head.bytes(ofPiece: number)
+      let part: [UInt8] = try read(snapshot.name, at: head.offset(ofPiece: number), count: count)
+      guard part.count == count else {
+        errno = ENODATA
+        throw failure("reading", snapshot.name)
       }
-      count += some
+      guard load.take(part) else { return }
     }
-    return state
   }
-}
-
-/// A snapshot's state, valid for the lifetime of this object.
-@safe
-package final class LoadedState: @unchecked Sendable {
-  // @unchecked: immutable.
-  private let memory: UnsafeMutableRawBufferPointer
-
-  /// Takes over memory from `malloc`.
-  package init(_ memory: UnsafeMutableRawBufferPointer) { unsafe self.memory = memory }
-
-  deinit { unsafe free(memory.baseAddress) }
-
-  var bytes: UnsafeRawBufferPointer { unsafe UnsafeRawBufferPointer(memory) }
 }

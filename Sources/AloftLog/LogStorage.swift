@@ -13,8 +13,8 @@ package protocol LogStorage: Sendable {
     _ told: @escaping @Sendable (Result<[UInt8], DiskFailure>, DiskRoom) -> Void)
   /// Runs after the job that wrote the snapshot, and before any that removes it.
   func load(
-    _ snapshot: StoredSnapshot,
-    _ told: @escaping @Sendable (Result<LoadedState, DiskFailure>) -> Void)
+    _ snapshot: StoredSnapshot, into load: SnapshotLoad,
+    _ told: @escaping @Sendable (Result<Void, DiskFailure>) -> Void)
   func look(_ told: @escaping @Sendable (DiskRoom, _ deleted: String?) -> Void)
   /// Writes the member's file again; see ``LogDirectory``.
   func renew()

@@ -49,10 +49,12 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
   private var place = 0
   /// Lists of actions keep their memory up to this length, which only a replay exceeds.
   private static let actionsKept: Int = 1_024
+  private var isStateAbandoned: Bool = false
   private var isTelling = false
   private var isGoingOn = false
-  /// The snapshots among them that are in memory.
-  private var loaded: [LoadedState] = []
+  /// The snapshots among them that are being read, and those that are in memory.
+  private var loading: [SnapshotLoad] = []
+  private var loaded: [SnapshotLoad] = []
   /// Maximum number of nanoseconds for which events are reported without a pause: a node that
   /// didn't read or answer messages while a whole log is applied would lose its leadership, or be
   /// declared dead.
@@ -180,6 +182,7 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
     }
     guard end == nil else { return }
     end = .stopping
+    if !loading.isEmpty { abandonState() }
     // If the directory is still being read, that has to finish first.
     member?.stop(now: loop.machine.now())
     awaitTurnEnd()
@@ -214,6 +217,11 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
       statistics.snapshots.bytes = offset + UInt64(part.count)
     }
     member?.snapshotMade(index, part, at: offset, isLast: isLast, now: loop.machine.now())
+    awaitTurnEnd()
+  }
+
+  package func stateHasShrunk() {
+    member?.stateHasShrunk()
     awaitTurnEnd()
   }
 
@@ -276,7 +284,10 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
       unsafe message.withUnsafeBytes { unsafe client?.send(to: node, message: $0) }
     case .restore(let snapshot):
       untold.append(action)
-      disk?.load(snapshot) { [self] result in
+      let load = SnapshotLoad(for: client)
+      loading.append(load)
+      member?.note(isLoading: true)
+      disk?.load(snapshot, into: load) { [self] result in
         loop.executeUnrefused { self.isLoaded(result) }
       }
     default: untold.append(action)
@@ -355,16 +366,22 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
 
   // MARK: Events for the client
 
-  private func isLoaded(_ result: Result<LoadedState, DiskFailure>) {
+  private func isLoaded(_ result: Result<Void, DiskFailure>) {
+    let load: SnapshotLoad = loading.removeFirst()
+    member?.note(isLoading: !loading.isEmpty)
     switch result {
-    case .success(let state): loaded.append(state)
+    case .success: loaded.append(load)
     case .failure(let failure):
-      // Events after the snapshot are never reported.
-      untold = untold[place...].filter { if case .outcome = $0 { true } else { false } }
-      place = 0
+      abandonState()
       member?.end("The disk failed: \(failure.text). Check the disk, then start the node again.")
     }
     carryOut()
+  }
+
+  /// No snapshot and no entry is reported from now on, so the log's end needn't wait for a load.
+  private func abandonState() {
+    isStateAbandoned = true
+    for load in loading { load.cancel() }
   }
 
   private func deliverPending() {
@@ -375,14 +392,16 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
     let began = loop.machine.now()
     while place < untold.count {
       let action = untold[place]
-      if case .restore = action, loaded.isEmpty { return }
+      if case .restore = action, loaded.isEmpty, !isStateAbandoned { return }
       place += 1
       if place > 1_024, 2 * place > untold.count {
         untold.removeFirst(place)
         place = 0
       }
       deliver(action)
-      if place % 16 == 0, loop.machine.now().saturatingMinus(began) > Self.stretch {
+      let isLong: Bool =
+        if case .apply(_, _, let entry) = action { entry.count > 8_192 } else { false }
+      if isLong || place % 16 == 0, loop.machine.now().saturatingMinus(began) > Self.stretch {
         return goOnLater()
       }
     }
@@ -404,13 +423,16 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
   private func deliver(_ action: MemberAction) {
     guard let client else { return }
     switch action {
+    case .apply, .restore, .makeSnapshot, .leader, .members: if isStateAbandoned { return }
+    default: break
+    }
+    switch action {
     case .apply(let index, let term, let entry):
       unsafe entry.withUnsafeBytes {
         unsafe client.apply(index: index, term: Term(rawValue: term), entry: $0)
       }
     case .restore(let snapshot):
-      let state = loaded.removeFirst()
-      unsafe client.restore(index: snapshot.head.index, snapshot: state.bytes)
+      loaded.removeFirst().deliver(index: snapshot.head.index, to: client)
     case .makeSnapshot(let index):
       if let snapshot = client.makeSnapshot(index: index) { giveSnapshot(index: index, snapshot) }
     case .outcome(let token, let outcome): client.proposed(token: token, outcome)

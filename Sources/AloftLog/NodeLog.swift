@@ -25,6 +25,8 @@ package protocol NodeLog: ReplicatedLog {
   /// The same, piece by piece.
   /// - Parameter expected: its approximate size in bytes.
   func beginSnapshot(index: UInt64, expected: Int) -> any LogImage
+  /// The state is a fraction of what it was, so a snapshot is cheap, and frees the entries.
+  func stateHasShrunk()
 
   var statistics: RaftLogStatistics { get }
   var health: LogHealth { get }
@@ -36,6 +38,8 @@ package protocol NodeLog: ReplicatedLog {
 extension NodeLog {
   /// For a log whose members hold no elections among themselves.
   package func tolerate(silenceMs: UInt32) {}
+  /// For a log that keeps to its own schedule.
+  package func stateHasShrunk() {}
 }
 
 /// A snapshot that is passed piece by piece, each copied once. So no step takes long, however large

@@ -1,6 +1,7 @@
 import AloftAtomics
 import AloftC
 import AloftClientCore
+import AloftCluster
 import AloftEngine
 import AloftSession
 public import CAloft
@@ -283,19 +284,6 @@ public func aloft_session_acknowledge(
   }
 }
 
-extension Callbacks<aloft_attachment_callbacks> {
-  fileprivate func event(_ number: UInt64, _ bytes: [UInt8]) {
-    unsafe bytes.withUnsafeBytes {
-      unsafe functions.on_event?(number, $0.baseAddress, $0.count, context)
-    }
-  }
-
-  fileprivate func ended(_ code: SessionCode) {
-    let failure = AloftError(SessionOutcome(code)) ?? .stopped
-    unsafe functions.on_ended?(Int32(failure.report()), context)
-  }
-}
-
 @c @implementation
 public func aloft_session_attach(
   _ sessions: OpaquePointer!, _ id: UnsafePointer<CChar>!, _ from: UInt64,
@@ -327,24 +315,23 @@ private func attach(
     // Before anybody can have given it up.
     unsafe attachment?.pointee = aloft_attachment(id: number)
     unsafe try asking(sessions, done, context) { handle, access, promise in
-      // It may be answered at once, and even be over, before it's known what to keep.
-      var isOver = false
-      let made = access.attach(
-        id, from: from == .max ? nil : from, countsAsUse: countsAsUse,
-        milliseconds: handle.milliseconds,
-        { outcome, view in
-          if !outcome.isDone {
-            isOver = true
-            handle.forget(number)
-          }
-          handle.complete(promise, outcome, id: id, view)
-        }, told: { app.event($0, $1) },
-        ended: { code in
-          isOver = true
-          handle.forget(number)
-          app.ended(code)
-        })
-      if !isOver { handle.keep(made, as: number) }
+      let callbacks: EventCallbacks = handle.shared(app.functions)
+      let tag = unsafe EventCallbacks.Tag(number: number, context: UInt(bitPattern: app.context))
+      let first: UInt64? = from == .max ? nil : from
+      func answer(_ outcome: SessionOutcome, _ view: SessionView?) {
+        if !outcome.isDone { handle.forget(number) }
+        handle.complete(promise, outcome, id: id, view)
+      }
+      handle.keep(as: number, of: access) {
+        if let home = access as? NamedSessionAccess {
+          return home.attach(
+            id, from: first, countsAsUse: countsAsUse, milliseconds: handle.milliseconds, answer,
+            callbacks: callbacks, tag: tag)
+        }
+        return access.attach(
+          id, from: first, countsAsUse: countsAsUse, milliseconds: handle.milliseconds, answer,
+          told: { callbacks.told(tag, $0, $1) }, ended: { callbacks.ended(tag, $0) })
+      }
     }
   }
 }

@@ -27,7 +27,9 @@ final class SessionsHandle: OpaqueObject, @unchecked Sendable {
   /// Requests that wait for their answers.
   private var waiting: [ObjectIdentifier: SessionPromise] = [:]
   /// By the number that the application has.
-  private var attachments: [UInt64: AnyObject] = [:]
+  private var attachments = HeldAttachments()
+  /// Those of the last attachments, by the addresses of the application's two functions.
+  private var callbacks: [SIMD2<UInt>: EventCallbacks] = [:]
   private let attachmentsNamed = Atomic<UInt64>(0)
 
   init(_ way: Way, _ loop: EventLoop, milliseconds: UInt32) {
@@ -94,19 +96,57 @@ final class SessionsHandle: OpaqueObject, @unchecked Sendable {
 
   func nameAttachment() -> UInt64 { attachmentsNamed.add(1, ordering: .relaxed).newValue }
 
-  func keep(_ attachment: AnyObject?, as number: UInt64) { attachments[number] = attachment }
+  /// Runs `attach`, which may be answered at once, and even be over before it returns what to keep.
+  func keep(as number: UInt64, of access: any SessionAccess<String>, _ attach: () -> AnyObject?) {
+    attachments.replace(number, by: self)
+    let made: AnyObject? = attach()
+    let isWanted: Bool = attachments.replace(number, by: nil) != nil && !isOver
+    if isWanted { attachments.replace(number, by: made) } else { made.map(access.detach) }
+  }
 
-  func forget(_ number: UInt64) { attachments[number] = nil }
+  func forget(_ number: UInt64) { attachments.replace(number, by: nil) }
 
   func detach(_ number: UInt64) {
-    if let attachment = attachments.removeValue(forKey: number) { access?.detach(attachment) }
+    if let attachment = attachments.replace(number, by: nil) { access?.detach(attachment) }
+  }
+
+  /// What calls these functions, with the context of each attachment's tag.
+  func shared(_ functions: aloft_attachment_callbacks) -> EventCallbacks {
+    let key = unsafe SIMD2(
+      unsafeBitCast(functions.on_event, to: UInt.self),
+      unsafeBitCast(functions.on_ended, to: UInt.self))
+    if let known: EventCallbacks = callbacks[key] { return known }
+    // A binding of another language may make new functions for each attachment.
+    if callbacks.count >= 64 { callbacks = [:] }
+    let made = EventCallbacks { [weak self] tag, number, bytes in
+      guard self?.isOver == false else { return }
+      unsafe bytes.withUnsafeBytes {
+        unsafe functions.on_event?(number, $0.baseAddress, $0.count, .init(bitPattern: tag.context))
+      }
+    } ended: { [weak self] tag, code in
+      guard let self, !isOver else { return }
+      forget(tag.number)
+      let failure = AloftError(SessionOutcome(code)) ?? .stopped
+      unsafe functions.on_ended?(Int32(failure.report()), .init(bitPattern: tag.context))
+    }
+    callbacks[key] = made
+    return made
+  }
+
+  /// A node's are detached a part in each turn. A client's must be before it is closed.
+  private func detachAll(from access: any SessionAccess<String>) {
+    while case let some = attachments.takeSome(), !some.isEmpty {
+      for attachment in some { access.detach(attachment) }
+      guard case .node = way, !attachments.isEmpty else { continue }
+      let timer: TimerID? = loop.startTimer(afterMilliseconds: 1) { self.detachAll(from: access) }
+      if timer != nil { return }
+    }
   }
 
   /// Nothing is told from here on.
   func end() {
     if isOver { return }
-    for attachment in attachments.values { access?.detach(attachment) }
-    attachments = [:]
+    if let access { detachAll(from: access) }
     if case .client(let core) = way { core.close() }
     isOver = true
     found = nil

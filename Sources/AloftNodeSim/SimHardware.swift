@@ -3,6 +3,7 @@ import AloftEngine
 import AloftLog
 import AloftMembership
 import AloftPostgres
+import AloftSession
 import AloftSim
 import AloftSystem
 
@@ -18,6 +19,14 @@ final class SimHardware: NodeSimulation, @unchecked Sendable {
   init(_ host: SimHost, on loop: EventLoop, in sim: NodeSim) {
     (self.host, self.sim, driver) = (host, sim, sim.world.driver(of: loop))
     storeHistory = sim.database.map { _ in StoreHistory() }
+  }
+
+  /// With these, a few sessions are enough for records to move.
+  var sessionLimits: SessionLimits {
+    var limits = SessionLimits()
+    limits.recordsPerPageMax = 4
+    limits.wastedBytesMax = 0
+    return limits
   }
 
   func connectToStore(silence: Duration) -> any StoreClient & JobThread {

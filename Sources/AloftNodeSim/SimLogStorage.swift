@@ -86,17 +86,18 @@ final class SimLogStorage: LogStorage, @unchecked Sendable {
   }
 
   func load(
-    _ snapshot: StoredSnapshot,
-    _ told: @escaping @Sendable (Result<LoadedState, DiskFailure>) -> Void
+    _ snapshot: StoredSnapshot, into load: SnapshotLoad,
+    _ told: @escaping @Sendable (Result<Void, DiskFailure>) -> Void
   ) {
     add(.snapshots) { [self] in
       let bytes: [UInt8] = volume.files.read(
         snapshot.name, at: UInt64(SnapshotHead.bytes), count: Int(snapshot.head.length))
-      let memory = unsafe UnsafeMutableRawBufferPointer(
-        start: malloc(bytes.count), count: bytes.count)
-      unsafe memory.copyBytes(from: bytes)
+      // An odd size, so that the cuts fall anywhere in the pieces.
+      for start in stride(from: 0, to: bytes.count, by: 1_021) {
+        _ = load.take(Array(bytes[start...].prefix(1_021)))
+      }
       sim.snapshotRestoredAt = sim.world.now
-      told(.success(unsafe LoadedState(memory)))
+      told(.success(()))
     }
   }
 

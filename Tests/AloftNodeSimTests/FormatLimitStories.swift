@@ -45,7 +45,7 @@ struct FormatLimitStories {
 
   @Test(
     "One member defers the switch under any leader, until it runs without its limit",
-    arguments: [nil, NodeSimOptions.Standby.synchronous], [2, 4])
+    arguments: [nil, NodeSimOptions.Standby.synchronous], [2, 4, 5])
   func deferred(store: NodeSimOptions.Standby?, limit: Int) {
     let sim: NodeSim = cluster(on: store, limits: [limit, nil, limit])
     restart(0, limit: nil, in: sim)

@@ -11,7 +11,7 @@ from pathlib import Path
 from harness import Wrong, until
 from upgrade import PORTS, Cluster
 
-NEWEST = "5"
+NEWEST = "6"
 
 
 def restart(cluster: Cluster, name: str, programs: Path, *more: str) -> None:

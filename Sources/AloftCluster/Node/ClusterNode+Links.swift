@@ -1,8 +1,8 @@
 package import AloftEngine
 package import AloftLinks
-import AloftLog
+package import AloftLog
 package import AloftMembership
-import AloftSession
+package import AloftSession
 
 /// Streams between nodes. Messages on one stream stay in order.
 package enum NodeStream {
@@ -306,7 +306,9 @@ extension ClusterNode: LinkClient {
   }
 }
 
-extension ClusterNode: ReplicatedLogClient {
+extension ClusterNode: ReplicatedLogClient, SessionLogClient {
+  package var sessionLimits: SessionLimits { sessions.limits }
+
   package func apply(index: UInt64, term: Term, entry: UnsafeRawBufferPointer) {
     if isStopped { return }
     switch LogEntryOwner(kind: unsafe entry.first) {
@@ -322,10 +324,17 @@ extension ClusterNode: ReplicatedLogClient {
   }
 
   package func restore(index: UInt64, snapshot: UnsafeRawBufferPointer) {
-    guard let cluster = unsafe sessions.restore(snapshot) else {
+    var builder = SnapshotBuilder(limits: sessionLimits)
+    unsafe builder.take(snapshot)
+    restore(index: index, state: builder.finish())
+  }
+
+  package func restore(index: UInt64, state: SnapshotBuilder.State?) {
+    guard let state else {
       return handle(.logEnded(reason: "the snapshot is damaged, or of a later version"))
     }
-    handle(.restored(index: index, snapshot: cluster))
+    sessions.restore(state)
+    handle(.restored(index: index, snapshot: state.cluster))
     if !isStopped { sessions.restored(index: index) }
   }
 

@@ -261,7 +261,7 @@ extension NodeOptions {
   }
 
   var sessionLimits: SessionLimits {
-    var limits = SessionLimits()
+    var limits: SessionLimits = simulation?.sessionLimits ?? SessionLimits()
     limits.memoryBytesMax = sessionMemoryInUse
     limits.sessionsPerPrincipalMax = principalLimits.sessions
     limits.bytesPerPrincipalMax = principalLimits.bytes

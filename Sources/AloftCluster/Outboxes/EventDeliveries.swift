@@ -15,7 +15,7 @@ struct EventDeliveries {
   var events: Int = 0
   /// Whether a job is under way for those that wait.
   var isScheduled: Bool = false
-  private var waiting: ArraySlice<(follower: OutboxFollower, hasFetched: Bool)> = []
+  private var waiting: ChunkedQueue<(follower: OutboxFollower, hasFetched: Bool)> = .init()
   /// How many of them hold a batch from another node.
   private(set) var fetchedCount: Int = 0
 
@@ -44,8 +44,6 @@ struct EventDeliveries {
   mutating func popFirst() -> OutboxFollower? {
     guard let (follower, hasFetched) = waiting.popFirst() else { return nil }
     if hasFetched { fetchedCount -= 1 }
-    // A slice keeps what it has dropped.
-    if waiting.startIndex > waiting.count { waiting = ArraySlice(waiting.map { $0 }) }
     return follower
   }
 }

@@ -22,8 +22,8 @@ final class OutboxFetcher {
   private let requests: RequestDispatcher
   private let links: LinkTable
   private let scheduler: SessionScheduler
-  private var queue: ArraySlice<Fetch> = []
-  private var waiting: [Fetch: [(OutboxReading) -> Void]] = [:]
+  private var queue: ChunkedQueue<Fetch> = .init()
+  private var waiting: ShardedDictionary<Fetch, [(OutboxReading) -> Void]> = .init()
   private var inFlight: Int = 0
 
   init(
@@ -48,8 +48,10 @@ final class OutboxFetcher {
       ? .events(from: follower.next, countMax: UInt32(limit.events), bytesMax: UInt32(limit.bytes))
       : .follow(from: follower.next, version: follower.version)
     let fetch = Fetch(id: key.id, principal: key.principal, query: query)
-    if waiting[fetch] == nil { queue.append(fetch) }
-    waiting[fetch, default: []].append(done)
+    var sharers: [(OutboxReading) -> Void] = waiting.removeValue(forKey: fetch) ?? []
+    if sharers.isEmpty { queue.append(fetch) }
+    sharers.append(done)
+    waiting[fetch] = sharers
     scheduler.due()
   }
 
@@ -62,10 +64,9 @@ final class OutboxFetcher {
       guard let fetch: Fetch = queue.popFirst() else { break }
       send(fetch, for: waiting.removeValue(forKey: fetch) ?? [])
     }
-    if queue.isEmpty { queue = [] }
   }
 
-  func stop() { (queue, waiting) = ([], [:]) }
+  func stop() { (queue, waiting) = (.init(), .init()) }
 
   private func send(_ fetch: Fetch, for followers: [(OutboxReading) -> Void]) {
     inFlight += 1

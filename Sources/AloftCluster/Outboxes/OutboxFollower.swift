@@ -1,4 +1,4 @@
-import AloftSession
+package import AloftSession
 
 /// Where a follower's events go.
 protocol OutboxSink: AnyObject {
@@ -13,28 +13,59 @@ protocol OutboxSink: AnyObject {
   func end(_ reason: SessionCode)
 }
 
-/// Calls a program for each event.
-final class CallbackSink: OutboxSink {
-  private let told: (UInt64, [UInt8]) -> Void
-  private let ended: (SessionCode) -> Void
+/// Calls a program for each event. Many followers can share one, since each call has its follower's
+/// tag.
+package final class EventCallbacks {
+  /// What tells the followers apart for the program.
+  package struct Tag: Sendable {
+    package let number: UInt64
+    package let context: UInt
 
-  init(told: @escaping (UInt64, [UInt8]) -> Void, ended: @escaping (SessionCode) -> Void) {
+    package init(number: UInt64, context: UInt) {
+      self.number = number
+      self.context = context
+    }
+  }
+
+  package let told: (Tag, UInt64, [UInt8]) -> Void
+  package let ended: (Tag, SessionCode) -> Void
+
+  package init(
+    told: @escaping (Tag, UInt64, [UInt8]) -> Void, ended: @escaping (Tag, SessionCode) -> Void
+  ) {
     self.told = told
     self.ended = ended
   }
+}
+
+/// Who gets a follower's events. The members are those of an ``OutboxSink``.
+enum EventTarget {
+  case sink(any OutboxSink)
+  case callbacks(EventCallbacks, EventCallbacks.Tag)
 
   /// Callbacks may be many, and each has a copy.
-  var limit: OutboxBatch.Limit { .oneMessage }
-  var hasRoom: Bool { true }
+  var limit: OutboxBatch.Limit {
+    if case .sink(let sink) = self { sink.limit } else { .oneMessage }
+  }
+  var hasRoom: Bool { if case .sink(let sink) = self { sink.hasRoom } else { true } }
 
-  /// One at a time, because the program may be slow, or unsubscribe.
   func take(_ batch: OutboxBatch, from number: UInt64) -> UInt64 {
-    guard number < batch.end else { return number }
-    told(number, batch.events.events[Int(number - batch.events.first)])
-    return number + 1
+    switch self {
+    case .sink(let sink): return sink.take(batch, from: number)
+    case .callbacks(let callbacks, let tag):
+      // One at a time, because the program may be slow, or unsubscribe.
+      guard number < batch.end else { return number }
+      callbacks.told(tag, number, batch.events.events[Int(number - batch.events.first)])
+      return number + 1
+    }
   }
 
-  func end(_ reason: SessionCode) { ended(reason) }
+  func end(_ reason: SessionCode) {
+    switch self {
+    case .sink(let sink): sink.end(reason)
+    case .callbacks(let callbacks, let tag): callbacks.ended(tag, reason)
+    }
+  }
 }
 
 /// Fills a feed, which takes all events at once for its readers.
@@ -60,8 +91,8 @@ final class FeedSink: OutboxSink {
 }
 
 /// A position in a session's outbox. ``OutboxFollowers`` moves it, and passes each event to the
-/// sink once and in order, and then the session's end.
-package final class OutboxFollower: Subscriber {
+/// sink once and in order, and then the session's end. Its fields fit an allocation of 112 bytes.
+package final class OutboxFollower {
   enum Stage {
     case attaching
     /// It has all events, or is paused, and looks again when it is woken.
@@ -73,32 +104,49 @@ package final class OutboxFollower: Subscriber {
     case over
   }
 
-  let key: Attachment.Key
-  let sink: any OutboxSink
+  /// A reading is large, and few followers have one.
+  private indirect enum Held { case reading(OutboxReading) }
+
+  /// Until the follower is attached, this one only has its key, and is in no table.
+  var attachment: Attachment
+  let sink: EventTarget
   /// The next event to deliver; `.max` if it wants only the end.
   var next: UInt64
-  var stage: Stage = .attaching
-  /// The node's number of its attachment; 0 until it is made.
-  var attachment: UInt64 = 0
   /// The latest version of its session that it has seen.
   var version: UInt64 = 0
   /// As the owner has given it; see `SessionQuery.attach`.
   var creation: UInt64 = 0
-  /// What its last look has found, until the sink has taken all of it.
-  var found: OutboxReading?
+  private var held: Held?
+  /// Its neighbours among the followers of its attachment.
+  var earlier: OutboxFollower?
+  var later: OutboxFollower?
+  /// The number of snapshots that had replaced this node's copy when it last heard from the owner.
+  /// They skip entries, so after another one only the owner knows whether the name was reused.
+  var restoreCount: UInt32 = 0
+  var stage: Stage = .attaching
   /// It was woken since its last look began, which may have missed something.
   var isWoken: Bool = false
-  /// This node's copy has skipped entries, so only the owner knows whether the name was reused.
-  var needsOwner: Bool = false
-  /// When it looks again without being woken; nil if it isn't among the paused ones.
-  var resumeAt: UInt64?
-  var place: Int = 0
+  /// Whether it is among those that look again at the next tick, and among those that poll.
+  var isPaused: Bool = false
+  var isPolling: Bool = false
 
   /// - Parameter from: nil for no events.
-  init(_ key: Attachment.Key, from: UInt64?, to sink: any OutboxSink) {
-    self.key = key
-    self.sink = sink
+  init(_ key: Attachment.Key, from: UInt64?, for target: EventTarget) {
+    attachment = Attachment(key, serial: 0, isShared: true)
+    sink = target
     next = from ?? .max
+  }
+
+  convenience init(_ key: Attachment.Key, from: UInt64?, to sink: any OutboxSink) {
+    self.init(key, from: from, for: .sink(sink))
+  }
+
+  var key: Attachment.Key { attachment.key }
+
+  /// What its last look has found, until the sink has taken all of it.
+  var found: OutboxReading? {
+    get { if case .reading(let reading) = held { reading } else { nil } }
+    set { held = newValue.map(Held.reading) }
   }
 
   /// Whether both certainly follow one session, and not two with the same name.

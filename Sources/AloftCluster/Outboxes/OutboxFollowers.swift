@@ -12,10 +12,21 @@ import AloftSession
 /// once a turn, and the follower fetches. It also fetches whenever it may have missed a wake: after
 /// attaching, and after a new link.
 package final class OutboxFollowers {
+  /// Why all followers are visited, a part at each tick.
+  private enum Walk: Equatable {
+    case linkUp(NodeID)
+    case restored
+    /// Later attachments are to the sessions of that node's next process.
+    case keeperEnded(NodeID, lastSerial: UInt64)
+    case cutOff
+  }
+
   /// A node that is cut off hears of no event and no logout. After this time, which is much longer
   /// than a failover, its readers are told, so that their clients move to another node.
   static let cutOffNs: UInt64 = 10_000_000_000
-  private static let endsPerTick: Int = 1_024
+  /// A tick's limits: the attachments that walks pass, and the followers that are ended or woken.
+  private static let visitsPerTick: Int = 8_192
+  private static let handledPerTick: Int = 1_024
   /// Owners of earlier releases wake nobody for their `local` sessions.
   private static let pollNs: UInt64 = 250_000_000
   /// A node that was declared dead may only be slow, and return with its `local` sessions.
@@ -31,9 +42,13 @@ package final class OutboxFollowers {
   private let scheduler: SessionScheduler
   private let store: SessionStore
   private let fetcher: OutboxFetcher
-  private var bySession: [SessionID: [OutboxFollower]] = [:]
+  /// The number of followers that have begun and not ended.
+  private var count: Int = 0
+  private var restoreCount: UInt32 = 0
+  private var walks: [(purpose: Walk, cursor: UInt32?)] = []
   private var deliveries: EventDeliveries
-  private var paused: [OutboxFollower] = []
+  private var paused: ChunkedQueue<OutboxFollower> = .init()
+  private var polling: ChunkedQueue<(follower: OutboxFollower, at: UInt64)> = .init()
   /// Other nodes whose `local` sessions have had followers, and when each was last a member.
   private var keepers: [NodeID: UInt64] = [:]
   /// The first tick since which this node has accepted no request.
@@ -67,7 +82,7 @@ package final class OutboxFollowers {
     _ follower: OutboxFollower, deadline: UInt64, isOwnerCurrent: Bool = false,
     _ answer: @escaping PendingRequest.Answer
   ) {
-    attachments.attach(follower.key, isShared: true, deadline: deadline) {
+    attachments.share(follower.key, deadline: deadline) {
       [self] attachment, outcome, view in
       guard outcome.code == .done, let view else { return answer(outcome, nil) }
       guard follower.stage == .attaching, !scheduler.hasStopped else {
@@ -93,18 +108,23 @@ package final class OutboxFollowers {
   private func begin(_ follower: OutboxFollower) {
     if scheduler.hasStopped { return end(follower, .notAccepting) }
     store.watched.isOn = true
-    bySession[follower.key.id, default: []].add(subscriber: follower)
+    follower.attachment.add(follower)
+    follower.restoreCount = restoreCount
+    count += 1
     if let keeper: NodeID = keeper(of: follower.key.id) { keepers[keeper] = scheduler.now() }
     schedule(follower)
   }
 
   /// Ends it without a word to its sink.
   package func unsubscribe(_ follower: OutboxFollower) {
-    guard exchange(&follower.stage, with: .over) != .over else { return }
+    let stage: OutboxFollower.Stage = exchange(&follower.stage, with: .over)
+    guard stage != .over else { return }
     follower.found = nil
-    bySession[follower.key.id]?.remove(subscriber: follower)
-    if bySession[follower.key.id]?.isEmpty == true { bySession[follower.key.id] = nil }
-    if follower.attachment != 0 { attachments.detach(follower.attachment) }
+    if stage != .attaching {
+      follower.attachment.remove(follower)
+      count -= 1
+    }
+    attachments.detach(follower.attachment)
   }
 
   private func end(_ follower: OutboxFollower, _ reason: SessionCode) {
@@ -138,36 +158,36 @@ package final class OutboxFollowers {
   }
 
   func linkUp(to node: NodeID) {
-    for id in bySession.keys where !hasCopy(of: id) && owner.server(of: id) == node {
-      wake(id)
-    }
+    if !requests.hasAllSessions || keepers[node] != nil { begin(.linkUp(node)) }
   }
 
   /// A snapshot has replaced the store.
   func restored() {
-    for follower in bySession.values.joined() { follower.needsOwner = !follower.key.id.isLocal }
-    for id in bySession.keys { wake(id) }
+    restoreCount &+= 1
+    begin(.restored)
   }
 
   func turnEnds() {
     for id in store.watched.take() {
-      for follower in bySession[id] ?? [] {
+      for follower in attachments.table.followers(of: id) {
         follower.isWoken = true
         if follower.stage == .idle { schedule(follower) }
       }
     }
-    store.watched.isOn = !bySession.isEmpty || !fetcher.isEmpty
+    store.watched.isOn = count > 0 || !fetcher.isEmpty
     if !scheduler.hasStopped { fetcher.turnEnds(backlog: deliveries.fetchedCount) }
   }
 
   func tick(now: UInt64) {
-    for follower in exchange(&paused, with: []) where follower.stage != .over {
-      if follower.resumeAt ?? 0 > now {
-        paused.append(follower)
-      } else {
-        follower.resumeAt = nil
-        if follower.stage == .idle { schedule(follower) }
-      }
+    for _ in 0..<min(paused.count, Self.visitsPerTick) {
+      guard let follower: OutboxFollower = paused.popFirst() else { break }
+      follower.isPaused = false
+      if follower.stage == .idle { schedule(follower) }
+    }
+    for _ in 0..<min(polling.count, Self.visitsPerTick) {
+      guard polling.first?.at ?? .max <= now, let (follower, _) = polling.popFirst() else { break }
+      follower.isPolling = false
+      if follower.stage == .idle { schedule(follower) }
     }
     for (keeper, seenAt) in keepers {
       if membership.isAlive(keeper) {
@@ -177,35 +197,86 @@ package final class OutboxFollowers {
       }
     }
     refusingSince = reader.isInTime(now) ? nil : refusingSince ?? now
-    if let refusingSince, now >= refusingSince + Self.cutOffNs { endCutOff(now: now) }
+    if !isCutOff(now: now) {
+      if !walks.isEmpty { walks.removeAll { $0.purpose == .cutOff } }
+    } else if !walks.contains(where: { $0.purpose == .cutOff }) {
+      begin(.cutOff)
+    }
+    if !walks.isEmpty { walkOn() }
   }
 
   /// That node has ended, and with it the sessions in its memory.
   func endAll(localTo node: NodeID) {
     guard keepers.removeValue(forKey: node) != nil else { return }
-    for (id, followers) in bySession where id.localNode == node {
-      for follower in followers { end(follower, .closed) }
-    }
+    begin(.keeperEnded(node, lastSerial: attachments.lastSerial))
+    walkOn()
   }
 
-  /// An attachment that only keeps its session alive stays.
-  private func endCutOff(now: UInt64) {
+  private func isCutOff(now: UInt64) -> Bool {
+    guard let refusingSince, now >= refusingSince + Self.cutOffNs else { return false }
     // When the database is away, all nodes wait alike: there is nothing to miss, and nowhere to go.
     let since: UInt64 = now.saturatingMinus(Self.cutOffNs / 2)
-    guard requests.hasAllSessions || membership.hasLostMost(since: since) else { return }
-    let own: NodeID = owner.identity.id
-    let deaf = bySession.values.joined().lazy.filter {
-      ($0.next != .max || $0.key.isPassive) && $0.key.id.localNode != own
-    }
-    for follower in Array(deaf.prefix(Self.endsPerTick)) { end(follower, .notAccepting) }
+    return requests.hasAllSessions || membership.hasLostMost(since: since)
   }
 
   /// The node has ended, and with it the access to the sessions.
   func stop() {
-    for follower in exchange(&bySession, with: [:]).values.joined() { end(follower, .notAccepting) }
+    var cursor: UInt32? = 0
+    let all: [OutboxFollower] = followers(at: &cursor, buckets: .max)
+    attachments.stop()
+    for follower in all { end(follower, .notAccepting) }
     fetcher.stop()
     deliveries = EventDeliveries(scheduler.loop.machine)
-    paused = []
+    paused = .init()
+    polling = .init()
+    walks = []
+  }
+
+  // MARK: Walks
+
+  private func begin(_ purpose: Walk) {
+    walks.removeAll { $0.purpose == purpose }
+    if count > 0 { walks.append((purpose, 0)) }
+  }
+
+  private func followers(at cursor: inout UInt32?, buckets: Int) -> [OutboxFollower] {
+    var all: [OutboxFollower] = []
+    for attachment in attachments.table.scan(&cursor, buckets: buckets) {
+      attachment.listFollowers(in: &all)
+    }
+    return all
+  }
+
+  /// The walks take turns.
+  private func walkOn() {
+    let step: Int = 256
+    var handled: Int = 0
+    for _ in 0..<Self.visitsPerTick / step where handled < Self.handledPerTick && !walks.isEmpty {
+      var walk: (purpose: Walk, cursor: UInt32?) = walks.removeFirst()
+      let found: [OutboxFollower] = followers(at: &walk.cursor, buckets: step)
+      if walk.cursor != nil { walks.append(walk) }
+      for follower in found { handled += visit(follower, for: walk.purpose) ? 1 : 0 }
+    }
+  }
+
+  /// Returns whether the walk concerns this follower.
+  private func visit(_ follower: OutboxFollower, for purpose: Walk) -> Bool {
+    let id: SessionID = follower.key.id
+    switch purpose {
+    case .restored: wake(id)
+    case .linkUp(let node):
+      guard !hasCopy(of: id), owner.server(of: id) == node else { return false }
+      wake(id)
+    case .keeperEnded(let node, let lastSerial):
+      guard id.localNode == node, follower.attachment.serial <= lastSerial else { return false }
+      end(follower, .closed)
+    case .cutOff:
+      // An attachment that only keeps its session alive stays.
+      guard follower.next != .max || follower.key.isPassive, id.localNode != owner.identity.id
+      else { return false }
+      end(follower, .notAccepting)
+    }
+    return true
   }
 
   // MARK: Delivering
@@ -240,9 +311,9 @@ package final class OutboxFollowers {
     }
   }
 
-  private func pause(_ follower: OutboxFollower, until time: UInt64 = 0) {
-    if follower.resumeAt == nil { paused.append(follower) }
-    follower.resumeAt = min(follower.resumeAt ?? .max, time)
+  private func pause(_ follower: OutboxFollower) {
+    if !follower.isPaused { paused.append(follower) }
+    follower.isPaused = true
     follower.stage = .idle
   }
 
@@ -256,7 +327,7 @@ package final class OutboxFollowers {
     case .found(let batch): deliver(batch, to: follower)
     case .refused(let outcome):
       // Owners of the first releases don't know the query.
-      if outcome.code == .malformed { follower.needsOwner = false }
+      if outcome.code == .malformed { follower.restoreCount = restoreCount }
       switch outcome.code {
       // Forbidden: another principal has created a new session with this ID.
       case .closed, .forbidden: end(follower, .closed)
@@ -271,11 +342,11 @@ package final class OutboxFollowers {
   private func look(_ follower: OutboxFollower) -> OutboxReading? {
     let (id, principal): (SessionID, Principal) = (follower.key.id, follower.key.principal)
     follower.isWoken = false
-    guard hasCopy(of: id), !follower.needsOwner else {
-      fetcher.fetch(for: follower) { [self] reading in
+    guard hasCopy(of: id), id.isLocal || follower.restoreCount == restoreCount else {
+      fetcher.fetch(for: follower) { [self, asked = restoreCount] reading in
         guard follower.stage == .busy else { return }
         if case .found(let batch) = reading, batch.session.phase != .closed {
-          follower.needsOwner = false
+          follower.restoreCount = asked
         }
         follower.found = reading
         schedule(follower)
@@ -309,6 +380,8 @@ package final class OutboxFollowers {
     if batch.session.phase == .closed { return end(follower, .closed) }
     if follower.isWoken { return postpone(follower) }
     follower.stage = .idle
-    if keeper(of: follower.key.id) != nil { pause(follower, until: scheduler.now() + Self.pollNs) }
+    guard keeper(of: follower.key.id) != nil, !follower.isPolling else { return }
+    follower.isPolling = true
+    polling.append((follower, scheduler.now() + Self.pollNs))
   }
 }

@@ -21,7 +21,7 @@ final class SharedFeeds {
 
   private let followers: OutboxFollowers
   /// Those that further readers can join.
-  private var sources: [Attachment.Key: Source] = [:]
+  private var sources: ShardedDictionary<Attachment.Key, Source> = .init()
 
   init(_ followers: OutboxFollowers) { self.followers = followers }
 

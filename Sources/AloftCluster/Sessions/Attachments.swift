@@ -2,18 +2,70 @@ import AloftMembership
 package import AloftSession
 
 /// A connection of this node that uses a session, or all of its subscriptions of one.
-package struct Attachment {
-  let key: Key
-  /// The owner's term when it last learned of the attachment.
-  var told: Term
+/// Its fields are laid out to fit an allocation of 96 bytes.
+package final class Attachment {
+  enum Stage {
+    /// The owner hasn't learned of it.
+    case unknown
+    /// The owner may have.
+    case known
+    /// A report is on its way to the owner.
+    case asking
+    /// It isn't in the table.
+    case forgotten
+  }
+
+  let id: SessionID
   let isShared: Bool
+  fileprivate var stage: Stage = .forgotten
   /// Including those that wait for the owner's answer.
-  var users: Int = 0
-  /// Whether the owner may have learned of it.
-  var mayBeKnown: Bool = false
-  var isAsking = false
-  /// It has ended, and the owner doesn't know yet.
-  var isOver = false
+  fileprivate var users: UInt32 = 0
+  private let principal: Principal
+  let number: UInt64
+  /// The owner's term when it last learned of the attachment.
+  fileprivate var told = Term(incarnation: Incarnation(rawValue: 0), owner: 0)
+  var nextInTable: Attachment?
+  private var lastFollower: OutboxFollower?
+
+  init(_ key: Key, serial: UInt64, isShared: Bool) {
+    id = key.id
+    principal = key.principal
+    number = serial | (key.isPassive ? SessionConnection.passiveBit : 0)
+    self.isShared = isShared
+  }
+
+  var key: Key { Key(id: id, principal: principal, isPassive: number != serial) }
+  /// Greater for one that was made later.
+  var serial: UInt64 { number & ~SessionConnection.passiveBit }
+  /// It has ended, although the owner may not know yet.
+  var isOver: Bool { users == 0 }
+
+  func add(_ follower: OutboxFollower) {
+    follower.earlier = lastFollower
+    lastFollower?.later = follower
+    lastFollower = follower
+  }
+
+  func remove(_ follower: OutboxFollower) {
+    follower.earlier?.later = follower.later
+    follower.later?.earlier = follower.earlier
+    if lastFollower === follower { lastFollower = follower.earlier }
+    follower.earlier = nil
+    follower.later = nil
+  }
+
+  /// Appends them in the order in which they came.
+  func listFollowers(in all: inout [OutboxFollower]) {
+    var next: OutboxFollower? = lastFollower
+    while let earlier: OutboxFollower = next?.earlier { next = earlier }
+    while let follower: OutboxFollower = next {
+      all.append(follower)
+      next = follower.later
+    }
+  }
+
+  /// They refer to it and to each other.
+  fileprivate func removeFollowers() { while let lastFollower { remove(lastFollower) } }
 
   /// What subscriptions that share an attachment have in common.
   package struct Key: Hashable {
@@ -31,8 +83,12 @@ package struct Attachment {
   /// Changes when the session has another owner, or when the incarnation of the owner's node or of
   /// this one is over: then the owner has forgotten the attachment, or doesn't count it any more.
   struct Term: Equatable {
-    var incarnation: Incarnation
-    var owner: UInt64
+    /// The factor is odd, so a change of either part changes the sum.
+    private let sum: UInt64
+
+    init(incarnation: Incarnation, owner: UInt64) {
+      sum = incarnation.rawValue &* 0x9E37_79B9_7F4A_7C15 &+ owner
+    }
   }
 }
 
@@ -41,15 +97,23 @@ private struct OwedAttachments {
   /// The owner's term for which attachments to report again were last searched.
   var term = Attachment.Term(incarnation: Incarnation(rawValue: 0), owner: 0)
   /// Attachments to be reported as soon as possible, some at a time.
-  var now: [UInt64] = []
+  var now: [Attachment] = []
   /// Attachments that can't be reported for the time being.
-  var later: [UInt64] = []
+  var later = ChunkedQueue<Attachment>()
   var laterAt: UInt64 = 0
-  /// The shards that are still to be searched for that term.
-  var unsearched: Range<Int> = 0..<0
-  static let searchedAtATime = 16_384
+  /// How many of those have had their pause.
+  var dueCount: Int = 0
+  /// Of the search for that term; nil when it is over.
+  var cursor: UInt32?
+  static let searchedAtATime = 8_192
   static let atATime = 2_048
   static let pause: UInt64 = 250_000_000
+
+  mutating func next() -> Attachment? {
+    guard now.isEmpty, dueCount > 0 else { return now.popLast() }
+    dueCount -= 1
+    return later.popFirst()
+  }
 }
 
 /// Connections of this node that use sessions, wherever these are.
@@ -64,9 +128,8 @@ package final class Attachments {
   private let scheduler: SessionScheduler
   /// Whether other loops read attached sessions, from the owner's cache.
   private let hasOtherLoops: Bool
-  private var table: AttachmentTable = .init()
-  private var shared: [Attachment.Key: UInt64] = [:]
-  private var lastNumber: UInt64 = 0
+  private(set) var table: AttachmentTable = .init()
+  private(set) var lastSerial: UInt64 = 0
   private var owed: OwedAttachments = .init()
 
   init(
@@ -79,61 +142,93 @@ package final class Attachments {
     self.hasOtherLoops = hasOtherLoops
   }
 
-  func stop() { (table, shared, owed) = (AttachmentTable(), [:], OwedAttachments()) }
+  deinit { stop() }
+
+  func stop() {
+    var cursor: UInt32? = 0
+    for attachment in table.scan(&cursor, buckets: .max) {
+      attachment.stage = .forgotten
+      attachment.nextInTable = nil
+      attachment.removeFollowers()
+    }
+    (table, owed) = (AttachmentTable(), OwedAttachments())
+  }
 
   /// Attaches a connection: the session doesn't expire until `detach`. Returns the attachment's
   /// number, and the session.
-  ///
-  /// Those that are `isShared` have one number, and are one attachment for the owner, however many
-  /// they are. Each of them must be detached exactly once, at the latest when the session ends.
   package func attach(
-    _ key: Attachment.Key, isShared: Bool = false, deadline: UInt64,
+    _ key: Attachment.Key, deadline: UInt64,
     _ answer: @escaping (UInt64, SessionOutcome, SessionView?) -> Void
   ) {
-    let id: SessionID = key.id
-    let term = term(of: id)
-    let number: UInt64 = addUser(key, isShared, term)
-    let query = SessionQuery.attach(number: number, since: term.owner)
-    requests.query(query, id, key.principal, deadline: deadline) { [self] outcome, view in
+    attach(make(key, isShared: false), deadline: deadline) { answer($0.number, $1, $2) }
+  }
+
+  /// The same for a subscription. Those with one key are one attachment for the owner, however many
+  /// they are. Each of them must be detached exactly once, at the latest when the session ends.
+  func share(
+    _ key: Attachment.Key, deadline: UInt64,
+    _ answer: @escaping (Attachment, SessionOutcome, SessionView?) -> Void
+  ) {
+    attach(table[key] ?? make(key, isShared: true), deadline: deadline, answer)
+  }
+
+  private func attach(
+    _ attachment: Attachment, deadline: UInt64,
+    _ answer: @escaping (Attachment, SessionOutcome, SessionView?) -> Void
+  ) {
+    let key: Attachment.Key = attachment.key
+    let term = term(of: key.id)
+    attachment.users += 1
+    let query = SessionQuery.attach(number: attachment.number, since: owner.term(of: key.id))
+    requests.query(query, key.id, key.principal, deadline: deadline) { [self] outcome, view in
       // Without an answer, the owner may still know of the attachment.
-      if outcome.code == .done || outcome.code == .uncertain {
-        table[number]?.mayBeKnown = true
+      if outcome.code == .done || outcome.code == .uncertain, attachment.stage == .unknown {
+        attachment.stage = .known
       }
       if outcome.code != .done {
-        if removeUser(number) { owed.now.append(number) }
+        if removeUser(attachment) { owed.now.append(attachment) }
       } else if !scheduler.hasStopped {
-        if !key.isPassive, hasOtherLoops { owner.cache(id) }
-        table[number]?.told = term
-        if self.term(of: id) != term { owed.now.append(number) }
+        if !key.isPassive, hasOtherLoops { owner.cache(key.id) }
+        if attachment.told != term {
+          // This takes the place of a report, so those that share it may have missed a wake.
+          owner.store.watched.add(key.id)
+          scheduler.due()
+        }
+        attachment.told = term
+        if self.term(of: key.id) != term { owed.now.append(attachment) }
       }
-      answer(number, outcome, view)
+      answer(attachment, outcome, view)
     }
   }
 
   package func detach(_ number: UInt64) {
-    if removeUser(number) { notifyOwner(number) }
+    if let attachment: Attachment = table[number] { detach(attachment) }
   }
 
-  private func addUser(_ key: Attachment.Key, _ isShared: Bool, _ term: Attachment.Term) -> UInt64 {
-    if isShared, let number: UInt64 = shared[key] {
-      table[number]?.users += 1
-      return number
-    }
-    lastNumber += 1
-    let number: UInt64 = lastNumber | (key.isPassive ? SessionConnection.passiveBit : 0)
-    table[number] = Attachment(key: key, told: term, isShared: isShared, users: 1)
-    if isShared { shared[key] = number }
-    return number
+  func detach(_ attachment: Attachment) {
+    if removeUser(attachment) { notifyOwner(attachment) }
+  }
+
+  private func make(_ key: Attachment.Key, isShared: Bool) -> Attachment {
+    lastSerial += 1
+    let attachment = Attachment(key, serial: lastSerial, isShared: isShared)
+    attachment.told = term(of: key.id)
+    attachment.stage = .unknown
+    table.insert(attachment)
+    return attachment
+  }
+
+  private func forget(_ attachment: Attachment) {
+    attachment.stage = .forgotten
+    table.remove(attachment)
   }
 
   /// Returns true when that was the last one, and the owner has to be told.
-  private func removeUser(_ number: UInt64) -> Bool {
-    guard var attachment: Attachment = table[number], !attachment.isOver else { return false }
+  private func removeUser(_ attachment: Attachment) -> Bool {
+    guard attachment.stage != .forgotten, !attachment.isOver else { return false }
     attachment.users -= 1
-    attachment.isOver = attachment.users == 0
-    if attachment.isOver, attachment.isShared { shared[attachment.key] = nil }
-    table[number] = attachment.isOver && !attachment.mayBeKnown ? nil : attachment
-    return attachment.isOver && attachment.mayBeKnown
+    if attachment.isOver, attachment.stage == .unknown { forget(attachment) }
+    return attachment.isOver && attachment.stage != .forgotten
   }
 
   private func term(of id: SessionID) -> Attachment.Term {
@@ -147,73 +242,61 @@ package final class Attachments {
       incarnation: owner.identity.incarnation, owner: owner.epoch.rawValue)
     if owed.term != term {
       owed.term = term
-      owed.unsearched = 0..<AttachmentTable.shardCount
-      owed.now = []
-      owed.later = []
+      owed.cursor = 0
     }
-    searchSome()
+    if owed.cursor != nil, owed.now.count < OwedAttachments.atATime {
+      owed.now += table.scan(&owed.cursor, buckets: OwedAttachments.searchedAtATime).filter(isOwed)
+    }
     let now = scheduler.now()
     if now >= owed.laterAt, !owed.later.isEmpty {
-      owed.now += owed.later
-      owed.later = []
+      owed.dueCount = owed.later.count
       owed.laterAt = now + OwedAttachments.pause
     }
     for _ in 0..<OwedAttachments.atATime {
-      guard let number = owed.now.popLast() else { return }
-      notifyOwner(number)
+      guard let attachment: Attachment = owed.next() else { return }
+      if isOwed(attachment) { notifyOwner(attachment) }
     }
   }
 
-  private func searchSome() {
-    var left: Int = OwedAttachments.searchedAtATime
-    while left > 0, let shard: Int = owed.unsearched.popFirst() {
-      left -= table.shards[shard].count
-      for (number, attachment) in table.shards[shard]
-      where attachment.isOver || attachment.told != term(of: attachment.key.id) {
-        owed.now.append(number)
-      }
-    }
+  private func isOwed(_ attachment: Attachment) -> Bool {
+    attachment.isOver || attachment.told != term(of: attachment.id)
   }
 
-  private func notifyOwner(_ number: UInt64) {
-    guard let attachment = table[number], attachment.mayBeKnown, !attachment.isAsking else {
-      return
-    }
-    table[number]?.isAsking = true
-    let term = term(of: attachment.key.id)
-    let query =
-      attachment.isOver
-      ? SessionQuery.detach(number: number) : .attach(number: number, since: term.owner)
+  private func notifyOwner(_ attachment: Attachment) {
+    guard attachment.stage == .known else { return }
+    attachment.stage = .asking
+    let term = term(of: attachment.id)
+    let isDetached: Bool = attachment.isOver
+    let query: SessionQuery =
+      isDetached
+      ? .detach(number: attachment.number)
+      : .attach(number: attachment.number, since: owner.term(of: attachment.id))
     let deadline: UInt64 = scheduler.now() + Self.patienceNs
-    requests.query(query, attachment.key.id, attachment.key.principal, deadline: deadline) {
+    requests.query(query, attachment.id, attachment.key.principal, deadline: deadline) {
       [self] outcome, _ in
-      ownerTold(number, isDetached: attachment.isOver, term, outcome.code)
+      ownerTold(attachment, isDetached: isDetached, term, outcome.code)
     }
   }
 
   private func ownerTold(
-    _ number: UInt64, isDetached: Bool, _ term: Attachment.Term, _ code: SessionCode
+    _ attachment: Attachment, isDetached: Bool, _ term: Attachment.Term, _ code: SessionCode
   ) {
-    guard !scheduler.hasStopped, table[number] != nil else { return }
-    table[number]?.isAsking = false
+    guard !scheduler.hasStopped else { return }
+    assert(attachment.stage == .asking)
+    attachment.stage = .known
     switch code {
     // The session may have ended meanwhile, or be another one.
     case .done, .unknown, .closed, .forbidden: break
-    default: return owed.later.append(number)
+    default: return owed.later.append(attachment)
     }
     // Until now this owner has woken nobody here.
-    if !isDetached, let id = table[number]?.key.id {
-      owner.store.watched.add(id)
+    if !isDetached {
+      owner.store.watched.add(attachment.id)
       scheduler.due()
     }
     // Subscriptions of a new session with the same name may share it by now.
-    if isDetached || code != .done && table[number]?.isShared == false {
-      table[number] = nil
-    }
-    table[number]?.told = term
-    guard let attachment = table[number] else { return }
-    if attachment.isOver || attachment.told != self.term(of: attachment.key.id) {
-      owed.now.append(number)
-    }
+    if isDetached || code != .done && !attachment.isShared { return forget(attachment) }
+    attachment.told = term
+    if isOwed(attachment) { owed.now.append(attachment) }
   }
 }

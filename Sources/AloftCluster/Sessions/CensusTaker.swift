@@ -26,7 +26,7 @@ package struct CensusTaker {
   }
 
   /// Of IDs in one answer.
-  private static var pageMax: Int { 16_384 }
+  private static var pageMax: Int { 4_096 }
   private static var censusPauseMs: UInt64 { 20 }
 
   private let owner: SessionOwner
@@ -56,23 +56,35 @@ package struct CensusTaker {
     of principal: Principal, after: SessionID?, max: Int, deadline: UInt64,
     _ answer: @escaping (SessionCensus) -> Void
   ) {
-    let question: Question = Question(principal: principal, after: after, max: Swift.max(0, max))
-    guard !requests.hasAllSessions || max > 0 && owner.isAccepting && owner.hasFourthForm
+    var all: SessionCensus?
+    func ask(after last: SessionID?, left: Int) {
+      let question = Question(principal: principal, after: last, max: min(left, Self.pageMax))
+      census(question, deadline: deadline) { found in
+        if all == nil { all = found } else { all?.page += found.page }
+        guard left > Self.pageMax, found.page.count == Self.pageMax, !scheduler.hasStopped else {
+          return answer(all ?? found)
+        }
+        all?.page.reserveCapacity(min(max, found.ofPrincipal))
+        // Each page has a turn of its own.
+        let goOn: () -> Void = {
+          guard !scheduler.hasStopped else { return answer(all ?? found) }
+          ask(after: found.page.last, left: left - Self.pageMax)
+        }
+        let timer: TimerID? = scheduler.loop.startTimer(afterMilliseconds: 1, goOn)
+        if timer == nil { goOn() }
+      }
+    }
+    ask(after: after, left: Swift.max(0, max))
+  }
+
+  private func census(
+    _ question: Question, deadline: UInt64, _ answer: @escaping (SessionCensus) -> Void
+  ) {
+    guard !requests.hasAllSessions || question.max > 0 && owner.isAccepting && owner.hasFourthForm
     else { return answer(ownCensus(question, isWholeCopy: true)) }
-    let first: Question = Question(
-      principal: principal, after: after, max: min(question.max, Self.pageMax))
-    askOwners(first, deadline: deadline) { found in
-      if !found.isComplete, requests.hasAllSessions, !scheduler.hasStopped {
-        return answer(ownCensus(question, isWholeCopy: true))
-      }
-      guard max > Self.pageMax, found.page.count == Self.pageMax, !scheduler.hasStopped else {
-        return answer(found)
-      }
-      census(of: principal, after: found.page.last, max: max - Self.pageMax, deadline: deadline) {
-        var all: SessionCensus = found
-        all.page += $0.page
-        answer(all)
-      }
+    askOwners(question, deadline: deadline) { found in
+      let isCopyBetter: Bool = !found.isComplete && requests.hasAllSessions && !scheduler.hasStopped
+      answer(isCopyBetter ? ownCensus(question, isWholeCopy: true) : found)
     }
   }
 
@@ -96,7 +108,10 @@ package struct CensusTaker {
     guard question.max > 0 else { return census }
     census.page = owner.store.sortedList(
       principal: question.principal, after: question.after, max: question.max
-    ) { isWholeCopy || owner.server(of: $0) == owner.identity.id }
+    ) { [owner] place in
+      isWholeCopy
+        || SessionID(high: 0, low: 0, place: place).flatMap(owner.server) == owner.identity.id
+    }
     return census
   }
 

@@ -57,6 +57,7 @@ package final class ClusterSessions: @unchecked Sendable {
   @safe @exclusivity(unchecked) private var callCount: UInt64 = 0
   private var countAt: UInt64 = 0
   private var overload = OverloadMonitor()
+  private var reclaimer: MemoryReclaimer
 
   /// - Parameter hasAllSessions: whether the sessions are in the log, and not in a store.
   init(_ options: NodeOptions, on loop: EventLoop, hasAllSessions: Bool) {
@@ -69,9 +70,10 @@ package final class ClusterSessions: @unchecked Sendable {
       store: store, limits: limits, wallOffsetMs: milliseconds &- loop.machine.now() / 1_000_000,
       lease: options.timing.core.lease)
     requests = RequestDispatcher(owner, scheduler, hasAllSessions: hasAllSessions)
-    borrower = Borrower(beside: owner)
+    borrower = Borrower(beside: owner, pages: SystemPages())
     reader = OwnerReader(owner, borrower, on: loop.machine)
-    readCache = owner.makeReadCache()
+    readCache = owner.makeReadCache(pages: SystemPages())
+    reclaimer = MemoryReclaimer(store, hasThreads: options.simulation == nil)
     relay = SessionRelay(home: loop, own: readCache.cache, borrowed: borrower.cache)
   }
 
@@ -326,6 +328,7 @@ package final class ClusterSessions: @unchecked Sendable {
     slotsMoved()
     requests.service.tick(now: now)
     requests.forwarder.tick(now: now)
+    reclaimer.tick(attachments: attachments.table.count, log: node.log, now: now)
     followers.tick(now: now)
     topics.tick(now: now)
     entities.tick(now: now)
@@ -394,20 +397,12 @@ package final class ClusterSessions: @unchecked Sendable {
     backend.makeSnapshot(index: index, after: head, for: log)
   }
 
-  /// Returns the cluster's part of a snapshot, after the sessions have been replaced by the other
-  /// part; nil when it is malformed.
-  func restore(_ bytes: UnsafeRawBufferPointer) -> [UInt8]? {
-    guard let parts = unsafe SnapshotForm.parts(ofSnapshot: bytes) else { return nil }
-    var restorer = SessionRestorer(limits: limits)
-    do {
-      unsafe try restorer.take(parts.sessions)
-      logBackend?.cancelSnapshot()
-      owner.restore(try restorer.finish(), now: now())
-    } catch {
-      return nil
-    }
-    if let secret = unsafe parts.secret { set(secret: secret) }
-    return unsafe parts.cluster
+  /// Replaces the sessions by those of a snapshot.
+  func restore(_ state: SnapshotBuilder.State) {
+    logBackend?.cancelSnapshot()
+    owner.restore(state.sessions, now: now())
+    reclaimer.release(state.sessions, now: now())
+    if let secret: [UInt8] = state.secret { set(secret: secret) }
   }
 
   /// The core has restored its part, too.
@@ -452,7 +447,6 @@ package final class ClusterSessions: @unchecked Sendable {
     serve(nil)
     entities.stop()
     requests.stop()
-    attachments.stop()
     followers.stop()
     topics.stop()
     waiters.retry()

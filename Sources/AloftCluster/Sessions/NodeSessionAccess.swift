@@ -112,8 +112,18 @@ package struct NodeSessionAccess: SessionAccess {
     _ answer: @escaping Viewed, told: @escaping (UInt64, [UInt8]) -> Void,
     ended: @escaping (SessionCode) -> Void
   ) -> AnyObject? {
+    let callbacks = EventCallbacks(told: { told($1, $2) }, ended: { ended($1) })
+    return attach(
+      session, from: from, countsAsUse: countsAsUse, milliseconds: milliseconds,
+      for: .callbacks(callbacks, EventCallbacks.Tag(number: 0, context: 0)), answer)
+  }
+
+  fileprivate func attach(
+    _ session: SessionID, from: UInt64?, countsAsUse: Bool, milliseconds: UInt32,
+    for target: EventTarget, _ answer: @escaping Viewed
+  ) -> OutboxFollower {
     let key = Attachment.Key(id: session, principal: principal, isPassive: !countsAsUse)
-    let follower = OutboxFollower(key, from: from, to: CallbackSink(told: told, ended: ended))
+    let follower = OutboxFollower(key, from: from, for: target)
     sessions.followers.subscribe(follower, deadline: deadline(milliseconds)) {
       answer($0, $0.isDone ? $1 : nil)
     }
@@ -233,6 +243,17 @@ package final class NamedSessionAccess: SessionAccess {
     return access.attach(
       id, from: from, countsAsUse: countsAsUse, milliseconds: milliseconds, answer, told: told,
       ended: ended)
+  }
+
+  /// The same with callbacks that many attachments share, which saves each its closures.
+  package func attach(
+    _ session: String, from: UInt64?, countsAsUse: Bool, milliseconds: UInt32,
+    _ answer: @escaping Viewed, callbacks: EventCallbacks, tag: EventCallbacks.Tag
+  ) -> AnyObject? {
+    guard let (access, id) = find(session, else: { answer($0, nil) }) else { return nil }
+    return access.attach(
+      id, from: from, countsAsUse: countsAsUse, milliseconds: milliseconds,
+      for: .callbacks(callbacks, tag), answer)
   }
 
   package func detach(_ attachment: AnyObject) { found?.access.detach(attachment) }

@@ -11,6 +11,8 @@ package final class RowFeeder: @unchecked Sendable {
   // @unchecked: any thread may create and start it; from then on it belongs to the loop.
   /// The rows between two readings of the clock.
   private static let stepBytes: Int = 256 << 10
+  /// The most in one turn, however long they have waited: some 6,000 small sessions.
+  private static let stepsMax: Int = 8
 
   private var rows: ArraySlice<JournalRow>
   private let loop: EventLoop
@@ -37,12 +39,14 @@ package final class RowFeeder: @unchecked Sendable {
     var now: UInt64 = loop.machine.now()
     let end: UInt64 = now + now.saturatingMinus(waitingSince)
     var bytes: Int = 0
+    var steps: Int = 0
     while let row: JournalRow = rows.popFirst() {
       guard take(row, now) else { return done(false) }
       bytes += row.byteCount
       guard bytes >= Self.stepBytes, !rows.isEmpty else { continue }
       (bytes, now) = (0, loop.machine.now())
-      if now >= end { return feedLater() }
+      steps += 1
+      if now >= end || steps == Self.stepsMax { return feedLater() }
     }
     done(true)
   }

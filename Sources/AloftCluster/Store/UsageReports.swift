@@ -9,6 +9,8 @@ final class UsageReports {
   private let usage: ClusterUsage
   /// By node, the principals that its next report has to name; no entry if it needs none.
   private var owed: [NodeID: Set<Principal>] = [:]
+  /// By node with a new link: the next shard of this node's principals that it hasn't been owed.
+  private var nextShards: [NodeID: Int] = [:]
   private var reportedSessions: Int = 0
   private var dueAt: UInt64 = 0
 
@@ -21,10 +23,11 @@ final class UsageReports {
     self.links = links
   }
 
-  func linkUp(to node: NodeID) { owed[node] = Set(usage.own.keys) }
+  func linkUp(to node: NodeID) { nextShards[node] = 0 }
 
   func linkDown(to node: NodeID) {
     owed[node] = nil
+    nextShards[node] = nil
     usage.forget(node)
   }
 
@@ -33,7 +36,16 @@ final class UsageReports {
       dueAt = now + Self.interval
       noteChanges()
     }
+    usage.forgetSome()
+    for node in Array(nextShards.keys) { oweShards(to: node) }
     for node in Array(owed.keys) { report(to: node) }
+  }
+
+  private func oweShards(to node: NodeID) {
+    while let shard: Int = nextShards[node], owed[node]?.count ?? 0 < Self.principalsPerMessage {
+      owed[node, default: []].formUnion(usage.own.shards[shard].keys)
+      nextShards[node] = shard + 1 < usage.own.shards.count ? shard + 1 : nil
+    }
   }
 
   private func noteChanges() {

@@ -108,11 +108,12 @@ final class TopicFeeds {
   private let scheduler: SessionScheduler
   private let proofSupport: ProofSupport
   private let bytesMax: Int
-  private var sources: [SessionID: Source] = [:]
+  private var sources: ShardedDictionary<SessionID, Source> = .init()
   /// Oldest first.
-  private var filled: ArraySlice<Filled> = []
+  private var filled: ChunkedQueue<Filled> = .init()
   /// Those of an earlier epoch, whose readers haven't been told yet.
   private var stale: [Source] = []
+  private var staleShards: [[SessionID: Source]] = []
 
   init(
     _ followers: OutboxFollowers, _ scheduler: SessionScheduler, _ proofSupport: ProofSupport,
@@ -144,22 +145,24 @@ final class TopicFeeds {
   }
 
   /// The store has lost commits, so any copy may have events that no longer exist.
-  func dropAll() { stale += exchange(&sources, with: [:]).values }
+  func dropAll() { staleShards += exchange(&sources, with: .init()).shards }
 
   func tick(now: UInt64) {
+    while stale.count < Self.handledPerTick, let shard = staleShards.popLast() {
+      stale += shard.values
+    }
     for _ in 0..<min(stale.count, Self.handledPerTick) { stale.removeLast().feed?.end(.closed) }
     for _ in 0..<Self.handledPerTick {
       guard let first: Filled = filled.first,
         now >= first.at + (isShort ? Self.keptWhenShortNs : Self.keptNs)
       else { break }
-      filled.removeFirst()
+      _ = filled.popFirst()
       first.source.isQueued = false
       if let feed: TopicFeed = first.source.feed, feed.wanted.generation == first.generation {
         feed.trim(before: first.end, spares: !isShort)
       }
       recount(first.source)
     }
-    if filled.startIndex > filled.count { filled = Array(filled)[...] }
   }
 
   private func recount(_ source: Source) {

@@ -16,7 +16,10 @@ package enum Forms {
   /// The state knows when its store has lost commits, and sessions' entries have a time. Written as
   /// soon as possible.
   package static let timed: UInt8 = 5
-  package static let newest: UInt8 = timed
+  /// Sessions forget their quiet writers, and only memory limits their number. Written as soon as
+  /// possible.
+  package static let compact: UInt8 = 6
+  package static let newest: UInt8 = compact
 }
 
 /// How long an incarnation of a node goes on accepting requests without a majority, in

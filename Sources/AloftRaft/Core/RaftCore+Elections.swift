@@ -33,7 +33,7 @@ extension RaftCore {
     guard role == .leader else {
       if now < electionAt { return }
       if isSaving, leader == nil, !faults.has(.fixedTimeouts) { return resetElection() }
-      return mayStand ? campaign(isTrial: true) : loseLeader()
+      return mayStand && !isLoading ? campaign(isTrial: true) : loseLeader()
     }
     let isFollowed = members.isMajority {
       $0 == id || now < max(answer(of: $0) + 2 * silenceMax, ledAt + 2 * timeout)
@@ -176,7 +176,7 @@ extension RaftCore {
       if term > self.term { return follow(term: term) }
       if role == .leader, term == self.term { refused(by: node, previous, hint) }
     case .leadNow:
-      if term == self.term, role != .leader, isVoter, mayStand {
+      if term == self.term, role != .leader, isVoter, mayStand, !isLoading {
         campaign(isTrial: false, isForced: true)
       }
     case .piece, .took, .missed: break

@@ -86,6 +86,8 @@ package struct RaftCore: Sendable {
   var times = ElectionTimes()
   /// See ``RaftMember/tolerate(silence:)``.
   var toleratedSilence: UInt64 = 0
+  /// Its node is reading a snapshot, and so could apply nothing as a leader.
+  var isLoading: Bool = false
   var silenceMax: UInt64 { max(pace.election, toleratedSilence) }
   /// The last entry that was known to be committed before this start.
   var agreedBefore: UInt64 = 0

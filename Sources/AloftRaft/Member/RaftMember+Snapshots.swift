@@ -62,12 +62,19 @@ extension RaftMember {
     let due: UInt64 = options.dueBytes(afterSnapshotOf: length)
     let isLong = applied - last >= options.snapshotEntries || bytes >= due
     let isWanted = core.room != .plenty && bytes >= options.snapshotBytes / 8
-    guard isLong && bytes >= length / 2 || isWanted else { return }
+    guard isLong && bytes >= length / 2 || isWanted || hasStateShrunk else { return }
+    hasStateShrunk = false
     let (changedAt, members) = core.members(at: applied)
     asked = SnapshotHead(
       index: applied, term: core.log.term(at: applied) ?? 0, changedAt: changedAt,
       members: members, length: 0, pieceBytes: options.pieceBytes)
     actions.append(.makeSnapshot(index: applied))
+  }
+
+  /// The last snapshot's size no longer says what the next one costs.
+  package mutating func stateHasShrunk() {
+    hasStateShrunk = true
+    if isOpen { askForSnapshot() }
   }
 
   /// The state as of the requested entry, or a part of it; nil when there won't be any. A part is
@@ -123,7 +130,8 @@ extension RaftMember {
     case .ownEnd:
       guard let writer = own?.writer else { return }
       own = nil
-      stored(StoredSnapshot(head: writer.head, sums: writer.sums))
+      stored(StoredSnapshot(head: writer.head, sums: writer.sums), now: now)
+      if hasStateShrunk { askForSnapshot() }
     case .sent(let number):
       guard incoming?.number == number else { return }
       incoming?.written += 1
@@ -167,7 +175,7 @@ extension RaftMember {
 
   /// The last two are kept: if the newer one is found damaged, there are the older one and the log
   /// behind it.
-  private mutating func stored(_ new: StoredSnapshot) {
+  private mutating func stored(_ new: StoredSnapshot, now: UInt64) {
     if let current = snapshot?.head.index, current >= new.head.index {
       let isKnown = new.head.index == current || new.head.index == formerSnapshot
       if !isKnown { useless.append(new.head.index) }
@@ -176,7 +184,7 @@ extension RaftMember {
       formerSnapshot = snapshot?.head.index
       snapshot = new
     }
-    forget()
+    forget(now: now)
   }
 
   /// Removes snapshots that aren't needed any more, except while one is being sent.
@@ -187,7 +195,9 @@ extension RaftMember {
     }
   }
 
-  mutating func forget() {
+  /// The log of a large state has gigabytes, so those beyond `bytesMax` are freed at later ticks.
+  mutating func forget(bytesMax stepBytes: UInt64 = 32 << 20, now: UInt64) {
+    forgetAt = .max
     guard let index = snapshot?.head.index else { return }
     var keep = index > options.keptEntries ? index - options.keptEntries : 0
     let bytesMax: UInt64 = options.keptBytes(beforeSnapshotOf: snapshot?.head.length ?? 0)
@@ -198,6 +208,10 @@ extension RaftMember {
     // snapshot then.
     let sent = transfers.map(\.snapshot.head.index).min() ?? keep
     if core.log.bytes(behind: sent, upTo: index) <= 4 * options.keptBytes { keep = min(keep, sent) }
+    while keep > core.log.base + 1, core.log.bytes(behind: 0, upTo: keep) > stepBytes {
+      keep -= (keep - core.log.base + 3) / 4
+      forgetAt = now + 10_000_000
+    }
     core.snapshotStored(index, keep: keep)
     if core.room != .plenty, let former = formerSnapshot {
       // Free disk space is more important than a second snapshot.
@@ -290,7 +304,7 @@ extension RaftMember {
     // Committed entries up to the snapshot may have to be applied first, from the log that it
     // shortens.
     carryOut(now: now)
-    stored(new)
+    stored(new, now: now)
     say(.took(index: head.index, pieces: max(head.pieces, 1)), to: whole.leader)
   }
 

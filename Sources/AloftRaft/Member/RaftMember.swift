@@ -40,6 +40,10 @@ package struct RaftMember: Sendable {
   /// No snapshot is requested before this entry is applied, or before this time, because there was
   /// no room for one.
   var putOff: (applied: UInt64, until: UInt64) = (0, 0)
+  /// The next snapshot is due whatever the length of the log.
+  var hasStateShrunk: Bool = false
+  /// When more of the entries before the last snapshot are freed.
+  var forgetAt: UInt64 = .max
   var own: OwnSnapshot?
   var incoming: Incoming?
   var arrivals: UInt64 = 0
@@ -84,6 +88,9 @@ package struct RaftMember: Sendable {
   /// A leader and its followers wait this long for each other, if the configured time is shorter.
   package mutating func tolerate(silence: UInt64) { core.toleratedSilence = silence }
 
+  /// While its node reads a snapshot, it stands for no election against others.
+  package mutating func note(isLoading: Bool) { core.isLoading = isLoading }
+
   private mutating func open(now: UInt64) {
     guard let found = recovery else { return }
     recovery = nil
@@ -95,7 +102,7 @@ package struct RaftMember: Sendable {
     core.start(
       pledge, log: found.log, snapshot: applied, changedAt: head?.changedAt ?? 0,
       members: head?.members ?? LogMembers(), now: now)
-    forget()
+    forget(now: now)
   }
 
   // MARK: Events
@@ -163,13 +170,14 @@ package struct RaftMember: Sendable {
     guard isOpen else { return }
     if now >= core.deadline { core.tick(now: now) }
     resendPieces(now: now)
+    if now >= forgetAt { forget(bytesMax: 4 << 20, now: now) }
     pump(now: now)
   }
 
   package var deadline: UInt64 {
     guard isOpen else { return .max }
     let stalled = transfers.lazy.map { $0.movedAt + 2 * options.pace.election }.min()
-    return min(core.deadline, promotion?.until ?? .max, stalled ?? .max, batchDueAt)
+    return min(core.deadline, promotion?.until ?? .max, stalled ?? .max, batchDueAt, forgetAt)
   }
 
   /// The free disk space; must be reported from time to time as long as it isn't plenty.

@@ -39,9 +39,19 @@ package final class ReadCache: @unchecked Sendable {
     package static var state: Int { 11 }
   }
 
+  @safe
   private final class Region {
-    let block: WordBlock
-    init(words: Int) { block = WordBlock(words: words) }
+    private let memory: UnsafeMutableRawBufferPointer
+    private let source: any PageSource
+
+    init(words: Int, from source: any PageSource) {
+      unsafe memory = source.map(bytes: 8 * MemoryLine.roundedUp(words))
+      self.source = source
+    }
+
+    deinit { unsafe source.unmap(memory) }
+
+    var words: HardwareMemory { unsafe HardwareMemory(base: memory.baseAddress!) }
   }
 
   /// 256 KiB each, and 4 GiB in all.
@@ -50,17 +60,25 @@ package final class ReadCache: @unchecked Sendable {
 
   let root: HardwareMemory
   private var regions: [Region]
+  private let source: any PageSource
 
-  init() {
-    let region = Region(words: Root.words)
-    (regions, root) = ([region], region.block.memory)
+  init(_ source: any PageSource) {
+    let region = Region(words: Root.words, from: source)
+    (regions, root) = ([region], region.words)
+    self.source = source
+  }
+
+  /// For the writer: gives back the memory of a chunk that has no copy.
+  func discard(chunk address: UInt) {
+    let start = unsafe UnsafeMutableRawPointer(bitPattern: address)
+    unsafe source.discard(UnsafeMutableRawBufferPointer(start: start, count: 8 * Self.chunkWords))
   }
 
   /// For the writer: the address of zeroed memory that lasts as long as the cache.
   func allocate(words: Int) -> UInt {
-    let region = Region(words: words)
+    let region = Region(words: words, from: source)
     regions.append(region)
-    return unsafe UInt(bitPattern: region.block.memory.address(ofWord: 0))
+    return unsafe UInt(bitPattern: region.words.address(ofWord: 0))
   }
 
   /// 32 bits, and never 0.

@@ -14,6 +14,9 @@ internal import AloftMembership
 ///   renewed one comes with all revocations before it.
 /// - A firm lifetime isn't over.
 ///
+/// A chunk without copies may become zeroes. No sequence number is used twice, so a reader that has
+/// slept through that still has a miss.
+///
 /// A reader stores the time of its use and then loads the sequence number, and the writer stores
 /// that number and then loads the time, all sequentially consistent. So the owner sees each
 /// successful read before it ends a session for being idle.

@@ -18,6 +18,13 @@ package struct ReadCacheWriterCore<Memory: AtomicMemory> {
   /// The words from which new blocks are cut: the last chunk, or a larger block that was free.
   private var uncut: Range<Int> = 0..<0
   private var sweepPosition: UInt = 0
+  /// By chunk: its copies, and whether it is among `emptied`.
+  private var uses: [(copies: Int32, isEmptied: Bool)] = []
+  /// Chunks that have lost their last copy, and still have their memory.
+  private var emptied: [Int] = []
+  private var insertions: UInt = 0
+  /// The index that will replace the present one. It has all entries before that position.
+  private var growth: (address: UInt, position: UInt)?
 
   /// With `bytesMax` of blocks in use, further sessions get no copy. `allocate` returns the address
   /// of zeroed memory that lasts as long as `root`.
@@ -25,7 +32,7 @@ package struct ReadCacheWriterCore<Memory: AtomicMemory> {
     cache = ReadCacheCore(root: root)
     self.allocate = allocate
     chunksMax = min(max(bytesMax / (8 * ReadCache.chunkWords), 1), ReadCache.chunksMax)
-    publishIndex(size: 64) { _ in }
+    root.storeRelease(Root.index, makeIndex(size: 64))
   }
 
   /// Copies may be read until this time of the owner's clock; 0 suspends all reads.
@@ -76,8 +83,7 @@ package struct ReadCacheWriterCore<Memory: AtomicMemory> {
     guard state.count <= ReadCache.stateBytesMax, let offset = takeBlock(stateBytes: state.count)
     else { return false }
     let block: Memory = cache.block(offset)
-    let sequence: UInt = block.loadOwn(Word.sequence)
-    precondition(sequence & 1 == 0, "a free block is in use")
+    precondition(block.loadOwn(Word.sequence) & 1 == 0, "a free block is in use")
     var shape: UInt = UInt(state.count) << 40 | UInt(id.place)
     shape |= UInt(UInt16(summary.nextEvent - summary.firstEvent)) << 16
     shape |= UInt(summary.phase.rawValue) << 32
@@ -92,10 +98,13 @@ package struct ReadCacheWriterCore<Memory: AtomicMemory> {
     block.storeRelease(Word.version, UInt(summary.version))
     block.storeRelease(Word.firstEvent, UInt(summary.firstEvent))
     unsafe Self.store(state, in: block.advanced(by: Word.state))
-    block.storeRelease(Word.sequence, sequence + 1)
+    block.storeRelease(Word.sequence, 2 &* insertions &+ 1)
+    insertions &+= 1
     count += 1
-    if 2 * count > Int(cache.index.read(0)) { growIndex() }
-    Self.add(ReadCache.hash(id) << 32 | offset, to: cache.index)
+    uses[Int(offset) / ReadCache.chunkWords].copies += 1
+    if growth != nil || 2 * count > Int(cache.index.read(0)) { growIndex() }
+    let entry: UInt = ReadCache.hash(id) << 32 | offset
+    mirror(entry, at: Self.add(entry, to: cache.index))
     return true
   }
 
@@ -117,8 +126,13 @@ package struct ReadCacheWriterCore<Memory: AtomicMemory> {
     }
     block.storeSequential(Word.sequence, sequence + 1)
     let sizeClass: Int = Self.sizeClass(stateBytes: Int(block.loadOwn(Word.shape) >> 40)).number
-    free[sizeClass].append(UInt32(truncatingIfNeeded: cache.index.loadOwn(1 + Int(position))))
-    closeGap(at: position)
+    let entry: UInt = cache.index.loadOwn(1 + Int(position))
+    giveBlock(UInt32(truncatingIfNeeded: entry), sizeClass: sizeClass)
+    Self.closeGap(at: position, in: cache.index, moved: mirror)
+    if let growth {
+      let next: Memory = cache.root.block(at: growth.address)
+      Self.closeGap(at: Self.add(entry, to: next), in: next) { _, _ in }
+    }
     count -= 1
     return UInt64(block.loadSequential(Word.usedAtMs))
   }
@@ -154,6 +168,8 @@ package struct ReadCacheWriterCore<Memory: AtomicMemory> {
     return (8 * shift + steps, (steps + 1) &<< shift)
   }
 
+  private static func words(inClass number: Int) -> Int { (9 + number % 8) << (number / 8 - 1) }
+
   private mutating func takeBlock(stateBytes: Int) -> UInt? {
     let size: (number: Int, words: Int) = Self.sizeClass(stateBytes: stateBytes)
     if let offset: UInt32 = free[size.number].popLast() { return UInt(offset) }
@@ -162,6 +178,7 @@ package struct ReadCacheWriterCore<Memory: AtomicMemory> {
       cache.root.storeRelease(Root.chunks + chunks, allocate(ReadCache.chunkWords))
       uncut = chunks * ReadCache.chunkWords..<(chunks + 1) * ReadCache.chunkWords
       chunks += 1
+      uses.append((0, false))
     }
     let offset = UInt(uncut.lowerBound)
     uncut = uncut.dropFirst(size.words)
@@ -171,29 +188,57 @@ package struct ReadCacheWriterCore<Memory: AtomicMemory> {
     return offset
   }
 
+  private mutating func giveBlock(_ offset: UInt32, sizeClass: Int) {
+    free[sizeClass].append(offset)
+    let chunk: Int = Int(offset) / ReadCache.chunkWords
+    uses[chunk].copies -= 1
+    // A small cache keeps its one chunk.
+    guard chunk > 0, uses[chunk].copies == 0, !uses[chunk].isEmptied else { return }
+    uses[chunk].isEmptied = true
+    emptied.append(chunk)
+  }
+
+  /// The address of a chunk that may become zeroes now. Its blocks stay in the lists of free ones.
+  mutating func takeEmptyChunk() -> UInt? {
+    while let chunk: Int = emptied.popLast() {
+      uses[chunk].isEmptied = false
+      if uses[chunk].copies == 0 { return cache.root.loadOwn(Root.chunks + chunk) }
+    }
+    return nil
+  }
+
   /// Takes the beginning of the largest free block, and keeps the rest for further ones. So what
   /// was a block's head stays one, as a late reader expects. For that reason none are ever joined.
   private mutating func splitBlock(above sizeClass: Int, words: Int) -> UInt? {
     guard let larger: Int = free.lastIndex(where: { !$0.isEmpty }), larger > sizeClass,
       let offset: UInt32 = free[larger].popLast()
     else { return nil }
-    let stateBytes = Int(cache.block(UInt(offset)).loadOwn(Word.shape) >> 40)
-    uncut = Int(offset) + words..<Int(offset) + Self.sizeClass(stateBytes: stateBytes).words
+    uncut = Int(offset) + words..<Int(offset) + Self.words(inClass: larger)
     return UInt(offset)
   }
 
   // MARK: The index, with linear probing
 
-  private static func add(_ entry: UInt, to index: Memory) {
+  /// Returns the entry's position, which it keeps if it is there already.
+  @discardableResult
+  private static func add(_ entry: UInt, to index: Memory) -> UInt {
     let mask: UInt = index.read(0)
     var position: UInt = entry >> 32 & mask
-    while index.loadOwn(1 + Int(position)) != 0 { position = (position + 1) & mask }
+    while case let other = index.loadOwn(1 + Int(position)), other != 0, other != entry {
+      position = (position + 1) & mask
+    }
     index.storeRelease(1 + Int(position), entry)
+    return position
+  }
+
+  /// An entry has come to this position of the present index.
+  private func mirror(_ entry: UInt, at position: UInt) {
+    guard let growth, position < growth.position else { return }
+    Self.add(entry, to: cache.root.block(at: growth.address))
   }
 
   /// Moves later entries back, so that no tombstone is needed.
-  private func closeGap(at start: UInt) {
-    let index: Memory = cache.index
+  private static func closeGap(at start: UInt, in index: Memory, moved: (UInt, UInt) -> Void) {
     let mask: UInt = index.read(0)
     var gap: UInt = start
     var position: UInt = (start + 1) & mask
@@ -201,6 +246,7 @@ package struct ReadCacheWriterCore<Memory: AtomicMemory> {
       let distance: UInt = (position &- entry >> 32) & mask
       if distance >= (position &- gap) & mask {
         index.storeRelease(1 + Int(gap), entry)
+        moved(entry, gap)
         gap = position
       }
       position = (position + 1) & mask
@@ -208,19 +254,23 @@ package struct ReadCacheWriterCore<Memory: AtomicMemory> {
     index.storeRelease(1 + Int(gap), 0)
   }
 
+  /// Copies 64 more positions to the next index, and publishes that when it is complete.
+  ///
   /// Readers may still be in the old index, so it stays. All old ones are smaller than the new one.
-  private func growIndex() {
+  private mutating func growIndex() {
+    let (address, start): (UInt, UInt) = growth ?? (makeIndex(size: 2 * positions), 0)
     let old: Memory = cache.index
-    let size: Int = positions
-    publishIndex(size: 2 * size) { index in
-      for word in 1...size where old.loadOwn(word) != 0 { Self.add(old.loadOwn(word), to: index) }
+    let end: UInt = start + 64
+    for word in Int(start) + 1...Int(end) where old.loadOwn(word) != 0 {
+      Self.add(old.loadOwn(word), to: cache.root.block(at: address))
     }
+    growth = end < positions ? (address, end) : nil
+    if growth == nil { cache.root.storeRelease(Root.index, address) }
   }
 
-  private func publishIndex(size: Int, _ fill: (Memory) -> Void) {
+  private func makeIndex(size: Int) -> UInt {
     let address: UInt = allocate(1 + size)
     cache.root.block(at: address).write(0, UInt(size - 1))
-    fill(cache.root.block(at: address))
-    cache.root.storeRelease(Root.index, address)
+    return address
   }
 }

@@ -9,9 +9,9 @@ extension SessionOwner {
   private static var sweptAtATime: Int { 64 }
 
   /// Gives the owner a cache. The caller tells that for how long it may serve.
-  package func makeReadCache() -> ReadCacheWriter {
+  package func makeReadCache(pages: any PageSource = HeapPages()) -> ReadCacheWriter {
     precondition(store.readCache == nil, "a second cache")
-    let writer = ReadCacheWriter(bytesMax: limits.memoryBytesMax / 4)
+    let writer = ReadCacheWriter(bytesMax: limits.memoryBytesMax / 4, pages: pages)
     writer.core.setClock(wallOffsetMs: wallOffsetMs)
     store.readCache = writer
     slots.readCache = writer
@@ -39,6 +39,9 @@ extension SessionOwner {
     if store.records[ref.number].isCached {
       if writer.core.isCurrent(id) { return }
       store.removeCopy(ref.number)
+    } else if writer.orphans > 0, writer.core.contains(id) {
+      _ = writer.core.remove(id)
+      writer.orphans -= 1
     }
     let record: SessionRecord = store.records[ref.number]
     // The owner has to see a read that wakes a session, or may come after its end.
@@ -56,6 +59,7 @@ extension SessionOwner {
   /// Called at each tick, after the timers.
   func sweepCache() {
     refreshCache()
+    if let writer = store.readCache, writer.orphans > 0 { return sweepOrphans(writer) }
     guard let writer = store.readCache, writer.core.count > 0, nowMs > Self.unusedCopyMs else {
       return
     }
@@ -64,6 +68,14 @@ extension SessionOwner {
       let number: UInt32 = store.number(of: id)
       precondition(number != 0, "a copy outlives its session")
       if !store.isKeptAlive(number) || !writer.core.isCurrent(id) { store.removeCopy(number) }
+    }
+  }
+
+  func sweepOrphans(_ writer: ReadCacheWriter) {
+    for id in writer.core.sweep(positions: 64 * Self.sweptAtATime, usedBeforeMs: .max)
+    where store.find(id).map({ store.records[$0.number].isCached }) != true {
+      _ = writer.core.remove(id)
+      writer.orphans -= 1
     }
   }
 }
@@ -95,9 +107,14 @@ extension SessionStore {
     if isRefreshed { readCache.withdrawn.add((id, usedAtMs)) }
   }
 
-  func removeAllCopies() {
-    for id in readCache?.core.sweep(positions: .max, usedBeforeMs: .max) ?? [] {
-      removeCopy(number(of: id))
+  /// The records are about to be replaced. All copies are revoked now, and removed over some ticks.
+  func disownCopies() {
+    guard let readCache, readCache.core.count > 0 else { return }
+    Slot.forEachNumber { readCache.core.revoke(Slot(rawValue: UInt16($0))) }
+    // These sessions stay, and their copies have their last uses.
+    for shard in 0..<locals.shards {
+      locals.forEach(shard) { if records[$0].isCached { removeCopy($0) } }
     }
+    readCache.orphans = readCache.core.count
   }
 }

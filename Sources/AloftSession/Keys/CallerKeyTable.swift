@@ -4,6 +4,8 @@ package struct CallerKeyTable {
   package private(set) var bytes: Int = 0
   /// The part of that which goes with time.
   private(set) var passingBytes: Int = 0
+  /// When each session may have keys to drop, in seconds of the cluster's clock.
+  var aging: DueTable = .init()
 
   subscript(number: UInt32) -> CallerKeys? { bytes == 0 ? nil : keys[number] }
 
@@ -11,6 +13,7 @@ package struct CallerKeyTable {
     remove(number)
     if new.isEmpty { return }
     keys[number] = new
+    aging.set(number, to: new.oldestSeconds.map { UInt64($0) + Upkeep.keySecondsMin })
     bytes += new.byteCount
     passingBytes += new.passingBytes
   }
@@ -19,6 +22,7 @@ package struct CallerKeyTable {
   mutating func remove(_ number: UInt32) {
     guard let old: CallerKeys = self[number] else { return }
     keys.reset(number)
+    aging.set(number, to: nil)
     bytes -= old.byteCount
     passingBytes -= old.passingBytes
   }
@@ -36,5 +40,15 @@ package struct CallerKeyTable {
     remove(number)
     own.drop(before: seconds)
     set(own, for: number)
+  }
+
+  mutating func move(_ old: UInt32, to new: UInt32) {
+    keys.move(old, to: new)
+    aging.move(old, to: new)
+  }
+
+  mutating func trim(above last: UInt32) {
+    keys.trim(above: last)
+    aging.trim(above: last)
   }
 }

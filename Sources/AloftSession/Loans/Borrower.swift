@@ -45,8 +45,8 @@ package final class Borrower {
   private var unswept: Int = 0
 
   /// Beside this node's owner, which says who serves a session.
-  package init(beside owner: SessionOwner) {
-    copies = ReadCacheWriter(bytesMax: owner.limits.memoryBytesMax / 4)
+  package init(beside owner: SessionOwner, pages: any PageSource = HeapPages()) {
+    copies = ReadCacheWriter(bytesMax: owner.limits.memoryBytesMax / 4, pages: pages)
     (cache, store, terms) = (copies.cache, owner.store, owner.store.fence.since)
   }
 
@@ -89,6 +89,7 @@ package final class Borrower {
   package func tick(at owner: SessionOwner, now: UInt64) -> [PendingRequest] {
     if let until: UInt64 = full?.until, now >= until { full = nil }
     follow(owner)
+    copies.discardFreeChunks()
     if unswept > 0 {
       let revoked: [SessionID] = copies.core.sweep(positions: Self.sweptAtATime, usedBeforeMs: .max)
         .filter { !copies.core.isCurrent($0) }

@@ -62,6 +62,10 @@ package final class Lender {
       count -= shards[shard].count
       shards[shard][LoanKey(id)] = newValue
       count += shards[shard].count
+      // A dictionary never shrinks by itself.
+      if newValue == nil, shards[shard].count < shards[shard].capacity / 64 {
+        shards[shard] = Dictionary(uniqueKeysWithValues: shards[shard].map { ($0, $1) })
+      }
     }
   }
 

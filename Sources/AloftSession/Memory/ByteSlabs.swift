@@ -112,6 +112,21 @@ struct ByteSlabs: ~Copyable {
     if unsafe page.pointee.live == 0 { unsafe retire(page) }
   }
 
+  /// Moves a block of that size out of a sparse page, and returns the bytes that it has copied.
+  mutating func evacuate(_ block: inout UnsafeMutableRawPointer?, _ bytes: Int) -> Int {
+    guard let old = unsafe block, bytes <= Self.largest,
+      let page = unsafe UnsafeMutablePointer<Page>(
+        bitPattern: UInt(bitPattern: old) & ~UInt(Pages.bytes &- 1)),
+      unsafe page.pointee.live * page.pointee.size < Pages.bytes / 4 * 3,
+      unsafe page != roomy[Int(page.pointee.sizeClass)]
+    else { return 0 }
+    let fresh = unsafe take(bytes)
+    unsafe fresh.copyMemory(from: old, byteCount: bytes)
+    unsafe give(old, bytes)
+    unsafe block = fresh
+    return bytes
+  }
+
   @inline(never)
   private mutating func makeRoom(_ sizeClass: Int) -> UnsafeMutablePointer<Page> {
     let page = unsafe pages.take().bindMemory(to: Page.self, capacity: 1)

@@ -1,6 +1,6 @@
 /// Pages of 64 KiB, each at an address that is a multiple of its size. They come from the system in
 /// regions that double up to 4 MiB, and are returned with the store. A free page is reused for any
-/// purpose, so memory levels off at the most that was ever needed at once.
+/// purpose, and its memory can be given back meanwhile.
 @safe
 struct Pages: ~Copyable {
   static var bytes: Int { 1 << 16 }
@@ -9,8 +9,9 @@ struct Pages: ~Copyable {
   private var next: UnsafeMutableRawPointer?
   private var left = 0
   private var regionPages = 2
-  /// The first word of a free page is the address of the next free one.
-  private var free: UnsafeMutableRawPointer?
+  private var free: [UnsafeMutableRawPointer] = unsafe []
+  /// Free pages whose memory the system has.
+  private var discarded: [UnsafeMutableRawPointer] = unsafe []
   /// The number of pages in use.
   private(set) var used = 0
 
@@ -20,10 +21,7 @@ struct Pages: ~Copyable {
 
   mutating func take() -> UnsafeMutableRawPointer {
     used += 1
-    if let page = unsafe free {
-      unsafe free = page.load(as: UnsafeMutableRawPointer?.self)
-      return unsafe page
-    }
+    if let page = unsafe free.popLast() ?? discarded.popLast() { return unsafe page }
     if left == 0 {
       let region = UnsafeMutableRawPointer.allocate(
         byteCount: regionPages * Self.bytes, alignment: Self.bytes)
@@ -40,7 +38,15 @@ struct Pages: ~Copyable {
 
   mutating func give(_ page: UnsafeMutableRawPointer) {
     used -= 1
-    unsafe page.storeBytes(of: free, as: UnsafeMutableRawPointer?.self)
-    unsafe free = page
+    unsafe free.append(page)
+  }
+
+  /// Gives back up to 4 MiB, which takes about a millisecond. 1 MiB stays for the next needs.
+  mutating func discardSome(to source: any PageSource) {
+    for _ in 0..<max(0, min(64, unsafe free.count - 16)) {
+      let page = unsafe free.removeLast()
+      unsafe source.discard(UnsafeMutableRawBufferPointer(start: page, count: Self.bytes))
+      unsafe discarded.append(page)
+    }
   }
 }

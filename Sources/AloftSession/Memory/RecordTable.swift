@@ -1,6 +1,6 @@
 /// A value for each session's record, for what doesn't fit into the record. It grows in small
 /// pieces, so no session has to wait for a copy of the others.
-struct RecordTable<Element> {
+package struct RecordTable<Element> {
   private static var chunkBits: UInt32 { 10 }
   private static var chunkMask: UInt32 { 1 << chunkBits - 1 }
 
@@ -9,9 +9,9 @@ struct RecordTable<Element> {
   private let blank: Element
 
   /// - Parameter blank: the value of records that have none.
-  init(blank: Element) { self.blank = blank }
+  package init(blank: Element) { self.blank = blank }
 
-  subscript(number: UInt32) -> Element {
+  package subscript(number: UInt32) -> Element {
     get {
       has(number) ? chunks[Int(number >> Self.chunkBits)][Int(number & Self.chunkMask)] : blank
     }
@@ -23,6 +23,19 @@ struct RecordTable<Element> {
   }
 
   mutating func reset(_ number: UInt32) { if has(number) { self[number] = blank } }
+
+  /// The record has another number now, whose value is blank.
+  mutating func move(_ old: UInt32, to new: UInt32) {
+    guard has(old) else { return }
+    self[new] = self[old]
+    self[old] = blank
+  }
+
+  /// Frees some of the pieces beyond that number, whose values are lost.
+  package mutating func trim(above last: UInt32) {
+    let surplus: Int = chunks.count - Int(last >> Self.chunkBits) - 2
+    if surplus > 0 { chunks.removeLast(min(surplus, 32)) }
+  }
 
   @inline(__always)
   private func has(_ number: UInt32) -> Bool {

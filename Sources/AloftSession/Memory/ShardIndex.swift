@@ -59,7 +59,9 @@ package struct ShardIndex: ~Copyable {
   @inline(__always)
   mutating func insert(_ shard: Int, _ hash: UInt32, _ number: UInt32, _ slabs: inout ByteSlabs) {
     // At most three quarters full.
-    if unsafe heads[shard].count &* 4 >= heads[shard].capacity &* 3 { grow(shard, &slabs) }
+    if unsafe heads[shard].count &* 4 >= heads[shard].capacity &* 3 {
+      resize(shard, to: max(8, 2 * Int(unsafe heads[shard].capacity)), &slabs)
+    }
     unsafe heads[shard].count &+= 1
     unsafe Self.put(UInt64(hash) &<< 32 | UInt64(number), heads[shard])
   }
@@ -73,10 +75,34 @@ package struct ShardIndex: ~Copyable {
     unsafe entries[Int(place)] = entry
   }
 
+  /// Shrinks a shard's table, or moves it out of a sparse page. Returns the entries that it had
+  /// room for, as a measure of the work.
+  mutating func compact(_ shard: Int, _ slabs: inout ByteSlabs) -> Int {
+    let capacity = Int(unsafe heads[shard].capacity)
+    var wanted: Int = capacity
+    while wanted > 8, count(shard) < wanted / 4 { wanted /= 2 }
+    if wanted < capacity { resize(shard, to: wanted, &slabs) }
+    var block = unsafe UnsafeMutableRawPointer(heads[shard].entries)
+    _ = unsafe slabs.evacuate(&block, wanted * 8)
+    unsafe heads[shard].entries = block?.bindMemory(to: UInt64.self, capacity: wanted)
+    return capacity
+  }
+
+  /// Gives an entry another number. It keeps its place, so the order of a shard doesn't change.
+  func renumber(_ shard: Int, _ hash: UInt32, from old: UInt32, to new: UInt32) {
+    let head = unsafe heads[shard]
+    guard let entries = unsafe head.entries else { preconditionFailure("an empty shard") }
+    var place: UInt32 = hash & (head.capacity &- 1)
+    while unsafe UInt32(truncatingIfNeeded: entries[Int(place)]) != old {
+      precondition(unsafe entries[Int(place)] != 0, "a record isn't in its index")
+      place = (place &+ 1) & (head.capacity &- 1)
+    }
+    unsafe entries[Int(place)] = UInt64(hash) &<< 32 | UInt64(new)
+  }
+
   @inline(never)
-  private mutating func grow(_ shard: Int, _ slabs: inout ByteSlabs) {
+  private mutating func resize(_ shard: Int, to capacity: Int, _ slabs: inout ByteSlabs) {
     let old = unsafe heads[shard]
-    let capacity = max(8, 2 * Int(old.capacity))
     let memory = unsafe slabs.take(capacity * 8).bindMemory(to: UInt64.self, capacity: capacity)
     unsafe memory.initialize(repeating: 0, count: capacity)
     unsafe heads[shard].entries = memory

@@ -67,12 +67,11 @@ extension SessionOwner {
     dropStale(ref.number)
     let others = store.connections(ref.number)
     if others.contains(connection) { return reading }
-    guard others.count < limits.attachmentsMax,
-      store.attach(ref.number, connection)
-    else {
+    guard others.count < limits.attachmentsMax else {
       return .refused(
         SessionOutcome(because: .attachmentsFull(limit: UInt64(limits.attachmentsMax))))
     }
+    store.attach(ref.number, connection)
     return reading
   }
 
@@ -132,7 +131,8 @@ extension SessionOwner {
     guard record.idleMs != 0, !record.isDormant else { return false }
     let pauseMs = UInt64(min(record.idleMs / 4, max(record.idleMs / 64, 1_000)))
     if record.activeAt != 0, nowMs < record.activeAt + pauseMs {
-      if store.unreportedReads.insert(ref.number).inserted {
+      if !store.unreportedReads[ref.number] {
+        store.unreportedReads[ref.number] = true
         arm(ref.number, at: record.activeAt + pauseMs)
       }
       return false

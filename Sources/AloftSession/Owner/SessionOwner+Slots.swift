@@ -163,6 +163,7 @@ extension SessionOwner {
     isFenceNew = true
     servedFrom = max(servedFrom, earlyIndex)
     bringOver(from: other)
+    if let writer: ReadCacheWriter = store.readCache, writer.orphans > 0 { sweepOrphans(writer) }
     // The records have new numbers, so a sweep that is under way may miss some.
     store.mayHaveUnstoredUses = true
     closeEntry()
@@ -204,18 +205,20 @@ extension SessionOwner {
   /// Copies to the new records what only this node knows about its sessions, and the sessions in
   /// its memory.
   private func bringOver(from old: SessionStore) {
-    guard old.records.last > 0 else { return }
-    for number in 1...old.records.last where old.records[number].isLinked {
-      let record = old.records[number]
-      if record.id.isLocal {
+    for shard in 0..<old.locals.shards {
+      old.locals.forEach(shard) { number in
         store.bringOver(number, from: old)
-        if let ref: SessionRef = store.find(record.id) { arm(ref.number) }
-        continue
+        if let ref: SessionRef = store.find(old.records[number].id) { arm(ref.number) }
       }
-      guard record.attachment != 0 else { continue }
-      let fresh = store.number(of: record.id)
-      guard fresh != 0, old.holdSince(number) == store.holdSince(fresh) else { continue }
-      for connection in old.connections(number) { _ = store.attach(fresh, connection) }
+    }
+    // A node that needs a snapshot has mostly lost its slots, and their attachments with them.
+    for slot in slots.owned where old.attachments.count > 0 {
+      old.slots.forEach(Int(slot.rawValue)) { number in
+        guard old.records[number].attachment != 0,
+          let fresh: SessionRef = store.find(old.records[number].id)
+        else { return }
+        for connection in old.connections(number) { store.attach(fresh.number, connection) }
+      }
     }
   }
 }

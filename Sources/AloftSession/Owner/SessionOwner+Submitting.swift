@@ -61,6 +61,7 @@ extension SessionOwner {
       return false
     }
     if head.hasCallersKey { return store.callerKeys[number]?.hasDropped(after: since) ?? false }
+    if head.kind == .create, store.writers.forgotten[number] > since { return true }
     let newer = store.keysNewer(number, than: since << 16 | 0xFFFF)
     return newer + Int(records[number].inFlight) >= Int(records[number].keysMax)
   }
@@ -293,8 +294,10 @@ extension SessionOwner {
       return SessionOutcome(because: .tooLarge(limit: UInt64(options.stateMax)))
     }
     if options.durability == .replicated, voters < 2 { return weaker }
-    if store.countedSessions + pendingCreates >= limits.sessionsMax {
-      return SessionOutcome(because: .storeFull(limit: UInt64(limits.sessionsMax)))
+    var sessionsMax: Int = limits.sessionsMax
+    if forms < EntryForm.sixth { sessionsMax = min(sessionsMax, SessionLimits.formerSessionsMax) }
+    if store.countedSessions + pendingCreates >= sessionsMax {
+      return SessionOutcome(because: .storeFull(limit: UInt64(sessionsMax)))
     }
     return store.isOverrun ? refuseForMemory() : nil
   }

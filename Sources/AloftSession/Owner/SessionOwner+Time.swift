@@ -15,7 +15,7 @@ extension SessionOwner {
   @inline(__always)
   func touched(_ number: UInt32) {
     // Read before the stores, after which the record would be looked up again.
-    let hasTimer: Bool = store.records[number].timer != 0
+    let hasTimer: Bool = store.records[number].hasTimer
     if !store.records[number].isDormant { store.records[number].activeAt = nowMs }
     store.mayHaveUnstoredUses = true
     if hasTimer { return }
@@ -56,11 +56,8 @@ extension SessionOwner {
   }
 
   func arm(_ number: UInt32, at end: UInt64) {
-    let deadline = max(end, nowMs + 1)
-    let timer = TimerIndex(rawValue: store.records[number].timer)
-    if timer.rawValue != 0, store.wheel.rearm(timer, payload: number, to: deadline) { return }
-    guard let timer = store.wheel.start(at: deadline, payload: number) else { return }
-    store.records[number].timer = timer.rawValue
+    store.timers.set(number, to: max(end, nowMs + 1))
+    store.records[number].hasTimer = true
   }
 
   /// Handles time-outs. Returns the latest time for the next call; nil when there are none.
@@ -69,16 +66,19 @@ extension SessionOwner {
     settleSlots()
     dropOverdue()
     armSome()
-    store.wheel.advance(to: nowMs)
-    for _ in 0..<Self.expiredAtATime {
-      guard let due = store.wheel.popDue() else { break }
-      store.records[due.payload].timer = 0
-      store.withdrawCopy(due.payload)
-      expire(due.payload)
+    let expired: [UInt32] = store.timers.takeDue(at: nowMs, limit: Self.expiredAtATime)
+    for number in expired {
+      store.records[number].hasTimer = false
+      store.withdrawCopy(number)
+      expire(number)
     }
+    // An entry is applied in one turn, so those of a mass expiry must not gather many ticks.
+    if expired.count > Self.expiredAtATime / 2 { closeEntry() }
+    compactor.tick(store, nowMs: nowMs)
     sweepCache()
     if hasFifthForm { upkeep.tick(at: self) }
-    var next = store.wheel.nextDeadline().map { max($0 * 1_000_000, now + 1_000_000) }
+    let (due, isNever) = store.timers.earliest.multipliedReportingOverflow(by: 1_000_000)
+    var next: UInt64? = isNever ? nil : max(due, now + 1_000_000)
     if !unarmed.isEmpty || slots.isWaiting { next = min(next ?? .max, now + 1_000_000) }
     if nextToSend < entries.count, retryAt > now { next = min(next ?? .max, retryAt) }
     return next
@@ -102,8 +102,8 @@ extension SessionOwner {
   private func expire(_ number: UInt32) {
     let record = store.records[number]
     guard record.isLinked else { return }
-    let isUnreported: Bool =
-      !store.unreportedReads.isEmpty && store.unreportedReads.remove(number) != nil
+    let isUnreported: Bool = store.unreportedReads[number]
+    store.unreportedReads.reset(number)
     // Another node owns it, and has its own timer for it.
     if let slot = record.id.slot, slots[slot] != .ready {
       if isUnreported { dueTouches.add((record.id, store.principal(of: number))) }

@@ -95,6 +95,7 @@ package final class SessionOwner {
   /// Slots whose sessions have no timers yet.
   @safe @exclusivity(unchecked) var unarmed: [Slot] = []
   @safe @exclusivity(unchecked) var placer = SlotPlacer()
+  @safe @exclusivity(unchecked) var compactor = StoreCompactor()
   /// The time of its last event, which is at most a tick ago.
   @safe @exclusivity(unchecked) package internal(set) var now: UInt64 = 0
   /// The number of writes that were refused because of the memory limit.

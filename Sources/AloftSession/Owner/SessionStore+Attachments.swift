@@ -65,16 +65,14 @@ extension SessionStore {
     }
   }
 
-  /// Returns false when the maximum number of attachments is reached.
-  func attach(_ number: UInt32, _ connection: SessionConnection) -> Bool {
-    guard let fresh = attachments.take(&slabs.pages) else { return false }
+  func attach(_ number: UInt32, _ connection: SessionConnection) {
+    let fresh: UInt32 = attachments.take(&slabs.pages)
     attachments[fresh].since = holdSince(number)
     attachments[fresh].node = connection.node.rawValue
     attachments[fresh].incarnation = connection.incarnation.rawValue
     attachments[fresh].number = connection.number
     attachments[fresh].next = records[number].attachment
     records[number].attachment = fresh
-    return true
   }
 
   /// Removes the attachments that aren't wanted any more; returns true if there were any.
@@ -109,20 +107,21 @@ extension SessionStore {
 extension SessionStore {
   /// Copies a session in this node's memory from the store that this one replaces.
   func bringOver(_ old: UInt32, from other: SessionStore) {
-    guard let number = records.take(&slabs.pages) else { return }
+    let number: UInt32 = records.take(&slabs.pages)
     let was = other.records[old]
     var record = was
     unsafe record.block = nil
     unsafe record.keys = nil
     unsafe record.outbox = nil
-    (record.keyCount, record.eventCount, record.timer, record.attachment) = (0, 0, 0, 0)
+    (record.keyCount, record.eventCount, record.writers, record.attachment) = (0, 0, 0, 0)
+    record.hasTimer = false
     (record.inFlight, record.mark) = (0, snapshot.generation)
     records[number] = record
     link(number, was.id)
     records[number].flags = was.flags
-    if was.phase == .closed { tombstones += 1 } else { countOpen(number, 1) }
     joinPrincipal(number, other.principal(of: old))
     unsafe setBlock(number, name: other.nameBytes(old), state: other.stateBytes(old))
+    if was.phase == .closed { tombstones += 1 } else { countOpen(number, 1) }
     var keys = unsafe ByteReader(other.keyBytes(old))
     while let key = try? keys.long(), let version = try? keys.long(), let value = try? keys.long() {
       remember(number, key, version: version, value)
@@ -132,6 +131,6 @@ extension SessionStore {
     }
     if let keys: EventKeys = other.histories[old]?.keys { restoreHistory(keys, number) }
     copyExtras(of: old, from: other, to: number)
-    for connection in other.connections(old) { _ = attach(number, connection) }
+    for connection in other.connections(old) { attach(number, connection) }
   }
 }

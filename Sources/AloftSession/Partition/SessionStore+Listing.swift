@@ -9,27 +9,22 @@ extension SessionID {
 
 extension SessionStore {
   /// The first `max` of a principal's open sessions that follow `last`, which needn't exist.
+  /// - Parameter hasPlace: whether the sessions with this ``SessionID/place`` are wanted.
   package func sortedList(
     principal: Principal, after last: SessionID?, max: Int,
-    where isListed: (SessionID) -> Bool = { _ in true }
+    where hasPlace: @escaping (UInt16) -> Bool = { _ in true }
   ) -> [SessionID] {
-    if principal == .allTopics { return topicList(after: last, max: max, where: isListed) }
-    let owner: UInt32 = number(of: principal)
+    var roots: [OpenSessions.Bucket] = []
+    if principal == .allTopics || principal == .anyone { roots.append(open.topics) }
+    if case let owner = number(of: principal), owner != 0 { roots.append(principals[owner].open) }
     var ids: [SessionID] = []
-    func add(_ number: UInt32) {
-      guard records[number].principal == owner, records[number].phase != .closed,
-        last?.precedes(records[number].id) ?? true, isListed(records[number].id)
-      else { return }
-      ids.append(records[number].id)
-    }
-    // Sorting all of a large principal's sessions for each page would take quadratic time.
-    if count(principal: principal) <= 4_096 {
-      ids = list(principal: principal).filter { last?.precedes($0) ?? true && isListed($0) }
-    } else {
-      for slot in Swift.min(Int(last?.place ?? 0), Slot.count)..<Slot.count where ids.count < max {
-        slots.forEach(slot, add)
-      }
-      if ids.count < max { for shard in 0..<locals.shards { locals.forEach(shard, add) } }
+    for root in roots {
+      var page = OpenSessions.Page(
+        after: last, countMax: max, hasPlace: hasPlace,
+        isListed: { principal != .allTopics || self.histories.isTopic($0) })
+      open.fill(&page, from: root, records)
+      ids += page.ids
+      work.recordsListed += page.recordsVisited
     }
     return Array(ids.sorted { $0.precedes($1) }.prefix(max))
   }

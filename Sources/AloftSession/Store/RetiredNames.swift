@@ -16,11 +16,11 @@ struct RetiredNames {
   private static let limitDivisor: Int = 16
 
   /// What each counted for when it was added, by record.
-  private var sizes: [UInt32: Int] = [:]
+  private var sizes: RecordTable<UInt32> = .init(blank: 0)
   private(set) var bytes: Int = 0
-  var count: Int { sizes.count }
+  private(set) var count: Int = 0
 
-  func contains(_ number: UInt32) -> Bool { sizes[number] != nil }
+  func contains(_ number: UInt32) -> Bool { sizes[number] != 0 }
 
   func hasRoom(inFlight: Int, limits: SessionLimits) -> Bool {
     let bytesMax: Int = min(Self.bytesMax, limits.memoryBytesMax / Self.limitDivisor)
@@ -30,11 +30,21 @@ struct RetiredNames {
 
   mutating func add(_ number: UInt32, bytes size: Int) {
     assert(!contains(number), "a name is retired twice")
-    sizes[number] = size
+    sizes[number] = UInt32(size)
+    count += 1
     bytes += size
   }
 
-  mutating func remove(_ number: UInt32) { bytes -= sizes.removeValue(forKey: number) ?? 0 }
+  mutating func remove(_ number: UInt32) {
+    guard contains(number) else { return }
+    bytes -= Int(sizes[number])
+    count -= 1
+    sizes.reset(number)
+  }
+
+  mutating func move(_ old: UInt32, to new: UInt32) { sizes.move(old, to: new) }
+
+  mutating func trim(above last: UInt32) { sizes.trim(above: last) }
 }
 
 extension SessionStore {
@@ -42,7 +52,7 @@ extension SessionStore {
   func addTombstone(_ number: UInt32) {
     tombstones += 1
     guard principal(of: number) == RetiredNames.principal else { return }
-    retired.add(number, bytes: Self.overheadBytes + writers.bytes(of: number))
+    retired.add(number, bytes: Self.overheadBytes + writers.bytes(in: records[number].writers))
   }
 
   /// An outcome as its caller gets it. The store's own outcomes are kept for writers, so they must

@@ -17,18 +17,15 @@ struct SessionLineage {
   private static let overheadBytes: Int = 64
 
   /// By record; 0 where it isn't known.
-  private var creations: [UInt64] = []
+  var creations: RecordTable<UInt64> = .init(blank: 0)
   private var recent: [SessionID: [Predecessor]] = [:]
   private var recentBytes: Int = 0
   private var older: [SessionID: [Predecessor]] = [:]
 
   /// The version with which the session in that record was created; 0 if that isn't known.
   subscript(number: UInt32) -> UInt64 {
-    get { number < creations.count ? creations[Int(number)] : 0 }
-    set {
-      while newValue != 0, number >= creations.count { creations.append(0) }
-      if number < creations.count { creations[Int(number)] = newValue }
-    }
+    get { creations[number] }
+    set { if newValue == 0 { creations.reset(number) } else { creations[number] = newValue } }
   }
 
   mutating func add(_ predecessor: Predecessor, of id: SessionID) {

@@ -12,7 +12,7 @@ package struct SessionRecord: SlabElement {
   var stateLength: UInt32 = 0
   var place: UInt16 = 0
   var phase = SessionPhase.active
-  var durability = SessionDurability.replicated
+  var hasTimer: Bool = false
   /// The principal's number in the store's list.
   var principal: UInt32 = 0
   // Known to the owner only.
@@ -25,7 +25,8 @@ package struct SessionRecord: SlabElement {
   /// know this, by the cluster's clock.
   var activeAt: UInt64 = 0
   package var idleMs: UInt32 = 0
-  var timer: UInt32 = 0
+  /// The most recent one of its writers, which all nodes know.
+  var writers: UInt32 = 0
 
   /// In milliseconds since 1970; 0 for none.
   var deadline: UInt64 = 0
@@ -40,6 +41,8 @@ package struct SessionRecord: SlabElement {
   var keyCount: UInt8 = 0
   package var keysMax: UInt8 = 0
   var hasStrictKeys: Bool = false
+  var durability = SessionDurability.replicated
+  /// Its chain in ``OpenSessions``.
   var previousOfPrincipal: UInt32 = 0
   var nextOfPrincipal: UInt32 = 0
   /// The first of its attachments.
@@ -106,6 +109,7 @@ struct PrincipalRecord: SlabElement {
     set { first = newValue }
   }
 
+  var open: OpenSessions.Bucket { .init(first: first, count: sessions) }
   var principal: Principal { Principal(high: high, low: low) }
 }
 

@@ -1,21 +1,24 @@
 internal import AloftMembership
 
-/// What entries of the fourth and the fifth form add to a session in a snapshot: tagged parts
+/// What entries from the fourth form on add to a session in a snapshot: tagged parts
 /// behind its events. A session that has none is written as before.
 extension SessionStore {
   private enum ExtraTag: UInt8 {
     case end, firm, idleSince, writers
     // From the fifth form on.
     case created, used, strictKeys, callerKeys, topic
+    // From the sixth form on.
+    case forgottenWriters
   }
 
   /// Set in the byte of the durability, where older versions refuse it.
   static var extrasBit: UInt8 { 8 }
 
   func hasExtras(_ number: UInt32) -> Bool {
-    records[number].isFirm || records[number].isDormant || writers.first(of: number) != 0
+    records[number].isFirm || records[number].isDormant || records[number].writers != 0
       || times[number] != SessionTimes() || records[number].hasStrictKeys
       || callerKeys[number] != nil || histories[number]?.hasFifthForm == true
+      || writers.forgotten[number] != 0
   }
 
   func writeExtras(_ number: UInt32, _ writer: inout ByteWriter) {
@@ -24,11 +27,15 @@ extension SessionStore {
       writer.put(ExtraTag.idleSince.rawValue)
       writer.put(records[number].activeAt)
     }
-    if writers.first(of: number) != 0 {
+    if records[number].writers != 0 {
       writer.put(ExtraTag.writers.rawValue)
       writeWriters(number, &writer)
     }
     writeFifthExtras(number, &writer)
+    if writers.forgotten[number] != 0 {
+      writer.put(ExtraTag.forgottenWriters.rawValue)
+      writer.put(writers.forgotten[number])
+    }
     writer.put(ExtraTag.end.rawValue)
   }
 
@@ -70,6 +77,7 @@ extension SessionStore {
         guard let history: EventHistory = histories[number] else { throw MalformedBytes() }
         try history.readTopic(&reader)
         recount(number)
+      case .forgottenWriters: writers.forgotten[number] = try reader.long()
       case nil: throw MalformedBytes()
       }
     }

@@ -85,6 +85,9 @@ extension SessionStore {
     }
   }
 
+  /// The size of the block that has its keys.
+  func keyRoom(_ number: UInt32) -> Int { Self.room(Int(records[number].keyCount)) }
+
   func freeKeys(_ number: UInt32) {
     guard let keys = unsafe records[number].keys else { return }
     unsafe giveKeys(keys, Int(records[number].keyCount))

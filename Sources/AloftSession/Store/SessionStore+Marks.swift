@@ -65,4 +65,8 @@ package struct StoreWork: Hashable, Sendable {
   package var eventsPassed = 0
   /// Bytes of states that were copied to a larger block.
   package var bytesMoved = 0
+  /// Records that lists have looked at.
+  package var recordsListed: Int = 0
+  /// Records that have moved to lower pages.
+  package var recordsLowered: Int = 0
 }

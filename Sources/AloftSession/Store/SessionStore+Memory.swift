@@ -28,9 +28,23 @@ extension SessionStore {
   /// Whether any open session needs more than one voter.
   package var hasReplicated: Bool { replicated > 0 }
 
-  /// Counts a session that begins or ceases to be open.
-  @inline(__always)
+  /// Counts and lists a session that begins or ceases to be open. It has its principal and name.
   func countOpen(_ number: UInt32, _ change: Int) {
     if records[number].durability == .replicated { replicated &+= change }
+    let owner: UInt32 = records[number].principal
+    let isTopic: Bool = records[number].nameLength > 0 && hasTopicName(number)
+    var root: OpenSessions.Bucket = isTopic ? open.topics : principals[owner].open
+    if change > 0 {
+      root = open.insert(number, into: root, records)
+    } else {
+      root = open.remove(number, from: root, records)
+    }
+    if isTopic { open.topics = root } else { principals[owner].first = root.first }
+  }
+
+  /// Gives some of its free pages back to the system, and some of its cache's.
+  package func discardFreePages(to source: any PageSource) {
+    slabs.pages.discardSome(to: source)
+    readCache?.discardFreeChunks()
   }
 }

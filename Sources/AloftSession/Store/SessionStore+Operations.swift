@@ -156,12 +156,7 @@ extension SessionStore {
       cancelTimer(number)
       records[number].flags = SessionRecord.linked
     } else {
-      // Owners stop at half of the maximum. The operation can't be refused here, because other
-      // nodes may have room.
-      guard let fresh = records.take(&slabs.pages) else {
-        preconditionFailure("more than \(records.max) sessions")
-      }
-      number = fresh
+      number = records.take(&slabs.pages)
       let id = view.head.id
       (records[number].high, records[number].low) = (id.high, id.low)
       records[number].place = id.place
@@ -172,7 +167,6 @@ extension SessionStore {
     if unsafe tombstone != 0 || !body.name.isEmpty { lineage[number] = version }
     records[number].phase = body.options.phase
     records[number].durability = body.options.durability
-    countOpen(number, 1)
     records[number].idleMs = body.options.idleTimeoutMs
     records[number].deadline = body.deadline
     if body.options.hasFirmLifetime { records[number].flags |= SessionRecord.firm }
@@ -186,6 +180,7 @@ extension SessionStore {
     keepKeys(number, Int(body.options.keysMax))
     joinPrincipal(number, view.head.principal ?? .anyone)
     unsafe setBlock(number, name: body.name, state: body.state)
+    countOpen(number, 1)
     if body.options.stateMax == 0 { beginTopic(number, ageSeconds: body.topicAgeSeconds) }
     return changed(number, view, version, .created)
   }

@@ -38,6 +38,12 @@ extension SessionStore {
     return unsafe block.load(as: Outbox.self).bytes
   }
 
+  /// The size of the outbox's block.
+  func outboxRoom(_ number: UInt32) -> Int {
+    guard let block = unsafe records[number].outbox else { return 0 }
+    return unsafe Int(block.load(as: Outbox.self).room) + Self.outboxHead
+  }
+
   /// Adds the event with the next number. The caller has checked that there is room.
   func addEvent(_ number: UInt32, _ event: UnsafeRawBufferPointer) {
     let needed = 4 + event.count

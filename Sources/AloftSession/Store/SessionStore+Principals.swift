@@ -25,39 +25,32 @@ extension SessionStore {
   /// The session belongs to this principal from now on.
   @inline(__always)
   func joinPrincipal(_ number: UInt32, _ principal: Principal) {
-    usage?.noteChange(of: principal)
     var owner = self.number(of: principal)
     if owner == 0 {
-      guard let fresh = principals.take(&slabs.pages) else {
-        preconditionFailure("more principals than sessions")
-      }
-      owner = fresh
+      owner = principals.take(&slabs.pages)
       principals[owner].high = principal.high
       principals[owner].low = principal.low
       principalIndex.insert(shard(principal), hash(principal), owner, &slabs)
     }
-    let next = principals[owner].first
     records[number].principal = owner
-    records[number].previousOfPrincipal = 0
-    records[number].nextOfPrincipal = next
-    if next != 0 { records[next].previousOfPrincipal = number }
-    principals[owner].first = number
     principals[owner].sessions &+= 1
+    usage?.noteChange(of: principals[owner], by: 0, in: self)
+  }
+
+  /// Moves a principal's record to a lower page, if all its sessions are in one chain.
+  func lowerPrincipal(_ old: UInt32) {
+    let sessions: [UInt32] = OpenSessions.chain(of: principals[old].open, records)
+    guard sessions.count == principals[old].sessions else { return }
+    let principal: Principal = principals[old].principal
+    let new: UInt32 = principals.lower(old, &slabs.pages)
+    principalIndex.renumber(shard(principal), hash(principal), from: old, to: new)
+    for number in sessions { records[number].principal = new }
   }
 
   func leavePrincipal(_ number: UInt32) {
     let owner = records[number].principal
-    usage?.noteChange(of: principals[owner].principal)
+    usage?.noteChange(of: principals[owner], by: 0, in: self)
     if principals[owner].principal == RetiredNames.principal { retired.remove(number) }
-    let (previous, next) = (
-      records[number].previousOfPrincipal, records[number].nextOfPrincipal
-    )
-    if previous != 0 {
-      records[previous].nextOfPrincipal = next
-    } else {
-      principals[owner].first = next
-    }
-    if next != 0 { records[next].previousOfPrincipal = previous }
     records[number].principal = 0
     principals[owner].sessions -= 1
     guard principals[owner].sessions == 0 else { return }
@@ -71,7 +64,7 @@ extension SessionStore {
   func addBytes(_ number: UInt32, _ difference: Int) {
     contentBytes &+= difference
     let owner = records[number].principal
-    if difference != 0 { usage?.noteChange(of: principals[owner].principal) }
+    if difference != 0 { usage?.noteChange(of: principals[owner], by: difference, in: self) }
     principals[owner].bytes = UInt64(
       truncatingIfNeeded: Int(truncatingIfNeeded: principals[owner].bytes) &+ difference)
   }
@@ -87,24 +80,9 @@ extension SessionStore {
     return number == 0 ? 0 : Int(principals[number].bytes)
   }
 
-  /// A principal's open sessions: the next `max` after the last one of a former call. If that one
-  /// doesn't exist any more, it begins with the first.
-  package func list(
-    principal: Principal, after last: SessionID? = nil, max: Int = .max
-  ) -> [SessionID] {
-    let owner = number(of: principal)
-    guard owner != 0 else { return [] }
-    var number = principals[owner].first
-    if let last {
-      let found = self.number(of: last)
-      if found != 0, records[found].principal == owner { number = records[found].nextOfPrincipal }
-    }
-    var ids: [SessionID] = []
-    while number != 0, ids.count < max {
-      if records[number].phase != .closed { ids.append(records[number].id) }
-      number = records[number].nextOfPrincipal
-    }
-    return ids
+  /// All open sessions of a principal.
+  package func list(principal: Principal) -> [SessionID] {
+    sortedList(principal: principal, after: nil, max: .max)
   }
 
   /// The open sessions that exist only in this node's memory.

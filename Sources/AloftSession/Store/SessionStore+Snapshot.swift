@@ -82,7 +82,9 @@ extension SessionStore {
       return true
     }
     piece.reserve(bytesMax + (bytesMax >> 2) - piece.count)
-    while snapshot.next <= snapshot.end, piece.count < bytesMax {
+    // Many records may have no session, or be written already.
+    let last: UInt32 = min(snapshot.end, snapshot.next + 16_384)
+    while snapshot.next <= last, piece.count < bytesMax {
       let number = snapshot.next
       snapshot.next += 1
       guard records[number].isLinked, records[number].mark != snapshot.generation else { continue }
@@ -202,7 +204,7 @@ extension SessionStore {
     let name = unsafe try reader.raw(nameLength)
     let state = unsafe try reader.raw(stateLength)
     guard keyCount <= record.keysMax || keyCount == 0 else { throw MalformedBytes() }
-    guard let number = records.take(&slabs.pages) else { throw MalformedBytes() }
+    let number: UInt32 = records.take(&slabs.pages)
     records[number] = record
     (records[number].phase, records[number].durability) = (phase, durability)
     link(number, id)

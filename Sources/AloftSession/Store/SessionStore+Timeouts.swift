@@ -52,10 +52,9 @@ extension SessionStore {
 
   /// The owner starts a new one at the session's next use.
   func cancelTimer(_ number: UInt32) {
-    let timer: UInt32 = records[number].timer
-    if timer != 0 { wheel.cancel(TimerIndex(rawValue: timer), payload: number) }
-    records[number].timer = 0
-    if !unreportedReads.isEmpty { unreportedReads.remove(number) }
+    if records[number].hasTimer { timers.set(number, to: nil) }
+    records[number].hasTimer = false
+    unreportedReads.reset(number)
   }
 
   func unchanged(_ number: UInt32, _ code: SessionCode) -> Evaluation {

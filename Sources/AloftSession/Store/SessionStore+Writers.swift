@@ -18,7 +18,8 @@ extension SessionStore {
     if session == 0 { return evaluation }
     // Refusals are kept, too: a repetition must not succeed behind a later write.
     capture(session)
-    let index: UInt32 = writers.promote(sequence.writer, of: session, &slabs.pages)
+    let index: UInt32 = writers.promote(sequence.writer, in: records[session].writers, &slabs.pages)
+    records[session].writers = index
     if sequence.unanswered == 0 {
       writers.dropEarlier(index)
     } else {
@@ -34,7 +35,7 @@ extension SessionStore {
   @inline(__always)
   func isNext(_ sequence: WriteSequence, on number: UInt32) -> Bool {
     if sequence.unanswered == 0 { return true }
-    let index: UInt32 = number == 0 ? 0 : writers.find(sequence.writer, of: number)
+    let index: UInt32 = number == 0 ? 0 : writers.find(sequence.writer, in: records[number].writers)
     return index != 0 && writers.records[index].last == sequence.number &- 1
   }
 
@@ -42,7 +43,7 @@ extension SessionStore {
   @inline(__always)
   func formerOutcome(_ sequence: WriteSequence, on number: UInt32) -> SessionOutcome? {
     if number == 0 { return nil }
-    let index: UInt32 = writers.find(sequence.writer, of: number)
+    let index: UInt32 = writers.find(sequence.writer, in: records[number].writers)
     if index != 0 {
       return sequence.number > writers.records[index].last ? nil : outcome(sequence, of: index)
     }
@@ -66,17 +67,40 @@ extension SessionStore {
 
   @inline(never)
   private func mayHaveDisplacedWriter(of number: UInt32, since index: UInt64) -> Bool {
-    let newer: Int = writers.all(of: number).count {
+    let newer: Int = writers.all(in: records[number].writers).count {
       writers.records[$0].appliedAt >> Self.versionShift > index
     }
-    return newer == WriterTable.writersMax
+    return newer == WriterTable.writersMax || writers.forgotten[number] > index
+  }
+
+  /// The index of the entry with the last write of any of its writers; nil if it has none.
+  func lastWriteInSequence(_ number: UInt32) -> UInt64? {
+    let first: UInt32 = records[number].writers
+    return first == 0 ? nil : writers.records[first].appliedAt >> Self.versionShift
+  }
+
+  /// Drops all its writers, unless one has written after that entry.
+  func forgetWriters(of number: UInt32, through index: UInt64) {
+    guard records[number].phase != .closed, let last: UInt64 = lastWriteInSequence(number),
+      last <= index
+    else { return }
+    // An unnamed session is created with a random key. Later keys may be callers' own, if they come
+    // from clients of 0.3.0, so they stay.
+    if writers.forgotten[number] == 0, records[number].nameLength == 0,
+      records[number].keyCount == 1, records[number].keysMax > 1
+    {
+      freeKeys(number)
+    }
+    writers.removeAll(in: records[number].writers)
+    records[number].writers = 0
+    writers.forgotten[number] = last
   }
 
   // MARK: In a snapshot
 
   /// The least recent one comes first.
   func writeWriters(_ number: UInt32, _ bytes: inout ByteWriter) {
-    let indexes: [UInt32] = writers.all(of: number)
+    let indexes: [UInt32] = writers.all(in: records[number].writers)
     bytes.put(UInt8(indexes.count))
     for index in indexes.reversed() {
       let record: WriterRecord = writers.records[index]
@@ -92,7 +116,9 @@ extension SessionStore {
 
   func restoreWriters(_ number: UInt32, _ reader: inout ByteReader) throws(MalformedBytes) {
     for _ in 0..<(try reader.byte()) {
-      let index: UInt32 = writers.promote(try reader.long(), of: number, &slabs.pages)
+      let index: UInt32 = writers.promote(
+        try reader.long(), in: records[number].writers, &slabs.pages)
+      records[number].writers = index
       writers.dropEarlier(index)
       writers.records[index].last = try reader.long()
       writers.records[index].appliedAt = try reader.long()

@@ -1,7 +1,7 @@
 internal import AloftAtomics
 package import AloftMembership
 
-/// A reference to a session's record: valid until the next entry is applied.
+/// A reference to a session's record: valid until the next entry is applied, or the next tick.
 package struct SessionRef: Hashable, Sendable {
   package let number: UInt32
 
@@ -15,7 +15,7 @@ package struct SessionRef: Hashable, Sendable {
 /// depends on the entry, the fence and the session alone.
 ///
 /// **Memory**: 128 bytes a session, its state, name, keys and events in slabs, some 12 bytes of
-/// index; 400 bytes in all with a state of 200. Freed memory is reused. **Time**: a look-up reads
+/// index; 400 bytes in all with a state of 200. Freed memory goes back. **Time**: a look-up reads
 /// two lines of memory; no operation takes longer because there are more sessions. Swift would
 /// check each access to a class's variable for exclusivity, which took a fifth of the time of an
 /// entry. There is one thread, and no closure that gets a part of the store calls it: so these
@@ -34,6 +34,7 @@ package final class SessionStore {
   @safe @exclusivity(unchecked) package private(set) var slotChanges: UInt64 = 0
   @safe @exclusivity(unchecked) var locals: ShardIndex
   @safe @exclusivity(unchecked) var principalIndex: ShardIndex
+  @safe @exclusivity(unchecked) var open = OpenSessions()
   @safe @exclusivity(unchecked) package var fence = SlotFence()
   @safe @exclusivity(unchecked) package var snapshot = SnapshotProgress()
   /// A copy for a backup, besides the log's snapshots; nil while there is none.
@@ -51,9 +52,9 @@ package final class SessionStore {
   /// The snapshot's next piece: sessions that were about to be changed, in their former state.
   @safe @exclusivity(unchecked) var piece = ByteWriter()
   /// Time-outs of the sessions that this node owns.
-  @safe @exclusivity(unchecked) var wheel: TimerWheel
+  @safe @exclusivity(unchecked) var timers = DueTable()
   /// Sessions of other owners that were read here since the owner was last told. Each has a timer.
-  @safe @exclusivity(unchecked) var unreportedReads: Set<UInt32> = []
+  @safe @exclusivity(unchecked) var unreportedReads: RecordTable<Bool> = .init(blank: false)
   /// Whether ``Upkeep`` has to look for uses that the log lacks. Whatever can make a session's
   /// `knownUse` later sets it.
   @safe @exclusivity(unchecked) var mayHaveUnstoredUses: Bool = false
@@ -85,23 +86,20 @@ package final class SessionStore {
     hasFaults = !faults.isEmpty
     precondition((1...65_535).contains(limits.entryOperationsMax), "entryOperationsMax")
     self.limits = limits
-    // Owners count the sessions that they know, and may exceed the maximum by what others have in
-    // flight.
-    records = Slab(max: 2 * limits.sessionsMax)
-    principals = Slab(max: 2 * limits.sessionsMax)
-    attachments = Slab(max: 2 * limits.sessionsMax)
-    writers = WriterTable(sessionsMax: 2 * limits.sessionsMax)
+    records = Slab(perPageMax: limits.recordsPerPageMax)
+    principals = Slab(perPageMax: limits.recordsPerPageMax)
+    attachments = Slab(perPageMax: limits.recordsPerPageMax)
+    writers = WriterTable(perPageMax: limits.recordsPerPageMax)
     // Some hundred sessions in each shard when the store is full.
     var shards = 64
     while shards < Slot.count, shards * 128 < limits.sessionsMax { shards *= 2 }
     locals = ShardIndex(shards: shards)
     principalIndex = ShardIndex(shards: shards)
-    wheel = TimerWheel(timersMax: 2 * limits.sessionsMax)
   }
 
   /// Exchanges the contents of two stores, without what only this node knows about its sessions.
   func swap(with other: SessionStore) {
-    removeAllCopies()
+    disownCopies()
     Swift.swap(&slabs, &other.slabs)
     Swift.swap(&records, &other.records)
     Swift.swap(&principals, &other.principals)
@@ -113,7 +111,8 @@ package final class SessionStore {
     Swift.swap(&locals, &other.locals)
     Swift.swap(&principalIndex, &other.principalIndex)
     Swift.swap(&fence, &other.fence)
-    Swift.swap(&wheel, &other.wheel)
+    Swift.swap(&timers, &other.timers)
+    Swift.swap(&open, &other.open)
     Swift.swap(&unreportedReads, &other.unreportedReads)
     Swift.swap(&marks, &other.marks)
     Swift.swap(&retired, &other.retired)
@@ -198,7 +197,6 @@ package final class SessionStore {
       slotChanges &+= 1
     }
     records[number].flags = SessionRecord.linked
-    lineage[number] = 0
     count &+= 1
   }
 
@@ -223,7 +221,10 @@ package final class SessionStore {
     freeParts(number)
     leavePrincipal(number)
     detachAll(number)
-    writers.removeAll(of: number)
+    writers.removeAll(in: records[number].writers)
+    records[number].writers = 0
+    writers.forgotten.reset(number)
+    lineage[number] = 0
     cancelTimer(number)
     if records[number].inFlight > 0 {
       records[number].flags = SessionRecord.leaving
@@ -249,6 +250,50 @@ package final class SessionStore {
     freeHistory(number)
     callerKeys.remove(number)
     times.reset(number)
+  }
+
+  // MARK: Shrinking
+
+  /// Moves a session to a lower page. Every table that goes by records' numbers must follow here.
+  func lowerRecord(_ old: UInt32) {
+    let record: SessionRecord = records[old]
+    precondition(record.isLinked && record.inFlight == 0, "a record moves under an operation")
+    if record.phase != .closed { countOpen(old, -1) }
+    let new: UInt32 = records.lower(old, &slabs.pages)
+    if record.phase != .closed { countOpen(new, 1) }
+    if record.id.isLocal {
+      locals.renumber(localShard(record.id), record.id.slotHash, from: old, to: new)
+    } else {
+      slots.renumber(Int(record.place), record.id.slotHash, from: old, to: new)
+    }
+    timers.move(old, to: new)
+    times.move(old, to: new)
+    unreportedReads.move(old, to: new)
+    lineage.creations.move(old, to: new)
+    writers.forgotten.move(old, to: new)
+    retired.move(old, to: new)
+    histories.move(old, to: new)
+    callerKeys.move(old, to: new)
+    // A sweep that is under way may miss it.
+    mayHaveUnstoredUses = true
+    work.recordsLowered += 1
+  }
+
+  /// Frees empty pages of records, and some of what the tables have beyond the last record.
+  func trimTables() {
+    records.trim(&slabs.pages)
+    principals.trim(&slabs.pages)
+    attachments.trim(&slabs.pages)
+    writers.records.trim(&slabs.pages)
+    let last: UInt32 = records.last
+    timers.trim(above: last)
+    times.trim(above: last)
+    unreportedReads.trim(above: last)
+    lineage.creations.trim(above: last)
+    writers.forgotten.trim(above: last)
+    retired.trim(above: last)
+    histories.trim(above: last)
+    callerKeys.trim(above: last)
   }
 
   // MARK: States

@@ -30,20 +30,15 @@ struct WriterRecord: SlabElement {
   }
 }
 
-/// The writers of all sessions: a list for each, most recent first. It is kept beside the sessions'
-/// records, which fill their two cache lines.
+/// The writers of all sessions: a list for each, most recent first. A session's record has the
+/// first one of its list.
 struct WriterTable: ~Copyable {
-  // Not private: Swift 6.3 then crashes in a debug build of a file that destroys the table.
-  struct Head: SlabElement {
-    var nextFree: UInt32 = 0
-  }
-
-  /// By the number of a session's record. None is ever freed.
-  private var heads: Slab<Head>
   var records: Slab<WriterRecord>
   /// By writer: the outcomes before the last that it may still ask for, oldest first.
-  private(set) var earlier: [UInt32: ArraySlice<SessionOutcome>] = [:]
+  private(set) var earlier: ShardedDictionary<UInt32, ArraySlice<SessionOutcome>> = .init()
   private var earlierBytes: Int = 0
+  /// By session: the index of the last write whose writer was dropped for its age; 0 for none.
+  var forgotten: RecordTable<UInt64> = .init(blank: 0)
 
   /// The memory that all writers take.
   var bytes: Int { records.bytes &+ earlierBytes }
@@ -51,25 +46,19 @@ struct WriterTable: ~Copyable {
   /// For one session. Writers that have ended are forgotten first, as they write no more.
   static var writersMax: Int { 16 }
 
-  init(sessionsMax: Int) {
-    heads = Slab(max: sessionsMax)
-    records = Slab(max: min(sessionsMax * Self.writersMax, Int(Int32.max)))
-  }
-
-  @inline(__always)
-  func first(of session: UInt32) -> UInt32 { session <= heads.last ? heads[session].nextFree : 0 }
+  init(perPageMax: Int) { records = Slab(perPageMax: perPageMax) }
 
   /// Returns 0 if the session doesn't know it.
   @inline(__always)
-  func find(_ writer: UInt64, of session: UInt32) -> UInt32 {
-    var index: UInt32 = first(of: session)
+  func find(_ writer: UInt64, in list: UInt32) -> UInt32 {
+    var index: UInt32 = list
     while index != 0, records[index].writer != writer { index = records[index].next }
     return index
   }
 
-  func all(of session: UInt32) -> [UInt32] {
+  func all(in list: UInt32) -> [UInt32] {
     var indexes: [UInt32] = []
-    var index: UInt32 = first(of: session)
+    var index: UInt32 = list
     while index != 0 {
       indexes.append(index)
       index = records[index].next
@@ -77,11 +66,11 @@ struct WriterTable: ~Copyable {
     return indexes
   }
 
-  /// Makes it the session's most recent writer, and returns its record. A new one may displace the
-  /// least recent.
-  mutating func promote(_ writer: UInt64, of session: UInt32, _ pages: inout Pages) -> UInt32 {
+  /// Makes it the session's most recent writer, and returns its record, with which the list begins
+  /// from now on. A new one may displace the least recent.
+  mutating func promote(_ writer: UInt64, in list: UInt32, _ pages: inout Pages) -> UInt32 {
     var previous: UInt32 = 0
-    var index: UInt32 = first(of: session)
+    var index: UInt32 = list
     var count: Int = 1
     while index != 0, records[index].writer != writer, count < Self.writersMax {
       previous = index
@@ -89,11 +78,7 @@ struct WriterTable: ~Copyable {
       count += 1
     }
     if index == 0 {
-      guard let fresh: UInt32 = records.take(&pages) else {
-        preconditionFailure("more than \(records.max) writers")
-      }
-      index = fresh
-      while heads.last < session, heads.take(&pages) != nil {}
+      index = records.take(&pages)
     } else if previous == 0 {
       return index
     } else {
@@ -101,14 +86,13 @@ struct WriterTable: ~Copyable {
     }
     if records[index].writer != writer { dropEarlier(index) }
     records[index].writer = writer
-    records[index].next = heads[session].nextFree
-    heads[session].nextFree = index
+    records[index].next = list
     return index
   }
 
   /// The memory that a session's writers take.
-  func bytes(of session: UInt32) -> Int {
-    all(of: session).reduce(0) { $0 + MemoryLayout<WriterRecord>.stride + Self.bytes(earlier[$1]) }
+  func bytes(in list: UInt32) -> Int {
+    all(in: list).reduce(0) { $0 + MemoryLayout<WriterRecord>.stride + Self.bytes(earlier[$1]) }
   }
 
   /// A list has 128 bytes of dictionary and allocation, and room for up to twice its elements.
@@ -141,11 +125,17 @@ struct WriterTable: ~Copyable {
     return outcomes
   }
 
-  mutating func removeAll(of session: UInt32) {
-    while case let index = first(of: session), index != 0 {
-      heads[session].nextFree = records[index].next
+  mutating func removeAll(in list: UInt32) {
+    var next: UInt32 = list
+    while case let index = next, index != 0 {
+      next = records[index].next
       dropEarlier(index)
       records.give(index)
     }
+  }
+
+  /// Moves a list to lower pages, and returns its first record.
+  mutating func lower(list: UInt32, _ pages: inout Pages) -> UInt32 {
+    records.lower(list: list, &pages) { !$0.hasEarlier }
   }
 }

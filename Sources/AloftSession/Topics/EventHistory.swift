@@ -32,6 +32,12 @@ final class EventHistory {
     return UInt64(keys.entries.first?.seconds ?? 0) + UInt64(age) <= UInt64(seconds)
   }
 
+  /// The second from which its owner drops events. With some slack, one operation drops many.
+  var agesAt: UInt64? {
+    guard let age: UInt32 = topic?.ageSeconds, age != 0 else { return nil }
+    return keys.entries.first.map { UInt64($0.seconds) + UInt64(age) + UInt64(age / 64) + 1 }
+  }
+
   /// Whether a snapshot needs ``writeTopic(to:)``.
   var hasFifthForm: Bool {
     guard let topic else { return false }

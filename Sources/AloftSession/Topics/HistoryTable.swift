@@ -7,8 +7,6 @@ package struct HistoryTable {
 
   private var histories: RecordTable<EventHistory?> = .init(blank: nil)
   private var count: Int = 0
-  /// By slot; empty until there is a topic.
-  private var slotTopics: [UInt32] = []
   /// The number of topics, with those that were closed a moment ago.
   package private(set) var topicCount: Int = 0
   /// What the events of topics and their keys count for. All of it can give way.
@@ -20,6 +18,8 @@ package struct HistoryTable {
   private(set) var spareCount: Int = 0
   /// The topics that have events, by the version of the oldest one.
   var byAge: RecordHeap = .init()
+  /// When each topic has events to drop for their age, in seconds of the cluster's clock.
+  var aging: DueTable = .init()
   /// Grows whenever an owner has dropped events.
   var trims: UInt64 = 0
   /// Whether a write has found the memory full, here or at another owner. Until then no history
@@ -31,8 +31,6 @@ package struct HistoryTable {
 
   func isTopic(_ number: UInt32) -> Bool { self[number]?.topic != nil }
 
-  func hasTopics(inSlot slot: Int) -> Bool { topicCount > 0 && slotTopics[slot] > 0 }
-
   mutating func make(_ number: UInt32) -> EventHistory {
     if let known: EventHistory = self[number] { return known }
     let history = EventHistory()
@@ -41,20 +39,18 @@ package struct HistoryTable {
     return history
   }
 
-  mutating func makeTopic(_ number: UInt32, inSlot slot: Int, ageSeconds: UInt32) {
+  mutating func makeTopic(_ number: UInt32, ageSeconds: UInt32) {
     let history: EventHistory = make(number)
     assert(history.topic == nil, "a topic begins twice")
     history.topic = EventHistory.Topic(ageSeconds: ageSeconds)
-    if slotTopics.isEmpty { slotTopics = Array(repeating: 0, count: Slot.count) }
-    slotTopics[slot] += 1
     topicCount += 1
   }
 
-  mutating func remove(_ number: UInt32, inSlot slot: Int) {
+  mutating func remove(_ number: UInt32) {
     guard let history: EventHistory = self[number] else { return }
     if history.topic != nil {
       note(history, of: number, bytes: 0, stateBytes: 0, isSpare: false)
-      slotTopics[slot] -= 1
+      aging.set(number, to: nil)
       topicCount -= 1
     }
     histories.reset(number)
@@ -70,6 +66,19 @@ package struct HistoryTable {
     bytes += size - exchange(&history.countedBytes, with: size)
     if exchange(&history.isSpare, with: isSpare) != isSpare { spareCount += isSpare ? 1 : -1 }
     byAge.set(number, key: size == 0 ? nil : history.keys.entries.first?.version ?? 0)
+    aging.set(number, to: history.agesAt)
     assert(bytes >= 0 && spareCount >= 0)
+  }
+
+  mutating func move(_ old: UInt32, to new: UInt32) {
+    histories.move(old, to: new)
+    byAge.move(old, to: new)
+    aging.move(old, to: new)
+  }
+
+  mutating func trim(above last: UInt32) {
+    histories.trim(above: last)
+    byAge.trim(above: last)
+    aging.trim(above: last)
   }
 }

@@ -147,14 +147,14 @@ extension SessionStore {
   }
 
   private func makeTopic(_ number: UInt32, ageSeconds: UInt32) {
-    histories.makeTopic(number, inSlot: Int(records[number].place), ageSeconds: ageSeconds)
+    histories.makeTopic(number, ageSeconds: ageSeconds)
   }
 
   @inline(__always)
   func freeHistory(_ number: UInt32) {
     guard let history: EventHistory = histories[number] else { return }
     addBytes(number, -history.keys.entries.count * EventKeys.entryBytes)
-    histories.remove(number, inSlot: Int(records[number].place))
+    histories.remove(number)
   }
 
   /// Called after each change of a session that may be a topic.

@@ -64,19 +64,4 @@ extension SessionStore {
       && body.options.keysMax == TopicName.keysMax && view.head.principal ?? .anyone == .anyone
       && body.name.starts(with: TopicName.prefix)
   }
-
-  /// A page of the open topics, in the order of ``sortedList(principal:after:max:where:)``.
-  func topicList(
-    after last: SessionID?, max: Int, where isListed: (SessionID) -> Bool
-  ) -> [SessionID] {
-    var ids: [SessionID] = []
-    for slot in Swift.min(Int(last?.place ?? 0), Slot.count)..<Slot.count
-    where ids.count < max && histories.hasTopics(inSlot: slot) {
-      slots.forEach(slot) { number in
-        let id: SessionID = records[number].id
-        if isOpenTopic(number), last?.precedes(id) ?? true, isListed(id) { ids.append(id) }
-      }
-    }
-    return Array(ids.sorted { $0.precedes($1) }.prefix(max))
-  }
 }

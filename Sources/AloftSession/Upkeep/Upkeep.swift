@@ -2,7 +2,7 @@ import AloftAtomics
 internal import AloftMembership
 
 /// What an owner does for its sessions without a request: it drops the oldest events when memory is
-/// short, drops events and callers' keys for their age, and stores when logins were last used.
+/// short, drops events, keys and writers for their age, and stores when logins were last used.
 ///
 /// All of that goes through the log, a bounded part at each tick. One thread, as for the owner.
 package final class Upkeep {
@@ -28,12 +28,6 @@ package final class Upkeep {
       let part: Range<UInt32> = min(next, last + 1)..<min(next + recordsPerTick, last + 1)
       next = part.upperBound > last ? 1 : part.upperBound
       return part
-    }
-
-    /// The next part begins with this record of the last one.
-    mutating func resume(at number: UInt32) {
-      next = number
-      if number == 1 { dueAtMs = 0 }
     }
   }
 
@@ -62,7 +56,10 @@ package final class Upkeep {
   /// A write has found the memory full, and the other owners haven't been told.
   private var hasNewShortage: Bool = false
   private var progress: (trims: UInt64, atMs: UInt64) = (0, 0)
-  private var aging = Sweep(recordsPerTick: 1_024, periodMs: 1_000)
+  private var writers = WriterSweep(quietSeconds: keySecondsMin, needsSeveral: true)
+  /// These wait longer, or each write of a usual login would cost a second operation.
+  private var loneWriters = WriterSweep(quietSeconds: 3_600, needsSeveral: false)
+  private var emptyTopics = Sweep(recordsPerTick: 1_024, periodMs: 1_000)
   private var uses = Sweep(recordsPerTick: 256, periodMs: 60_000)
 
   func tick(at owner: SessionOwner) {
@@ -81,18 +78,15 @@ package final class Upkeep {
     guard inFlight == 0, owner.isServing, owner.isClockSet else { return }
     if hasNewShortage { announceShortage(at: owner) }
     if budget.excess > 0 { evict(budget.excess, at: owner) }
-    if store.histories.topicCount > 0 || store.callerKeys.passingBytes > 0 {
-      let keySeconds: UInt32 = Self.keyCutoff(at: owner)
-      var left: Int = Self.droppedMax
-      for number in aging.advance(upTo: store.records.last, nowMs: owner.nowMs)
-      where store.histories[number] != nil || store.callerKeys[number] != nil {
-        if budget.isShortOfRecords, store.isEmptyTopic(number) { removeIfUnused(number, at: owner) }
-        left -= age(number, keySeconds: keySeconds, droppedMax: left, at: owner)
-        guard left <= 0 else { continue }
-        aging.resume(at: number)
-        break
+    if budget.isShortOfRecords {
+      for number in emptyTopics.advance(upTo: store.records.last, nowMs: owner.nowMs)
+      where store.isEmptyTopic(number) {
+        removeIfUnused(number, at: owner)
       }
     }
+    ageEvents(at: owner)
+    ageKeys(at: owner)
+    if owner.forms >= EntryForm.sixth { ageWriters(at: owner) }
     sweepUses(at: owner)
   }
 
@@ -136,8 +130,9 @@ package final class Upkeep {
   private func announceShortage(at owner: SessionOwner) {
     hasNewShortage = false
     guard !owner.slots.isPartitioned else { return }
-    let number: UInt32? = (1..<owner.store.records.last + 1).first {
-      isServed($0, at: owner) && !owner.store.records[$0].id.isLocal
+    var number: UInt32?
+    for slot in owner.slots.owned where number == nil && owner.isReady(slot) {
+      owner.store.slots.forEach(Int(slot.rawValue)) { if isServed($0, at: owner) { number = $0 } }
     }
     if let number { propose(UpkeepOperation(), for: number, at: owner) }
   }
@@ -186,38 +181,56 @@ package final class Upkeep {
     return UInt32(clamping: (owner.clusterNowMs / 1_000).saturatingMinus(seconds))
   }
 
-  /// Returns about how many publications and keys that touches.
-  private func age(_ number: UInt32, keySeconds: UInt32, droppedMax: Int, at owner: SessionOwner)
-    -> Int
-  {
+  private func ageEvents(at owner: SessionOwner) {
     let store: SessionStore = owner.store
-    guard isServed(number, at: owner) else { return 0 }
-    var work: Int = 0
     let now: UInt64 = owner.clusterNowMs / 1_000
-    var operation = UpkeepOperation()
-    if let history: EventHistory = store.histories[number], let age = history.topic?.ageSeconds,
-      age != 0, let oldest: UInt32 = history.keys.entries.first?.seconds,
-      // With some slack, one operation drops many events.
-      UInt64(oldest) + UInt64(age) + UInt64(age) / 64 < now
-    {
-      let old = history.keys.entries.prefix(droppedMax).prefix {
-        UInt64($0.seconds) + UInt64(age) < now
-      }
-      operation.lastEvent = old.last?.lastEvent ?? 0
-      work = old.count
+    var left: Int = Self.droppedMax
+    for number in store.histories.aging.takeDue(at: now, limit: Self.inFlightMax) {
+      // It stays due until an operation has been applied, of whichever owner.
+      store.histories.aging.set(number, to: left > 0 ? now + 1 : now)
+      guard left > 0, isServed(number, at: owner),
+        let history: EventHistory = store.histories[number], let age = history.topic?.ageSeconds
+      else { continue }
+      let old = history.keys.entries.prefix(left).prefix { UInt64($0.seconds) + UInt64(age) < now }
+      guard let last: UInt64 = old.last?.lastEvent, last != 0 else { continue }
+      left -= old.count
+      propose(UpkeepOperation(lastEvent: last), for: number, at: owner)
     }
-    if let keys: CallerKeys = store.callerKeys[number], let oldest: UInt32 = keys.oldestSeconds,
-      keySeconds != 0, owner.nowMs >= owner.handover(number).upperBound + Self.returnMs
-    {
+  }
+
+  private func ageKeys(at owner: SessionOwner) {
+    let store: SessionStore = owner.store
+    let now: UInt64 = owner.clusterNowMs / 1_000
+    guard now >= store.callerKeys.aging.earliest else { return }
+    let keySeconds: UInt32 = Self.keyCutoff(at: owner)
+    guard keySeconds != 0 else { return }
+    var left: Int = Self.droppedMax
+    for number in store.callerKeys.aging.takeDue(at: now, limit: Self.inFlightMax) {
+      store.callerKeys.aging.set(number, to: left > 0 ? now + 1 : now)
+      guard left > 0, mayForget(number, at: owner), let keys: CallerKeys = store.callerKeys[number],
+        let oldest: UInt32 = keys.oldestSeconds
+      else { continue }
       let cutoff: UInt32 =
         keys.hasRuns ? UInt32(clamping: now.saturatingMinus(Self.keySecondsMin)) : keySeconds
-      if UInt64(oldest) + Self.keySecondsMin / 8 < cutoff {
-        operation.keySeconds = cutoff
-        work += keys.entryCount
-      }
+      guard UInt64(oldest) + Self.keySecondsMin / 8 < cutoff else { continue }
+      left -= keys.entryCount
+      propose(UpkeepOperation(keySeconds: cutoff), for: number, at: owner)
     }
-    if operation != UpkeepOperation() { propose(operation, for: number, at: owner) }
-    return work
+  }
+
+  private func ageWriters(at owner: SessionOwner) {
+    guard !owner.isDiskLow, !owner.backlog.isCongested, Self.keyCutoff(at: owner) != 0 else {
+      return
+    }
+    var found: [(number: UInt32, index: UInt64)] = writers.advance(at: owner)
+    if found.isEmpty { found = loneWriters.advance(at: owner) }
+    for (number, index) in found where mayForget(number, at: owner) {
+      propose(UpkeepOperation(writersIndex: index), for: number, at: owner)
+    }
+  }
+
+  private func mayForget(_ number: UInt32, at owner: SessionOwner) -> Bool {
+    isServed(number, at: owner) && owner.nowMs >= owner.handover(number).upperBound + Self.returnMs
   }
 
   /// As long as a closed session is remembered, a publish may still be repeated.

@@ -9,11 +9,14 @@ struct UpkeepOperation: Equatable {
   var keySeconds: UInt32 = 0
   /// The session was last used at this time; 0 if that isn't news.
   var usedAtMs: UInt64 = 0
+  /// From the sixth form on: its writers are dropped, unless one has written after this entry.
+  var writersIndex: UInt64 = 0
 
   func write(to writer: inout ByteWriter) {
     writer.put(lastEvent)
     writer.put(keySeconds)
     writer.put(usedAtMs)
+    if writersIndex != 0 { writer.put(writersIndex) }
   }
 }
 
@@ -23,7 +26,8 @@ extension SessionStore {
     var reader = unsafe ByteReader(view.body)
     guard
       let wanted = try? UpkeepOperation(
-        lastEvent: reader.long(), keySeconds: reader.word(), usedAtMs: reader.long())
+        lastEvent: reader.long(), keySeconds: reader.word(), usedAtMs: reader.long(),
+        writersIndex: reader.remaining == 0 ? 0 : reader.long())
     else { return unchanged(number, .malformed) }
     capture(number)
     if wanted == UpkeepOperation() { histories.isShort = true }
@@ -37,6 +41,7 @@ extension SessionStore {
       recount(number)
       histories.trims &+= 1
     }
+    if wanted.writersIndex != 0 { forgetWriters(of: number, through: wanted.writersIndex) }
     callerKeys.drop(before: wanted.keySeconds, from: number)
     if wanted.usedAtMs > times[number].usedAtMs { times[number].usedAtMs = wanted.usedAtMs }
     return unchanged(number, .done)

@@ -57,6 +57,8 @@ package final class SessionWorld {
   package static var limits: SessionLimits {
     var limits = SessionLimits()
     limits.sessionsMax = 1 << 12
+    limits.recordsPerPageMax = 4
+    limits.wastedBytesMax = 0
     limits.entryBytesMax = 2_000
     limits.entryOperationsMax = 16
     limits.entriesInFlightMax = 4
