@@ -2,14 +2,15 @@
 
 import os
 import re
+import signal
 import subprocess
 import time
 from pathlib import Path
 
-from harness import PATIENCE_S, until
+from harness import PATIENCE_S, ROOT, member_rows, until
 from store_cluster import RELAXED, expect
 from store_embedded import WITNESS, EmbeddedNode
-from store_servers import Relay, Server, run, url
+from store_servers import FOLDER, Relay, Server, run, spawn, url
 from store_sessions import Sessions, are_done, spread
 
 
@@ -112,4 +113,43 @@ def writers(cluster):
     expect(counted >= stored > 40 * count, "the writers don't count, or aren't stored")
 
 
-ALL = [statement_timeout, backup_memory, add_nodes, ready_unserved, slow_backup, writers]
+def many_cores(cluster):
+    """The nodes of POSTGRESQL.md's recipe share the sessions and writes, and survive a death."""
+    page = (ROOT / "docs/operating/POSTGRESQL.md").read_text()
+    recipe = re.search(r"with 16 cores.*?```sh\n(.*?)```", page, re.S)[1]
+    recipe = recipe.replace("postgresql:///aloft", f"'{url(Server())}' {RELAXED}")
+    path = {"PATH": f"{cluster.programs}:{os.environ['PATH']}"}
+    spawn("nodes", "bash", "-c", f"{recipe}echo $! >last; wait", env=os.environ | path)
+
+    def ask(number, command):
+        words = [cluster.program, command, f"--control={FOLDER}/node{number}.sock"]
+        return subprocess.run(words, capture_output=True, text=True, timeout=PATIENCE_S).stdout
+
+    def figures(name):
+        return [int(re.search(rf"^{name} (\d+)", ask(n, "metrics"), re.M)[1]) for n in numbers]
+
+    def has_shares(number):
+        return [row["slots"] for row in member_rows(ask(number, "members"))].count("4096") == 4
+
+    numbers = range(1, 5)
+    until("four nodes share the slots", lambda: all(map(has_shares, numbers)))
+    doors = [f"127.0.0.1:710{number}" for number in numbers]
+    ids = [each for door in doors for each in Sessions(cluster, doors=[door]).create(200)]
+    expect(max(figures("aloft_store_sessions_held")) < len(ids) / 2, "one node has most sessions")
+    client, before = Sessions(cluster, doors=doors), figures("aloft_session_entries_total")
+    client.write(ids, b"written")
+    after = figures("aloft_session_entries_total")
+    expect(all(map(int.__gt__, after, before)), "a node stores no writes")
+    os.kill(int(Path("last").read_text()), signal.SIGKILL)
+    client.verify(ids, b"written")
+
+
+ALL = [
+    statement_timeout,
+    backup_memory,
+    add_nodes,
+    ready_unserved,
+    slow_backup,
+    writers,
+    many_cores,
+]

@@ -79,10 +79,10 @@ def are_done(answers):
 class Sessions:
     """Each method sends its requests together, and returns their answers in order."""
 
-    def __init__(self, cluster, nodes=(), patience_s=PATIENCE_S, token=None):
+    def __init__(self, cluster, nodes=(), patience_s=PATIENCE_S, token=None, doors=DOORS):
         self.library, runtime = open_runtime(cluster.programs)
         self.handle, self.answers, self.done = c_void_p(), queue.Queue(), DONE(self.receive)
-        doors = [f"{node.host}:7100" for node in nodes] or DOORS
+        doors = [f"{node.host}:7100" for node in nodes] or doors
         options = ClientOptions(
             ctypes.sizeof(ClientOptions),
             addresses=(c_char_p * len(doors))(*map(str.encode, doors)),
