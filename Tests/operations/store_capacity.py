@@ -117,7 +117,8 @@ def many_cores(cluster):
     """The nodes of POSTGRESQL.md's recipe share the sessions and writes, and survive a death."""
     page = (ROOT / "docs/operating/POSTGRESQL.md").read_text()
     recipe = re.search(r"with 16 cores.*?```sh\n(.*?)```", page, re.S)[1]
-    recipe = recipe.replace("postgresql:///aloft", f"'{url(Server())}' {RELAXED}")
+    store = f"'{url(Server())}' {RELAXED} --plaintext-off-loopback"
+    recipe = recipe.replace("postgresql:///aloft", store)
     path = {"PATH": f"{cluster.programs}:{os.environ['PATH']}"}
     spawn("nodes", "bash", "-c", f"{recipe}echo $! >last; wait", env=os.environ | path)
 
