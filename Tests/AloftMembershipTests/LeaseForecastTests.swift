@@ -42,7 +42,7 @@ struct LeaseForecastTests {
     #expect(loop.needMs(after: [4_000], connections: 64, members: 2) == 0)
   }
 
-  @Test("On a store, a slow leader keeps the lead as long as the lease allows", arguments: [0, 500])
+  @Test("On a store, a slow leader keeps the lead while the lease allows", arguments: [0, 500])
   func election(toleranceMs: Int) {
     var election = StoreElection(heartbeat: 25, timeout: 150)
     election.tolerance = UInt64(toleranceMs)
