@@ -137,12 +137,14 @@ static int queue_append(connection *c, const uint8_t *data, size_t length) {
   return 0;
 }
 
-static ssize_t send_pieces(int descriptor, struct iovec *pieces, size_t count) {
-  struct msghdr message = {.msg_iov = pieces, .msg_iovlen = count};
+static inline __attribute__((always_inline)) ssize_t
+send_pieces(int descriptor, struct iovec *pieces, size_t count) {
   ssize_t sent;
   do {
     sent = count == 1 ? send(descriptor, pieces->iov_base, pieces->iov_len, MSG_NOSIGNAL)
-                      : sendmsg(descriptor, &message, MSG_NOSIGNAL);
+                      : sendmsg(descriptor,
+                                &(struct msghdr){.msg_iov = pieces, .msg_iovlen = count},
+                                MSG_NOSIGNAL);
     if (sent < 0 && errno == ENOTSOCK) sent = writev(descriptor, pieces, (int)count); // a pipe
   } while (sent < 0 && errno == EINTR);
   if (sent >= 0) return sent;
@@ -191,7 +193,7 @@ static void on_writable(aloft__loop *loop, connection *c) {
   event_add(loop, ALOFT__EVENT_PROGRESS, c->slot)->length = before - c->queued;
 }
 
-static void on_readable(aloft__loop *loop, connection *c) {
+static inline __attribute__((always_inline)) void on_readable(aloft__loop *loop, connection *c) {
   uint8_t *into = loop->arena + loop->arena_used;
   const uint32_t most = MIN(loop->options.read_bytes, loop->batch_bytes);
   ssize_t got;
