@@ -163,9 +163,8 @@ void aloft__urgent_add(aloft__loop *loop, uint32_t slot);
 void aloft__urgent_remove(aloft__loop *loop, uint32_t slot);
 // Called behind a flush in the midst of a poll. Any connection may be closed afterwards.
 void aloft__urgent_serve(aloft__loop *loop);
-// Around the handling of a batch of events. The first returns 0 for one that is too small to time.
-uint64_t aloft__batch_begin(aloft__loop *loop);
-void aloft__batch_end(aloft__loop *loop, uint64_t began);
+// Hands over a batch of events, and sizes the next one by the time that it took.
+void aloft__urgent_turn(aloft__loop *loop, int final);
 
 // Below this, the arena has room for one more read.
 static inline uint32_t batch_bytes_max(const aloft__loop *loop) {

@@ -20,11 +20,13 @@ static void guard_forks(void) {
 }
 
 // Hands over what has been gathered; afterwards the arena and the records are free again.
-void aloft__flush(aloft__loop *loop, int final) {
+__attribute__((always_inline)) inline void aloft__flush(aloft__loop *loop, int final) {
   uint32_t count = loop->event_count;
-  const uint64_t began = loop->urgent_count > 0 ? aloft__batch_begin(loop) : 0;
-  loop->callbacks.turn(loop->callbacks.context, loop->events, count, final);
-  if (began != 0) aloft__batch_end(loop, began);
+  if (loop->urgent_count > 0) {
+    aloft__urgent_turn(loop, final);
+  } else {
+    loop->callbacks.turn(loop->callbacks.context, loop->events, count, final);
+  }
   // A socket that ended stays ready for ever, so whoever was not closed stops reading here.
   for (uint32_t i = 0; i < count; i++) {
     uint8_t kind = loop->events[i].kind;

@@ -45,19 +45,7 @@ void aloft__urgent_serve(aloft__loop *loop) {
   loop->urgent_due = uv_hrtime() + URGENT_INTERVAL_NS;
 }
 
-uint64_t aloft__batch_begin(aloft__loop *loop) {
-  if (loop->arena_used >= BATCH_BYTES_MIN) return uv_hrtime();
-  // The next load may cost more for each byte.
-  if (uv_now(loop->uv) > loop->loaded_at + QUIET_MS) {
-    loop->batch_bytes = MIN(2 * BATCH_BYTES_MIN, batch_bytes_max(loop));
-    loop->slow_ns = 0;
-  }
-  return 0;
-}
-
-void aloft__batch_end(aloft__loop *loop, uint64_t began) {
-  if (loop->urgent_count == 0) return;
-  const uint64_t took = uv_hrtime() - began;
+static void size_batch(aloft__loop *loop, uint64_t took) {
   // Small batches cost throughput, so a lasting load gets longer ones. Its leases grow before them.
   const uint64_t allowed = MIN(URGENT_INTERVAL_NS + loop->slow_ns / 16, BATCH_NS_MAX);
   if (took > allowed) {
@@ -68,4 +56,17 @@ void aloft__batch_end(aloft__loop *loop, uint64_t began) {
   loop->batch_bytes = MIN(loop->batch_bytes, batch_bytes_max(loop));
   if (took > URGENT_INTERVAL_NS) loop->slow_ns += took;
   loop->loaded_at = uv_now(loop->uv) + took / 1000000;
+}
+
+void aloft__urgent_turn(aloft__loop *loop, int final) {
+  const uint64_t began = loop->arena_used >= BATCH_BYTES_MIN ? uv_hrtime() : 0;
+  loop->callbacks.turn(loop->callbacks.context, loop->events, loop->event_count, final);
+  if (loop->urgent_count == 0) return;
+  if (began != 0) {
+    size_batch(loop, uv_hrtime() - began);
+  } else if (uv_now(loop->uv) > loop->loaded_at + QUIET_MS) {
+    // The next load may cost more for each byte.
+    loop->batch_bytes = MIN(2 * BATCH_BYTES_MIN, batch_bytes_max(loop));
+    loop->slow_ns = 0;
+  }
 }

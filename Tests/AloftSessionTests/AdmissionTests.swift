@@ -16,11 +16,11 @@ struct AdmissionTests {
     #expect(admitted == [true, false, false, true, true, true])
   }
 
-  @Test("Images take small steps and an eighth of the time, until the writes are quick again")
+  @Test("Images take small steps and a sixteenth of the time, until writes are quick again")
   func images() {
     var pacer = ImagePacer()
     pacer.noteCongestion(now: 0)
-    let times: [UInt64] = [0, 10, 79, 80, 999, 1_000]
+    let times: [UInt64] = [0, 10, 159, 160, 999, 1_000]
     let steps: [Int?] = times.map { pacer.beginStep(bytesMax: 800, now: $0 * Self.ms) }
     #expect(steps == [100, nil, nil, 100, nil, 800])
   }

@@ -211,18 +211,19 @@ package final class ClusterSessions: @unchecked Sendable {
 
   /// Called after each of the core's events, which may have changed anything.
   func coreChanged() {
-    let core = node.core
     if entities.workerCount > 0 { entities.checkLease(now: now()) }
-    reader.acceptsUntil = core.acceptsUntil
-    owner.forms = core.state.forms
-    let wasAccepting: Bool = exchange(&owner.isAccepting, with: core.isAccepting)
+    let node: ClusterNode = node
+    let isAccepting: Bool = node.core.isAccepting
+    reader.acceptsUntil = node.core.acceptsUntil
+    owner.forms = node.core.state.forms
+    let wasAccepting: Bool = exchange(&owner.isAccepting, with: isAccepting)
     // A founder accepts requests a moment before it has raised the version, and those must wait.
     requests.router.needsUpgrade =
-      core.isAccepting && !owner.hasFifthForm
-      && (core.state.members.count > 1 || !core.wantsNewerForms)
+      isAccepting && !owner.hasFifthForm
+      && (node.core.state.members.count > 1 || !node.core.wantsNewerForms)
     publishLease()
-    leaderIs(Leadership(id: core.leader, term: core.term, isSelf: core.isLeader))
-    guard wasAccepting != core.isAccepting else { return }
+    leaderIs(Leadership(id: node.core.leader, term: node.core.term, isSelf: node.core.isLeader))
+    guard wasAccepting != isAccepting else { return }
     reviewRequests()
     scheduler.due()
   }

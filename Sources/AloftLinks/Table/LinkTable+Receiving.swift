@@ -92,6 +92,9 @@ extension LinkTable {
         let fault: WireFault?
         if header.type == .message {
           fault = unsafe message(peer, state, client, header, body)
+        } else if header.type == .call || header.type == .reply {
+          let stream = unsafe state.pointee.inward.find(header.stream)
+          fault = unsafe streamRecord(peer, state, stream, header, body)
         } else {
           fault = unsafe other(connection, peer, state, header, body)
         }

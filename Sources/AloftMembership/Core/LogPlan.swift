@@ -59,10 +59,10 @@ package struct LogPlan {
   /// zones a a a b c, five voters end with a, and three don't.
   package static func votersWanted(among members: [Member], atMost limit: Int) -> Int {
     let most: Int = min(limit, members.count)
+    // Nodes without a zone may be anywhere.
+    if members.contains(where: \.description.zone.isEmpty) { return most }
     var sizes: [String: Int] = [:]
     for member in members { sizes[member.description.zone, default: 0] += 1 }
-    // Nodes without a zone may be anywhere.
-    guard sizes[""] == nil else { return most }
     let safe: Int? = stride(from: (most - 1) | 1, through: 3, by: -2).first { count in
       sizes.values.reduce(0) { $0 + min($1, count / 2) } >= count
     }
@@ -126,9 +126,9 @@ package struct LogPlan {
   /// zones' votes, so moves come to an end; and with all voters up, one more costs nothing.
   private var spread: LogChange? {
     let up: [Member] = upVoters
-    guard voters.count == target, up.count == target, up.allSatisfy(isHeard),
+    guard members.contains(where: { $0.description.zone != up.first?.description.zone }),
+      voters.count == up.count, up.count == target, up.allSatisfy(isHeard),
       let fullest: Int = up.map(votes(beside:)).max(),
-      members.contains(where: { $0.description.zone != up[0].description.zone }),
       let next: Member = candidates.first(where: { votes(beside: $0) + 2 <= fullest })
     else { return nil }
     return .assign(next.id, role: .voter)

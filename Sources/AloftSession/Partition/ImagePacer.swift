@@ -3,8 +3,8 @@ internal import AloftAtomics
 /// Lets images yield to writes. At full speed, those of small slots take more than half of a
 /// database whose processor is the limit, so its capacity would swing from second to second.
 package struct ImagePacer {
-  /// Images get an eighth of the time.
-  private static var pauseFactor: UInt64 { 7 }
+  /// Images get a sixteenth of the time.
+  private static var pauseFactor: UInt64 { 15 }
   /// A step that has waited for a lock says nothing about the load.
   private static var pauseMaxNs: UInt64 { 3_000_000_000 }
   private static var calmNs: UInt64 { 1_000_000_000 }
