@@ -23,6 +23,8 @@ final class WriteQueue {
   /// How many of the first items this round has passed.
   private var sent: Int = 0
   private var inFlight: Int = 0
+  /// Some of the writes in flight have returned, and not all.
+  private var isReturning: Bool = false
   private var window: Int = WriteSequence.windowMax
   /// A write of this round has to be repeated. The next round begins when all have returned.
   private var isInterrupted: Bool
@@ -65,6 +67,7 @@ final class WriteQueue {
     precondition(items[index].request === request && items[index].isInFlight, "a second outcome")
     items[index].isInFlight = false
     inFlight -= 1
+    isReturning = inFlight > 0
     guard let outcome else { return interrupt() }
     // The session would refuse those behind it, after they have been through the log.
     if outcome.code == .busy { interrupt() }
@@ -101,6 +104,11 @@ final class WriteQueue {
       guard inFlight == 0 else { return nil }
       isInterrupted = false
       sent = 0
+    }
+    // A window that is refilled piece by piece stays split over several syncs, and each piece waits
+    // for the others. So where a window takes long, it is sent whole.
+    if isReturning, count > window, backlog.waitNs / UInt64(count / window) >= Backlog.quickNs {
+      return nil
     }
     while sent < min(items.count, window) {
       let index: Int = items.startIndex + sent
