@@ -233,7 +233,7 @@ import Testing
       let mailbox: Mailbox = try #require(process.mailbox)
       #expect(await failure { try await mailbox.call("a", within: ample) } == .notCallable)
       let remote = Mailbox(rawValue: mailbox.rawValue | 3 << 56)
-      #expect(await failure { try await remote.call("a") } == .closed)
+      #expect(await failure { try await remote.call("a") } == .notCallable)
     }
   }
 }

@@ -43,6 +43,9 @@ package final class CallRequest: Sendable {
     _ call: PendingCall, _ payload: MessageBlock, to id: MailboxID, priority: UInt8,
     for caller: PendingCall.Caller
   ) throws(AloftError) {
+    guard id.node == 0 || RemoteGateways.mailbox(for: id.node) != nil else {
+      throw AloftError(.notCallable, "the mailbox is on node \(id.node), to which there is no link")
+    }
     guard EventLoop.isReachable(id), let home = callingLoop ?? loop(of: id) else {
       throw .mailboxEnded
     }
