@@ -221,7 +221,10 @@ package final class EntityHost {
     let isCrowded: Bool = kinds.contains { $0.workerCount > $0.options.activeMax }
     if active.isAtEnd, !isReviewing { active.rewind() }
     if hasRoomForWrites || !hadLease {
-      visitActive(countMax: isReviewing || isCrowded ? 1_024 : Self.idleVisitsPerTick)
+      // Or entities with a short idle time could start faster than they are stopped.
+      let isBrief: Bool = kinds.contains { $0.workerCount > 0 && $0.idleNs < 4_000_000_000 }
+      let usual: Int = isBrief ? 4_096 : Self.idleVisitsPerTick
+      visitActive(countMax: isReviewing || isCrowded ? 1_024 : usual)
     }
     if isReviewing, active.isAtEnd {
       isReviewing = false

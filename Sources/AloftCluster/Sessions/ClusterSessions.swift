@@ -329,6 +329,7 @@ package final class ClusterSessions: @unchecked Sendable {
     slotsMoved()
     requests.service.tick(now: now)
     requests.forwarder.tick(now: now)
+    reclaimer.note(workers: entities.workerCount, now: now)
     reclaimer.tick(attachments: attachments.table.count, log: node.log, now: now)
     followers.tick(now: now)
     topics.tick(now: now)

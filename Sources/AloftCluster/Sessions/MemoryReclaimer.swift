@@ -39,6 +39,7 @@ struct MemoryReclaimer {
   /// The most that was counted since the last request for a snapshot, and since the last fall.
   private var snapshotPeak: Int = 0
   private var heapPeak: Int = 0
+  private var workersPeak: Int = 0
   private var trimAt: UInt64 = .max
   private var trimPauseNs: UInt64 = 0
 
@@ -57,6 +58,14 @@ struct MemoryReclaimer {
   private mutating func trimSoon(now: UInt64) {
     trimPauseNs = Self.trimPausesNs.lowerBound
     trimAt = min(trimAt, now + trimPauseNs)
+  }
+
+  /// A thousand entities' workers take some megabytes.
+  mutating func note(workers: Int, now: UInt64) {
+    workersPeak = max(workersPeak, workers)
+    guard workersPeak > 4 * workers + 1_000 else { return }
+    workersPeak = workers
+    trimSoon(now: now)
   }
 
   mutating func tick(attachments: Int, log: @autoclosure () -> (any NodeLog)?, now: UInt64) {
