@@ -82,7 +82,7 @@ struct CrowdStories {
   @Test("The readers of a node's own sessions learn of its end, a part at each tick")
   func ends() {
     let sim: NodeSim = cluster(on: nil)
-    let ids: [SessionID] = create(4_000, isLocal: true, in: sim)
+    let ids: [SessionID] = create(9_000, isLocal: true, in: sim)
     var ends: [UInt64: Int] = [:]
     forEach(ids, at: sim.hosts[0], in: sim) { access, id, done in
       _ = access.attach(

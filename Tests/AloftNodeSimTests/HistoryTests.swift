@@ -182,7 +182,8 @@ struct HistoryTests {
       (.reportsAreChanges, "--store", "ends without a cause"),
       (.servedTooEarly, "", "serves slot"),
       (.servedTooEarly, "--store", "serves slot"),
-      (.retryNotDeduplicated, "--keys", "Write.* is done twice"),
+      // At seed 1 the ledgers find it first, and this row is for the check of keys.
+      (.retryNotDeduplicated, "--keys --seeds 2...200", "Write.* is done twice"),
       (.retryNotDeduplicated, "", "twice|as its event|is told|free name"),
     ])
   func seeded(fault: SessionFault, store: String, symptom: String) throws {
