@@ -2,6 +2,7 @@
 #include <ftw.h>
 #include <semaphore.h>
 #include "aloft_entities.h"
+#include "aloft_node.h"
 #include "check.h"
 
 static char root[] = "/tmp/aloft-entities-c-XXXXXX";
