@@ -54,14 +54,16 @@ package final class EntityCalls {
   private unowned let host: EntityHost
   private let owner: SessionOwner
   private let secret: ClusterSecret
+  private let releases: ProofSupport
   private let links: LinkTable
   private let scheduler: SessionScheduler
   private var waiting: [EntityCall] = []
   @safe @exclusivity(unchecked) private var buffer: MessageBuffer = .init()
 
-  init(for host: EntityHost, _ secret: ClusterSecret) {
+  init(for host: EntityHost, _ secret: ClusterSecret, _ releases: ProofSupport) {
     self.host = host
     self.secret = secret
+    self.releases = releases
     owner = host.owner
     links = host.links
     scheduler = host.scheduler
@@ -103,6 +105,8 @@ package final class EntityCalls {
     guard let keys: SessionKeys = secret.keys else { return hold(call, .unavailable) }
     let id: SessionID = keys.id(named: call.name.bytes)
     guard let server: NodeID = owner.server(of: id) else { return hold(call, .unavailable) }
+    // Such a node would refuse it, but may stop without an answer, which would leave it in doubt.
+    if releases.olderPeers.contains(server) { return hold(call, .unhosted) }
     call.attemptedAt = now
     let doubtNs: UInt64? = call.doubtedSince.map { now.saturatingMinus($0) }
     let request = EntityRequest(

@@ -48,7 +48,8 @@ package final class EntityHost {
 
   init(
     _ owner: SessionOwner, _ reader: OwnerReader, _ requests: RequestDispatcher,
-    _ secret: ClusterSecret, _ links: LinkTable, _ scheduler: SessionScheduler
+    _ secret: ClusterSecret, _ links: LinkTable, _ scheduler: SessionScheduler,
+    _ releases: ProofSupport
   ) {
     self.owner = owner
     self.reader = reader
@@ -59,7 +60,7 @@ package final class EntityHost {
     table = Array(repeating: [:], count: Self.shardCount)
     alarms = EntityAlarms(owner)
     handovers = EntityHandovers(owner, links, alarms)
-    calls = EntityCalls(for: self, secret)
+    calls = EntityCalls(for: self, secret, releases)
   }
 
   /// Hosts a kind from now on.

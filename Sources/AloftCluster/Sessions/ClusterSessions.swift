@@ -103,7 +103,7 @@ package final class ClusterSessions: @unchecked Sendable {
     feeds = SharedFeeds(followers)
     topics = NodeTopics(owner, requests, followers, secret, waiters, links, membership, scheduler)
     census = CensusTaker(owner, reader, requests, backend, links, membership, scheduler)
-    entities = EntityHost(owner, reader, requests, secret, links, scheduler)
+    entities = EntityHost(owner, reader, requests, secret, links, scheduler, topics.proofSupport)
     scheduler.begin { [unowned self] in turnEnds() }
     relay.begin(self)
     return storeBackend

@@ -15,7 +15,8 @@ final class ProofSupport {
   private let links: LinkTable
   private let membership: MembershipView
   private let scheduler: SessionScheduler
-  private var olderPeers: Set<NodeID> = []
+  /// Those of 0.4.0 or earlier, as of their last answer.
+  private(set) var olderPeers: Set<NodeID> = []
   /// Peers that are asked again at the next tick.
   private var unanswered: Set<NodeID> = []
 
