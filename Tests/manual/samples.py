@@ -52,6 +52,7 @@ struct OrderService {
 """
 C_CONTEXT: str = """#include <aloft_node.h>
 #include <aloft_tls.h>
+#include <stdio.h>
 aloft_runtime *runtime;
 aloft_callbacks callbacks;
 aloft_listener listener;
