@@ -575,7 +575,7 @@ let suites: [Target] = [
     "AloftUVTests", of: ["AloftUV", "CAloftLoop"], ["AloftAtomics", "AloftEngine", "TestSupport"]),
   suite("AloftTests", of: ["Aloft"], runtimeRig),
   suite("AloftConnectionTests", of: ["Aloft"], ["AloftEngine", "AloftUV"] + runtimeRig),
-  suite("AloftLeaseTests", of: ["Aloft"], runtimeRig),
+  suite("AloftLeaseTests", of: ["Aloft"], ["AloftSystem"] + runtimeRig),
   suite("AloftWorkerTests", of: ["Aloft", "process-worker"], runtimeRig),
   suite(
     "AloftHTTPTests",
@@ -588,7 +588,8 @@ let suites: [Target] = [
     ["AloftCluster", "AloftHTTP", "AloftMembership"] + nodeRig),
   suite(
     "AloftNodeSessionTests", of: ["AloftNode", "AloftNodeHTTP", "AloftTopicStream"],
-    ["AloftClientCore", "AloftCluster", "AloftHTTP", "AloftLog"] + clusterLogic + nodeRig),
+    ["AloftClientCore", "AloftCluster", "AloftHTTP", "AloftLog", "AloftSystem"] + clusterLogic
+      + nodeRig),
   suite(
     "AloftNodeProgramTests", of: ["NodeCommands", "aloft-node"],
     ["AloftNode", "AloftSessionClient"] + nodeRig),

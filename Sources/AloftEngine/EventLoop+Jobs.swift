@@ -320,6 +320,7 @@ extension EventLoop {
       activity.end()
     case Tag.executor, Tag.task:
       unsafe hot.pointee.mail.gatherMax = 1
+      taskOwners.noteRunning(word)
       activity.begin(taskCauses.take(word))
       runTaskJob(word)
       activity.end()

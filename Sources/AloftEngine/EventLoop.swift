@@ -51,6 +51,7 @@ package final class EventLoop: @unchecked Sendable {
   package let notes = LoopNotes()
   let depths = PublishedDepths()
   let taskCauses = TaskCauses()
+  package let taskOwners = TaskOwners()
   let epochs = Epochs.shared
   let epochSlot: Epochs.Slot
   package let mailStatistics = MailStatistics()

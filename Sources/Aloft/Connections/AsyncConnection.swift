@@ -301,6 +301,9 @@ extension HandlerMaker {
       let stream = ConnectionStream(settings: settings)
       let connection = AsyncConnection(Connection(id), on: EventLoop(loop), stream)
       stream.task = Task(executorPreference: loop) {
+        let owner = LoopCall(.received, connection.connection.rawValue)
+        loop.taskOwners.claim(CurrentTask.address, for: owner)
+        defer { loop.taskOwners.release(CurrentTask.address) }
         do {
           try await connection.scope {
             // The end of the connection that follows needn't wait for this task.

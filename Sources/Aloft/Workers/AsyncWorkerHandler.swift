@@ -1,3 +1,4 @@
+internal import AloftAtomics
 public import AloftEngine
 public import AloftQueue
 public import AloftSupervision
@@ -92,6 +93,8 @@ private final class AsyncWorkerAdapter: AsyncWorkerBehavior, @unchecked Sendable
   ) {
     // Detached: it must not inherit the task-local values of whichever task caused the step.
     let task: Task<Void, Never> = Task.detached(executorPreference: worker.core.loop) {
+      step.claim(CurrentTask.address)
+      defer { worker.core.loop.taskOwners.release(CurrentTask.address) }
       do {
         try await body()
         step.complete(nil)

@@ -22,6 +22,7 @@ final class WorkerTask: StepTask, @unchecked Sendable {
   @safe @exclusivity(unchecked) private var work: Work?
   @safe @exclusivity(unchecked) private var sleeper: UnsafeContinuation<Void, Never>?
   @safe @exclusivity(unchecked) private var task: Task<Void, Never>?
+  @safe @exclusivity(unchecked) private var address: UInt = 0
 
   /// On the worker's loop: has the handler called after this has returned.
   @inline(__always)
@@ -43,7 +44,11 @@ final class WorkerTask: StepTask, @unchecked Sendable {
   /// always runs, also one that is cancelled or whose loop has ended.
   @inline(never)
   private func start(on loop: AloftEngine.EventLoop) {
-    task = Task.detached(executorPreference: loop) { await self.run() }
+    task = Task.detached(executorPreference: loop) {
+      self.address = CurrentTask.address
+      await self.run()
+      loop.taskOwners.release(self.address)
+    }
   }
 
   private func run() async {
@@ -61,6 +66,7 @@ final class WorkerTask: StepTask, @unchecked Sendable {
     do {
       let message = Message(adopting: taken.block)
       if CurrentTask.isCancelled { throw CancellationError() }
+      taken.step.claim(address)
       try await taken.handler.received(taken.worker, message)
       return taken.step
     } catch {

@@ -90,7 +90,15 @@ package final class EntityWorker: @unchecked Sendable {
     self.home = home
     name = activation.name.name
     draft = Mutex(Draft(state: record.state, hasAlarm: record.alarmMs != nil))
+    home.notes.noteEntity(loopCall, name: activation.name.bytes)
     behavior = activation.kind.makeBehavior(self)
+  }
+
+  deinit { home.notes.noteEntity(loopCall, name: nil) }
+
+  /// Stands for this worker in reports of stalls.
+  package var loopCall: LoopCall {
+    LoopCall(.entity, UInt64(UInt(bitPattern: ObjectIdentifier(self))) & (1 << 56 - 1))
   }
 
   // MARK: For the program, on any thread
@@ -178,14 +186,14 @@ package final class EntityWorker: @unchecked Sendable {
       draft.isInStep = true
       if case .alarm = step { draft.hasAlarm = false }
     }
-    behavior?.perform(step)
+    home.activity.during(loopCall) { behavior?.perform(step) }
   }
 
   /// The step's result still counts, if it can be stored.
   func cancel() {
     guard !isCancelled else { return }
     isCancelled = true
-    if isPerforming { behavior?.cancel() }
+    if isPerforming { home.activity.during(loopCall) { behavior?.cancel() } }
   }
 
   /// The entity goes on without this worker.

@@ -89,12 +89,12 @@ extension ClusterNode {
     logOptions.reserveBytes = options.diskReserve
     logOptions.entryBytesMax = UInt32(sessions.limits.logEntryBytesMax)
     if let entries = options.snapshotEntries { logOptions.snapshotEntries = entries }
-    openLog(logOptions)
+    loop.activity.during(LoopCall(.nodeStart)) { openLog(logOptions) }
   }
 
   private func joined(_ identity: NodeIdentity) {
     names.begin()
-    store?.write(name: options.name)
+    loop.activity.during(LoopCall(.nodeStart)) { store?.write(name: options.name) }
     // Seeds that aren't members may have gone for good.
     let seeds = asked
     asked = []

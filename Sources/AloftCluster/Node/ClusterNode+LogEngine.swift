@@ -1,3 +1,4 @@
+import AloftEngine
 import AloftLog
 import AloftMembership
 import AloftSystem
@@ -34,7 +35,7 @@ extension ClusterNode {
             + "lacks: run a build that has it, or convert the logs of all nodes of the cluster "
             + "(aloft-node convert-log)"))
     }
-    openLog(logOptions, engine)
+    loop.activity.during(LoopCall(.nodeStart)) { openLog(logOptions, engine) }
   }
 
   private func openLog(_ logOptions: RaftLogOptions, _ engine: LogEngine) {

@@ -108,6 +108,9 @@ package final class ClusterNode: @unchecked Sendable {
     _ options: NodeOptions, on loop: EventLoop, names: Names, listener: UInt16,
     clientListenerNumber: UInt16? = nil
   ) throws(NodeError) {
+    let outer: LoopCall = loop.activity.call
+    loop.activity.begin(LoopCall(.nodeStart))
+    defer { loop.activity.begin(outer) }
     try options.checkTexts()
     try options.checkMembership()
     for seed in options.seeds { try NodeAddress.check(seed, as: "a seed", mayBeName: true) }

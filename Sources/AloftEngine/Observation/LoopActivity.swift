@@ -30,7 +30,7 @@ package struct LoopActivity: ~Copyable {
 
   /// The call of the program that is under way.
   @inline(__always)
-  var call: LoopCall { LoopCall(word: word.load(ordering: .relaxed)) }
+  package var call: LoopCall { LoopCall(word: word.load(ordering: .relaxed)) }
 
   /// On the loop, before a call of the program.
   @inline(__always)
@@ -58,6 +58,7 @@ package struct LoopCall: Equatable {
     case message, mailboxEvent
     case poolOpen, poolCheck, poolClose, leased
     case timer, descriptor, job, blockingResult, supervision
+    case entity, nodeStart
   }
 
   let word: UInt64

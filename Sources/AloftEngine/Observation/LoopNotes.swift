@@ -26,15 +26,20 @@ package final class LoopNotes: @unchecked Sendable {
   let censuses: CensusRequests = .init()
   let stalls: Locked<Stalls> = .init(.init())
   let restarts: Locked<Restarts> = .init(.init())
+  let probe: Locked<ThreadProbe?> = .init(nil)
   var monitorBell: Doorbell?
   private let threadID: Atomic<Int> = .init(0)
   private let workerNames: Locked<[UInt64: String]> = .init([:])
+  private let entityNames: Locked<[UInt64: [UInt8]]> = .init([:])
 
   /// The kernel's number of the loop's thread; 0 before its start and in a simulation.
   var thread: Int { threadID.load(ordering: .relaxed) }
 
   /// On the loop's thread, before its first turn.
-  package func noteThread() { threadID.store(currentThreadID(), ordering: .relaxed) }
+  package func noteThread() {
+    threadID.store(currentThreadID(), ordering: .relaxed)
+    probe.value = ThreadProbe()
+  }
 
   @inline(never)
   func wakeMonitor() { monitorBell?.ring() }
@@ -52,6 +57,24 @@ package final class LoopNotes: @unchecked Sendable {
   /// The name of the mailbox's worker, or else one that it has in the registry.
   func name(of mailbox: MailboxID, in names: Names) -> String? {
     workerNames.withLock { $0[mailbox.rawValue] } ?? names.name(of: .mailbox(mailbox.rawValue))
+  }
+
+  /// Any thread: an entity of this loop's node comes into memory, or with nil leaves it.
+  /// - Parameter name: its kind and its name, each behind a byte 0xFF, as the node keeps them.
+  package func noteEntity(_ call: LoopCall, name: [UInt8]?) {
+    entityNames.withLock { names in
+      names[call.subject] = name
+      // A dictionary never shrinks by itself.
+      guard names.count < names.capacity / 16 else { return }
+      names = Dictionary(uniqueKeysWithValues: names.map { ($0.key, $0.value) })
+    }
+  }
+
+  /// In the form `kind/name`.
+  func name(ofEntity call: LoopCall) -> String? {
+    guard let bytes: [UInt8] = entityNames.withLock({ $0[call.subject] }) else { return nil }
+    let text: [UInt8] = bytes.dropFirst().map { $0 == 0xFF ? UInt8(ascii: "/") : $0 }
+    return String(decoding: text, as: UTF8.self)
   }
 
   /// Where the list is full, a new name replaces the oldest of those with the fewest restarts.

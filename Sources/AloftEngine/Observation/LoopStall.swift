@@ -19,15 +19,21 @@ public struct LoopStall: Sendable, Hashable, CustomStringConvertible {
   /// | a connection | `open`, `data`, `writable`, `end`, `drain`, `close`, `timer`, `task` |
   /// | a mailbox or a worker | `message`, `mailbox_event`, `task` |
   /// | a pool | `pool_open`, `pool_check`, `pool_close`, `leased` |
+  /// | an entity | `task`, or in C `entity` |
+  /// | Aloft itself | `node_start` |
   /// | others | `timer`, `descriptor`, `job`, `blocking_done`, `task`, `supervision`, `other` |
   public let call: String
-  /// What the call is for: `connection`, `mailbox`, `pool`, `timer`, `descriptor`, or nil. For a
-  /// task it is the connection or the mailbox whose event has started or resumed it.
+  /// What the call is for: `connection`, `mailbox`, `pool`, `entity`, `timer`, `descriptor`, or
+  /// nil. For a task it is the entity, worker or connection whose handler it runs, or else the
+  /// connection or the mailbox whose event has started or resumed it.
   public private(set) var subject: String?
   /// The `rawValue` of that connection or mailbox, the timer's ID in C, or the descriptor.
   public private(set) var id: UInt64?
-  /// The name of the worker or the pool, or one that the subject has in the registry.
+  /// The name of the worker or the pool, or one that the subject has in the registry. An entity's
+  /// has the form `kind/name`.
   public private(set) var name: String?
+  /// The share of a processor that the thread got, if it wanted much more.
+  var starvedPercent: Int?
 
   /// One line for a log.
   public var description: String {
@@ -35,7 +41,18 @@ public struct LoopStall: Sendable, Hashable, CustomStringConvertible {
     let owner: String =
       subject == nil ? "" : " of " + words.compactMap { $0 }.joined(separator: " ")
     return "event loop \(loop) (thread \(thread)) has been stalled for \(duration.milliseconds) "
-      + "ms in a call of kind '\(call)'\(owner): move work that blocks off the loop"
+      + "ms in a call of kind '\(call)'\(owner): \(advice)"
+  }
+
+  /// Aloft has jobs, timers and connections of its own, so no kind proves the program's fault.
+  private var advice: String {
+    if let starvedPercent {
+      return "its thread was ready to run, but got \(starvedPercent) % of a processor; check the "
+        + "machine's load and the process's CPU limit"
+    }
+    return call == Self.word(for: .nodeStart)
+      ? "Aloft is opening a node's files and libraries; if that lasts, check the disk"
+      : "if your code blocks or computes there, move that work off the loop"
   }
 
   /// Any thread.
@@ -63,7 +80,10 @@ public struct LoopStall: Sendable, Hashable, CustomStringConvertible {
     case .descriptor:
       subject = "descriptor"
       id = call.subject
-    case .job, .blockingResult, .supervision, nil: break
+    case .entity:
+      subject = "entity"
+      name = names.loops.compactMap { $0.notes.name(ofEntity: call) }.first
+    case .job, .blockingResult, .supervision, .nodeStart, nil: break
     }
   }
 
@@ -86,6 +106,8 @@ public struct LoopStall: Sendable, Hashable, CustomStringConvertible {
     case .descriptor: "descriptor"
     case .job: "job"
     case .supervision: "supervision"
+    case .entity: "entity"
+    case .nodeStart: "node_start"
     case nil: "other"
     }
   }

@@ -7,7 +7,7 @@ import Synchronization
 /// Once no loop has taken a turn for an interval, it sleeps until one does. A sample that finds
 /// nothing allocates nothing.
 package final class StallMonitor: @unchecked Sendable {
-  // @unchecked: `detectors` is the thread's; all else is immutable, atomic or locked.
+  // @unchecked: the variables are the thread's; all else is immutable, atomic or locked.
   package typealias Report = @Sendable (LoopStall) -> Void
 
   private let names: Names
@@ -18,6 +18,8 @@ package final class StallMonitor: @unchecked Sendable {
   private let isStopped: Atomic<Bool> = .init(false)
   private let thread: Locked<pthread_t?> = .init(nil)
   private var detectors: [StallDetector]
+  /// For each loop whose turn has lasted an interval, its thread at the last sample.
+  private var threadSamples: [ThreadProbe.Sample?]
 
   /// Before the loops of `names` start. Without `hook`, stalls go to the log or to standard error.
   package init(_ names: Names, thresholdMs: UInt32, hook: Report?) {
@@ -25,6 +27,7 @@ package final class StallMonitor: @unchecked Sendable {
     self.hook = hook
     intervalMs = (thresholdMs - 1) / StallDetector.intervalsPerThreshold + 1
     detectors = names.loops.map { _ in StallDetector() }
+    threadSamples = names.loops.map { _ in nil }
     for loop in names.loops { loop.notes.monitorBell = bell }
   }
 
@@ -32,6 +35,7 @@ package final class StallMonitor: @unchecked Sendable {
   package func start() throws(AloftError) {
     // The first sample makes the metadata of its types, which allocates.
     _ = sample()
+    _ = ThreadProbe()?.sample()
     detectors = names.loops.map { _ in StallDetector() }
     var started = pthread_t()
     let status: Int32 = startThread(named: "aloft-monitor", joinable: &started) { self.run() }
@@ -81,17 +85,21 @@ package final class StallMonitor: @unchecked Sendable {
 
   private func sample(_ loop: EventLoop) -> StallDetector.Verdict {
     loop.notes.pools.sampleLeases()
-    let call: LoopCall = loop.activity.call
+    let call: LoopCall = loop.taskOwners.resolve(loop.activity.call)
     let turns: UInt64 = loop.statistics.turns.load(ordering: .relaxed)
     let verdict: StallDetector.Verdict =
       detectors[loop.position].sample(turns: turns, call: loop.activity.isInTurn ? call : nil)
+    let earlier: ThreadProbe.Sample? = threadSamples[loop.position]
+    threadSamples[loop.position] =
+      detectors[loop.position].intervals > 0 ? loop.notes.probe.value?.sample() : nil
     if verdict == .idle || verdict == .working { return verdict }
     let lasted: Duration = .milliseconds(detectors[loop.position].intervals * UInt64(intervalMs))
     if verdict == .stalled {
       loop.notes.stalls.withLock { $0.last?.duration = lasted }
       return verdict
     }
-    let stall = LoopStall(loop, in: call, for: lasted, names: names)
+    var stall = LoopStall(loop, in: call, for: lasted, names: names)
+    stall.starvedPercent = threadSamples[loop.position]?.starvedPercent(since: earlier)
     loop.notes.stalls.withLock { $0 = .init(count: $0.count + 1, last: stall, turns: turns) }
     if let report: Report = hook ?? log.value { report(stall) } else { Self.print(stall) }
     return verdict

@@ -72,6 +72,12 @@ package final class WorkerStep: @unchecked Sendable {
     return assigned
   }
 
+  /// By the task that runs the step, so that its stalls name the worker.
+  package func claim(_ task: UInt) {
+    guard let mailbox: MailboxID = worker?.mailbox else { return loop.taskOwners.release(task) }
+    loop.taskOwners.claim(task, for: LoopCall(.message, mailbox.rawValue))
+  }
+
   /// Instead of `complete(nil)`, by the step's task. Returns whether the loop keeps the task, which
   /// may then have got its next step from within this call.
   package func completeAndIdle() -> Bool {

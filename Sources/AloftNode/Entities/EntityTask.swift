@@ -24,9 +24,10 @@ final class EntityTask: EntityBehavior, @unchecked Sendable {
     if case .stop(.cancelled) = step { cancel() }
     if let waiting = unsafe waiting.take() { return unsafe waiting.resume(returning: step) }
     assert(task == nil)
+    let loop: EventLoop = loop
     // Detached, because the first caller's task-local values aren't the entity's.
     task = Task.detached(executorPreference: loop) { [self] in
-      await Self.$current.withValue(entity.worker) { await run(from: step) }
+      await Self.$current.withValue(entity.worker) { await run(from: step, on: loop) }
     }
   }
 
@@ -38,10 +39,13 @@ final class EntityTask: EntityBehavior, @unchecked Sendable {
     return home.siblings.dropFirst().randomElement() ?? home
   }
 
-  private func run(from first: EntityStep) async {
+  private func run(from first: EntityStep, on loop: EventLoop) async {
+    let address: UInt = CurrentTask.address
+    defer { loop.taskOwners.release(address) }
     var handler: (any EntityHandler)?
     var step: EntityStep = first
     while true {
+      loop.taskOwners.claim(address, for: entity.worker.loopCall)
       var answer: EntityAnswer = .success([])
       do {
         switch step {
