@@ -180,3 +180,22 @@ tests:
           - {labels: '{alertname="AloftStoreFailing",instance="faulty"}', value: 1}
           - {labels: '{alertname="AloftStoreNotReplicated",instance="faulty"}', value: 1}
           - {labels: '{alertname="AloftNoRoomForDeath",instance="faulty"}', value: 1}
+  - name: a loop that hangs or keeps stalling raises an alert, and two short stalls none
+    interval: 1m
+    input_series:
+      - series: aloft_loop_stalled{instance="hung",loop="1"}
+        values: 0+0x10 1+0x20
+      - series: aloft_loop_stalls_total{instance="hung",loop="1"}
+        values: 0+0x10 1+0x20
+      - series: aloft_loop_stalls_total{instance="faulty",loop="0"}
+        values: 0+0x16 1 1 2 2 3+0x10
+      - series: aloft_loop_stalled{instance="sound",loop="0"}
+        values: 0+0x16 1 0 1 0+0x12
+      - series: aloft_loop_stalls_total{instance="sound",loop="0"}
+        values: 0+0x16 1 1 2+0x12
+    promql_expr_test:
+      - expr: count by (alertname, instance) (max_over_time(ALERTS{alertstate="firing"}[30m]))
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="AloftLoopHung",instance="hung"}', value: 1}
+          - {labels: '{alertname="AloftLoopStalls",instance="faulty"}', value: 1}

@@ -40,6 +40,21 @@ groups:
           summary: >-
             The link from {{ $labels.member }} to {{ $labels.instance }} carried no data, and was
             replaced.
+      - alert: AloftLoopHung
+        expr: aloft_loop_stalled == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            Event loop {{ $labels.loop }} of {{ $labels.instance }} has been stalled at every scrape
+            for a minute: its log and aloft_last_stall_seconds name the call.
+      - alert: AloftLoopStalls
+        expr: increase(aloft_loop_stalls_total[15m]) > 2.5
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Event loop {{ $labels.loop }} of {{ $labels.instance }} stalls again and again: its log
+            names the calls, and says if it lacked a processor.
       - alert: AloftNoVoterToSpare
         expr: >-
           aloft_cluster_deaths_borne == 0
