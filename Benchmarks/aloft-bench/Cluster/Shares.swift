@@ -67,7 +67,8 @@ package struct Shares {
     }
     series.append(.init(name: "exact share", form: .strokes, points: points(share)))
     return Chart(
-      heading: "Sessions on each node", title: title, x: ChartAxis(.number("node")),
+      heading: "Sessions on each node of a cluster, against its exact share",
+      title: title, x: ChartAxis(.number("node")),
       y: ChartAxis(.count("sessions")), series: series)
   }
 }

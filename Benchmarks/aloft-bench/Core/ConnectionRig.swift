@@ -54,8 +54,12 @@ final class ConnectionRig {
     try each("messages_answered_after_churn")
     watch?.note("close")
     try drain()
-    let processes = servers.count == 1 ? "one process" : "\(servers.count) processes"
-    if let watch { context.charts?.add(watch.chart("\(plan.sockets) connections, \(processes)")) }
+    let spread: String = "\(servers.count) processes (their sum), as one has too few descriptors"
+    let single: String =
+      plan.processes == 1
+      ? "one process" : "one process, whose \(plan.processes) loops have a descriptor table each"
+    let title: String = "\(plan.sockets) connections in \(servers.count == 1 ? single : spread)"
+    if let watch { context.charts?.add(watch.chart(title)) }
     return lines
   }
 

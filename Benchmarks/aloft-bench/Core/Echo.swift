@@ -60,7 +60,7 @@ struct EchoScenario: Scenario {
     let results = lanes.map { $0.result() }
     context.charts?.add(
       .latencies(
-        "From a request to its answer, by percentile", shape.title,
+        "TCP echo of \(shape.bytes) bytes: time of a round trip, by percentile", shape.title,
         results.map { ($0.kind.rawValue.title, $0.latencies) }))
     return results.flatMap { result in
       EchoReport(shape: shape, result: result, neighbours: results).figures.map {

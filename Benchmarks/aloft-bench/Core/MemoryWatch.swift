@@ -38,7 +38,7 @@ final class MemoryWatch: Sendable {
     read()
     let (points, events) = state.withLock { ($0.points, $0.events) }
     return Chart(
-      heading: "Memory of the server over time", title: title, x: ChartAxis(.seconds),
+      heading: "Resident memory of a TCP server over time", title: title, x: ChartAxis(.seconds),
       y: ChartAxis(.bytes), series: [.init(name: "resident", points: points)], events: events)
   }
 

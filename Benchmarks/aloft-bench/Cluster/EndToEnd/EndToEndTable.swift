@@ -226,7 +226,8 @@ struct EndToEndTable {
       var hasRun: Bool = false
       return Contender(name: name(plan)) {
         if isOnce, exchange(&hasRun, with: true) { return [] }
-        let heading: String = "the leader, \(name(plan))\(isAnywhere ? ", clients anywhere" : "")"
+        let heading: String =
+          "the leader, \(name(plan))\(isAnywhere ? ", clients at random nodes" : "")"
         return try rigs.use(plan, keeps: false) {
           try recover($0, heading: heading, isSteadyFirst: isAnywhere)
         }
@@ -287,9 +288,7 @@ struct EndToEndTable {
     let lead: Duration = context.size(.seconds(10), quick: .milliseconds(200))
     let lines: [Line] = try rigs.use(plan, keeps: false) { rig in
       context.progress.note("  \(clients) clients are connected after \(Int(rig.openSeconds)) s")
-      return try rig.kill(
-        .leader, after: lead, thenAtLeast: lead,
-        heading: "the leader of three nodes with \(clients) clients")
+      return try rig.kill(.leader, after: lead, thenAtLeast: lead, heading: "the leader of a crowd")
     }
     return figures(config, lines)
   }

@@ -12,12 +12,12 @@ struct OverloadCharts {
   var all: [Chart] {
     let time = ChartAxis(.seconds, .logarithmic)
     return [
-      chart("goodput, as a share of the capacity", "goodput_pct", ChartAxis(.percent)),
+      chart("writes that succeed, as a share of capacity", "goodput_pct", ChartAxis(.percent)),
       chart("latency of acknowledged writes, p99", "p99_ms", time, factor: 1e-3),
       chart("time until a refusal, p99", "refusal_p99_ms", ChartAxis(.seconds), factor: 1e-3),
       chart("refused as busy", "busy", ChartAxis(.count("writes"))),
-      chart("left uncertain", "uncertain", ChartAxis(.count("writes"))),
-      chart("leases lost", "leases_lost", ChartAxis(.count("leases"))),
+      chart("left with an unknown outcome", "uncertain", ChartAxis(.count("writes"))),
+      chart("times that a node lost its lease", "leases_lost", ChartAxis(.count("leases"))),
     ].filter { !$0.series.isEmpty }
   }
 
@@ -32,7 +32,8 @@ struct OverloadCharts {
       return points.allSatisfy(\.y.isNaN) ? nil : Chart.Series(name: name, points: points)
     }
     return Chart(
-      heading: "Writes in an open loop, by the offered share of each system's own capacity",
+      heading: "Overload of three servers: writes of 256 bytes, by the offered load as a share "
+        + "of each system's own capacity",
       title: title, x: ChartAxis(.percent), y: axis, series: series)
   }
 }

@@ -72,7 +72,7 @@ package struct BalanceScenario: Scenario {
     shares = try count(staying).withoutMoves
     add(
       "nodes=4 churn ended=\(ended) begun=\(ended)", shares,
-      drawn: "\(ended) have ended, and as many begun")
+      drawn: "\(ended) sessions end, and as many begin")
     return figures
   }
 

@@ -35,7 +35,8 @@ extension EndToEndRig {
     func add(_ title: String, _ y: ChartAxis, _ series: [Chart.Series]) {
       charts.add(
         Chart(
-          heading: "The seconds around a kill -9: \(heading)",
+          heading: "A kill -9 of \(heading): \(plan.nodes) nodes on one machine, and "
+            + "\(plan.clients) clients with a session each",
           title: title, x: ChartAxis(.seconds), y: y, series: series,
           events: [.init(x: 0, name: "kill")]))
     }

@@ -33,7 +33,8 @@ package struct SoakPlot {
       Self.left + (Self.width - Self.left - 20) * seconds / end
     }
     func y(_ value: Double) -> Double { low - (low - high) * value / scale }
-    var text = "<text x=\"\(Self.left)\" y=\"\(top + 18)\">\(measure.title)</text>\n"
+    let title: String = "Each node of a cluster under lasting load: \(measure.title)"
+    var text = "<text x=\"\(Self.left)\" y=\"\(top + 18)\">\(title)</text>\n"
     for part in [0.0, 0.5, 1.0] {
       text += Self.line(x(0), y(scale * part), x(end), y(scale * part))
       text += Self.label(Self.left - 6, y(scale * part) + 4, "end", Self.number(scale * part))
