@@ -83,6 +83,8 @@ def poolers(cluster):
     with cluster.load():
         primary.kill()
         standby.promote()
+    logs = "".join(node.log() for node in cluster.nodes)
+    expect("prepared statement" not in logs, "a statement was prepared behind the pooler")
 
 
 def lost_writes(cluster):

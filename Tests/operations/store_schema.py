@@ -1,6 +1,7 @@
 """Scenarios of store.py about migrations, and about what changes behind an open connection."""
 
 import contextlib
+import re
 import select
 import socket
 import ssl
@@ -220,5 +221,31 @@ def large_tls_records(cluster):
         until("reads", lambda: all(client.read(each) == (0, state) for each in sessions))
 
 
+def prepared_statements(cluster):
+    """Appends are prepared, and again later. A node whose statement vanishes goes on without."""
+    server = Server(log_statement="all")
+    cluster.start(url(server), "--store-replicated", RELAXED, count=1)
+
+    def names():
+        log = (FOLDER / "postgres0.log").read_text()
+        return re.findall(r'execute (\S+): select "aloft"\.append', log)
+
+    with cluster.connect() as client:
+        session = client.create(b"a")
+        for _ in range(1_100):
+            expect(client.ask("put", session, "62")[0] == 0, "a write has failed")
+        used = set(names())
+        expect(2 <= len(used) < 10 and "<unnamed>" not in used, f"the statements are {used}")
+        server.sql("""
+            create function aloft.forget() returns trigger language plpgsql
+            as $$ begin execute 'deallocate all'; return new; end $$;
+            create trigger forget after insert on aloft.journal execute function aloft.forget()""")
+        expect(client.ask("put", session, "63")[0] == 0, "the last prepared write has failed")
+        server.sql("drop function aloft.forget cascade")
+        expect(client.ask("put", session, "64")[0] == 0, "the write wasn't repeated")
+        expect(names()[-1] == "<unnamed>", "the node still prepares statements")
+        expect(client.read(session) == (0, b"d"), "the write is lost")
+
+
 ALL = [migration, migration_by_owner, behind_the_connection, two_databases, waiting_commit]
-ALL += [logins, key_rotation, large_tls_records]
+ALL += [logins, key_rotation, large_tls_records, prepared_statements]

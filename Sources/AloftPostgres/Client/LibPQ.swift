@@ -28,6 +28,10 @@ struct LibPQ: @unchecked Sendable {
   let sendQuery: @convention(c) (Handle, Text) -> Int32
   let sendQueryParams:
     @convention(c) (Handle, Text, Int32, Numbers, Texts, Numbers, Numbers, Int32) -> Int32
+  let sendPrepare: @convention(c) (Handle, Text, Text, Int32, Numbers) -> Int32
+  let sendQueryPrepared:
+    @convention(c) (Handle, Text, Int32, Texts, Numbers, Numbers, Int32) -> Int32
+  let backendPID: @convention(c) (Handle) -> Int32
   let setSingleRowMode: @convention(c) (Handle) -> Int32
   let flush: @convention(c) (Handle) -> Int32
   let consumeInput: @convention(c) (Handle) -> Int32
@@ -72,6 +76,9 @@ struct LibPQ: @unchecked Sendable {
     unsafe setNoticeReceiver = try find("setNoticeReceiver")
     unsafe sendQuery = try find("sendQuery")
     unsafe sendQueryParams = try find("sendQueryParams")
+    unsafe sendPrepare = try find("sendPrepare")
+    unsafe sendQueryPrepared = try find("sendQueryPrepared")
+    unsafe backendPID = try find("backendPID")
     unsafe setSingleRowMode = try find("setSingleRowMode")
     unsafe flush = try find("flush")
     unsafe consumeInput = try find("consumeInput")

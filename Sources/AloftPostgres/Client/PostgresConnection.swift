@@ -3,8 +3,8 @@ import Synchronization
 
 /// A connection to the primary that is made when it is needed, and again after a failure.
 ///
-/// Calls block, each wait with a deadline, so it belongs on a thread of its own. It keeps no state
-/// on the server between transactions, and works through a pooler.
+/// Calls block, each wait with a deadline, so it belongs on a thread of its own. Behind a pooler it
+/// keeps no state on the server between transactions.
 @safe
 final class PostgresConnection {
   typealias Row = [PostgresValue]
@@ -24,6 +24,9 @@ final class PostgresConnection {
   private var stalledServer: Int?
   /// The warning that the present statement's wait for the standby was cancelled.
   private var warning: String?
+  /// Nil behind a pooler, where the next transaction may be another server process's.
+  private var statements: StatementCache?
+  private var hasLostStatement: Bool = false
   private let silenceMin: Duration
   /// How long the server may be silent. It grows with each time-out, for one that is only slow.
   private var silence: Duration
@@ -60,18 +63,43 @@ final class PostgresConnection {
   // MARK: Statements
 
   /// Runs one statement, and passes its rows as they arrive, until `take` returns false.
+  /// - Parameter recurs: whether the same text is run often, and is worth preparing.
   func query(
-    _ sql: String, _ parameters: [PostgresValue], columns: Int, _ take: (Row) -> Bool
+    _ sql: String, _ parameters: [PostgresValue], columns: Int, recurs: Bool = false,
+    _ take: (Row) -> Bool
   ) throws(PostgresError) {
     try connect()
+    let name: String? = recurs ? try preparedName(of: sql) : nil
+    let count = Int32(parameters.count)
     let lengths: [Int32] = parameters.map { Int32($0.bytes.count) }
     let binary: [Int32] = Array(repeating: 1, count: parameters.count)
     let sent: Int32 = unsafe LibPQ.withPointers(to: parameters.map(\.bytes)) { values in
-      unsafe library.sendQueryParams(
-        handle, sql, Int32(parameters.count), nil, values, lengths, binary, 1)
+      guard let name else {
+        return unsafe library.sendQueryParams(handle, sql, count, nil, values, lengths, binary, 1)
+      }
+      return unsafe library.sendQueryPrepared(handle, name, count, values, lengths, binary, 1)
     }
     guard sent == 1, unsafe library.setSingleRowMode(handle) == 1 else { throw broken() }
     try receive(columns: columns, take)
+  }
+
+  private func preparedName(of sql: String) throws(PostgresError) -> String? {
+    guard var cache: StatementCache = statements else { return nil }
+    defer { statements = cache }
+    func finish(sent: Int32) throws(PostgresError) {
+      guard sent == 1 else { throw broken() }
+      try receive(columns: 0) { _ in true }
+    }
+    // These don't wait for a standby, so their answers say nothing about the statement's time.
+    let allowed: Duration = silence
+    defer { silence = max(silence, allowed) }
+    if cache.isStale {
+      cache = StatementCache()
+      try unsafe finish(sent: library.sendQuery(handle, "deallocate all"))
+    }
+    return try cache.name(of: sql) { name throws(PostgresError) in
+      try unsafe finish(sent: library.sendPrepare(handle, name, sql, 0, nil))
+    }
   }
 
   /// The last row of a statement that has one.
@@ -141,6 +169,7 @@ final class PostgresConnection {
     silence = silenceMin
     if let warning, failure == nil { failure = PostgresError("the database warns: \(warning)") }
     guard let failure else { return }
+    if failure.state == "26000" { hasLostStatement = true }
     if failure.state == "55P03" { stalledServer = server }
     // The next attempt looks for the primary again, unless this one was merely rolled back.
     if !["40001", "40P01", "53100", "57014"].contains(failure.state) { close() }
@@ -260,7 +289,12 @@ final class PostgresConnection {
     let usual: Duration = silence
     defer { silence = usual }
     silence = .seconds(5)
-    if try row("select current_setting('transaction_read_only')")[0].text == "off" { return }
+    let found: Row = try row(
+      "select current_setting('transaction_read_only'), pg_backend_pid()::text", columns: 2)
+    // A pooler makes up the process ID that it reports at the login.
+    let isDirect: Bool = unsafe Int32(found[1].text) == library.backendPID(handle)
+    statements = isDirect && !hasLostStatement ? StatementCache() : nil
+    if found[0].text == "off" { return }
     let place: String = ["host", "port"].compactMap { options[$0] }.joined(separator: ":")
     throw PostgresError("the server \(place) is read-only, and a node needs the primary")
   }

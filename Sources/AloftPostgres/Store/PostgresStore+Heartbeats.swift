@@ -19,7 +19,7 @@ extension PostgresStore {
     if let place { arguments.append(place) }
     let sql: String = """
       with allowed as materialized (
-        select true from \(schema.quoted).begin_write() where \(try gate())),
+        select true from \(schema.quoted).begin_write() where \(try gate(after: arguments))),
       written as (
         update \(schema.quoted).leader set beats = beats + 1, node = $4, peers = $5
         where (table allowed) and holder = $1 and term = $2 and last = $3

@@ -27,10 +27,11 @@ extension PostgresStore {
   /// Verifies the connection if it is new, and returns a condition that holds as long as it leads
   /// to the same server, whose sequence hasn't gone back: a pooler can change servers unseen.
   /// PostgreSQL evaluates it once, before the rest of a statement.
-  func gate() throws -> String {
+  /// - Parameter arguments: the statement's own. `query(gated:)` adds the gate's behind them.
+  func gate(after arguments: [PostgresValue]) throws -> String {
     let verified: Verification = try verify()
     return "(select case when \(fingerprint) = \(Int64(bitPattern: verified.server)) then "
-      + "\(verified.lastIndex) >= \(history.current.index) and \(declaration) end)"
+      + "\(verified.lastIndex) >= $\(arguments.count + 1)::bigint and \(declaration) end)"
   }
 
   @discardableResult

@@ -70,7 +70,8 @@ package final class PostgresStore: @unchecked Sendable {
     _ take: (PostgresConnection.Row) -> Bool
   ) throws {
     let places: String = arguments.indices.map { "$\($0 + 1)" }.joined(separator: ", ")
-    let sql: String = "select * from \(schema.quoted).\(function)(\(places)) where \(try gate())"
+    let sql: String =
+      "select * from \(schema.quoted).\(function)(\(places)) where \(try gate(after: arguments))"
     try query(gated: sql, arguments, columns: columns, take)
   }
 
@@ -78,7 +79,8 @@ package final class PostgresStore: @unchecked Sendable {
   func select(
     _ expressions: String, _ arguments: [PostgresValue] = [], columns: Int = 1
   ) throws -> PostgresConnection.Row {
-    try query(gated: "select \(expressions) where \(gate())", arguments, columns: columns)
+    try query(
+      gated: "select \(expressions) where \(gate(after: arguments))", arguments, columns: columns)
   }
 
   /// Runs the parts of a `with` that write, each of which has `(table allowed)` as a condition.
@@ -90,10 +92,11 @@ package final class PostgresStore: @unchecked Sendable {
   ) throws -> UInt64? {
     let sql: String = """
       with allowed as materialized (
-        select \(condition) from \(schema.quoted).begin_write() where \(try gate())),
+        select \(condition) from \(schema.quoted).begin_write()
+        where \(try gate(after: arguments))),
       \(parts) select *, \(result) from allowed
       """
-    let row: PostgresConnection.Row = try query(gated: sql, arguments, columns: 2)
+    let row: PostgresConnection.Row = try query(gated: sql, arguments, columns: 2, recurs: false)
     return row[0].number == 0 ? nil : row[1].number
   }
 
@@ -109,13 +112,14 @@ package final class PostgresStore: @unchecked Sendable {
   /// Runs a statement that has rows unless its gate is shut, and returns the last.
   @discardableResult
   func query(
-    gated sql: String, _ arguments: [PostgresValue], columns: Int,
+    gated sql: String, _ arguments: [PostgresValue], columns: Int, recurs: Bool = true,
     _ take: (PostgresConnection.Row) -> Bool = { _ in true }
   ) throws -> PostgresConnection.Row {
     precondition(verification != nil, "a call precedes the verification")
     var last: PostgresConnection.Row?
+    let all: [PostgresValue] = arguments + [.bigint(history.current.index)]
     try unblocking {
-      try connection.query(sql, arguments, columns: columns) { row in
+      try connection.query(sql, all, columns: columns, recurs: recurs) { row in
         last = row
         return take(row)
       }
