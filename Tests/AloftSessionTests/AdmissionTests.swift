@@ -16,12 +16,15 @@ struct AdmissionTests {
     #expect(admitted == [true, false, false, true, true, true])
   }
 
-  @Test("Images take small steps and a sixteenth of the time, until writes are quick again")
+  @Test("Images keep pace with the journal in small steps, until writes are quick again")
   func images() {
-    var pacer = ImagePacer()
-    pacer.noteCongestion(now: 0)
-    let times: [UInt64] = [0, 10, 159, 160, 999, 1_000]
-    let steps: [Int?] = times.map { pacer.beginStep(bytesMax: 800, now: $0 * Self.ms) }
-    #expect(steps == [100, nil, nil, 100, nil, 800])
+    var pacer = ImagePacer(slots: 10, spanBytes: 100)
+    pacer.noteCongestion(now: 4_000 * Self.ms)
+    let moments: [(left: Int, journal: Int, ms: UInt64)] =
+      [(10, 0, 0), (8, 19, 1), (8, 20, 2), (6, 20, 3_001), (6, 20, 3_002), (4, 100, 3_003)]
+    let steps: [Int?] = (moments + [(2, 20, 5_000)]).map {
+      pacer.beginStep(bytesMax: 800, slotsLeft: $0.0, journalBytes: $0.1, now: $0.2 * Self.ms)
+    }
+    #expect(steps == [200, nil, 200, nil, 200, 800, 800])
   }
 }

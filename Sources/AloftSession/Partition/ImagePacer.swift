@@ -1,32 +1,31 @@
-internal import AloftAtomics
-
-/// Lets images yield to writes. At full speed, those of small slots take more than half of a
-/// database whose processor is the limit, so its capacity would swing from second to second.
+/// Spreads a pass of images over the journal's growth while writes queue up, so that each write
+/// pays the same share. At full speed, the images of small slots take more than half of a database
+/// whose processor is the limit, and writes that were admitted at its former rate would be late.
 package struct ImagePacer {
-  /// Images get a sixteenth of the time.
-  private static var pauseFactor: UInt64 { 15 }
-  /// A step that has waited for a lock says nothing about the load.
+  /// A pass also ends when few writes are slow.
   private static var pauseMaxNs: UInt64 { 3_000_000_000 }
   private static var calmNs: UInt64 { 1_000_000_000 }
 
+  private let slots: Int
+  private let spanBytes: Int
   private var pacedUntil: UInt64 = 0
-  private var beganAt: UInt64?
   private var nextAt: UInt64 = 0
 
-  /// No write waits.
-  package init() {}
+  /// For a pass over so many slots, which is due when the journal has grown by so many bytes.
+  package init(slots: Int, spanBytes: Int) { (self.slots, self.spanBytes) = (slots, spanBytes) }
 
   /// Writes are queueing up.
   package mutating func noteCongestion(now: UInt64) { pacedUntil = now + Self.calmNs }
 
-  /// Begins a step of at most so many bytes, after the last one has ended; nil during a pause.
-  package mutating func beginStep(bytesMax: Int, now: UInt64) -> Int? {
-    if let beganAt: UInt64 = beganAt.take() {
-      nextAt = now + min(Self.pauseFactor * now.saturatingMinus(beganAt), Self.pauseMaxNs)
+  /// Begins a step of at most so many bytes; nil while the pass is ahead of the journal.
+  package mutating func beginStep(bytesMax: Int, slotsLeft: Int, journalBytes: Int, now: UInt64)
+    -> Int?
+  {
+    guard now < pacedUntil, journalBytes < spanBytes else { return bytesMax }
+    guard (slots - slotsLeft) * spanBytes <= slots * journalBytes || now >= nextAt else {
+      return nil
     }
-    guard now < pacedUntil else { return bytesMax }
-    guard now >= nextAt else { return nil }
-    beganAt = now
-    return bytesMax / 8
+    nextAt = now + Self.pauseMaxNs
+    return bytesMax / 4
   }
 }

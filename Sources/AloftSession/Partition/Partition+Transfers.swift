@@ -135,14 +135,16 @@ extension Partition {
       pass == nil
     {
       (passAt, journalBytes) = (.max, 0)
-      pacer = ImagePacer()
-      pass = Pass(slots: owner.slots.loaded, position: stream.position, rest: dirty.slots)
+      let slots: [Slot] = dirty.slots
+      // The journal stays bounded, because a successor has to read it.
+      pacer = ImagePacer(
+        slots: slots.count, spanBytes: max(8 * journalBytesMin, owner.store.totalBytes))
+      pass = Pass(slots: owner.slots.loaded, position: stream.position, rest: slots)
     }
-    // The journal stays bounded, because a successor has to read it.
-    if owner.backlog.isCongested, journalBytes < max(8 * journalBytesMin, owner.store.totalBytes) {
-      pacer.noteCongestion(now: now)
-    }
-    guard pass != nil, let bytes: Int = pacer.beginStep(bytesMax: Self.stepBytes, now: now),
+    if owner.backlog.isCongested { pacer.noteCongestion(now: now) }
+    guard let left: Int = pass?.rest.count,
+      let bytes: Int = pacer.beginStep(
+        bytesMax: Self.stepBytes, slotsLeft: left, journalBytes: journalBytes, now: now),
       var current: Pass = pass.take()
     else { return nil }
     defer { pass = current }

@@ -60,7 +60,7 @@ package final class Partition {
   /// Of the entries since the last pass began.
   var journalBytes: Int = 0
   var pass: Pass?
-  var pacer: ImagePacer = .init()
+  var pacer: ImagePacer = .init(slots: 0, spanBytes: 0)
   /// When a pass is due, whatever the size of the journal.
   var passAt: UInt64 = .max
   /// Passes over slots that have gone to others, so that those needn't read this journal.
