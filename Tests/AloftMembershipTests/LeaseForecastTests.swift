@@ -10,13 +10,16 @@ struct LeaseForecastTests {
     private var accepted: UInt64 = 0
 
     mutating func needMs(
-      after turnsMs: [UInt64], bytes: UInt64 = 0, connections: UInt64 = 0, members: Int = 3
+      after turnsMs: [UInt64], bytes: UInt64 = 0, connections: UInt64 = 0, members: Int = 3,
+      storeWaitMs: UInt64 = 0
     ) -> UInt32 {
       for milliseconds in turnsMs {
         now += milliseconds * 1_000_000
         received += bytes
         accepted += connections
-        let work = LeaseForecast.Work(bytesReceived: received, connectionsAccepted: accepted)
+        let work = LeaseForecast.Work(
+          bytesReceived: received, connectionsAccepted: accepted,
+          storeWaitNs: storeWaitMs * 1_000_000)
         forecast.note(work, membersHeard: members, now: now)
       }
       return forecast.needMs
@@ -40,6 +43,14 @@ struct LeaseForecastTests {
     #expect(loop.needMs(after: [10, 10], connections: 2, members: 2) == 0)
     #expect(loop.needMs(after: [10], connections: 64, members: 2) == 400)
     #expect(loop.needMs(after: [4_000], connections: 64, members: 2) == 0)
+  }
+
+  @Test("Writes that wait for the database count twice, up to a limit")
+  func slowStore() {
+    var loop = Loop()
+    #expect(loop.needMs(after: [10, 10], storeWaitMs: 200) == 400)
+    #expect(loop.needMs(after: [10], storeWaitMs: 5_000) == 750)
+    #expect(loop.needMs(after: [4_000]) == 0)
   }
 
   @Test("On a store, a slow leader keeps the lead while the lease allows", arguments: [0, 500])
