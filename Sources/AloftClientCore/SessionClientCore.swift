@@ -35,7 +35,7 @@ package final class SessionClientCore: @unchecked Sendable {
   var bytesOnTheirWay = 0
   var isPumping = false
   /// Of `requests`, in bytes.
-  var backlog = Backlog()
+  var backlog = Backlog(sharesServer: true)
   /// Of writes.
   var flight = FlightTime()
   /// The last entry of the log that some node is known to have applied.

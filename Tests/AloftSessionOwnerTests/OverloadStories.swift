@@ -9,7 +9,7 @@ struct OverloadStories {
     private(set) var refused: Int = 0
     private(set) var slowestMs: UInt64 = 0
     private(set) var waiting: [(ticket: Backlog.Ticket, since: UInt64)] = []
-    private var backlog: Backlog = .init()
+    var backlog: Backlog = .init()
     private var now: UInt64 = 0
 
     mutating func run(steps: Int, offered: Int, served: Int, patienceMs: UInt64 = 10_000) {
@@ -47,6 +47,17 @@ struct OverloadStories {
     #expect(queue.refused == 1)
     queue.run(steps: 15, offered: 20, served: 10)
     #expect(queue.refused == 1)
+  }
+
+  @Test("What a client has admitted is in time, also if others then take 30 % of its rate")
+  func sharedServer() {
+    var queue = Queue()
+    queue.backlog = Backlog(sharesServer: true)
+    while queue.refused == 0, queue.waiting.count < 2_000 {
+      queue.run(steps: 1, offered: 20, served: 10)
+    }
+    queue.run(steps: 200, offered: 0, served: 7)
+    #expect(9_000..<10_000 ~= queue.slowestMs)
   }
 
   @Test("Neither an outage nor a trickle is taken for the capacity")

@@ -46,9 +46,12 @@ package struct Backlog {
   private var overloadedUntil: UInt64 = 0
   /// The greatest patience that this overload has refused. Far more patient callers have none.
   private var refusedPatienceNs: UInt64 = 0
+  private let sharesServer: Bool
 
   /// An empty queue.
-  package init() {}
+  /// - Parameter sharesServer: whether its rate depends on others whose load it can't see, as a
+  ///   client's does. The estimate is less certain, so a burst gets two thirds of the patience.
+  package init(sharesServer: Bool = false) { self.sharesServer = sharesServer }
 
   /// Whether work is waiting, and has made slow progress for a while.
   package var isCongested: Bool { batches >= Self.batchesMin }
@@ -97,7 +100,8 @@ package struct Backlog {
     _ waitNs: UInt64, of patienceNs: UInt64, overloadedNs: UInt64, now: UInt64
   ) -> Bool {
     let isOverloaded: Bool = now < overloadedUntil && patienceNs / 2 <= refusedPatienceNs
-    if waitNs <= (isOverloaded ? overloadedNs : patienceNs / 5 * 4) { return true }
+    let burstNs: UInt64 = sharesServer ? patienceNs / 3 * 2 : patienceNs / 5 * 4
+    if waitNs <= (isOverloaded ? overloadedNs : burstNs) { return true }
     noteRefusal(patienceNs: patienceNs, now: now)
     return false
   }
