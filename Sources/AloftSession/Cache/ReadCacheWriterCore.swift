@@ -1,7 +1,8 @@
 package import AloftAtomics
 package import AloftMembership
 
-/// The home loop's side of a ``ReadCacheCore``, which explains the memory orders.
+/// The home loop's side of a ``ReadCacheCore``, which explains the memory orders. Small
+/// functions are inlined, because a call would copy it and retain all its arrays.
 package struct ReadCacheWriterCore<Memory: AtomicMemory> {
   private typealias Root = ReadCache.Root
   private typealias Word = ReadCache.Word
@@ -36,6 +37,7 @@ package struct ReadCacheWriterCore<Memory: AtomicMemory> {
   }
 
   /// Copies may be read until this time of the owner's clock; 0 suspends all reads.
+  @inline(__always)
   package func serve(until time: UInt64) {
     // A store would take the line from all readers.
     guard cache.root.loadOwn(Root.servesUntil) != UInt(time) else { return }
@@ -55,19 +57,23 @@ package struct ReadCacheWriterCore<Memory: AtomicMemory> {
   }
 
   /// Whether the session has a copy that wasn't revoked.
+  @inline(__always)
   func isCurrent(_ id: SessionID) -> Bool { currentBlock(id) != nil }
 
   /// The last use of the session's copy; nil unless it has one that wasn't revoked.
+  @inline(__always)
   func usedAtMs(_ id: SessionID) -> UInt64? {
     currentBlock(id).map { UInt64($0.loadRelaxed(Word.usedAtMs)) }
   }
 
+  @inline(__always)
   private func currentBlock(_ id: SessionID) -> Memory? {
     guard let block: Memory = cache.find(id)?.block else { return nil }
     return block.loadOwn(Word.generation) == cache.generation(of: id) ? block : nil
   }
 
   /// Whether the session has a copy, revoked or not.
+  @inline(__always)
   func contains(_ id: SessionID) -> Bool { cache.find(id) != nil }
 
   /// The size of the index.
@@ -128,7 +134,7 @@ package struct ReadCacheWriterCore<Memory: AtomicMemory> {
     let sizeClass: Int = Self.sizeClass(stateBytes: Int(block.loadOwn(Word.shape) >> 40)).number
     let entry: UInt = cache.index.loadOwn(1 + Int(position))
     giveBlock(UInt32(truncatingIfNeeded: entry), sizeClass: sizeClass)
-    Self.closeGap(at: position, in: cache.index, moved: mirror)
+    Self.closeGap(at: position, in: cache.index) { mirror($0, at: $1) }
     if let growth {
       let next: Memory = cache.root.block(at: growth.address)
       Self.closeGap(at: Self.add(entry, to: next), in: next) { _, _ in }
@@ -232,6 +238,7 @@ package struct ReadCacheWriterCore<Memory: AtomicMemory> {
   }
 
   /// An entry has come to this position of the present index.
+  @inline(__always)
   private func mirror(_ entry: UInt, at position: UInt) {
     guard let growth, position < growth.position else { return }
     Self.add(entry, to: cache.root.block(at: growth.address))

@@ -38,4 +38,12 @@ struct LoanKey: Hashable {
   init(_ id: SessionID) { self.id = id }
 
   func hash(into hasher: inout Hasher) { hasher.combine(id.low) }
+
+  // swift-format-ignore: NoLeadingUnderscores
+  /// What sets and dictionaries call. SipHash would take a tenth of a holder's write.
+  func _rawHashValue(seed: Int) -> Int {
+    let product: (high: UInt64, low: UInt64) =
+      (id.low ^ UInt64(truncatingIfNeeded: seed)).multipliedFullWidth(by: 0x9E37_79B9_7F4A_7C15)
+    return Int(truncatingIfNeeded: product.high ^ product.low)
+  }
 }
