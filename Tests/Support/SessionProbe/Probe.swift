@@ -49,6 +49,9 @@ struct Probe {
     {
       ForwardedReads.main(in: words[1], style: style)
     }
+    if words.count == 2, let place = AttachedRequests.Place(rawValue: words[0]) {
+      AttachedRequests.main(in: words[1], place: place)
+    }
     let before = rss()
     var world = World()
     world.creates()

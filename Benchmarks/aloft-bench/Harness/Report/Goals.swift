@@ -89,6 +89,9 @@ private let goalRows: KeyValuePairs<String, [GoalRow]> = [
     ("", "ratio_to_floor_openssl", .atLeast(0.95)),
     ("topic", "server_cpu_ratio_to_nchan", .atMost(1)),
   ],
+  "14-overload": [
+    ("closed-loop store=postgres", "leases_lost", .exactly(0))
+  ],
   "async": [
     ("call worker=plain", "cpu_ratio_to_go", .atMost(1.2)),
     ("echo", "cpu_ratio_to_callbacks", .atMost(1.3)),
