@@ -222,7 +222,7 @@ def large_tls_records(cluster):
 
 
 def prepared_statements(cluster):
-    """Appends are prepared, and again later. A node whose statement vanishes goes on without."""
+    """Appends are prepared. A node whose statement vanishes goes on without."""
     server = Server(log_statement="all")
     cluster.start(url(server), "--store-replicated", RELAXED, count=1)
 
@@ -232,10 +232,10 @@ def prepared_statements(cluster):
 
     with cluster.connect() as client:
         session = client.create(b"a")
-        for _ in range(1_100):
+        for _ in range(10):
             expect(client.ask("put", session, "62")[0] == 0, "a write has failed")
         used = set(names())
-        expect(2 <= len(used) < 10 and "<unnamed>" not in used, f"the statements are {used}")
+        expect(0 < len(used) < 5 and "<unnamed>" not in used, f"the statements are {used}")
         server.sql("""
             create function aloft.forget() returns trigger language plpgsql
             as $$ begin execute 'deallocate all'; return new; end $$;

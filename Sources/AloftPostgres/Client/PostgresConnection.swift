@@ -24,8 +24,8 @@ final class PostgresConnection {
   private var stalledServer: Int?
   /// The warning that the present statement's wait for the standby was cancelled.
   private var warning: String?
-  /// Nil behind a pooler, where the next transaction may be another server process's.
-  private var statements: StatementCache?
+  /// Prepared statements' names. Nil behind a pooler, which changes the server's process.
+  private var statements: [String: String]?
   private var hasLostStatement: Bool = false
   private let silenceMin: Duration
   /// How long the server may be silent. It grows with each time-out, for one that is only slow.
@@ -62,6 +62,9 @@ final class PostgresConnection {
 
   // MARK: Statements
 
+  /// Otherwise parsing and planning take most of the server's time for a small statement.
+  var isPreparing: Bool { statements != nil }
+
   /// Runs one statement, and passes its rows as they arrive, until `take` returns false.
   /// - Parameter recurs: whether the same text is run often, and is worth preparing.
   func query(
@@ -84,22 +87,17 @@ final class PostgresConnection {
   }
 
   private func preparedName(of sql: String) throws(PostgresError) -> String? {
-    guard var cache: StatementCache = statements else { return nil }
-    defer { statements = cache }
-    func finish(sent: Int32) throws(PostgresError) {
-      guard sent == 1 else { throw broken() }
-      try receive(columns: 0) { _ in true }
-    }
-    // These don't wait for a standby, so their answers say nothing about the statement's time.
+    guard isPreparing else { return nil }
+    if let name: String = statements?[sql] { return name }
+    // Behind a pooler that wasn't recognised, it must not be another client's.
+    let name: String = "aloft_\(UInt64.random(in: 0...UInt64.max))"
+    guard unsafe library.sendPrepare(handle, name, sql, 0, nil) == 1 else { throw broken() }
+    // A quick answer to this says nothing about the time that the statement needs.
     let allowed: Duration = silence
-    defer { silence = max(silence, allowed) }
-    if cache.isStale {
-      cache = StatementCache()
-      try unsafe finish(sent: library.sendQuery(handle, "deallocate all"))
-    }
-    return try cache.name(of: sql) { name throws(PostgresError) in
-      try unsafe finish(sent: library.sendPrepare(handle, name, sql, 0, nil))
-    }
+    try receive(columns: 0) { _ in true }
+    silence = allowed
+    statements?[sql] = name
+    return name
   }
 
   /// The last row of a statement that has one.
@@ -293,7 +291,7 @@ final class PostgresConnection {
       "select current_setting('transaction_read_only'), pg_backend_pid()::text", columns: 2)
     // A pooler makes up the process ID that it reports at the login.
     let isDirect: Bool = unsafe Int32(found[1].text) == library.backendPID(handle)
-    statements = isDirect && !hasLostStatement ? StatementCache() : nil
+    statements = isDirect && !hasLostStatement ? [:] : nil
     if found[0].text == "off" { return }
     let place: String = ["host", "port"].compactMap { options[$0] }.joined(separator: ":")
     throw PostgresError("the server \(place) is read-only, and a node needs the primary")

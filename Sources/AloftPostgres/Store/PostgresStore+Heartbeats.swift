@@ -16,6 +16,8 @@ extension PostgresStore {
   func beat(as caller: StoreLeader, at place: PostgresValue?) throws -> LogReading? {
     let known: [PostgresValue] = [caller.holder, caller.term, caller.last].map { .bigint($0) }
     var arguments: [PostgresValue] = known + [.bigint(caller.node.rawValue), .bigint(caller.peers)]
+    // A plan that was made for a table of one page reads all of it, also when that has grown.
+    if caller.beats % 256 == 0, connection.isPreparing { try connection.execute("discard plans") }
     if let place { arguments.append(place) }
     let sql: String = """
       with allowed as materialized (
