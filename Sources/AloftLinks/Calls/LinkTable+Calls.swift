@@ -173,8 +173,8 @@ extension LinkTable {
   // MARK: Receiving
 
   func called(
-    _ peer: LinkPeer, _ state: UnsafeMutablePointer<PeerState>, _ header: RecordHeader,
-    _ body: UnsafeRawBufferPointer
+    _ peer: LinkPeer, _ state: UnsafeMutablePointer<PeerState>, _ client: any LinkClient,
+    _ header: RecordHeader, _ body: UnsafeRawBufferPointer
   ) {
     if unsafe state.pointee.isForeign { return }
     let number = unsafe UInt64(littleEndian: body.loadUnaligned(as: UInt64.self))
@@ -186,14 +186,14 @@ extension LinkTable {
     let bytes = unsafe UnsafeRawBufferPointer(rebasing: body[16...])
     guard header.stream == options.answersStream else {
       if isReceipt(header, number) { return unsafe giveReceipt(state, call) }
-      return unsafe report(call, of: peer, state, bytes)
+      return unsafe report(call, of: peer, state, client, bytes)
     }
     if unsafe state.pointee.refusesInput {
       _ = unsafe fail(call, code: 1, UnsafeRawBufferPointer(start: nil, count: 0))
       return
     }
     unsafe calls.pointee.open.beginHandling(call)
-    unsafe report(call, of: peer, state, bytes)
+    unsafe report(call, of: peer, state, client, bytes)
     if unsafe calls.pointee.open.endHandling() { keepOpen(call, of: peer) }
   }
 
@@ -217,7 +217,7 @@ extension LinkTable {
   @inline(__always)
   private func report(
     _ call: IncomingCall, of peer: LinkPeer, _ state: UnsafeMutablePointer<PeerState>,
-    _ bytes: UnsafeRawBufferPointer
+    _ client: any LinkClient, _ bytes: UnsafeRawBufferPointer
   ) {
     guard let taker = unsafe taker.pointee,
       unsafe taker._withUnsafeGuaranteedRef({ $0.stream }) == call.stream

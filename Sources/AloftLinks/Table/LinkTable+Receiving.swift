@@ -94,9 +94,9 @@ extension LinkTable {
           fault = unsafe message(peer, state, client, header, body)
         } else if header.type == .call || header.type == .reply {
           let stream = unsafe state.pointee.inward.find(header.stream)
-          fault = unsafe streamRecord(peer, state, stream, header, body)
+          fault = unsafe streamRecord(peer, state, client, stream, header, body)
         } else {
-          fault = unsafe other(connection, peer, state, header, body)
+          fault = unsafe other(connection, peer, state, client, header, body)
         }
         if let fault {
           end(connection, .fault(fault))
@@ -118,7 +118,7 @@ extension LinkTable {
     guard unsafe header.word == stream.pointee.expected && stream.pointee.assembly == nil,
       !LinkStream.isAcknowledged(header.stream)
     else {
-      return unsafe streamRecord(peer, state, stream, header, body)
+      return unsafe streamRecord(peer, state, client, stream, header, body)
     }
     unsafe stream.pointee.expected &+= 1
     unsafe stream.pointee.hasBegun = true
@@ -163,7 +163,7 @@ extension LinkTable {
 
   /// Handles a record of a stream that isn't a small message in order.
   func streamRecord(
-    _ peer: LinkPeer, _ state: UnsafeMutablePointer<PeerState>,
+    _ peer: LinkPeer, _ state: UnsafeMutablePointer<PeerState>, _ client: any LinkClient,
     _ stream: UnsafeMutablePointer<InStream>, _ header: RecordHeader,
     _ body: UnsafeRawBufferPointer
   ) -> WireFault? {
@@ -181,9 +181,9 @@ extension LinkTable {
       unsafe counts.pointee.duplicates += 1
     case .gap(let lost):
       unsafe counts.pointee.lost += lost
-      unsafe deliver(peer, state, header, body)
+      unsafe deliver(peer, state, client, header, body)
     case .next:
-      unsafe deliver(peer, state, header, body)
+      unsafe deliver(peer, state, client, header, body)
     }
     if isAcknowledged { unsafe oweAcknowledgement(state, header.stream, stream) }
     unsafe settle(state, header.stream, stream, body.count)
@@ -200,12 +200,12 @@ extension LinkTable {
 
   /// Reports a complete message, of any type.
   func deliver(
-    _ peer: LinkPeer, _ state: UnsafeMutablePointer<PeerState>, _ header: RecordHeader,
-    _ body: UnsafeRawBufferPointer, holder: MessageBlock? = nil
+    _ peer: LinkPeer, _ state: UnsafeMutablePointer<PeerState>, _ client: any LinkClient,
+    _ header: RecordHeader, _ body: UnsafeRawBufferPointer, holder: MessageBlock? = nil
   ) {
     unsafe counts.pointee.messagesReceived &+= 1
     switch header.type {
-    case .call: unsafe called(peer, state, header, body)
+    case .call: unsafe called(peer, state, client, header, body)
     case .post: unsafe posted(peer, header, body, holder)
     case .reply, .failure: unsafe answered(peer, state, header, body)
     default:
@@ -258,13 +258,13 @@ extension LinkTable {
   @inline(never)
   private func other(
     _ connection: LinkConnection, _ peer: LinkPeer, _ state: UnsafeMutablePointer<PeerState>,
-    _ header: RecordHeader, _ body: UnsafeRawBufferPointer
+    _ client: any LinkClient, _ header: RecordHeader, _ body: UnsafeRawBufferPointer
   ) -> WireFault? {
     switch header.type {
     case .posts: return unsafe posts(peer, state, header, body)
     case .message, .call, .reply, .failure, .fragment, .post:
       let stream = unsafe state.pointee.inward.find(header.stream)
-      return unsafe streamRecord(peer, state, stream, header, body)
+      return unsafe streamRecord(peer, state, client, stream, header, body)
     case .credit: return unsafe credited(state, header)
     case .acknowledgement: return unsafe acknowledged(state, header)
     case .cancel:
@@ -273,14 +273,14 @@ extension LinkTable {
         stream: header.stream, kind: header.kind, timeout: 0)
       let known: IncomingCall = openCalls.original(of: call)
       let wasOpen: Bool = unsafe calls.pointee.open.remove(call)
-      if wasOpen || call.stream != options.answersStream { unsafe client.cancelled(peer, known) }
+      if wasOpen || call.stream != options.answersStream { client.cancelled(peer, known) }
     case .identity:
       identify(
         peer, id: NodeID(rawValue: header.kind), incarnation: Incarnation(rawValue: header.word))
-      unsafe client.identified(peer)
+      client.identified(peer)
     case .epoch:
       unsafe state.pointee.epoch = Epoch(rawValue: header.word)
-      unsafe client.identified(peer)
+      client.identified(peer)
     case .goodbye: end(connection, .peer(header.kind))
     case .heartbeat: return .misplaced
     }

@@ -45,17 +45,23 @@ package struct SessionKeys: Sendable {
   }
 
   /// Nil unless it is a text of this cluster: it may be damaged, forged, or another cluster's.
-  package func id(text: some StringProtocol) -> SessionID? {
+  @specialized(where Text == String)
+  package func id<Text: StringProtocol>(text: Text) -> SessionID? {
+    // A cookie is read in place.
+    let exact: SessionID?? = text.utf8.withContiguousStorageIfAvailable {
+      unsafe id(characters: $0)
+    }
+    if case let id?? = exact { return id }
     var text: String = Self.written(String(text))
     return text.withUTF8 { unsafe id(characters: $0) }
   }
 
   private func id(characters: UnsafeBufferPointer<UInt8>) -> SessionID? {
     guard characters.count == Self.textLength else { return nil }
-    let values: [Int8] = Self.values
     // Eight characters make 48 bits. One that is no digit makes them negative.
+    @inline(__always)
     func bits(_ part: Int) -> Int64 {
-      (0..<8).reduce(0) { $0 &<< 6 | Int64(values[Int(unsafe characters[8 &* part &+ $1])]) }
+      (0..<8).reduce(0) { $0 &<< 6 | Int64(Self.values[Int(unsafe characters[8 &* part &+ $1])]) }
     }
     let (a, b, c, d): (Int64, Int64, Int64, Int64) = (bits(0), bits(1), bits(2), bits(3))
     guard a | b | c | d >= 0 else { return nil }
@@ -91,7 +97,7 @@ package struct SessionKeys: Sendable {
     "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_".utf8)
 
   /// By character; -1 for those that aren't in the alphabet.
-  private static let values: [Int8] = (0...UInt8.max).map { Int8(value(of: $0) ?? -1) }
+  private static let values: InlineArray<256, Int8> = .init { Int8(value(of: UInt8($0)) ?? -1) }
 
   private static func value(of character: UInt8) -> Int? {
     switch character {
