@@ -245,7 +245,7 @@ let modules: [Target] = [
   // Floor 5: the rim.
   module(
     "Aloft", ["AloftAtomics", "AloftEngine", "AloftFigures", "AloftSystem", "AloftUV"] + loopLogic,
-    spans),
+    spans + [.enableExperimentalFeature("BuiltinModule")]),
   module("AloftHTTP", ["Aloft", "AloftAtomics", "AloftHTTPCodec", "AloftSystem"]),
   module("AloftDeflate", ["AloftHTTP", "AloftHTTPCodec", "CZlib"]),
   module(
@@ -552,7 +552,7 @@ let suites: [Target] = [
   suite(
     "AloftNodeSimTests",
     of: ["AloftClientCore", "AloftCluster", "AloftNodeSim", "AloftPostgres", "aloft-sim"],
-    ["AloftLog", "AloftSim", "TestSupport"] + clusterLogic),
+    ["AloftEngine", "AloftLog", "AloftSim", "TestSupport"] + clusterLogic),
   suite(
     "AloftRaftCoreTests", of: ["AloftClusterSim", "AloftRaft"],
     ["AloftMembership", "AloftSimRandom", "CAloftSystem"], tested),

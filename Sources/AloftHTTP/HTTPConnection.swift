@@ -648,6 +648,12 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
     if isEndless, mustEndSoon { exchange.task?.cancel() }
   }
 
+  /// The handler has returned, and its task goes on to other requests. This connection's end must
+  /// not cancel those.
+  func forgetTask(_ number: UInt32) {
+    if exchange.isOpen, exchange.number == number { exchange.task = nil }
+  }
+
   /// Whether an answer without an end has to come to one: nothing can follow it on the connection,
   /// or nothing of it is sent, and the next request waits.
   private var mustEndSoon: Bool { isDraining || hasInputEnded || exchange.isHead }

@@ -191,19 +191,25 @@ final class TaskHandler: HTTPHandler {
     let request = HTTPRequest(
       head: head, body: body, connection: exchange.connection, peer: exchange.peer)
     guard exchange.core.isCurrent(exchange.number) else { return }
-    // Not by `run`, whose closure would be wrapped in two more.
-    let task = Task(executorPreference: exchange.eventLoop.executor) { [respond] in
+    let respond = respond
+    let task = exchange.core.share.tasks.start(on: exchange.eventLoop) {
       do {
-        _ = exchange.respond(try await respond(request))
+        TaskHandler.succeed(exchange, try await respond(request))
       } catch {
-        Self.fail(exchange, error)
+        TaskHandler.fail(exchange, error)
       }
     }
     exchange.core.exchange.task = task
   }
 
+  static func succeed(_ exchange: HTTPExchange, _ response: HTTPResponse) {
+    exchange.core.forgetTask(exchange.number)
+    exchange.respond(response)
+  }
+
   @inline(never)
   static func fail(_ exchange: HTTPExchange, _ error: any Error) {
+    exchange.core.forgetTask(exchange.number)
     guard let error = error as? HTTPError else {
       return exchange.core.failed(exchange.number, error)
     }

@@ -13,9 +13,10 @@ import AloftHTTPCodec
 /// }
 /// let listener = try await runtime.listen(on: .init("127.0.0.1", 8080), handler: server)
 /// ```
-/// Each request runs in a task of its own, on its connection's event loop, and must not block. The
-/// task is cancelled when the client goes away. An `HTTPError` that it throws becomes the answer;
-/// any other error becomes 500, and is told to `Options.onUncaughtError`.
+/// Each request runs in a task on its connection's event loop, and must not block. The task may
+/// have run earlier requests, but has no task-local value or cancellation of theirs. It is
+/// cancelled when the client goes away. An `HTTPError` that it throws becomes the answer; any other
+/// error becomes 500, and is told to `Options.onUncaughtError`.
 ///
 /// For the hot path there is `init(_:handler:)`, whose handler is called without a task.
 public final class HTTPServer: ConnectionHandler, Sendable {

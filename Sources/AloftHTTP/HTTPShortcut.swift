@@ -25,8 +25,8 @@ extension HTTPExchange {
   /// holds, and is cancelled when the client has gone.
   package func respondInTask(_ make: @escaping @Sendable () async throws -> HTTPResponse) {
     assert(eventLoop.isCurrent, "an exchange belongs to its connection's event loop")
-    let task: Task<Void, Never> = Task(executorPreference: eventLoop.executor) {
-      do { respond(try await make()) } catch { TaskHandler.fail(self, error) }
+    let task: Task<Void, Never> = core.share.tasks.start(on: eventLoop) {
+      do { TaskHandler.succeed(self, try await make()) } catch { TaskHandler.fail(self, error) }
     }
     if core.isCurrent(number) { core.exchange.task = task } else { task.cancel() }
   }

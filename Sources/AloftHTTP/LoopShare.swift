@@ -1,3 +1,4 @@
+import Aloft
 import AloftHTTPCodec
 import AloftSystem
 
@@ -22,6 +23,8 @@ final class LoopShare: @unchecked Sendable {
   private var errorSecond = -1
   /// That of requests without one.
   private(set) lazy var noBody = HTTPBody(nil)
+  /// Made on the loop's thread, so that it shares no cache line with another loop's.
+  private(set) lazy var tasks: TaskPool = .init()
   /// The next loop's share is allocated right behind this one, and must have other cache lines.
   private let padding = InlineArray<128, UInt8>(repeating: 0)
 

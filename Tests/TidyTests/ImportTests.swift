@@ -86,7 +86,7 @@ struct ImportTests {
 
   private static func allowedAtRim(_ module: Substring) -> Set<String>? {
     switch module {
-    case "Aloft": belowWings.union(wings).union(system).union(["AloftFigures"])
+    case "Aloft": belowWings.union(wings).union(system).union(["AloftFigures", "Builtin"])
     case "AloftHTTP": system.union(["Aloft", "AloftAtomics", "AloftHTTPCodec"])
     case "AloftDeflate": system.union(["AloftHTTP", "AloftHTTPCodec", "CZlib"])
     case "AloftTLS":

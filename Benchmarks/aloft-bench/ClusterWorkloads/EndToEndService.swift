@@ -19,6 +19,8 @@ final class EndToEndService: MailboxHandler, @unchecked Sendable {
   private var style: Style = .callbacks
   /// By a client's place. Apart from `clients`, whose memory the other styles measure.
   private var cookies: [Int: String] = [:]
+  /// Those of requests with a cookie, as `HTTPServer` starts them.
+  private let tasks: TaskPool = .init()
   private var clients: [Client] = []
   private var freeClients: [Int] = []
   /// A request on its way to a worker: whose it is, then as it came.
@@ -241,18 +243,18 @@ final class EndToEndService: MailboxHandler, @unchecked Sendable {
     let body: [UInt8] = bytes.withUnsafeBytes { Array($0[Self.headBytes...]) }
     if kind == Kind.resume { cookies[place] = String(decoding: body, as: UTF8.self) }
     guard let cookie: String = cookies[place] else { return connection.reset() }
-    Task(executorPreference: loop.executor) { [self] in
+    tasks.start(on: loop) {
       do {
-        if kind == Kind.update, let session = try await sessions.session(text: cookie) {
+        if kind == Kind.update, let session = try await self.sessions.session(text: cookie) {
           try await session.put(body)
-          answer(connection, kind, nil, session.id, number, [])
-        } else if kind != Kind.update, let found = try await sessions.find(cookie) {
-          answer(connection, kind, nil, found.session.id, number, found.contents.state)
+          self.answer(connection, kind, nil, session.id, number, [])
+        } else if kind != Kind.update, let found = try await self.sessions.find(cookie) {
+          self.answer(connection, kind, nil, found.session.id, number, found.contents.state)
         } else {
-          send(connection, kind, Code.gone, nil, number, RawSpan())
+          self.send(connection, kind, Code.gone, nil, number, RawSpan())
         }
       } catch {
-        answer(connection, kind, error as? SessionFailure, nil, number, [])
+        self.answer(connection, kind, error as? SessionFailure, nil, number, [])
       }
     }
   }

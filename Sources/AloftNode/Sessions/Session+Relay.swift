@@ -1,3 +1,4 @@
+internal import Aloft
 internal import AloftAtomics
 package import AloftClientCore
 internal import AloftCluster
@@ -55,7 +56,7 @@ extension Session: ReadableSession {
       if Self.isTimeToYield() { await Task.yield() }
       return (SessionOutcome(.done), found)
     }
-    let answer: (SessionOutcome, Contents?) = unsafe await withUnsafeContinuation { task in
+    let answer: (SessionOutcome, Contents?) = unsafe await withDirectContinuation { task in
       relay.read(id, principal, wanted, milliseconds: sessions.milliseconds) {
         unsafe task.resume(returning: ($0, $1.map(Contents.init)))
       }
@@ -85,7 +86,7 @@ extension Session: ReadableSession {
     var request = SessionRequest(
       id: id, principal: principal, expected: expected, operation: operation)
     request.ownerTerm = ownerTerm
-    let outcome: SessionOutcome = unsafe await withUnsafeContinuation { task in
+    let outcome: SessionOutcome = unsafe await withDirectContinuation { task in
       sessions.node.relay.write(request, milliseconds: sessions.milliseconds) { outcome, _ in
         unsafe task.resume(returning: outcome)
       }

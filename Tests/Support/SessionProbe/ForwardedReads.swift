@@ -11,7 +11,7 @@ final class ForwardedReads: @unchecked Sendable {
     case callbacks
     /// Tasks that read one session after the other.
     case tasks
-    /// A task for each request, which finds its session by a text.
+    /// A task for each request, started as by `HTTPServer`, which finds its session by a text.
     case cookies
     /// The same with a callback, and no task.
     case cookieCallbacks = "cookie-callbacks"
@@ -22,6 +22,7 @@ final class ForwardedReads: @unchecked Sendable {
   private let sessions: Sessions
   private let ids: [SessionID]
   private let texts: [String]
+  private let tasks: TaskPool = .init()
   @exclusivity(unchecked) private var toBegin: Int = 0
   @exclusivity(unchecked) private var toEnd: Int = 0
   private var ended: (() -> Void)?
@@ -107,9 +108,10 @@ final class ForwardedReads: @unchecked Sendable {
 
   private func find() {
     guard let place: Int = nextPlace() else { return }
-    Task(executorPreference: node.eventLoop.executor) { [self] in
-      finish(bytes: (try? await sessions.find(texts[place])?.contents.state.count) ?? 0)
-      find()
+    tasks.start(on: node.eventLoop) {
+      let bytes: Int? = try? await self.sessions.find(self.texts[place])?.contents.state.count
+      self.finish(bytes: bytes ?? 0)
+      self.find()
     }
   }
 
