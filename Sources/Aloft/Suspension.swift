@@ -12,7 +12,7 @@ private func removeCancellationHandler(_ record: UInt)
 /// This function is never inlined: the handler must outlive its record, and the record lies on the
 /// task's stack, where no allocation of the caller's may come between its two ends.
 @inline(never)
-nonisolated(nonsending) func suspend<Value: Sendable>(
+nonisolated(nonsending) package func suspend<Value: Sendable>(
   _ park: (UnsafeContinuation<Value, any Error>) -> Void, onCancel: @Sendable () -> Void
 ) async throws -> Value {
   let record: UInt = addCancellationHandler(onCancel)

@@ -63,10 +63,11 @@ struct EntityStories {
   /// The last node owns all slots.
   private func withTallies(
     _ names: [String], loops: Int = 1, idleAfter: Duration = .seconds(600),
+    tls: NodeOptions.TLS? = nil,
     _ options: EntityOptions = EntityOptions(durability: .durable),
     _ body: ([Entities], [TestNode]) async throws -> Void
   ) async throws {
-    try await withCluster(names, eventLoops: loops) { nodes, _ in
+    try await withCluster(names, eventLoops: loops, tls: tls) { nodes, _ in
       try await giveAllSlots(to: nodes[nodes.count - 1], of: nodes)
       for each in nodes {
         try await each.node.entities("tally", idleAfter: idleAfter, options: options) { [notes] in
@@ -109,6 +110,25 @@ struct EntityStories {
       let unhosted: EntityReference = nodes[1].node.entities("unhosted")["x"]
       #expect(
         await code { try await unhosted.call("", within: .milliseconds(100)) } == .notAccepting)
+    }
+  }
+
+  @Test("Calls of any size, their failures and a hand-over cross links with TLS")
+  func encrypted() async throws {
+    let authority = try CertificateAuthority()
+    try authority.make("node")
+    let tls = try NodeOptions.TLS(
+      certificate: authority.read("node.pem"), privateKey: authority.read("node.key"),
+      authorities: authority.read("ca.pem"))
+    try await withTallies(["a", "b"], loops: 2, tls: tls) { tallies, nodes in
+      // A node without TLS refuses this.
+      for each in nodes { try await each.node.setCertificates(tls) }
+      let x: EntityReference = tallies[0]["x"]
+      for _ in 0..<2 { #expect(try await x.call("add save", key: "k") == "1") }
+      await #expect(throws: EntityFailure("no luck")) { try await x.call("add save luck") }
+      #expect(try await x.call(String(repeating: " ", count: 1 << 20 - 3) + "add") == "2")
+      try await giveAllSlots(to: nodes[0], of: nodes)
+      #expect(try await tallies[1]["x"].call("add save") == "3")
     }
   }
 

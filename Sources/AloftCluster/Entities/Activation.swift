@@ -22,7 +22,7 @@ final class Activation {
   let id: SessionID
   let name: EntityName
   let kind: EntityKind
-  /// It is in the host's list of those whose deadlines are checked at each tick.
+  /// It is in the host's list of those whose deadlines are checked.
   @safe @exclusivity(unchecked) var isWatched: Bool = false
   private let host: EntityHost
   @safe @exclusivity(unchecked) private var queue = EntityQueue()
@@ -133,7 +133,15 @@ final class Activation {
       }
     }
     isAdvancing = false
-    if isBusy, !isWatched { host.watch(self) }
+    if isBusy { host.watch(self, dueAt: dueAt) }
+  }
+
+  /// The first of the deadlines that `review` enforces.
+  private var dueAt: UInt64 {
+    var due: UInt64 = min(usedAt + kind.limitNs, storage?.handoverEnd ?? .max)
+    if !queue.isEmpty { due = min(due, queue.deadline) }
+    if case .call(let request) = work { due = min(due, request.deadline) }
+    return due
   }
 
   /// Ends the work that another node may be doing by now.
@@ -226,7 +234,7 @@ final class Activation {
     }
     if changes.isEmpty { return done(nil) }
     if case .alarm = work, changes.alarm != nil { work = .alarm(isReplaced: true) }
-    write(changes, reply: nil, done)
+    write(changes, reply: nil, flushed: done)
   }
 
   func finish(_ answer: EntityAnswer, _ changes: EntityWorker.Changes, of asking: EntityWorker) {
@@ -243,29 +251,32 @@ final class Activation {
       var all: EntityWorker.Changes = changes
       if case .alarm(isReplaced: false) = work, all.alarm == nil { all.alarm = .cancel }
       if all.isEmpty, key == 0 { return succeed(reply) }
-      write(all, reply: reply) { [self] error in if error == nil { succeed(reply) } }
+      write(all, reply: reply, flushed: nil)
     }
   }
 
   private var key: UInt64 { if case .call(let request) = work { request.key } else { 0 } }
 
+  /// A write with a reply ends the step.
   private func write(
-    _ changes: EntityWorker.Changes, reply: [UInt8]?, _ done: @escaping (EntityError?) -> Void
+    _ changes: EntityWorker.Changes, reply: [UInt8]?, flushed: ((EntityError?) -> Void)?
   ) {
     guard let writer: EntityStorage = storage else { preconditionFailure("a write of no worker") }
     afterWrite = []
+    let changesAlarm: Bool = changes.alarm != nil
     writer.write(changes, key: key, reply: reply) { [self] error in
-      guard storage === writer else { return done(error ?? .lost) }
+      guard storage === writer else { return flushed?(error ?? .lost) ?? () }
       let waiting: [() -> Void] = afterWrite.take() ?? []
       if let error {
         fail(error)
-      } else if case .call = work, changes.alarm != nil {
+      } else if case .call = work, changesAlarm {
         alarmFailures = 0
         alarmRetryAt = 0
       }
-      // Before `done`, which may ask for a later write.
+      // Before `flushed`, which may ask for a later write.
       for next in waiting { next() }
-      done(error)
+      flushed?(error)
+      if let reply, error == nil { succeed(reply) }
     }
   }
 

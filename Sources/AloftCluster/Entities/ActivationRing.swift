@@ -3,18 +3,24 @@ struct ActivationRing {
   private(set) var all: [Activation] = []
   /// Those before it have been visited in this round.
   private var place: Int = 0
+  /// Those that are appended after a round's end wait for the next. Otherwise a trickle of them
+  /// would keep the round going, and the others would never be visited again.
+  private(set) var isAtEnd: Bool = true
 
   var count: Int { all.count }
-  var isAtEnd: Bool { place >= all.count }
 
   mutating func append(_ activation: Activation) { all.append(activation) }
 
-  mutating func rewind() { place = 0 }
+  mutating func rewind() {
+    place = 0
+    isAtEnd = all.isEmpty
+  }
 
   /// Nil at the round's end.
   mutating func next() -> Activation? {
     if isAtEnd { return nil }
     place += 1
+    isAtEnd = place == all.count
     return all[place - 1]
   }
 

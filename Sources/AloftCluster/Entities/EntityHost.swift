@@ -13,6 +13,10 @@ package final class EntityHost {
   static var stretchNs: UInt64 { 2_000_000 }
   /// All of 100,000 idle entities are visited in four seconds.
   private static var idleVisitsPerTick: Int { 256 }
+  /// Fewer idle entities are visited no more often than this, unless their idle time is brief.
+  private static var idleRoundNs: UInt64 { 1_000_000_000 }
+  /// Busy entities are visited at their first deadline, at a change, and otherwise this often.
+  private static var watchRoundNs: UInt64 { 250_000_000 }
   /// Beyond these, alarms and stops wait, so that a burst of them can't overload the storage.
   private static var writesMax: Int { 4_096 }
   /// The table grows in so many parts, one at a time.
@@ -45,6 +49,9 @@ package final class EntityHost {
   private var isWorkScheduled: Bool = false
   private var draining: EntityDrain?
   private var stragglerCount: Int = 0
+  /// When the next rounds through `active` and `watched` are due.
+  private var idleRoundAt: UInt64 = 0
+  @safe @exclusivity(unchecked) private var watchRoundAt: UInt64 = 0
 
   init(
     _ owner: SessionOwner, _ reader: OwnerReader, _ requests: RequestDispatcher,
@@ -148,7 +155,9 @@ package final class EntityHost {
     return made
   }
 
-  func watch(_ activation: Activation) {
+  func watch(_ activation: Activation, dueAt: UInt64) {
+    watchRoundAt = min(watchRoundAt, dueAt)
+    if activation.isWatched { return }
     activation.isWatched = true
     watched.append(activation)
   }
@@ -196,7 +205,7 @@ package final class EntityHost {
     handovers.tick(now: now)
     guard !kinds.isEmpty else { return }
     checkLease(now: now)
-    visitWatched()
+    visitWatched(now: now)
     alarms.tick(nowMs: clockMs(at: now))
     work()
   }
@@ -205,6 +214,7 @@ package final class EntityHost {
 
   private func reviewAll() {
     active.rewind()
+    watchRoundAt = 0
     isReviewing = true
     scheduleWork()
   }
@@ -220,10 +230,14 @@ package final class EntityHost {
 
   private func work() {
     let isCrowded: Bool = kinds.contains { $0.workerCount > $0.options.activeMax }
-    if active.isAtEnd, !isReviewing { active.rewind() }
+    // Or entities with a short idle time could start faster than they are stopped.
+    let isBrief: Bool = kinds.contains { $0.workerCount > 0 && $0.idleNs < 4_000_000_000 }
+    let now: UInt64 = scheduler.now()
+    if active.isAtEnd, !isReviewing, isBrief || isCrowded || draining != nil || now >= idleRoundAt {
+      idleRoundAt = now + Self.idleRoundNs
+      active.rewind()
+    }
     if hasRoomForWrites || !hadLease {
-      // Or entities with a short idle time could start faster than they are stopped.
-      let isBrief: Bool = kinds.contains { $0.workerCount > 0 && $0.idleNs < 4_000_000_000 }
       let usual: Int = isBrief ? 4_096 : Self.idleVisitsPerTick
       visitActive(countMax: isReviewing || isCrowded ? 1_024 : usual)
     }
@@ -246,8 +260,13 @@ package final class EntityHost {
     }
   }
 
-  private func visitWatched() {
-    if watched.isAtEnd { watched.rewind() }
+  private func visitWatched(now start: UInt64) {
+    if watched.isAtEnd {
+      guard start >= watchRoundAt else { return }
+      // Each visit brings this forward to its entity's next deadline.
+      watchRoundAt = start + Self.watchRoundNs
+      watched.rewind()
+    }
     visit(countMax: watched.count) { now in
       guard let next: Activation = watched.next() else { return false }
       next.review(now: now)

@@ -64,14 +64,16 @@ struct EntityQueue {
   /// Sixteen of the largest messages.
   private static var bytesMax: Int { 16 << 20 }
 
+  /// The oldest one, if it found the queue empty. Most entities so never need the arrays.
+  private var head: EntityRequest?
   /// The next one last.
   private var front: [EntityRequest] = []
   private var back: [EntityRequest] = []
   private var bytes: Int = 0
+  private(set) var count: Int = 0
   /// No request has a deadline before this time.
   private(set) var deadline: UInt64 = .max
 
-  var count: Int { front.count + back.count }
   var isEmpty: Bool { count == 0 }
 
   func hasRoom(for request: EntityRequest, countMax: Int) -> Bool {
@@ -81,24 +83,27 @@ struct EntityQueue {
   mutating func append(_ request: EntityRequest) {
     deadline = isEmpty ? request.deadline : min(deadline, request.deadline)
     bytes += request.message.count
-    back.append(request)
+    if isEmpty { head = request } else { back.append(request) }
+    count += 1
   }
 
   mutating func popFirst() -> EntityRequest? {
-    if front.isEmpty {
+    if isEmpty { return nil }
+    if head == nil, front.isEmpty {
       swap(&front, &back)
       front.reverse()
     }
-    let first: EntityRequest? = front.popLast()
+    let first: EntityRequest? = head.take() ?? front.popLast()
+    count -= 1
     bytes -= first?.message.count ?? 0
     return first
   }
 
   mutating func removeAll(where isRemoved: (EntityRequest) -> Bool) -> [EntityRequest] {
-    let all: [EntityRequest] = front.reversed() + back
+    var all: EntityQueue = self
     var removed: [EntityRequest] = []
     self = EntityQueue()
-    for request in all {
+    while let request: EntityRequest = all.popFirst() {
       if isRemoved(request) { removed.append(request) } else { append(request) }
     }
     return removed

@@ -73,13 +73,19 @@ public struct EntityReference: Sendable {
     _ message: [UInt8], key: String? = nil, within limit: Duration = .seconds(10)
   ) async throws -> [UInt8] {
     let limitNs = UInt64(limit.shortLimitMilliseconds ?? .max) * 1_000_000
+    let call: EntityCall
     do throws(EntityError) {
-      let call = try EntityCall(
+      call = try EntityCall(
         name.get(), message, key: key, deadline: ClusterNode.monotonicNow() + limitNs,
         parent: EntityTask.current)
-      return try await answer(to: call).get()
     } catch {
       throw error.thrown
+    }
+    if CurrentTask.isCancelled { throw CancellationError() }
+    return unsafe try await suspend { task in
+      start(call) { unsafe task.resume(with: $0.mapError(\.thrown)) }
+    } onCancel: { [node] in
+      node.eventLoop.executeUnrefused { node.sessionsHere?.entities.calls.cancel(call) }
     }
   }
 
@@ -91,23 +97,13 @@ public struct EntityReference: Sendable {
     String(decoding: try await call(Array(text.utf8), key: key, within: limit), as: UTF8.self)
   }
 
-  nonisolated(nonsending) private func answer(to call: EntityCall) async -> EntityAnswer {
-    if Task.isCancelled { return .failure(EntityError(.cancelled, "")) }
-    let node: Node = node
-    let home: AloftEngine.EventLoop = node.eventLoop.engineLoop
-    return await withTaskCancellationHandler {
-      await Promise<EntityAnswer>.value(ended: .failure(.ended)) { promise in
-        guard home.isCurrent else {
-          return home.executeUnrefused { Self.start(call, at: node, promise) }
-        }
-        Self.start(call, at: node, promise)
-      }
-    } onCancel: {
-      home.executeUnrefused { node.sessionsHere?.entities.calls.cancel(call) }
+  private func start(_ call: EntityCall, _ answer: @escaping @Sendable (EntityAnswer) -> Void) {
+    if node.eventLoop.isCurrent, let sessions: ClusterSessions = node.sessionsHere {
+      return sessions.entities.calls.start(call, answer)
     }
-  }
-
-  private static func start(_ call: EntityCall, at node: Node, _ promise: Promise<EntityAnswer>) {
-    node.sessionsHere?.entities.calls.start(call) { promise.complete($0) }
+    let promise = Promise<EntityAnswer>(ended: .failure(.ended), answer)
+    node.eventLoop.executeUnrefused { [node] in
+      node.sessionsHere?.entities.calls.start(call) { promise.complete($0) }
+    }
   }
 }

@@ -2,6 +2,8 @@ internal import AloftAtomics
 internal import AloftCluster
 internal import AloftEngine
 
+internal import func Aloft.withDirectContinuation
+
 /// Runs an entity's handler in one task, from its first step to its last.
 @safe
 final class EntityTask: EntityBehavior, @unchecked Sendable {
@@ -64,7 +66,7 @@ final class EntityTask: EntityBehavior, @unchecked Sendable {
         handler = nil
         return unsafe finish(answer, nil)
       }
-      step = unsafe await withUnsafeContinuation { unsafe finish(answer, $0) }
+      step = unsafe await withDirectContinuation { unsafe finish(answer, $0) }
       CurrentTask.acquireResumption()
     }
   }

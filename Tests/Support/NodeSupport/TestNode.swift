@@ -17,7 +17,8 @@ package final class TestNode: Sendable {
   package init(
     _ name: String, seeds: [SocketAddress], data: String, key: [UInt8] = TestNode.key,
     eventLoops: Int = 1, timing: NodeOptions.Timing = .relaxed,
-    logEngine: NodeOptions.LogEngine? = .standard, listen: SocketAddress? = nil
+    logEngine: NodeOptions.LogEngine? = .standard, listen: SocketAddress? = nil,
+    tls: NodeOptions.TLS? = nil
   ) async throws {
     runtime = try Runtime(.init(eventLoops: eventLoops, connectionsMax: 256))
     events = Events()
@@ -25,6 +26,7 @@ package final class TestNode: Sendable {
     var options = NodeOptions(name: name, keys: [key], data: data)
     options.seeds = seeds
     options.timing = timing
+    options.tls = tls
     if let logEngine, testStore == nil { options.logEngine = logEngine }
     if let listen { options.listen = listen }
     do {
@@ -97,7 +99,7 @@ package func eventually(
 /// for dead. `body` runs once, and each of its failures counts.
 package func withCluster(
   _ names: [String], eventLoops: Int = 1, timing: NodeOptions.Timing = .relaxed,
-  logEngine: NodeOptions.LogEngine = .standard,
+  logEngine: NodeOptions.LogEngine = .standard, tls: NodeOptions.TLS? = nil,
   _ body: ([TestNode], DataDirectories) async throws -> Void
 ) async throws {
   let data: DataDirectories = try DataDirectories()
@@ -109,7 +111,7 @@ package func withCluster(
       if let first: TestNode = nodes.first { seeds = [await first.node.address] }
       let node: TestNode = try await TestNode(
         name, seeds: seeds, data: data[name], eventLoops: eventLoops, timing: timing,
-        logEngine: logEngine)
+        logEngine: logEngine, tls: tls)
       nodes.append(node)
     }
     for node in nodes {
