@@ -34,8 +34,8 @@ protocol LoopStream: AnyObject, Sendable {
   func noteCancellation()
 }
 
-/// The task can't wait on the loop after all. It has just been cancelled, or it was started by
-/// `Task.immediate` and has moved to its own executor.
+/// The task can't wait on the loop after all. It has just been cancelled, or it has moved to its
+/// actor's executor.
 private struct NotParked: Error {}
 
 extension LoopStream {

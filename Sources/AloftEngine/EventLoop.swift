@@ -272,7 +272,7 @@ package final class EventLoop: @unchecked Sendable {
     blockingJobs.loopEnded()
     roomLine.loopEnded()
     // What timers keep often keeps this loop in turn.
-    withExtendedLifetime(unsafe hot.pointee.timers.removeAll()) {}
+    for case .deadline(let call) in unsafe hot.pointee.timers.removeAll() { call.homeEnded() }
     // Nobody else serves what comes late before this thread is through with its own.
     _ = servingLate.exchange(true, ordering: .sequentiallyConsistent)
     ended.store(true, ordering: .sequentiallyConsistent)

@@ -11,7 +11,7 @@ package final class CallTicket: Sendable {
 
   init(_ call: PendingCall) { self.call = call }
 
-  deinit { call.isDropped() }
+  deinit { if isAwaited { call.isDropped() } }
 
   /// Whether the caller still waits.
   package var isAwaited: Bool { !call.isOver }

@@ -32,15 +32,6 @@ package final class PendingCall: @unchecked Sendable {
     case task(UnsafeContinuation<MessageBlock, any Error>)
   }
 
-  /// What the call's timer holds. A loop that ends releases its jobs and timers, and so this.
-  private final class Expiry: Sendable {
-    let call: PendingCall
-
-    init(_ call: PendingCall) { self.call = call }
-
-    deinit { if !call.isOver { call.fail(AloftError.runtimeClosed) } }
-  }
-
   private struct Waiter: @unchecked Sendable {
     // @unchecked: handed on whole, and called once.
     let home: EventLoop
@@ -60,7 +51,7 @@ package final class PendingCall: @unchecked Sendable {
   /// It has an `EndWatch` on its mailbox's loop.
   private let isWatching = Atomic<Bool>(false)
   @safe @exclusivity(unchecked) private var waiter: Waiter?
-  @safe @exclusivity(unchecked) private var timer: (id: TimerID, loop: EventLoop)?
+  @safe @exclusivity(unchecked) private var timer: TimerID?
   /// For error messages; nil if it isn't a call by name.
   @safe @exclusivity(unchecked) private var key: KeptKey?
 
@@ -76,24 +67,23 @@ package final class PendingCall: @unchecked Sendable {
     self.key = key
     isStarted.store(true, ordering: .sequentiallyConsistent)
     if isCancelled.load(ordering: .sequentiallyConsistent) { fail(CancellationError()) }
-    let expiry = Expiry(self)
-    if isAtHome { return startTimer(on: home, after: milliseconds, expiry) }
-    home.executeUnrefused { [self] in
-      startTimer(on: home, after: deadline.saturatingMinus(home.tick(after: 0)), expiry)
-    }
+    if isAtHome { return startTimer(on: home, at: deadline) }
+    home.executeSurely { [self] in startTimer(on: home, at: deadline) }
   }
 
-  private func startTimer(on home: EventLoop, after delay: UInt64, _ expiry: Expiry) {
-    guard !isOver, home.isRunning else { return }
-    // Without a timer, the expiry's release must not be what ends the call.
-    defer { withExtendedLifetime(expiry) {} }
-    let id: TimerID? = home.startTimer(afterMilliseconds: delay) {
-      expiry.call.fail(expiry.call.timeOutError)
-    }
-    timer = id.map { ($0, home) }
+  private func startTimer(on home: EventLoop, at deadline: UInt64) {
+    guard !isOver else { return }
+    guard home.isCurrent, home.isRunning else { return homeEnded() }
+    timer = home.startTimer(atTick: deadline, .deadline(self))
     guard timer == nil else { return }
     fail(AloftError(.timerLimit, "the event loop has no timer left for another call's deadline"))
   }
+
+  @inline(never)
+  func expire() { fail(timeOutError) }
+
+  /// Its timer will never fire.
+  func homeEnded() { fail(AloftError.runtimeClosed) }
 
   // MARK: The message's way
 
@@ -101,15 +91,19 @@ package final class PendingCall: @unchecked Sendable {
 
   func isSent(to id: MailboxID) {
     stage.store(.awaitingRoom, ordering: .relaxed)
-    receiver.store(id.rawValue, ordering: .sequentiallyConsistent)
+    receiver.store(id.rawValue, ordering: .releasing)
   }
 
   /// From here on it ends with the mailbox, whoever holds the message by then.
   func isAccepted(by id: MailboxID) {
-    stage.store(.accepted, ordering: .sequentiallyConsistent)
+    stage.store(.accepted, ordering: .relaxed)
     // Another node watches its own mailbox.
     guard !isOver, id.node == 0 else { return }
-    if let loop = EventLoop.current, loop.number == id.loop { return arrived(on: loop) }
+    if let loop = unsafe EventLoop.unretainedCurrent,
+      unsafe loop._withUnsafeGuaranteedRef({ $0.number == id.loop })
+    {
+      return unsafe loop._withUnsafeGuaranteedRef { arrived(on: $0) }
+    }
     // Released unrun by a loop that has ended.
     let watch = EndWatch { [self] _ in failWithMailbox() }
     EventLoop.withMailboxLoop(id) { [self] loop in
@@ -119,7 +113,7 @@ package final class PendingCall: @unchecked Sendable {
   }
 
   private var mailbox: MailboxID {
-    MailboxID(rawValue: receiver.load(ordering: .sequentiallyConsistent))
+    MailboxID(rawValue: receiver.load(ordering: .acquiring))
   }
 
   private func arrived(on loop: EventLoop) {
@@ -141,9 +135,8 @@ package final class PendingCall: @unchecked Sendable {
     if !isOver { fail(Self.endError(of: mailbox)) }
   }
 
-  /// Nobody holds the message any more.
+  /// Nobody holds the message any more, and it wasn't answered.
   func isDropped() {
-    guard !isOver else { return }
     guard EventLoop.isOpen(mailbox) else { return failWithMailbox() }
     fail(
       AloftError(
@@ -198,12 +191,21 @@ package final class PendingCall: @unchecked Sendable {
 
   /// After the end, on any thread: gives up its timer, its place at a name and its watch.
   package func cleanUp() {
-    if let timer = timer.take() { timer.loop.cancelTimerFromAnyThread(timer.id) }
+    if let timer: TimerID = timer.take() { Self.cancel(timer) }
     if key != nil { CallsAwaitingNames.shared.remove(self) }
     guard isWatching.load(ordering: .sequentiallyConsistent) else { return }
     isWatching.store(false, ordering: .relaxed)
     let id: MailboxID = mailbox
     EventLoop.withMailboxLoop(id) { $0.workers.ends.noteOver(mailbox: id) }
+  }
+
+  /// Finds the loop by the timer's ID, because a reference would cost two atomic operations.
+  private static func cancel(_ timer: TimerID) {
+    if let home = unsafe LoopTable.owner(loop: timer.loop) {
+      unsafe home._withUnsafeGuaranteedRef { $0.cancelTimerFromAnyThread(timer) }
+    } else {
+      _ = EventLoop.withExistingLoop(timer.loop) { $0.cancelTimerFromAnyThread(timer) }
+    }
   }
 
   // MARK: Errors

@@ -17,7 +17,7 @@ extension EventLoop {
   ) throws(AloftError) -> TimerID {
     preconditionOnLoop()
     guard unsafe hot.pointee.timers.usersCount < options.timersMax,
-      let timer = startTimer(delay, period, isUsers: true, action)
+      let timer = startTimer(tick(after: delay), period, isUsers: true, action)
     else {
       throw AloftError(
         .timerLimit,
@@ -35,20 +35,27 @@ extension EventLoop {
   ) -> TimerID? {
     let own = unsafe hot.pointee.timers.count - hot.pointee.timers.usersCount
     guard own < Self.ownTimersMax else { return nil }
-    return startTimer(delay, period, isUsers: false, .closure(action))
+    return startTimer(tick(after: delay), period, isUsers: false, .closure(action))
+  }
+
+  /// The same for a caller that has read the clock already.
+  @inline(__always)
+  func startTimer(atTick due: UInt64, _ action: consuming TimerAction) -> TimerID? {
+    let own = unsafe hot.pointee.timers.count - hot.pointee.timers.usersCount
+    guard own < Self.ownTimersMax else { return nil }
+    return startTimer(due, 0, isUsers: false, action)
   }
 
   /// Calls `action` in the next tick, by one of the `reservedTimersMax` that nobody else can take.
   func startReservedTimer(_ action: @escaping () -> Void) {
-    let timer = startTimer(1, 0, isUsers: false, .closure(action))
+    let timer = startTimer(tick(after: 1), 0, isUsers: false, .closure(action))
     precondition(timer != nil, "the wheel has room for the loop's reserved timers")
   }
 
   @inline(__always)
   private func startTimer(
-    _ delay: UInt64, _ period: UInt32, isUsers: Bool, _ action: consuming TimerAction
+    _ due: UInt64, _ period: UInt32, isUsers: Bool, _ action: consuming TimerAction
   ) -> TimerID? {
-    let due = tick(after: delay)
     let index = unsafe hot.pointee.timers.insert(period: period, isUsers: isUsers, action: action)
     guard let index else {
       return nil

@@ -22,12 +22,15 @@ package enum TimerAction {
   case closure(() -> Void)
   /// A C function and its argument, for which a closure would have to be allocated.
   case function(@convention(c) (UnsafeMutableRawPointer?) -> Void, UnsafeMutableRawPointer?)
+  /// The end of a call's time. Unlike a closure, the call is also told if the loop ends first.
+  case deadline(PendingCall)
 
   @inline(__always)
   func call() {
     switch self {
     case .closure(let closure): closure()
     case .function(let function, let context): unsafe function(context)
+    case .deadline(let call): call.expire()
     }
   }
 }
