@@ -131,7 +131,8 @@ public final class Runtime: Sendable {
   // MARK: Connecting
 
   /// Connects, on the given loop or the next in turn, and reports the connection's events to
-  /// `handler`. Returns once the connection is open; `opened` has been called by then.
+  /// `handler`. Returns once the connection is open; `opened` has been called by then. Within the
+  /// `open` of a ``Pool``, the default loop is that of the waiting borrower.
   ///
   /// - Parameters:
   ///   - address: may have a host's name, which is resolved each time. Its addresses are tried by
@@ -146,6 +147,7 @@ public final class Runtime: Sendable {
     handler: some ConnectionHandler
   ) async throws -> Connection {
     let adapter = HandlerAdapter(handler, settings: try options.validated())
+    let loop: EventLoop = ConnectionPlacement.loop(loop, of: self)
     return try await connect(to: address, from: local, on: loop, then: adapter, options.security)
   }
 

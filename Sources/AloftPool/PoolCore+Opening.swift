@@ -16,6 +16,31 @@ extension PoolCore {
     }
   }
 
+  /// Opens a resource for an event loop although nobody waits. The pool can do without it, so this
+  /// happens only within `sizeMax`, one at a time, and at an upstream that hasn't failed.
+  package mutating func openAhead(for loop: Int, now: UInt64, into actions: inout [PoolAction]) {
+    guard phase == .open, openingCount == 0, openCount + closingCount < limits.sizeMax,
+      let slot: Int = vacant.first
+    else { return }
+    let healthy: [Int] = breakers.indices.filter {
+      breakers[$0].failures == 0 && breakers[$0].permits(now: now)
+    }
+    let least: Int? = healthy.min { openPerUpstream[$0] < openPerUpstream[$1] }
+    guard let least else { return }
+    open(slot, at: least, now, &actions)
+    slots[slot].openedFor = loop
+  }
+
+  /// The event loop on which a slot's resource should be opened; nil for the next in turn. Waiters
+  /// get only their loop's share, or one burst would leave the other loops without any for good.
+  package mutating func assignLoop(to slot: Int, wanted: Int?, loops: Int) -> Int? {
+    if let ahead: Int = slots[slot].openedFor { return ahead }
+    guard let wanted else { return nil }
+    let owned: Int = slots.count { $0.openedFor == wanted && $0.state != .vacant }
+    if owned * loops < limits.sizeMax { slots[slot].openedFor = wanted }
+    return slots[slot].openedFor
+  }
+
   mutating func open(_ slot: Int, at upstream: Int, _ now: UInt64, _ actions: inout [PoolAction]) {
     if openCount + openingCount + closingCount >= limits.sizeMax { statistics.overflowed += 1 }
     slots[slot].open()
@@ -24,6 +49,7 @@ extension PoolCore {
     slots[slot].upstream = upstream
     slots[slot].begunAt = now
     slots[slot].retries = 0
+    slots[slot].openedFor = nil
     retries.lastAttemptAt = now
     if openingCount == 0 { retries.openingSince = now }
     if limits.upstreams > 1 {

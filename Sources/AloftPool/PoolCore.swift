@@ -218,6 +218,12 @@ package struct PoolCore: ~Copyable {
     check(slot, within: limits.idleCheckMax, now, &actions)
   }
 
+  /// A parked resource has come home to be used again: after its check it is shared, not parked.
+  package mutating func reactivate(_ slot: Int, now: UInt64, into actions: inout [PoolAction]) {
+    unparked(slot, now: now, into: &actions)
+    if slots[slot].idleCheck == .inBackground { slots[slot].idleCheck = nil }
+  }
+
   private mutating func park(_ slot: Int, _ now: UInt64, _ actions: inout [PoolAction]) {
     if mustClose(slot, now) { return close(slot, now, &actions) }
     setRecall(slot, limits.checksReturns || openCount > limits.sizeMax, &actions)

@@ -18,6 +18,8 @@ struct PoolSlot {
 
   private(set) var state = State.vacant
   var upstream = 0
+  /// The position of the event loop for which it was opened.
+  var openedFor: Int?
   var errand = Errand.none
   /// It comes home with each return.
   var isRecalled = false

@@ -27,6 +27,8 @@ package struct WaiterQueue: ~Copyable {
   private var wheel: TimerWheel
   /// This one and those behind it have no timers yet; 0 for none.
   private var firstUntimed: UInt32 = 0
+  /// No resource has been opened for this one and those behind it; 0 for none.
+  private var firstUnprovided: UInt32 = 0
   /// No deadline is before this. The wheel is searched only when this has passed, because finding
   /// its earliest timer takes longer than a hand-over.
   private var soonest = UInt64.max
@@ -67,6 +69,7 @@ package struct WaiterQueue: ~Copyable {
     let due = deadline / Self.tick + (deadline % Self.tick == 0 ? 0 : 1)
     count += 1
     if firstUntimed == 0 { firstUntimed = waiter.index }
+    if firstUnprovided == 0 { firstUnprovided = waiter.index }
     if due > 0 { soonest = min(soonest, due * Self.tick) }
     // An array would check at each change whether it is shared.
     var places = places.mutableSpan
@@ -101,6 +104,15 @@ package struct WaiterQueue: ~Copyable {
   /// What `reserve` was given for the longest waiter.
   package var firstContext: UInt? { first.map { places[Int($0.index)].context } }
 
+  /// The context of the waiter for which a resource is opened now: each one in turn, and nil when
+  /// all have had theirs.
+  package mutating func nextToProvideFor() -> UInt? {
+    guard firstUnprovided != 0 else { return nil }
+    let place: Place = places[Int(firstUnprovided)]
+    firstUnprovided = place.next
+    return place.context
+  }
+
   package func isWaiting(_ waiter: WaiterID) -> Bool {
     let index = Int(waiter.index)
     return index > 0 && index < places.count && places[index].isWaiting
@@ -113,6 +125,7 @@ package struct WaiterQueue: ~Copyable {
     precondition(isWaiting(waiter), "waiter \(waiter.index) doesn't wait")
     let place = places[index]
     if firstUntimed == waiter.index { firstUntimed = place.next }
+    if firstUnprovided == waiter.index { firstUnprovided = place.next }
     if place.timer.rawValue != 0 { wheel.cancel(place.timer, payload: waiter.index) }
     count -= 1
     if count == 0 { soonest = .max }

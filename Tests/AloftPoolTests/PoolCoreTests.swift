@@ -51,7 +51,7 @@ import struct TestSupport.SeededRandom
       // What is wrong already would only trap.
       if !world.complaints.isEmpty { return world.complaints }
       let slot = Int.random(in: 0..<8, using: &random)
-      switch Int.random(in: 0..<15, using: &random) {
+      switch Int.random(in: 0..<16, using: &random) {
       case 0...3:
         let timeout = Bool.random(using: &random) ? 0 : 10 * millisecond
         world.ask(caller, timeout: timeout)
@@ -78,6 +78,7 @@ import struct TestSupport.SeededRandom
       case 13:
         world.settle()
         for slot in 0..<slot { world.giveBack(slot) }
+      case 14: world.provide(slot)
       default: world.pass(.random(in: 0..<20, using: &random) * millisecond)
       }
     }

@@ -104,6 +104,17 @@ struct PoolWorld: ~Copyable {
     granted[caller] = slot
   }
 
+  /// A loop needs another resource of its own, and gets this one if it is parked.
+  mutating func provide(_ slot: Int = 0) {
+    if places[slot] == .parked {
+      places[slot] = .home
+      state.reactivate(slot, now: now, into: &actions)
+    } else {
+      state.openAhead(for: 0, now: now, into: &actions)
+    }
+    perform()
+  }
+
   mutating func evict(_ slot: Int, wasLent: Bool = true) {
     if places[slot] != .vacant, places[slot] != .closing { dead.insert(slot) }
     if strikes(.forgetsEviction) { return }

@@ -261,12 +261,13 @@ extension Runtime {
 extension Runtime {
   /// Connects, and leaves the connection to the caller: it stays open until `close` or `reset`, or
   /// until the last reference to it is released. Calls from code that doesn't run on the
-  /// connection's loop need a hop to it; the `body` of `withConnection` runs there.
+  /// connection's loop need a hop to it; the `body` of `withConnection` runs there. The default
+  /// loop is the next in turn, or within the `open` of a ``Pool`` that of the waiting borrower.
   public func connect(
     to address: SocketAddress, from local: SocketAddress? = nil,
     options: ConnectionOptions = .init(), on eventLoop: EventLoop? = nil
   ) async throws -> AsyncConnection {
-    let loop = eventLoop ?? nextEventLoop()
+    let loop = ConnectionPlacement.loop(eventLoop, of: self)
     let stream = ConnectionStream(settings: try options.validated())
     let connection = try await connect(
       to: address, from: local, on: loop, then: stream, options.security)

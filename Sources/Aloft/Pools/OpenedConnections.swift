@@ -12,6 +12,10 @@ final class OpenedConnections: Sendable {
   /// Nil once `open` has returned: tasks that it has started may connect for much longer.
   private let entries: Mutex<[Entry]?> = .init([])
 
+  let placement: ConnectionPlacement
+
+  init(_ placement: ConnectionPlacement) { self.placement = placement }
+
   func add(_ connection: AsyncConnection) {
     entries.withLock { $0?.append(Entry(connection: connection)) }
   }

@@ -19,6 +19,10 @@ internal import AloftUV
 /// or one that is idle for all, or waits. Waiters are served in order of arrival, and each gets a
 /// resource directly; while there are waiters, no later request overtakes them.
 ///
+/// **Loops**: a `Runtime.connect` within `open` that names no loop connects on the waiter's, up to
+/// that loop's share of `size`. Borrowers get an idle connection of their own loop first. A loop
+/// that borrows others' connections 1,000 times in a second gets another one, within `size`.
+///
 /// **Failures**: a resource that has been idle for half a second is checked before it is lent, and
 /// one whose borrower was cancelled is closed. A connection leaves the pool as soon as its peer
 /// closes it (``PoolResource``). While the upstream is away, requests wait for it, up to `waitMax`.
@@ -120,9 +124,11 @@ public final class Pool<Resource: Sendable>: Sendable {
       if _slowPath(notesHolders || CurrentTask.isCancelled) {
         end(held: lease, error: nil)
       } else {
-        _ = unsafe store._withUnsafeGuaranteedRef {
-          position < 0 ? $0.giveBackShared(lease) : $0.keep(lease) || $0.giveBack(lease)
+        // A closure would be inlined only into small callers.
+        @inline(__always) func giveBack(to pool: PoolStore<Resource>) -> Bool {
+          position < 0 ? pool.giveBackShared(lease) : pool.keep(lease) || pool.giveBack(lease)
         }
+        _ = unsafe store._withUnsafeGuaranteedRef(giveBack)
       }
       return value
     } catch {

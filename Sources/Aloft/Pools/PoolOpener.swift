@@ -13,8 +13,10 @@ final class PoolOpener<Resource: Sendable>: ResourceHandler<Resource>, @unchecke
     var check: (@Sendable (Resource) async -> Bool)?
 
     /// Opens a resource. Also returns what can report its state: itself, or its one connection.
-    func openAndFindWatched(_ upstream: Int) async throws -> (Resource, (any PoolResource)?) {
-      let connections = OpenedConnections()
+    func openAndFindWatched(
+      _ upstream: Int, _ placement: ConnectionPlacement
+    ) async throws -> (Resource, (any PoolResource)?) {
+      let connections = OpenedConnections(placement)
       let resource: Resource = try await OpenedConnections.$current.withValue(connections) {
         try await open(upstream)
       }
@@ -60,7 +62,8 @@ final class PoolOpener<Resource: Sendable>: ResourceHandler<Resource>, @unchecke
   }
 
   override func open(_ slot: Int, upstream: Int, of pool: PoolStore<Resource>) {
-    start(slot, of: pool, opens: true) { await self.open($0, slot, upstream, of: pool) }
+    let loop: Int? = pool.home.takeBorrowersLoop(for: slot)
+    start(slot, of: pool, opens: true) { await self.open($0, slot, upstream, of: pool, for: loop) }
   }
 
   override func retry(_ slot: Int, upstream: Int, rank: UInt8, isRequired: Bool) {
@@ -70,23 +73,31 @@ final class PoolOpener<Resource: Sendable>: ResourceHandler<Resource>, @unchecke
     else { return }
     retriesBegun += 1
     retry.start(on: pool.home.loop) {
-      await self.open($0, slot, upstream, of: pool)
+      // On the next loop in turn, because the first attempt's loop may be what hangs.
+      await self.open($0, slot, upstream, of: pool, for: nil)
       self.retriesEnded.add(1, ordering: .relaxed)
     }
   }
 
   private func open(
-    _ attempt: PoolAttempt.Try, _ slot: Int, _ upstream: Int, of pool: PoolStore<Resource>
+    _ attempt: PoolAttempt.Try, _ slot: Int, _ upstream: Int, of pool: PoolStore<Resource>,
+    for borrower: Int?
   ) async {
+    let placement = ConnectionPlacement(for: borrower, among: pool.home.loops)
     do {
-      let (resource, watched) = try await actions.openAndFindWatched(upstream)
+      let (resource, watched) = try await actions.openAndFindWatched(upstream, placement)
+      var placed: ConnectionPlacement.Outcome = placement.end()
+      // It isn't known to live on a connection that `open` has made.
+      if watched == nil { placed = .init() }
       // The attempt was abandoned, and the slot may be in use again.
       guard attempt.end() else { return await actions.close(resource) }
       unsafe pool.places[slot] = resource
+      pool.setAffinity(of: slot, to: placed.position, isPoolsChoice: placed.isPoolsChoice)
       lastError.value = nil
       watched?.joinedPool(as: PoolMember(watch: pool.watch(slot), habits: habits))
       pool.home.opened(slot)
     } catch {
+      _ = placement.end()
       guard attempt.fail() else { return }
       lastError.value = error
       pool.home.openFailed(slot)

@@ -21,6 +21,8 @@ final class PooledStream: @unchecked Sendable {
   private var exchange: Exchange = .init()
   private var unanswered: Int = 0
   private var hasUnread: Bool = false
+  /// The last words that `habits` was told get an answer. All loops would contend for its lock.
+  private var answeredWords: UInt64 = 0
   /// The last exchange after which it was lent again with writes unanswered.
   private var trusted: Exchange?
   /// Of the lease for which it is kept aside.
@@ -63,7 +65,10 @@ final class PooledStream: @unchecked Sendable {
       // A reader has outlived its lease.
       waiting = verdict.take()
       if exchange.words != 0 {
-        if exchange.reads == 0 { habits.noteAnswered(Exchange(words: exchange.words)) }
+        if exchange.reads == 0, exchange.words != answeredWords {
+          answeredWords = exchange.words
+          habits.noteAnswered(Exchange(words: exchange.words))
+        }
         if unanswered == 0 { habits.noteLongAnswer() }
       }
       exchange.reads += 1

@@ -46,12 +46,13 @@ extension LeaseTableCore {
     return .idle
   }
 
-  /// A lease of a shared resource, or from home, that ends on a loop: the loop keeps the resource.
+  /// A lease of a shared resource, or from home, that ends on a loop: the loop keeps the resource,
+  /// unless that belongs to another one.
   @inlinable
   func adopt(_ handle: LeaseHandle, by loop: Int) -> LeaseReturn {
     let slot = handle.slot
     let full = memory.loadOwn(slice(loop)) == UInt(bitPattern: share)
-    if full || isWanted(slot) { return giveBack(handle) }
+    if full || isWanted(slot) || isForeign(slot, to: loop) { return giveBack(handle) }
     let lent = LeaseWord(generation: handle.generation, holder: LeaseWord.lent)
     let kept = lent.held(by: LeaseWord.lent(by: loop))
     let found = memory.compareExchangeSequential(state(slot), lent.rawValue, kept.rawValue)

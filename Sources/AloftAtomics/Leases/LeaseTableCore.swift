@@ -63,11 +63,11 @@ public struct LeaseTableCore<Memory: AtomicMemory> {
   public static func words(slots: Int, loops: Int, share: Int) -> Int {
     let masks = (slots + 63) / 64
     return MemoryLine.roundedUp(1 + masks) + (1 + masks + slots) * MemoryLine.words
-      + loops * sliceWords(share: share)
+      + loops * sliceWords(share: share, masks: masks)
   }
 
-  private static func sliceWords(share: Int) -> Int {
-    MemoryLine.roundedUp(1 + share) + MemoryLine.words
+  private static func sliceWords(share: Int, masks: Int) -> Int {
+    MemoryLine.roundedUp(1 + share) + MemoryLine.roundedUp(1 + masks)
   }
 
   /// `memory` holds the zeroed words of these sizes. `loops` may be 0: then nobody keeps any.
@@ -81,7 +81,7 @@ public struct LeaseTableCore<Memory: AtomicMemory> {
     self.masks = wakePending + MemoryLine.words
     words = self.masks + masks * MemoryLine.words
     slices = words + slots * MemoryLine.words
-    sliceWords = Self.sliceWords(share: share)
+    sliceWords = Self.sliceWords(share: share, masks: masks)
   }
 
   // MARK: Where things are
@@ -104,9 +104,10 @@ public struct LeaseTableCore<Memory: AtomicMemory> {
   func slice(_ loop: Int) -> Int { slices &+ loop &* sliceWords }
   /// Set by home, cleared by the loop.
   @inlinable @inline(__always)
-  func flushWanted(_ loop: Int) -> Int {
-    slice(loop) &+ sliceWords &- MemoryLine.words
-  }
+  func flushWanted(_ loop: Int) -> Int { slice(loop) &+ sliceWords &- 1 }
+  /// A loop's mask of the resources that belong to other loops.
+  @inlinable @inline(__always)
+  func foreignMask(_ slot: Int, _ loop: Int) -> Int { flushWanted(loop) &- 1 &- slot &>> 6 }
 
   /// For who has just begun the first lease of a lap, with the slot's words: counts the lap, and
   /// forgets the last claim, which would else be taken for one of this lap.

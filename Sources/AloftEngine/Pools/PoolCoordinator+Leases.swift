@@ -18,6 +18,7 @@ extension PoolCoordinator {
   package func wait(_ waiter: PoolWaiter, timeout: UInt64) {
     let now = loop.driver.now()
     waiter.since = now
+    waiter.loopAddress = ThreadLocal.eventLoop
     waiter.deadline = timeout == 0 ? 0 : now &+ timeout
     table.core.beginWaiting()
     if isHere, !state.isServing { return admitHere(waiter, now) }
@@ -76,6 +77,25 @@ extension PoolCoordinator {
       let again = { home.isSharingKept.store(false, ordering: .relaxed) }
       if home.loop.startTimer(afterMilliseconds: 10, again) == nil { again() }
     }
+  }
+
+  /// Any thread: gives a loop another resource of its own, a parked one or else a new one.
+  func provide(for position: Int) {
+    onHome { home, now in
+      for slot in 0..<home.slots where !home.table.core.isForeign(slot, to: position) {
+        guard home.parked.take(slot) else { continue }
+        return home.core.reactivate(slot, now: now, into: &home.state.actions)
+      }
+      home.core.openAhead(for: position, now: now, into: &home.state.actions)
+    }
+  }
+
+  /// At home, once within the handler's `open`: the position of the loop that the resource is for.
+  package func takeBorrowersLoop(for slot: Int) -> Int? {
+    guard loops.count > 1 else { return nil }
+    let address: UInt? = core.queue.nextToProvideFor().map { PoolWaiter.loopAddress(at: $0) }
+    let wanted: Int? = loops.indices.first { unsafe addresses[$0] == address }
+    return core.assignLoop(to: slot, wanted: wanted, loops: loops.count)
   }
 
   /// The borrower of a lease that ends with it.

@@ -25,6 +25,8 @@ public final class PoolStore<Resource>: @unchecked Sendable {
   public let takesBack: Bool
   /// Set once, before a watched resource is lent.
   @usableFromInline let hasWatched: Atomic<Bool> = .init(false)
+  /// Set once, before a resource is lent that belongs to one of several loops.
+  private let hasAffinity: Atomic<Bool> = .init(false)
   @usableFromInline package let hasCheck: Bool
   /// A word that is never 0: see `LeaseSliceCore.diverted`.
   private let shut: WordBlock = .init(words: 1)
@@ -32,6 +34,7 @@ public final class PoolStore<Resource>: @unchecked Sendable {
   @usableFromInline let loops: UnsafeBufferPointer<UInt>
   @usableFromInline package let slots: Int
   package let home: PoolCoordinator
+  private let affinity: PoolAffinity
   /// Leases that the pool has taken back, less those that were returned too late. While there are
   /// any the store retains itself, because their holders will come back to it.
   private let staleLeases = Mutex<Int>(0)
@@ -46,6 +49,7 @@ public final class PoolStore<Resource>: @unchecked Sendable {
       on: loop, limits: limits, slots: slots,
       share: options.kept(loops: max(1, loop.siblings.count)), handler: handler)
     core = home.table.core
+    affinity = PoolAffinity(loops: home.loops.count)
     unsafe loops = UnsafeBufferPointer(start: home.addresses, count: home.loops.count)
     tag = LeaseHandle(pool: home.number, slot: 0, generation: 0).rawValue
     startMask = (1 << (Int.bitWidth - 1 - slots.leadingZeroBitCount)) - 1
@@ -76,6 +80,27 @@ public final class PoolStore<Resource>: @unchecked Sendable {
     return ResourceWatch(slot, of: home)
   }
 
+  // MARK: Resources that belong to a loop
+
+  /// For whoever is about to report that a slot's resource is open, on the loop at `position`.
+  package func setAffinity(of slot: Int, to position: Int?, isPoolsChoice: Bool) {
+    if position != nil, home.loops.count > 1 { hasAffinity.store(true, ordering: .relaxed) }
+    guard hasAffinity.load(ordering: .relaxed) else { return }
+    affinity.choosesLoops.store(isPoolsChoice, ordering: .relaxed)
+    core.setAffinity(of: slot, to: position)
+  }
+
+  /// As `takeShared`, but the calling loop's own resources come first.
+  @usableFromInline @inline(never)
+  func takeShared(preferring position: Int, mayOpen: Bool) -> UInt64 {
+    guard position >= 0, hasAffinity.load(ordering: .relaxed) else { return takeShared() }
+    let lease: UInt64 = core.takeShared(localTo: position)
+    guard lease == 0, core.isOpen else { return lease }
+    let needsAnother: Bool = mayOpen && affinity.countMiss(of: position, clock: home.loop)
+    if needsAnother { home.provide(for: position) }
+    return takeShared()
+  }
+
   // MARK: Taking a lease
 
   /// The calling thread's place among the pool's loops; -1 elsewhere.
@@ -101,11 +126,13 @@ public final class PoolStore<Resource>: @unchecked Sendable {
 
   /// A lease without waiting; 0 when there is none. `position` is the calling thread's.
   @inlinable @inline(__always)
-  public func tryTake(_ position: Int) -> UInt64 {
-    var lease: UInt64 = 0
-    if position >= 0 { lease = core.takeKept(by: position) }
-    if lease == 0 { lease = core.takeShared(start()) }
-    if lease == 0 { lease = takeShared() }
+  public func tryTake(_ position: Int) -> UInt64 { takeIdle(position, mayOpen: true) }
+
+  /// `mayOpen`: a resource may be opened for the loop's later requests.
+  @inlinable @inline(__always)
+  func takeIdle(_ position: Int, mayOpen: Bool) -> UInt64 {
+    var lease: UInt64 = position >= 0 ? core.takeKept(by: position) : core.takeShared(start())
+    if lease == 0 { lease = takeShared(preferring: position, mayOpen: mayOpen) }
     return lease == 0 ? 0 : lease | tag
   }
 
@@ -113,7 +140,7 @@ public final class PoolStore<Resource>: @unchecked Sendable {
   /// now, but can when it tries again.
   @inlinable @inline(__always)
   public func tryTakeAlone(_ position: Int) -> UInt64 {
-    let lease = tryTake(position)
+    let lease = takeIdle(position, mayOpen: false)
     return lease != 0 ? lease : takeAfterMiss()
   }
 
@@ -138,7 +165,7 @@ public final class PoolStore<Resource>: @unchecked Sendable {
   /// That long way to a lease, on a loop; 0 when there is none.
   @usableFromInline @inline(never)
   package func takeLocal() -> UInt64 {
-    let lease: UInt64 = isWatched ? tryTake(position()) : takeShared()
+    let lease: UInt64 = isWatched ? takeIdle(position(), mayOpen: false) : takeShared()
     return lease != 0 ? lease : takeAfterMiss()
   }
 

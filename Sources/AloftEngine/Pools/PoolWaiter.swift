@@ -13,6 +13,8 @@ open class PoolWaiter: @unchecked Sendable {
   /// Nanoseconds of the runtime's clock; 0 for none.
   @safe @exclusivity(unchecked) final var deadline: UInt64 = 0
   @safe @exclusivity(unchecked) final var since: UInt64 = 0
+  /// The address of the loop on which it began to wait, for comparisons only; 0 for none.
+  @safe @exclusivity(unchecked) final var loopAddress: UInt = 0
   /// What the pool's home calls it.
   @safe @exclusivity(unchecked) final var index: UInt32 = 0
   @safe @exclusivity(unchecked) final var generation: UInt32 = 0
@@ -59,6 +61,12 @@ open class PoolWaiter: @unchecked Sendable {
   static func acceptsDirectGrant(at address: UInt) -> Bool {
     unsafe Unmanaged<PoolWaiter>.fromOpaque(UnsafeRawPointer(bitPattern: address)!)
       ._withUnsafeGuaranteedRef { $0.acceptsDirectGrant }
+  }
+
+  /// `loopAddress` for such a word.
+  static func loopAddress(at address: UInt) -> UInt {
+    unsafe Unmanaged<PoolWaiter>.fromOpaque(UnsafeRawPointer(bitPattern: address)!)
+      ._withUnsafeGuaranteedRef { $0.loopAddress }
   }
 
   /// Any thread, once: as `PoolCoordinator.wait`, for a waiter that any thread may `cancel` at any
