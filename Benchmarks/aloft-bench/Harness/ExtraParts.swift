@@ -5,6 +5,7 @@
 package let extraParts: [String: [String]] = [
   "2-pool": [
     "callers=1", "callers=2 owner-loops", "callers=2 foreign-threads", "callers=1000",
+    "callers=64 tcp",
   ],
   "3-registry": ["names=100000", "names=1000000"],
   "4-queue": [

@@ -6,6 +6,7 @@ import InstructionMarks
 ///
 ///     async-probe OPERATION...   runs each 2,000 times, and has callgrind dump that as one part
 ///     async-probe memory         prints the bytes that waits keep, and the page faults of messages
+///     async-probe upstream       prints what requests over a pool's connections cost on two loops
 @main
 struct AsyncProbe {
   /// Not asynchronous: Valgrind 3.19 crashes where the main thread is given to Dispatch.
@@ -23,8 +24,9 @@ struct AsyncProbe {
 
   private static func run(_ word: String) async throws {
     if word == "memory" { return try await MemoryCosts.printAll() }
+    if word == "upstream" { return try await UpstreamCosts.printAll() }
     guard let operation = Operation(rawValue: word) else {
-      print("usage: async-probe memory | \(Operation.allCases.map(\.rawValue))")
+      print("usage: async-probe memory | upstream | \(Operation.allCases.map(\.rawValue))")
       exit(64)
     }
     let runtime = try Runtime(.init(eventLoops: 1, connectionsMax: 64))

@@ -12,6 +12,7 @@ enum Operation: String, CaseIterable {
   case inbox
   case queue
   case queueWait = "queue-wait"
+  case withLease = "with-lease"
   case echoAsync = "echo-async"
   case framesAsync = "frames-async"
 
@@ -63,6 +64,9 @@ enum Operation: String, CaseIterable {
         }
       }
     case .queueWait: return { try await Self.passBackAndForth(waits: $0) }
+    case .withLease:
+      let pool = try Pool(runtime, size: 16) { 1 }
+      return { for _ in 0..<$0 { _ = try await pool.withLease { $0 } } }
     case .echoAsync: return try await Self.echo(bytes, runtime, framesPerWrite: 1)
     case .framesAsync: return try await Self.echo(bytes, runtime, framesPerWrite: 16)
     }

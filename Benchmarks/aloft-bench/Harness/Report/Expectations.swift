@@ -31,6 +31,11 @@ private let poolRows: [Expectation] = [
   bar("2-pool", "foreign-threads", "ratio_to_floor_mutex", .atLeast(0.9)),  // 1.09
   .init(
     scenario: "2-pool", config: "callers=5000", figure: "p99_to_ideal_fifo", bar: .atMost(1.5)),
+  bar("2-pool", "callers=1 tcp", "cpu_ratio_to_one_loop", .atMost(1.55)),  // 0.86; quartile 1.36
+  bar("2-pool", "callers=8 tcp", "cpu_ratio_to_one_loop", .atMost(1.85)),  // 1.63
+  bar("2-pool", "callers=64 tcp", "cpu_ratio_to_one_loop", .atMost(2.5)),  // 2.12
+  bar("2-pool", "callers=64 tcp", "cpu_ratio_to_pool_per_loop", .atMost(1.75)),  // 1.48
+  bar("2-pool", "tcp", "cpu_ratio_to_pool_per_loop", .atMost(1.2)),  // 0.99
   bar("2-pool", "tcp", "lost_to_pool_pct", .atMost(10)),  // 6.6
 ]
 
@@ -49,7 +54,8 @@ private let queueRows: [Expectation] = [
   bar("4-queue", "producers=2 from=tasks", "ratio_to_go", .atLeast(0.5)),  // 0.62
   bar("4-queue", "producers=100 from=tasks", "ratio_to_go", .atLeast(0.7)),  // 0.88
   bar("4-queue", "producers=2 from=threads", "ratio_to_go", .atLeast(0.4)),  // 0.47
-  bar("4-queue", "producers=100 from=threads", "ratio_to_go", .atLeast(0.3)),  // 0.38
+  bar("4-queue", "producers=100 from=threads", "ratio_to_go", .atLeast(0.7)),  // 1.04
+  bar("4-queue", "", "ratio_to_two_threads", .atLeast(0.6)),  // 0.77
   bar("4-queue", "on-loops", "p99_ratio_to_go", .atMost(0.4)),  // 0.28
   bar("4-queue", "producers=100 from=tasks", "p99_ratio_to_go", .atMost(0.1)),  // 0.05
   .init(scenario: "4-queue", figure: "lost", bar: .exactly(0)),
@@ -235,6 +241,11 @@ private let slowDripRows: [Expectation] = [
 private let readRows: [Expectation] = [
   bar("reads", "stream", "async_to_callback", .atMost(6)),  // 5.06
   bar("reads", "", "async_to_callback", .atMost(3)),  // 1.36
+  bar("async", "call worker=plain", "cpu_ratio_to_go", .atMost(1.3)),  // 1.1
+  bar("async", "call worker=async", "cpu_ratio_to_go", .atMost(2.5)),  // 2.08
+  bar("async", "echo", "cpu_ratio_to_callbacks", .atMost(1.3)),  // 1.11
+  bar("async", "echo conns=1", "ratio_to_swiftnio", .atLeast(1.15)),  // 1.4
+  bar("async", "echo", "ratio_to_swiftnio", .atLeast(2.1)),  // 2.64
   bar("async", "", "lost", .exactly(0)),
   bar("async", "echo", "mismatched", .exactly(0)),
 ]

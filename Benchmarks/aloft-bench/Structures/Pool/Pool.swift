@@ -38,7 +38,7 @@ package struct PoolScenario: Scenario {
     parts += [1, 2, 64, 1_000, 5_000].flatMap { callers in
       [Part.ownerLoops(callers), .foreignThreads(callers)]
     }
-    parts += [.callbacks(5_000), .tcp, .tcpOnTwoLoops]
+    parts += [.callbacks(5_000), .tcp] + [1, 8, 64].map(Part.tcpOnTwoLoops)
     parts = try context.chosen(parts, name: \.config)
     let peers = PeerProgram.start([.go, .mutex], context)
     return try measureEach(parts, name: { $0.config }) { part in
@@ -51,7 +51,7 @@ package struct PoolScenario: Scenario {
         case .foreignThreads(let callers): try foreigners(callers, context)
         case .callbacks(let callers): try waiting(callers, .callbacks, context)
         case .tcp: try PoolOverTCP.measure(context)
-        case .tcpOnTwoLoops: try PoolOnTwoLoops.measure(context)
+        case .tcpOnTwoLoops(let callers): try PoolOnTwoLoops(callers: callers).measure(context)
         }
       }
       let others = contenders(peers, part, context) + floors(part, context)
@@ -99,7 +99,7 @@ package struct PoolScenario: Scenario {
     case foreignThreads(Int)
     case callbacks(Int)
     case tcp
-    case tcpOnTwoLoops
+    case tcpOnTwoLoops(Int)
 
     var callers: Int? {
       switch self {
@@ -131,7 +131,7 @@ package struct PoolScenario: Scenario {
       case .callbacks(let callers):
         "pools=128 size=16 callers=\(callers) waiting callbacks loops=2"
       case .tcp: PoolOverTCP.config
-      case .tcpOnTwoLoops: PoolOnTwoLoops.config
+      case .tcpOnTwoLoops(let callers): PoolOnTwoLoops(callers: callers).config
       }
     }
   }
