@@ -463,6 +463,11 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
   }
 
   private func closed() {
+    // The entries behind a large snapshot take long to free.
+    if member?.core.log.bytes(behind: 0, upTo: .max) ?? 0 > 32 << 20 {
+      let garbage = Locked(member.take())
+      _ = startThread { garbage.value = nil }
+    }
     (disk, member, turnEnd, loaded, unheard) = (nil, nil, nil, [], [])
     reportStopped()
   }

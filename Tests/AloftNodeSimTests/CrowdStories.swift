@@ -1,5 +1,6 @@
 import AloftClientCore
 import AloftCluster
+import AloftEngine
 import AloftLog
 import AloftMembership
 import AloftNodeSim
@@ -92,6 +93,125 @@ struct CrowdStories {
     sim.hosts[1].kill("its sessions end")
     #expect(sim.run(ms: stepMs) { ends.values.reduce(0, +) == ids.count })
     #expect(ends.count > 1)
+    #expect(sim.end().violation == nil)
+  }
+
+  @Test("One session's readers get its events, and their node's end, a part in each turn")
+  func readers() throws {
+    let sim: NodeSim = cluster(on: nil)
+    let id: SessionID = create(1, isLocal: true, in: sim)[0]
+    let followers: OutboxFollowers = try #require(sim.hosts[1].node).sessions.followers
+    let steps = StepCounter()
+    var wakes: Int = 0
+    var ends: Int = 0
+    var events: Int = 0
+    forEach(Array(repeating: id, count: 9_000), at: sim.hosts[1], in: sim) { access, id, done in
+      _ = access.attach(
+        id, from: 1, milliseconds: 20_000, { outcome, _ in done(outcome) },
+        told: { _, _ in
+          events += 1
+          steps.add(followers.wakeCount - wakes)
+          wakes = followers.wakeCount
+          // Those that have had their turn must be woken again.
+          guard events == 2_000 else { return }
+          access.write(id, .publish([2]), expected: nil, key: 0, milliseconds: 20_000) { _ in }
+        },
+        ended: { _ in
+          ends += 1
+          steps.add(1)
+        })
+    }
+    wakes = followers.wakeCount
+    write(.publish([1]), to: [id], in: sim)
+    #expect(sim.run(ms: stepMs) { events == 18_000 })
+    stop(sim.hosts[1], in: sim) { #expect(ends == 9_000) }
+    #expect(steps.largest <= 4_096)
+    #expect(sim.end().violation == nil)
+  }
+
+  /// `check` is called when the node says that it has stopped.
+  private func stop(_ host: SimHost, in sim: NodeSim, check: @escaping () -> Void) {
+    var hasStopped: Bool = false
+    host.perform { node in
+      node.stop {
+        check()
+        hasStopped = true
+      }
+    }
+    #expect(sim.run(ms: stepMs) { hasStopped })
+    host.kill("it has stopped")
+  }
+
+  @Test("A handler hears of lost slots, and of its node's end, a part in each turn")
+  func handler() {
+    let sim: NodeSim = cluster(on: .synchronous)
+    let host: SimHost = sim.hosts[1]
+    func weigh(_ weight: UInt16) {
+      host.perform { $0.request(.setWeight(name: $0.options.name, weight)) { _ in } }
+      sim.run(ms: 3_000)
+    }
+    weigh(10_000)
+    _ = create(5_000, in: sim)
+    let steps = StepCounter()
+    var running: Set<SessionID> = []
+    host.perform {
+      $0.sessions.serve { handling in
+        steps.add(1)
+        if case .started(let id, _, _, _) = handling { #expect(running.insert(id).inserted) }
+        if case .stopped(let id) = handling { #expect(running.remove(id) != nil) }
+      }
+    }
+    #expect(sim.run(ms: stepMs) { running.count > 4_500 })
+    weigh(1)
+    #expect(sim.run(ms: stepMs) { running.count < 200 })
+    weigh(10_000)
+    #expect(sim.run(ms: stepMs) { running.count > 4_500 })
+    stop(host, in: sim) { #expect(running.isEmpty) }
+    #expect(steps.largest <= 2_400)
+    #expect(sim.end().violation == nil)
+  }
+
+  /// Counts its own end.
+  private final class IdleEntity: EntityBehavior {
+    private unowned let worker: EntityWorker
+    private let ends: StepCounter
+
+    init(_ worker: EntityWorker, ends: StepCounter) {
+      self.worker = worker
+      self.ends = ends
+    }
+
+    deinit { ends.add(1) }
+
+    func perform(_ step: EntityStep) { worker.finish(.success([])) }
+    func cancel() {}
+  }
+
+  @Test("A node that stops at once ends its entities a part in each turn")
+  func entities() throws {
+    let sim: NodeSim = cluster(on: nil)
+    let steps: [StepCounter] = sim.hosts.map { _ in StepCounter() }
+    for (host, ends) in zip(sim.hosts, steps) {
+      let kind = try EntityKind("idle", idleAfter: .seconds(600), EntityOptions()) {
+        IdleEntity($0, ends: ends)
+      }
+      host.perform { try? $0.sessions.entities.add(kind) }
+    }
+    var answers: Int = 0
+    for end in stride(from: 500, through: 4_500, by: 500) {
+      sim.hosts[1].perform { node in
+        for number in end - 500..<end {
+          let call: EntityCall? = try? EntityCall(
+            EntityName(kind: "idle", name: "\(number)"), [], key: nil,
+            deadline: node.loop.machine.now() + 10_000_000_000, parent: nil)
+          if let call { node.sessions.entities.calls.start(call) { _ in answers += 1 } }
+        }
+      }
+      #expect(sim.run(ms: stepMs) { answers == end })
+    }
+    let workers: Int = try #require(sim.hosts[1].node).sessions.entities.workerCount
+    stop(sim.hosts[1], in: sim) { #expect(steps[1].total == workers) }
+    #expect(workers > 1_200 && steps[1].largest <= 1_024)
     #expect(sim.end().violation == nil)
   }
 

@@ -38,6 +38,24 @@ struct PartitionPiecesTests {
     #expect(served == [[], [2], [0, 2], [0, 1, 2], [0, 1, 2, 3]])
   }
 
+  @Test("A hand-over that is given up stores no image, frees its slots and loses nothing")
+  func abandonedHandover() throws {
+    let world = try PartitionWorld(SimJournal(), seed: 1)
+    let former: PartitionWorld.Owner = world.owners[0]
+    for slot in slots { world.append(to: slot, at: former) }
+    try world.settle()
+    for slot in slots { world.world.give(slot, to: world.owners[1].node) }
+    while former.node.applied < world.world.log.count { world.world.step(former.node) }
+    let now: UInt64 = world.world.now
+    let opening: JournalCall = try #require(former.partition.nextWrite(now: now))
+    former.partition.finishWrite(try opening.perform(on: world.journal), now: now)
+    #expect(former.partition.isHandingOver)
+    former.partition.abandonHandovers()
+    #expect(former.partition.nextTransfer(now: now) == nil && former.node.store.count == 0)
+    try world.settle()
+    #expect(try world.violations() == [] && world.stored().entries == 0)
+  }
+
   @Test("Take-overs in the smallest pieces lose and double nothing", .slowInDebug, arguments: 1...2)
   func takeovers(seed: Int) throws {
     let world = try PartitionWorld(SimJournal(), seed: UInt64(seed))

@@ -99,6 +99,59 @@ struct ScaleStories {
     #expect(owner.expiries == 16_000 && world.history(of: topic) == 2..<2)
   }
 
+  private func restoreOwnSnapshot() throws {
+    var restorer = SessionRestorer(limits: world.limits)
+    store.beginSnapshot()
+    while let piece: [UInt8] = store.nextPiece() {
+      try piece.withUnsafeBytes { try restorer.take($0) }
+    }
+    let node: WorldNode = world.nodes[0]
+    owner.restore(try restorer.finish(), now: world.now)
+    owner.clusterChanged(
+      node.cluster, index: UInt64(node.applied), identity: node.identity, now: world.now)
+  }
+
+  @Test("Local sessions and attachments pass snapshots a part at a time", arguments: [1, 2])
+  func inheritance(snapshots: Int) throws {
+    let writer: ReadCacheWriter = owner.makeReadCache()
+    let connection = SessionConnection(
+      node: owner.identity.id, incarnation: owner.identity.incarnation, number: 1)
+    let stored: [SessionID] = (0..<2_500).map(id)
+    let locals: [SessionID] = (1...3_000).map {
+      SessionID(high: $0, low: $0 << 32, localTo: owner.identity.id)
+    }
+    func perform(_ operation: SessionOperation, on id: SessionID) {
+      let request = SessionRequest(id: id, principal: tenant, operation: operation)
+      #expect(owner.submit(request, token: 0, now: world.now)?.code == .done)
+    }
+    write(stored.indices) { creation($0, by: tenant) }
+    for id in stored { _ = owner.attach(id, by: tenant, connection, now: world.now) }
+    let options = SessionOptions(durability: .local, idleTimeoutMs: 60_000)
+    for id in locals {
+      perform(.create(options, name: [], state: [1]), on: id)
+      owner.cache(id)
+    }
+    for _ in 0..<snapshots { try restoreOwnSnapshot() }
+    #expect(store.isInheriting && store.work.recordsInherited < 1_100)
+    perform(.append([2]), on: locals[2_998])
+    perform(.close, on: locals[2_999])
+    #expect(owner.detach(stored[2_499], connection, now: world.now))
+    let listed: [SessionID] = store.list(principal: tenant)
+    #expect(listed.count == 5_499 && Set(listed) == Set(stored + locals.dropLast()))
+    for _ in 0..<30 {
+      let before: Int = store.work.recordsInherited
+      _ = owner.tick(now: world.now)
+      // A step, and the records that the sweep for last uses looks at.
+      #expect(store.work.recordsInherited - before < 1_400)
+    }
+    #expect(!store.isInheriting && store.list(principal: tenant) == listed)
+    #expect(store.find(locals[2_998]).map { store.state($0) } == [1, 2] && writer.core.count == 0)
+    let attached: [Int] = stored.compactMap(store.find).map { owner.connections($0).count }
+    #expect(attached == Array(repeating: 1, count: 2_499) + [0])
+    for _ in 0..<4 { world.skip(seconds: 50) }
+    #expect(store.count - store.tombstones == stored.count)
+  }
+
   @Test("A store holds more sessions than its own limit, as others' limits may allow")
   func number() throws {
     #expect(SessionLimits().sessionsMax * 256 >= 256 << 30)

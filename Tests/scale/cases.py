@@ -50,6 +50,16 @@ def attachments(lab: Lab, count: int = 200_000) -> None:
     check_turns(program)
 
 
+def crowd(lab: Lab, count: int = 300_000) -> None:
+    """One session has many readers, a handler has many sessions, and then their node stops."""
+    program = Driver(lab).do("create", count).do("attach", count, window=100)
+    program.do("follow", count, window=100).do("publish", count).do("serve", count)
+    program.do("stop", 2 * count)
+    # The node is freed after its last call.
+    time.sleep(1)
+    check_turns(program)
+
+
 def expiry(lab: Lab, count: int = 500_000) -> None:
     """Nearly all sessions end, and the others are spread over all pages."""
     fixed = lab.restore(count, end=int(time.time()))
@@ -95,7 +105,9 @@ def writers(lab: Lab, count: int = 300_000) -> None:
     check_turns(node)
 
 
-CASES = {each.__name__: each for each in (join, tenant, attachments, expiry, number, writers)}
+CASES = {
+    each.__name__: each for each in (join, tenant, attachments, crowd, expiry, number, writers)
+}
 
 
 def main() -> int:

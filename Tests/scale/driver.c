@@ -5,6 +5,9 @@
 //
 // Each line of its input is `VERB COUNT WINDOW`, with `create`, `put`, `get`, `attach`, `list`,
 // `save`, `load`, or at a node `release`. The answer is the number that succeeded, or was listed.
+// `follow` attaches to the first session, and `publish` waits until so many have got its event.
+// At a node, `serve` waits until a handler has so many sessions, and `stop` answers with the number
+// of those and of followers that were told before the node's end.
 #include <aloft.h>
 #include <aloft_node.h>
 #include <semaphore.h>
@@ -13,6 +16,7 @@
 #include <string.h>
 
 enum { IDS_MAX = 1 << 20, TIMEOUT_MS = 300000 };
+static aloft_node *node;
 static aloft_sessions *sessions;
 static char verb[16], state[200], ids[IDS_MAX][ALOFT_SESSION_ID_SIZE];
 static long id_count, total, window, begun, ended, succeeded;
@@ -39,6 +43,26 @@ static void done(int status, const aloft_session_result *result, void *context) 
   }
 }
 
+static void count_one(void) {
+  if (++succeeded == total) sem_post(&finished);
+}
+
+static void on_published(uint64_t number, const void *data, size_t length, void *context) {
+  count_one();
+}
+
+static void on_served(aloft_node *node, const aloft_session_result *session, int is_new,
+                      void *context) {
+  count_one();
+}
+
+static void on_unserved(aloft_node *node, const aloft_session_result *session, void *context) {
+  succeeded++;
+}
+
+static void on_ended(int status, void *context) { succeeded++; }
+static void on_stopped(aloft_node *node, int status, void *context) { sem_post(&finished); }
+
 static int request(long number) {
   aloft_session_options options = {sizeof options, ALOFT_DURABILITY_DURABLE,
                                    .idle_timeout_ms = 86400000};
@@ -46,6 +70,8 @@ static int request(long number) {
     return aloft_session_create(sessions, NULL, state, sizeof state, &options, done, NULL);
   }
   if (is("list")) return aloft_session_list(sessions, NULL, done, NULL);
+  aloft_attachment_callbacks reader = {sizeof reader, on_published, on_ended};
+  if (is("follow")) return aloft_session_attach(sessions, ids[0], 1, &reader, done, NULL, NULL);
   const char *id = ids[number % id_count];
   if (is("get")) return aloft_session_get(sessions, id, ALOFT_SESSION_LATEST, done, NULL);
   if (is("attach")) return aloft_session_attach(sessions, id, 1, NULL, done, NULL, NULL);
@@ -64,10 +90,9 @@ static void on_event(aloft_node *node, const aloft_node_event *event, void *cont
 static void open_sessions(aloft_runtime *runtime, char **words) {
   aloft_node_key key = {words[1], strlen(words[1])};
   if (strcmp(words[2], "node") == 0) {
-    aloft_node *node;
     aloft_node_options options = {sizeof options, words[3], words[3], &key, NULL, 1,
                                   .timing = ALOFT_TIMING_RELAXED, .join_timeout_ms = TIMEOUT_MS};
-    aloft_node_callbacks callbacks = {sizeof callbacks, on_event};
+    aloft_node_callbacks callbacks = {sizeof callbacks, on_event, .on_stopped = on_stopped};
     check(aloft_node_join(runtime, &options, &callbacks, NULL, &node));
     sem_wait(&accepting);
     check(aloft_node_sessions(node, "tenant", TIMEOUT_MS, &sessions));
@@ -78,6 +103,14 @@ static void open_sessions(aloft_runtime *runtime, char **words) {
   aloft_client_options options = {sizeof options, (const char *const *)words + 3, token,
                                   .addresses_count = 1, .timeout_ms = TIMEOUT_MS};
   check(aloft_client_connect(runtime, &options, &sessions));
+}
+
+static int begin(aloft_runtime *runtime) {
+  aloft_session_handler handler = {sizeof handler, on_served, .on_stopped = on_unserved};
+  if (is("serve")) return aloft_node_serve_sessions(node, &handler, NULL);
+  if (is("publish")) return aloft_session_publish(sessions, ids[0], "e", 1, NULL, NULL);
+  if (is("stop")) return aloft_node_stop(node);
+  return aloft_execute(runtime, 0, pump, NULL);
 }
 
 int main(int count, char **words) {
@@ -97,7 +130,7 @@ int main(int count, char **words) {
     } else if (is("release")) {
       succeeded = aloft_sessions_destroy(sessions) == 0;
     } else {
-      check(aloft_execute(runtime, 0, pump, NULL));
+      check(begin(runtime));
       sem_wait(&finished);
     }
     printf("%ld\n", succeeded);

@@ -17,12 +17,11 @@ package final class EventFeed: Sendable {
   private struct State {
     var ring: EventRing
     var end: SessionCode?
-    var waiters: [UInt64: Promise<Void>] = [:]
+    var waiters = FeedWaiters()
   }
 
   /// What a task takes at a time: at most 86 events, after which it lets others run.
   package static let taskBatchBytes: Int = 4 << 10
-  private static let wakesPerTurn: Int = 256
 
   private let state: Mutex<State>
   private let waits = Atomic<UInt64>(0)
@@ -96,30 +95,19 @@ package final class EventFeed: Sendable {
         isReady = state.withLock { state in
           let hasNews: Bool = position < state.ring.start || state.ring.hasEvents(from: position)
           if hasNews || state.end != nil || Task.isCancelled { return true }
-          state.waiters[number] = promise
+          state.waiters.add(promise, number: number)
           return false
         }
         if isReady { promise.complete(()) }
       }
     } onCancel: {
-      state.withLock { $0.waiters.removeValue(forKey: number) }?.complete(())
+      state.withLock { $0.waiters.remove(number) }?.complete(())
     }
     if isReady { await Task.yield() }
   }
 
   /// Ends all waits.
   package func wakeAll() {
-    let waiters: [UInt64: Promise<Void>] = state.withLock { exchange(&$0.waiters, with: [:]) }
-    if !waiters.isEmpty { Self.wake(ArraySlice(waiters.values)) }
-  }
-
-  private static func wake(_ waiters: ArraySlice<Promise<Void>>) {
-    guard waiters.count > wakesPerTurn, let loop = EventLoop.current else {
-      for waiter in waiters { waiter.complete(()) }
-      return
-    }
-    wake(waiters.prefix(wakesPerTurn))
-    loop.executeUnrefused { wake(waiters.dropFirst(wakesPerTurn)) }
-    loop.endTurnEarly()
+    state.withLock { exchange(&$0.waiters, with: FeedWaiters()) }.wake()
   }
 }

@@ -130,8 +130,10 @@ package final class NodeDeparture: DepartingNode {
     if let node, !node.isStopped {
       node.sessions.scheduler.stop()
       node.sessions.entities.stop()
+      while node.sessions.entities.abortSome() {}
       node.farewell.giveUp()
     }
+    node?.sessions.teardown.finishNow()
     let told: (() -> Void)? = onLoopEnds
     forgetProgram()
     told?()

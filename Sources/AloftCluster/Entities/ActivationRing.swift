@@ -16,6 +16,11 @@ struct ActivationRing {
     isAtEnd = all.isEmpty
   }
 
+  mutating func popLast() -> Activation? {
+    defer { place = min(place, all.count) }
+    return all.popLast()
+  }
+
   /// Nil at the round's end.
   mutating func next() -> Activation? {
     if isAtEnd { return nil }

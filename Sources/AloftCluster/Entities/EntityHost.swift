@@ -20,7 +20,8 @@ package final class EntityHost {
   /// Beyond these, alarms and stops wait, so that a burst of them can't overload the storage.
   private static var writesMax: Int { 4_096 }
   /// The table grows in so many parts, one at a time.
-  private static var shardCount: Int { 64 }
+  private static var shardCount: Int { 1_024 }
+  private static var abortsPerTurn: Int { 512 }
 
   let owner: SessionOwner
   let links: LinkTable
@@ -255,7 +256,7 @@ package final class EntityHost {
       guard let next: Activation = active.next() else { return false }
       next.review(now: now)
       if next.kind.workerCount > next.kind.options.activeMax { next.evict(now: now) }
-      if next.isSpent(now: now) { forget(next) }
+      if next.isSpent(now: now), active.remove(next) { forget(next) }
       return true
     }
   }
@@ -286,7 +287,6 @@ package final class EntityHost {
   }
 
   private func forget(_ spent: Activation) {
-    guard active.remove(spent) else { return }
     let shard: Int = Int(spent.id.place) % Self.shardCount
     table[shard][spent.id] = nil
     if table[shard].isEmpty { table[shard] = [:] }
@@ -316,9 +316,23 @@ package final class EntityHost {
       if workerCount > 0 { reviewAll() }
     }
     guard let over: EntityDrain = draining, workerCount == 0 || now >= over.end else { return }
+    if workerCount > 0, active.count > Self.abortsPerTurn {
+      _ = abortSome()
+      return
+    }
     draining = nil
     for activation in workerCount > 0 ? active.all : watched.all { activation.abort() }
     for next in over.waiting { next() }
+  }
+
+  /// Ends some entities without their last step. Returns whether more are left.
+  func abortSome() -> Bool {
+    for _ in 0..<Self.abortsPerTurn {
+      guard let last: Activation = active.popLast() else { return false }
+      forget(last)
+      last.abort()
+    }
+    return true
   }
 
   /// A worker goes on with a step that was given up.
@@ -327,14 +341,12 @@ package final class EntityHost {
     worker.onLateFinish = { [self] in stragglerCount -= 1 }
   }
 
-  /// The node or its loop has ended.
+  /// The node or its loop has ended. The idle entities are left to ``abortSome()``.
   func stop() {
     assert(scheduler.hasStopped)
     if !kinds.isEmpty { scheduler.loop.shutdown.noteCutOff(\.tasks, stragglerCount) }
-    let left: [Activation] = active.all
+    let left: [Activation] = watched.all
     kinds = []
-    table = Array(repeating: [:], count: Self.shardCount)
-    active = ActivationRing()
     watched = ActivationRing()
     for activation in left { activation.abort() }
     calls.stop()

@@ -438,7 +438,7 @@ package final class ClusterNode: @unchecked Sendable {
   private func finished() {
     (log, storeLog) = (nil, nil)
     storeCopy?.cancel()
-    closeStore { self.closed() }
+    closeStore { self.sessions.teardown.then(self.closed) }
   }
 
   private func closed() {

@@ -16,6 +16,9 @@ struct ChunkedQueue<Element> {
     count += 1
   }
 
+  /// Removes the first thousand or so.
+  mutating func dropChunk() { for _ in 0..<min(count, Self.chunkLength) { _ = popFirst() } }
+
   mutating func popFirst() -> Element? {
     guard count > 0 else { return nil }
     if front.isEmpty {

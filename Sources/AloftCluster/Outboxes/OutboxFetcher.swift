@@ -66,17 +66,29 @@ final class OutboxFetcher {
     }
   }
 
-  func stop() { (queue, waiting) = (.init(), .init()) }
+  /// After the node's end.
+  func dropSome() {
+    for _ in 0..<Self.backlogMax {
+      guard let fetch: Fetch = queue.popFirst() else { return }
+      waiting[fetch] = nil
+    }
+  }
 
   private func send(_ fetch: Fetch, for followers: [(OutboxReading) -> Void]) {
     inFlight += 1
     let deadline: UInt64 = scheduler.now() + Self.patienceNs
     requests.query(fetch.query, fetch.id, fetch.principal, deadline: deadline) {
       [self] outcome, view in
-      inFlight -= 1
-      let reading: OutboxReading = SessionWire.reading(outcome, view)
-      for done in followers where !scheduler.hasStopped { done(reading) }
-      if !queue.isEmpty { scheduler.due() }
+      pass(SessionWire.reading(outcome, view), to: followers[...])
     }
+  }
+
+  private func pass(_ reading: OutboxReading, to followers: ArraySlice<(OutboxReading) -> Void>) {
+    for done in followers.prefix(Self.backlogMax) where !scheduler.hasStopped { done(reading) }
+    guard followers.count <= Self.backlogMax else {
+      return scheduler.inNextTurn { self.pass(reading, to: followers.dropFirst(Self.backlogMax)) }
+    }
+    inFlight -= 1
+    if !queue.isEmpty { scheduler.due() }
   }
 }

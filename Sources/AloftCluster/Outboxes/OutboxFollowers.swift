@@ -12,13 +12,16 @@ import AloftSession
 /// once a turn, and the follower fetches. It also fetches whenever it may have missed a wake: after
 /// attaching, and after a new link.
 package final class OutboxFollowers {
-  /// Why all followers are visited, a part at each tick.
+  /// Why followers are visited, a part at a time.
   private enum Walk: Equatable {
     case linkUp(NodeID)
     case restored
     /// Later attachments are to the sessions of that node's next process.
     case keeperEnded(NodeID, lastSerial: UInt64)
     case cutOff
+    case stopped
+    /// Only for the followers of one attachment, whose session has news.
+    case news
   }
 
   /// A node that is cut off hears of no event and no logout. After this time, which is much longer
@@ -27,6 +30,8 @@ package final class OutboxFollowers {
   /// A tick's limits: the attachments that walks pass, and the followers that are ended or woken.
   private static let visitsPerTick: Int = 8_192
   private static let handledPerTick: Int = 1_024
+  /// An attachment with so few followers isn't worth a cursor.
+  private static let fewFollowers: Int = 4
   /// Owners of earlier releases wake nobody for their `local` sessions.
   private static let pollNs: UInt64 = 250_000_000
   /// A node that was declared dead may only be slow, and return with its `local` sessions.
@@ -34,6 +39,8 @@ package final class OutboxFollowers {
 
   /// How often a follower has looked into this node's copy.
   @safe @exclusivity(unchecked) private(set) var lookCount: UInt64 = 0
+  /// How often one was told of news.
+  @safe @exclusivity(unchecked) package private(set) var wakeCount: Int = 0
   private let owner: SessionOwner
   private let reader: OwnerReader
   private let requests: RequestDispatcher
@@ -46,6 +53,11 @@ package final class OutboxFollowers {
   private var count: Int = 0
   private var restoreCount: UInt32 = 0
   private var walks: [(purpose: Walk, cursor: UInt32?)] = []
+  /// Attachments with more followers than a turn could visit.
+  private var crowds: ChunkedQueue<(cursor: FollowerCursor, purpose: Walk)> = .init()
+  /// By their numbers, those that are being told of news, and whether there is further news.
+  private var wakingCrowds: ShardedDictionary<UInt64, Bool> = .init()
+  private var areCrowdsScheduled: Bool = false
   private var deliveries: EventDeliveries
   private var paused: ChunkedQueue<OutboxFollower> = .init()
   private var polling: ChunkedQueue<(follower: OutboxFollower, at: UInt64)> = .init()
@@ -168,10 +180,10 @@ package final class OutboxFollowers {
   }
 
   func turnEnds() {
+    var left: Int = EventDeliveries.eventsPerTurn
     for id in store.watched.take() {
-      for follower in attachments.table.followers(of: id) {
-        follower.isWoken = true
-        if follower.stage == .idle { schedule(follower) }
+      for attachment in attachments.table.attachments(to: id) {
+        visit(attachment, for: .news, left: &left)
       }
     }
     store.watched.isOn = count > 0 || !fetcher.isEmpty
@@ -219,17 +231,24 @@ package final class OutboxFollowers {
     return requests.hasAllSessions || membership.hasLostMost(since: since)
   }
 
-  /// The node has ended, and with it the access to the sessions.
+  /// The node has ended, and with it the access to the sessions. ``endSome()`` must follow.
   func stop() {
-    var cursor: UInt32? = 0
-    let all: [OutboxFollower] = followers(at: &cursor, buckets: .max)
-    attachments.stop()
-    for follower in all { end(follower, .notAccepting) }
-    fetcher.stop()
-    deliveries = EventDeliveries(scheduler.loop.machine)
-    paused = .init()
-    polling = .init()
     walks = []
+    begin(.stopped)
+  }
+
+  /// Returns whether more is left.
+  func endSome() -> Bool {
+    walkOn()
+    visitCrowds()
+    guard walks.isEmpty, crowds.isEmpty else { return true }
+    fetcher.dropSome()
+    for _ in 0..<Self.handledPerTick where !deliveries.isEmpty { _ = deliveries.popFirst() }
+    paused.dropChunk()
+    polling.dropChunk()
+    let hasAttachments: Bool = attachments.forgetSome()
+    return hasAttachments || !fetcher.isEmpty || !deliveries.isEmpty || !paused.isEmpty
+      || !polling.isEmpty
   }
 
   // MARK: Walks
@@ -239,23 +258,62 @@ package final class OutboxFollowers {
     if count > 0 { walks.append((purpose, 0)) }
   }
 
-  private func followers(at cursor: inout UInt32?, buckets: Int) -> [OutboxFollower] {
-    var all: [OutboxFollower] = []
-    for attachment in attachments.table.scan(&cursor, buckets: buckets) {
-      attachment.listFollowers(in: &all)
-    }
-    return all
-  }
-
   /// The walks take turns.
   private func walkOn() {
     let step: Int = 256
-    var handled: Int = 0
-    for _ in 0..<Self.visitsPerTick / step where handled < Self.handledPerTick && !walks.isEmpty {
+    var left: Int = Self.handledPerTick
+    for _ in 0..<Self.visitsPerTick / step where left > 0 && !walks.isEmpty {
       var walk: (purpose: Walk, cursor: UInt32?) = walks.removeFirst()
-      let found: [OutboxFollower] = followers(at: &walk.cursor, buckets: step)
+      let found: [Attachment] = attachments.table.scan(&walk.cursor, buckets: step)
       if walk.cursor != nil { walks.append(walk) }
-      for follower in found { handled += visit(follower, for: walk.purpose) ? 1 : 0 }
+      for attachment in found { visit(attachment, for: walk.purpose, left: &left) }
+    }
+  }
+
+  /// Visits its followers now if `left` allows that, and otherwise in later turns.
+  private func visit(_ attachment: Attachment, for purpose: Walk, left: inout Int) {
+    guard let all: [OutboxFollower] = attachment.followers(countMax: max(left, Self.fewFollowers))
+    else {
+      left = 0
+      return addCrowd(attachment, for: purpose)
+    }
+    for follower in all {
+      let isConcerned: Bool = visit(follower, for: purpose)
+      if isConcerned || all.count > Self.fewFollowers { left -= 1 }
+    }
+  }
+
+  private func addCrowd(_ attachment: Attachment, for purpose: Walk) {
+    if purpose == .news {
+      let isUnderWay: Bool = wakingCrowds[attachment.number] != nil
+      wakingCrowds[attachment.number] = isUnderWay
+      if isUnderWay { return }
+    }
+    crowds.append((FollowerCursor(in: attachment), purpose))
+    visitCrowdsLater()
+  }
+
+  private func visitCrowdsLater() {
+    guard !crowds.isEmpty, !areCrowdsScheduled else { return }
+    areCrowdsScheduled = true
+    scheduler.inNextTurn { [self] in
+      visitCrowds()
+      areCrowdsScheduled = false
+      visitCrowdsLater()
+    }
+  }
+
+  private func visitCrowds() {
+    for _ in 0..<Self.handledPerTick {
+      guard let (cursor, purpose) = crowds.first else { return }
+      if let follower: OutboxFollower = cursor.next() {
+        _ = visit(follower, for: purpose)
+        continue
+      }
+      _ = crowds.popFirst()
+      guard purpose == .news else { continue }
+      let hasMoreNews: Bool? = wakingCrowds.removeValue(forKey: cursor.attachment.number)
+      if hasMoreNews == true { wake(cursor.attachment.id) }
     }
   }
 
@@ -263,6 +321,11 @@ package final class OutboxFollowers {
   private func visit(_ follower: OutboxFollower, for purpose: Walk) -> Bool {
     let id: SessionID = follower.key.id
     switch purpose {
+    case .news:
+      wakeCount += 1
+      follower.isWoken = true
+      if follower.stage == .idle { schedule(follower) }
+    case .stopped: end(follower, .notAccepting)
     case .restored: wake(id)
     case .linkUp(let node):
       guard !hasCopy(of: id), owner.server(of: id) == node else { return false }
@@ -271,6 +334,7 @@ package final class OutboxFollowers {
       guard id.localNode == node, follower.attachment.serial <= lastSerial else { return false }
       end(follower, .closed)
     case .cutOff:
+      guard refusingSince != nil else { return false }
       // An attachment that only keeps its session alive stays.
       guard follower.next != .max || follower.key.isPassive, id.localNode != owner.identity.id
       else { return false }
@@ -299,8 +363,7 @@ package final class OutboxFollowers {
   /// When the loop has checked its sockets again.
   private func serveLater() {
     guard !deliveries.isEmpty, !exchange(&deliveries.isScheduled, with: true) else { return }
-    scheduler.loop.endTurnEarly()
-    scheduler.after(milliseconds: 0) { [self] in
+    scheduler.inNextTurn { [self] in
       deliveries.begin(scheduler.loop.turnTime)
       while deliveries.hasTime(in: scheduler.loop.turnTime), let follower = deliveries.popFirst() {
         if follower.stage == .due { serve(follower) }
@@ -318,6 +381,7 @@ package final class OutboxFollowers {
   }
 
   private func serve(_ follower: OutboxFollower) {
+    if scheduler.hasStopped { return end(follower, .notAccepting) }
     follower.stage = .busy
     // What it has fetched is dropped without room, so that a slow reader costs only its position.
     let found: OutboxReading? = follower.found.take()

@@ -43,11 +43,11 @@ struct AttachmentTable {
     first(at: Self.hash(key.id)) { $0.isShared && !$0.isOver && $0.key == key }
   }
 
-  func followers(of id: SessionID) -> [OutboxFollower] {
-    var all: [OutboxFollower] = []
+  func attachments(to id: SessionID) -> [Attachment] {
+    var all: [Attachment] = []
     var next: Attachment? = buckets[bucket(Self.hash(id))]
     while let attachment: Attachment = next {
-      if attachment.id == id { attachment.listFollowers(in: &all) }
+      if attachment.id == id { all.append(attachment) }
       next = attachment.nextInTable
     }
     return all

@@ -54,14 +54,17 @@ package final class Attachment {
     follower.later = nil
   }
 
-  /// Appends them in the order in which they came.
-  func listFollowers(in all: inout [OutboxFollower]) {
+  /// In the order in which they came; nil if they are more, which takes a ``FollowerCursor``.
+  func followers(countMax: Int) -> [OutboxFollower]? {
+    var all: [OutboxFollower] = []
     var next: OutboxFollower? = lastFollower
-    while let earlier: OutboxFollower = next?.earlier { next = earlier }
     while let follower: OutboxFollower = next {
+      guard all.count < countMax else { return nil }
       all.append(follower)
-      next = follower.later
+      next = follower.earlier
     }
+    all.reverse()
+    return all
   }
 
   /// They refer to it and to each other.
@@ -131,6 +134,7 @@ package final class Attachments {
   private(set) var table: AttachmentTable = .init()
   private(set) var lastSerial: UInt64 = 0
   private var owed: OwedAttachments = .init()
+  private var forgetCursor: UInt32? = 0
 
   init(
     _ owner: SessionOwner, _ requests: RequestDispatcher, _ scheduler: SessionScheduler,
@@ -142,16 +146,18 @@ package final class Attachments {
     self.hasOtherLoops = hasOtherLoops
   }
 
-  deinit { stop() }
+  deinit { while forgetSome() {} }
 
-  func stop() {
-    var cursor: UInt32? = 0
-    for attachment in table.scan(&cursor, buckets: .max) {
-      attachment.stage = .forgotten
-      attachment.nextInTable = nil
+  /// After the node's end. Returns whether more are left.
+  func forgetSome() -> Bool {
+    for attachment in table.scan(&forgetCursor, buckets: OwedAttachments.atATime) {
+      forget(attachment)
       attachment.removeFollowers()
     }
-    (table, owed) = (AttachmentTable(), OwedAttachments())
+    owed.now = []
+    owed.later.dropChunk()
+    forgetCursor = forgetCursor ?? 0
+    return table.count > 0 || !owed.later.isEmpty
   }
 
   /// Attaches a connection: the session doesn't expire until `detach`. Returns the attachment's
@@ -263,7 +269,7 @@ package final class Attachments {
   }
 
   private func notifyOwner(_ attachment: Attachment) {
-    guard attachment.stage == .known else { return }
+    guard attachment.stage == .known, !scheduler.hasStopped else { return }
     attachment.stage = .asking
     let term = term(of: attachment.id)
     let isDetached: Bool = attachment.isOver

@@ -80,6 +80,14 @@ package struct CensusTaker {
   private func census(
     _ question: Question, deadline: UInt64, _ answer: @escaping (SessionCensus) -> Void
   ) {
+    // Until then the store's counts lack `local` sessions.
+    if owner.store.isInheriting, !scheduler.hasStopped, scheduler.now() < deadline {
+      let timer: TimerID? = scheduler.loop.startTimer(afterMilliseconds: Self.censusPauseMs) {
+        if scheduler.hasStopped { return answer(ownCensus(question, isWholeCopy: true)) }
+        census(question, deadline: deadline, answer)
+      }
+      if timer != nil { return }
+    }
     guard !requests.hasAllSessions || question.max > 0 && owner.isAccepting && owner.hasFourthForm
     else { return answer(ownCensus(question, isWholeCopy: true)) }
     askOwners(question, deadline: deadline) { found in

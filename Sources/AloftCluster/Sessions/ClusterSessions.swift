@@ -32,6 +32,7 @@ package final class ClusterSessions: @unchecked Sendable {
   package let borrower: Borrower
   let requests: RequestDispatcher
   let scheduler: SessionScheduler
+  let teardown: Teardown
   let secret = ClusterSecret()
   private let readCache: ReadCacheWriter
   private let waiters: ReadinessWaiters
@@ -64,6 +65,7 @@ package final class ClusterSessions: @unchecked Sendable {
     let limits: SessionLimits = options.sessionLimits
     let milliseconds: UInt64 = loop.machine.timeOfDayMs()
     scheduler = SessionScheduler(on: loop)
+    teardown = Teardown(on: loop)
     waiters = ReadinessWaiters(scheduler)
     store = SessionStore(limits: limits, faults: options.faults)
     owner = SessionOwner(
@@ -76,6 +78,8 @@ package final class ClusterSessions: @unchecked Sendable {
     reclaimer = MemoryReclaimer(store, hasThreads: options.simulation == nil)
     relay = SessionRelay(home: loop, own: readCache.cache, borrowed: borrower.cache)
   }
+
+  deinit { reclaimer.releaseStore() }
 
   /// Makes the other parts. Returns the backend of a node with a store, which the node has to open.
   func begin(on node: ClusterNode) -> StoreBackend? {
@@ -434,7 +438,9 @@ package final class ClusterSessions: @unchecked Sendable {
   /// Reports the sessions that this node serves to `told`, beginning with those that it serves
   /// already. Nil ends the reports.
   package func serve(_ told: ((SessionHandling) -> Void)?) {
-    dispatcher.take()?.stop()
+    // The caller may free the former handler when this returns.
+    let former: SessionHandlerDispatcher? = dispatcher.take()
+    while former?.stopSome() == true {}
     owner.reportsNews = told != nil && !hasStopped
     guard let told, !hasStopped else { return }
     dispatcher = SessionHandlerDispatcher(owner, scheduler, told)
@@ -446,11 +452,21 @@ package final class ClusterSessions: @unchecked Sendable {
     scheduler.stop()
     relay.end()
     backend.stop()
-    serve(nil)
+    owner.reportsNews = false
+    _ = stopHandler()
     entities.stop()
     requests.stop()
     followers.stop()
+    teardown.begin([
+      { [weak self] in self?.stopHandler() ?? false }, entities.abortSome, followers.endSome,
+    ])
     topics.stop()
     waiters.retry()
+  }
+
+  /// Returns whether more is left.
+  private func stopHandler() -> Bool {
+    if dispatcher?.stopSome() != true { dispatcher = nil }
+    return dispatcher != nil
   }
 }

@@ -55,6 +55,18 @@ struct MemoryReclaimer {
     trimSoon(now: now)
   }
 
+  /// The node is being freed, maybe on a loop. Another thread holds a large store for up to a
+  /// second, until the node's other parts have let go of it.
+  func releaseStore() {
+    guard hasThreads, store.bytes > 8 * Self.notableBytes else { return }
+    garbage.withLock { $0.append(store) }
+    _ = startThread { [garbage] in
+      var stores: [SessionStore] = garbage.withLock { exchange(&$0, with: []) }
+      guard var last: SessionStore = stores.popLast() else { return }
+      for _ in 0..<100 where !isKnownUniquelyReferenced(&last) { usleep(10_000) }
+    }
+  }
+
   private mutating func trimSoon(now: UInt64) {
     trimPauseNs = Self.trimPausesNs.lowerBound
     trimAt = min(trimAt, now + trimPauseNs)
@@ -82,7 +94,7 @@ struct MemoryReclaimer {
       heapPeak = heap
       trimSoon(now: now)
     }
-    guard now >= trimAt, hasThreads, !isTrimming.value else { return }
+    guard now >= trimAt, hasThreads, !store.isInheriting, !isTrimming.value else { return }
     trimPauseNs *= 2
     trimAt = Self.trimPausesNs.contains(trimPauseNs) ? now + trimPauseNs : .max
     isTrimming.value = true

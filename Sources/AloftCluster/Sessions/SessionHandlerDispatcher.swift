@@ -26,11 +26,14 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
   private let store: SessionStore
   private let scheduler: SessionScheduler
   private let told: (SessionHandling) -> Void
-  /// By the place in their IDs: a slot, or this node.
-  private var running: [UInt16: Set<SessionID>] = [:]
+  private var running = SessionSet()
+  /// Those that were running when a snapshot came, and may have ended in it.
+  private var unchecked = SessionSet()
   /// The sessions that are still to be reported.
   private var scan: SlotScan
-  private var stopping: [SessionID] = []
+  private var stopping = SessionSet()
+  /// The stops that this turn may still report.
+  private var stopsLeft: Int = stopsPerTurn
   private var isStarting = false
   private var isOver = false
   private var isNewsPostponed: Bool = false
@@ -39,6 +42,8 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
 
   /// Maximum number that is reported in one turn of the loop.
   private static let startsPerTurn = 256
+  /// More than those, so that a former owner is done before the next one.
+  private static let stopsPerTurn: Int = 1_024
 
   init(
     _ owner: SessionOwner, _ scheduler: SessionScheduler,
@@ -48,7 +53,7 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
     self.scheduler = scheduler
     self.told = told
     store = owner.store
-    scan = SlotScan(of: owner, beginningWith: owner.store.listLocal())
+    scan = SlotScan(of: owner, includesLocal: true)
     readySlots = (0..<UInt16(Slot.count)).map { owner.isReady(Slot(rawValue: $0)) }
   }
 
@@ -63,8 +68,9 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
     case .lost(let slot):
       readySlots[Int(slot.rawValue)] = false
       deliverNews()
-      stopping += running.removeValue(forKey: slot.rawValue) ?? []
+      running.move(slot, to: &stopping)
       reportStops()
+      goOnLater()
     }
   }
 
@@ -72,13 +78,23 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
 
   /// If the handler removes itself meanwhile, it gets the rest before that call returns.
   private func reportStops() {
-    while let id: SessionID = stopping.popLast() { told(.stopped(id)) }
+    while stopsLeft > 0, let id: SessionID = stopping.pop() {
+      stopsLeft -= 1
+      told(.stopped(id))
+    }
+  }
+
+  private func reportEnds() {
+    for _ in 0..<Self.stopsPerTurn {
+      guard !isOver, let id: SessionID = unchecked.pop() else { return }
+      if !id.isLocal, !isThere(id) { end(id, isExpired: false) }
+    }
   }
 
   private func goOnLater() {
     if isStarting || isOver { return }
     isStarting = true
-    scheduler.after(milliseconds: 0) { [self] in
+    scheduler.inNextTurn { [self] in
       isStarting = false
       goOn()
     }
@@ -87,6 +103,10 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
   private func goOn() {
     if isOver { return }
     deliverNews()
+    stopsLeft = Self.stopsPerTurn
+    reportStops()
+    reportEnds()
+    if stopsLeft < Self.stopsPerTurn || !unchecked.isEmpty { goOnLater() }
     for _ in 0..<Self.startsPerTurn {
       guard !isOver, let id: SessionID = scan.next() else { return }
       // The slot may have been lost in between, or the session may have ended.
@@ -99,7 +119,10 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
 
   private func start(_ id: SessionID, _ principal: Principal, _ view: SessionView, isNew: Bool) {
     if principal == .ofEntity(id) { return }
-    guard running[id.place, default: []].insert(id).inserted else { return }
+    // Its slot has come back, or its name was used again, before the handler heard of the loss.
+    if stopping.remove(id) { told(.stopped(id)) }
+    if unchecked.remove(id) { end(id, isExpired: false) }
+    guard !isOver, running.insert(id) else { return }
     told(.started(id, principal, view, isNew: isNew))
   }
 
@@ -138,7 +161,7 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
     }
   }
 
-  private func isRunning(_ id: SessionID) -> Bool { running[id.place]?.contains(id) == true }
+  private func isRunning(_ id: SessionID) -> Bool { running.contains(id) }
 
   /// Whether it is known here, and hasn't ended.
   private func isThere(_ id: SessionID) -> Bool {
@@ -156,16 +179,14 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
   }
 
   private func end(_ id: SessionID, isExpired: Bool) {
-    guard running[id.place]?.remove(id) != nil else { return }
-    if running[id.place]?.isEmpty == true { running[id.place] = nil }
+    guard running.remove(id) else { return }
     told(.ended(id, isExpired: isExpired))
   }
 
   /// The store was replaced: some sessions have ended, and others are new.
   func restored() {
-    for id in running.values.flatMap({ $0 }) where !isThere(id) {
-      end(id, isExpired: false)
-    }
+    unchecked = running
+    reportEnds()
     for number in 0..<UInt16(Slot.count) {
       let slot = Slot(rawValue: number)
       if isReady(slot) { scan.add(slot) }
@@ -173,11 +194,13 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
     goOnLater()
   }
 
-  /// The node has ended, or the handler was replaced.
-  func stop() {
+  /// The node has ended, or the handler was replaced. Returns whether more stops are left.
+  func stopSome() -> Bool {
     isOver = true
-    stopping += running.values.joined()
-    running = [:]
-    reportStops()
+    for _ in 0..<Self.stopsPerTurn {
+      guard let id: SessionID = stopping.pop() ?? running.pop() else { return false }
+      told(.stopped(id))
+    }
+    return true
   }
 }

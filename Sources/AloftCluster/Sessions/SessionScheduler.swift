@@ -39,6 +39,12 @@ final class SessionScheduler: TurnEndHandler, @unchecked Sendable {
     if !hasStopped { onTurnEnd() }
   }
 
+  /// Runs `body` in the loop's next turn, unless the node has ended.
+  func inNextTurn(_ body: @escaping () -> Void) {
+    loop.endTurnEarly()
+    after(milliseconds: 0, body)
+  }
+
   /// Runs `body` after a pause in which the loop serves its sockets, unless the node has ended.
   func after(milliseconds: UInt64, _ body: @escaping () -> Void) {
     nonisolated(unsafe) let body: () -> Void = body

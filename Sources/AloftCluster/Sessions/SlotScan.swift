@@ -7,14 +7,15 @@ import AloftSession
 struct SlotScan {
   private let owner: SessionOwner
   private var slots: [Slot] = []
-  private var ids: [SessionID]
+  private var ids: [SessionID] = []
+  private var localShardsLeft: Int
 
-  init(of owner: SessionOwner, beginningWith ids: [SessionID] = []) {
+  init(of owner: SessionOwner, includesLocal: Bool = false) {
     self.owner = owner
-    self.ids = ids
+    localShardsLeft = includesLocal ? owner.store.localShards : 0
   }
 
-  var isEmpty: Bool { slots.isEmpty && ids.isEmpty }
+  var isEmpty: Bool { slots.isEmpty && ids.isEmpty && localShardsLeft == 0 }
 
   mutating func add(_ slot: Slot) {
     if owner.isReady(slot), owner.store.count(slot: slot) > 0 { slots.append(slot) }
@@ -25,6 +26,9 @@ struct SlotScan {
     while !isEmpty {
       if let id: SessionID = ids.popLast() {
         if id.slot.map(owner.isReady) ?? true { return id }
+      } else if localShardsLeft > 0 {
+        localShardsLeft -= 1
+        ids = owner.store.listLocal(shard: localShardsLeft)
       } else if let slot: Slot = slots.popLast(), owner.isReady(slot) {
         ids = owner.store.list(slot: slot)
       }

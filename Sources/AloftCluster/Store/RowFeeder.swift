@@ -46,7 +46,9 @@ package final class RowFeeder: @unchecked Sendable {
       guard bytes >= Self.stepBytes, !rows.isEmpty else { continue }
       (bytes, now) = (0, loop.machine.now())
       steps += 1
-      if now >= end || steps == Self.stepsMax { return feedLater() }
+      guard now >= end || steps == Self.stepsMax else { continue }
+      loop.endTurnEarly()
+      return feedLater()
     }
     done(true)
   }

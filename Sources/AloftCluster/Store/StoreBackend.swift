@@ -98,6 +98,7 @@ final class StoreBackend: SessionBackend, @unchecked Sendable {
     let now: UInt64 = loop.machine.now()
     if let call: JournalCall = partition.nextWrite(now: now) { write(call) }
     if !isWorkScheduled {
+      if isHandoverOverdue(now: now) { partition.abandonHandovers() }
       if let call: JournalCall = partition.nextTransfer(now: now) { transfer(call) }
       if partition.hasWork { continueLater() }
     }
@@ -113,10 +114,14 @@ final class StoreBackend: SessionBackend, @unchecked Sendable {
     }
   }
 
+  private func isHandoverOverdue(now: UInt64) -> Bool {
+    handingOverSince.map { now >= $0 + Self.handoverMax } ?? false
+  }
+
   private func confirmEpoch(now: UInt64) {
     handingOverSince = partition.isHandingOver ? handingOverSince ?? now : nil
     guard announcer.confirmedEpoch != owner.epoch,
-      handingOverSince.map({ now >= $0 + Self.handoverMax }) ?? true
+      handingOverSince == nil || isHandoverOverdue(now: now)
     else { return }
     announcer.confirmedEpoch = owner.epoch
     announcer.announce()

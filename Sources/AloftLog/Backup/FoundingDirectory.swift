@@ -145,7 +145,14 @@ package final class FoundingDirectory {
     let (log, spare): (String, String) = ("\(path)/log", "\(path)/\(Self.spare)")
     // If this fails, the engine refuses the other one's log with the reason.
     if LogEngine(ofLogIn: spare) == engine, unsafe aloft__file_exchange(spare, log) != 0 { return }
+    // Freeing gigabytes takes the kernel seconds, which it spends when the files are closed.
+    let files: [Int32] = FileBytes.names(in: spare).map {
+      unsafe open("\(spare)/\($0)", O_RDONLY | O_CLOEXEC)
+    }
     FileBytes.remove(spare)
+    let closeAll: @Sendable () -> Void = { for file in files where file >= 0 { close(file) } }
+    let status: Int32 = files.isEmpty ? 0 : startThread(closeAll)
+    if status != 0 { closeAll() }
   }
 
   deinit {

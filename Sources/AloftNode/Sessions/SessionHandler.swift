@@ -61,7 +61,7 @@ extension Sessions {
 
   /// What each session was started with, also for events of those that don't exist any more.
   private final class Known {
-    var starts: [SessionID: (principal: Principal, term: UInt64)] = [:]
+    var starts = ShardedDictionary<SessionID, (principal: Principal, term: UInt64)>()
   }
 
   private func notify(

@@ -72,6 +72,8 @@ extension SessionOwner {
   }
 
   func sweepOrphans(_ writer: ReadCacheWriter) {
+    // The copies of `local` sessions go when those move.
+    if store.isInheriting { return }
     for id in writer.core.sweep(positions: 64 * Self.sweptAtATime, usedBeforeMs: .max)
     where store.find(id).map({ store.records[$0.number].isCached }) != true {
       _ = writer.core.remove(id)
@@ -111,10 +113,7 @@ extension SessionStore {
   func disownCopies() {
     guard let readCache, readCache.core.count > 0 else { return }
     Slot.forEachNumber { readCache.core.revoke(Slot(rawValue: UInt16($0))) }
-    // These sessions stay, and their copies have their last uses.
-    for shard in 0..<locals.shards {
-      locals.forEach(shard) { if records[$0].isCached { removeCopy($0) } }
-    }
+    readCache.core.revoke(nil)
     readCache.orphans = readCache.core.count
   }
 }

@@ -16,6 +16,8 @@ struct DueTable {
   /// The group with which the next search begins, so that all get their turns under a backlog.
   private var cursor: UInt32 = 0
 
+  mutating func reserve(_ number: UInt32) { times.reserve(number) }
+
   /// Nil removes the record's time.
   mutating func set(_ number: UInt32, to time: UInt64?) {
     guard let time else { return times.reset(number) }

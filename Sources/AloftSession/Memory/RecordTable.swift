@@ -22,6 +22,10 @@ package struct RecordTable<Element> {
     }
   }
 
+  mutating func reserve(_ number: UInt32) {
+    if !has(number) { allocate(Int(number >> Self.chunkBits)) }
+  }
+
   mutating func reset(_ number: UInt32) { if has(number) { self[number] = blank } }
 
   /// The record has another number now, whose value is blank.

@@ -39,11 +39,13 @@ extension SessionOwner {
     // A correction of drift isn't worth a pass over them.
     if Int64(bitPattern: wallOffsetMs &- former).magnitude < 10 { return }
     // The sessions in this node's memory were created by its own clock.
-    for shard in 0..<store.locals.shards {
-      store.locals.forEach(shard) { number in
-        // One that is meant as "never" would wrap around.
-        guard Int64(bitPattern: store.records[number].deadline) > 0 else { return }
-        store.records[number].deadline &+= wallOffsetMs &- former
+    for store in sequence(first: store, next: { $0.former?.store }) {
+      for shard in 0..<store.locals.shards {
+        store.locals.forEach(shard) { number in
+          // One that is meant as "never" would wrap around.
+          guard Int64(bitPattern: store.records[number].deadline) > 0 else { return }
+          store.records[number].deadline &+= wallOffsetMs &- former
+        }
       }
     }
   }

@@ -81,6 +81,7 @@ extension SessionOwner {
     self.now = now
     let number = store.number(of: id)
     guard number != 0 else { return false }
+    store.former?.moveAttachments(to: number, of: store)
     let found = store.detach(number) {
       $0.number == connection.number && $0.node == connection.node.rawValue
         && $0.incarnation == connection.incarnation.rawValue
@@ -99,6 +100,7 @@ extension SessionOwner {
   /// had the slot before; those of incarnations that are over when their clients have had time to
   /// reconnect elsewhere.
   func dropStale(_ number: UInt32) {
+    store.former?.moveAttachments(to: number, of: store)
     guard store.records[number].attachment != 0 else { return }
     let since = store.holdSince(number)
     var lastUse: UInt64 = 0

@@ -162,7 +162,8 @@ extension SessionOwner {
     }
     isFenceNew = true
     servedFrom = max(servedFrom, earlyIndex)
-    bringOver(from: other)
+    store.former = FormerStore(other)
+    inheritSome()
     if let writer: ReadCacheWriter = store.readCache, writer.orphans > 0 { sweepOrphans(writer) }
     // The records have new numbers, so a sweep that is under way may miss some.
     store.mayHaveUnstoredUses = true
@@ -202,23 +203,10 @@ extension SessionOwner {
     }
   }
 
-  /// Copies to the new records what only this node knows about its sessions, and the sessions in
-  /// its memory.
-  private func bringOver(from old: SessionStore) {
-    for shard in 0..<old.locals.shards {
-      old.locals.forEach(shard) { number in
-        store.bringOver(number, from: old)
-        if let ref: SessionRef = store.find(old.records[number].id) { arm(ref.number) }
-      }
-    }
-    // A node that needs a snapshot has mostly lost its slots, and their attachments with them.
-    for slot in slots.owned where old.attachments.count > 0 {
-      old.slots.forEach(Int(slot.rawValue)) { number in
-        guard old.records[number].attachment != 0,
-          let fresh: SessionRef = store.find(old.records[number].id)
-        else { return }
-        for connection in old.connections(number) { store.attach(fresh.number, connection) }
-      }
+  /// Goes on moving what only this node knows out of the store before a snapshot.
+  func inheritSome() {
+    for id in store.former?.step(into: store) ?? [] {
+      if let ref: SessionRef = store.find(id) { arm(ref.number) }
     }
   }
 }

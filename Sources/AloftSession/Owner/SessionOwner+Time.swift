@@ -66,6 +66,7 @@ extension SessionOwner {
     settleSlots()
     dropOverdue()
     armSome()
+    if store.isInheriting { inheritSome() }
     let expired: [UInt32] = store.timers.takeDue(at: nowMs, limit: Self.expiredAtATime)
     for number in expired {
       store.records[number].hasTimer = false
@@ -79,7 +80,9 @@ extension SessionOwner {
     if hasFifthForm { upkeep.tick(at: self) }
     let (due, isNever) = store.timers.earliest.multipliedReportingOverflow(by: 1_000_000)
     var next: UInt64? = isNever ? nil : max(due, now + 1_000_000)
-    if !unarmed.isEmpty || slots.isWaiting { next = min(next ?? .max, now + 1_000_000) }
+    if !unarmed.isEmpty || slots.isWaiting || store.isInheriting {
+      next = min(next ?? .max, now + 1_000_000)
+    }
     if nextToSend < entries.count, retryAt > now { next = min(next ?? .max, retryAt) }
     return next
   }

@@ -36,6 +36,7 @@ extension SessionStore {
 
   /// Whether a connection that isn't passive is attached, or was until its node ended.
   func isKeptAlive(_ number: UInt32) -> Bool {
+    former?.moveAttachments(to: number, of: self)
     var next: UInt32 = records[number].attachment
     while next != 0, attachments[next].number & SessionConnection.passiveBit != 0 {
       next = attachments[next].next
@@ -46,6 +47,7 @@ extension SessionStore {
   func attachmentCount(_ number: UInt32) -> Int { attachmentList(number).count }
 
   private func attachmentList(_ number: UInt32) -> [AttachmentRecord] {
+    former?.moveAttachments(to: number, of: self)
     var next = records[number].attachment
     if next == 0 { return [] }
     var list: [AttachmentRecord] = []
@@ -106,7 +108,7 @@ extension SessionStore {
 
 extension SessionStore {
   /// Copies a session in this node's memory from the store that this one replaces.
-  func bringOver(_ old: UInt32, from other: SessionStore) {
+  func bringOver(_ old: UInt32, from other: SessionStore) -> UInt32 {
     let number: UInt32 = records.take(&slabs.pages)
     let was = other.records[old]
     var record = was
@@ -132,5 +134,6 @@ extension SessionStore {
     if let keys: EventKeys = other.histories[old]?.keys { restoreHistory(keys, number) }
     copyExtras(of: old, from: other, to: number)
     for connection in other.connections(old) { attach(number, connection) }
+    return number
   }
 }

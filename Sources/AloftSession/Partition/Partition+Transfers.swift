@@ -40,13 +40,19 @@ extension Partition {
       guard hasFailed else { return }
       for image in images { dirty.insert(image.slot) }
       (pass, passAt) = (nil, now)
-      // Successors do without.
-      garbage += handovers.flatMap(\.slots.slots)
-      handovers = []
+      abandonHandovers()
     case .trim(_, _, isWhole: true): if !hasFailed { pass = nil }
     case .trim: if !handovers.isEmpty { garbage += handovers.removeFirst().slots.slots }
     default: preconditionFailure("no transfer is in flight")
     }
+  }
+
+  /// Stores no more images of lost slots: their successors read the journal, and store their own.
+  /// Does nothing while a transfer is in flight.
+  package func abandonHandovers() {
+    guard transfer == nil else { return }
+    garbage += handovers.flatMap(\.slots.slots)
+    handovers = []
   }
 
   private func evictSome() {

@@ -26,6 +26,11 @@ extension SessionStore {
       ids += page.ids
       work.recordsListed += page.recordsVisited
     }
+    if let former: SessionStore = former?.store {
+      ids += former.sortedList(principal: principal, after: last, max: max) {
+        Int($0) >= Slot.count && hasPlace($0)
+      }
+    }
     return Array(ids.sorted { $0.precedes($1) }.prefix(max))
   }
 }

@@ -69,4 +69,6 @@ package struct StoreWork: Hashable, Sendable {
   package var recordsListed: Int = 0
   /// Records that have moved to lower pages.
   package var recordsLowered: Int = 0
+  /// Sessions and attachments that have come from the store before a snapshot.
+  package var recordsInherited: Int = 0
 }

@@ -85,12 +85,14 @@ extension SessionStore {
     sortedList(principal: principal, after: nil, max: .max)
   }
 
-  /// The open sessions that exist only in this node's memory.
-  package func listLocal() -> [SessionID] {
-    var ids: [SessionID] = []
-    for shard in 0..<locals.shards {
-      locals.forEach(shard) { if records[$0].phase != .closed { ids.append(records[$0].id) } }
-    }
+  /// The number of parts in which the sessions that exist only in this node's memory are listed.
+  package var localShards: Int { locals.shards }
+
+  /// The open sessions of such a part.
+  package func listLocal(shard: Int) -> [SessionID] {
+    precondition(shard < localShards, "a snapshot's store has other limits")
+    var ids: [SessionID] = former?.store.listLocal(shard: shard) ?? []
+    locals.forEach(shard) { if records[$0].phase != .closed { ids.append(records[$0].id) } }
     return ids
   }
 

@@ -80,6 +80,8 @@ package final class SessionStore {
   @safe @exclusivity(unchecked) var usage: ClusterUsage?
   /// The last version that was assigned to a session in this node's memory.
   @safe @exclusivity(unchecked) var localVersion: UInt64 = 0
+  /// Nil once all that only this node knows has moved here from the store before a snapshot.
+  @safe @exclusivity(unchecked) var former: FormerStore?
 
   package init(limits: SessionLimits = SessionLimits(), faults: Set<SessionFault> = []) {
     self.faults = faults
@@ -120,6 +122,7 @@ package final class SessionStore {
     Swift.swap(&histories, &other.histories)
     Swift.swap(&callerKeys, &other.callerKeys)
     Swift.swap(&times, &other.times)
+    Swift.swap(&former, &other.former)
     (appliedIndex, other.appliedIndex) = (other.appliedIndex, appliedIndex)
     (count, other.count) = (other.count, count)
     (contentBytes, other.contentBytes) = (other.contentBytes, contentBytes)
@@ -146,10 +149,18 @@ package final class SessionStore {
   func number(of id: SessionID) -> UInt32 {
     let hash = id.slotHash
     if id.isLocal {
-      return locals.find(localShard(id), hash) { records[$0].isNamed(id) }
+      let number: UInt32 = locals.find(localShard(id), hash) { records[$0].isNamed(id) }
+      return number != 0 ? number : inherit(id)
     }
     return slots.find(Int(id.place), hash) { records[$0].isNamed(id) }
   }
+
+  @inline(never)
+  private func inherit(_ id: SessionID) -> UInt32 { former?.moveLocal(id, to: self) ?? 0 }
+
+  /// Whether it still uses the store that a snapshot has replaced. Its counts may lack `local`
+  /// sessions meanwhile.
+  package var isInheriting: Bool { former != nil }
 
   /// Prefetches the memory of many sessions before each is read. Otherwise each look-up waits for
   /// two cache misses, one after the other.
@@ -201,7 +212,10 @@ package final class SessionStore {
   }
 
   func markTimeless(_ number: UInt32) {
-    guard records[number].idleMs == 0, records[number].deadline == 0 else { return }
+    guard records[number].idleMs == 0, records[number].deadline == 0 else {
+      // A slot's sessions are spread over the whole table, which its timers would allocate at once.
+      return timers.reserve(number)
+    }
     records[number].flags |= SessionRecord.timeless
   }
 
