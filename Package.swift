@@ -321,7 +321,7 @@ let modules: [Target] = [
   module("AloftMCPHTTPTypes", ["AloftHTTP", "AloftMCP", httpTypes]),
   module("AloftMCPTelemetry", ["AloftMCP", logging, metrics, tracing]),
   // The same server on a cluster, whose nodes take each other's tasks over.
-  module("AloftNodeMCP", ["AloftAtomics", "AloftMCPCore", "AloftNode"]),
+  module("AloftNodeMCP", ["AloftAtomics", "AloftMCPCore", "AloftNode", "AloftSession"]),
   module("AloftNodeJSON", ["Aloft", "AloftJSON", "AloftNode", "AloftSessionClient"]),
   module(
     "AloftMCPC",

@@ -1,5 +1,6 @@
 internal import AloftMCPCore
 internal import AloftNode
+internal import AloftSession
 internal import Synchronization
 
 /// What the tool servers of a cluster ask each other.
@@ -58,7 +59,7 @@ extension ClusterTasks {
   /// Without those that it only watches, whose end it learns late.
   private var trackedTasks: [ToolServer.RunningTask] {
     runs.state.withLock { state in
-      state.entries.values.filter { $0.run != nil || state.served.contains($0.session.id) }
+      state.entries.values.filter { $0.run != nil || state.served[$0.session.id] != nil }
         .compactMap(\.summary)
     }
   }

@@ -1,5 +1,6 @@
 internal import AloftMCPCore
 internal import AloftNode
+internal import AloftSession
 internal import Synchronization
 
 /// The tasks of a cluster, at one of its nodes. A task is a session. The node that accepts a call
@@ -16,7 +17,7 @@ final class ClusterTasks: Sendable {
   let runs: RunSupervisor
   private let others: (any SessionHandler)?
   /// Sessions of clients that are served here, of which nothing has to be done.
-  private let clients = Mutex<Set<SessionID>>([])
+  private let clients = Mutex(ShardedDictionary<SessionID, Void>())
 
   init(
     of server: ToolServer, _ node: Node, _ durability: SessionDurability,
@@ -45,9 +46,9 @@ final class ClusterTasks: Sendable {
 extension ClusterTasks: SessionHandler {
   func started(_ session: Session, _ contents: Session.Contents, isNew: Bool) {
     if ClientRecord.isClient(contents.state) {
-      clients.withLock { _ = $0.insert(session.id) }
+      clients.withLock { $0[session.id] = () }
     } else if TaskRecord.isTask(contents.state) {
-      runs.state.withLock { _ = $0.served.insert(session.id) }
+      runs.state.withLock { $0.served[session.id] = () }
       runs.attend(to: session, contents)
     } else {
       others?.started(session, contents, isNew: isNew)
@@ -77,14 +78,14 @@ extension ClusterTasks: SessionHandler {
   }
 
   private func isTask(_ session: Session) -> Bool {
-    runs.state.withLock { $0.served.contains(session.id) }
+    runs.state.withLock { $0.served[session.id] != nil }
   }
 
-  private func isClient(_ session: Session) -> Bool { clients.withLock { $0.contains(session.id) } }
+  private func isClient(_ session: Session) -> Bool { clients.withLock { $0[session.id] != nil } }
 
   /// Returns whether it was one of the tool server's.
   private func release(_ session: Session) -> Bool {
-    runs.state.withLock { $0.served.remove(session.id) != nil }
-      || clients.withLock { $0.remove(session.id) != nil }
+    runs.state.withLock { $0.served.removeValue(forKey: session.id) != nil }
+      || clients.withLock { $0.removeValue(forKey: session.id) != nil }
   }
 }

@@ -162,6 +162,11 @@ struct CrowdStories {
       }
     }
     #expect(sim.run(ms: stepMs) { running.count > 4_500 })
+    sim.hosts[0].perform {
+      $0.sessions.serve {
+        if case .started(let id, _, _, _) = $0 { #expect(!running.contains(id)) }
+      }
+    }
     weigh(1)
     #expect(sim.run(ms: stepMs) { running.count < 200 })
     weigh(10_000)

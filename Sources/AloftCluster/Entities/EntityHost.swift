@@ -316,12 +316,10 @@ package final class EntityHost {
       if workerCount > 0 { reviewAll() }
     }
     guard let over: EntityDrain = draining, workerCount == 0 || now >= over.end else { return }
-    if workerCount > 0, active.count > Self.abortsPerTurn {
-      _ = abortSome()
-      return
-    }
     draining = nil
-    for activation in workerCount > 0 ? active.all : watched.all { activation.abort() }
+    // A crowd of idle ones, which get no more calls, is left to the visits and the node's end.
+    let areFew: Bool = workerCount > 0 && active.count <= Self.abortsPerTurn
+    for activation in areFew ? active.all : watched.all { activation.abort() }
     for next in over.waiting { next() }
   }
 

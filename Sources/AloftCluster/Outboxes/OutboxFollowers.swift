@@ -57,6 +57,9 @@ package final class OutboxFollowers {
   private var crowds: ChunkedQueue<(cursor: FollowerCursor, purpose: Walk)> = .init()
   /// By their numbers, those that are being told of news, and whether there is further news.
   private var wakingCrowds: ShardedDictionary<UInt64, Bool> = .init()
+  /// Crowds that are being checked because this node is cut off, and when the next check may begin.
+  private var cutOffCrowds: Int = 0
+  private var cutOffWalkAt: UInt64 = 0
   private var areCrowdsScheduled: Bool = false
   private var deliveries: EventDeliveries
   private var paused: ChunkedQueue<OutboxFollower> = .init()
@@ -211,7 +214,9 @@ package final class OutboxFollowers {
     refusingSince = reader.isInTime(now) ? nil : refusingSince ?? now
     if !isCutOff(now: now) {
       if !walks.isEmpty { walks.removeAll { $0.purpose == .cutOff } }
-    } else if !walks.contains(where: { $0.purpose == .cutOff }) {
+    } else if cutOffCrowds == 0, now >= cutOffWalkAt,
+      !walks.contains(where: { $0.purpose == .cutOff })
+    {
       begin(.cutOff)
     }
     if !walks.isEmpty { walkOn() }
@@ -289,6 +294,7 @@ package final class OutboxFollowers {
       wakingCrowds[attachment.number] = isUnderWay
       if isUnderWay { return }
     }
+    if purpose == .cutOff { cutOffCrowds += 1 }
     crowds.append((FollowerCursor(in: attachment), purpose))
     visitCrowdsLater()
   }
@@ -306,11 +312,16 @@ package final class OutboxFollowers {
   private func visitCrowds() {
     for _ in 0..<Self.handledPerTick {
       guard let (cursor, purpose) = crowds.first else { return }
-      if let follower: OutboxFollower = cursor.next() {
+      let isWanted: Bool = purpose == .stopped || !scheduler.hasStopped
+      if isWanted, let follower: OutboxFollower = cursor.next() {
         _ = visit(follower, for: purpose)
         continue
       }
       _ = crowds.popFirst()
+      if purpose == .cutOff {
+        cutOffCrowds -= 1
+        cutOffWalkAt = scheduler.now() + Self.cutOffNs / 10
+      }
       guard purpose == .news else { continue }
       let hasMoreNews: Bool? = wakingCrowds.removeValue(forKey: cursor.attachment.number)
       if hasMoreNews == true { wake(cursor.attachment.id) }

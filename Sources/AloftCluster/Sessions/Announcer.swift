@@ -12,6 +12,8 @@ final class Announcer {
   /// The last change of slots whose new owners may begin, for a node that has to hand sessions over
   /// first. Nil if they may begin as soon as this node knows of a change.
   var confirmedEpoch: Epoch?
+  /// No later change is confirmed until then, or until the program knows what it has lost by it.
+  private var hold: (epoch: Epoch, until: UInt64)?
   private unowned let node: ClusterNode
   private let owner: SessionOwner
   private let secret: ClusterSecret
@@ -79,12 +81,23 @@ final class Announcer {
     for peer in node.links.linkedPeers where peer.id.rawValue != 0 { announce(to: peer) }
   }
 
+  /// Called before the owner learns of a change. It lasts for three seconds at most.
+  func holdConfirmations() { hold = hold ?? (owner.epoch, scheduler.now() + 3_000_000_000) }
+
+  func reviewHold(isNeeded: @autoclosure () -> Bool) {
+    guard let until: UInt64 = hold?.until, !scheduler.hasStopped,
+      !isNeeded() || scheduler.now() >= until
+    else { return }
+    hold = nil
+    announce()
+  }
+
   func announce(to peer: LinkPeer) {
     guard node.core.identity.incarnation.rawValue != 0 else { return }
     if let time: UInt64 = owner.clock(now: scheduler.now()) {
       send(time, stream: NodeStream.sessions, kind: NodeKind.clock, to: peer)
     }
-    let epoch: Epoch = confirmedEpoch ?? owner.epoch
+    let epoch: Epoch = min(confirmedEpoch ?? owner.epoch, hold?.epoch ?? owner.epoch)
     send(epoch.rawValue, stream: NodeStream.epochs, kind: NodeKind.epoch, to: peer)
   }
 

@@ -63,11 +63,12 @@ struct AttachmentTable {
 
   mutating func remove(_ attachment: Attachment) {
     let hash: UInt32 = Self.hash(attachment)
-    if let previous: Attachment = first(at: hash, where: { $0.nextInTable === attachment }) {
+    if buckets[bucket(hash)] === attachment {
+      buckets[bucket(hash)] = attachment.nextInTable.take()
+    } else if let previous: Attachment = first(at: hash, where: { $0.nextInTable === attachment }) {
       previous.nextInTable = attachment.nextInTable.take()
     } else {
-      precondition(buckets[bucket(hash)] === attachment, "an attachment is removed twice")
-      buckets[bucket(hash)] = attachment.nextInTable.take()
+      preconditionFailure("an attachment is removed twice")
     }
     count -= 1
     while bucketCount > 2 * count + 1 {
@@ -98,7 +99,8 @@ struct AttachmentTable {
   func scan(_ cursor: inout UInt32?, buckets limit: Int) -> [Attachment] {
     var found: [Attachment] = []
     for _ in 0..<limit {
-      guard var position: UInt32 = cursor.map(bucket) else { break }
+      // If a walk removes what it finds, the table shrinks, and the rest gathers in few buckets.
+      guard found.count < limit, var position: UInt32 = cursor.map(bucket) else { break }
       var next: Attachment? = buckets[position]
       while let attachment: Attachment = next {
         found.append(attachment)

@@ -310,6 +310,7 @@ package final class ClusterSessions: @unchecked Sendable {
       dispatcher?.handle(event)
       entities.alarms.handle(event)
     }
+    announcer.reviewHold(isNeeded: dispatcher?.owesStops == true)
     attachments.reportOwed()
     reviewRequests()
     requests.service.recalls.review(now: now())
@@ -357,6 +358,8 @@ package final class ClusterSessions: @unchecked Sendable {
       core.identity == owner.identity
       && core.state.isCurrent(core.identity.id, core.identity.incarnation)
     entities.clusterChanged(from: owner.epoch, isPlanned: isSameMember)
+    // A session stops at this node's handler before it starts at the next owner's.
+    if dispatcher != nil { announcer.holdConfirmations() }
     owner.clusterChanged(
       core.state, index: index, identity: core.identity, leaseEnds: core.leaseEnds, now: now())
     // Before the new owners are told that they may begin.
@@ -418,6 +421,16 @@ package final class ClusterSessions: @unchecked Sendable {
     dispatcher?.restored()
     followers.restored()
     entities.alarms.rescan()
+    inheritLater()
+  }
+
+  /// Faster than by ticks, because limits and timers lack the sessions that haven't moved yet.
+  private func inheritLater() {
+    guard store.isInheriting else { return }
+    scheduler.inNextTurn { [self] in
+      owner.inheritSome()
+      inheritLater()
+    }
   }
 
   // MARK: The turn's end

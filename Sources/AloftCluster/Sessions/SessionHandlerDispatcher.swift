@@ -42,7 +42,6 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
 
   /// Maximum number that is reported in one turn of the loop.
   private static let startsPerTurn = 256
-  /// More than those, so that a former owner is done before the next one.
   private static let stopsPerTurn: Int = 1_024
 
   init(
@@ -58,6 +57,9 @@ final class SessionHandlerDispatcher: @unchecked Sendable {
   }
 
   // MARK: Slots
+
+  /// Whether the handler has yet to hear of sessions that this node has lost.
+  var owesStops: Bool { !stopping.isEmpty }
 
   func handle(_ event: SlotEvent) {
     switch event {

@@ -1,5 +1,6 @@
 internal import AloftMCPCore
 internal import AloftNode
+internal import AloftSession
 internal import Synchronization
 
 /// One look at a task's record, and what follows from it.
@@ -32,7 +33,7 @@ extension RunSupervisor {
       }
       contents.version = try await session.put(record.bytes, expected: contents.version)
     }
-    if !peers.areAllServers || state.withLock({ $0.served.contains(session.id) }) {
+    if !peers.areAllServers || state.withLock({ $0.served[session.id] != nil }) {
       try await session.announceEnd()
     }
     return false

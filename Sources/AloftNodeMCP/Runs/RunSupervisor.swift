@@ -1,6 +1,7 @@
 internal import AloftAtomics
 internal import AloftMCPCore
 internal import AloftNode
+internal import AloftSession
 internal import Synchronization
 
 /// Carries out ``RunCore``'s decisions for the tasks that this node tracks: those that it has
@@ -32,7 +33,7 @@ final class RunSupervisor: Sendable {
     var core: RunCore = RunCore()
     var entries: [SessionID: Entry] = [:]
     /// Tasks whose session is served here, so that its changes are reported.
-    var served: Set<SessionID> = []
+    var served = ShardedDictionary<SessionID, Void>()
     var probed: Set<NodeIncarnation> = []
     var isOver: Bool = false
   }
@@ -139,7 +140,7 @@ final class RunSupervisor: Sendable {
         // Messages about changes may be lost, and older versions send none.
         let isOld: Bool = now > entry.readAt + (entry.run == nil ? 5_000 : 1_000)
         if !entry.isAttended,
-          isOld && !state.served.contains(entry.session.id)
+          isOld && state.served[entry.session.id] == nil
             || state.core.decide(&entry.facts, now: now, wall: wall) != .wait
         {
           due.append(entry.session)

@@ -1,16 +1,18 @@
 /// A value for each session's record, for what doesn't fit into the record. It grows in small
 /// pieces, so no session has to wait for a copy of the others.
+@usableFromInline
 package struct RecordTable<Element> {
-  private static var chunkBits: UInt32 { 10 }
-  private static var chunkMask: UInt32 { 1 << chunkBits - 1 }
+  @inlinable static var chunkBits: UInt32 { 10 }
+  @inlinable static var chunkMask: UInt32 { 1 << chunkBits - 1 }
 
   /// A chunk is empty until one of its values is set.
-  private var chunks: [[Element]] = []
-  private let blank: Element
+  @usableFromInline var chunks: [[Element]] = []
+  @usableFromInline let blank: Element
 
   /// - Parameter blank: the value of records that have none.
   package init(blank: Element) { self.blank = blank }
 
+  @inlinable
   package subscript(number: UInt32) -> Element {
     get {
       has(number) ? chunks[Int(number >> Self.chunkBits)][Int(number & Self.chunkMask)] : blank
@@ -36,19 +38,20 @@ package struct RecordTable<Element> {
   }
 
   /// Frees some of the pieces beyond that number, whose values are lost.
+  @inlinable
   package mutating func trim(above last: UInt32) {
     let surplus: Int = chunks.count - Int(last >> Self.chunkBits) - 2
     if surplus > 0 { chunks.removeLast(min(surplus, 32)) }
   }
 
-  @inline(__always)
-  private func has(_ number: UInt32) -> Bool {
+  @inlinable @inline(__always)
+  func has(_ number: UInt32) -> Bool {
     let chunk = Int(number >> Self.chunkBits)
     return chunk < chunks.count && !chunks[chunk].isEmpty
   }
 
-  @inline(never)
-  private mutating func allocate(_ chunk: Int) {
+  @inlinable @inline(never)
+  mutating func allocate(_ chunk: Int) {
     while chunks.count <= chunk { chunks.append([]) }
     chunks[chunk] = Array(repeating: blank, count: 1 << Self.chunkBits)
   }

@@ -49,3 +49,5 @@ package struct ShardedDictionary<Key: Hashable, Value> {
     for (key, value) in all { shards[shard(of: key)][key] = value }
   }
 }
+
+extension ShardedDictionary: Sendable where Key: Sendable, Value: Sendable {}

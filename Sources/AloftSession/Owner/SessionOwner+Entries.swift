@@ -156,6 +156,7 @@ extension SessionOwner {
     else {
       return unsafe store.apply(index: index, entry: entry) { _, evaluation in
         if evaluation.effect == .closed || evaluation.effect == .expired {
+          store.former?.moveAttachments(to: evaluation.number, of: store)
           store.detachAll(evaluation.number)
         }
       }
@@ -273,6 +274,7 @@ extension SessionOwner {
       return
     case .created, .changed, .published, .trimmed: break
     case .closed, .expired:
+      store.former?.moveAttachments(to: number, of: store)
       store.detachAll(number)
       if evaluation.effect == .expired { expiries += 1 }
     }

@@ -204,7 +204,7 @@ extension SessionOwner {
   }
 
   /// Goes on moving what only this node knows out of the store before a snapshot.
-  func inheritSome() {
+  package func inheritSome() {
     for id in store.former?.step(into: store) ?? [] {
       if let ref: SessionRef = store.find(id) { arm(ref.number) }
     }

@@ -74,8 +74,12 @@ extension SessionOwner {
       expire(number)
     }
     // An entry is applied in one turn, so those of a mass expiry must not gather many ticks.
-    if expired.count > Self.expiredAtATime / 2 { closeEntry() }
-    compactor.tick(store, nowMs: nowMs)
+    // Compaction would lengthen those turns, and move records that are about to go.
+    if expired.count > Self.expiredAtATime / 2 {
+      closeEntry()
+    } else {
+      compactor.tick(store, nowMs: nowMs)
+    }
     sweepCache()
     if hasFifthForm { upkeep.tick(at: self) }
     let (due, isNever) = store.timers.earliest.multipliedReportingOverflow(by: 1_000_000)
