@@ -64,7 +64,7 @@ final class FormerStore {
     return ids.count * Self.moveCost + (successor.contentBytes - bytes) / Self.bytesPerCost
   }
 
-  /// Returns the session's number in `successor`, which must lack it; 0 if there is no such session.
+  /// Returns the session's number in `successor`, which must lack it; 0 if there is none.
   func moveLocal(_ id: SessionID, to successor: SessionStore) -> UInt32 {
     let old: UInt32 = store.number(of: id)
     guard old != 0 else { return 0 }

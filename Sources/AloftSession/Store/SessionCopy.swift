@@ -14,7 +14,7 @@ final class SessionCopy {
   /// Sessions that were about to be changed, in their former state.
   var piece = ByteWriter()
   /// Complete pieces that the reader hasn't taken yet.
-  var whole = Drain<[UInt8]>()
+  var whole: [[UInt8]] = []
   /// The number of sessions that are written.
   var sessions: UInt64 = 0
 
@@ -62,7 +62,7 @@ extension SessionStore {
   @discardableResult
   package func beginCopy() -> UInt64 {
     let copy = SessionCopy(upTo: records.last)
-    copy.whole.add(fencePiece())
+    copy.whole.append(fencePiece())
     Self.beginPiece(&copy.piece, SessionSnapshotPiece.sessions)
     self.copy = copy
     copies += 1
@@ -77,7 +77,8 @@ extension SessionStore {
   /// replaced this one.
   package func nextCopyPiece() -> SessionCopyPiece? {
     guard let copy else { return nil }
-    if let piece = copy.whole.next() { return SessionCopyPiece(bytes: piece) }
+    // Each is freed as it goes: behind a slow reader they may have gigabytes.
+    if !copy.whole.isEmpty { return SessionCopyPiece(bytes: copy.whole.removeFirst()) }
     let last = min(copy.end, copy.next + UInt32(Self.lookedAt))
     while copy.next <= last, copy.piece.count < SessionCopy.pieceBytes {
       let number = copy.next
@@ -101,7 +102,7 @@ extension SessionStore {
     copy.passOver(number)
     copy.add(number, of: self)
     // The copy's reader may be slow.
-    if copy.piece.count >= SessionCopy.pieceBytes { copy.whole.add(wholePiece(of: copy)) }
+    if copy.piece.count >= SessionCopy.pieceBytes { copy.whole.append(wholePiece(of: copy)) }
   }
 
   private func wholePiece(of copy: SessionCopy) -> [UInt8] {
