@@ -16,8 +16,10 @@ struct ActivationRing {
     isAtEnd = all.isEmpty
   }
 
+  /// Ends the round.
   mutating func popLast() -> Activation? {
-    defer { place = min(place, all.count) }
+    place = 0
+    isAtEnd = true
     return all.popLast()
   }
 
