@@ -107,7 +107,8 @@ struct ImportTests {
       ["Aloft", "AloftFigures", "Logging", "Metrics", "ServiceLifecycle"]
     // Dispatch for the threads that tools run on.
     case "AloftMCP": system.union(http).union(["AloftAtomics", "Dispatch"])
-    case "AloftNodeMCP": system.union(["AloftAtomics", "AloftMCPCore", "AloftNode", "AloftSession"])
+    case "AloftNodeMCP":
+      system.union(["AloftAtomics", "AloftMCPCore", "AloftNode", "AloftSession"])
     case "aloft-mcp": gateway
     // Foundation's coders are allowed in these alone, which nothing else imports.
     case "AloftJSON": ["Aloft", "FoundationEssentials"]

@@ -11,8 +11,8 @@ package final class RowFeeder: @unchecked Sendable {
   // @unchecked: any thread may create and start it; from then on it belongs to the loop.
   /// The rows between two readings of the clock.
   private static let stepBytes: Int = 256 << 10
-  /// The most in one turn, however long they have waited: some 6,000 small sessions.
-  private static let stepsMax: Int = 8
+  /// The most in one turn, however long they have waited: some 4,000 small sessions.
+  private static let stepsMax: Int = 5
 
   private var rows: ArraySlice<JournalRow>
   private let loop: EventLoop
