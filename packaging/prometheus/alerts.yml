@@ -47,7 +47,7 @@ groups:
         annotations:
           summary: >-
             Event loop {{ $labels.loop }} of {{ $labels.instance }} has been stalled at every scrape
-            for a minute: its log and aloft_last_stall_seconds name the call.
+            for a minute: its log names the call.
       - alert: AloftLoopStalls
         expr: increase(aloft_loop_stalls_total[15m]) > 2.5
         labels: {severity: warning}
