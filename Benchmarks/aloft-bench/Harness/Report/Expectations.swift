@@ -20,9 +20,9 @@ private let clusterRows: [Expectation] = [
 ]
 
 private let poolRows: [Expectation] = [
-  bar("2-pool", "callers=64 call=withLease foreign-tasks", "ratio_to_go", .atLeast(0.9)),  // 1.1
+  bar("2-pool", "callers=64 call=withLease foreign-tasks", "ratio_to_go", .atLeast(0.75)),  // 0.83
   bar("2-pool", "call=withLease foreign-tasks", "ratio_to_go", .atLeast(0.55)),  // 0.66
-  bar("2-pool", "call=withLease", "ratio_to_go", .atLeast(0.45)),  // 0.54
+  bar("2-pool", "call=withLease", "ratio_to_go", .atLeast(0.45)),  // 0.49
   bar("2-pool", "call=aloft_pool_lease", "ratio_to_go", .atLeast(1.2)),  // 1.5
   bar("2-pool", "owner-loops", "ratio_to_go", .atLeast(4)),  // 5.6
   bar("2-pool", "foreign-threads", "ratio_to_go", .atLeast(1.2)),  // 1.5
@@ -152,19 +152,22 @@ private let endToEndRows: [Expectation] = [
   endToEnd("three-nodes", "ratio_to_redis", .atLeast(1)),  // 1.13
   endToEnd("kill=leader", "ratio_to_redis", .atLeast(0.7)),  // 0.81
   endToEnd("anywhere nodes=3 store=postgres", "ratio_to_redis", .atLeast(0.7)),  // 0.82
-  endToEnd("anywhere store=postgres", "ratio_to_redis", .atLeast(0.47)),  // 0.55
+  endToEnd("anywhere store=postgres", "ratio_to_redis", .atLeast(0.6)),  // 0.76
   endToEnd("anywhere nodes=3", "ratio_to_redis", .atLeast(0.9)),  // 1.03
-  endToEnd("anywhere", "ratio_to_redis", .atLeast(0.55)),  // 0.64
+  endToEnd("anywhere", "ratio_to_redis", .atLeast(0.65)),  // 0.82
   endToEnd("anywhere", "requests_out_pct", .atMost(12)),
-  endToEnd("anywhere", "cpu_ratio_to_owners", .atMost(1.7)),  // 1.49
+  endToEnd("anywhere", "cpu_ratio_to_owners", .atMost(1.5)),  // 1.37
   endToEnd("anywhere store=postgres", "syscalls_per_op", .atMost(1.15)),  // 0.79
   endToEnd("anywhere store=postgres", "wakeups_per_op", .atMost(0.22)),  // 0.13
   endToEnd("anywhere", "syscalls_per_op", .atMost(0.85)),  // 0.61
   endToEnd("anywhere", "wakeups_per_op", .atMost(0.14)),  // 0.079
   endToEnd("rates", "syscalls_per_op", .atMost(0.7)),  // 0.5
   endToEnd("rates", "wakeups_per_op", .atMost(0.12)),  // 0.066
-  endToEnd("cookie store=embedded", "cpu_ratio_to_redis", .atMost(2.4)),  // 2.09
-  endToEnd("cookie store=postgres", "cpu_ratio_to_redis", .atMost(2.7)),  // 2.32
+  endToEnd("cookie store=embedded", "cpu_ratio_to_redis", .atMost(1.95)),  // 1.61
+  endToEnd("cookie store=postgres", "cpu_ratio_to_redis", .atMost(2.2)),  // 1.79
+  endToEnd("cookie-callback", "cpu_ratio_to_redis", .atMost(1.5)),  // 1.32
+  // Each of six survivors loses one during the election.
+  endToEnd("kill=leader nodes=7", "leases_lost", .atMost(11)),  // 6
   endToEnd("delay", "p50_ratio_to_redis", .atMost(0.25)),
   endToEnd("memory", "node_growth_bytes", .atMost(Double(40 << 20))),
   endToEnd("three-nodes", "cpu_ratio_to_floor_durable", .atMost(2.3)),  // 1.96

@@ -58,6 +58,7 @@ private let goalRows: KeyValuePairs<String, [GoalRow]> = [
     ("rates", "ratio_to_redis", .atLeast(1.1)),
     ("three-nodes", "ratio_to_redis", .atLeast(1.25)),
     ("kill=leader", "ratio_to_redis", .atLeast(1)),
+    ("kill=leader", "leases_lost", .exactly(0)),
     ("anywhere store=postgres", "ratio_to_redis", .atLeast(0.7)),
     ("anywhere nodes=3", "ratio_to_redis", .atLeast(1)),
     ("anywhere", "ratio_to_redis", .atLeast(0.85)),
