@@ -56,6 +56,10 @@ package struct Backlog {
   /// Whether work is waiting, and has made slow progress for a while.
   package var isCongested: Bool { batches >= Self.batchesMin }
 
+  /// Whether work is waiting, and the last was slow. A queue that its senders' windows keep short
+  /// may be so without ever being congested.
+  var isSlow: Bool { count > 0 && latencyNs >= Self.quickNs }
+
   /// How long new work would take; 0 unless the queue is congested.
   ///
   /// It is the smaller of two estimates. The rate errs in the middle of a large batch, and the last
