@@ -13,6 +13,8 @@ extension ClusterCore {
       return propose(.admit(ownAdmission, birth: birth, former: formerLife))
     }
     raiseForms(upTo: Forms.newest)
+    // Behind a death or the move of its slots, longer leases would have a stale base.
+    if forecast.needMs > 0, lease.isBacked { fitLeases() }
     convictTheDead()
     sidelineTheAiling()
     seeOffTheLeaving()

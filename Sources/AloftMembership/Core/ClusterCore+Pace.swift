@@ -28,6 +28,11 @@ extension ClusterCore {
     // A leader's load delays all renewals. But it may be the return of a dead member's clients,
     // which would have to wait for that member's longer lease.
     for member in state.living where forecast.needMs > 0 && !detector.isSuspected(member.id) {
+      // A new leader has no reports yet. Without one, a lease only grows.
+      if needs[member.incarnation] == nil, state.forms >= Forms.paced {
+        needs[member.incarnation] = report
+        needs[member.incarnation]?.leaseMinMs = member.description.leaseMs
+      }
       let neededMs: UInt32 = needs[member.incarnation]?.leaseNeededMs ?? 0
       needs[member.incarnation]?.leaseNeededMs = max(neededMs, forecast.needMs)
     }
