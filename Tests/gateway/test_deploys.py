@@ -421,7 +421,9 @@ class Deploys(Case):
         words = ["--api-key", "first-hidden", "--token=second-hidden", "DB_PASSWORD=third-hidden"]
         words += ["postgres://app:fourth%2Dhidden@db/shop", "--root", "/srv/public"]
         far = {"url": Stub(self).url + "/mcp?key=fifth%2Bhidden"}
-        client = self.gateway(*self.config(near=entry("legacy", *words), far=far)).client()
+        gateway = self.gateway(*self.config(near=entry("legacy", *words), far=far))
+        until("both servers", lambda: gateway.log.read_text().count("is ready") == 2)
+        client = gateway.client()
         quoted = " ".join([*words, "fourth-hidden", "fifth+hidden"])
         line = json.dumps(error(-32000, quoted, "$ID")).replace('"$ID"', "$ID")
         found = client.call("near__print", line=line)
