@@ -23,17 +23,8 @@ nonisolated(nonsending) package func suspend<Value: Sendable>(
   }
   let actor: (any Actor)? = #isolation
   guard actor == nil else { return unsafe try await withUnsafeThrowingContinuation(park) }
-  return unsafe try await suspendWithoutActor(park)
-}
-
-/// As `withUnsafeThrowingContinuation`, for a caller on no actor. A continuation resumes on its
-/// task's preferred executor, so such a caller needs neither of the two switches that the standard
-/// function makes, each under the task's lock.
-@inline(__always)
-nonisolated(nonsending) func suspendWithoutActor<Value: Sendable>(
-  _ park: (UnsafeContinuation<Value, any Error>) -> Void
-) async throws -> Value {
-  try await Builtin.withUnsafeThrowingContinuation {
+  // Saves two executor switches, as `withDirectContinuation` does.
+  return try await Builtin.withUnsafeThrowingContinuation {
     // The continuation is a frozen struct around this one value.
     unsafe park(unsafeBitCast($0, to: UnsafeContinuation<Value, any Error>.self))
   }

@@ -20,7 +20,7 @@ final class WorkerTask: StepTask, @unchecked Sendable {
   }
 
   @safe @exclusivity(unchecked) private var work: Work?
-  @safe @exclusivity(unchecked) private var sleeper: UnsafeContinuation<Void, any Error>?
+  @safe @exclusivity(unchecked) private var sleeper: UnsafeContinuation<Void, Never>?
   @safe @exclusivity(unchecked) private var task: Task<Void, Never>?
   @safe @exclusivity(unchecked) private var address: UInt = 0
 
@@ -55,7 +55,7 @@ final class WorkerTask: StepTask, @unchecked Sendable {
     while let step: WorkerStep = await handle() {
       if CurrentTask.isCancelled { return step.complete(nil) }
       guard step.completeAndIdle() else { return }
-      if work == nil { unsafe try? await suspendWithoutActor { unsafe sleeper = $0 } }
+      if work == nil { unsafe await withDirectContinuation { unsafe sleeper = $0 } }
     }
   }
 
