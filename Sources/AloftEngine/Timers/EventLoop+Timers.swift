@@ -33,17 +33,17 @@ extension EventLoop {
   package func startTimer(
     afterMilliseconds delay: UInt64, period: UInt32 = 0, _ action: @escaping () -> Void
   ) -> TimerID? {
-    let own = unsafe hot.pointee.timers.count - hot.pointee.timers.usersCount
-    guard own < Self.ownTimersMax else { return nil }
-    return startTimer(tick(after: delay), period, isUsers: false, .closure(action))
+    startTimer(atTick: tick(after: delay), period: period, .closure(action))
   }
 
   /// The same for a caller that has read the clock already.
   @inline(__always)
-  func startTimer(atTick due: UInt64, _ action: consuming TimerAction) -> TimerID? {
+  func startTimer(
+    atTick due: UInt64, period: UInt32 = 0, _ action: consuming TimerAction
+  ) -> TimerID? {
     let own = unsafe hot.pointee.timers.count - hot.pointee.timers.usersCount
     guard own < Self.ownTimersMax else { return nil }
-    return startTimer(due, 0, isUsers: false, action)
+    return startTimer(due, period, isUsers: false, action)
   }
 
   /// Calls `action` in the next tick, by one of the `reservedTimersMax` that nobody else can take.
