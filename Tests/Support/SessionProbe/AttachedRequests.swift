@@ -29,18 +29,10 @@ final class AttachedRequests: @unchecked Sendable {
     ProbeNode.main { try await run(in: "\(folder)/\(place.rawValue)", place: place) }
   }
 
-  private static func join(_ name: String, in folder: String, seeds: [SocketAddress]) async throws
-    -> Node
-  {
-    var options: NodeOptions = ProbeNode.options(name: name, data: "\(folder)/\(name)")
-    (options.listen, options.seeds) = (SocketAddress("127.0.0.1", 0), seeds)
-    return try await Runtime(.init(eventLoops: 1, connectionsMax: 64)).join(options)
-  }
-
   private static func run(in folder: String, place: Place) async throws {
     mkdir(folder, 0o700)
-    let first: Node = try await join("first", in: folder, seeds: [])
-    let second: Node = try await join("second", in: folder, seeds: [await first.address])
+    let first: Node = try await ProbeNode.join("first", in: folder)
+    let second: Node = try await ProbeNode.join("second", in: folder, seed: first)
     let node: Node = place == .owner ? first : second
     while !(0..<SlotOwners.count).contains(where: { first.owners[$0] == 2 }) {
       try await Task.sleep(for: .milliseconds(50))

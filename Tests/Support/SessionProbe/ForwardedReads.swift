@@ -36,19 +36,11 @@ final class ForwardedReads: @unchecked Sendable {
     ProbeNode.main { try await run(in: folder, style: style) }
   }
 
-  private static func join(_ folder: String, behind owner: Node?) async throws -> Node {
-    let name: String = owner == nil ? "owner" : "front"
-    var options: NodeOptions = ProbeNode.options(name: name, data: "\(folder)/\(name)")
-    options.listen = SocketAddress("127.0.0.1", 0)
-    if let owner { (options.seeds, options.weight) = ([await owner.address], 0) }
-    return try await Runtime(.init(eventLoops: 1, connectionsMax: 64)).join(options)
-  }
-
   private static func run(in parent: String, style: Style) async throws {
     let folder: String = "\(parent)/\(style)"
     mkdir(folder, 0o700)
-    let owner: Node = try await join(folder, behind: nil)
-    let front: Node = try await join(folder, behind: owner)
+    let owner: Node = try await ProbeNode.join("owner", in: folder)
+    let front: Node = try await ProbeNode.join("front", in: folder, seed: owner, ownsSlots: false)
     let state: [UInt8] = Array(repeating: 7, count: Probe.stateBytes)
     let ids: [SessionID] = try await withThrowingTaskGroup { group in
       for _ in 0..<1_000 {

@@ -27,6 +27,17 @@ enum ProbeNode {
     }
   }
 
+  /// A node that others can join, with a runtime of its own.
+  static func join(
+    _ name: String, in folder: String, seed: Node? = nil, ownsSlots: Bool = true
+  ) async throws -> Node {
+    var options: NodeOptions = Self.options(name: name, data: "\(folder)/\(name)")
+    options.listen = SocketAddress("127.0.0.1", 0)
+    if let seed { options.seeds = [await seed.address] }
+    if !ownsSlots { options.weight = 0 }
+    return try await Runtime(.init(eventLoops: 1, connectionsMax: 64)).join(options)
+  }
+
   static func options(name: String = "probe", data: String) -> NodeOptions {
     var options = NodeOptions(
       name: name, keys: [Array("a key for this probe alone".utf8)], data: data)
