@@ -23,7 +23,15 @@ let tested: [SwiftSetting] =
   [.swiftLanguageMode(.v6)] + checked
   + (isOwnBuild ? [.treatWarning("DeprecatedDeclaration", as: .warning)] : [])
 // For what is neither a library nor measured: optimising takes two thirds of the compiler's time.
-let unoptimised: [SwiftSetting] = [.unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"])]
+// Describing variables to debuggers, and LLVM's check of itself, take a tenth of the rest.
+let unoptimised: [SwiftSetting] = [
+  .unsafeFlags(["-Onone", "-no-emit-module-separately-wmo", "-Xfrontend", "-disable-llvm-verify"]),
+  .unsafeFlags(["-Xfrontend", "-gline-tables-only"], .when(configuration: .release)),
+]
+// SwiftPM indexes test targets to find their tests, and would index Foundation with them.
+let ownIndex: [SwiftSetting] = [
+  .unsafeFlags(["-index-ignore-system-modules"], .when(configuration: .release))
+]
 // For modules whose API returns spans.
 let spans: [SwiftSetting] = strict + [.enableExperimentalFeature("Lifetimes")]
 let strictC: [CSetting] =
@@ -121,7 +129,8 @@ func suite(
   _ settings: [SwiftSetting] = tested + unoptimised
 ) -> Target {
   .testTarget(
-    name: name, dependencies: subjects.map { .target(name: $0) } + needs, swiftSettings: settings)
+    name: name, dependencies: subjects.map { .target(name: $0) } + needs,
+    swiftSettings: settings + ownIndex)
 }
 
 // It has no tests. As a test target it is built only with the suites.
@@ -130,7 +139,8 @@ func support(
   _ name: String, _ needs: [Dependency] = [], _ settings: [SwiftSetting] = tested + unoptimised
 ) -> Target {
   .testTarget(
-    name: name, dependencies: needs, path: "Tests/Support/\(name)", swiftSettings: settings)
+    name: name, dependencies: needs, path: "Tests/Support/\(name)",
+    swiftSettings: settings + ownIndex)
 }
 
 // MARK: Modules and programs
@@ -626,7 +636,7 @@ let suites: [Target] = [
       + [
         "CTutorialSQLite", httpTypes, inMemoryTracing, logging, metricsTestKit,
         .product(name: "InMemoryLogging", package: "swift-log"),
-      ], packageAccess: false, swiftSettings: tested + unoptimised),
+      ], packageAccess: false, swiftSettings: tested + unoptimised + ownIndex),
   suite(
     "AloftNodeMCPTests", of: ["AloftNodeMCP", "example-films", "tool-probe"],
     [
