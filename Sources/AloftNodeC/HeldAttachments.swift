@@ -1,4 +1,4 @@
-import AloftSession
+import AloftAtomics
 
 /// What a handle keeps of its attachments, by the numbers that the application has. Numbers are
 /// consecutive, so neighbours share a page, and an attachment takes little more than a word.

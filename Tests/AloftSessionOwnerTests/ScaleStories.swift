@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftMembership
 import AloftSession
 import SessionSupport

@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftClientCore
 import AloftSession
 

@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftLinks
 import AloftMembership
 import AloftSession

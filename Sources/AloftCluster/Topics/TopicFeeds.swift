@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftSession
 
 /// A node's copies of topics for its readers: it fills them, counts them, and drops what was read.

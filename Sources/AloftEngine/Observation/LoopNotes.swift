@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftQueue
 import AloftRegistry
 import AloftSystem
@@ -30,7 +31,7 @@ package final class LoopNotes: @unchecked Sendable {
   var monitorBell: Doorbell?
   private let threadID: Atomic<Int> = .init(0)
   private let workerNames: Locked<[UInt64: String]> = .init([:])
-  private let entityNames: Locked<[UInt64: [UInt8]]> = .init([:])
+  private let entityNames: Locked<ShardedDictionary<UInt64, [UInt8]>> = .init(.init())
 
   /// The kernel's number of the loop's thread; 0 before its start and in a simulation.
   var thread: Int { threadID.load(ordering: .relaxed) }
@@ -62,12 +63,7 @@ package final class LoopNotes: @unchecked Sendable {
   /// Any thread: an entity of this loop's node comes into memory, or with nil leaves it.
   /// - Parameter name: its kind and its name, each behind a byte 0xFF, as the node keeps them.
   package func noteEntity(_ call: LoopCall, name: [UInt8]?) {
-    entityNames.withLock { names in
-      names[call.subject] = name
-      // A dictionary never shrinks by itself.
-      guard names.count < names.capacity / 16 else { return }
-      names = Dictionary(uniqueKeysWithValues: names.map { ($0.key, $0.value) })
-    }
+    entityNames.withLock { $0[call.subject] = name }
   }
 
   /// In the form `kind/name`.

@@ -1,3 +1,4 @@
+internal import AloftAtomics
 internal import AloftCluster
 internal import AloftEngine
 internal import AloftSession

@@ -1,3 +1,4 @@
+package import AloftAtomics
 package import AloftMembership
 
 /// What a principal has at one node, or at several.

@@ -1,3 +1,4 @@
+internal import AloftAtomics
 internal import AloftMembership
 
 /// Writes with a ``WriteSequence``. A session keeps the outcomes that each writer hasn't seen yet,

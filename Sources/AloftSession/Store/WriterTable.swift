@@ -1,3 +1,5 @@
+internal import AloftAtomics
+
 /// What a session remembers of one process that writes to it.
 struct WriterRecord: SlabElement {
   var writer: UInt64 = 0

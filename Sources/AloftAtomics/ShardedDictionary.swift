@@ -1,23 +1,24 @@
 /// A dictionary that may get millions of entries on an event loop. From a thousand on it has many
 /// shards, which grow and shrink one at a time, and by which a walk can be spread over turns.
+@usableFromInline
 package struct ShardedDictionary<Key: Hashable, Value> {
-  private static var shardCount: Int { 1_024 }
-  private static var unshardedMax: Int { 1_024 }
+  @inlinable static var shardCount: Int { 1_024 }
+  @inlinable static var unshardedMax: Int { 1_024 }
 
   /// One, or all. A key stays in its shard once there are several.
-  package private(set) var shards: [[Key: Value]] = [[:]]
+  @usableFromInline package internal(set) var shards: [[Key: Value]] = [[:]]
   /// The number of entries.
-  package private(set) var count: Int = 0
+  @usableFromInline package internal(set) var count: Int = 0
 
   /// An empty one.
-  package init() {}
+  @inlinable package init() {}
 
-  private func shard(of key: Key) -> Int {
+  @inlinable func shard(of key: Key) -> Int {
     shards.count == 1 ? 0 : key.hashValue & (Self.shardCount - 1)
   }
 
   /// The key's value. Nil removes it.
-  package subscript(key: Key) -> Value? {
+  @inlinable package subscript(key: Key) -> Value? {
     get { shards[shard(of: key)][key] }
     set {
       guard let newValue else {
@@ -32,7 +33,7 @@ package struct ShardedDictionary<Key: Hashable, Value> {
 
   /// Returns the value that the key had.
   @discardableResult
-  package mutating func removeValue(forKey key: Key) -> Value? {
+  @inlinable package mutating func removeValue(forKey key: Key) -> Value? {
     let index: Int = shard(of: key)
     guard let value: Value = shards[index].removeValue(forKey: key) else { return nil }
     count -= 1
@@ -43,7 +44,7 @@ package struct ShardedDictionary<Key: Hashable, Value> {
     return value
   }
 
-  private mutating func split() {
+  @inlinable mutating func split() {
     let all: [Key: Value] = shards[0]
     shards = Array(repeating: [:], count: Self.shardCount)
     for (key, value) in all { shards[shard(of: key)][key] = value }
