@@ -1,3 +1,4 @@
+internal import AloftAtomics
 internal import AloftMCPCore
 internal import AloftNode
 internal import AloftSession
