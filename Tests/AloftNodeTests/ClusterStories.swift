@@ -350,6 +350,22 @@ struct RefusalStories {
       #expect(dead.contains("no node answers at 127.0.0.1:1"))
       let taken = await sentence(nodes[0].node.address, within: .seconds(3))
       #expect(taken.contains("name"), "\(taken)")
+      #expect(!dead.contains("loading"))
+      await runtime.shutdown(within: .zero)
+    }
+  }
+
+  @Test("A restart that runs out of time says that loading the sessions counts")
+  func lateRestart() async throws {
+    try await withCluster(["a", "b"]) { nodes, data in
+      for node in nodes.reversed() { await node.end() }
+      let runtime = try Runtime(.init(eventLoops: 1, connectionsMax: 64))
+      var options = NodeOptions(name: "b", keys: [TestNode.key], data: data["b"])
+      options.timing = nodes[0].timing
+      let error = await #expect(throws: NodeFailure.self) {
+        _ = try await runtime.join(options, within: .milliseconds(300))
+      }
+      #expect(error?.description.contains("still loading its sessions") == true)
       await runtime.shutdown(within: .zero)
     }
   }

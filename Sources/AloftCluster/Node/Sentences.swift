@@ -11,6 +11,11 @@ extension ClusterNode {
       return "the cluster has admitted this node, which is still fetching the sessions: allow it "
         + "more time to join"
     }
+    guard case .resume = core.start else { return troubleWithPeers }
+    return "\(troubleWithPeers); if it was still loading its sessions, allow it more time to join"
+  }
+
+  private var troubleWithPeers: String {
     if let gathered: Int = core.gathered, let expected: Int = options.expectedNodes,
       gathered > 1 || lastRefusal == nil
     {
