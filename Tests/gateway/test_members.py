@@ -142,6 +142,11 @@ class Members(Case):
         self.assertEqual((status, report.count("stays as it is")), (0, 4), report)
         self.assertIn("${claim:email} in the header x-user", report)
 
+    def test_a_reference_among_denials_says_that_all_tools_are_off(self) -> None:
+        report = self.check(*self.config(near=entry() | {"disabledTools": ["${x:y}"]}))[1]
+        self.assertIn("isn't replaced, so all tools are off", report)
+        self.assertNotIn("matches nothing", report)
+
     def test_an_entry_that_loses_a_header_is_named(self) -> None:
         options = self.config(far=self.far, other=self.far) + self.keys
         for name, rules, is_lost in [

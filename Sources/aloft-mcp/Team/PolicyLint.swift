@@ -118,6 +118,12 @@ struct PolicyLint {
           "\(owner): an empty \"\(filter.key)\" turns off all tools: fill or remove it")
       }
       for text in filter.patterns {
+        if filter.isDenial, text.contains("${") {
+          errors.append(
+            "\(owner): '\(text)' in \"\(filter.key)\" isn't replaced, so all tools are off: "
+              + "write the tool's name")
+          continue
+        }
         let pattern = ToolPattern(text, isDenial: filter.isDenial)
         report(pattern, owner, filter.key, fault: fault(pattern, among: [server]), among: [server])
       }
