@@ -3,15 +3,20 @@ import Testing
 
 /// Package.swift stays one that others can depend on, and knows every top-level entry.
 struct ManifestTests {
-  /// Libraries and the programs that are installed get SwiftPM's own flags. The only other flag
-  /// turns the optimiser off, for targets that the manifest lists after those.
+  /// Libraries and the programs that are installed get SwiftPM's own flags. Other flags are in
+  /// two settings that save the compiler's time, for targets that the manifest lists after those.
   static func unsafe(_ file: TextFile) -> [Offence] {
-    let allowed = #"let unoptimised: [SwiftSetting] = [.unsafeFlags(["-Onone""#
+    let names = ["unoptimised", "ownIndex"]
+    let allowed = names.flatMap { name in
+      file.lines.indices.drop { file.lines[$0] != "let \(name): [SwiftSetting] = [" }
+        .prefix { file.lines[$0] != "]" }
+    }
     let shipped = file.lines.indices.drop { file.lines[$0] != "// MARK: Modules and programs" }
       .prefix { file.lines[$0] != "// MARK: Benchmarks" }
-    return file.lines.indices.filter {
-      file.lines[$0].contains("unsafeFlags") && !file.lines[$0].hasPrefix(allowed)
-        || file.lines[$0].contains("unoptimised") && shipped.contains($0)
+    return file.lines.indices.filter { index in
+      let line = file.lines[index]
+      return line.contains("unsafeFlags") && !allowed.contains(index)
+        || names.contains { line.contains($0) } && shipped.contains(index)
     }.map { file.offence(line: $0, "unsafe flags") }
   }
 
@@ -28,8 +33,10 @@ struct ManifestTests {
   func flags() throws {
     let manifest = try Checkout.current.text("Package.swift")
     let offences = Self.unsafe(manifest)
-    let seeded = manifest.text.replacing(#"module("AloftSystem""#, with: "unoptimised")
-    #expect(Self.unsafe(TextFile("Package.swift", seeded)).count == offences.count + 1)
+    for word in ["unoptimised", "ownIndex", "unsafeFlags"] {
+      let seeded = manifest.text.replacing(#"module("AloftSystem""#, with: word)
+      #expect(Self.unsafe(TextFile("Package.swift", seeded)).count == offences.count + 1)
+    }
     #expect(offences.isEmpty, "\(offences.list)")
   }
 
