@@ -235,6 +235,39 @@ struct ConservationStories {
     }
   }
 
+  private static func close(_ id: ConnectionID, on loop: EventLoop, afterJobs jobs: Int) {
+    if jobs == 0 { return loop.close(id) }
+    loop.executeUnrefused { close(id, on: loop, afterJobs: jobs - 1) }
+  }
+
+  @Test("A connection that closes around the time limit is reported once")
+  func closeAtLimit() throws {
+    for closesAfter in 1...UInt64(12) {
+      for jobs in 0..<10 {
+        var options = SimOptions()
+        options.lingers = true
+        options.shortCalls = 0
+        options.delay = 500_000_000...500_000_000
+        let scene: Scene = try Scene(seed: 1, options)
+        let server = Script(scene.loop)
+        server.onDraining = { id in
+          server.write(id, [1])
+          _ = scene.loop.startTimer(afterMilliseconds: closesAfter) {
+            Self.close(id, on: scene.loop, afterJobs: jobs)
+          }
+        }
+        scene.listen(server)
+        let client: SimPeer = scene.world.connectPeer(to: scene.address)
+        scene.run(2_000)
+        scene.on(scene.loop, run: 400) { RuntimeShutdown.begin(scene.loops, within: 10) }
+        let report = ShutdownReport(of: scene.loops)
+        #expect(client.received.isEmpty && report.connections == 1, "\(closesAfter) ms: \(report)")
+        server.onDraining = { _ in }
+        scene.end()
+      }
+    }
+  }
+
   @Test("What a short limit cuts off is reported", arguments: [false, true])
   func shortLimit(broadcasts: Bool) throws {
     var reports: [ShutdownReport] = []

@@ -113,12 +113,15 @@ final class ConnectionDrain {
 
   /// Closes a connection at once, and counts it.
   func cutOff(_ id: ConnectionID) {
+    // If its close is in this turn's batch, it counts as lingering, and only so.
+    if unsafe loop.find(id)?.pointee.phase == .closing { loop.submit() }
     guard let state = unsafe loop.find(id), unsafe state.pointee.phase != .dead else { return }
     count(id)
     unsafe loop.drop(id.slot, state, .shutdown)
   }
 
-  private func count(_ id: ConnectionID) {
+  /// Adds a connection to the report, unless it is there.
+  func count(_ id: ConnectionID) {
     let isNew: Bool = counted.insert(id).inserted
     if isNew { loop.shutdown.noteCutOff(\.connections) }
   }
