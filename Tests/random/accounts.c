@@ -115,6 +115,8 @@ static void judge_excess(aloft_shutdown_report report) {
     if (l->kind == UNCOUNTED) continue;
     // Only the other node knows what it has got.
     uint64_t certain = l->kind < CALLS ? l->handled : is_ample ? l->owed : 0;
+    // Those for a forgotten node are given up a moment later, when the shutdown may have begun.
+    if (l->kind == ORPHANED) certain = minus(certain, l->told_late);
     *count_for(l->kind, &most) += minus(l->accepted, certain);
     if (l->kind == CALLS) most.node_messages += minus(l->accepted, certain);
     if (l->kind == NODE_MAIL && world.drain_ms == 0) most.messages += minus(l->accepted, certain);

@@ -152,6 +152,7 @@ static void answer_slow_calls(dice *d) {
 static void on_undelivered(aloft_node *node UNUSED, uint32_t to UNUSED, uint32_t channel,
                            uint32_t count, void *context UNUSED) {
   pair.streams[channel].lane->told += count;
+  if (world.is_stopping) pair.streams[channel].lane->told_late += count;
 }
 
 static void on_sent(int status, void *context) {

@@ -68,6 +68,7 @@ typedef struct lane {
   atomic_uint accepted; // as the sender was told
   atomic_uint owed;     // of those, what a shutdown with ample time has to deliver
   atomic_uint told;     // of those, what on_undelivered has reported
+  atomic_uint told_late; // and of those, during the shutdown
   atomic_uint waiting;  // sends whose outcome isn't known yet
   atomic_uint handled;
   atomic_uint next; // one more than the highest number handled
