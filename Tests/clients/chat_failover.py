@@ -196,7 +196,9 @@ class Trial:
         if not options.plain:
             self.environment["CHAT_CERTIFICATE"] = certificate = make_certificate(folder)
             self.tls = ssl.create_default_context(cafile=certificate)
-            self.tls.set_ecdh_curve(options.curve)
+            # OpenSSL offers X25519 by itself, and Debian 12's Python can't ask for it.
+            if options.curve != "X25519":
+                self.tls.set_ecdh_curve(options.curve)
         self.nodes, self.numbers, self.stopped = {}, {}, set()
         # The cluster's numbers of the nodes that may be declared dead at present.
         self.mortal = set()
