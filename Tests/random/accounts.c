@@ -89,7 +89,12 @@ static uint64_t settle(const lane *l, aloft_shutdown_report *rest) {
 static void judge_losses(aloft_shutdown_report report) {
   aloft_shutdown_report rest = report;
   excuse_connections(report.connections);
-  for (work_kind kind = MAIL; kind < WORK_KINDS; kind++) {
+  // NODE_MAIL comes last: it may be in either of two counts, and the others need theirs first.
+  const work_kind order[] = {MAIL, PROCESS_MAIL, WRITES, POSTS, ANSWERS, CALLS, ACKNOWLEDGED,
+                             ORPHANED, NODE_MAIL};
+  _Static_assert(COUNT(order) == WORK_KINDS - MAIL, "each kind is settled");
+  for (size_t i = 0; i < COUNT(order); i++) {
+    work_kind kind = order[i];
     EACH_LANE(l) {
       if (l->kind != kind || (kind >= CALLS && world.has_lost_link)) continue;
       REQUIRE(DELIVERY, l->handled <= l->accepted, "%s: %u were delivered, and only %u accepted",
