@@ -132,7 +132,8 @@ extension EventLoop {
     waiting.isAccepted = true
     _ = withLoop(id.loop) { loop in
       if loop.isCurrent, loop.isRunning { return loop.await(waiting) }
-      loop.executeUnrefused { loop.await(waiting) }
+      // Also at a loop that has ended, which counts it.
+      loop.executeSurely { loop.await(waiting) }
     }
   }
 
@@ -144,7 +145,10 @@ extension EventLoop {
     if waiting.target.node != 0, PausedMailboxes.keep(waiting) { return }
     guard let state = unsafe findMailbox(waiting.id),
       unsafe !state.pointee.flags.contains(.draining) || waiting.isAccepted
-    else { return waiting.finish(.closed) }
+    else {
+      if waiting.isAccepted { mailStatistics.deadLetters.add(1) }
+      return waiting.finish(.closed)
+    }
     let slot = waiting.id.slot
     guard unsafe state.pointee.flags.contains(.bounded) && !state.pointee.flags.contains(.draining)
     else {

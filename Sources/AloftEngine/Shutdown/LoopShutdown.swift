@@ -28,15 +28,13 @@ package final class LoopShutdown {
   /// How long the phases of answers have taken.
   private var answersMs: UInt64 = 0
   private var cancelsTasks: Bool = false
-  /// The loop's count of dropped messages before any supervisor began to stop.
-  private var droppedBefore: UInt64?
-  /// Its count of messages that found no receiver, before it began to end.
-  private var deadLettersBefore: UInt64?
+  /// The value of `discarded` before any supervisor began to stop, or the loop to end.
+  private var discardedBefore: UInt64?
 
   /// Any thread may read it once the loop has ended.
   var report: ShutdownReport {
     var report: ShutdownReport = cutOff
-    report.messages += Int(deadLetters - (deadLettersBefore ?? deadLetters))
+    report.messages += discardedBefore.map { Int(discarded - $0) } ?? 0
     return report
   }
 
@@ -89,7 +87,7 @@ package final class LoopShutdown {
     self.phase = phase
     patienceMs = 0
     // A supervisor on another loop may stop a worker here before this loop begins that phase.
-    if phase < .workers { droppedBefore = dropped }
+    if phase < .workers { discardedBefore = discarded }
     act(in: phase, time)
     account = WorkAccount(of: phase.parts, on: loop, sinceMs: workersSinceMs)
   }
@@ -155,8 +153,12 @@ package final class LoopShutdown {
       expectsAnswers: expectsAnswers)
   }
 
-  private var dropped: UInt64 { loop.mailStatistics.dropped.load(ordering: .relaxed) }
-  private var deadLetters: UInt64 { loop.mailStatistics.deadLetters.load(ordering: .relaxed) }
+  /// Accepted messages that were released unhandled. They are counted there, and not in their
+  /// mailboxes, because they also wait behind blocked senders, and between loops.
+  private var discarded: UInt64 {
+    loop.mailStatistics.dropped.load(ordering: .relaxed)
+      + loop.mailStatistics.deadLetters.load(ordering: .relaxed)
+  }
 
   private func cancelTasks() {
     guard !cancelsTasks else { return }
@@ -177,12 +179,11 @@ package final class LoopShutdown {
     hasAnsweredLate = unawaited.take().map { $0.account.countOwedAnswers() < $0.owed } ?? false
     presumedAnswered = drain.countPresumedAnswered()
     hasEndedInTime = phase == .lastMessages && !loop.isOverdue
+    if discardedBefore == nil { discardedBefore = discarded }
     cancelTasks()
+    // An overdue shutdown has left that phase out, and no thread may add to a finished report.
+    loop.refuseMessages()
     WorkAccount.close(on: loop)
-    // A worker that was slower than its own limit has lost its messages already.
-    noteCutOff(\.messages, Int(dropped - (droppedBefore ?? dropped)))
-    // What is still on its way counts when it arrives.
-    deadLettersBefore = deadLetters
     loop.overdueMs.store(0, ordering: .relaxed)
     node.take()?.loopEnds()
   }

@@ -36,17 +36,17 @@ struct WorkAccount {
     case resources
     case node
 
-    /// As what its rest is reported. The others lie within such a part, or tell `noteCutOff`.
+    /// As what its rest is reported. The others lie within such a part, or are counted where they
+    /// are given up.
     fileprivate var kind: WorkKind? {
       switch self {
       case .connections, .lingering: \.connections
-      case .messages: \.messages
       case .blockingWork: \.tasks
       case .supervisors: \.supervisors
       case .leases: \.leases
       case .node: \.nodes
-      case .arrivals, .undecided, .clients, .tasks, .calls, .remoteMessages, .promptMessages,
-        .processAnswers, .closingMailboxes, .blockingResults, .resources:
+      case .arrivals, .undecided, .clients, .tasks, .calls, .remoteMessages, .messages,
+        .promptMessages, .processAnswers, .closingMailboxes, .blockingResults, .resources:
         nil
       }
     }
