@@ -30,7 +30,7 @@ package final class LoopNotes: @unchecked Sendable {
   let probe: Locked<ThreadProbe?> = .init(nil)
   var monitorBell: Doorbell?
   private let threadID: Atomic<Int> = .init(0)
-  private let workerNames: Locked<[UInt64: String]> = .init([:])
+  private let workerNames: Locked<ShardedDictionary<UInt64, String>> = .init(.init())
   private let entityNames: Locked<ShardedDictionary<UInt64, [UInt8]>> = .init(.init())
 
   /// The kernel's number of the loop's thread; 0 before its start and in a simulation.
@@ -51,7 +51,7 @@ package final class LoopNotes: @unchecked Sendable {
     workerNames.withLock { names in
       if let former { names[former.rawValue] = nil }
       if let mailbox { names[mailbox.rawValue] = name }
-      if names.isEmpty { names = [:] }
+      if names.count == 0 { names = ShardedDictionary() }
     }
   }
 
