@@ -127,7 +127,7 @@ struct FileRestrictions {
   }
 
   private mutating func refuseReferences(among denials: [String], of key: String) {
-    guard denials.contains(where: { $0.contains("${") }) else { return }
+    guard denials.contains(where: ServerEntry.Filter.hasReference) else { return }
     fault = "the file's \"\(key)\" has a ${...}, which isn't replaced there: write the name"
   }
 

@@ -23,6 +23,9 @@ struct ServerEntry: Equatable, Sendable {
       default: nil
       }
     }
+
+    /// Whether a pattern has a `${...}`, which is never replaced in a restriction.
+    static func hasReference(_ pattern: String) -> Bool { pattern.contains("${") }
   }
 
   /// The name under which it is served.
@@ -46,7 +49,7 @@ struct ServerEntry: Equatable, Sendable {
         $0.kind != .string && $0.kind != .number && $0.kind != .null
           && !EntryRestrictions.isVoid($0)
       }
-      let hasReference: Bool = patterns.contains { $0.contains("${") }
+      let hasReference: Bool = patterns.contains(where: Filter.hasReference)
       let isUnreadable: Bool = isDenial ? mayName || hasReference : isMalformed && patterns.isEmpty
       filters.append(
         Filter(

@@ -118,7 +118,7 @@ struct PolicyLint {
           "\(owner): an empty \"\(filter.key)\" turns off all tools: fill or remove it")
       }
       for text in filter.patterns {
-        if filter.isDenial, text.contains("${") {
+        if filter.isDenial, ServerEntry.Filter.hasReference(text) {
           errors.append(
             "\(owner): '\(text)' in \"\(filter.key)\" isn't replaced, so all tools are off: "
               + "write the tool's name")
