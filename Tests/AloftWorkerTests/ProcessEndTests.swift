@@ -38,6 +38,17 @@ import Testing
     #expect(ProcessTests.zombies() == [])
   }
 
+  /// The message is larger than the channel, so it has left the mailbox and can't have arrived.
+  @Test func untakenMessageIsReported() async throws {
+    let runtime = try Runtime(.init(eventLoops: 1, connectionsMax: 16))
+    let program = ProcessProgram("/bin/sh", arguments: ["-c", "trap '' TERM; exec sleep 600"])
+    let supervisor = try await runtime.supervise { try .process("p", program, handler: Diary()) }
+    let worker = try #require(try await supervisor.process("p"))
+    #expect(worker.tell(String(repeating: "x", count: 8 << 20)) == .accepted)
+    await runtime.shutdown(within: .zero)
+    #expect(runtime.shutdownReport?.messages == 1)
+  }
+
   /// Nobody starts a temporary one again, so no event of the supervisor reports the failure.
   @Test(arguments: [("/nowhere/worker", 127), ("/etc/passwd", 126)])
   func programThatCannotRun(path: String, code: Int) async throws {

@@ -178,14 +178,14 @@ final class NodeGateway: PeerWay, MonitoringWay, @unchecked Sendable {
   func close() -> Int {
     let loop: EventLoop = unsafe node.loop
     RemoteGateways.remove(tail ?? mailbox, for: prefix, on: loop)
-    // A shutdown counts what a mailbox drops, and what is in it when its loop ends, as messages of
-    // this process. So those that are counted here are taken out.
-    let waiting: Int = loop.isRunning ? ahead + depth(of: tail ?? mailbox) : 0
     isDiscarding = true
     for case let id? in [mailbox, tail] {
       loop.resumeMailbox(id)
       loop.closeMailbox(id, drain: loop.isRunning && depth(of: id) > 0)
     }
+    // A shutdown counts what a mailbox drops as messages of this process, so those that are counted
+    // here are taken out. The drain has added those that waited behind blocked senders.
+    let waiting: Int = loop.isRunning ? ahead + depth(of: tail ?? mailbox) : 0
     return pauses.discard() + (held.take() == nil ? waiting : waiting + 1)
   }
 

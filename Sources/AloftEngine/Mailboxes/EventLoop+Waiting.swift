@@ -1,5 +1,6 @@
 import AloftAtomics
 package import AloftQueue
+import Synchronization
 
 /// What came of a send that may wait.
 package enum WaitOutcome: Hashable, Sendable {
@@ -124,17 +125,25 @@ extension EventLoop {
   }
 
   /// Any thread: a message for a full mailbox of this process, whose sender was told of room. It
-  /// counts as accepted, and gets the next free place.
-  static func sendPromised(_ message: consuming Message, to id: MailboxID, _ priority: UInt8) {
+  /// counts as accepted, and gets the next free place. False if the mailbox's loop is ending.
+  static func sendPromised(
+    _ message: consuming Message, to id: MailboxID, _ priority: UInt8
+  ) -> Bool {
     let waiting = WaitingSend(message.take(), to: id, for: id, priority: priority, deadline: .max) {
       _ in
     }
     waiting.isAccepted = true
-    _ = withLoop(id.loop) { loop in
-      if loop.isCurrent, loop.isRunning { return loop.await(waiting) }
-      // Also at a loop that has ended, which counts it.
-      loop.executeSurely { loop.await(waiting) }
+    let isTaken: Bool? = withExistingLoop(id.loop) { loop in
+      if loop.stopRequested.load(ordering: .acquiring) { return false }
+      if loop.isCurrent, loop.isRunning {
+        loop.await(waiting)
+      } else {
+        // Also if the loop ends first, which then counts it.
+        loop.executeSurely { loop.await(waiting) }
+      }
+      return true
     }
+    return isTaken == true
   }
 
   private static func withLoop(_ number: Int, _ body: (EventLoop) -> Void) -> Bool {

@@ -208,7 +208,10 @@ extension EventLoop {
     let node = unsafe block.header.pointee.target.node
     guard let mailbox = unsafe hot.pointee.ways.mailbox(node),
       let state = unsafe findMailbox(mailbox)
-    else { return deadLetter(block) }
+    else {
+      shutdown.noteCutOff(\.nodeMessages)
+      return MessageBlock.release(block)
+    }
     unsafe deliver(block, mailbox.slot, state)
   }
 

@@ -89,7 +89,8 @@ extension Names {
         hasPlace = pacedGroups.takePlace(in: fingerprint, atMs: loops[0].nowMs)
       }
       guard hasPlace == true, target.loop != nil else { return 0 }
-      EventLoop.sendPromised(message.share(), to: MailboxID(rawValue: target.rawValue), priority)
+      let id = MailboxID(rawValue: target.rawValue)
+      guard EventLoop.sendPromised(message.share(), to: id, priority) else { return 0 }
     } else {
       let id = ConnectionID(rawValue: target.rawValue)
       let isKept: Bool? = EventLoop.current?.keepOrReset(id, message.block, isBroadcast: true)

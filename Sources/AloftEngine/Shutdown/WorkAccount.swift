@@ -1,5 +1,5 @@
 /// The account of a loop's accepted work. A phase of a shutdown waits for its parts of it, and the
-/// report counts what is left of it when the loop ends.
+/// report counts what is left of it when the loop ends. Messages count where they are dropped.
 struct WorkAccount {
   enum Part: CaseIterable {
     /// Connections in the queues of the program's listeners.

@@ -214,7 +214,9 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
     release()
   }
 
-  private func dropUntaken() {
+  /// Gives up the messages that have left the mailbox, and that no process has got.
+  func dropUntaken() {
+    if let process { untaken.forget(taken: process.taken) }
     loop.shutdown.noteCutOff(\.messages, untaken.count)
     untaken = UntakenMessages()
   }

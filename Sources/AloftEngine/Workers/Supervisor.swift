@@ -311,12 +311,18 @@ package final class Supervisor: SupervisedChild, @unchecked Sendable {
   /// The loop has ended before it has: nothing is carried out any more, and nobody waits on.
   func loopEnded() {
     let ending = SupervisorEnding(end: .shutDown)
+    dropUntaken()
     stocks.close()
     observer?(.ended(error: nil))
     let told = onUp
     onUp = nil
     told?(ending)
     reportEnded()
+  }
+
+  private func dropUntaken() {
+    for case let worker as ProcessWorker in children { worker.dropUntaken() }
+    for case let below as Supervisor in children { below.dropUntaken() }
   }
 
   private func reportEnded() {
