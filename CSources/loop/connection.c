@@ -594,5 +594,7 @@ int aloft__connection_unsent(aloft__loop *loop, uint32_t slot) {
   connection *c = slot_at(loop, slot);
   if (c->state != SLOT_OPEN) return -ENOTCONN;
   int bytes = 0;
-  return ioctl(descriptor_of(c), SIOCOUTQNSD, &bytes) == 0 ? bytes : -errno;
+  if (ioctl(descriptor_of(c), SIOCOUTQNSD, &bytes) == 0) return bytes;
+  // A Unix-domain socket lacks that request, and has only the one queue.
+  return ioctl(descriptor_of(c), SIOCOUTQ, &bytes) == 0 ? bytes : -errno;
 }

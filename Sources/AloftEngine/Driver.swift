@@ -30,6 +30,7 @@ package protocol Driver: AnyObject {
   /// system has nothing to say of that.
   func sinceTaken(by slot: UInt32) -> UInt32?
   /// Bytes that the system has taken for the peer and not yet sent; 0 where it doesn't say.
+  /// To a Unix-domain peer, output is sent when that reads it.
   func unsentBytes(of slot: UInt32) -> Int
   /// Whether bytes of the peer's wait in the system to be read.
   func hasUnreadInput(_ slot: UInt32) -> Bool

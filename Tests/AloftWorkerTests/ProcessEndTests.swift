@@ -114,6 +114,31 @@ import Testing
     }
   }
 
+  /// The same when it has answered the first of them after all were sent, and hasn't read the rest.
+  @Test func readsBacklogBeforeItEnds() async throws {
+    let script: String = """
+      import select, socket
+      channel, end = socket.socket(fileno=3), select.poll()
+      while len(channel.recv(50, socket.MSG_PEEK)) < 50: pass
+      channel.sendall(channel.recv(5))
+      end.register(3, select.POLLRDHUP)
+      end.poll()
+      channel.sendall(channel.recv(45))
+      """
+    let program = ProcessProgram("/bin/sh", arguments: ["-c", #"exec python3 -c "$0""#, script])
+    try await Runtime.with { runtime in
+      let diary = Diary()
+      let supervisor = try await runtime.supervise {
+        try .process("p", program, stopWithin: .seconds(60), handler: diary)
+      }
+      let p = try #require(try await supervisor.process("p"))
+      for index in 0..<10 { #expect(p.tell("\(index)") == .accepted) }
+      try await until("its first answer") { diary.all.contains("0") }
+      await supervisor.shutDown()
+      #expect(diary.all == ["up"] + (0..<10).map { "\($0)" } + ["exited(code: 0)"])
+    }
+  }
+
   /// The same when it ends in the midst of them: the next one goes on with what was not passed on.
   @Test func waitsForTheNext() async throws {
     let file: String = Self.file()

@@ -165,7 +165,8 @@ void aloft__set_option(aloft__loop *loop, uint32_t slot, int level, int name, in
 // Milliseconds since the peer last took something of what the system has for it: a system with a
 // lot takes nothing from us for long, however steadily the peer reads.
 int64_t aloft__connection_taken(aloft__loop *loop, uint32_t slot);
-// Bytes that the system has taken for a TCP peer and not yet sent, or a negative errno value.
+// Bytes that the system has taken for a TCP peer and not yet sent, or a negative errno value. For a
+// Unix-domain peer it is the memory of what that hasn't read.
 int aloft__connection_unsent(aloft__loop *loop, uint32_t slot);
 int aloft__connection_has_unread(aloft__loop *loop, uint32_t slot);
 

@@ -42,8 +42,9 @@ public struct SupervisorChild: Sendable {
   ///   - startWithin: how long its first message may take, if the start waits for that.
   ///   - stopWithin: how long it may take to end when it is stopped; then it gets SIGKILL. The
   ///     messages in its mailbox are sent to it first. The stop signal goes to its whole process
-  ///     group: at once, or, if the process has not answered since it last got a message, at half
-  ///     of this time, so that it can read the end of its channel and exit by itself.
+  ///     group at once. If the process has unread messages, or has not answered since it last got
+  ///     one, the signal comes at half of this time instead, so that the process can read the end
+  ///     of its channel and exit by itself.
   public static func process(
     _ name: String? = nil, _ program: ProcessProgram, restart: RestartPolicy = .permanent,
     startWithin: Duration? = nil, stopWithin: Duration = .seconds(5),

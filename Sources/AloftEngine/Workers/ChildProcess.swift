@@ -165,6 +165,12 @@ package final class ChildProcess: ConnectionHandler, @unchecked Sendable {
     taken = max(taken, submitted - loop.queuedBytes(connection))
   }
 
+  /// Whether it has yet to read some of what it was sent.
+  var isBehind: Bool {
+    guard let connection else { return false }
+    return loop.queuedBytes(connection) > 0 || loop.driver.unsentBytes(of: connection.slot) > 0
+  }
+
   /// It is told that nothing follows what it was sent, by the end of its channel.
   func finishWriting() {
     if let connection { loop.finishWriting(connection) }

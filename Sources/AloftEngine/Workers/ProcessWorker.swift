@@ -164,14 +164,14 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
     }
   }
 
-  /// One that owes an answer may be at work on what it was sent last: it hears that nothing
+  /// One that owes an answer or has unread messages may be at work on them: it hears that nothing
   /// follows, by the end of its channel, and has half of the time for its stop to end by itself.
   /// Then, or at once, comes the signal, and when the time is over SIGKILL.
   private func askToEnd() {
     guard let process else { return }
     let limit = stopLimitMs
     if limit == 0 { return process.kill() }
-    if owesAnswer {
+    if owesAnswer || process.isBehind {
       process.finishWriting()
       setEnding(after: limit / 2) { worker in
         worker.process?.stop(worker.options.stopSignal)
