@@ -196,9 +196,8 @@ class Trial:
         if not options.plain:
             self.environment["CHAT_CERTIFICATE"] = certificate = make_certificate(folder)
             self.tls = ssl.create_default_context(cafile=certificate)
-            # OpenSSL offers X25519 by itself, and Debian 12's Python can't ask for it.
-            if options.curve != "X25519":
-                self.tls.set_ecdh_curve(options.curve)
+            # The system may prefer a slow curve, and Debian 12's Python can't ask for X25519.
+            self.tls.set_ecdh_curve(options.curve)
         self.nodes, self.numbers, self.stopped = {}, {}, set()
         # The cluster's numbers of the nodes that may be declared dead at present.
         self.mortal = set()
@@ -331,7 +330,7 @@ def main():
     )
     parser.add_argument("--plain", action="store_true", help="without TLS")
     parser.add_argument(
-        "--curve", default="X25519", help="of the key exchange; secp384r1 overloads the nodes"
+        "--curve", default="prime256v1", help="of the key exchange; secp384r1 overloads the nodes"
     )
     parser.add_argument("--patience", type=float, default=120, help="seconds for each step")
     options = parser.parse_args()
