@@ -23,6 +23,8 @@ import threading
 import time
 from pathlib import Path
 
+from films import free_ports
+
 HOSTS = ["127.0.0.1", "127.0.0.2", "127.0.0.3"]
 HANDSHAKES_PER_PASS = 1_000
 OPENING = re.compile(rb"HTTP/1.1 200 .*?\r\n\r\nretry: (\d+)\nid: (\S+)\n(.)", re.DOTALL)
@@ -205,8 +207,7 @@ class Trial:
         self.selector, self.is_ending = selectors.DefaultSelector(), threading.Event()
         self.log, self.judged = folder / "log", 0
         self.has_missed_deadline = False
-        with socket.create_server((HOSTS[0], 0)) as a, socket.create_server((HOSTS[0], 0)) as b:
-            self.ports = [a.getsockname()[1], b.getsockname()[1]]
+        self.ports = free_ports(2)
 
     def start_node(self, index):
         with open(self.log, "a") as log:

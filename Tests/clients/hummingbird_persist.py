@@ -2,15 +2,15 @@
 
 import contextlib
 import http.client
-import random
-import socket
 import subprocess
 import sys
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+
+from films import free_ports
 
 HOUR_MS = 3_600_000
 
@@ -28,14 +28,6 @@ def wait_until(what: str, condition: Callable[[], bool]) -> None:
                 return
         time.sleep(0.05)
     raise AssertionError(f"timed out: {what}")
-
-
-def free_ports() -> Iterator[int]:
-    """Below the ephemeral range, so that a killed server gets its ports again."""
-    for port in random.sample(range(20_000, 30_000), 200):
-        with contextlib.suppress(OSError):
-            socket.create_server(("127.0.0.1", port)).close()
-            yield port
 
 
 class Server:
@@ -135,7 +127,7 @@ def is_unavailable(server: Server) -> bool:
 
 
 def main() -> None:
-    ports = free_ports()
+    ports = iter(free_ports(6))
     servers: list[Server] = []
     with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as cleanup:
         for name in "abc":

@@ -8,7 +8,6 @@ import http.client
 import os
 import re
 import select
-import socket
 import ssl
 import subprocess
 import tempfile
@@ -16,6 +15,7 @@ import time
 from pathlib import Path
 
 from chat_failover import make_certificate
+from films import free_ports
 
 ROOT = Path(__file__).resolve().parents[2]
 PROXY, CLIENT = "127.0.0.2", "127.0.0.3"
@@ -71,8 +71,7 @@ def check(name, program, certificate):
     arguments = [program, certificate] if certificate else [program]
     with running(arguments, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server:
         assert select.select([server.stdout], [], [], PATIENCE)[0], "the server doesn't listen"
-        with socket.create_server((PROXY, 0)) as free:
-            port = free.getsockname()[1]
+        [port] = free_ports(1)
         text = sample(name, port, int(server.stdout.readline()))
         with running(command(name, text, program.parent)) as proxy:
             # HAProxy checks the server's health at its start, and drops it if that fails.
