@@ -62,8 +62,6 @@ struct ConservationStories {
       names = Names(loops: scene.loops)
     }
 
-    var hasEnded: Bool { scene.loops.allSatisfy { scene.world.driver(of: $0).hasEnded } }
-
     func below(_ bound: Int) -> Int { scene.world.random.below(bound) }
 
     private func anyLoop() -> EventLoop { scene.loops[below(scene.loops.count)] }
@@ -75,7 +73,7 @@ struct ConservationStories {
     /// Calls `body` again and again, while the loops run.
     private func keep(everyMs: Int, _ body: @escaping () -> Void) {
       scene.world.after(nanoseconds: (1 + below(everyMs)) * 1_000_000) { [weak self] in
-        guard let self, !hasEnded else { return }
+        guard let self, !scene.hasEnded else { return }
         body()
         keep(everyMs: everyMs, body)
       }
@@ -170,7 +168,7 @@ struct ConservationStories {
           world.after(nanoseconds: 2_000_000) { busy.hasLostCore = false }
         }
       }
-      #expect(scene.world.run(milliseconds: 100_000) { self.hasEnded })
+      #expect(scene.world.run(milliseconds: 100_000) { self.scene.hasEnded })
       // What the peers send from now on draws a reset.
       for client in clients {
         client.peer.send([1])

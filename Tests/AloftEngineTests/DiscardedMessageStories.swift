@@ -22,8 +22,6 @@ struct DiscardedMessageStories {
       names = Names(loops: scene.loops)
     }
 
-    private var hasEnded: Bool { scene.loops.allSatisfy { scene.world.driver(of: $0).hasEnded } }
-
     func below(_ bound: Int) -> Int { scene.world.random.below(bound) }
 
     func started(_ worker: MailboxWorker) {}
@@ -61,7 +59,7 @@ struct DiscardedMessageStories {
       scene.on(scene.loop) { [self] in
         RuntimeShutdown.begin(scene.loops, within: UInt64(below(100)))
       }
-      #expect(scene.world.run(milliseconds: 100_000) { self.hasEnded })
+      #expect(scene.world.run(milliseconds: 100_000) { self.scene.hasEnded })
       return ShutdownReport(of: scene.loops)
     }
 

@@ -46,10 +46,7 @@ struct ShutdownStories {
   private func shutDown(_ scene: Scene, within limit: UInt64) -> Double {
     let began: Double = scene.world.milliseconds
     scene.world.perform(on: scene.loop) { RuntimeShutdown.begin(scene.loops, within: limit) }
-    let hasEnded: Bool = scene.world.run(milliseconds: 100_000) {
-      scene.loops.allSatisfy { scene.world.driver(of: $0).hasEnded }
-    }
-    #expect(hasEnded)
+    #expect(scene.world.run(milliseconds: 100_000) { scene.hasEnded })
     return scene.world.milliseconds - began
   }
 

@@ -100,6 +100,7 @@ final class Scene {
   let loops: [EventLoop]
   let process = SimProcess()
   var loop: EventLoop { loops[0] }
+  var hasEnded: Bool { loops.allSatisfy { world.driver(of: $0).hasEnded } }
   let address = SocketAddress.ip(host: "10.0.0.1", port: 7_000)
 
   init(

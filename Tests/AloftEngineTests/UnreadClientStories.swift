@@ -53,7 +53,7 @@ struct UnreadClientStories {
       for number in 0..<orders { #expect(send(number, to: mailbox) == .accepted) }
       RuntimeShutdown.begin(scene.loops, within: 60_000)
     }
-    #expect(scene.loops.allSatisfy { scene.world.driver(of: $0).hasEnded })
+    #expect(scene.hasEnded)
   }
 
   @Test("A client isn't idle while a shutdown doesn't read it")
