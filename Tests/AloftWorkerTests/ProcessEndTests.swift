@@ -114,18 +114,29 @@ import Testing
     }
   }
 
-  /// The same when it has answered the first of them after all were sent, and hasn't read the rest.
-  @Test func readsBacklogBeforeItEnds() async throws {
+  /// A Python program that has its `channel`, and `end.poll()` to wait for the end of that.
+  private static func python(_ body: String) -> ProcessProgram {
     let script: String = """
       import select, socket
       channel, end = socket.socket(fileno=3), select.poll()
-      while len(channel.recv(50, socket.MSG_PEEK)) < 50: pass
-      channel.sendall(channel.recv(5))
       end.register(3, select.POLLRDHUP)
-      end.poll()
-      channel.sendall(channel.recv(45))
+      \(body)
       """
-    let program = ProcessProgram("/bin/sh", arguments: ["-c", #"exec python3 -c "$0""#, script])
+    return ProcessProgram("/bin/sh", arguments: ["-c", #"exec python3 -c "$0""#, script])
+  }
+
+  /// The same when it has answered the first of them after all were sent: once, after it has read
+  /// all of them, or ten times, with the others unread.
+  @Test(arguments: [(bytesRead: 50, answers: 1), (bytesRead: 5, answers: 10)])
+  func readsBacklogBeforeItEnds(bytesRead: Int, answers: Int) async throws {
+    let program: ProcessProgram = Self.python(
+      """
+      while len(channel.recv(50, socket.MSG_PEEK)) < 50: pass
+      read = channel.recv(\(bytesRead))
+      channel.sendall(read[:5] * \(answers))
+      end.poll()
+      channel.sendall(read[5:] + channel.recv(45))
+      """)
     try await Runtime.with { runtime in
       let diary = Diary()
       let supervisor = try await runtime.supervise {
@@ -133,9 +144,26 @@ import Testing
       }
       let p = try #require(try await supervisor.process("p"))
       for index in 0..<10 { #expect(p.tell("\(index)") == .accepted) }
-      try await until("its first answer") { diary.all.contains("0") }
+      let first: [String] = ["up"] + Array(repeating: "0", count: answers)
+      try await until("its first answers") { diary.all == first }
       await supervisor.shutDown()
-      #expect(diary.all == ["up"] + (0..<10).map { "\($0)" } + ["exited(code: 0)"])
+      #expect(diary.all == first + (1..<10).map { "\($0)" } + ["exited(code: 0)"])
+    }
+  }
+
+  /// An assignment is no message, so the process may leave it unread.
+  @Test func getsSignalAtOnceWithoutMessages() async throws {
+    let program: ProcessProgram = Self.python(#"channel.sendall(b"\0\0\0\1a"); end.poll()"#)
+    try await Runtime.with { runtime in
+      let diary = Diary()
+      var options = ProcessOptions()
+      options.assignment = [1]
+      let supervisor = try await runtime.supervise { [options] in
+        try .process("p", program, stopWithin: .seconds(60), options: options, handler: diary)
+      }
+      try await until("its frame") { diary.all.contains("a") }
+      await supervisor.shutDown()
+      #expect(diary.all.last == "signaled(15)")
     }
   }
 

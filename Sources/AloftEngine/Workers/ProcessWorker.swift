@@ -40,8 +40,8 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
   private var isStopping = false
   /// What waits is passed on before it ends, and then `closed` follows.
   private var isDraining = false
-  /// It was sent something and has said nothing since: it may be at work on that.
-  private var owesAnswer = false
+  /// Messages that the process has yet to answer, if it answers each; nil until it is sent one.
+  private var unanswered: Int?
   private(set) var traffic = ProcessTraffic()
   private var usesStock = false
   private var untaken = UntakenMessages()
@@ -110,7 +110,7 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
     fresh.owner = self
     process = fresh
     isUp = false
-    owesAnswer = false
+    unanswered = nil
     if let assignment = options.assignment {
       _ = unsafe assignment.withUnsafeBytes { unsafe fresh.write($0) }
       fresh.flush()
@@ -171,7 +171,7 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
     guard let process else { return }
     let limit = stopLimitMs
     if limit == 0 { return process.kill() }
-    if owesAnswer || process.isBehind {
+    if let unanswered, unanswered > 0 || process.isBehind {
       process.finishWriting()
       setEnding(after: limit / 2) { worker in
         worker.process?.stop(worker.options.stopSignal)
@@ -236,7 +236,7 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
 
   package func received(_ process: ChildProcess, _ bytes: UnsafeRawBufferPointer) {
     progress?.noteProgress()
-    owesAnswer = false
+    unanswered = unanswered.map { max($0 - 1, 0) }
     traffic.noteHeard(nowMs: unsafe loop.hot.pointee.tick)
     if !untaken.isEmpty { flush() }
     if !isStopping { cameUp() }
@@ -335,7 +335,7 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
         return false
       }
       untaken.wrote(upTo: process.written)
-      owesAnswer = true
+      unanswered = (unanswered ?? 0) + 1
     }
     return true
   }
