@@ -188,7 +188,8 @@ def main() -> None:
         server = Server(sys.argv[2], stack)
         {"broker": broker, "frames": frames}[sys.argv[1]](server)
         server.process.terminate()
-        assert server.process.wait() == 0
+        said = server.process.communicate()[0].decode()
+        assert server.process.returncode == 0, said
     print(f"{sys.argv[1]}: ok")
 
 

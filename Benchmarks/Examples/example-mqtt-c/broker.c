@@ -444,5 +444,7 @@ int main(int count, char **words) {
   aloft_runtime_shutdown(runtime, 10000, NULL, NULL);
   aloft_runtime_wait_for(runtime, ALOFT_NEVER, &report);
   aloft_runtime_destroy(runtime);
+  while (filters_count > 0) aloft_message_release(filters[--filters_count]);
+  while (retained_count > 0) aloft_message_release(retained[--retained_count]);
   return report.connections + report.messages == 0 ? 0 : 1;
 }
