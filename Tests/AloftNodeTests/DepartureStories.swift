@@ -269,7 +269,7 @@ struct DepartureStories {
       await staying.runtime.shutdown(within: .milliseconds(300))
       let sender: ShutdownReport = try #require(going.runtime.shutdownReport)
       let receiver: ShutdownReport = try #require(staying.runtime.shutdownReport)
-      #expect(sender.messages == 0 && (1...accepted + 1).contains(sender.nodeMessages))
+      #expect(sender.messages == 0 && (1...accepted + 1).contains(sender.nodeMessages), "\(sender)")
       // A message in doubt may be in both.
       #expect(sender.nodeMessages + receiver.messages >= accepted)
     }

@@ -28,8 +28,8 @@ final class NodeGateway: PeerWay, MonitoringWay, @unchecked Sendable {
   private var delaysMonitors: Bool = false
   /// Its mailbox was drained, and nothing more can come.
   private var hasDrained: Bool = false
-  /// It is closed, and the node may be gone.
-  private var isDiscarding: Bool = false
+  /// From then on the node may be gone.
+  private var isClosed: Bool = false
 
   init(_ node: ClusterNode, _ peer: LinkPeer, prefix: UInt8) {
     unsafe self.node = node
@@ -41,7 +41,6 @@ final class NodeGateway: PeerWay, MonitoringWay, @unchecked Sendable {
 
   override func received(_ batch: inout MessageBatch) throws {
     while let message = batch.next() {
-      if isDiscarding { continue }
       if tail != nil, batch.mailbox == mailbox { passAhead(message) } else { held = pass(message) }
       // `writable` resumes it.
       if held != nil { return serve() }
@@ -77,7 +76,7 @@ final class NodeGateway: PeerWay, MonitoringWay, @unchecked Sendable {
 
   func monitor(_ id: MailboxID, _ watch: EndWatch) {
     // Released programs rely on a `link` outliving the other node's mailbox.
-    if !isDiscarding, !watch.hearsFailures { unsafe node.monitors(of: peer).add(watch, of: id) }
+    if !isClosed, !watch.hearsFailures { unsafe node.monitors(of: peer).add(watch, of: id) }
   }
 
   func setPaused(_ id: MailboxID, _ isPaused: Bool) {
@@ -136,7 +135,7 @@ final class NodeGateway: PeerWay, MonitoringWay, @unchecked Sendable {
   private func divertToTail() {
     let loop: EventLoop = unsafe node.loop
     guard let tail: MailboxID = try? loop.openMailbox(handler: self) else { return }
-    let waiting: Int = depth(of: mailbox)
+    let waiting: Int = loop.mailboxStatistics(mailbox)?.depth ?? 0
     let marked: SendResult = unsafe loop.deliver(
       copying: UnsafeRawBufferPointer(start: nil, count: 0), tag: 0, to: mailbox, priority: 1)
     guard marked == .accepted else { return loop.closeMailbox(tail) }
@@ -168,7 +167,7 @@ final class NodeGateway: PeerWay, MonitoringWay, @unchecked Sendable {
   }
 
   override func drained(_ mailbox: MailboxID) {
-    guard !isDiscarding, mailbox == tail ?? self.mailbox else { return }
+    guard !isClosed, mailbox == tail ?? self.mailbox else { return }
     hasDrained = true
     // This loop's own senders bypass the mailbox.
     unsafe RemoteGateways.remove(mailbox, for: prefix, on: node.loop)
@@ -178,16 +177,8 @@ final class NodeGateway: PeerWay, MonitoringWay, @unchecked Sendable {
   func close() -> Int {
     let loop: EventLoop = unsafe node.loop
     RemoteGateways.remove(tail ?? mailbox, for: prefix, on: loop)
-    isDiscarding = true
-    for case let id? in [mailbox, tail] {
-      loop.resumeMailbox(id)
-      loop.closeMailbox(id, drain: loop.isRunning && depth(of: id) > 0)
-    }
-    // A shutdown counts what a mailbox drops as messages of this process, so those that are counted
-    // here are taken out. The drain has added those that waited behind blocked senders.
-    let waiting: Int = loop.isRunning ? ahead + depth(of: tail ?? mailbox) : 0
+    isClosed = true
+    let waiting: Int = loop.closeWay(mailbox) + (tail.map(loop.closeWay) ?? 0)
     return pauses.discard() + (held.take() == nil ? waiting : waiting + 1)
   }
-
-  private func depth(of id: MailboxID) -> Int { unsafe node.loop.mailboxStatistics(id)?.depth ?? 0 }
 }

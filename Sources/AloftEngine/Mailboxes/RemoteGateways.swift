@@ -215,6 +215,21 @@ extension EventLoop {
     unsafe deliver(block, mailbox.slot, state)
   }
 
+  /// Closes the mailbox of a way, and returns the number of its messages for the other node. The
+  /// caller reports those, so they are released at once, and not as drops of this process.
+  package func closeWay(_ id: MailboxID) -> Int {
+    defer { closeMailbox(id) }
+    guard isRunning, let state = unsafe findMailbox(id) else { return 0 }
+    // This adds those that wait behind blocked senders.
+    closeMailbox(id, drain: true)
+    var count: Int = 0
+    while let block: MessageBlock = unsafe state.pointee.queue.pop() {
+      if unsafe block.header.pointee.target.node != 0 { count += 1 }
+      MessageBlock.release(block)
+    }
+    return count
+  }
+
   /// On this loop's thread: a copy of a message that came from elsewhere, for a mailbox of this
   /// process.
   @inline(__always)
