@@ -279,7 +279,9 @@ struct ConservationStories {
       let lacking: [Int] = story.clients.map(\.missingInAnyCase).sorted()
       let least: Int = unhandled + lacking.dropLast(report.connections).reduce(0, +)
       let most: Int = unhandled + story.clients.map(\.undelivered).reduce(0, +)
-      try #require((least...most).contains(report.messages), "seed \(seed): \(report)")
+      try #require(
+        (least...most).contains(report.messages),
+        "seed \(seed): \(report); \(unhandled) are unhandled, and clients lack \(lacking)")
       try #require(report.connections <= story.clients.count, "seed \(seed): \(report)")
       reports.append(report)
       story.scene.end()

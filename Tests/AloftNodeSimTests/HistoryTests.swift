@@ -56,8 +56,10 @@ struct HistoryTests {
     "The same holds with more nodes than monitors",
     arguments: [12, 16].prefix(testSize(1, long: 2)))
   func large(nodes: Int) throws {
+    // More nodes use up the events sooner, and one of them must have time to be convicted.
+    let events: Int = 500 * (nodes - 4)
     let run: Run = try Self.simulate(
-      "--seeds \(nodes)...\(nodes + 1) --nodes \(nodes) --events 4000")
+      "--seeds \(nodes)...\(nodes + 1) --nodes \(nodes) --events \(events)")
     #expect(run.status == 0, "\(run.output)")
     #expect(run["convictions"] > 0 && run["writes"] > 0)
   }
