@@ -153,10 +153,13 @@ struct HistoryTests {
       ("forgetsSilently", "are lost, 0 reported"), ("outlivesCaller", "outlive their callers"),
     ])
   func departureFaults(fault: String, symptom: String) throws {
-    let run: Run = try Self.simulate(
-      "--departures --seeds 1...200 --stop-at-failure --departure-fault \(fault)")
-    #expect(run.status == 1)
-    #expect(try run.output.contains(Regex(symptom)), "\(run.output)")
+    // An earlier seed may fail with another symptom.
+    let isFound: Bool = try (1...200).contains { seed in
+      let run: Run = try Self.simulate(
+        "--departures --seeds \(seed)...\(seed) --departure-fault \(fault)")
+      return try run.status == 1 && run.output.contains(Regex(symptom))
+    }
+    #expect(isFound)
   }
 
   @Test(
