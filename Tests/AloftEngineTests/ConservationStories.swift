@@ -266,6 +266,41 @@ struct ConservationStories {
     }
   }
 
+  @Test("A limit that comes between the mailboxes of an answer is reported", arguments: 2...4)
+  func limitOnTheWay(mailboxes: Int) throws {
+    var cleanEnds: Set<Bool> = []
+    for limit in stride(from: UInt64(100), to: 220, by: 3) {
+      let scene: Scene = try Scene(seed: limit, .exact)
+      let server = Script(scene.loop)
+      var next: MailboxID?
+      for _ in 1...mailboxes {
+        let script = MailScript(in: scene.world)
+        script.onReceived = { [next, unowned server, world = scene.world] _, order in
+          if let next {
+            _ = send(order, to: next)
+          } else {
+            world.spend(nanoseconds: 300_000)
+            server.write(server.ids[0], [1])
+          }
+        }
+        next = scene.mailbox(script, on: scene.loop)
+      }
+      server.onDraining = scene.loop.shutdown.closeWhenAnswered
+      scene.listen(server)
+      let client: SimPeer = scene.world.connectPeer(to: scene.address)
+      scene.run(20)
+      scene.on(scene.loop, run: 2_000) {
+        for _ in 1...600 { #expect(next.map { send(0, to: $0) } == .accepted) }
+        RuntimeShutdown.begin(scene.loops, within: limit)
+      }
+      let isClean: Bool = ShutdownReport(of: scene.loops).isClean
+      #expect(!isClean || client.received.count == 600, "\(limit) ms")
+      cleanEnds.insert(isClean)
+      scene.end()
+    }
+    #expect(cleanEnds == [false, true])
+  }
+
   @Test("What a short limit cuts off is reported", arguments: [false, true])
   func shortLimit(broadcasts: Bool) throws {
     var reports: [ShutdownReport] = []

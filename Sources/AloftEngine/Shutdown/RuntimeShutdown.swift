@@ -95,7 +95,8 @@ package final class RuntimeShutdown: @unchecked Sendable {
     let isBeforeRequests: Bool = phase == .answers || phase == .draining
     let isLate: Bool = now - beganMs >= (isBeforeRequests ? limitMs / 2 : limitMs)
     if progress.isFinished || isLate && spentMs >= max(graceMs, progress.patienceMs) {
-      if phase == .lastAnswers { areAnswersCutOff = !progress.isFinished }
+      // The rounds that are left may finish, but they are too few for an answer's whole way.
+      if phase == .lastAnswers, !progress.isFinished { areAnswersCutOff = true }
       return beginNextPhase(after: progress)
     }
     let pauseMs: UInt64 = min(max(1, spentMs / 16), Self.pauseMsMax)
