@@ -154,12 +154,15 @@ struct HistoryTests {
     ])
   func departureFaults(fault: String, symptom: String) throws {
     // An earlier seed may fail with another symptom.
-    let isFound: Bool = try (1...200).contains { seed in
+    var failures: String = ""
+    for seed in 1...200 {
       let run: Run = try Self.simulate(
         "--departures --seeds \(seed)...\(seed) --departure-fault \(fault)")
-      return try run.status == 1 && run.output.contains(Regex(symptom))
+      guard run.status == 1 else { continue }
+      if try run.output.contains(Regex(symptom)) { return }
+      failures += run.output
     }
-    #expect(isFound)
+    Issue.record("No seed has the symptom: \(failures)")
   }
 
   @Test(
