@@ -1,19 +1,22 @@
 import AloftEngine
 import AloftQueue
+import AloftRegistry
 import AloftSim
 import AloftSupervision
 import Testing
 
 /// Clients that a shutdown or a mailbox's back-pressure leaves unread, in virtual time.
 struct UnreadClientStories {
-  /// Takes 100 ms for a message, and then posts it to the client.
-  private final class SlowEcho: AsyncWorkerBehavior {
+  /// Takes some time for each message, and then passes it on.
+  private final class SlowStep: AsyncWorkerBehavior {
     private let loop: EventLoop
-    private let client: ConnectionID
+    private let takesMs: UInt64
+    private let passOn: () -> Void
 
-    init(on loop: EventLoop, to client: ConnectionID) {
+    init(on loop: EventLoop, takesMs: UInt64, passOn: @escaping () -> Void) {
       self.loop = loop
-      self.client = client
+      self.takesMs = takesMs
+      self.passOn = passOn
     }
 
     func start(_ worker: Worker, _ step: WorkerStep) { step.complete(nil) }
@@ -21,12 +24,16 @@ struct UnreadClientStories {
     func linkEnded(_ worker: Worker, _ id: MailboxID) -> Bool { false }
 
     func handle(_ worker: Worker, _ message: consuming Message, _ step: WorkerStep) {
-      _ = loop.startTimer(afterMilliseconds: 100) { [client] in
-        let block: MessageBlock = Message.carrying(1).take()
-        if EventLoop.post(block, to: client) != .accepted { MessageBlock.release(block) }
+      _ = loop.startTimer(afterMilliseconds: takesMs) { [passOn] in
+        passOn()
         step.complete(nil)
       }
     }
+  }
+
+  private static func answer(_ client: ConnectionID) {
+    let block: MessageBlock = Message.carrying(1).take()
+    if EventLoop.post(block, to: client) != .accepted { MessageBlock.release(block) }
   }
 
   private func connect(to server: Script, in scene: Scene) -> SimPeer {
@@ -37,23 +44,36 @@ struct UnreadClientStories {
     return client
   }
 
-  /// Shuts down while a worker on the second loop, with a second for its stop, has these orders.
-  private func shutDown(_ scene: Scene, orders: UInt64, of client: ConnectionID) throws {
+  /// Starts a worker on the second loop, and returns its mailbox.
+  private func startWorker(
+    in scene: Scene, takesMs: UInt64, stopMs: UInt32, passOn: @escaping @Sendable () -> Void
+  ) throws -> MailboxID {
     let loop: EventLoop = scene.loops[1]
     let worker = AsyncMailboxWorker(name: nil, on: loop, options: try WorkerOptions().validated()) {
-      SlowEcho(on: loop, to: client)
+      SlowStep(on: loop, takesMs: takesMs, passOn: passOn)
     }
     let supervisor = Supervisor(on: loop, options: SupervisorLimits(), seed: 1)
     scene.on(loop, run: 5) {
       supervisor.begin()
-      _ = try? supervisor.add(worker, ChildKind(stopLimit: 1_000))
+      _ = try? supervisor.add(worker, ChildKind(stopLimit: stopMs))
     }
-    let mailbox: MailboxID = try #require(worker.mailbox)
-    scene.on(loop, run: 5_000) {
+    return try #require(worker.mailbox)
+  }
+
+  private func shutDown(_ scene: Scene, orders: UInt64, in mailbox: MailboxID) {
+    scene.on(scene.loops[1], run: 60_000) {
       for number in 0..<orders { #expect(send(number, to: mailbox) == .accepted) }
       RuntimeShutdown.begin(scene.loops, within: 60_000)
     }
     #expect(scene.hasEnded)
+  }
+
+  /// Shuts down while a worker, with 100 ms for each order and a second for its stop, has these.
+  private func shutDown(_ scene: Scene, orders: UInt64, of client: ConnectionID) throws {
+    let worker: MailboxID = try startWorker(in: scene, takesMs: 100, stopMs: 1_000) {
+      Self.answer(client)
+    }
+    shutDown(scene, orders: orders, in: worker)
   }
 
   @Test("A client isn't idle while a shutdown doesn't read it")
@@ -107,6 +127,58 @@ struct UnreadClientStories {
     #expect((client.received.count == orders * 8) == (orders < 20))
     #expect("\(ShutdownReport(of: scene.loops))" == "cut off \(lost)")
     scene.end()
+  }
+
+  @Test("The same holds if the late worker only passes its orders on")
+  func lateWorkerOnTheWay() throws {
+    var cleanEnds: Set<Bool> = []
+    for orders in [10, 100, 200, 300, 450, 700, 1_000] {
+      let scene: Scene = try Scene(loops: 2)
+      let server = Script(scene.loop)
+      let client: SimPeer = connect(to: server, in: scene)
+      let id: ConnectionID = server.ids[0]
+      let last: MailboxID = try startWorker(in: scene, takesMs: 10, stopMs: 60_000) {
+        Self.answer(id)
+      }
+      let first: MailboxID = try startWorker(in: scene, takesMs: 5, stopMs: 30) {
+        _ = send(0, to: last)
+      }
+      shutDown(scene, orders: UInt64(orders), in: first)
+      let isClean: Bool = ShutdownReport(of: scene.loops).isClean
+      #expect(!isClean || client.received.count == orders * 8, "\(orders) orders")
+      cleanEnds.insert(isClean)
+      scene.end()
+    }
+    #expect(cleanEnds == [false, true])
+  }
+
+  @Test(
+    "A task that ends after half of the limit is reported if a mailbox may answer it",
+    arguments: [400, 600], [false, true])
+  func lateTask(endsAfterMs: UInt64, orders: Bool) throws {
+    let scene: Scene = try Scene(loops: 2)
+    let (names, server): (Names, Script) = (Names(loops: scene.loops), Script(scene.loop))
+    let client: SimPeer = connect(to: server, in: scene)
+    let id: ConnectionID = server.ids[0]
+    let worker: MailboxID = try startWorker(in: scene, takesMs: 10, stopMs: 1_000) {
+      Self.answer(id)
+    }
+    server.onDraining = { [loop = scene.loop] id in
+      loop.shutdown.expectClose(of: id)
+      _ = loop.startTimer(afterMilliseconds: endsAfterMs) {
+        if orders { _ = send(0, to: worker) }
+        loop.shutdown.closeWhenAnswered(id)
+      }
+    }
+    scene.on(scene.loop, run: 2_000) {
+      [UInt8(1)].withUnsafeBytes { try? names.join(names.hashed($0), .connection(id.rawValue)) }
+      RuntimeShutdown.begin(scene.loops, within: 1_000)
+    }
+    let isInTime: Bool = endsAfterMs < 500
+    let lost: String = orders && !isInTime ? "1 connection" : "nothing"
+    #expect(client.received.count == (orders && isInTime ? 8 : 0))
+    #expect("\(ShutdownReport(of: scene.loops))" == "cut off \(lost)")
+    withExtendedLifetime(names) { scene.end() }
   }
 
   @Test("A client that doesn't read holds others for half of the limit", arguments: [false, true])

@@ -13,6 +13,8 @@ final class ConnectionDrain {
   private var isHolding: Bool = false
   /// Those whose tasks are about to have them held.
   private var expected: Set<ConnectionID> = []
+  /// Those of them whose tasks did so when they were no longer waited for.
+  private var late: Set<ConnectionID> = []
   /// Held ones that have left their groups, and still take the broadcasts that are on their way.
   private var leaving: Set<ConnectionID> = []
   /// Those that are counted as cut off already.
@@ -38,8 +40,10 @@ final class ConnectionDrain {
     paused.isEmpty ? nil : paused.contains { loop.queuedBytes($0) > 0 && !isStuck($0) }
   }
 
-  /// How many held connections were closed in the belief that they had all their answers.
-  func countPresumedAnswered() -> Int { released.subtracting(counted).count }
+  func countPresumedAnswered() -> PresumedAnswered {
+    PresumedAnswered(
+      all: released.union(late).subtracting(counted).count, late: late.subtracting(counted).count)
+  }
 
   /// Has the clients send no more requests, while those that they have sent are answered.
   func stopRequests() {
@@ -70,6 +74,11 @@ final class ConnectionDrain {
   /// Without a name or a group, a task's connection is answered by that task alone.
   func expectHold(of id: ConnectionID) {
     if unsafe loop.find(id)?.pointee.flags.contains(.named) == true { expected.insert(id) }
+  }
+
+  /// The rounds of answers have begun without it, or are over.
+  func noteLateHold(of id: ConnectionID) {
+    if expected.contains(id), loop.isOpen(id) { late.insert(id) }
   }
 
   /// They are sealed, because another write would follow the broadcasts that leave them out.

@@ -11,12 +11,8 @@ package final class LoopShutdown {
   private(set) var tasks: Set<Task<Void, Never>> = []
   /// Posts that still come were accepted when their connections had closed, and so don't count.
   private(set) var hasEndedInTime: Bool = false
-  /// Work that held connections had stopped waiting for has gone on. Set when the loop ends.
-  private(set) var hasAnsweredLate: Bool = false
-  /// The connections that a late answer of any loop may have missed. Set when the loop ends.
-  private(set) var presumedAnswered: Int = 0
-  /// What held connections waited for last, and how many answers it owed when they stopped.
-  private var unawaited: (account: WorkAccount, owed: UInt64)?
+  /// Any thread may read it once the loop has ended.
+  private(set) var lateAnswers: LateAnswers = .init()
   private var cutOff = ShutdownReport()
   private var phase: ShutdownPhase?
   /// What the present phase waits for.
@@ -52,7 +48,10 @@ package final class LoopShutdown {
 
   /// Closes a connection whose program has no more to say. While a shutdown drains the clients,
   /// the messages that were sent on its behalf are handled first, because they may be answered.
-  package func closeWhenAnswered(_ id: ConnectionID) { drain.hold(id) }
+  package func closeWhenAnswered(_ id: ConnectionID) {
+    if let phase, phase > .draining { drain.noteLateHold(of: id) }
+    drain.hold(id)
+  }
 
   /// Says, within `draining`, that `closeWhenAnswered` follows in a later job.
   package func expectClose(of id: ConnectionID) {
@@ -89,7 +88,9 @@ package final class LoopShutdown {
     // A supervisor on another loop may stop a worker here before this loop begins that phase.
     if phase < .workers { discardedBefore = discarded }
     act(in: phase, time)
-    account = WorkAccount(of: phase.parts, on: loop, sinceMs: workersSinceMs)
+    let account = WorkAccount(of: phase.parts, on: loop, sinceMs: workersSinceMs)
+    if phase == .lastAnswers { lateAnswers.roundBegins(with: account) }
+    self.account = account
   }
 
   /// What workers have had for their answers is taken off their time for the other messages.
@@ -145,7 +146,8 @@ package final class LoopShutdown {
     guard let phase, let account else { preconditionFailure("no phase has begun") }
     if phase == .workers, loop.workers.processes.isEmpty { patienceMs = 0 }
     let isFinished: Bool = account.isSettled()
-    if phase == .lastAnswers, isFinished { unawaited = (account, account.countOwedAnswers()) }
+    if phase == .draining { lateAnswers.noteTasksAwaited(on: loop) }
+    if phase == .lastAnswers, isFinished { lateAnswers.noteSettled() }
     let expectsAnswers: Bool =
       phase <= .answers ? !OpenConnections.list(.clients, of: loop).isEmpty : drain.expectsAnswers
     return ShutdownProgress(
@@ -176,8 +178,7 @@ package final class LoopShutdown {
   /// The loop is about to close what is left, with or without the phases before.
   func loopEnds() {
     account = nil
-    hasAnsweredLate = unawaited.take().map { $0.account.countOwedAnswers() < $0.owed } ?? false
-    presumedAnswered = drain.countPresumedAnswered()
+    lateAnswers.loopEnds(loop, with: drain.countPresumedAnswered())
     hasEndedInTime = phase == .lastMessages && !loop.isOverdue
     if discardedBefore == nil { discardedBefore = discarded }
     cancelTasks()

@@ -34,10 +34,7 @@ public struct ShutdownReport: Hashable, Sendable, CustomStringConvertible {
     for (kind, _) in Self.kinds {
       self[keyPath: kind] = loops.reduce(0) { $0 + $1.shutdown.report[keyPath: kind] }
     }
-    // Nothing says which of them a late answer was for.
-    if loops.contains(where: { $0.shutdown.hasAnsweredLate }) {
-      connections += loops.reduce(0) { $0 + $1.shutdown.presumedAnswered }
-    }
+    connections += LateAnswers.countConnections(of: loops.map(\.shutdown.lateAnswers))
   }
 
   /// Whether nothing was cut off.
