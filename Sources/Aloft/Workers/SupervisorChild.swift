@@ -41,10 +41,10 @@ public struct SupervisorChild: Sendable {
   /// - Parameters:
   ///   - startWithin: how long its first message may take, if the start waits for that.
   ///   - stopWithin: how long it may take to end when it is stopped; then it gets SIGKILL. The
-  ///     messages in its mailbox are sent to it first, and if that takes all of this time, no stop
-  ///     signal precedes SIGKILL. Otherwise the stop signal then goes to its whole process group.
-  ///     If the process has unread or unanswered messages, the signal waits for half of this time,
-  ///     so that the process can read the end of its channel and exit by itself.
+  ///     messages in its mailbox are sent to it first. Then the stop signal goes to its whole
+  ///     process group. If the process has unread or unanswered messages, the signal waits for half
+  ///     of this time, so that the process can read the end of its channel and exit by itself. If
+  ///     the sending and that wait take all of this time, no stop signal precedes SIGKILL.
   public static func process(
     _ name: String? = nil, _ program: ProcessProgram, restart: RestartPolicy = .permanent,
     startWithin: Duration? = nil, stopWithin: Duration = .seconds(5),
