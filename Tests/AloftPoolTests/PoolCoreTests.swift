@@ -110,17 +110,22 @@ import struct TestSupport.SeededRandom
       var places: [PoolWorld.Place]
       var granted: [Int: Int]
       var refused: [Int: PoolRefusal]
-      var statistics: String
+      var waits: WaitHistogram
+      var counts: [String]
     }
     var handOvers = 0
     for seed in 1...UInt64(300) {
       let lives = [false, true].map { takesShortCuts in
         var moments: [Moment] = []
         _ = Self.live(seed: seed, takesShortCuts: takesShortCuts) {
+          // The histogram's text would take nearly all of the test's time.
+          let counts = Mirror(reflecting: $0.state.statistics).children.filter {
+            $0.label != "waits"
+          }
           moments.append(
             Moment(
               places: $0.places, granted: $0.granted, refused: $0.refused,
-              statistics: "\($0.state.statistics)"))
+              waits: $0.state.statistics.waits, counts: counts.map { "\($0.value)" }))
           handOvers = max(handOvers, $0.handOvers)
         }
         return moments
