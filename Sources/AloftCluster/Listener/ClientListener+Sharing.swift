@@ -108,8 +108,10 @@ extension ClientListener {
     {
       let call = ClientCall(
         connection, number, limitMs: limit, now: now, bytes: 0, isQuestion: false)
-      guard backlog.held.admits(deadline: call.deadline, now: now, otherNs: backlog.serviceNs)
-      else {
+      // An overloaded storage takes a write only if twice its wait is left, and its refusal would
+      // come after the wait here.
+      let laterNs: UInt64 = 2 * backlog.serviceNs
+      guard backlog.held.admits(deadline: call.deadline, now: now, otherNs: laterNs) else {
         statistics.requests += 1
         answer(call, owner.shed.refuse(at: .principal, waiting: share.requests))
         return false
