@@ -28,6 +28,8 @@ package struct Backlog {
   private static var batchesMin: Int { 3 }
   /// Larger batches may absorb a sudden burst, so the last latency isn't extrapolated further.
   private static var growthMax: Double { 8 }
+  /// The last latency is too low if a queue's share of its server shrinks, or just after a batch.
+  private static var latencyMargin: Double { 1.5 }
   /// The overload is over when nothing was refused for so long.
   private static var calmNs: UInt64 { 3_000_000_000 }
 
@@ -69,7 +71,7 @@ package struct Backlog {
     let served = Double(max(1, latest.served - earlier.served))
     let byRate: Double = Double(cost) / served * Double(latest.time.saturatingMinus(earlier.time))
     let byLatency: Double = Double(latencyNs) * min(Double(cost) / Double(ahead), Self.growthMax)
-    return UInt64(min(byRate, byLatency))
+    return UInt64(min(byRate, byLatency * Self.latencyMargin))
   }
 
   /// Whether new work is likely to be done by its deadline. If not, the caller must refuse it.
