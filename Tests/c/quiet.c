@@ -11,9 +11,11 @@ extern void *__libc_memalign(size_t alignment, size_t bytes);
 
 // Touched by all threads, with the compilers' own atomics: C99 has none.
 static int counting, allocations;
+// On a busy machine, the runtime's other threads may start, and allocate, after the warm-up.
+static __thread int has_messages;
 
 static void counted(void) {
-  if (!__atomic_load_n(&counting, __ATOMIC_RELAXED)) return;
+  if (!has_messages || !__atomic_load_n(&counting, __ATOMIC_RELAXED)) return;
   __atomic_fetch_add(&allocations, 1, __ATOMIC_RELAXED);
 }
 
@@ -50,6 +52,7 @@ static const char message[64];
 
 static void answer(aloft_connection connection, const void *data, size_t length, void *context) {
   talk *t = context;
+  has_messages = 1;
   CHECK(aloft_user_data(connection) == NULL);
   OK(t->options.framing ? aloft_write_frame(connection, data, length)
                         : aloft_write(connection, data, length));
