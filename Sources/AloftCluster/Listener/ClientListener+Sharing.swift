@@ -108,9 +108,9 @@ extension ClientListener {
     {
       let call = ClientCall(
         connection, number, limitMs: limit, now: now, bytes: 0, isQuestion: false)
-      // An overloaded storage takes a write only if twice its wait is left, and its refusal would
-      // come after the wait here.
-      let laterNs: UInt64 = 2 * backlog.serviceNs
+      // The storage demands more time than a write needs, and its refusal would come after the wait
+      // here. A larger margin refuses the requests that wait in paused sockets, and so is late too.
+      let laterNs: UInt64 = backlog.serviceNs / 2 * 3
       guard backlog.held.admits(deadline: call.deadline, now: now, otherNs: laterNs) else {
         statistics.requests += 1
         answer(call, owner.shed.refuse(at: .principal, waiting: share.requests))
