@@ -60,8 +60,8 @@ struct UnreadClientStories {
     return try #require(worker.mailbox)
   }
 
-  private func shutDown(_ scene: Scene, orders: UInt64, in mailbox: MailboxID) {
-    scene.on(scene.loops[1], run: 60_000) {
+  private func shutDown(_ scene: Scene, orders: UInt64, in mailbox: MailboxID, endsInMs: Int) {
+    scene.on(scene.loops[1], run: endsInMs) {
       for number in 0..<orders { #expect(send(number, to: mailbox) == .accepted) }
       RuntimeShutdown.begin(scene.loops, within: 60_000)
     }
@@ -73,7 +73,7 @@ struct UnreadClientStories {
     let worker: MailboxID = try startWorker(in: scene, takesMs: 100, stopMs: 1_000) {
       Self.answer(client)
     }
-    shutDown(scene, orders: orders, in: worker)
+    shutDown(scene, orders: orders, in: worker, endsInMs: 5_000)
   }
 
   @Test("A client isn't idle while a shutdown doesn't read it")
@@ -143,7 +143,7 @@ struct UnreadClientStories {
       let first: MailboxID = try startWorker(in: scene, takesMs: 5, stopMs: 30) {
         _ = send(0, to: last)
       }
-      shutDown(scene, orders: UInt64(orders), in: first)
+      shutDown(scene, orders: UInt64(orders), in: first, endsInMs: 15_000)
       let isClean: Bool = ShutdownReport(of: scene.loops).isClean
       #expect(!isClean || client.received.count == orders * 8, "\(orders) orders")
       cleanEnds.insert(isClean)
