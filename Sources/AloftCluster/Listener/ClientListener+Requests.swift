@@ -8,6 +8,7 @@ extension ClientListener {
   func request(
     _ connection: ListenerConnection, _ kind: ClientFrameKind, _ reader: inout ByteReader
   ) -> ClientRefusal? {
+    defer { connection.dropTicket() }
     let bytes = reader.remaining
     guard let number: UInt32 = try? reader.number() else { return .malformed }
     statistics.requests += 1
@@ -91,6 +92,7 @@ extension ClientListener {
     // The client's principal was authenticated; the one in the request is ignored.
     request.id = id
     request.principal = call.connection.principal
+    let call: ClientCall = call.inBacklog(now: loop.machine.now())
     begin(call)
     // A write that had to wait may have been done elsewhere meanwhile, if its client has changed to
     // another node. Any other wasn't sent before the client's welcome.
@@ -205,12 +207,13 @@ struct ClientCall {
   /// The principal's share when the request began; nil if the connection has ended.
   let share: PrincipalShare?
   let number: UInt32
-  let beganAt: UInt64
   let deadline: UInt64
   /// The size of the request, which the node partly keeps.
   let bytes: Int
   /// Its answer may be large.
   let isQuestion: Bool
+  /// A write's place in its share's backlog.
+  private(set) var ticket: Backlog.Ticket?
 
   init(
     _ connection: ListenerConnection, _ number: UInt32, limitMs: UInt32, now: UInt64, bytes: Int,
@@ -219,9 +222,19 @@ struct ClientCall {
     self.connection = connection
     share = connection.share
     self.number = number
-    beganAt = now
     deadline = (connection.heldAt ?? now) + UInt64(limitMs) * 1_000_000
     self.bytes = bytes
     self.isQuestion = isQuestion
+  }
+
+  /// The call with the ticket that it has waited with, or a new one. A principal that sends one
+  /// request at a time needs none.
+  func inBacklog(now: UInt64) -> ClientCall {
+    var call: ClientCall = self
+    call.ticket = connection.ticket.take()
+    if call.ticket == nil, let share, share.requests > 0 {
+      call.ticket = share.backlog.enter(cost: bytes, now: now)
+    }
+    return call
   }
 }

@@ -56,7 +56,7 @@ extension ClientListener {
     }
     held[connection.channel.id] = nil
     guard let share = connection.share else { return }
-    if let ticket = connection.ticket.take() { share.backlog?.held.drop(ticket) }
+    connection.dropTicket()
     share.connections -= 1
     if share.connections == 0 { shares[connection.principal] = nil }
   }
@@ -81,9 +81,6 @@ extension ClientListener {
       connection.waits = .forOthers
       share.waiting.append(connection)
     } else {
-      if let ticket = connection.ticket.take() {
-        share.backlog?.held.serve(ticket, now: loop.machine.now())
-      }
       return nil
     }
     if connection.waitsSince == nil {
@@ -99,8 +96,6 @@ extension ClientListener {
   private func admit(
     _ frame: UnsafeRawBufferPointer, of connection: ListenerConnection, to share: PrincipalShare
   ) -> Bool {
-    let backlog: ShareBacklog = share.backlog ?? ShareBacklog()
-    share.backlog = backlog
     let now: UInt64 = loop.machine.now()
     var reader = unsafe ByteReader(UnsafeRawBufferPointer(rebasing: frame.dropFirst()))
     if let number: UInt32 = try? reader.number(), let limit: UInt32 = try? reader.number(),
@@ -108,16 +103,13 @@ extension ClientListener {
     {
       let call = ClientCall(
         connection, number, limitMs: limit, now: now, bytes: 0, isQuestion: false)
-      // The storage demands more time than a write needs, and its refusal would come after the wait
-      // here. A larger margin refuses the requests that wait in paused sockets, and so is late too.
-      let laterNs: UInt64 = backlog.serviceNs / 2 * 3
-      guard backlog.held.admits(deadline: call.deadline, now: now, otherNs: laterNs) else {
+      guard share.backlog.admits(deadline: call.deadline, now: now) else {
         statistics.requests += 1
         answer(call, owner.shed.refuse(at: .principal, waiting: share.requests))
         return false
       }
     }
-    connection.ticket = backlog.held.enter(cost: frame.count, now: now)
+    connection.ticket = share.backlog.enter(cost: frame.count, now: now)
     return true
   }
 
@@ -155,8 +147,8 @@ extension ClientListener {
     guard let share = call.share else { return }
     share.requests -= 1
     share.bytes -= call.bytes
-    if let backlog: ShareBacklog = share.backlog, !call.isQuestion, outcome.isDone {
-      backlog.serviceNs = loop.machine.now().saturatingMinus(call.beganAt)
+    if let ticket: Backlog.Ticket = call.ticket {
+      share.backlog.leave(ticket, with: outcome, deadline: call.deadline, now: loop.machine.now())
     }
     goOn(share)
   }

@@ -47,6 +47,11 @@ final class ListenerConnection: Turn {
   var subscriptions: [UInt32: OutboxFollower] = [:]
 
   init(_ channel: ListenerChannel) { self.channel = channel }
+
+  /// For a request that has waited, and that doesn't go on as a write.
+  func dropTicket() {
+    if let ticket: Backlog.Ticket = ticket.take() { share?.backlog.drop(ticket) }
+  }
 }
 
 /// The requests of a principal's connections that are under way at a node.
@@ -56,13 +61,16 @@ final class PrincipalShare {
   var bytes = 0
   /// Connections whose next request waits until there are fewer.
   var waiting = TurnQueue<ListenerConnection>()
-  /// Of those requests; nil until one has had to wait.
-  var backlog: ShareBacklog?
+  /// Those requests, and the writes under way. A write counts until its answer, so the estimate
+  /// outlasts the moments in which none waits, and learns of the storage's refusals.
+  var backlog: Backlog {
+    _read { yield box.backlog }
+    _modify { yield &box.backlog }
+  }
+  private lazy var box: BacklogBox = .init()
 }
 
-/// How long a principal's requests wait. It is apart from the share, because few need one.
-final class ShareBacklog {
-  var held = Backlog()
-  /// The time that the last write took after its wait.
-  var serviceNs: UInt64 = 0
+/// Keeps a backlog apart from its share, because few principals need one.
+private final class BacklogBox {
+  var backlog: Backlog = .init()
 }

@@ -28,7 +28,8 @@ package struct Backlog {
   private static var batchesMin: Int { 3 }
   /// Larger batches may absorb a sudden burst, so the last latency isn't extrapolated further.
   private static var growthMax: Double { 8 }
-  /// The last latency is too low if a queue's share of its server shrinks, or just after a batch.
+  /// For admission only. The last latency is too low if a queue's share of its server shrinks, or
+  /// just after a batch.
   private static var latencyMargin: Double { 1.5 }
   /// The overload is over when nothing was refused for so long.
   private static var calmNs: UInt64 { 3_000_000_000 }
@@ -66,12 +67,14 @@ package struct Backlog {
   ///
   /// It is the smaller of two estimates. The rate errs in the middle of a large batch, and the last
   /// latency errs after a pause.
-  package var waitNs: UInt64 {
+  package var waitNs: UInt64 { waitNs(margin: 1) }
+
+  private func waitNs(margin: Double) -> UInt64 {
     guard isCongested else { return 0 }
     let served = Double(max(1, latest.served - earlier.served))
     let byRate: Double = Double(cost) / served * Double(latest.time.saturatingMinus(earlier.time))
-    let byLatency: Double = Double(latencyNs) * min(Double(cost) / Double(ahead), Self.growthMax)
-    return UInt64(min(byRate, byLatency * Self.latencyMargin))
+    let growth: Double = min(margin * Double(cost) / Double(ahead), Self.growthMax)
+    return UInt64(min(byRate, Double(latencyNs) * growth))
   }
 
   /// Whether new work is likely to be done by its deadline. If not, the caller must refuse it.
@@ -87,7 +90,8 @@ package struct Backlog {
 
   @inline(never)
   private mutating func admits(patienceNs: UInt64, now: UInt64, otherNs: UInt64) -> Bool {
-    allows(waitNs + otherNs, of: patienceNs, overloadedNs: patienceNs / 2, now: now)
+    let expectedNs: UInt64 = waitNs(margin: Self.latencyMargin) + otherNs
+    return allows(expectedNs, of: patienceNs, overloadedNs: patienceNs / 2, now: now)
   }
 
   /// The same for a queue that can refuse only at its exit, and keeps no tickets. There a refusal
