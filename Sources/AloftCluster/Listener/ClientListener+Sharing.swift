@@ -150,11 +150,26 @@ extension ClientListener {
     if let ticket: Backlog.Ticket = call.ticket {
       share.backlog.leave(ticket, with: outcome, deadline: call.deadline, now: loop.machine.now())
     }
-    goOn(share)
+    goOnSoon(share)
   }
 
-  private func goOn(_ share: PrincipalShare) {
-    if !held.isEmpty, hasRoom(share), let next = share.waiting.next() { goOnSoon(next) }
+  /// How many of a principal's connections go on in one turn of the loop.
+  private static let resumedMax: Int = 256
+
+  /// A connection leaves the queue only when its request can begin, so none loses its place.
+  private func goOnSoon(_ share: PrincipalShare) {
+    guard !held.isEmpty, !share.isDue, hasRoom(share) else { return }
+    share.isDue = true
+    loop.executeUnrefused { [weak self] in
+      share.isDue = false
+      guard let self else { return }
+      for _ in 0..<Self.resumedMax {
+        guard hasRoom(share), let next: ListenerConnection = share.waiting.next() else { return }
+        next.waits = .no
+        goOn(next)
+      }
+      goOnSoon(share)
+    }
   }
 
   /// Not at once, because the answer of another connection's request may be in progress.
@@ -183,8 +198,6 @@ extension ClientListener {
       held[connection.channel.id] = nil
       connection.channel.resumeReading()
     }
-    // There may be room for another connection of the principal.
-    if let share = connection.share { goOn(share) }
   }
 
   private static let assureInterval: UInt64 = 100_000_000

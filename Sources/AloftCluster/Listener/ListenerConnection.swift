@@ -61,6 +61,8 @@ final class PrincipalShare {
   var bytes = 0
   /// Connections whose next request waits until there are fewer.
   var waiting = TurnQueue<ListenerConnection>()
+  /// Whether the loop is about to let them go on.
+  var isDue: Bool = false
   /// Those requests, and the writes under way. A write counts until its answer, so the estimate
   /// outlasts the moments in which none waits, and learns of the storage's refusals.
   var backlog: Backlog {
