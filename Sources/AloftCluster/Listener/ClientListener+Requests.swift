@@ -8,7 +8,12 @@ extension ClientListener {
   func request(
     _ connection: ListenerConnection, _ kind: ClientFrameKind, _ reader: inout ByteReader
   ) -> ClientRefusal? {
-    defer { connection.dropTicket() }
+    defer {
+      // Any other request than a write counts only while it waits.
+      if let ticket: Backlog.Ticket = connection.ticket.take() {
+        connection.share?.backlog.serve(ticket, now: loop.machine.now())
+      }
+    }
     let bytes = reader.remaining
     guard let number: UInt32 = try? reader.number() else { return .malformed }
     statistics.requests += 1
@@ -204,7 +209,7 @@ extension ClientListener {
 /// A request that isn't answered yet.
 struct ClientCall {
   let connection: ListenerConnection
-  /// The principal's share when the request began; nil if the connection has ended.
+  /// The principal's share when the request began.
   let share: PrincipalShare?
   let number: UInt32
   let deadline: UInt64

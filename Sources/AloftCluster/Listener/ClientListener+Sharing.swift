@@ -74,6 +74,7 @@ extension ClientListener {
     guard let share = connection.share else { return nil }
     if !hasRoom(connection) {
       connection.waits = .forItself
+      connection.dropTicket()
     } else if !hasRoom(share) {
       if unsafe connection.ticket == nil && !admit(frame, of: connection, to: share) {
         return connection.isOver ? .over : .taken
@@ -154,11 +155,11 @@ extension ClientListener {
   }
 
   /// How many of a principal's connections go on in one turn of the loop.
-  private static let resumedMax: Int = 256
+  private static let resumedMax: Int = 32
 
   /// A connection leaves the queue only when its request can begin, so none loses its place.
   private func goOnSoon(_ share: PrincipalShare) {
-    guard !held.isEmpty, !share.isDue, hasRoom(share) else { return }
+    guard share.waiting.first != nil, !share.isDue, hasRoom(share) else { return }
     share.isDue = true
     loop.executeUnrefused { [weak self] in
       share.isDue = false

@@ -40,7 +40,7 @@ final class ListenerConnection: Turn {
   var waitsSince: UInt64?
   /// When that was.
   var heldAt: UInt64?
-  /// Its place in its share's backlog, until the request that waits for others is taken.
+  /// Its place in its share's backlog, while its request waits for others. A write takes it along.
   var ticket: Backlog.Ticket?
   /// The index in its welcome: every write that is first sent here gets a higher one.
   var welcomeIndex: UInt64 = 0
@@ -48,14 +48,15 @@ final class ListenerConnection: Turn {
 
   init(_ channel: ListenerChannel) { self.channel = channel }
 
-  /// For a request that has waited, and that doesn't go on as a write.
+  /// For a request that no longer waits for others, and hasn't begun.
   func dropTicket() {
     if let ticket: Backlog.Ticket = ticket.take() { share?.backlog.drop(ticket) }
   }
 }
 
-/// The requests of a principal's connections that are under way at a node.
-final class PrincipalShare {
+/// The requests of a principal's connections that are under way at a node. Used on the node's home
+/// loop only.
+final class PrincipalShare: @unchecked Sendable {
   var connections = 0
   var requests = 0
   var bytes = 0
