@@ -119,9 +119,10 @@ struct HistoryTests {
     #expect(run.output.contains("no service"), "\(run.output)")
   }
 
+  /// In seed 53 a crowd's queue of paused connections empties, and in 120 owners share a log.
   @Test(
     "Under overload the capacity is used, and the rest is refused early",
-    arguments: stores, 1...testSize(9, long: 18))
+    arguments: stores, Array(1...testSize(9, long: 18)) + [53, 120])
   func overload(store: String, seed: Int) throws {
     let run: Run = try Self.simulate("--overload --seeds \(seed)...\(seed) \(store)")
     #expect(run.status == 0, "\(run.output)")
