@@ -119,10 +119,10 @@ struct HistoryTests {
     #expect(run.output.contains("no service"), "\(run.output)")
   }
 
-  /// In seed 53 a crowd's queue of paused connections empties, and in 120 owners share a log.
+  /// In seed 30 a closed loop is close to a refusal, and in 53 a crowd's queue runs empty.
   @Test(
     "Under overload the capacity is used, and the rest is refused early",
-    arguments: stores, Array(1...testSize(9, long: 18)) + [53, 120])
+    arguments: stores, Array(1...testSize(9, long: 18)) + [30, 53])
   func overload(store: String, seed: Int) throws {
     let run: Run = try Self.simulate("--overload --seeds \(seed)...\(seed) \(store)")
     #expect(run.status == 0, "\(run.output)")

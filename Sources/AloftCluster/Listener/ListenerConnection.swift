@@ -75,5 +75,5 @@ final class PrincipalShare: @unchecked Sendable {
 
 /// Keeps a backlog apart from its share, because few principals need one.
 private final class BacklogBox {
-  var backlog: Backlog = .init()
+  var backlog: Backlog = .init(sharesServer: true)
 }

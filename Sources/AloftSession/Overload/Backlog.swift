@@ -28,8 +28,8 @@ package struct Backlog {
   private static var batchesMin: Int { 3 }
   /// Larger batches may absorb a sudden burst, so the last latency isn't extrapolated further.
   private static var growthMax: Double { 8 }
-  /// For admission only. The last latency is too low if a queue's share of its server shrinks, or
-  /// just after a batch.
+  /// The last latency is too low if a queue's share of its server shrinks, or just after a batch.
+  /// Only an overload gets this margin, because it would refuse a load that the server can take.
   private static var latencyMargin: Double { 1.5 }
   /// The overload is over when nothing was refused for so long.
   private static var calmNs: UInt64 { 3_000_000_000 }
@@ -90,7 +90,8 @@ package struct Backlog {
 
   @inline(never)
   private mutating func admits(patienceNs: UInt64, now: UInt64, otherNs: UInt64) -> Bool {
-    let expectedNs: UInt64 = waitNs(margin: Self.latencyMargin) + otherNs
+    let margin: Double = isOverloaded(for: patienceNs, now: now) ? Self.latencyMargin : 1
+    let expectedNs: UInt64 = waitNs(margin: margin) + otherNs
     return allows(expectedNs, of: patienceNs, overloadedNs: patienceNs / 2, now: now)
   }
 
@@ -109,11 +110,14 @@ package struct Backlog {
   private mutating func allows(
     _ waitNs: UInt64, of patienceNs: UInt64, overloadedNs: UInt64, now: UInt64
   ) -> Bool {
-    let isOverloaded: Bool = now < overloadedUntil && patienceNs / 2 <= refusedPatienceNs
     let burstNs: UInt64 = sharesServer ? patienceNs / 3 * 2 : patienceNs / 5 * 4
-    if waitNs <= (isOverloaded ? overloadedNs : burstNs) { return true }
+    if waitNs <= (isOverloaded(for: patienceNs, now: now) ? overloadedNs : burstNs) { return true }
     noteRefusal(patienceNs: patienceNs, now: now)
     return false
+  }
+
+  private func isOverloaded(for patienceNs: UInt64, now: UInt64) -> Bool {
+    now < overloadedUntil && patienceNs / 2 <= refusedPatienceNs
   }
 
   private mutating func noteRefusal(patienceNs: UInt64, now: UInt64) {
