@@ -144,9 +144,15 @@ extension SessionClientCore {
     if tells { subscription.ended(code) }
   }
 
+  /// The subscription for a node's events or end. One that is ending was attached to the next
+  /// session of its name for a moment, and these frames are about that session.
+  func receiver(_ number: UInt32) -> ClientSubscription? {
+    subscriptions[number].flatMap { $0.isEnding ? nil : $0 }
+  }
+
   func events(_ number: UInt32, _ reader: inout ByteReader) -> Bool {
     guard let first: UInt64 = try? reader.number() else { return false }
-    guard let subscription = subscriptions[number], !subscription.isEnding else { return true }
+    guard let subscription = receiver(number) else { return true }
     var at = first
     while reader.remaining > 0 {
       guard let length: UInt32 = try? reader.number(), let event = try? reader.array(Int(length))

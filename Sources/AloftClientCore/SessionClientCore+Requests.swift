@@ -384,7 +384,7 @@ extension SessionClientCore {
     case .events: return events(number, &reader)
     case .ended:
       guard let code = (try? reader.byte()).flatMap(SessionCode.init) else { return false }
-      if let subscription = subscriptions[number] { over(subscription, code) }
+      if let subscription = receiver(number) { over(subscription, code) }
       return true
     default: return false
     }
