@@ -129,7 +129,7 @@ extension SessionClientCore {
       if outcome.code.isInconclusive { return attachLater(subscription) }
       guard case .found(let batch) = SessionWire.reading(outcome, view),
         batch.session.phase == .closed
-      else { return over(subscription, .closed) }
+      else { return over(subscription, outcome.code == .unknown ? .unknown : .closed) }
       for (number, event) in zip(batch.events.first..., batch.events.events) {
         tell(subscription, number, event)
       }
@@ -144,10 +144,10 @@ extension SessionClientCore {
     if tells { subscription.ended(code) }
   }
 
-  /// The subscription for a node's events or end. One that is ending was attached to the next
-  /// session of its name for a moment, and these frames are about that session.
+  /// The subscription for a node's events or end. If it is ending, or has given up waiting for the
+  /// node's answer, these frames may be about the next session of its name.
   func receiver(_ number: UInt32) -> ClientSubscription? {
-    subscriptions[number].flatMap { $0.isEnding ? nil : $0 }
+    subscriptions[number].flatMap { $0.isAttached && !$0.isEnding ? $0 : nil }
   }
 
   func events(_ number: UInt32, _ reader: inout ByteReader) -> Bool {

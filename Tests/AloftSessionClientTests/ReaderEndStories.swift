@@ -231,4 +231,47 @@ struct ReaderEndStories {
     }
     await runtime.shutdown(within: .seconds(1))
   }
+
+  @Test(
+    "A client that returns for its last events takes nothing of the next session for its own",
+    arguments: [false, true])
+  func successorEnds(timesOut: Bool) async throws {
+    let runtime = try Runtime(.init(eventLoops: 1, connectionsMax: 16))
+    try await withClientListeners { nodes in
+      let home: Sessions = nodes.nodes[0].sessions
+      let alice: Principal = try await home.principal("alice")
+      let (session, _) = try await home.open(named: "room", principal: alice, options: Self.stored)
+      let client = try HeldClient(
+        nodes.options("alice", at: [1, 2]), on: runtime.eventLoops[0], timesOut: timesOut)
+      let reader = Transcript("the client")
+      client.subscribe(session.text, told: reader.add) {
+        reader.end(SessionFailure(SessionOutcome($0)))
+      }
+      try await eventually("the client is attached") { client.isAttached }
+      let first: Int = await nodes.nodes[1].clientStatistics()?.connections == 1 ? 1 : 2
+      let next: Node = nodes.nodes[3 - first]
+      await nodes.end(first)
+      try await eventually("the client has lost its node") { client.holds == 1 }
+      #expect(await write(try await steps(.reopened, name: "room", home), to: session))
+      let witness = Transcript("a reader at the next node")
+      let there: Session = next.sessions.session(session.id, principal: alice)
+      witness.read(try await there.subscribe()) { ($0.number, $0.bytes) }
+      client.goOn()
+
+      try await eventually("the client has asked the next node") { client.holds == 2 }
+      if timesOut {
+        // An attempt to resume has ten seconds.
+        try await Task.sleep(for: .milliseconds(10_200))
+      } else {
+        try await eventually("it is attached") { await next.clientStatistics()?.events == 1 }
+      }
+      #expect(await write([(alice, .close)], to: session))
+      try await eventually("the successor has ended there") { witness.hasEnded }
+      client.goOn()
+
+      try await eventually("the client is told") { reader.hasEnded }
+      #expect(reader.all == Self.told)
+    }
+    await runtime.shutdown(within: .seconds(1))
+  }
 }

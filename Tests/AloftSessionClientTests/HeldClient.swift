@@ -1,0 +1,66 @@
+import Aloft
+import AloftClientCore
+import AloftSession
+import AloftSessionClient
+import Dispatch
+import Synchronization
+import Testing
+
+/// A client whose loop stops until `goOn`: when it has lost its node, and again before it reads the
+/// next node's answers to its subscriptions.
+final class HeldClient: @unchecked Sendable {
+  // @unchecked: `core` is used on its loop alone.
+  private let timesOut: Bool
+  private let core: SessionClientCore
+  private let mayGoOn = DispatchSemaphore(value: 0)
+  private let holdCount: Atomic<Int> = .init(0)
+  private let hasAnswer: Atomic<Bool> = .init(false)
+
+  /// How often its loop has stopped.
+  var holds: Int { holdCount.load(ordering: .acquiring) }
+  var isAttached: Bool { hasAnswer.load(ordering: .acquiring) }
+
+  /// If it `timesOut`, its timers run after the second stop before those answers are read.
+  init(_ options: SessionClientOptions, on loop: EventLoop, timesOut: Bool) throws {
+    self.timesOut = timesOut
+    let token: ClientToken = try #require(ClientToken(text: options.token))
+    var inner = ClientOptions(addresses: options.addresses, token: token)
+    (inner.silenceMs, inner.connectMs) = (20_000, 10_000)
+    core = try SessionClientCore(inner, on: loop.engineLoop)
+    core.loop.executeUnrefused { [self] in
+      core.onState = { [self] in became($0) }
+      core.start()
+    }
+  }
+
+  func subscribe(
+    _ session: String, told: @escaping @Sendable (UInt64, [UInt8]) -> Void,
+    ended: @escaping @Sendable (SessionCode) -> Void
+  ) {
+    core.loop.executeUnrefused { [self] in
+      core.subscribe(
+        session, from: 0, milliseconds: 60_000,
+        { [self] outcome, _ in hasAnswer.store(outcome.isDone, ordering: .releasing) },
+        told: told, ended: ended)
+    }
+  }
+
+  func goOn() { mayGoOn.signal() }
+
+  private func became(_ state: ClientState) {
+    switch state {
+    case .resuming where holds == 0: hold()
+    case .connected where holds == 1 && timesOut:
+      _ = core.loop.startTimer(afterMilliseconds: 0) { [self] in hold() }
+    // This request is sent together with the subscriptions, and answered before them.
+    case .connected where holds == 1:
+      core.newID(name: [1], milliseconds: 60_000) { [self] _, _ in hold() }
+    default: break
+    }
+  }
+
+  private func hold() {
+    holdCount.add(1, ordering: .releasing)
+    _ = mayGoOn.wait(timeout: .now() + 120)
+  }
+}
