@@ -244,7 +244,7 @@ struct ReaderEndStories {
       let client = try HeldClient(
         nodes.options("alice", at: [1, 2]), on: runtime.eventLoops[0], timesOut: timesOut)
       let reader = Transcript("the client")
-      client.subscribe(session.text, told: reader.add) {
+      client.subscribe(try await session.text, told: reader.add) {
         reader.end(SessionFailure(SessionOutcome($0)))
       }
       try await eventually("the client is attached") { client.isAttached }
