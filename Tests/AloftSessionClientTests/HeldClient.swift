@@ -1,5 +1,6 @@
 import Aloft
 import AloftClientCore
+import AloftEngine
 import AloftSession
 import AloftSessionClient
 import Dispatch
@@ -20,8 +21,8 @@ final class HeldClient: @unchecked Sendable {
   var holds: Int { holdCount.load(ordering: .acquiring) }
   var isAttached: Bool { hasAnswer.load(ordering: .acquiring) }
 
-  /// If it `timesOut`, its timers run after the second stop before those answers are read.
-  init(_ options: SessionClientOptions, on loop: EventLoop, timesOut: Bool) throws {
+  /// If it `timesOut`, it doesn't stop the second time, but reads those answers too late.
+  init(_ options: SessionClientOptions, on loop: Aloft.EventLoop, timesOut: Bool) throws {
     self.timesOut = timesOut
     let token: ClientToken = try #require(ClientToken(text: options.token))
     var inner = ClientOptions(addresses: options.addresses, token: token)
@@ -50,13 +51,23 @@ final class HeldClient: @unchecked Sendable {
   private func became(_ state: ClientState) {
     switch state {
     case .resuming where holds == 0: hold()
-    case .connected where holds == 1 && timesOut:
-      _ = core.loop.startTimer(afterMilliseconds: 0) { [self] in hold() }
+    case .connected where holds == 1 && timesOut: readLate()
     // This request is sent together with the subscriptions, and answered before them.
     case .connected where holds == 1:
       core.newID(name: [1], milliseconds: 60_000) { [self] _, _ in hold() }
     default: break
     }
+  }
+
+  /// An attempt to resume is given up after 10,050 ms, and the next one begins 500 ms later.
+  private func readLate() {
+    let found: Any? = core.connection.flatMap { Mirror(reflecting: $0).descendant("id") }
+    guard let id = found as? ConnectionID else {
+      Issue.record("the connection has no ID")
+      return
+    }
+    core.loop.pauseReading(id)
+    _ = core.loop.startTimer(afterMilliseconds: 10_200) { [self] in core.loop.resumeReading(id) }
   }
 
   private func hold() {

@@ -258,17 +258,14 @@ struct ReaderEndStories {
       witness.read(try await there.subscribe()) { ($0.number, $0.bytes) }
       client.goOn()
 
-      try await eventually("the client has asked the next node") { client.holds == 2 }
-      if timesOut {
-        // An attempt to resume has ten seconds.
-        try await Task.sleep(for: .milliseconds(10_200))
-      } else {
-        try await eventually("it is attached") { await next.clientStatistics()?.events == 1 }
+      if !timesOut {
+        try await eventually("the client is attached to the successor") {
+          await next.clientStatistics()?.events == 1 && client.holds == 2
+        }
+        #expect(await write([(alice, .close)], to: session))
+        try await eventually("the successor has ended there") { witness.hasEnded }
+        client.goOn()
       }
-      #expect(await write([(alice, .close)], to: session))
-      try await eventually("the successor has ended there") { witness.hasEnded }
-      client.goOn()
-
       try await eventually("the client is told") { reader.hasEnded }
       #expect(reader.all == Self.told)
     }
