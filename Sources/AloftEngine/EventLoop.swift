@@ -76,6 +76,7 @@ package final class EventLoop: @unchecked Sendable {
   let missing = Mutex<Set<ConnectionID>>([])
   let hasMissing = Atomic<Bool>(false)
   let isCalledForMissing = Atomic<Bool>(false)
+  let departed = DepartedConnections()
   let stopRequested = Atomic<Bool>(false)
   /// When a shutdown gives up the broadcasts that are still on their way to connections here.
   let overdueMs = Atomic<UInt64>(UInt64.max)

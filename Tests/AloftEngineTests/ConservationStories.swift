@@ -301,6 +301,41 @@ struct ConservationStories {
     #expect(cleanEnds == [false, true])
   }
 
+  @Test("Nor does it get a message by a name that was still found after its group had lost it")
+  func noGapByName() throws {
+    for seed in 1...UInt64(10) {
+      let scene: Scene = try Scene(seed: seed, SimOptions(), loops: 2)
+      let (names, server): (Names, Script) = (Names(loops: scene.loops), Script(scene.loop))
+      func withGroup(_ body: (NameKey) -> Void) {
+        [UInt8(1)].withUnsafeBytes { body(names.hashed($0)) }
+      }
+      server.onOpened = { id in withGroup { try? names.join($0, .connection(id.rawValue)) } }
+      server.onDraining = scene.loop.shutdown.closeWhenAnswered
+      scene.listen(server)
+      let client: SimPeer = scene.world.connectPeer(to: scene.address)
+      scene.run(20)
+      let found: Target = .connection(server.ids[0].rawValue)
+      var (number, accepted): (UInt64, Int) = (0, 0)
+      let driver: SimDriver = scene.world.driver(of: scene.loops[1])
+      driver.afterTurn = { [unowned driver] in
+        guard !driver.hasEnded else { return }
+        driver.onThread(of: scene.loops[1]) {
+          withGroup { accepted += names.broadcast(.carrying(number), to: $0).accepted }
+          if names.send(.carrying(number + 1), toAny: found) == .accepted { accepted += 1 }
+        }
+        number += 2
+        driver.wake()
+      }
+      scene.on(scene.loop, run: 100) { RuntimeShutdown.begin(scene.loops, within: 60_000) }
+      let numbers: [UInt8] = stride(from: 0, to: client.received.count, by: 8).map {
+        client.received[$0]
+      }
+      #expect(client.hasEnded && !numbers.isEmpty, "seed \(seed)")
+      #expect(numbers == (0..<accepted).map { UInt8(truncatingIfNeeded: $0) }, "seed \(seed)")
+      withExtendedLifetime(names) { scene.end() }
+    }
+  }
+
   @Test("What a short limit cuts off is reported", arguments: [false, true])
   func shortLimit(broadcasts: Bool) throws {
     var reports: [ShutdownReport] = []

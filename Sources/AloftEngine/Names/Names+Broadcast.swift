@@ -38,10 +38,9 @@ extension Names {
     func post(_ number: Int) {
       guard let parcel = parcels.removeValue(forKey: number) else { return }
       tally?.expect()
-      let count: Int = parcel.targets.count
       let result: SendResult = EventLoop.post(parcel, to: number)
       if result == .accepted {
-        accepted += count
+        accepted += parcel.postedCount
       } else {
         if result == .busy {
           _ = EventLoop.withExistingLoop(number) { $0.missed(parcel.connections) }

@@ -12,6 +12,8 @@ final class Parcel: @unchecked Sendable {
   private let isBroadcast: Bool
   private let tally: BroadcastTally?
   var targets: [Target] = []
+  /// How many they were when it was posted. Only its sender uses this.
+  fileprivate(set) var postedCount: Int = 0
   /// Targets that it was offered to, and those of them that took it.
   private var done = 0
   private var reached = 0
@@ -107,6 +109,9 @@ extension EventLoop {
     let result: SendResult? = withExistingLoop(number) { loop in
       // A loop that ends refuses posts: a broadcast that still came would follow a gap.
       if loop.stopRequested.load(ordering: .acquiring) { return .closed }
+      loop.departed.remove(from: &parcel.targets)
+      if parcel.targets.isEmpty { return .closed }
+      parcel.postedCount = parcel.targets.count
       let word: UInt = parcel.word | Tag.parcel
       let sender: EventLoop? = current
       if sender?.gather(word, for: number) ?? loop.pushForeign(word) { return .accepted }

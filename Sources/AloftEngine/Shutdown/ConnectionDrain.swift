@@ -88,6 +88,7 @@ final class ConnectionDrain {
         unsafe !state.pointee.flags.contains(.sealed)
       else { return }
       leaving.insert(id)
+      loop.departed.insert(id)
       loop.seal(id)
       unsafe loop.releaseNames(id.slot, state)
     }
