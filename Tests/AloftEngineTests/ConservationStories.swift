@@ -200,37 +200,59 @@ struct ConservationStories {
   @Test("A client gets no post behind a broadcast that has left it out, nor the reverse")
   func noGap() throws {
     for seed in 1...UInt64(40) {
-      let scene: Scene = try Scene(seed: seed, SimOptions(), loops: 2)
-      let (names, server): (Names, Script) = (Names(loops: scene.loops), Script(scene.loop))
-      func withGroup(_ body: (NameKey) -> Void) {
-        [UInt8(1)].withUnsafeBytes { body(names.hashed($0)) }
+      let (numbers, _) = try alternateDuringShutdown(seed: seed) { message, id, _ in
+        let block: MessageBlock = message.take()
+        let isAccepted: Bool = EventLoop.post(block, to: id) == .accepted
+        if !isAccepted { MessageBlock.release(block) }
+        return isAccepted
       }
-      server.onOpened = { id in withGroup { try? names.join($0, .connection(id.rawValue)) } }
-      server.onDraining = scene.loop.shutdown.closeWhenAnswered
-      scene.listen(server)
-      let client: SimPeer = scene.world.connectPeer(to: scene.address)
-      scene.run(20)
-      var number: UInt64 = 0
-      // In each turn of the other loop.
-      let driver: SimDriver = scene.world.driver(of: scene.loops[1])
-      driver.afterTurn = { [unowned driver] in
-        guard !driver.hasEnded else { return }
-        driver.onThread(of: scene.loops[1]) {
-          withGroup { _ = names.broadcast(.carrying(number), to: $0) }
-          let block: MessageBlock = Message.carrying(number + 1).take()
-          if EventLoop.post(block, to: server.ids[0]) != .accepted { MessageBlock.release(block) }
-        }
-        number += 2
-        driver.wake()
-      }
-      scene.on(scene.loop, run: 100) { RuntimeShutdown.begin(scene.loops, within: 60_000) }
-      let numbers: [UInt8] = stride(from: 0, to: client.received.count, by: 8).map {
-        client.received[$0]
-      }
-      #expect(client.hasEnded && !numbers.isEmpty, "seed \(seed)")
       #expect(numbers == numbers.indices.map { UInt8(truncatingIfNeeded: $0) }, "seed \(seed)")
-      withExtendedLifetime(names) { scene.end() }
     }
+  }
+
+  @Test("Nor does it get a message by a name that was still found after its group had lost it")
+  func noGapByName() throws {
+    for seed in 1...UInt64(10) {
+      let (numbers, accepted) = try alternateDuringShutdown(seed: seed) { message, id, names in
+        names.send(message, toAny: .connection(id.rawValue)) == .accepted
+      }
+      #expect(numbers == (0..<accepted).map { UInt8(truncatingIfNeeded: $0) }, "seed \(seed)")
+    }
+  }
+
+  /// In each turn another loop broadcasts a number to a client's group, and gives the next one to
+  /// `send`, which says whether it was accepted. Returns the numbers that the client has got.
+  private func alternateDuringShutdown(
+    seed: UInt64, _ send: @escaping (consuming Message, ConnectionID, Names) -> Bool
+  ) throws -> (numbers: [UInt8], accepted: Int) {
+    let scene: Scene = try Scene(seed: seed, SimOptions(), loops: 2)
+    let (names, server): (Names, Script) = (Names(loops: scene.loops), Script(scene.loop))
+    func withGroup(_ body: (NameKey) -> Void) {
+      [UInt8(1)].withUnsafeBytes { body(names.hashed($0)) }
+    }
+    server.onOpened = { id in withGroup { try? names.join($0, .connection(id.rawValue)) } }
+    server.onDraining = scene.loop.shutdown.closeWhenAnswered
+    scene.listen(server)
+    let client: SimPeer = scene.world.connectPeer(to: scene.address)
+    scene.run(20)
+    var (number, accepted): (UInt64, Int) = (0, 0)
+    let driver: SimDriver = scene.world.driver(of: scene.loops[1])
+    driver.afterTurn = { [unowned driver] in
+      guard !driver.hasEnded else { return }
+      driver.onThread(of: scene.loops[1]) {
+        withGroup { accepted += names.broadcast(.carrying(number), to: $0).accepted }
+        if send(.carrying(number + 1), server.ids[0], names) { accepted += 1 }
+      }
+      number += 2
+      driver.wake()
+    }
+    scene.on(scene.loop, run: 100) { RuntimeShutdown.begin(scene.loops, within: 60_000) }
+    defer { withExtendedLifetime(names) { scene.end() } }
+    let numbers: [UInt8] = stride(from: 0, to: client.received.count, by: 8).map {
+      client.received[$0]
+    }
+    #expect(client.hasEnded && !numbers.isEmpty, "seed \(seed)")
+    return (numbers, accepted)
   }
 
   private static func close(_ id: ConnectionID, on loop: EventLoop, afterJobs jobs: Int) {
@@ -299,41 +321,6 @@ struct ConservationStories {
       scene.end()
     }
     #expect(cleanEnds == [false, true])
-  }
-
-  @Test("Nor does it get a message by a name that was still found after its group had lost it")
-  func noGapByName() throws {
-    for seed in 1...UInt64(10) {
-      let scene: Scene = try Scene(seed: seed, SimOptions(), loops: 2)
-      let (names, server): (Names, Script) = (Names(loops: scene.loops), Script(scene.loop))
-      func withGroup(_ body: (NameKey) -> Void) {
-        [UInt8(1)].withUnsafeBytes { body(names.hashed($0)) }
-      }
-      server.onOpened = { id in withGroup { try? names.join($0, .connection(id.rawValue)) } }
-      server.onDraining = scene.loop.shutdown.closeWhenAnswered
-      scene.listen(server)
-      let client: SimPeer = scene.world.connectPeer(to: scene.address)
-      scene.run(20)
-      let found: Target = .connection(server.ids[0].rawValue)
-      var (number, accepted): (UInt64, Int) = (0, 0)
-      let driver: SimDriver = scene.world.driver(of: scene.loops[1])
-      driver.afterTurn = { [unowned driver] in
-        guard !driver.hasEnded else { return }
-        driver.onThread(of: scene.loops[1]) {
-          withGroup { accepted += names.broadcast(.carrying(number), to: $0).accepted }
-          if names.send(.carrying(number + 1), toAny: found) == .accepted { accepted += 1 }
-        }
-        number += 2
-        driver.wake()
-      }
-      scene.on(scene.loop, run: 100) { RuntimeShutdown.begin(scene.loops, within: 60_000) }
-      let numbers: [UInt8] = stride(from: 0, to: client.received.count, by: 8).map {
-        client.received[$0]
-      }
-      #expect(client.hasEnded && !numbers.isEmpty, "seed \(seed)")
-      #expect(numbers == (0..<accepted).map { UInt8(truncatingIfNeeded: $0) }, "seed \(seed)")
-      withExtendedLifetime(names) { scene.end() }
-    }
   }
 
   @Test("What a short limit cuts off is reported", arguments: [false, true])
