@@ -58,9 +58,6 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
 
   override func received(_ id: ConnectionID, _ bytes: UnsafeRawBufferPointer) {
     self.id = id
-    if let pooled = pooled.load(), pooled.isFiltering {
-      return pooled.hold(unsafe Array(bytes), of: self)
-    }
     if let reader {
       self.reader = nil
       noteRead()
@@ -73,35 +70,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
 
   override func receivedFrames(_ id: ConnectionID, _ frames: UnsafeRawBufferPointer) {
     self.id = id
-    if pooled.load()?.isFiltering == true { return unsafe receiveOneByOne(id, frames) }
     unsafe backlog.append(frames: frames)
-    offerBacklog()
-  }
-
-  @inline(never)
-  private func receiveOneByOne(_ id: ConnectionID, _ frames: UnsafeRawBufferPointer) {
-    var messages = MessageBacklog()
-    unsafe messages.append(frames: frames)
-    while let message = unsafe messages.first {
-      unsafe received(id, message)
-      messages.removeFirst()
-    }
-  }
-
-  /// Takes the messages that the pool has held back.
-  func receive(_ messages: ArraySlice<[UInt8]>) {
-    for message in messages { unsafe message.withUnsafeBytes { unsafe backlog.append($0) } }
-    offerBacklog()
-  }
-
-  /// Reads fail with this error once they have taken what is there.
-  func fail(_ error: AloftError) {
-    failure = failure ?? error
-    finish(failure)
-  }
-
-  @inline(__always)
-  private func offerBacklog() {
     if let reader {
       self.reader = nil
       let message = backlog.popFirst()
@@ -190,7 +159,6 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
   }
 
   private func finish(_ error: AloftError?) {
-    pooled.load()?.ended()
     hasEnded = true
     guard let reader else { return }
     self.reader = nil
@@ -261,11 +229,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
     }.get()
   }
 
-  func withdrawReader() -> StreamReader<[UInt8]>? {
-    guard let withdrawn = reader.take() else { return nil }
-    pooled.load()?.gaveUp()
-    return withdrawn
-  }
+  func withdrawReader() -> StreamReader<[UInt8]>? { reader.take() }
 
   /// Any thread: a read or a write is cancelled. A pool is told at once, because the lease may end
   /// before the cancelled task runs again.
@@ -316,7 +280,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
     _ bytes: [UInt8], _ id: ConnectionID, _ loop: AloftEngine.EventLoop
   ) -> WriteResult {
     let result: WriteResult = send(bytes, id, loop)
-    if result == .accepted { pooled.load()?.wrote(bytes) }
+    if result == .accepted { pooled.load()?.wrote() }
     return result
   }
 

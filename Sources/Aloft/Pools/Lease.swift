@@ -10,8 +10,7 @@ public import AloftPool
 /// **Doubt**: a lease that ends in a cancelled task closes its resource, because an answer may
 /// still be under way. The end of a scope looks the same after a thrown error as after success, so
 /// call `end` when all went well. Without it, the resource
-/// - is closed if it has an ``AsyncConnection`` with an answer outstanding (``PoolResource``). To
-///   learn whether a new kind of write gets one, the pool keeps it aside for half a second;
+/// - is closed if it has an ``AsyncConnection`` with an answer outstanding (``PoolResource``);
 /// - is lent again if it has a framed one whose answers were all read;
 /// - is otherwise checked first, if the pool has a check and the lease was awaited.
 ///

@@ -26,7 +26,6 @@ final class PoolOpener<Resource: Sendable>: ResourceHandler<Resource>, @unchecke
   }
 
   private let actions: Actions
-  private let habits: UpstreamHabits = .init()
   /// What the last attempt to open a resource has failed with.
   let lastError = Locked<(any Error)?>(nil)
   /// The last one of each slot.
@@ -94,7 +93,7 @@ final class PoolOpener<Resource: Sendable>: ResourceHandler<Resource>, @unchecke
       unsafe pool.places[slot] = resource
       pool.setAffinity(of: slot, to: placed.position, isPoolsChoice: placed.isPoolsChoice)
       lastError.value = nil
-      watched?.joinedPool(as: PoolMember(watch: pool.watch(slot), habits: habits))
+      watched?.joinedPool(as: PoolMember(watch: pool.watch(slot)))
       pool.home.opened(slot)
     } catch {
       _ = placement.end()

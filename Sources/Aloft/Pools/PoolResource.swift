@@ -23,7 +23,6 @@ public protocol PoolResource: Sendable {
 /// One resource's place in its pool. It has no effect once the pool has closed that resource.
 public struct PoolMember: Sendable {
   let watch: ResourceWatch
-  let habits: UpstreamHabits
 
   /// Takes the resource out of the pool: it is closed now if it is idle, or else when its lease
   /// ends, however that ends. May be called on any thread, and more than once.
@@ -40,11 +39,11 @@ extension AsyncConnection: PoolResource {
   /// write is cancelled, and when a message arrives between two leases. During the pool's check a
   /// message may arrive, and the check fails unless it reads that.
   ///
-  /// The pool also learns whether an answer may be outstanding: whether more messages were written
-  /// than read, or some have arrived and are unread. A lease that ends with an error then closes
-  /// the resource. So does one that is dropped, unless such writes have proved to get no answer.
+  /// The pool also learns whether an answer is outstanding: whether more messages were written than
+  /// read, or some have arrived and are unread. A lease that is dropped or ends with an error then
+  /// closes the resource.
   public func joinedPool(as member: PoolMember) {
-    _ = stream.pooled.storeIfNil(PooledStream(member, isFramed: hasFraming))
+    _ = stream.pooled.storeIfNil(PooledStream(member.watch, isFramed: hasFraming))
     connection.joinedPool(as: member)
   }
 }

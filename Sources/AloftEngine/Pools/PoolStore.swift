@@ -205,25 +205,12 @@ public final class PoolStore<Resource>: @unchecked Sendable {
   @usableFromInline @inline(never)
   package func drop(_ lease: UInt64, isAwaited: Bool, isCancelled: Bool) {
     let answers: ResourceWatch.Answers = isWatched ? home.watches.answers(of: lease) : .unknown
-    if isCancelled {
+    if isCancelled || answers == .outstanding {
       _ = giveBack(lease, .broken)
-    } else if answers == .outstanding {
-      review(lease)
     } else {
       let needsCheck: Bool = answers == .unknown && isAwaited && hasCheck
       _ = giveBack(lease, needsCheck ? .dropped : .sound)
     }
-  }
-
-  /// The slot of a lease that was taken back may have another borrower's resource.
-  private func review(_ lease: UInt64) {
-    let handle = LeaseHandle(rawValue: lease)
-    guard let review: ResourceWatch.Review = home.watches[handle.slot]?.review, home.isLent(handle)
-    else {
-      _ = giveBack(lease, .broken)
-      return
-    }
-    review { [self] isSound in _ = giveBack(lease, isSound ? .sound : .broken) }
   }
 
   /// Any thread: evicts the resources for which `isDead` is true, which is called at home.

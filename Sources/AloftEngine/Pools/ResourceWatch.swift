@@ -10,11 +10,6 @@ package final class ResourceWatch: Sendable {
     case unknown, allRead, outstanding
   }
 
-  /// Ends a lease: true to have its resource lent again, false to have it closed. Any thread, once.
-  package typealias Verdict = @Sendable (Bool) -> Void
-  /// Decides on a lease that was dropped with answers `outstanding`, now or within a bounded time.
-  package typealias Review = @Sendable (@escaping Verdict) -> Void
-
   /// Whether the pool's check has the resource, and whether it has messages left to read.
   private enum Check: UInt8, AtomicRepresentable {
     case none, running, behind
@@ -27,7 +22,6 @@ package final class ResourceWatch: Sendable {
   private let generation: UInt64
   package let answers: Atomic<Answers> = .init(.unknown)
   private let check: Atomic<Check> = .init(.none)
-  private let reviews: Locked<[Review]> = .init([])
 
   /// See `PoolStore.watch`.
   init(_ slot: Int, of home: PoolCoordinator) {
@@ -36,12 +30,6 @@ package final class ResourceWatch: Sendable {
     generation = home.table.core.observe(slot).generation
     home.watches.set(self, for: slot)
   }
-
-  /// Called by each connection of the resource that can tell.
-  package func addReview(_ review: @escaping Review) { reviews.withLock { $0.append(review) } }
-
-  /// Nil unless the resource has exactly one: ``answers`` doesn't say whose are outstanding.
-  var review: Review? { reviews.withLock { $0.count == 1 ? $0[0] : nil } }
 
   /// A message has arrived that nobody waits for. Evicts the resource, unless a borrower or a check
   /// has it and may still read that. Before the first lease it may be the server's greeting.
@@ -102,9 +90,7 @@ final class ResourceWatches: @unchecked Sendable {
   }
 
   /// At home, when a slot's resource is closed.
-  func remove(_ slot: Int) {
-    lock.withLock { watches.removeValue(forKey: slot) }?.detach()
-  }
+  func remove(_ slot: Int) { lock.withLock { watches.removeValue(forKey: slot) }?.detach() }
 
   /// What the resource of a lease has last said.
   func answers(of lease: UInt64) -> ResourceWatch.Answers {
