@@ -526,6 +526,11 @@ let checkPrograms: [Target] = [
     dependencies: ["Aloft", "AloftNode", "AloftNodeJSON", "AloftSessionClient"],
     path: "Tests/Released/5ab896f/SwiftAPI", packageAccess: false,
     swiftSettings: [.swiftLanguageMode(.v6)] + unoptimised),
+  .executableTarget(
+    name: "released-api-a745d10",
+    dependencies: ["Aloft", "AloftHTTP", "AloftNode"],
+    path: "Tests/Released/a745d10/SwiftAPI", packageAccess: false,
+    swiftSettings: [.swiftLanguageMode(.v6)] + unoptimised),
 ]
 
 // MARK: Test suites

@@ -25,7 +25,8 @@ def pack(top, listed, archive):
 
 
 def unpack(archive, top, *members):
-    subprocess.run(["tar", "--no-same-owner", "-xJf", archive, "-C", top, *members], check=True)
+    tar = ["tar", "--no-same-owner", "--warning=no-timestamp", "-xJf", archive, "-C", top]
+    subprocess.run([*tar, *members], check=True)
     # A node refuses a copy of its directory, and says that this is how to move a stopped node's.
     for path in Path(top).rglob("aloft-member"):
         lines = path.read_text().splitlines(keepends=True)

@@ -1,8 +1,8 @@
 """clock.py ARCHIVE COMMAND...: runs a command at the time of day that an archive of logins needs.
 
 Since format version 5, keys, ages and retired names last for minutes or a day. So the command and
-all that it starts find the time of day 65 s after the end of the archive's nodes. An archive that
-doesn't list that end is checked with the real clock.
+all that it starts find the time of day 65 s after the end of the archive's nodes, or at that end
+if it has entities. An archive that doesn't list that end is checked with the real clock.
 """
 
 import json
@@ -46,7 +46,9 @@ def wanted_s(archive: str) -> int | None:
     tar = ["tar", "--occurrence", "-xOJf", archive, "list.json"]
     clusters = json.loads(subprocess.check_output(tar)).values()
     ends_ms = [cluster["ended_ms"] for cluster in clusters if "ended_ms" in cluster]
-    return max(ends_ms) // 1000 + PAUSE_S if ends_ms else None
+    # The keys of the first entities are over a minute old already.
+    pause_s = 0 if any("entities" in cluster for cluster in clusters) else PAUSE_S
+    return max(ends_ms) // 1000 + pause_s if ends_ms else None
 
 
 def expect_set(archive: str) -> None:

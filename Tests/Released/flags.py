@@ -41,7 +41,7 @@ STORE = {
 }
 # The options of three nodes: not all of them go together.
 NODES = [
-    COMMON | EMBEDDED | {"role": "standby"},
+    COMMON | EMBEDDED | {"role": "standby", "format-version-max": "213"},
     COMMON | EMBEDDED | LATER | {"role": "voter", "expect": "5"},
     COMMON | LATER | STORE,
 ]

@@ -105,11 +105,11 @@ def prepare_nodes(programs: Programs, here: Path, ports: dict, has_store: bool) 
     return nodes
 
 
-def join(nodes: data.Nodes, programs: Programs) -> data.Sessions:
-    """A further node, which makes the calls that a client doesn't have."""
+def join(nodes: data.Nodes, programs: Programs, weight: int = 0) -> data.Sessions:
+    """A further node, which makes the calls that a client doesn't have. Weight 0 is the default."""
     ask, name = data.Sessions(programs.member, []), f"member-{secrets.token_hex(4)}"
     seed, store = f"{data.IP}:{min(nodes.ports.values())}", getattr(nodes, "store", "-")
-    must(ask("node", name, archives.KEY.strip(), f"{nodes.directory}/{name}", seed, store))
+    must(ask("node", name, archives.KEY.strip(), f"{nodes.directory}/{name}", seed, store, weight))
     return ask
 
 

@@ -1,10 +1,10 @@
 // Does with a cluster's sessions and topics what standard input says, a line a request, and answers
 // each with a line. It uses the C API as it was at 30ea678; with later headers it also takes the
-// requests of format5.c. Words are separated by blanks; `-` stands for none; bytes are in
-// hexadecimal.
+// requests of format5.c and format6.c. Words are separated by blanks; `-` stands for none; bytes
+// are in hexadecimal.
 //
 //   client TOKEN ADDRESS
-//   node NAME KEY DIRECTORY SEED STORE     `as`, `leave` and topics need a node
+//   node NAME KEY DIRECTORY SEED STORE WEIGHT     `as`, `leave` and topics need a node
 //   as PRINCIPAL | leave
 // These answer "status id version number state":
 //   create DURABILITY IDLE-MS LIFETIME-MS FIRM STATE
@@ -126,7 +126,7 @@ static void join(void) {
   NEW(aloft_node_callbacks, callbacks, .on_event = on_node);
   NEW(aloft_node_options, options, .name = word[1], .keys = &key, .keys_count = 1,
       .cluster = "keep", .timing = ALOFT_TIMING_RELAXED, .listen = "127.83.0.1:0",
-      .join_timeout_ms = PATIENCE_MS, .store = optional(5));
+      .join_timeout_ms = PATIENCE_MS, .store = optional(5), .weight = number(6));
   if (options.store != NULL) {
     options.store_replicated = 1;
   } else {
@@ -172,9 +172,14 @@ static void use_sessions(void) {
 #else
 static int perform_format5(void) { return 0; }
 #endif
+#if ALOFT_VERSION >= 0x000500
+#include "format6.c"
+#else
+static int perform_format6(void) { return 0; }
+#endif
 
 static void perform(void) {
-  if (perform_format5()) return;
+  if (perform_format5() || perform_format6()) return;
   if (is("client")) {
     NEW(aloft_client_options, options, .timeout_ms = PATIENCE_MS, .silence_ms = 5000,
         .token = word[1], .addresses = (const char *const *)&word[2], .addresses_count = 1);

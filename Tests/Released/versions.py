@@ -18,7 +18,7 @@ LIBRARIES = {
     "aloft_node_mcp": ["aloft", "aloft_tls", "aloft_node", "aloft_mcp", "aloft_node_mcp"],
 }
 # Closed like all released versions, although their number is that of a later release.
-AHEAD = {"ALOFT_NODE_0.4", "ALOFT_NODE_0.5"}
+AHEAD = {"ALOFT_NODE_0.4", "ALOFT_NODE_0.5", "ALOFT_NODE_0.6"}
 
 
 def listed(text):
@@ -71,7 +71,7 @@ def main(old, new, libraries=None):
         before = in_maps(old, [path.stem]) if (old / path.name).exists() else set()
         now = listed(path.read_text())
         # A version that is named like a released one, in a script of its own, is no new one.
-        # But 0.3.0 and 0.4.0 have named some after the next release, which still needs that number.
+        # But 0.3.0 to 0.5.0 have named some after the next release, which still needs that number.
         numbers = tuple("_" + version.rsplit("_", 1)[1] for version in closed - AHEAD)
         alike = {version for _, version in now if version.endswith(numbers)}
         wrong += [f"{path.name}: {fault}" for fault in faults(before, now, closed | alike)]
