@@ -39,6 +39,23 @@ extension ClusterSessionKeeper {
     }
   }
 
+  /// The number of an event. A counter in the record wouldn't do, because earlier releases drop the
+  /// members that they don't know.
+  package func nextEpoch(
+    of session: String, _ principal: String?
+  ) async throws(ProtocolError) -> UInt64? {
+    try await asking {
+      guard let kept: Session = try await client(session, principal)?.session else { return nil }
+      do {
+        let number: UInt64 = try await kept.publish(Array("home".utf8))
+        try await kept.acknowledge(through: number)
+        return number
+      } catch let failure as SessionFailure where failure.isNotFound {
+        return nil
+      }
+    }
+  }
+
   package func remember(
     _ message: Request, in session: String, of principal: String?
   ) async throws(ProtocolError) -> UInt64? {

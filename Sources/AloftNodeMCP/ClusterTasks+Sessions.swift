@@ -7,6 +7,9 @@ extension ClusterTasks: CallKeeper, ClusterSessionKeeper {
   /// Any node answers for any session by itself.
   func newHome() -> NodeIncarnation? { nil }
 
+  /// Tools work without a quorum, and so number their questions at random instead.
+  func nextEpoch(of session: String, _ principal: String?) -> UInt64? { 0 }
+
   /// By this name any node finds the call of a request.
   private static func name(_ request: JSONText, in session: String) -> String {
     "aloft-mcp \(session) \(request.text)"

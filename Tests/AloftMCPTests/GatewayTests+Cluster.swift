@@ -83,7 +83,8 @@ extension GatewayTests {
       #expect(try await others[1].tool("count", session).contains("count 3"))
       let stream = try await others[0].call(2, "tools/call", #""name":"ask""#, session: session)
       try await stream.read(until: "Which city?")
-      let answer = #"{"jsonrpc":"2.0","id":1,"result":{"content":{"city":"Oslo"}}}"#
+      // The first id of a session's first home.
+      let answer = #"{"jsonrpc":"2.0","id":1073741826,"result":{"content":{"city":"Oslo"}}}"#
       _ = try await others[1].ask("POST", Web.fields(session), answer)
       #expect(try await stream.all().contains("q Oslo"))
       let page = try await others[0].page("/status")

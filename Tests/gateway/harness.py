@@ -152,6 +152,7 @@ class Gateway:
         if folder := os.environ.get("LIBCURL"):
             before = ["env", f"LD_LIBRARY_PATH={folder}", *before]
         words = [*before, PROGRAM, "--listen", f"127.0.0.1:{port}", *options]
+        self.options = options
         self.process, self.log = case.spawn(words)
         self.port = int(until("the gateway serves", self.address)[1])
 
@@ -235,11 +236,12 @@ class Case(unittest.TestCase):
         done = subprocess.run(words, capture_output=True, text=True, timeout=LIMIT)
         return done.returncode, done.stdout + done.stderr
 
-    def cluster(self, *options):
-        """Two gateways. The second has no vote, so the first goes on without it."""
-        ports, gateways = free_ports(2), []
+    def cluster(self, *options, count=2):
+        """Gateways of which only the first has a vote, so that it goes on without the others."""
+        ports, gateways = free_ports(count), []
         self.write("key", "the key of the gateways in this test")
-        for n, role in enumerate(["found = yes", f"role = standby\nseeds = 127.0.0.1:{ports[0]}"]):
+        standby = f"role = standby\nseeds = 127.0.0.1:{ports[0]}"
+        for n, role in enumerate(["found = yes"] + [standby] * (count - 1)):
             lines = f"name = g{n}\ndata = g{n}\ncontrol = g{n}.sock\nkey-file = key\n{role}\n"
             lines += f"listen = 127.0.0.1:{ports[n]}\ntiming = relaxed\n"
             gateways.append(self.gateway("--node", self.write(f"g{n}.conf", lines), *options))

@@ -46,6 +46,13 @@ package protocol MessagePeer: AnyObject, Sendable {
   func takeAnswer(_ message: JSONText)
   /// Ends all calls. Nothing is sent any more.
   func close()
+  /// Says, before the first message, that it goes on with a session that another peer has begun.
+  /// - Parameter epoch: the result of ``SessionKeeper/nextEpoch(of:_:)``.
+  func takeOver(epoch: UInt64)
+}
+
+extension MessagePeer {
+  package func takeOver(epoch: UInt64) {}
 }
 
 /// One client of a server, on whatever carries its messages.

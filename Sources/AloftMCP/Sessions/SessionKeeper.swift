@@ -7,6 +7,9 @@ package protocol SessionKeeper: Sendable {
   ) async throws(ProtocolError) -> String
   /// Nil if there is no such session.
   func session(_ id: String, of principal: String?) async throws(ProtocolError) -> KeptSession?
+  /// A number from 1 that no other peer of the session gets, for one that goes on with it; or 0
+  /// where sessions have no home. Nil if the session has ended.
+  func nextEpoch(of session: String, _ principal: String?) async throws(ProtocolError) -> UInt64?
   /// Keeps a request in place of an earlier one for the same ``Request/setting``.
   /// - Returns: the session's new version; nil if it has ended.
   func remember(
@@ -27,7 +30,7 @@ package struct KeptSession: Sendable {
 
   /// The handshake, and then the settings.
   let messages: [Request]
-  /// Grows by one with each change.
+  /// Grows with each change.
   let version: UInt64
   let readVersion: VersionReader
 

@@ -66,8 +66,10 @@ extension HTTPEndpoint {
     }
     // Before there is a peer, which may start a process.
     try sessions.checkRoom(for: principal, limits, principalMax: nil)
+    guard let epoch: UInt64 = try await keeper.nextEpoch(of: id, principal) else { return nil }
     let session = HTTPSession(id: id, principal, limits, isShared: true)
     let peer = makePeer(true, principal) { [weak session] in session?.send($0) }
+    peer.takeOver(epoch: epoch)
     session.advance(to: kept.version, isWhole: true)
     session.follow(kept.readVersion)
     Self.replay(kept.messages, to: peer)

@@ -55,10 +55,14 @@ extension Client {
     let names: TaskNames? = method.hasPrefix("tasks/") ? nil : taskNames(of: link.server)
     let named: JSON = JSON.text(message).editing("params") { names?.forClient($0) ?? $0 }
     if let id = message["id"], id.kind != .null {
-      lastQuestion += 1
-      questions[lastQuestion] = (link, link.speaker, id)
+      guard let number: Int = questionIDs.next() else {
+        let reason: String = "the session has no ids left for requests: begin a new one"
+        let error = ProtocolError(code: -32603, message: reason)
+        return link.answer(error.message(to: id), to: link.speaker)
+      }
+      questions[number] = (link, link.speaker, id)
       link.questionsChanged(areOpen: true)
-      emit(named.with("id", .integer(lastQuestion)), for: latestCall(of: link))
+      emit(named.with("id", .integer(number)), for: latestCall(of: link))
     } else if method == "notifications/cancelled" {
       let id: String? = message["params"]?["requestId"]?.text
       let found = questions.first { $0.value.asker === link.speaker && $0.value.id.text == id }

@@ -29,7 +29,7 @@ final class Client: MessagePeer, LoopBound, @unchecked Sendable {
   var links: [ServerLink] = []
   /// The servers' requests that it hasn't answered, by the ids under which it knows them.
   var questions: [Int: Question] = [:]
-  var lastQuestion: Int = 0
+  var questionIDs: QuestionIDs
   private(set) var isClosed: Bool = false
 
   init(
@@ -41,6 +41,7 @@ final class Client: MessagePeer, LoopBound, @unchecked Sendable {
     self.principal = principal
     self.isSession = isSession
     self.output = output
+    questionIDs = QuestionIDs(epoch: gateway.nodeNumber == 0 ? nil : 0)
   }
 
   // MARK: From the transport, on any thread
@@ -48,6 +49,11 @@ final class Client: MessagePeer, LoopBound, @unchecked Sendable {
   func receive(_ request: Request) { gateway.onLoop { self.handle(request) } }
 
   func takeAnswer(_ message: JSONText) { gateway.onLoop { self.answerQuestion(message) } }
+
+  func takeOver(epoch: UInt64) {
+    precondition(epoch > 0, "epoch 0 is that of the session's first home")
+    gateway.onLoop { self.questionIDs = QuestionIDs(epoch: epoch) }
+  }
 
   func close() {
     gateway.onLoop { [self] in
