@@ -18,6 +18,7 @@ extension Client {
       let void: [Int] = questions.filter { $0.value.link === link && !link.holds($0.value.asker) }
         .keys.sorted()
       for number in void { withdraw(number, reason: "the server has been started again") }
+      progress.removeLost()
     }
     link.settings = { [self] in
       settings.values.compactMap { setting in
@@ -37,6 +38,7 @@ extension Client {
 
   func answerQuestion(_ response: JSONText) {
     guard let number = response["id"]?.integer, let question = settle(number) else { return }
+    if response["result"]?["task"] == nil { progress.end(number) }
     // A task in the result is the client's own, but the one that it relates to is the server's.
     let result: JSON? = response["result"].map { result in
       JSON.text(result).editing("_meta") { meta in
@@ -62,7 +64,12 @@ extension Client {
       }
       questions[number] = (link, link.speaker, id)
       link.questionsChanged(areOpen: true)
-      emit(named.with("id", .integer(number)), for: latestCall(of: link))
+      var question: JSON = named.with("id", .integer(number))
+      if let token: JSONText = message["params"]?["_meta"]?["progressToken"], token.kind != .null {
+        progress.begin(number, token: token, from: link)
+        question = question.editing("params") { $0.withMeta("progressToken", .integer(number)) }
+      }
+      emit(question, for: latestCall(of: link))
     } else if method == "notifications/cancelled" {
       let id: String? = message["params"]?["requestId"]?.text
       let found = questions.first { $0.value.asker === link.speaker && $0.value.id.text == id }
@@ -91,6 +98,7 @@ extension Client {
 
   private func withdraw(_ number: Int, reason: String?) {
     guard let question = settle(number) else { return }
+    progress.end(number)
     let params: JSON = .members(("requestId", .integer(number)), ("reason", reason?.json))
     emit(.notification("notifications/cancelled", params), for: latestCall(of: question.link))
   }

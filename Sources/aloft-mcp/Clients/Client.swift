@@ -30,6 +30,7 @@ final class Client: MessagePeer, LoopBound, @unchecked Sendable {
   /// The servers' requests that it hasn't answered, by the ids under which it knows them.
   var questions: [Int: Question] = [:]
   var questionIDs: QuestionIDs
+  var progress = QuestionProgress()
   private(set) var isClosed: Bool = false
 
   init(
@@ -107,6 +108,7 @@ final class Client: MessagePeer, LoopBound, @unchecked Sendable {
     case "notifications/cancelled":
       guard let id = notification.params?["requestId"] else { return }
       calls[id.text]?.cancel(reason: notification.params?["reason"]?.string)
+    case "notifications/progress": progress.report(notification)
     default:
       // A request without an id must not get past the policy.
       guard !gateway.team.restrictsTools || notification.method.hasPrefix("notifications/") else {
