@@ -354,6 +354,14 @@ package final class HTTPSession: Sendable {
     }
   }
 
+  func take(notification: Request) {
+    if notification.method == "notifications/cancelled", let params = notification.params {
+      cancel(params)
+    } else {
+      peer?.receive(notification)
+    }
+  }
+
   /// The client has cancelled the requests with an id: their streams end without an answer.
   /// - Parameter params: those of `notifications/cancelled`.
   func cancel(_ params: JSONText) {

@@ -2,11 +2,16 @@ package import AloftHTTP
 
 /// JSON-RPC batches, which only revision 2025-03-26 has.
 extension HTTPEndpoint {
-  private static let batchMax: Int = 100
+  static let batchMax: Int = 100
 
   /// Whether a body begins as an array.
   package static func isBatch(_ body: [UInt8]) -> Bool {
     body.first { $0 > 0x20 } == UInt8(ascii: "[")
+  }
+
+  /// The messages of a batch; nil if the body is no JSON, or the revision has no batches.
+  static func batch(_ body: [UInt8], revision: String?) -> [JSONText]? {
+    revision ?? "" <= "2025-03-26" ? try? JSONScanner.checkMessage(body).elements : nil
   }
 
   /// Gives a session's peer the messages one by one, and responds with one stream for all. Returns
@@ -15,8 +20,7 @@ extension HTTPEndpoint {
     toBatch body: [UInt8], of http: HTTPRequest, _ principal: String?
   ) async throws -> HTTPResponse? {
     guard Self.isBatch(body), let id = http.fields["mcp-session-id"],
-      http.fields["mcp-protocol-version"] ?? "" <= "2025-03-26",
-      let elements = try? JSONScanner.checkMessage(body).elements
+      let elements = Self.batch(body, revision: http.fields["mcp-protocol-version"])
     else { return nil }
     guard 1...Self.batchMax ~= elements.count else {
       let reason = "a batch must have 1 to \(Self.batchMax) messages, not \(elements.count)"
@@ -49,12 +53,7 @@ extension HTTPEndpoint {
   ) async throws(ProtocolError) -> SessionCall? {
     switch try IncomingMessage(Array(element.text.utf8)) {
     case .answer(let answer): session.peer?.takeAnswer(answer)
-    case .request(let request) where request.id == nil:
-      if request.method == "notifications/cancelled", let params = request.params {
-        session.cancel(params)
-      } else {
-        session.peer?.receive(request)
-      }
+    case .request(let request) where request.id == nil: session.take(notification: request)
     case .request(let request):
       if request.setting != nil,
         let version = try await keeper?.remember(request, in: session.id, of: session.principal)

@@ -61,7 +61,12 @@ final class Endpoints: Sendable {
     var relay: HTTPEndpoint.Relay?
     if let cluster { relay = { try await cluster.relay($0, $1, $2, at: target) } }
     let intercept: HTTPEndpoint.Intercept = { [cluster] endpoint, request, body, principal in
-      HTTPEndpoint.isBatch(body)
+      if let id = request.fields["mcp-session-id"],
+        try await cluster?.spreadFollowUps(in: body, of: request, id, principal) == .delivered
+      {
+        return HTTPResponse(.accepted)
+      }
+      return HTTPEndpoint.isBatch(body)
         ? try await endpoint.respond(toBatch: body, of: request, principal)
         : try await cluster?.follow(request, body, at: target)
     }

@@ -39,6 +39,8 @@ final class GatewayCluster: Sendable {
   /// How long a request waits for a home that is neither in reach nor declared dead.
   private static let patience = Duration.seconds(10)
   private static let pause = Duration.milliseconds(20)
+  /// How long a message to all gateways waits for one that hangs.
+  private static let noticeTime = Duration.seconds(2)
 
   private let gateway: Gateway
   private let node: Node
@@ -139,6 +141,12 @@ final class GatewayCluster: Sendable {
           relayed.body, in: relayed.session, of: relayed.principal, revision: relayed.revision)
       else { return [TunnelExit.Reply.declined.rawValue] }
       return await exit.reply(to: call, id: Array(bytes[1...TunnelExit.idBytes]))
+    case .followUps:
+      guard let relayed = RelayedCall(bytes.dropFirst()),
+        let followUps = FollowUps(in: relayed.body, revision: relayed.revision)
+      else { return [TunnelExit.Reply.broken.rawValue] }
+      followUps.deliver(to: relayed.session, of: relayed.principal, in: gateway.sessions)
+      return [TunnelExit.Reply.end.rawValue]
     default: return await exit.reply(to: bytes)
     }
   }
@@ -158,7 +166,9 @@ final class GatewayCluster: Sendable {
     let message: [UInt8] = [TunnelExit.Call.leaving.rawValue] + numbers.bytes
     await withDiscardingTaskGroup { group in
       for member in status.members where member.node != here.node && member.state == .up {
-        group.addTask { _ = try? await self.node.call(member.node, message, within: .seconds(2)) }
+        group.addTask {
+          _ = try? await self.node.call(member.node, message, within: Self.noticeTime)
+        }
       }
     }
   }
@@ -177,6 +187,48 @@ final class GatewayCluster: Sendable {
     var rows: [[String]] = []
     for row in asked { rows.append(await row.value) }
     return rows
+  }
+}
+
+// MARK: Follow-ups
+
+extension GatewayCluster {
+  /// What has become of a body.
+  enum Spread {
+    /// It has only follow-ups, and the session's home has them.
+    case delivered
+    /// It has only follow-ups, but the home is out of reach, or of an earlier version.
+    case missedHome
+    /// It has something else, or its session has ended.
+    case needsHome
+  }
+
+  /// Gives a client's responses, cancellations and progress to all gateways. A session's calls stay
+  /// at the home where they began, and only that knows whether it still has any.
+  func spreadFollowUps(
+    in body: [UInt8], of request: HTTPRequest, _ session: String, _ principal: String?
+  ) async throws -> Spread {
+    let revision: String? = request.fields["mcp-protocol-version"]
+    guard request.method == .post, let followUps = FollowUps(in: body, revision: revision),
+      let home: NodeIncarnation = try await keeper.home(of: session, principal),
+      let status: Node.Status = await node.status()
+    else { return .needsHome }
+    let relayed = RelayedCall(
+      incarnation: 0, session: session, principal: principal, revision: revision, body: body)
+    let message: [UInt8] = [TunnelExit.Call.followUps.rawValue] + relayed.bytes
+    let others: [Int] = status.members.filter { $0.state == .up || $0.state == .leaving }
+      .map(\.node)
+    // Waiting for all keeps a cancellation from meeting a later request with the same id.
+    let isAtHome: Bool = await withTaskGroup(of: Bool.self) { group in
+      for target in Set(others + [status.node]) {
+        group.addTask { [self] in
+          let reply = try? await call(target, from: status.node, message, within: Self.noticeTime)
+          return target == home.node && reply == [TunnelExit.Reply.end.rawValue]
+        }
+      }
+      return await group.reduce(false) { $0 || $1 }
+    }
+    return !followUps.isWholeBody ? .needsHome : isAtHome ? .delivered : .missedHome
   }
 }
 
@@ -222,6 +274,8 @@ extension GatewayCluster {
     _ request: HTTPRequest, _ body: [UInt8], _ session: String, _ principal: String?,
     at target: String?, isRepeated: Bool
   ) async throws -> HTTPResponse {
+    let spread: Spread = try await spreadFollowUps(in: body, of: request, session, principal)
+    if spread == .delivered { return HTTPResponse(.accepted) }
     var known = try await keeper.home(of: session, principal)
     var end = ContinuousClock.now + Self.patience
     var isRepeated = isRepeated
@@ -234,6 +288,8 @@ extension GatewayCluster {
       if let former = known,
         homes.isLeaving(former, now: gateway.now) || !former.isAlive(in: status)
       {
+        // A new home would have no work that they could be about.
+        if spread == .missedHome { return HTTPResponse(.accepted) }
         known = try await keeper.move(session, principal, from: former, to: here)
       }
       // For a session that has ended, this gateway's endpoint says so.

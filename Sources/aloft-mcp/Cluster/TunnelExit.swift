@@ -19,6 +19,9 @@ final class TunnelExit: Sendable {
     case call
     /// The sender is being shut down. Its node and its incarnation follow, as a JSON array.
     case leaving
+    /// With a ``RelayedCall`` that has ``FollowUps``, for any incarnation. A gateway takes them
+    /// also while it is being shut down, and replies `end`. Earlier versions reply `broken`.
+    case followUps
   }
 
   /// The first byte of a reply.
