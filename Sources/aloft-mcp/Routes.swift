@@ -34,6 +34,14 @@ struct Routes: Sendable {
     path.utf8.last == UInt8(ascii: "/") ? String(path.dropLast()) : path
   }
 
+  /// Gives a thrown status 503 its `Retry-After`, and throws any other error again.
+  static func response(to error: any Error) throws -> HTTPResponse {
+    guard let refusal = error as? HTTPError, refusal.status == .serviceUnavailable else {
+      throw error
+    }
+    return .unavailable("\(refusal.reason)\n")
+  }
+
   func respond(to request: HTTPRequest) async throws -> HTTPResponse {
     // Notifications are acknowledged before they are handled, so nothing else would bound them.
     if gateway.isBackedUp { try await gateway.run {} }
@@ -42,12 +50,12 @@ struct Routes: Sendable {
     case "/health":
       gateway.onLoop { gateway.lastHealthCheck = gateway.now }
       if let reason: String = await OperationsServer.hungLoop(of: runtime) {
-        return .text("\(reason)\n", .serviceUnavailable)
+        return .unavailable("\(reason)\n")
       }
       let ofCluster: String? = await cluster?.problem
       let problem: String? = try await gateway.run { ofCluster ?? gateway.problem }
       guard let problem else { return .text("ok\n") }
-      return .text("\(Redaction.apply(to: problem))\n", .serviceUnavailable)
+      return .unavailable("\(Redaction.apply(to: problem))\n")
     case "/metrics":
       var exposition = Exposition()
       exposition.add(try await gateway.run { gateway.readings })

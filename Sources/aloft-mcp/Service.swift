@@ -120,7 +120,7 @@ struct Service: Sendable {
     options.trustedProxies = trustedProxies
     let shortcut = SessionShortcut(gateway, endpoints[endpoints.mainTarget], path: path)
     let server = HTTPServer(endpoints.serverOptions, shortcut: shortcut) {
-      try await routes.respond(to: $0)
+      do { return try await routes.respond(to: $0) } catch { return try Routes.response(to: error) }
     }
     let listener = try await web.listen(on: address, options: options, handler: server)
     say("serving on \(tls == nil ? "http" : "https")://\(listener.address)\(path)")

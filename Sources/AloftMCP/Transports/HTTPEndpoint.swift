@@ -678,7 +678,7 @@ extension SessionTable.Full {
   fileprivate var response: HTTPResponse {
     switch self {
     case .all(let most):
-      .text("\(most) sessions are open and in use: try again later\n", .serviceUnavailable)
+      .unavailable("\(most) sessions are open and in use: try again later\n")
     case .principal(let name, let most):
       .text("\(most) sessions of '\(name)' are open and in use: end one\n", .tooManyRequests)
     }

@@ -65,7 +65,10 @@ final class GatewayCluster: Sendable {
     try await gateway.loop.run { (self.gateway.nodeNumber, self.gateway.cluster) = (number, self) }
     let server = HTTPServer(endpoints.serverOptions) { [endpoints] request in
       let name = String(request.path.dropFirst())
-      return try await endpoints[name.isEmpty ? endpoints.mainTarget : name].respond(to: request)
+      let endpoint: HTTPEndpoint = endpoints[name.isEmpty ? endpoints.mainTarget : name]
+      do { return try await endpoint.respond(to: request) } catch {
+        return try Routes.response(to: error)
+      }
     }
     try await exit.listen(on: web, server)
     node.onCall { [self] call, bytes in
@@ -297,7 +300,7 @@ extension GatewayCluster {
       do {
         return try await tunnel(to: home.node, request, body).respond(to: request, body, at: target)
       } catch Tunnel.Failure.declined {
-        if home == here { return .text("the gateway is being shut down\n", .serviceUnavailable) }
+        if home == here { return .unavailable("the gateway is being shut down\n") }
         homes.declined(by: home, now: gateway.now)
         continue
       } catch Tunnel.Failure.unreached {
@@ -310,7 +313,7 @@ extension GatewayCluster {
       }
       try await Task.sleep(for: Self.pause)
     }
-    return .text("the session's gateway, or the cluster, is out of reach\n", .serviceUnavailable)
+    return .unavailable("the session's gateway, or the cluster, is out of reach\n")
   }
 
   /// Takes a stateless request to the gateway that has issued its task or its request state.
