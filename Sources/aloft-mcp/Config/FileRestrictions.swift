@@ -22,6 +22,8 @@ struct FileRestrictions {
   private(set) var filters: [ServerEntry.Filter] = []
   /// Why the server is withheld; nil if it can be served.
   private(set) var fault: String?
+  /// The paths of the members that leave the server out.
+  private(set) var exclusions: [String] = []
 
   init(of server: ServerEntry, definedAs definition: ServerDefinition?, in file: JSONText) {
     self.server = server
@@ -30,9 +32,16 @@ struct FileRestrictions {
   }
 
   /// Whether it is one of the lists by which Gemini CLI and Claude Code turn entries off.
-  static func isServerList(_ key: String, _ value: JSONText) -> Bool {
+  private static func isServerList(_ key: String, _ value: JSONText) -> Bool {
     serverLists.contains(key) && value.kind == .array
       && value.elements.allSatisfy { $0.kind == .string }
+  }
+
+  /// Whether it is a client's list that is always applied, even if it names nothing that is here.
+  static func isKnownList(_ path: String, _ value: JSONText) -> Bool {
+    let names: [String] = ["allowedMcpServers", "deniedMcpServers", "permissions.deny"]
+    return isServerList(path, value)
+      || value.kind == .array && (names.contains(path) || ServerEntry.Filter.isDenial(path) == true)
   }
 
   private mutating func visitMembers(of object: JSONText, at path: [String]) {
@@ -132,6 +141,7 @@ struct FileRestrictions {
   }
 
   private mutating func leaveOut(by key: String) {
+    exclusions.append(key)
     fault = "the file's \"\(key)\" leaves it out: give its entry \"disabled\": true"
   }
 

@@ -16,6 +16,8 @@ package struct ServerFile: Sendable {
   private(set) var entries: [String: ServerEntry] = [:]
   /// Sentences about what is written, and may not have the effect that was meant.
   package private(set) var warnings: [String] = []
+  /// The paths of the members beside the entries that leave a server out.
+  private var exclusions: [String] = []
 
   /// A single server, given as a line for the shell.
   init(command: String) {
@@ -42,8 +44,9 @@ package struct ServerFile: Sendable {
     for (index, (title, entry)) in entries.enumerated() where last[title] == index {
       add(title, entry, in: file, variables)
     }
-    warnings += UnknownMembers.warnings(about: UnknownMembers.all(inFile: file), of: path)
     let applied = Set(self.entries.values.flatMap(\.filters).filter(\.isOfFile).map(\.key))
+    let unknown = UnknownMembers.all(inFile: file, applied: applied.union(exclusions))
+    warnings += UnknownMembers.warnings(about: unknown, of: path)
     warnings += applied.sorted().map { "\(path): \"\($0)\" is taken to restrict servers' tools" }
     let shadowed: [String] = (top["mcpServers"]?.members ?? []).map(\.name).filter {
       top["servers"]?[$0] != nil
@@ -68,6 +71,7 @@ package struct ServerFile: Sendable {
     }
     let beside = FileRestrictions(of: entry, definedAs: try? defined.get(), in: file)
     entry.add(beside.filters)
+    exclusions += beside.exclusions
     if let fault = EntryRestrictions.fault(of: json) ?? beside.fault {
       refused.append(Refusal(name: title, reason: fault, isWithheld: true))
       if entries[entry.name] == nil { entries[entry.name] = entry }

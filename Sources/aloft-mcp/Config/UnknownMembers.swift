@@ -24,19 +24,31 @@ enum UnknownMembers {
   }
 
   /// Those beside the entries, each with its path as its name.
-  static func all(inFile file: JSONText) -> [Member] {
+  /// - Parameter applied: the paths of those that restrict a server, and so aren't unknown.
+  static func all(inFile file: JSONText, applied: Set<String>) -> [Member] {
     // VS Code's settings.json has it all within "mcp".
     let isNested: Bool = file["mcp"]?["servers"] != nil
     let outer: [Member] = file.members.filter {
       $0.name != "$schema" && ($0.name != "mcp" || $0.value.kind != .object)
     }
-    return unknown(among: outer, hasEntries: !isNested)
-      + unknown(among: file["mcp"]?.members ?? [], hasEntries: isNested).map { ("mcp.\($0)", $1) }
+    let inner: [Member] = unknown(among: file["mcp"]?.members ?? [], hasEntries: isNested)
+    return (unknown(among: outer, hasEntries: !isNested) + inner.map { ("mcp.\($0)", $1) })
+      .flatMap { parts(of: $0, beside: applied) }
+  }
+
+  /// A member itself; or, if something in it is applied, the rest of it.
+  private static func parts(of member: Member, beside applied: Set<String>) -> [Member] {
+    if applied.contains(member.name) || FileRestrictions.isKnownList(member.name, member.value) {
+      return []
+    }
+    let inner: [Member] = member.value.members.map { ("\(member.name).\($0)", $1) }
+    let rest: [Member] = inner.flatMap { parts(of: $0, beside: applied) }
+    return rest.map(\.name) == inner.map(\.name) ? [member] : rest
   }
 
   private static func unknown(among members: [Member], hasEntries: Bool) -> [Member] {
     members.flatMap { name, value -> [Member] in
-      if FileRestrictions.isServerList(name, value) { return [] }
+      if FileRestrictions.isKnownList(name, value) { return [] }
       if hasEntries, name == "mcpServers" || name == "servers" { return [] }
       guard hasEntries, name == "inputs", value.kind == .array else { return [(name, value)] }
       return value.elements.flatMap(\.members)
