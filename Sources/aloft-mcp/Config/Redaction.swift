@@ -19,13 +19,9 @@ enum Redaction {
     "auth", "authorization", "cookie", "credential", "credentials", "key", "pass", "passwd",
     "password", "_pat", "secret", "token",
   ]
-  /// Ends of the names of headers that say who calls or how, and prove nothing.
-  private static let publicWords: [String] = [
-    "agent", "database", "department", "domain", "email", "env", "environment", "format",
-    "group", "groups", "host", "language", "locale", "mode", "name", "namespace", "org",
-    "organization", "origin", "project", "region", "role", "roles", "site", "stage", "team",
-    "tenant", "tools", "toolsets", "transport", "user", "version", "workspace", "zone",
-  ]
+  /// Ends of the names of headers that say where or how a request goes. Clients act on errors that
+  /// quote them, such as a list of supported versions.
+  private static let publicWords: [String] = ["host", "origin", "transport", "version"]
   /// Values that are declared to be secret, by their names or their places.
   private static let declared = Mutex<Table>([:])
   /// Those, and the values that only may be secret.
@@ -113,9 +109,9 @@ enum Redaction {
     guard isSecret(name: name) else {
       let text: String = MemberName(name).text
       let isDeclared: Bool = secretWords.contains(where: text.contains)
-      let isPublic: Bool = publicWords.contains { text.hasSuffix($0) || text.hasSuffix($0 + "id") }
-      let hasPassword: Bool = text.hasSuffix("user") && value.contains(":") && value.first != "$"
-      if value.utf8.count >= distinctBytesMin, !isPublic || isDeclared || hasPassword {
+      let isPublic: Bool = publicWords.contains(where: text.hasSuffix)
+      if value.contains("://") { addPassword(of: value) }
+      if value.utf8.count >= distinctBytesMin, !isPublic || isDeclared {
         add(value, isDeclared: isDeclared)
       }
       return
