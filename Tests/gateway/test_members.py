@@ -1,6 +1,7 @@
 """Nothing in the gateway's files is ignored in silence."""
 
 import random
+import re
 from collections.abc import Iterator
 
 from harness import Case, entry
@@ -103,7 +104,7 @@ class Members(Case):
             client = gateway.client()
             ran = [tool for tool in BOTH if client.call(f"far__{tool}") == "done"]
             self.assertEqual((ran, client.call("other__read")), (running, "done"), beside)
-            self.assertIn(f'"{min(beside)}"', gateway.get("/status").text)
+            self.assertIn(f'"{min(beside)}', gateway.get("/status").text)
             gateway.process.kill()
 
     def test_what_withholds_a_server_from_beside_the_entries(self) -> None:
@@ -118,6 +119,20 @@ class Members(Case):
         ]:
             status, report = self.check(*self.file({"servers": {"far": self.far}} | beside))
             self.assertEqual((status, "far: not served" in report), (is_withheld,) * 2, beside)
+
+    def test_what_is_applied_is_not_called_unknown(self) -> None:
+        for beside, unknown in [
+            ({"permissions": {"deny": ["mcp__far__write"]}}, []),
+            ({"permissions": {"deny": ["Bash(rm *)"], "alow": []}}, ['"permissions.alow"']),
+            ({"excludeTools": ["write"], "disabled_tools": []}, []),
+            ({"deniedMcpServers": [{"serverName": "far"}]}, []),
+            ({"deniedMcpServers": [{"serverName": "gone"}], "allowedMcpServers": ["far"]}, []),
+            ({"mcp": {"excludeTools": ["write"]}, "disabled": ["far"]}, []),
+            ({"mcpProxy": {"options": BLOCK, "port": 1}}, ['"mcpProxy.port"']),
+            ({"permissions": {"ask": ["write"]}}, ['"permissions"']),
+        ]:
+            report = self.check(*self.file({"servers": {"far": self.far}} | beside))[1]
+            self.assertEqual(re.findall("unknown here: (.*);", report), unknown, report)
 
     def test_no_part_of_a_password_is_quoted(self) -> None:
         policy = self.policy({"*": {"env": {"near": {"B": "${TOK:-Kx8}"}}}})

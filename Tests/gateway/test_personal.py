@@ -136,14 +136,17 @@ class Personal(Case):
     def test_a_link_loses_only_what_is_declared_secret(self) -> None:
         stub = Stub(self)
         link = "https://example.com/a-long-part-of-a-path?t=engineering&o=doubtful&k=secret-key"
-        echo = "doubtful al:hunter2 a-service"
+        echo = "doubtful al:hunter2 a-service PASS=swordfish sesame 2025-11-25"
         data = {"elicitations": [{"mode": "url", "url": link, "message": echo}]}
         stub.faults = [lambda request, _: error(request, -32042, message=link, data=data)]
         far = stub.entry("/a-long-part-of-a-path")
         far["headers"] |= {"X-Team": "engineering", "X-Other": "doubtful"}
         far["headers"] |= {"X-Auth-User": "al:hunter2", "X-Service-Account": "a-service"}
+        far["headers"] |= {"X-MCP-Env": "PASS=swordfish", "X-Db-Host": "pg://al:sesame@db"}
+        far["headers"] |= {"X-Api-Version": "2025-11-25"}
         found = self.gateway(*self.config(far=far)).client().begin("far__write").first()["error"]
-        self.assertEqual(found["data"]["elicitations"][0]["message"].split(), ["[secret]"] * 3)
+        words = found["data"]["elicitations"][0]["message"].split()
+        self.assertEqual(words, ["[secret]"] * 5 + ["2025-11-25"])
         url = found["data"]["elicitations"][0]["url"]
         self.assertEqual(url, link.replace("secret-key", "[secret]"))
-        self.assertIn("/[secret]?t=engineering&o=[secret]&k=[secret]", found["message"])
+        self.assertIn("/[secret]?t=[secret]&o=[secret]&k=[secret]", found["message"])

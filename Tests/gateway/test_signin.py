@@ -90,6 +90,8 @@ class SignIn(Case):
         issuer, gateway = self.fetching("--jwks-refresh", "1s")
         bearer = signed()
         self.assertEqual([gateway.get("/health").status, status(gateway, bearer)], [503, 503])
+        refusal = gateway.get("/mcp", authorization=f"Bearer {bearer}")
+        self.assertEqual((refusal.status, refusal.headers["retry-after"]), (503, "1"))
         self.publish("RS256")
         until("the keys", lambda: gateway.get("/health").status == 200)
         for answer in [(500, {"keys": []}), (200, "<html>")]:
