@@ -107,6 +107,8 @@ enum Redaction {
   /// The value, and what follows a scheme such as `Bearer` or a cookie's name.
   static func add(header name: String, _ value: String) {
     guard isSecret(name: name) else {
+      // A warning has to quote a reference that isn't replaced.
+      if value.hasPrefix("${claim:"), value.firstIndex(of: "}") == value.indices.last { return }
       let text: String = MemberName(name).text
       let isDeclared: Bool = secretWords.contains(where: text.contains)
       let isPublic: Bool = publicWords.contains(where: text.hasSuffix)
