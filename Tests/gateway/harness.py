@@ -238,12 +238,14 @@ class Case(unittest.TestCase):
 
     def cluster(self, *options, count=2):
         """Gateways of which only the first has a vote, so that it goes on without the others."""
-        ports, gateways = free_ports(count), []
+        ports, gateways = free_ports(1), []
         self.write("key", "the key of the gateways in this test")
         standby = f"role = standby\nseeds = 127.0.0.1:{ports[0]}"
         for n, role in enumerate(["found = yes"] + [standby] * (count - 1)):
             lines = f"name = g{n}\ndata = g{n}\ncontrol = g{n}.sock\nkey-file = key\n{role}\n"
-            lines += f"listen = 127.0.0.1:{ports[n]}\ntiming = relaxed\n"
+            # Chosen late, because tests that run at once may choose the same port.
+            port = free_ports(1)[0] if n else ports[0]
+            lines += f"listen = 127.0.0.1:{port}\ntiming = relaxed\n"
             gateways.append(self.gateway("--node", self.write(f"g{n}.conf", lines), *options))
         until("the cluster", lambda: all(g.get("/health").status == 200 for g in gateways))
         return gateways
