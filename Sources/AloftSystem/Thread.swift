@@ -1,7 +1,8 @@
 import CAloftSystem
 
-/// Runs `body` on a new thread, which ends with it and can't be joined. All signals are blocked
-/// there: they are for the program's own threads.
+/// Runs `body` on a new thread, which ends with it and can't be joined. Signals are blocked there,
+/// for they are meant for the program's own threads. Faults aren't: the kernel would then end the
+/// process without calling the program's crash handler.
 /// - Returns: 0, or the system's error code if it has no more threads; `body` isn't called then.
 package func startThread(named name: String = "aloft", _ body: @escaping @Sendable () -> Void)
   -> Int32
@@ -26,6 +27,7 @@ package func startThread(
   var all = sigset_t()
   var before = sigset_t()
   unsafe sigfillset(&all)
+  for fault in [SIGILL, SIGTRAP, SIGSEGV, SIGBUS, SIGFPE, SIGSYS] { unsafe sigdelset(&all, fault) }
   unsafe pthread_sigmask(SIG_SETMASK, &all, &before)
   defer { unsafe pthread_sigmask(SIG_SETMASK, &before, nil) }
   let named = ThreadBody {

@@ -12,10 +12,11 @@ struct ProgramTests {
       "attempts", "mistakes",
       "supervision", "closing", "ports", "rounds", "posts", "addresses", "paths",
       "http", "together", "order", "backlogs", "calls", "room", "returning",
-      "watches", "blocking", "framing",
+      "watches", "blocking", "framing", "ended",
     ]
     // Theirs are the exits and the signals, too, and a fork copies their threads' state.
-    + (Workbench.sanitizer == nil ? ["quiet", "fork", "children", "guest", "limits", "sends"] : [])
+    + (Workbench.sanitizer == nil
+      ? ["quiet", "fork", "children", "guest", "limits", "sends", "crash"] : [])
 
   @Test(
     "C programs do what the header says",

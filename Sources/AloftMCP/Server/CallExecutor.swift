@@ -89,10 +89,6 @@ final class CallExecutor: TaskExecutor {
   }
 
   private func serve() {
-    // So that a tool that crashes leaves a backtrace.
-    var faults: sigset_t = sigset_t()
-    for fault in [SIGILL, SIGTRAP, SIGSEGV, SIGBUS, SIGFPE] { unsafe sigaddset(&faults, fault) }
-    unsafe pthread_sigmask(SIG_UNBLOCK, &faults, nil)
     let signal: DispatchSemaphore = DispatchSemaphore(value: 0)
     while true {
       run()
