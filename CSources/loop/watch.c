@@ -4,6 +4,7 @@
 // these are in an epoll set of their own, and libuv watches only that. Each entry fires once: one
 // whose file outlives its descriptor, as in a forked child, can't be removed any more.
 #include <errno.h>
+#include <poll.h>
 #include <sys/epoll.h>
 #include <unistd.h>
 #include "internal.h"
@@ -51,6 +52,13 @@ int aloft__watch_arm(aloft__loop *loop, int descriptor, int events, uint32_t ser
 
 void aloft__watch_remove(aloft__loop *loop, int descriptor) {
   (void)epoll_ctl(loop->watch_set, EPOLL_CTL_DEL, descriptor, NULL);
+}
+
+int aloft__watch_readiness(int descriptor) {
+  struct pollfd entry = {descriptor, POLLIN | POLLOUT, 0};
+  if (poll(&entry, 1, 0) != 1) return 0;
+  return (entry.revents & (POLLIN | POLLERR | POLLHUP) ? UV_READABLE : 0) |
+         (entry.revents & (POLLOUT | POLLERR | POLLHUP) ? UV_WRITABLE : 0);
 }
 
 static void on_watches_closed(uv_handle_t *handle) { aloft__handle_closed(handle->data); }

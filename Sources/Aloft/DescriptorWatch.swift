@@ -11,7 +11,8 @@ public struct DescriptorWatch: Hashable, Sendable {
   fileprivate let loop: EventLoop
 
   /// Watches for other events or another descriptor, or rests if `events` is empty. Call it after
-  /// each call that may have replaced the descriptor, even if its number is the same.
+  /// each call that may have replaced the descriptor, even if its number is the same. A descriptor
+  /// that is ready is still reported in this turn, however often its watch is updated.
   /// - Throws: as ``EventLoop/watch(descriptor:for:_:)``, and `closed` after ``cancel()``.
   public func update(descriptor: Int32, for events: DescriptorEvents) throws(AloftError) {
     guard try table("update")?.update(id, to: descriptor, for: events) == true else {

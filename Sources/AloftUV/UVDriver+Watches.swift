@@ -10,4 +10,8 @@ extension UVDriver: WatchDriver {
   }
 
   package func disarm(descriptor: Int32) { unsafe aloft__watch_remove(loop, descriptor) }
+
+  package func readiness(of descriptor: Int32) -> DescriptorEvents {
+    DescriptorEvents(rawValue: UInt8(aloft__watch_readiness(descriptor)))
+  }
 }

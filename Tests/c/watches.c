@@ -1,5 +1,6 @@
 // Watches of descriptors, also of those that are closed, replaced or duplicated behind their backs.
 #include <fcntl.h>
+#include <netinet/tcp.h>
 #include "sockets.h"
 
 static aloft_runtime *runtime;
@@ -97,6 +98,54 @@ static void cancel_elsewhere(void *unused) {
   EXPECT(ALOFT_EWRONGTHREAD, aloft_descriptor_watch_cancel(runtime, other));
 }
 
+// A client always has more input, and each piece renews a watch whose descriptor is ready.
+enum renewal { UPDATE, REST_AND_RESUME, START_ANEW, REPLACE_BY_IDLE };
+enum { TURNS = 200 };
+static enum renewal renewal;
+static int client, turns;
+
+static void count_call(aloft_descriptor_watch own, uint32_t events, void *context) {
+  CHECK(own.id == watch.id && events == ALOFT_READABLE && context == ends);
+  calls++;
+}
+
+static void renew(aloft_connection connection, const void *data, size_t length, void *context) {
+  (void)connection, (void)data, (void)length, (void)context;
+  if (turns == 0) OK(start(ends[0], ALOFT_READABLE, count_call));
+  if (++turns == TURNS) {
+    OK(aloft_descriptor_watch_cancel(runtime, watch));
+    latch_down(told);
+    return;
+  }
+  CHECK(write(client, "m", 1) == 1);
+  if (renewal == REST_AND_RESUME) OK(aloft_descriptor_watch_update(runtime, watch, ends[0], 0));
+  if (renewal == START_ANEW) {
+    OK(aloft_descriptor_watch_cancel(runtime, watch));
+    OK(start(ends[0], ALOFT_READABLE, count_call));
+  }
+  // The old socket's event of this turn isn't the new one's.
+  if (renewal == REPLACE_BY_IDLE && turns == TURNS / 2) replace_socket(), calls = 0;
+  OK(aloft_descriptor_watch_update(runtime, watch, ends[0], ALOFT_READABLE));
+}
+
+static void expect_calls(enum renewal how) {
+  char address[ALOFT_ADDRESS_SIZE] = "127.0.0.1:0";
+  latch done = LATCH_INIT(1);
+  told = &done;
+  renewal = how;
+  calls = turns = 0;
+  open_pair();
+  CHECK(write(ends[1], "a", 1) == 1);
+  listen_at(runtime, address, (aloft_callbacks){.on_data = renew});
+  client = dial_surely(address);
+  CHECK(setsockopt(client, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int)) == 0);
+  CHECK(write(client, "m", 1) == 1);
+  latch_wait(&done);
+  // The first turn starts the watch, and the last one cancels it.
+  CHECK(how == REPLACE_BY_IDLE ? calls == 0 : calls >= TURNS - 2);
+  close(client);
+}
+
 static void expect_three(void (*begin)(void *)) {
   latch done = LATCH_INIT(1);
   told = &done;
@@ -113,6 +162,7 @@ int main(void) {
   expect_three(refuse);
   expect_three(follow);
   expect_three(cancel_late);
+  for (int how = UPDATE; how <= REPLACE_BY_IDLE; how++) expect_calls((enum renewal)how);
   on_loop(runtime, 0, leave_running, NULL);
   on_loop(runtime, 1, cancel_elsewhere, NULL);
   OK(aloft_runtime_destroy(runtime));

@@ -183,6 +183,8 @@ uint32_t aloft__linger_undelivered(aloft__loop *loop);
 int aloft__watch_arm(aloft__loop *loop, int descriptor, int events, uint32_t serial, int is_new);
 // For one that was armed. It may have been closed since.
 void aloft__watch_remove(aloft__loop *loop, int descriptor);
+// UV_READABLE and UV_WRITABLE, as far as the descriptor is ready at this moment.
+int aloft__watch_readiness(int descriptor);
 
 // A process of which we hold nothing but a pidfd and a channel.
 typedef struct aloft__process aloft__process;

@@ -23,6 +23,8 @@ package protocol WatchDriver: Driver {
   /// with `isNew`, `-EEXIST` if the same file has been armed under this number and not removed.
   func arm(descriptor: Int32, for events: DescriptorEvents, serial: UInt32, isNew: Bool) -> Int32
   func disarm(descriptor: Int32)
+  /// What the descriptor is ready for at this moment; nothing if it isn't open.
+  func readiness(of descriptor: Int32) -> DescriptorEvents
 }
 
 /// One loop's watches of descriptors that the program owns. Used on the loop's thread only.
@@ -97,11 +99,16 @@ package final class DescriptorWatches {
 
   func ready(_ event: Event) {
     let descriptor = Int32(bitPattern: event.slot)
-    guard let watch: Watch = owners[descriptor], watch.serial == event.length else { return }
-    loop.activity.during(LoopCall(.descriptor, UInt64(event.slot))) {
-      watch.body(watch.id, watch.events.intersection(DescriptorEvents(rawValue: event.flags)))
-    }
-    guard owners[descriptor] === watch, watch.serial == event.length else { return }
+    guard let watch: Watch = owners[descriptor], let driver else { return }
+    // An event from before the watch was armed again may be another file's. Dropping it would
+    // starve a watch that is updated in each turn, so the system is asked.
+    let serial: UInt32 = watch.serial
+    let events: DescriptorEvents = watch.events.intersection(
+      serial == event.length
+        ? DescriptorEvents(rawValue: event.flags) : driver.readiness(of: descriptor))
+    if events.isEmpty, serial != event.length { return }
+    loop.activity.during(LoopCall(.descriptor, UInt64(event.slot))) { watch.body(watch.id, events) }
+    guard owners[descriptor] === watch, watch.serial == serial else { return }
     // This fails for a descriptor that the call has closed, whose watch then rests.
     try? arm(watch, descriptor, watch.events)
   }
