@@ -58,7 +58,10 @@ public struct EventLoop: Sendable, Hashable {
   /// Calls `body` on the loop no sooner than `delay` from now, and then every `period`, if there is
   /// one. Timers have a resolution of a millisecond, and wait while the loop is busy. Must be
   /// called on the loop's thread.
-  /// - Throws: `timerLimit` when `timersMax` timers are running.
+  ///
+  /// Without a delay the loop doesn't sleep: it looks at its sockets once, and then calls `body`.
+  /// So a program that polls by such timers keeps a processor busy.
+  /// - Throws: `timerLimit` when `timersMax` timers are running, `closed` when the loop has ended.
   @discardableResult
   public func schedule(
     after delay: Duration, repeating period: Duration? = nil, _ body: @escaping () -> Void

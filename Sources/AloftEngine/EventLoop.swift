@@ -400,6 +400,7 @@ package final class EventLoop: @unchecked Sendable {
   /// Milliseconds that the loop may sleep: 0 for not at all, -1 for without bound.
   package func prepareToSleep() -> Int64 {
     announceEpoch()
+    if unsafe !hot.pointee.timers.immediate.isEmpty { hastenImmediateTimers() }
     if unsafe hasOwnJobs || hot.pointee.stopped { return 0 }
     // Asked for between turns, by a host's own callbacks: the turn after the poll sees to it.
     if unsafe hot.pointee.hasOutput || !hot.pointee.finished.isEmpty

@@ -24,6 +24,7 @@ extension EventLoop {
         "all \(options.timersMax) timers of event loop \(position) are in use: cancel some, or "
           + "raise timersMax")
     }
+    if delay == 0 { noteImmediate(timer) }
     return timer
   }
 
@@ -88,9 +89,35 @@ extension EventLoop {
     let due = tick(after: delay)
     guard id.loop == number, let index = unsafe hot.pointee.timers.find(id) else { return false }
     let node = unsafe TimerIndex(rawValue: hot.pointee.timers.entries[Int(index)].node)
+    unsafe hot.pointee.timers.entries[Int(index)].isImmediate = false
     unsafe hot.pointee.timers.setDue(index, to: due)
+    if delay == 0 { noteImmediate(id) }
     workCame()
     return unsafe hot.pointee.wheel.rearm(node, payload: UserTimers.payloadBit | index, to: due)
+  }
+
+  /// The runtime's own timers wait for the next tick even with a delay of 0, because they poll.
+  @inline(never)
+  private func noteImmediate(_ id: TimerID) {
+    guard unsafe hot.pointee.timers.entries[Int(id.index)].isUsers else { return }
+    let now: UInt64 = nowMs
+    unsafe hot.pointee.timers.entries[Int(id.index)].isImmediate = true
+    unsafe hot.pointee.timers.immediate.append((id, now))
+  }
+
+  /// Before a poll: makes the timers without a delay due, so that the loop doesn't sleep. Until now
+  /// they have waited for the next tick, so none fires before the sockets have had their turn. A
+  /// period still counts from that tick.
+  @inline(never)
+  func hastenImmediateTimers() {
+    for (id, tick) in unsafe hot.pointee.timers.immediate {
+      guard let index = unsafe hot.pointee.timers.find(id),
+        unsafe hot.pointee.timers.entries[Int(index)].isImmediate
+      else { continue }
+      let node = unsafe TimerIndex(rawValue: hot.pointee.timers.entries[Int(index)].node)
+      _ = unsafe hot.pointee.wheel.rearm(node, payload: UserTimers.payloadBit | index, to: tick)
+    }
+    unsafe hot.pointee.timers.immediate.removeAll()
   }
 
   @discardableResult

@@ -49,6 +49,8 @@ package struct UserTimers: ~Copyable {
     var isRunning = false
     /// It counts towards the application's limit.
     var isUsers = false
+    /// Its last delay was 0. Means something only while it is listed in `immediate`.
+    var isImmediate = false
     /// Its node in the wheel; of a free entry, the next free one.
     var node: UInt32 = 0
     var generation: UInt32
@@ -60,6 +62,9 @@ package struct UserTimers: ~Copyable {
   private(set) var entries: UnsafeMutablePointer<Entry>
   /// For each entry with a period, the tick at which it is to fire next.
   private(set) var dues: [UInt64] = [0]
+  /// The application's timers that got a delay of 0 since the last poll, each with the tick of that
+  /// moment. Some may have been moved or cancelled since.
+  var immediate: [(id: TimerID, tick: UInt64)] = []
   private var used: Int = 1
   private var capacity: Int = 16
   private let firstGeneration: UInt32

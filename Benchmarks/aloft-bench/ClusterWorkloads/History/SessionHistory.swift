@@ -151,7 +151,9 @@ final class SessionHistory: NodePart, @unchecked Sendable {
   }
 
   private func later(after delay: Duration = .milliseconds(1), _ body: @escaping () -> Void) {
-    let isScheduled = try? node.eventLoop.schedule(after: delay, body)
+    // These wait for the next tick even without a delay, which paces the clients.
+    let milliseconds = Int(delay / .milliseconds(1))
+    let isScheduled = node.eventLoop.scheduleOwn(afterMilliseconds: milliseconds, body)
     precondition(isScheduled != nil, "there are fewer timers than clients")
   }
 
