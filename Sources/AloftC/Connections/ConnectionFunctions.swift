@@ -76,7 +76,10 @@ public func aloft_post(
     var told: (@Sendable (WriteResult) -> Void)?
     if unsafe done != nil { told = { promise.complete($0.code) } }
     let result = EventLoop.post(block, to: ConnectionID(rawValue: connection.id), told)
-    if result != .accepted { MessageBlock.release(block) }
+    if result != .accepted {
+      MessageBlock.release(block)
+      promise.withdraw()
+    }
     return result.code
   }
 }
