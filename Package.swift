@@ -6,21 +6,32 @@ typealias Dependency = Target.Dependency
 // MARK: Settings
 
 // The project's own builds leave no warning standing. A newer compiler's warnings are no errors to
-// somebody who only uses the package. No variable changes the code of a release build: the one
-// that is tested is the one that users get.
+// somebody who only uses the package. The variable doesn't change the code of a release build: the
+// one that is tested is the one that users get.
 let isOwnBuild = Context.environment["ALOFT_STRICT"] != nil
 let checked: [SwiftSetting] = isOwnBuild ? [.treatAllWarnings(as: .error)] : []
+// The `async` path uses internals of Swift's runtime only with the compilers that it was tested
+// with. Later ones get Swift's public calls, and so does ALOFT_PUBLIC_TASK_API=1.
+#if compiler(>=6.4)
+  let usesPublicTaskAPI = true
+#else
+  let usesPublicTaskAPI = Context.environment["ALOFT_PUBLIC_TASK_API"] == "1"
+#endif
+let taskAPI: [SwiftSetting] = usesPublicTaskAPI ? [.define("ALOFT_PUBLIC_TASK_API")] : []
+let taskAPIInC: [CSetting] = usesPublicTaskAPI ? [.define("ALOFT_PUBLIC_TASK_API")] : []
+let builtins: [SwiftSetting] =
+  usesPublicTaskAPI ? [] : [.enableExperimentalFeature("BuiltinModule")]
 // Every Swift target of ours is held to the same rules: language mode 6, strict memory safety, and
 // imports that are internal unless they say otherwise.
 let strict: [SwiftSetting] =
-  [.swiftLanguageMode(.v6), .strictMemorySafety()] + checked + [
+  [.swiftLanguageMode(.v6), .strictMemorySafety()] + checked + taskAPI + [
     .enableUpcomingFeature("InternalImportsByDefault"),
     .enableUpcomingFeature("MemberImportVisibility"),
   ]
 // Tests reach into raw memory all the time; marking each use would hide what they show.
 // What is deprecated is still promised, and so tested.
 let tested: [SwiftSetting] =
-  [.swiftLanguageMode(.v6)] + checked
+  [.swiftLanguageMode(.v6)] + checked + taskAPI
   + (isOwnBuild ? [.treatWarning("DeprecatedDeclaration", as: .warning)] : [])
 // For what is neither a library nor measured: optimising takes two thirds of the compiler's time.
 // Describing variables to debuggers, and LLVM's check of itself, take a tenth of the rest.
@@ -172,7 +183,7 @@ let modules: [Target] = [
     sources: ["CSources/abi"], publicHeadersPath: "include", cSettings: strictC),
 
   // Floor 1: bricks.
-  cModule("CAloftSystem", in: "CSources/system"),
+  cModule("CAloftSystem", in: "CSources/system", [], strictC + taskAPIInC),
   cModule("CAloftVersion", in: "CSources/version"),
   // libc, with clocks, locks and threads; texts, values and files as people write them.
   module("AloftSystem", ["CAloftSystem"]),
@@ -255,7 +266,7 @@ let modules: [Target] = [
   // Floor 5: the rim.
   module(
     "Aloft", ["AloftAtomics", "AloftEngine", "AloftFigures", "AloftSystem", "AloftUV"] + loopLogic,
-    spans + [.enableExperimentalFeature("BuiltinModule")]),
+    spans + builtins),
   module("AloftHTTP", ["Aloft", "AloftAtomics", "AloftHTTPCodec", "AloftSystem"]),
   module("AloftDeflate", ["AloftHTTP", "AloftHTTPCodec", "CZlib"]),
   module(
@@ -588,7 +599,7 @@ let suites: [Target] = [
     ["TestSupport"]),
   suite(
     "AloftUVTests", of: ["AloftUV", "CAloftLoop"], ["AloftAtomics", "AloftEngine", "TestSupport"]),
-  suite("AloftTests", of: ["Aloft"], runtimeRig),
+  suite("AloftTests", of: ["Aloft"], ["AloftAtomics"] + runtimeRig),
   suite("AloftConnectionTests", of: ["Aloft"], ["AloftEngine", "AloftUV"] + runtimeRig),
   suite("AloftLeaseTests", of: ["Aloft"], ["AloftSystem"] + runtimeRig),
   suite("AloftWorkerTests", of: ["Aloft", "process-worker"], runtimeRig),

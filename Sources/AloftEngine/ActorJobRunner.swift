@@ -8,6 +8,9 @@ import Synchronization
 /// was run with another task executor than the task prefers (`swift_task_switch`). No interface
 /// tells which one that is. A job that is enqueued by its own run has met just this, for a task
 /// that suspends or yields is enqueued by another job or thread. So it goes on at once.
+///
+/// Another version of Swift may have tasks enqueue themselves for other reasons. An executor may
+/// choose its order, but must not starve the others, so there a job goes on only so many times.
 final class ActorJobRunner: @unchecked Sendable {
   // @unchecked: a loop's jobs run one at a time, and only the thread that runs one touches
   // `running`. Other threads see by `thread` that they aren't that one.
@@ -18,6 +21,10 @@ final class ActorJobRunner: @unchecked Sendable {
 
   private let thread: Atomic<UInt> = .init(0)
   private var running: Run = .init()
+  #if ALOFT_PUBLIC_TASK_API
+    /// Runs of one job in a row. The last one isn't taken back, and so waits behind the others.
+    private static var runsMax: Int { 1_024 }
+  #endif
 
   /// Runs a job until its task suspends, ends or leaves the loop's actors.
   func run(_ job: UnownedJob, on loop: EventLoop) {
@@ -27,8 +34,15 @@ final class ActorJobRunner: @unchecked Sendable {
     thread.store(ThreadLocal.address, ordering: .relaxed)
     // Tasks prefer this loop or nothing, as a rule. Then at most one guess is wrong.
     var prefersLoop: Bool = true
+    #if ALOFT_PUBLIC_TASK_API
+      var runs: Int = 0
+    #endif
     repeat {
       running = unsafe Run(job: unsafeBitCast(job, to: UInt.self))
+      #if ALOFT_PUBLIC_TASK_API
+        runs += 1
+        if runs == Self.runsMax { running = Run() }
+      #endif
       if prefersLoop {
         unsafe job.runSynchronously(
           isolatedTo: loop.asUnownedSerialExecutor(), taskExecutor: loop.asUnownedTaskExecutor())

@@ -1,26 +1,41 @@
-public import CAloftSystem
+#if !ALOFT_PUBLIC_TASK_API
+  public import CAloftSystem
+#endif
 
 /// The task that runs on the calling thread.
 @usableFromInline
 package enum CurrentTask {
-  /// Only to be compared; 0 outside of tasks. Counts a reference.
+  /// Only to be compared; 0 outside of tasks. Counts a reference. Swift's public calls give only a
+  /// hash of it, which is no job's address.
   @usableFromInline
   package static var address: UInt {
     unsafe withUnsafeCurrentTask { task in
       guard let task = unsafe task else { return 0 }
-      return unsafe unsafeBitCast(task, to: UInt.self)
+      #if ALOFT_PUBLIC_TASK_API
+        return unsafe UInt(bitPattern: task.hashValue) | 1
+      #else
+        return unsafe unsafeBitCast(task, to: UInt.self)
+      #endif
     }
   }
 
   /// As `Task.isCancelled`, but counts no reference.
   @inlinable @inline(__always)
-  package static var isCancelled: Bool { aloft__task_is_cancelled() }
+  package static var isCancelled: Bool {
+    #if ALOFT_PUBLIC_TASK_API
+      Task.isCancelled
+    #else
+      aloft__task_is_cancelled()
+    #endif
+  }
 
   /// Call it behind the wait for a continuation. Swift's runtime shows ThreadSanitizer a release of
   /// the task at each resumption, but the acquire only if the task had suspended by then. Without
   /// this one, the first use of a value that came quickly is reported as a race.
   @inlinable @inline(__always)
   package static func acquireResumption() {
-    if aloft__has_thread_sanitizer() { aloft__sanitizer_acquire(address) }
+    #if !ALOFT_PUBLIC_TASK_API
+      if aloft__has_thread_sanitizer() { aloft__sanitizer_acquire(address) }
+    #endif
   }
 }
