@@ -67,6 +67,7 @@ public struct EventLoop: Sendable, Hashable {
     after delay: Duration, repeating period: Duration? = nil, _ body: @escaping () -> Void
   ) throws(AloftError) -> Timer {
     let every: UInt32 = period == nil ? 0 : try period.milliseconds("a timer's period")
+    if core.hasEnded { throw .runtimeClosed }
     if !isCurrent { LoopCheck.trap("EventLoop.schedule") }
     let wait = UInt64(max(0, delay.milliseconds))
     return Timer(

@@ -27,7 +27,9 @@ extension EventLoop {
   package func ask<Value: Sendable>(
     _ body: @escaping @Sendable () throws -> Value
   ) throws -> Value {
-    try Reply.wait(ended: .failure(AloftError.runtimeClosed)) { answer in
+    // A callback that runs after the end would else wait for its own thread.
+    if hasEnded { throw AloftError.runtimeClosed }
+    return try Reply.wait(ended: .failure(AloftError.runtimeClosed)) { answer in
       executeUnrefused { answer.complete(Result(catching: body)) }
     }.get()
   }

@@ -26,9 +26,9 @@ extension EventLoop: SerialExecutor, TaskExecutor {
     unsafe UnownedSerialExecutor(ordinary: self)
   }
 
-  package func checkIsolated() { preconditionOnLoop() }
+  package func checkIsolated() { if !isIsolated { preconditionOnLoop() } }
 
-  package func isIsolatingCurrentContext() -> Bool? { isCurrent }
+  package func isIsolatingCurrentContext() -> Bool? { isIsolated }
 }
 
 extension EventLoop {

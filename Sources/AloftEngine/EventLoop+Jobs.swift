@@ -73,11 +73,11 @@ extension EventLoop {
   }
 
   /// Any thread: runs a job of Swift concurrency, which can't be refused. After the loop's end such
-  /// jobs run on the threads that enqueue them, still one at a time.
+  /// jobs run on threads of Swift's own, still one at a time.
   func enqueueJob(_ job: UnownedJob, _ tag: UInt) {
     let word = unsafe unsafeBitCast(job, to: UInt.self) | tag
     // Executors are unowned: the job may hold the last reference to this loop, and after the end
-    // it runs, and drops it, before this call has returned.
+    // it may run, and drop it, before this call has returned.
     let hold = isCurrent ? nil : unsafe Unmanaged.passRetained(self)
     if unsafe hold == nil { taskCauses.note(word, causedBy: activity.call) }
     sendUnrefused(word)

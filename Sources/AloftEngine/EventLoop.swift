@@ -88,6 +88,10 @@ package final class EventLoop: @unchecked Sendable {
   /// When the oldest end came whose report is late, or may become so; see `EndQueue`.
   let oldestLateEnd = Atomic<UInt64>(UInt64.max)
   private let servingLate = Atomic<Bool>(false)
+  /// `ThreadLocal.address` of the thread that is in `serveLateWords`, else 0.
+  private let lateThread = Atomic<UInt>(0)
+  /// Jobs of Swift concurrency that came after the end, and wait for a thread of Swift's own.
+  private let lateTasks = OverflowStack()
   package let hot: UnsafeMutablePointer<HotState>
   /// The loop's own, which the table would have to be asked for each time.
   private let entry: UnsafeMutablePointer<LoopTable.Entry>
@@ -296,18 +300,27 @@ package final class EventLoop: @unchecked Sendable {
     }
     overflow.handOut(spilled) { serveLate($0) }
     _ = servingLate.exchange(false, ordering: .sequentiallyConsistent)
-    serveLateWords()
+    serveLateWords(runsTasks: true)
   }
 
   /// Called by a thread that has sent something and then finds the loop ended, so that no word
   /// stays behind. One thread at a time serves, also the words of threads that come meanwhile.
-  func serveLateWords() {
+  ///
+  /// - Parameter runsTasks: false leaves tasks to a thread of Swift's own. A sender may be within a
+  ///   task's cancellation, and Swift aborts if the task goes on under that lock.
+  func serveLateWords(runsTasks: Bool = false) {
     // What is served may drop the last reference to this loop.
     let hold = unsafe Unmanaged.passRetained(self)
     defer { unsafe hold.release() }
+    func serve(_ word: UInt) {
+      let isTask: Bool = word & Tag.mask == Tag.task || word & Tag.mask == Tag.executor
+      if isTask, !runsTasks { lateTasks.push(word) } else { serveLate(word) }
+    }
     var left = Self.lateWordsMax
     repeat {
       guard !servingLate.exchange(true, ordering: .sequentiallyConsistent) else { return }
+      lateThread.store(ThreadLocal.address, ordering: .relaxed)
+      if runsTasks { lateTasks.handOut(lateTasks.take(), serve) }
       let spilled = overflow.take()
       let mark: UInt = inbox.foreignMark
       unsafe withUnsafeTemporaryAllocation(of: UInt.self, capacity: 64) { words in
@@ -316,15 +329,21 @@ package final class EventLoop: @unchecked Sendable {
           if count == 0, inbox.hasTakenForeign(upTo: mark) { break }
           if count == 0 { usleep(50) }
           left -= count
-          for index in 0..<count { unsafe serveLate(words[index]) }
+          for index in 0..<count { unsafe serve(words[index]) }
         }
       }
-      overflow.handOut(spilled) { serveLate($0) }
+      overflow.handOut(spilled, serve)
+      lateThread.store(0, ordering: .relaxed)
       _ = servingLate.exchange(false, ordering: .sequentiallyConsistent)
       if left <= 0 { return serveLateWordsElsewhere() }
       left -= 1
     } while !inbox.isEmpty || !overflow.isEmpty
+    if !lateTasks.isEmpty { serveLateWordsElsewhere() }
   }
+
+  /// Whether nothing else of this loop runs beside the calling code: that is on the loop's thread,
+  /// or has come after the end and has its turn.
+  var isIsolated: Bool { isCurrent || lateThread.load(ordering: .relaxed) == ThreadLocal.address }
 
   /// Words that a thread serves for others at most. Tasks that wake each other for ever never come
   /// to an end, and nobody is to wait for that.
@@ -332,7 +351,7 @@ package final class EventLoop: @unchecked Sendable {
 
   /// On a thread of Swift's own, in turn with whatever else runs there.
   private func serveLateWordsElsewhere() {
-    Task.detached { [self] in serveLateWords() }
+    Task.detached { [self] in serveLateWords(runsTasks: true) }
   }
 
   // MARK: The turn

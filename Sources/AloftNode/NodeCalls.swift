@@ -71,13 +71,15 @@ final class NodeCalls: CallTaker, @unchecked Sendable {
   }
 
   @inline(__always)
-  private static func checkLoop(_ links: Unmanaged<LinkTable>, _ name: StaticString) {
-    if unsafe !links._withUnsafeGuaranteedRef({ $0.loop.isCurrent }) { calledOffLoop(name) }
+  private static func isOnLoop(_ links: Unmanaged<LinkTable>) -> Bool {
+    unsafe links._withUnsafeGuaranteedRef { $0.loop.isCurrent }
   }
 
   // Not a precondition, whose text is left out of a release build.
   @inline(never)
-  private static func calledOffLoop(_ name: StaticString) -> Never {
+  private func calledOffLoop(_ name: StaticString, _ answer: Answer) {
+    // The loop may end before the node has stopped, and its tasks then go on elsewhere.
+    if loop.hasEnded { return Self.fail(.noLink, answer) }
     fatalError("\(name) was called off the node's event loop: use node.eventLoop.execute")
   }
 
@@ -87,7 +89,9 @@ final class NodeCalls: CallTaker, @unchecked Sendable {
   func call(_ number: Int, _ bytes: RawSpan, within limit: Duration, _ answer: @escaping Answer) {
     guard let links = unsafe links.pointee, let number = UInt8(exactly: number), number != 0
     else { return Self.fail(.noLink, answer) }
-    unsafe Self.checkLoop(links, "Node.call with a callback")
+    guard unsafe Self.isOnLoop(links) else {
+      return calledOffLoop("Node.call with a callback", answer)
+    }
     if limit != self.limit, !setLimit(limit) { return Self.fail(.tooLarge, answer) }
     let word = place(answer)
     let milliseconds = milliseconds

@@ -184,6 +184,7 @@ extension EventLoop {
   public func openMailbox(
     _ options: MailboxOptions = .init(), context: UInt64 = 0, handler: some MailboxHandler
   ) throws(AloftError) -> Mailbox {
+    if core.hasEnded { throw .runtimeClosed }
     if !isCurrent { LoopCheck.trap("EventLoop.openMailbox") }
     let key = ObjectIdentifier(handler)
     // One handler serves many mailboxes: what stands between it and the engine is made once.
@@ -200,6 +201,7 @@ extension EventLoop {
   ) throws(AloftError) -> [Mailbox] {
     let options = try options.validated()
     let adapter = MailboxAdapter(handler)
+    if core.hasEnded, !contexts.isEmpty { throw .runtimeClosed }
     if !isCurrent, !contexts.isEmpty { LoopCheck.trap("EventLoop.openMailboxes") }
     var mailboxes: [Mailbox] = []
     mailboxes.reserveCapacity(contexts.count)

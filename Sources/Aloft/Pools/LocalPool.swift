@@ -15,10 +15,11 @@ public struct LocalPool<Resource: Sendable> {
   private let keeper: Keeper
   @usableFromInline let store: Unmanaged<PoolStore<Resource>>
   @usableFromInline let slice: LeaseSliceCore<HardwareMemory>
-  /// The loop's thread.
-  @usableFromInline let thread: UInt = ThreadLocal.address
+  /// The loop's thread; 0 if it had ended.
+  @usableFromInline let thread: UInt
 
-  init(_ store: PoolStore<Resource>, _ position: Int) {
+  init(_ store: PoolStore<Resource>, _ position: Int, thread: UInt = ThreadLocal.address) {
+    self.thread = thread
     keeper = Keeper(store)
     unsafe self.store = .passUnretained(store)
     slice = store.localSlice(of: position)

@@ -178,10 +178,12 @@ public final class Pool<Resource: Sendable>: Sendable {
   }
 
   /// The pool's interface for the calling event loop, whose `tryLease` need not determine the loop.
-  /// Traps on threads that aren't event loops of the pool's runtime.
+  /// Traps on threads that aren't event loops of the pool's runtime, unless that has ended: the
+  /// result then lends nothing.
   public var local: LocalPool<Resource> {
     let position = store.position()
     guard position >= 0 else {
+      if let ended: Int = store.home.endedLoop { return LocalPool(store, ended, thread: 0) }
       // Not a precondition, whose text is left out of a release build.
       fatalError(
         "Pool.local used on a thread that is no event loop of the pool's runtime: use "

@@ -45,13 +45,13 @@ extension Worker: MessageReceiver {
   /// Ends the worker because its work is done: one that isn't permanent isn't restarted. Has an
   /// effect only on its own loop. An async worker first completes the message that it is handling.
   public func finish() {
-    guard core.loop.isCurrent else { return LoopCheck.warn("Worker.finish") }
+    guard core.loop.isCurrent else { return warn("Worker.finish") }
     if core.isPresent(incarnation) { core.finish() }
   }
 
   /// Makes the worker fail with an error that wasn't thrown. Has an effect only on its own loop.
   public func fail(_ error: any Error) {
-    guard core.loop.isCurrent else { return LoopCheck.warn("Worker.fail") }
+    guard core.loop.isCurrent else { return warn("Worker.fail") }
     if core.isPresent(incarnation) { core.fail(error) }
   }
 
@@ -60,8 +60,13 @@ extension Worker: MessageReceiver {
     if core.loop.isCurrent {
       if core.isPresent(incarnation) { core.reportProgress() }
     } else {
-      LoopCheck.warn("Worker.reportProgress")
+      warn("Worker.reportProgress")
     }
+  }
+
+  /// A handler that outlives its loop goes on elsewhere, which is no mistake of the program's.
+  private func warn(_ call: String) {
+    if !core.loop.hasEnded { LoopCheck.warn(call) }
   }
 
   /// Its counters. Suspends.

@@ -65,6 +65,9 @@ extension PoolCoordinator {
     loops[position].ended.load(ordering: .acquiring)
   }
 
+  /// Any thread: the position of a loop that has ended, if there is one.
+  package var endedLoop: Int? { loops.indices.first { hasEnded(loop: $0) } }
+
   /// Any thread: has the loops share the idle resources that they keep, at most once in 10 ms.
   func shareKept() {
     guard !isSharingKept.load(ordering: .relaxed),

@@ -1,0 +1,35 @@
+import Repository
+import Testing
+
+/// `Tests/c/ended.c` calls each function of libaloft that can meet a runtime which has ended.
+struct LateCallTests {
+  /// The beginnings of the names of functions that take nothing of a runtime's.
+  private static let unrelated: [String] = [
+    "aloft_close_reason_text", "aloft_err_name", "aloft_last_error_message",
+    "aloft_message_set_tag",
+    "aloft_message_tag", "aloft_message_take", "aloft_queue_close", "aloft_queue_pop",
+    "aloft_queue_push", "aloft_queue_statistics_get", "aloft_runtime_attach", "aloft_set_allocator",
+    "aloft_strerror", "aloft_version", "aloft_websocket_frame",
+  ]
+
+  static func uncalled(exports: String, program: String) -> [String] {
+    exports.split { $0.isWhitespace }.filter { $0.hasPrefix("aloft_") && $0.hasSuffix(";") }
+      .map { String($0.dropLast()) }
+      .filter { name in !program.contains("\(name)(") && !unrelated.contains { name.hasPrefix($0) }
+      }
+  }
+
+  @Test("Each exported function is called after the runtime's end")
+  func complete() throws {
+    let missing: [String] = Self.uncalled(
+      exports: try Checkout.current.text("CSources/abi/aloft.map").text,
+      program: try Checkout.current.text("Tests/c/ended.c").text)
+    #expect(missing.isEmpty, "call these in Tests/c/ended.c: \(missing)")
+  }
+
+  @Test("The check sees a new function")
+  func seeded() {
+    let exports: String = "global:\n  aloft_old;\n  aloft_new;\n  aloft_version;\n"
+    #expect(Self.uncalled(exports: exports, program: "aloft_old(x);") == ["aloft_new"])
+  }
+}
