@@ -14,7 +14,8 @@ extension AloftActorSystem {
       guard let self else { return call.refuse(code: 1) }
       serve(call, unsafe bytes.withUnsafeBytes { unsafe Array($0) })
     } cancelled: { [weak self] key in
-      self?.served.withLock { $0.tasks[key] }?.cancel()
+      guard let self, let task = served.withLock({ $0.tasks[key] }) else { return }
+      GracePeriod.cancel(task, after: options.gracePeriod)
     }
   }
 

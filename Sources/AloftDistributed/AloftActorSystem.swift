@@ -25,8 +25,9 @@ import Synchronization
 /// **Calls** of an actor on another node are carried out there, at most once. A call is cancelled
 /// when the caller's task is cancelled or the time limit is over (`Options.callLimit`,
 /// `withCallLimit`), and at once when the link to the node ends, because its process died or the
-/// cluster declared it dead. The caller then gets an ``AloftActorError``. An error that the actor
-/// throws reaches the caller unchanged if it is `Codable`.
+/// cluster declared it dead. The caller then gets an ``AloftActorError``. The actor's task has ten
+/// seconds to finish (`Options.gracePeriod`), and is then cancelled. An error that the actor throws
+/// reaches the caller unchanged if it is `Codable`.
 ///
 /// **Protocols** that are `@Resolvable` have stubs, with which an actor can be called and looked up
 /// without knowing its type.
@@ -56,6 +57,11 @@ public final class AloftActorSystem: DistributedActorSystem {
     /// Maximum number of calls of other nodes that are under way here. The default is the maximum
     /// number of calls of one node. Further calls throw `busy`.
     public var servedMax = 65_536
+    /// How long the task of another node's call may go on when its caller no longer waits, or this
+    /// node stops. Then it is cancelled; until it ends, it counts against ``servedMax``. `.zero`
+    /// cancels it at once. A long poll needs that, or it may take an item for a caller that has
+    /// gone.
+    public var gracePeriod: Duration = .seconds(10)
 
     public init() {}
   }

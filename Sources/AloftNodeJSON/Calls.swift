@@ -27,7 +27,10 @@ extension Node {
   }
 
   /// Answers calls of other nodes by `handler`, each in a task of its own. Replaces the handler of
-  /// `onCall(_:)`, because a node has one. The task is cancelled when the caller no longer waits.
+  /// `onCall(_:)`, because a node has one.
+  ///
+  /// When the caller no longer waits, the task has ten seconds to finish, and is then cancelled.
+  /// ``onCall(as:gracePeriod:_:)`` sets another time.
   ///
   /// ```swift
   /// node.onCall(as: Order.self) { from, order in try await price(of: order) }
@@ -38,19 +41,34 @@ extension Node {
     as type: Request.Type,
     _ handler: @escaping @Sendable (_ from: Int, _ request: Request) async throws -> Answer
   ) {
+    onCall(as: type, gracePeriod: .seconds(10), handler)
+  }
+
+  /// The same with the time that a task has to finish when its call has ended unanswered: the
+  /// caller has cancelled it, its time limit is over, its link has ended, or this node stops.
+  ///
+  /// ```swift
+  /// node.onCall(as: Poll.self, gracePeriod: .zero) { _, poll in try await nextJob(for: poll) }
+  /// ```
+  /// - Parameter gracePeriod: `.zero` cancels the task at once. A long poll needs that, or it may
+  ///   take an item for a caller that has gone.
+  public func onCall<Request: Decodable & Sendable, Answer: Encodable & SendableMetatype>(
+    as type: Request.Type, gracePeriod: Duration,
+    _ handler: @escaping @Sendable (_ from: Int, _ request: Request) async throws -> Answer
+  ) {
     onCall { call, bytes in
       let text = unsafe bytes.withUnsafeBytes { unsafe Array($0) }
       guard let request = try? JSONCoding.value(type, text) else {
         return call.refuse(code: JSONCallRefusal.unreadable)
       }
-      // As many at a time as the caller's link lets be under way.
+      // As many at a time as the caller's link lets be under way, and those in their grace period.
       let task = Task {
         let answer = try? await JSONCoding.bytes(handler(call.from, request))
         if Task.isCancelled { return }
         guard let answer else { return call.refuse(code: JSONCallRefusal.failed) }
         call.reply(answer)
       }
-      call.onCancelled { task.cancel() }
+      call.onCancelled { GracePeriod.cancel(task, after: gracePeriod) }
     }
   }
 }

@@ -122,11 +122,13 @@ struct ActorStories {
     }
   }
 
-  @Test("A call ends after its limit, and with its task; the other side stops working on it")
+  @Test("A call ends after its limit, and with its task; so does a task without a grace period")
   func limits() async throws {
     try await withStages { stages in
       let waits = Waits()
-      let counter = Counter(stages[0].system, waits)
+      var options = AloftActorSystem.Options()
+      options.gracePeriod = .zero
+      let counter = Counter(try await AloftActorSystem(on: stages[0].node, options), waits)
       let remote = try remote(counter, on: stages[1])
       await fails(.deadline) {
         try await AloftActorSystem.withCallLimit(.milliseconds(30)) { try await remote.wait() }
@@ -144,7 +146,7 @@ struct ActorStories {
     }
   }
 
-  @Test("The actor's task is cancelled when its caller's node dies")
+  @Test("The actor's task has ten seconds when its caller's node dies, and is then cancelled")
   func callerDies() async throws {
     try await withStages { stages in
       let waits = Waits()
@@ -154,10 +156,12 @@ struct ActorStories {
         try await AloftActorSystem.withCallLimit(.seconds(100)) { try await remote.wait() }
       }
       try await eventually("it is under way") { waits.begun.load(ordering: .relaxed) == 1 }
+      let death: ContinuousClock.Instant = .now
       await stages[1].runtime.shutdown(within: .zero)
       try await eventually("the actor's task is cancelled") {
         waits.ended.load(ordering: .relaxed) == 1
       }
+      #expect(.now - death >= .seconds(10))
       await #expect(throws: AloftActorError.self) { try await call.value }
     }
   }

@@ -126,7 +126,7 @@ struct NodeStories {
         _ = try await nodes[0].call(other, json: Cart(items: ["tea": 1]), as: String.self)
       }
       let (ends, ending) = AsyncStream.makeStream(of: Bool.self)
-      nodes[1].onCall(as: Cart.self) { _, _ in
+      nodes[1].onCall(as: Cart.self, gracePeriod: .zero) { _, _ in
         try? await Task.sleep(for: .seconds(60))
         ending.yield(Task.isCancelled)
         return 0
@@ -137,6 +137,51 @@ struct NodeStories {
         try await nodes[0].call(other, json: Cart(), as: Int.self, within: .milliseconds(20))
       }
       #expect(await ends.first { _ in true } == true, "the handler's task ends with its call")
+    }
+  }
+
+  private enum Departure: CaseIterable { case cancellation, deadline, callerStops, serverStops }
+
+  @Test("A handler has ten seconds after its caller has gone, and is then cancelled")
+  func gracePeriod() async throws {
+    // All at the same time, because each waits for the whole period.
+    try await withThrowingDiscardingTaskGroup { group in
+      for departure in Departure.allCases { group.addTask { try await outlive(departure) } }
+    }
+  }
+
+  private func outlive(_ departure: Departure) async throws {
+    try await withNodes(["a", "b"]) { _, nodes in
+      let other: Int = try #require(await nodes[1].status()).node
+      let (beginnings, beginning) = AsyncStream.makeStream(of: Void.self)
+      let (ends, ending) = AsyncStream.makeStream(of: ContinuousClock.Instant?.self)
+      nodes[1].onCall(as: Cart.self) { _, _ in
+        beginning.yield()
+        try? await Task.sleep(for: .seconds(120))
+        ending.yield(Task.isCancelled ? .now : nil)
+        return 0
+      }
+      let limit: Duration = departure == .deadline ? .milliseconds(500) : .seconds(120)
+      let began: ContinuousClock.Instant = .now
+      let call = Task {
+        while true {
+          do {
+            return try await nodes[0].call(other, json: Cart(), as: Int.self, within: limit)
+          } catch NodeCallError.noLink {
+            try await Task.sleep(for: .milliseconds(1))
+          }
+        }
+      }
+      for await _ in beginnings { break }
+      switch departure {
+      case .cancellation: call.cancel()
+      case .deadline: break
+      case .callerStops: await nodes[0].shutdownAtOnce()
+      case .serverStops: await nodes[1].shutdownAtOnce()
+      }
+      await #expect(throws: (any Error).self) { try await call.value }
+      let end: ContinuousClock.Instant? = await ends.first { _ in true } ?? nil
+      #expect(try #require(end, "\(departure) cancels the task") - began >= .seconds(10))
     }
   }
 }
