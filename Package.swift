@@ -217,8 +217,8 @@ let modules: [Target] = [
   // Simulators: of a loop's sockets and clock; of membership and Raft; of the storage that owners
   // of sessions share. Each is a module of its own, so that a suite builds only its subject.
   module("AloftSimRandom", ["AloftAtomics"]),
-  module("AloftSim", ["AloftEngine", "AloftSimRandom", "AloftSystem"]),
-  module("AloftClusterSim", ["AloftMembership", "AloftRaft", "AloftSimRandom"]),
+  module("AloftSim", ["AloftAtomics", "AloftEngine", "AloftSimRandom", "AloftSystem"]),
+  module("AloftClusterSim", ["AloftAtomics", "AloftMembership", "AloftRaft", "AloftSimRandom"]),
   module("AloftJournalSim", clusterLogic),
   // A cluster's log and sessions in PostgreSQL. It loads libpq when it is used.
   module("AloftPostgres", ["AloftMembership", "AloftSession", "AloftSystem"]),

@@ -1,3 +1,5 @@
+import AloftAtomics
+
 /// Walks over the children: starting all, restarting a group, stopping all.
 extension SupervisorCore {
   /// Starts all children, the first one first.
@@ -75,7 +77,7 @@ extension SupervisorCore {
     }
     overdue = UInt32(first)
     delayEpoch &+= 1
-    heap.push(.init(due: now + Self.patience, index: ChildRecord.none, epoch: delayEpoch))
+    heap.insert(.init(due: now + Self.patience, index: ChildRecord.none, epoch: delayEpoch))
   }
 
   mutating func restartOverdue() {
@@ -131,7 +133,7 @@ extension SupervisorCore {
         walkDown(now)
         guard cursor == ChildRecord.none, inFlight == 0, let end else { return }
         phase = .ended
-        heap.removeAll()
+        heap.removeAll { _ in true }
         emit(.ended(end))
         return
       }
@@ -142,7 +144,7 @@ extension SupervisorCore {
     guard delay > 0 else { return beginWalkUp() }
     phase = .delaying
     delayEpoch &+= 1
-    heap.push(.init(due: now + delay, index: ChildRecord.none, epoch: delayEpoch))
+    heap.insert(.init(due: now + delay, index: ChildRecord.none, epoch: delayEpoch))
   }
 
   private mutating func walkUp(_ now: UInt64) {

@@ -65,7 +65,7 @@ package struct SupervisorCore: ~Copyable {
   var overdueDelay: UInt64 = 0
 
   var window: RestartWindow
-  var heap = DeadlineHeap()
+  var heap = BinaryHeap<ChildDeadline>()
   var armed = 0
   var random: SplitMix64
   private var actions = ActionQueue<SupervisorAction>()
@@ -115,7 +115,7 @@ package struct SupervisorCore: ~Copyable {
     records[index].epoch &+= 1
     records[index].flags.insert(.armed)
     armed += 1
-    heap.push(.init(due: due, index: UInt32(index), epoch: records[index].epoch))
+    heap.insert(.init(due: due, index: UInt32(index), epoch: records[index].epoch))
   }
 
   mutating func disarm(_ index: Int) {
@@ -123,9 +123,9 @@ package struct SupervisorCore: ~Copyable {
     records[index].flags.remove(.armed)
     records[index].epoch &+= 1
     armed -= 1
-    guard heap.entries.count > 2 * armed + 64 else { return }
+    guard heap.count > 2 * armed + 64 else { return }
     let delayed = delayed
-    heap.sweep { [records] in Self.isWaiting($0, records, delayed) }
+    heap.removeAll { [records] in !Self.isWaiting($0, records, delayed) }
   }
 
   /// The number of the group's deadline, if it has one.
@@ -134,7 +134,7 @@ package struct SupervisorCore: ~Copyable {
   }
 
   private static func isWaiting(
-    _ entry: DeadlineHeap.Entry, _ records: [ChildRecord], _ delayed: UInt32?
+    _ entry: ChildDeadline, _ records: [ChildRecord], _ delayed: UInt32?
   ) -> Bool {
     if entry.index == ChildRecord.none { return entry.epoch == delayed }
     let record = records[Int(entry.index)]
@@ -144,15 +144,16 @@ package struct SupervisorCore: ~Copyable {
   /// The tick of the next call of `timer`; nil for none.
   package mutating func nextDeadline() -> UInt64? {
     let delayed = delayed
-    while let first = heap.entries.first, !Self.isWaiting(first, records, delayed) {
-      heap.removeFirst()
+    while let first = heap.first, !Self.isWaiting(first, records, delayed) {
+      heap.popFirst()
     }
-    return heap.next
+    return heap.first?.due
   }
 
   /// Handles the deadlines up to this time.
   package mutating func timer(_ now: UInt64) {
-    while let due = heap.pop(at: now) {
+    while let due = heap.first, due.due <= now {
+      heap.popFirst()
       if due.index == ChildRecord.none {
         guard due.epoch == delayed else { continue }
         if phase == .delaying { startGroup(now) } else { restartOverdue() }

@@ -64,8 +64,8 @@ struct ImportTests {
     case "AloftTLSSession": ["AloftEngine", "AloftSystem", "COpenSSL"]
     case "AloftUV": belowWings.union(system).union(["CAloftLoop", "Dispatch"])
     case "AloftSimRandom": ["AloftAtomics"]
-    case "AloftSim": system.union(["AloftEngine", "AloftSimRandom"])
-    case "AloftClusterSim": ["AloftMembership", "AloftRaft", "AloftSimRandom"]
+    case "AloftSim": system.union(["AloftAtomics", "AloftEngine", "AloftSimRandom"])
+    case "AloftClusterSim": ["AloftAtomics", "AloftMembership", "AloftRaft", "AloftSimRandom"]
     case "AloftJournalSim": ["AloftMembership", "AloftSession"]
     case "AloftNodeSim": node.union(simulators).union(["AloftPostgres"])
     case "aloft-sim":
