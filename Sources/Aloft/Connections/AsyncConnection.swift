@@ -301,7 +301,7 @@ extension HandlerMaker {
     self.init(settings: settings) { id, loop in
       let stream = ConnectionStream(settings: settings)
       let connection = AsyncConnection(Connection(id), on: EventLoop(loop), stream)
-      stream.task = Task(executorPreference: loop) {
+      stream.task = Task.detached(executorPreference: loop) {
         let owner = LoopCall(.received, connection.connection.rawValue)
         loop.taskOwners.claim(CurrentTask.address, for: owner)
         defer { loop.taskOwners.release(CurrentTask.address) }
