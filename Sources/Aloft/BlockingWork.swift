@@ -1,28 +1,42 @@
 public import AloftAtomics
 internal import AloftEngine
 internal import AloftSystem
+import Synchronization
 
 /// Work that an event loop has handed to one of its threads for blocking calls.
 ///
 /// Each loop has up to ``Runtime/Options/blockingThreadsMax`` of these. Work that runs can't be
-/// interrupted: after its time limit or a cancellation it keeps its thread, and its result is
-/// dropped. A shutdown waits for it, and counts it among the tasks that it has cut off.
+/// interrupted. With `startingWithin`, its caller waits for it. With `within`, the time limit or a
+/// cancellation *abandons* it: it keeps its thread, and its result is dropped. A shutdown waits for
+/// both, and counts what outlasts it among the tasks that it has cut off.
+///
+/// A ``Pool`` of the same runtime neither lends, checks nor closes a resource while abandoned work
+/// of its borrower is running. For all else that the work uses, prefer `startingWithin`.
 public final class BlockingWork {
   private let loop: EventLoop
+  private let job: PendingJob
   fileprivate var id: BlockingJobs.ID = 0
   fileprivate var timer: Timer?
-  /// Nil once the completion has been called.
+  /// Nil once the completion has been called, and for work that can't be abandoned.
   fileprivate var fail: ((any Error) -> Void)?
 
-  fileprivate init(on loop: EventLoop) { self.loop = loop }
+  fileprivate init(_ job: PendingJob, on loop: EventLoop) {
+    self.job = job
+    self.loop = loop
+  }
 
-  /// Calls the completion with a `CancellationError`, unless it has been called. Work that waits
-  /// for a thread never runs. Must be called on the loop's thread.
+  /// Has the completion called with a `CancellationError`, unless it has been called. Work that
+  /// waits for a thread never runs. With `startingWithin`, this has no effect once the work has
+  /// begun, and the completion is never called from within it. Must be called on the loop's thread.
   public func cancel() {
     if loop.core.hasEnded { return }
     if !loop.isCurrent { LoopCheck.trap("BlockingWork.cancel") }
-    loop.core.blockingJobs.abandon(id)
-    end()?(CancellationError())
+    if fail == nil {
+      loop.core.blockingJobs.cancel(id)
+    } else {
+      _ = withdraw()
+      abandon(with: CancellationError())
+    }
   }
 
   /// Returns what tells a failure, the first time.
@@ -31,18 +45,129 @@ public final class BlockingWork {
     return fail.take()
   }
 
-  fileprivate func timeOut(after limit: Duration) {
+  /// Returns whether it was still waiting for a thread.
+  private func withdraw() -> Bool {
     let hasWaited: Bool = loop.core.blockingJobs.abandon(id)
-    let state: String = hasWaited ? "got no thread, and won't run" : "is still running"
-    end()?(AloftError(.timedOut, "after \(limit), the blocking work \(state)"))
+    if hasWaited { job.end() }
+    return hasWaited
+  }
+
+  fileprivate func abandon(with error: any Error) {
+    guard let fail: (any Error) -> Void = end() else { return }
+    job.abandon()
+    fail(error)
+  }
+
+  fileprivate func timeOut(after limit: Duration) {
+    abandon(with: Self.lateness(after: limit, hasBegun: !withdraw()))
+  }
+
+  fileprivate static func lateness(after limit: Duration, hasBegun: Bool) -> AloftError {
+    let state: String = hasBegun ? "is still running" : "got no thread, and won't run"
+    return AloftError(.timedOut, "after \(limit), the blocking work \(state)")
   }
 }
 
+// Work whose caller waits for it once it has begun.
+extension EventLoop {
+  /// Runs `work` on a thread that may block, and suspends until it returns. May be called on any
+  /// thread.
+  ///
+  /// ```swift
+  /// let rows = try await pool.withLease { database in
+  ///   try await loop.runBlocking(startingWithin: .seconds(5)) { try database.rows(of: query) }
+  /// }
+  /// ```
+  /// `limit` and a cancellation end only the wait for a thread, so `work` never runs once this call
+  /// has ended. Give its own calls time limits.
+  /// - Throws: the error of `work`; instead of running it `timedOut`, `CancellationError`, and the
+  ///   errors of ``runBlocking(startingWithin:_:completion:)``.
+  public func runBlocking<Value: Sendable>(
+    startingWithin limit: Duration, _ work: @escaping @Sendable () throws -> Value
+  ) async throws -> Value {
+    let wait = ThreadWait()
+    return try await withTaskCancellationHandler {
+      try await Reply<Value>.value(ended: .failure(AloftError.runtimeClosed)) { reply in
+        let begin: @Sendable () -> Void = {
+          do {
+            if wait.isCancelled.load(ordering: .acquiring) { throw CancellationError() }
+            wait.work = try runBlocking(startingWithin: limit, work) { reply.complete($0) }
+          } catch {
+            reply.complete(.failure(error))
+          }
+        }
+        if isCurrent { begin() } else { core.executeUnrefused(begin) }
+      }.get()
+    } onCancel: {
+      // Either the beginning is still to come and sees the flag, or the job below comes after it.
+      wait.isCancelled.store(true, ordering: .releasing)
+      core.executeUnrefused { wait.work?.cancel() }
+    }
+  }
+
+  /// Runs `work` on a thread that may block, and calls `completion` once, never while `work` runs.
+  /// Must be called on the loop's thread.
+  /// - Parameter limit: how long it may wait for a thread.
+  /// - Parameter completion: gets the result of `work` on the loop, or on any thread if the loop
+  ///   has ended. If `work` never runs, it gets `timedOut`, `CancellationError` or `closed`.
+  /// - Throws: `inboxFull` when ``Runtime/Options/blockingQueueMax`` jobs wait, `timerLimit`,
+  ///   `closed`. `completion` isn't called then.
+  @discardableResult
+  public func runBlocking<Value: Sendable>(
+    startingWithin limit: Duration, _ work: @escaping @Sendable () throws -> Value,
+    completion: @escaping (Result<Value, any Error>) -> Void
+  ) throws(AloftError) -> BlockingWork {
+    try checkMayRunBlocking()
+    let job = PendingJob(on: self)
+    let handle = BlockingWork(job, on: self)
+    handle.id = try submit(job, startingWithin: limit, work, completion: completion)
+    return handle
+  }
+
+  private func checkMayRunBlocking() throws(AloftError) {
+    if core.hasEnded { throw .runtimeClosed }
+    if !isCurrent { LoopCheck.trap("EventLoop.runBlocking") }
+  }
+
+  /// Ends `job` before it calls `completion` or throws.
+  private func submit<Value: Sendable>(
+    _ job: PendingJob, startingWithin limit: Duration?,
+    _ work: @escaping @Sendable () throws -> Value,
+    completion: @escaping (Result<Value, any Error>) -> Void
+  ) throws(AloftError) -> BlockingJobs.ID {
+    let result = Locked<Result<Value, any Error>>(.failure(AloftError.runtimeClosed))
+    do {
+      return try core.blockingJobs.submit(startingWithinMilliseconds: limit?.limitMilliseconds) {
+        result.value = Result(catching: work)
+      } completion: { outcome in
+        job.end()
+        switch outcome {
+        case .done, .closed: completion(result.value)
+        case .cancelled: completion(.failure(CancellationError()))
+        case .timedOut:
+          completion(.failure(BlockingWork.lateness(after: limit ?? .zero, hasBegun: false)))
+        }
+      }
+    } catch {
+      job.end()
+      throw error
+    }
+  }
+}
+
+/// What a task that waits for a thread shares with its cancellation.
+private final class ThreadWait: @unchecked Sendable {
+  // @unchecked: `work` is read and written on the loop only.
+  let isCancelled: Atomic<Bool> = .init(false)
+  var work: BlockingWork?
+}
+
+// Work that its caller may abandon.
 extension EventLoop {
   /// Runs `work` on a thread that may block, and calls `completion` once, on the loop. Must be
   /// called on the loop's thread.
   /// - Parameter completion: gets the result of `work`, `timedOut` after `limit`, or `closed` if
-  ///   the loop ends first.
+  ///   the loop ends first. After an error `work` may still be running.
   /// - Throws: `inboxFull` when ``Runtime/Options/blockingQueueMax`` jobs wait, `timerLimit`,
   ///   `closed`. `completion` isn't called then.
   @discardableResult
@@ -50,45 +175,57 @@ extension EventLoop {
     within limit: Duration = .seconds(30), _ work: @escaping @Sendable () throws -> Value,
     completion: @escaping (Result<Value, any Error>) -> Void
   ) throws(AloftError) -> BlockingWork {
-    if core.hasEnded { throw .runtimeClosed }
-    if !isCurrent { LoopCheck.trap("EventLoop.runBlocking") }
-    let handle = BlockingWork(on: self)
-    let result = Locked<Result<Value, any Error>>(.failure(AloftError.runtimeClosed))
-    // The loop's end releases its timers, and so tells those whose work is still running.
-    let deadline = Promise<Bool>(ended: false) { isDue in
-      if isDue { handle.timeOut(after: limit) } else { handle.end()?(AloftError.runtimeClosed) }
-    }
-    handle.timer = try schedule(after: limit) { deadline.complete(true) }
-    do {
-      handle.id = try core.blockingJobs.submit(startingWithinMilliseconds: nil) {
-        result.value = Result(catching: work)
-      } completion: { _ in
-        if handle.end() != nil { completion(result.value) }
-      }
-    } catch {
-      _ = handle.end()
-      throw error
-    }
-    handle.fail = { completion(.failure($0)) }
-    return handle
+    try checkMayRunBlocking()
+    return try start(PendingJob(on: self), within: limit, work, completion: completion)
   }
 
   /// Runs `work` on a thread that may block, and suspends until it returns. May be called on any
-  /// thread. See ``BlockingWork``.
+  /// thread. `limit` and a cancellation end the wait at once, and leave `work` running if it has
+  /// begun; ``runBlocking(startingWithin:_:)`` doesn't. See ``BlockingWork``.
   /// - Throws: the error of `work`, `timedOut` after `limit`, `CancellationError`, and the errors
   ///   of ``runBlocking(within:_:completion:)``.
   public func runBlocking<Value: Sendable>(
     within limit: Duration = .seconds(30), _ work: @escaping @Sendable () throws -> Value
   ) async throws -> Value {
+    let job = PendingJob(on: self, lineage: TaskLineage.current)
     var handle: BlockingWork?
+    defer { if handle == nil { job.end() } }
     return try await reply { reply in
       do {
-        handle = try runBlocking(within: limit, work) { reply.complete($0) }
+        try checkMayRunBlocking()
+        handle = try start(job, within: limit, work) { reply.complete($0) }
       } catch {
         reply.complete(.failure(error))
       }
     } cancelled: { _ in
       handle?.cancel()
+    } interrupted: {
+      // At once, because whoever cancels the task may end a lease without waiting for it.
+      job.cancelled()
     }
+  }
+
+  private func start<Value: Sendable>(
+    _ job: PendingJob, within limit: Duration, _ work: @escaping @Sendable () throws -> Value,
+    completion: @escaping (Result<Value, any Error>) -> Void
+  ) throws(AloftError) -> BlockingWork {
+    let handle = BlockingWork(job, on: self)
+    // The loop's end releases its timers, and so tells those whose work is still running.
+    let deadline = Promise<Bool>(ended: false) { isDue in
+      if isDue { return handle.timeOut(after: limit) }
+      handle.abandon(with: AloftError.runtimeClosed)
+    }
+    do throws(AloftError) {
+      handle.timer = try schedule(after: limit) { deadline.complete(true) }
+      handle.id = try submit(job, startingWithin: nil, work) {
+        if handle.end() != nil { completion($0) }
+      }
+    } catch {
+      _ = handle.end()
+      job.end()
+      throw error
+    }
+    handle.fail = { completion(.failure($0)) }
+    return handle
   }
 }

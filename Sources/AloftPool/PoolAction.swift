@@ -27,6 +27,9 @@ package enum PoolAction: Equatable, Sendable {
   /// Opening, checking or closing it has taken too long. Give that up, unless its outcome is on the
   /// way; `abandoned` follows.
   case abandon(slot: Int)
+  /// A waiter needs the slot of a resource that is slow to close. As `abandon`, for a program that
+  /// allows a slot's calls to overlap.
+  case yield(slot: Int)
   /// There are waiters: bring idle resources, then say `sought`.
   case seek
   /// From now on nothing may be lent but by `lend`.

@@ -25,8 +25,8 @@ struct OpenRetries {
     return lastAttemptAt &+ interval
   }
 
-  /// Whether waiting has already failed a request. Until then a program that may keep its state by
-  /// slot, or rely on the pool's size, is spared a second attempt in a slot.
+  /// Whether waiting has already failed a request. Until then a program that may rely on the
+  /// pool's size is spared a second attempt in a slot.
   func isOutage(interval: UInt64, now: UInt64) -> Bool {
     lastTimeoutAt > openingSince && now >= openingSince &+ 2 &* interval
   }
@@ -45,8 +45,8 @@ extension PoolCore {
     nextYield = .max
     for slot in slots.indices where slots[slot].state == .closing && slots[slot].dueAt != .max {
       if now >= slots[slot].yieldsAt {
-        slots[slot].dueAt = .max
-        actions.append(.abandon(slot: slot))
+        slots[slot].yieldsAt = .max
+        actions.append(.yield(slot: slot))
       } else {
         nextYield = min(nextYield, slots[slot].yieldsAt)
       }

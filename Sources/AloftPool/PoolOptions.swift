@@ -121,7 +121,7 @@ extension PoolOptions {
     limits.checksReturns = checksReturns
     limits.openMax = try Self.nanoseconds(openMax, "openMax")
     limits.openRetry = openMax == nil ? 0 : try Self.nanoseconds(openRetry, "openRetry")
-    limits.expectsRetries = isOpenRetrySet
+    limits.expectsRetries = isOpenRetrySet && openRetry != nil
     limits.checkMax = try Self.nanoseconds(checkMax, "checkMax")
     limits.checkAfterIdle = try Self.nanoseconds(checkAfterIdle, "checkAfterIdle")
     limits.idleCheckMax = isCheckMaxSet ? limits.checkMax : Self.idleCheckMax

@@ -307,7 +307,7 @@ struct PoolWorld: ~Copyable {
         granted[caller] = nil
         bringHome(slot, .reclaimed)
       }
-    case .abandon(let slot):
+    case .abandon(let slot), .yield(let slot):
       switch places[slot] {
       case .opening, .closing: places[slot] = .vacant
       case .checking: places[slot] = .home

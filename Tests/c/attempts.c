@@ -1,5 +1,6 @@
 // Pools whose opens, checks and closes hang. The callbacks only write their calls down, and the
 // test answers them late, in any order, or never.
+#include <time.h>
 #include <unistd.h>
 
 #include "check.h"
@@ -152,14 +153,55 @@ static void test_hung_opens(story *s, int winner) {
   OK(aloft_pool_closed(s->pool, nth(&s->closes, 1)));
 }
 
+static void on_refused(int status, aloft_lease lease, void *resource, void *context) {
+  (void)lease, (void)resource;
+  EXPECT(ALOFT_ETIMEDOUT, status);
+  UP(*(int *)context);
+}
+
+// Requests come and time out until the pool's own clock has passed `ms`.
+static void time_out_for(story *s, int ms) {
+  int refused = 0;
+  for (int i = 1; i <= ms / 250; i++) {
+    OK(aloft_pool_lease(s->pool, 250, on_refused, &refused));
+    AWAIT(COUNT(refused) == i);
+  }
+}
+
+// A program that neither sets open_retry_ms nor asks for attempts may keep its state by slot.
+static void test_one_call_at_a_time(story *s) {
+  begin(s, 0, 0);
+  time_out_for(s, 3250);
+  CHECK(s->is_exact ? COUNT(s->opens.count) > 1 : COUNT(s->opens.count) == 1);
+  OK(aloft_pool_opened(s->pool, nth(&s->opens, 0), &s->things[0]));
+  AWAIT(COUNT(s->answers) == 1);
+  int opens = COUNT(s->opens.count);
+  for (int i = 1; i < opens; i++) OK(aloft_pool_open_failed(s->pool, nth(&s->opens, i)));
+  struct timespec began, now;
+  clock_gettime(CLOCK_MONOTONIC, &began);
+  OK(aloft_pool_return(s->pool, s->lease, ALOFT_LEASE_BROKEN));
+  time_out_for(s, 1500);
+  // After the default of answer_ms_max, any pool gives the close up.
+  int is_free = COUNT(s->opens.count) > opens;
+  clock_gettime(CLOCK_MONOTONIC, &now);
+  if (now.tv_sec - began.tv_sec < 9) CHECK(is_free == s->is_exact);
+  OK(aloft_pool_destroy(s->pool, 0, NULL, NULL));
+  on_loop(runtime, 0, nothing, NULL);
+  for (int i = opens; i < COUNT(s->opens.count); i++) {
+    OK(aloft_pool_open_failed(s->pool, nth(&s->opens, i)));
+  }
+  OK(aloft_pool_closed(s->pool, nth(&s->closes, 0)));
+}
+
 int main(void) {
-  static story stories[6];
+  static story stories[8];
   uint32_t attempt;
   OK(aloft_runtime_create(NULL, &runtime));
-  for (int i = 0; i < 6; i++) {
+  for (int i = 0; i < 8; i++) {
     stories[i].is_exact = i % 2;
     if (i < 2) test_hung_check_and_close(&stories[i]);
-    else test_hung_opens(&stories[i], i < 4 ? 0 : 3);
+    else if (i < 6) test_hung_opens(&stories[i], i < 4 ? 0 : 3);
+    else test_one_call_at_a_time(&stories[i]);
   }
   EXPECT(ALOFT_ESTALE, aloft_pool_attempt(stories[1].pool, 0, NULL, NULL, &attempt));
   EXPECT(ALOFT_ESTALE, aloft_pool_attempt(stories[1].pool, UINT32_MAX, NULL, NULL, &attempt));

@@ -74,8 +74,8 @@ extension LocalPool: Sendable {}
 /// ends on another thread, the resource is sent to its loop.
 ///
 /// It is meant for work that doesn't suspend, and returns its resource as sound unless you call
-/// `discard`. Only for a ``PoolResource`` does it take the time to look for a cancelled task and an
-/// outstanding answer, as a ``Lease`` does.
+/// `discard`. But an ``AsyncConnection`` with an answer outstanding is closed, and so is a
+/// ``PoolResource`` in a cancelled task, as with a ``Lease``.
 @safe
 public struct LocalLease<Resource: Sendable>: ~Copyable {
   @usableFromInline let store: Unmanaged<PoolStore<Resource>>

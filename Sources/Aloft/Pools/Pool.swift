@@ -28,12 +28,16 @@ internal import AloftUV
 /// closes it (``PoolResource``). While the upstream is away, requests wait for it, up to `waitMax`.
 /// ``PoolOptions/failuresMax`` makes them fail at once instead.
 ///
+/// **Blocking work**: if a borrower or one of its child tasks abandons ``BlockingWork`` that is
+/// running, its resource is neither lent, checked nor closed until that has ended. After
+/// ``PoolOptions/checkMax`` the pool replaces the resource, and still closes it only then.
+///
 /// **Threads**: all methods may be called from any thread or task, `local` on an event loop.
 /// **Ownership**: a resource belongs to its one borrower until the lease ends. A pool that is
 /// released closes idle resources, and later those that are returned. Call `drain` before the
 /// runtime shuts down if `close` has to communicate with the upstream. **Opening, closing and
 /// checking** happen in tasks on the event loop that is the pool's home, one of the runtime's in
-/// turn. They may suspend, but must not block.
+/// turn. They may suspend, but must not block, and see no borrower's task-local values.
 @safe
 public final class Pool<Resource: Sendable>: Sendable {
   @usableFromInline let store: PoolStore<Resource>

@@ -1,3 +1,4 @@
+internal import AloftAtomics
 internal import AloftEngine
 internal import AloftSystem
 import Synchronization
@@ -26,6 +27,7 @@ final class PoolOpener<Resource: Sendable>: ResourceHandler<Resource>, @unchecke
   }
 
   private let actions: Actions
+  private let busy: BusyResources = .init()
   /// What the last attempt to open a resource has failed with.
   let lastError = Locked<(any Error)?>(nil)
   /// The last one of each slot.
@@ -37,10 +39,24 @@ final class PoolOpener<Resource: Sendable>: ResourceHandler<Resource>, @unchecke
 
   override var hasCheck: Bool { actions.check != nil }
 
-  override func reclaimed() { pool?.awaitStaleLease() }
+  override func attach(_ pool: PoolStore<Resource>) {
+    super.attach(pool)
+    busy.attach(pool.home)
+  }
+
+  override func isInUse(afterEndOf lease: UInt64) -> Bool {
+    busy.isInUse(afterEndOf: LeaseHandle(rawValue: lease))
+  }
+
+  override func reclaimed(_ slot: Int) {
+    guard let pool else { return }
+    busy.revoked(pool.home.lastLease(of: slot))
+    pool.awaitStaleLease()
+  }
 
   override func drained() {
     super.drained()
+    busy.detach()
     attempts = [:]
   }
 
@@ -50,14 +66,14 @@ final class PoolOpener<Resource: Sendable>: ResourceHandler<Resource>, @unchecke
     return true
   }
 
-  /// Has a task make an attempt.
+  /// Has a task make an attempt, once `jobs` have ended. Its time limit runs meanwhile.
   private func start(
-    _ slot: Int, of pool: PoolStore<Resource>, opens: Bool = false,
+    _ slot: Int, of pool: PoolStore<Resource>, opens: Bool = false, after jobs: [PendingJob] = [],
     _ body: @escaping @Sendable (PoolAttempt.Try) async -> Void
   ) {
     let attempt = PoolAttempt(opens: opens)
     attempts[slot] = attempt
-    attempt.first.start(on: pool.home.loop, body)
+    PendingJob.afterEnd(of: jobs) { attempt.first.start(on: pool.home.loop, body) }
   }
 
   override func open(_ slot: Int, upstream: Int, of pool: PoolStore<Resource>) {
@@ -104,16 +120,24 @@ final class PoolOpener<Resource: Sendable>: ResourceHandler<Resource>, @unchecke
   }
 
   override func close(_ resource: Resource, in slot: Int, of pool: PoolStore<Resource>) {
-    start(slot, of: pool) { [actions] attempt in
+    let users: [PendingJob] = busy.takeUsers(of: pool.home.lastLease(of: slot))
+    start(slot, of: pool, after: users) { [actions] attempt in
       await actions.close(resource)
       if attempt.end() { pool.home.closed(slot) }
     }
   }
 
   override func check(_ resource: Resource, in slot: Int, of pool: PoolStore<Resource>) {
-    start(slot, of: pool) { [actions] attempt in
-      let isSound = await actions.check?(resource) ?? true
-      if attempt.end() { pool.home.checked(slot, isSound: isSound) }
+    let lease: LeaseHandle = pool.home.lastLease(of: slot)
+    start(slot, of: pool, after: busy.users(of: lease)) { [actions, busy] attempt in
+      guard attempt.isAwaited else { return }
+      let isSound: Bool = await BusyResources.$checked.withValue(.init(pool: busy, lease: lease)) {
+        await actions.check?(resource) ?? true
+      }
+      // The check may have left a job of its own running.
+      PendingJob.afterEnd(of: busy.users(of: lease)) {
+        if attempt.end() { pool.home.checked(slot, isSound: isSound) }
+      }
     }
   }
 }

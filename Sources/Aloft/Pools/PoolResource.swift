@@ -41,7 +41,7 @@ extension AsyncConnection: PoolResource {
   ///
   /// The pool also learns whether an answer is outstanding: whether more messages were written than
   /// read, or some have arrived and are unread. A lease that is dropped or ends with an error then
-  /// closes the resource.
+  /// closes the resource. Each connection of a resource is counted by itself.
   public func joinedPool(as member: PoolMember) {
     _ = stream.pooled.storeIfNil(PooledStream(member.watch, isFramed: hasFraming))
     connection.joinedPool(as: member)

@@ -4,11 +4,15 @@ import Synchronization
 /// Follows the requests and answers of a pooled ``AsyncConnection``, to tell its pool whether the
 /// next borrower could get an answer that isn't its own.
 final class PooledStream: @unchecked Sendable {
-  // @unchecked: `unanswered` is the connection's loop's; all else is immutable.
+  // @unchecked: the variables are the connection's loop's; all else is immutable.
   private let watch: ResourceWatch
   /// Without framing, a read says nothing about how much of an answer is still to come.
   private let isFramed: Bool
   private var unanswered: Int = 0
+  /// The watch counts these, because a resource may have several connections.
+  private var isOutstanding: Bool = false {
+    didSet { if isOutstanding != oldValue { watch.noteOutstanding(isOutstanding) } }
+  }
 
   init(_ watch: ResourceWatch, isFramed: Bool) {
     self.watch = watch
@@ -18,20 +22,20 @@ final class PooledStream: @unchecked Sendable {
   /// On the loop, before the writer goes on.
   func wrote() {
     unanswered += 1
-    watch.answers.store(.outstanding, ordering: .releasing)
+    isOutstanding = true
   }
 
   /// On the loop, before the reader goes on. `hasMore`: further messages have arrived.
   func read(hasMore: Bool) {
     unanswered = isFramed ? max(unanswered - 1, 0) : 0
-    let atBest: ResourceWatch.Answers = isFramed ? .allRead : .unknown
-    watch.answers.store(unanswered > 0 || hasMore ? .outstanding : atBest, ordering: .releasing)
+    watch.answers.store(isFramed ? .allRead : .unknown, ordering: .releasing)
+    isOutstanding = unanswered > 0 || hasMore
     watch.tellCheck(hasUnread: hasMore)
   }
 
   /// On the loop: a message has arrived that nobody waits for.
   func arrivedUnawaited() {
-    watch.answers.store(.outstanding, ordering: .releasing)
+    isOutstanding = true
     watch.arrivedUnawaited()
   }
 

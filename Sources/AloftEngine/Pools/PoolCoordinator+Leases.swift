@@ -127,16 +127,42 @@ extension PoolCoordinator {
   }
 
   /// Any thread, a moment ago.
-  func isLent(_ lease: LeaseHandle) -> Bool {
+  package func isLent(_ lease: LeaseHandle) -> Bool {
     guard lease.pool == number, lease.slot < slots else { return false }
     let seen = table.core.observe(lease.slot)
     return seen.isLent && seen.generation == lease.generation
+  }
+
+  /// Any thread.
+  package func sharesRuntime(with other: EventLoop) -> Bool { loop.family == other.family }
+
+  /// Any thread, a moment ago: the lease that a slot has, or has had last.
+  package func lastLease(of slot: Int) -> LeaseHandle {
+    LeaseHandle(pool: number, slot: slot, generation: table.core.observe(slot).generation)
+  }
+
+  /// Any thread, a moment ago.
+  package var lentLeases: [LeaseHandle] {
+    (0..<slots).filter { table.core.observe($0).isLent }.map(lastLease)
+  }
+
+  /// Any thread: while a slot is busy, the handler is asked about each lease of it that ends.
+  package func setBusy(_ slot: Int, _ isBusy: Bool) { recalls.set(slot, .busy, isBusy) }
+
+  /// A resource that is still in use is checked, which the handler puts off until it is free.
+  @inline(never)
+  private func amend(_ ending: LeaseEnding, of lease: LeaseHandle) -> LeaseEnding {
+    guard ending == .sound || ending == .dropped else { return ending }
+    let own = LeaseHandle(pool: number, slot: lease.slot, generation: lease.generation)
+    return handler.isInUse(afterEndOf: own.rawValue) ? .dropped : ending
   }
 
   /// Any thread: the second half of a return.
   package func complete(
     _ result: LeaseReturn, _ lease: LeaseHandle, _ ending: LeaseEnding = .sound
   ) -> Bool {
+    let isBusy: Bool = recalls.hasBusySlots && result != .stale
+    let ending: LeaseEnding = isBusy ? amend(ending, of: lease) : ending
     switch result {
     case .idle: return true
     case .mustWake:

@@ -65,6 +65,7 @@ extension PoolCoordinator {
       state.budget.count(on: loop)
     case .close(let slot):
       watches.remove(slot)
+      recalls.set(slot, .answer, false)
       calling(.poolClose) { handler.close(slot) }
       state.budget.count(on: loop)
     case .check(let slot):
@@ -81,7 +82,7 @@ extension PoolCoordinator {
     case .park(let slot):
       state.isSharedIdleEmpty = false
       parked.insert(slot)
-    case .recall(let slot, let isWanted): table.core.setRecall(slot, isWanted)
+    case .recall(let slot, let isWanted): recalls.set(slot, .home, isWanted)
     case .fetch(let slot):
       if table.core.takeHome(slot) {
         core.cameBack(slot, .sound, now: now, into: &state.actions)
@@ -91,6 +92,8 @@ extension PoolCoordinator {
         askLoops(now)
       }
     case .reclaim(let slot): reclaim(slot, now)
+    case .yield(let slot):
+      if handler.overlapsCalls { perform(.abandon(slot: slot), now) }
     case .abandon(let slot):
       guard handler.abandon(slot) else { return }
       core.abandoned(slot, now: now, random: random.next(), into: &state.actions)
@@ -202,7 +205,7 @@ extension PoolCoordinator {
       position == loop.position
       ? table.core.sendHome(lease, on: loop.position) : table.core.sendHome(lease)
     if result == .mustSendHome {
-      handler.reclaimed()
+      handler.reclaimed(slot)
       core.cameBack(slot, .reclaimed, now: now, into: &state.actions)
     } else {
       _ = complete(result, lease, .reclaimed)

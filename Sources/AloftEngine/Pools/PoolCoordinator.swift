@@ -52,6 +52,7 @@ package final class PoolCoordinator: @unchecked Sendable {
   let coreMemory: UnsafeMutablePointer<PoolCore>
   let access: PoolAccess = .init()
   let parked: ParkedResources
+  let recalls: SlotRecalls
   let watches: ResourceWatches = .init()
   let boundLeases: BoundLeases
   var timer: TimerID?
@@ -90,6 +91,7 @@ package final class PoolCoordinator: @unchecked Sendable {
     }
     table = LeaseTable(slots: slots, loops: loops.count, share: share)
     parked = ParkedResources(table.core, slots: slots)
+    recalls = SlotRecalls(table.core, slots: slots)
     unsafe stateMemory = .allocate(capacity: 1)
     unsafe stateMemory.initialize(to: State(loops: loops.count, slots: slots))
     unsafe coreMemory = .allocate(capacity: 1)
@@ -313,7 +315,7 @@ package final class PoolCoordinator: @unchecked Sendable {
     switch kind {
     case .returned(let ending):
       if ending == .sound, let id = core.handOver(slot, now: now) { return lend(slot, to: id) }
-      if ending == .reclaimed { handler.reclaimed() }
+      if ending == .reclaimed { handler.reclaimed(slot) }
       let isUnsure = ending == .broken || ending == .doubtful
       if isUnsure, handler.hasCheck { state.heldBack += 1 }
       let known = ending == .doubtful && !handler.hasCheck ? .broken : ending

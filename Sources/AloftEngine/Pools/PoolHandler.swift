@@ -19,15 +19,19 @@ open class PoolHandler: @unchecked Sendable {
   open func loopEnded() {}
   /// `PoolCoordinator.closed` follows.
   open func close(_ slot: Int) {}
-  /// `PoolCoordinator.checked` follows. Not called unless `hasCheck`.
+  /// `PoolCoordinator.checked` follows. Not called unless `hasCheck`, or the slot is busy.
   open func check(_ slot: Int) {}
   open var hasCheck: Bool { false }
   /// The pool no longer waits for the outcome of a slot's call. False if that has been reported
   /// already. After true it must not be reported, and a resource that is opened later has to be
   /// closed.
   open func abandon(_ slot: Int) -> Bool { false }
-  /// A lease was taken back from its holder.
-  open func reclaimed() {}
+  /// Whether a slot may get a call before the last one has ended or passed its time limit.
+  open var overlapsCalls: Bool { true }
+  /// Called on the thread that ends a lease as sound, while a slot is busy.
+  open func isInUse(afterEndOf lease: UInt64) -> Bool { false }
+  /// A slot's lease was taken back from its holder.
+  open func reclaimed(_ slot: Int) {}
   /// The pool is drained: the last call.
   open func drained() {}
 }

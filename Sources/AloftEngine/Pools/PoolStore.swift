@@ -25,6 +25,8 @@ public final class PoolStore<Resource>: @unchecked Sendable {
   public let takesBack: Bool
   /// Set once, before a watched resource is lent.
   @usableFromInline let hasWatched: Atomic<Bool> = .init(false)
+  /// A loop has got an interface of its own that doesn't look at watches.
+  private let hasPlainSlice: Atomic<Bool> = .init(false)
   /// Set once, before a resource is lent that belongs to one of several loops.
   private let hasAffinity: Atomic<Bool> = .init(false)
   @usableFromInline package let hasCheck: Bool
@@ -72,12 +74,13 @@ public final class PoolStore<Resource>: @unchecked Sendable {
   package var isWatched: Bool { hasWatched.load(ordering: .relaxed) }
 
   /// Any thread: makes `isWatched` true.
-  package func examineDropped() { hasWatched.store(true, ordering: .relaxed) }
+  package func examineDropped() { hasWatched.store(true, ordering: .sequentiallyConsistent) }
 
   /// For whoever is about to report that a slot's resource is open.
   package func watch(_ slot: Int) -> ResourceWatch {
     examineDropped()
-    return ResourceWatch(slot, of: home)
+    let recalls: Bool = hasPlainSlice.load(ordering: .sequentiallyConsistent)
+    return ResourceWatch(slot, of: home, recallsWhileOutstanding: recalls)
   }
 
   // MARK: Resources that belong to a loop
@@ -159,7 +162,13 @@ public final class PoolStore<Resource>: @unchecked Sendable {
 
   /// What a loop's own interface uses. Leases of watched resources go the long way.
   package func localSlice(of position: Int) -> LeaseSliceCore<HardwareMemory> {
-    isWatched ? core.slice(of: position).diverted(by: shut.memory) : core.slice(of: position)
+    // Either the first watch finds this mark, or the load below finds that watch.
+    if !isWatched, !hasPlainSlice.load(ordering: .sequentiallyConsistent) {
+      hasPlainSlice.store(true, ordering: .sequentiallyConsistent)
+    }
+    let slice: LeaseSliceCore<HardwareMemory> = core.slice(of: position)
+    let isDiverted: Bool = hasWatched.load(ordering: .sequentiallyConsistent)
+    return isDiverted ? slice.diverted(by: shut.memory) : slice
   }
 
   /// That long way to a lease, on a loop; 0 when there is none.

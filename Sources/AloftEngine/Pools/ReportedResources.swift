@@ -11,10 +11,16 @@ open class ReportedResources<Resource: Sendable>: ResourceHandler<Resource>, @un
   // @unchecked: the ledger and what is counted are guarded by the lock, all else that is `var` is
   // the home's, and set before that starts; subclasses prove their own.
   private var ledger = AttemptLedger(slots: 0)
+  /// The program has asked for retries or for an attempt's number. Any other one may keep its
+  /// state by slot.
+  private let expectsOverlap: Atomic<Bool> = .init(false)
+
+  override public final var overlapsCalls: Bool { expectsOverlap.load(ordering: .relaxed) }
 
   override open func attach(_ pool: PoolStore<Resource>) {
     super.attach(pool)
     ledger = AttemptLedger(slots: pool.slots)
+    expectsOverlap.store(pool.home.core.limits.expectsRetries, ordering: .relaxed)
   }
 
   override public final func attempt(
@@ -26,7 +32,7 @@ open class ReportedResources<Resource: Sendable>: ResourceHandler<Resource>, @un
   }
 
   override public final func retry(_ slot: Int, upstream: Int, rank: UInt8, isRequired: Bool) {
-    guard let pool else { return }
+    guard let pool, overlapsCalls else { return }
     let id: UInt32? = lock.withLock {
       guard ledger.awaits(.opening, in: slot), isRequired || ledger.isIdentified(in: slot),
         ledger.count(in: slot) < Self.attemptsMax
@@ -49,6 +55,7 @@ open class ReportedResources<Resource: Sendable>: ResourceHandler<Resource>, @un
   {
     if slot < pool.slots, let id = lock.withLock({ ledger.identify(in: Int(slot), cancel: cancel) })
     {
+      expectsOverlap.store(true, ordering: .relaxed)
       return id
     }
     throw PoolError(

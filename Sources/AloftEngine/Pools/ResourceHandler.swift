@@ -33,7 +33,7 @@ open class ResourceHandler<Resource: Sendable>: PoolHandler, @unchecked Sendable
 
   override public final func check(_ slot: Int) {
     guard let pool else { return }
-    guard hasCheck, let resource = unsafe pool.places[slot] else {
+    guard hasCheck || pool.home.recalls.isBusy(slot), let resource = unsafe pool.places[slot] else {
       return pool.home.checked(slot, isSound: true)
     }
     attempt(.checking, in: slot, of: pool) { check(resource, in: slot, of: pool) }

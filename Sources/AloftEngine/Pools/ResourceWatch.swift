@@ -20,15 +20,28 @@ package final class ResourceWatch: Sendable {
   private let slot: Int
   /// The slot's generation before the resource's first lease.
   private let generation: UInt64
+  /// What holds unless `outstandingCount` says otherwise.
   package let answers: Atomic<Answers> = .init(.unknown)
+  /// How many of the resource's connections have an answer outstanding.
+  fileprivate let outstandingCount: Atomic<Int> = .init(0)
+  private let recallsWhileOutstanding: Bool
   private let check: Atomic<Check> = .init(.none)
 
   /// See `PoolStore.watch`.
-  init(_ slot: Int, of home: PoolCoordinator) {
+  init(_ slot: Int, of home: PoolCoordinator, recallsWhileOutstanding: Bool) {
+    self.recallsWhileOutstanding = recallsWhileOutstanding
     self.home = Locked(home)
     self.slot = slot
     generation = home.table.core.observe(slot).generation
     home.watches.set(self, for: slot)
+  }
+
+  /// One of the resource's connections has begun or ceased to have an answer outstanding.
+  package func noteOutstanding(_ isOutstanding: Bool) {
+    let count: Int = outstandingCount.add(isOutstanding ? 1 : -1, ordering: .releasing).newValue
+    assert(count >= 0, "a connection has ceased to be what it never was")
+    guard recallsWhileOutstanding else { return }
+    home.withLock { $0?.recalls.set(slot, .answer, outstandingCount.load(ordering: .relaxed) > 0) }
   }
 
   /// A message has arrived that nobody waits for. Evicts the resource, unless a borrower or a check
@@ -94,6 +107,8 @@ final class ResourceWatches: @unchecked Sendable {
 
   /// What the resource of a lease has last said.
   func answers(of lease: UInt64) -> ResourceWatch.Answers {
-    self[LeaseHandle(rawValue: lease).slot]?.answers.load(ordering: .acquiring) ?? .unknown
+    guard let watch = self[LeaseHandle(rawValue: lease).slot] else { return .unknown }
+    let isOutstanding: Bool = watch.outstandingCount.load(ordering: .acquiring) > 0
+    return isOutstanding ? .outstanding : watch.answers.load(ordering: .acquiring)
   }
 }
