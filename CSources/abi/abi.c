@@ -78,10 +78,11 @@ AT(aloft_statistics, struct_size, 0);
 AT(aloft_statistics, connections_open, 8);
 AT(aloft_statistics, timers_fired, 88);
 
-SIZE(aloft_shutdown_report, 72);
+SIZE(aloft_shutdown_report, 80);
 AT(aloft_shutdown_report, connections, 8);
 AT(aloft_shutdown_report, nodes, 48);
 AT(aloft_shutdown_report, node_messages, 64);
+AT(aloft_shutdown_report, holds, 72);
 
 SIZE(aloft_mailbox, 8);
 SIZE(aloft_mailbox_options, 32);

@@ -175,8 +175,8 @@ public final class Runtime: Sendable {
   ///
   /// 1. Listeners close, and ``isShuttingDown`` is true. While accepted connections aren't read,
   ///    mailboxes and workers handle and answer the messages that wait, and broadcasts are written.
-  /// 2. Accepted connections are told `draining`, and finish. Pools, opened connections, workers
-  ///    and sessions still serve them.
+  /// 2. Accepted connections are told `draining`, and finish, and holds are released. Pools, opened
+  ///    connections, workers and sessions still serve them.
   /// 3. Mailboxes handle what they have accepted, supervisors stop, and leases are returned.
   /// 4. The runtime's node stops. On a shared store it hands its slots over and leaves first.
   /// 5. Pools close, opened connections are told `draining`, and the loops end when the peers have

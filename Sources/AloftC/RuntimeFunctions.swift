@@ -109,6 +109,7 @@ extension aloft_shutdown_report {
     nodes = UInt64(report.nodes)
     calls = UInt64(report.calls)
     node_messages = UInt64(report.nodeMessages)
+    holds = UInt64(report.holds)
   }
 }
 

@@ -58,6 +58,9 @@ package final class EventLoop: @unchecked Sendable {
   /// Touched on the loop's thread only.
   package let workers = WorkerRoom()
   package let shutdown: LoopShutdown = .init()
+  let causes: Causes = .init()
+  /// Any thread. A runtime's holds are those of its first loop.
+  package let holds: ShutdownHolds = .init()
   /// Told on the loop that a mailbox's handler threw; the mailbox is suspended by then. Without it
   /// the mailbox ends. Set on the loop, or before it starts.
   package var onMailboxFailed: ((MailboxID, any Error) -> Void)?
@@ -143,6 +146,7 @@ package final class EventLoop: @unchecked Sendable {
     unsafe hot.pointee.answerPolling = AnswerPolling(window: options.answerPollMax)
     beginArena()
     shutdown.loop = self
+    causes.loop = self
     let address = unsafe UInt(bitPattern: Unmanaged.passUnretained(self).toOpaque())
     unsafe entry.pointee.receiver.store(address, ordering: .releasing)
   }

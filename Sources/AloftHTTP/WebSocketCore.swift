@@ -2,7 +2,7 @@ import Aloft
 import AloftHTTPCodec
 
 /// A connection that speaks WebSocket.
-final class WebSocketCore: ConnectionHandler, @unchecked Sendable {
+final class WebSocketCore: ConnectionHandler, ProtocolHandler, @unchecked Sendable {
   // @unchecked: what changes is touched on the connection's event loop alone.
   let connection: Connection
   let eventLoop: EventLoop

@@ -199,7 +199,7 @@ struct UnreadClientStories {
     scene.run(400)
     #expect(healthy.hasEnded)
     scene.on(scene.loop, run: 3_000) { if resumesLate { scene.loop.resumeMailbox(mailbox) } }
-    let lost: String = resumesLate ? "2 connections" : "1 connection, 1 message"
+    let lost: String = resumesLate ? "1 connection" : "1 connection, 1 message"
     #expect("\(ShutdownReport(of: scene.loops))" == "cut off \(lost)")
     scene.end()
   }

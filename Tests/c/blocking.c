@@ -127,22 +127,36 @@ static void read_to_end(int client) {
 }
 
 static job slow = JOB(0);
+static latch opened = LATCH_INIT(2);
 
-static void submit_slow(aloft_connection connection, void *context) {
-  (void)connection, (void)context;
-  submit(&slow);
+static void note_asker(aloft_connection connection, void *context) {
+  (void)context;
+  asker = connection;
+  latch_down(&opened);
 }
 
-// A client is closed before the limit. A later result may have been for it, which is reported.
+static void answer_late(int status, void *context) {
+  CHECK(aloft_write(asker, "!", 1) < 0);
+  done(status, context);
+}
+
+static void submit_slow(void *context) {
+  OK(aloft_blocking_run(runtime, 0, work, answer_late, context, NULL));
+}
+
+// Clients wait a few seconds only for work that they haven't caused. The report has the one that
+// misses its result.
 static void test_slow_work(void) {
   char address[ALOFT_ADDRESS_SIZE] = "127.0.0.1:0";
   aloft_shutdown_report report = {.struct_size = sizeof report};
   start(1);
-  listen_at(runtime, address, (aloft_callbacks){.on_open = submit_slow});
-  int client = dial_surely(address);
+  listen_at(runtime, address, (aloft_callbacks){.on_open = note_asker});
+  int clients[] = {dial_surely(address), dial_surely(address)};
+  latch_wait(&opened);
+  on_loop(runtime, 0, submit_slow, &slow);
   latch_wait(&slow.began);
   OK(aloft_runtime_shutdown(runtime, 100000, NULL, NULL));
-  read_to_end(client);
+  for (int i = 0; i < 2; i++) read_to_end(clients[i]);
   latch_down(&slow.gate);
   expect_end(&slow, 0, 1);
   OK(aloft_runtime_wait_for(runtime, ALOFT_NEVER, &report));

@@ -22,8 +22,8 @@ public protocol ConnectionHandler: AnyObject, Sendable {
   func readClosed(_ connection: Connection)
   /// There is room in the queue again, after a write returned `wouldBlock`.
   func writable(_ connection: Connection)
-  /// The runtime is shutting down. The default implementation reads no more, lets mailboxes handle
-  /// and answer what has been sent to them, and then calls `close`.
+  /// The runtime is shutting down. The default implementation reads no more, waits for mailboxes,
+  /// for the connection's work and for holds, and then calls `close`: see <doc:ShuttingDown>.
   func draining(_ connection: Connection)
   /// The connection has ended. The last call, and the only one for a failed attempt to connect.
   /// Its names are free already. New connections wait for this call if it is late, so a client that
@@ -50,9 +50,12 @@ extension Connection {
   }
 }
 
+/// A handler of Aloft's own, which serves a protocol for the program's handlers or tasks.
+package protocol ProtocolHandler {}
+
 /// A handler whose protocol can tell a peer to send no more requests. A shutdown has it do so at
 /// once, whereas other connections aren't read until they are told `draining`.
-package protocol RequestRefusing {
+package protocol RequestRefusing: ProtocolHandler {
   /// The answer that is under way goes on.
   func refuseFurtherRequests(on connection: Connection)
 }
@@ -67,6 +70,7 @@ package final class HandlerAdapter<Handler: ConnectionHandler>: AloftEngine.Conn
   package init(_ handler: Handler, settings: ConnectionSettings) {
     self.handler = handler
     super.init(settings: settings)
+    isProgram = !(handler is any ProtocolHandler)
   }
 
   package override func opened(_ id: ConnectionID) { handler.opened(Connection(id)) }

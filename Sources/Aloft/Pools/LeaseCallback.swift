@@ -26,7 +26,10 @@ extension Pool {
   ) {
     let position = store.position()
     let lease = store.tryTake(position)
-    if lease != 0 { return body(.success(Lease(store, lease, isLoops: position >= 0))) }
+    if lease != 0 {
+      if position >= 0 { store.noteRequester(of: lease) }
+      return body(.success(Lease(store, lease, isLoops: position >= 0)))
+    }
     do throws(PoolError) {
       // The store lives as long as there is anything to be granted.
       let store = unsafe Unmanaged.passUnretained(store)

@@ -19,6 +19,7 @@ final class CallbackHandler: ConnectionHandler, @unchecked Sendable {
       try settings.useCustomFraming(max: given.or(1 << 20), named: "frame_length")
     }
     super.init(settings: settings)
+    isProgram = true
   }
 
   override func opened(_ id: ConnectionID) {

@@ -15,6 +15,10 @@ open class ConnectionHandler: @unchecked Sendable {
   /// need them, so a shutdown ends them last. Set before the handler is anybody's.
   package final var isInternal: Bool = false
 
+  /// Its calls are the program's own callbacks, so the loop sees what they send and begin. Those of
+  /// other handlers may leave that to tasks. Set before the handler is anybody's.
+  package final var isProgram: Bool = false
+
   public init(settings: ConnectionSettings) { self.settings = settings }
 
   /// Accepted, or connected.

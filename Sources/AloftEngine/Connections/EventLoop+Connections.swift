@@ -378,6 +378,8 @@ extension EventLoop {
         unsafe handler._withUnsafeGuaranteedRef { $0.closed(name, reason) }
       }
     }
+    causes.connectionEnded(slot)
+    if isShuttingDown { shutdown.drain.connectionEnded(name) }
     if unsafe state.pointee.flags.contains(.secured) {
       unsafe hot.pointee.secure.remove(slot)
       _ = unsafe hot.pointee.secure.waiting.take(name)

@@ -33,7 +33,12 @@ extension EventLoop {
   ) {
     guard let handler = unsafe state.pointee.handler else { return }
     activity.begin(unsafe LoopCall(.received, slot, state))
-    defer { activity.end() }
+    let wasPlain: Bool = activity.isPlain
+    activity.setPlain(unsafe wasPlain && state.pointee.hasSent)
+    defer {
+      activity.setPlain(wasPlain)
+      activity.end()
+    }
     unsafe handler._withUnsafeGuaranteedRef {
       if case .none = $0.settings.framing {
         unsafe $0.received(id(slot, state.pointee.generation), bytes)

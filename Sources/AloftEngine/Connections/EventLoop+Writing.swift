@@ -160,13 +160,13 @@ extension EventLoop {
         return
       }
       unsafe tail.pointee.next = UInt32(truncatingIfNeeded: hot.pointee.batch.count)
-      unsafe state.pointee.tail = UInt32(truncatingIfNeeded: hot.pointee.batch.count)
+      unsafe state.pointee.tail = UInt16(truncatingIfNeeded: hot.pointee.batch.count)
       unsafe append(Operation(.segment, slot: slot, data: start, length: length))
     } else {
       unsafe state.pointee.activity = UInt32(truncatingIfNeeded: hot.pointee.tick)
       unsafe state.pointee.batch = unsafe hot.pointee.batchNumber
       unsafe state.pointee.pending = length
-      unsafe state.pointee.tail = UInt32(truncatingIfNeeded: hot.pointee.batch.count)
+      unsafe state.pointee.tail = UInt16(truncatingIfNeeded: hot.pointee.batch.count)
       unsafe append(Operation(.write, slot: slot, data: start, length: length))
     }
     if unsafe hot.pointee.batch.count >= OperationBatch.submittedAt { submit() }

@@ -23,6 +23,7 @@ package final class BlockingJobs {
   private struct Job {
     let completion: (Outcome) -> Void
     let timer: TimerID?
+    var work: CausedWork? = .begin()
     /// Nobody waits for its result any more.
     var isAbandoned: Bool = false
   }
@@ -104,6 +105,7 @@ package final class BlockingJobs {
   @discardableResult
   package func abandon(_ id: ID) -> Bool {
     jobs[id]?.isAbandoned = true
+    jobs[id]?.work = nil
     return cancel(id)
   }
 
@@ -127,7 +129,9 @@ package final class BlockingJobs {
     guard let job: Job = jobs.removeValue(forKey: id) else { return }
     guard loop.isRunning else { return job.completion(.closed) }
     if let timer: TimerID = job.timer { loop.cancelTimer(timer) }
-    loop.activity.during(LoopCall(.blockingResult)) { job.completion(outcome) }
+    loop.activity.during(LoopCall(.blockingResult)) {
+      CausedWork.finish(job.work) { job.completion(outcome) }
+    }
   }
 
   private func refusal(_ errno: Int32) -> AloftError {

@@ -56,6 +56,8 @@ final class PoolRoster: @unchecked Sendable {
   /// The caller holds the pool.
   func remove(_ pool: PoolCoordinator) { lock.withLock { entries.removeAll { $0.pool === pool } } }
 
+  var all: [PoolCoordinator] { lock.withLock { entries.map(\.pool) } }
+
   func name(of number: Int) -> String? {
     lock.withLock { entries.first { $0.pool.number == number }?.pool.name }
   }

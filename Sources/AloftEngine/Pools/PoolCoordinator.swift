@@ -55,6 +55,7 @@ package final class PoolCoordinator: @unchecked Sendable {
   let recalls: SlotRecalls
   let watches: ResourceWatches = .init()
   let boundLeases: BoundLeases
+  let requesters: LeaseRequesters
   var timer: TimerID?
   var random: SplitMix64
   var whenDrained: [(endsWithLoop: Bool, then: () -> Void)] = []
@@ -81,6 +82,7 @@ package final class PoolCoordinator: @unchecked Sendable {
     self.number = number
     self.slots = slots
     boundLeases = BoundLeases(slots: slots)
+    requesters = LeaseRequesters(slots: slots)
     self.loop = loop
     self.handler = handler
     loops = loop.siblings.isEmpty ? [loop] : loop.siblings

@@ -59,7 +59,10 @@ extension EventLoop: SecureSink {
       unsafe state.pointee.flags.contains(.secured),
       unsafe !state.pointee.flags.contains(.sealed),
       unsafe !state.pointee.flags.contains(.ending), let handler = unsafe state.pointee.handler
-    else { return .closed }
+    else {
+      if isShuttingDown { shutdown.drain.noteRefusedWrite(to: id) }
+      return .closed
+    }
     let limit = unsafe Int(handler._withUnsafeGuaranteedRef { $0.settings.queuedMax })
     let count = bytes.count + (asFrame ? 4 : 0)
     if queuedBytes(id) + count > limit {

@@ -11,6 +11,8 @@ final class ConnectionDrain {
   private var held: [ConnectionID] = []
   /// From the clients' `draining` until the held ones close.
   private var isHolding: Bool = false
+  /// Those that were told before the mailboxes' answers.
+  private var toldEarly: Set<ConnectionID> = []
   /// Those whose tasks are about to have them held.
   private var expected: Set<ConnectionID> = []
   /// Those of them whose tasks did so when they were no longer waited for.
@@ -21,6 +23,11 @@ final class ConnectionDrain {
   private var counted: Set<ConnectionID> = []
   /// The held ones that the shutdown has closed.
   private var released: Set<ConnectionID> = []
+  /// The held ones for which a mailbox may have had an answer.
+  private var addressed: Set<ConnectionID> = []
+  /// The held ones whose work went on when the last round of answers began, and their leases.
+  private var working: [ConnectionID] = []
+  private var leases: [ConnectionID: [RequestLease]] = [:]
   /// A client that takes none of its output for so long doesn't hold up the others.
   var stuckAfterMs: UInt64 = .max
 
@@ -42,18 +49,52 @@ final class ConnectionDrain {
 
   func countPresumedAnswered() -> PresumedAnswered {
     PresumedAnswered(
-      all: released.union(late).subtracting(counted).count, late: late.subtracting(counted).count)
+      all: released.intersection(addressed).union(late).subtracting(counted).count,
+      late: late.subtracting(counted).count)
   }
+
+  func heldWithWork() -> [ConnectionID] {
+    held.filter { loop.causes.hasUnfinished($0) && loop.isOpen($0) }
+  }
+
+  func leasesOfHeld() -> [RequestLease] {
+    let all: [RequestLease] = RequestLease.all(on: loop)
+    if all.isEmpty { return [] }
+    let clients: Set<ConnectionID> = Set(all.map(\.client)).intersection(held)
+    return all.filter { clients.contains($0.client) && loop.isOpen($0.client) }
+  }
+
+  /// Before a round of answers. What finishes after the last one has begun may answer too late.
+  func noteUnfinishedWork() {
+    working = heldWithWork()
+    leases = Dictionary(grouping: leasesOfHeld(), by: \.client)
+  }
+
+  /// After its `closed`, in which a program returns the leases that last as long as a connection.
+  func connectionEnded(_ id: ConnectionID) {
+    if released.contains(id), leases[id]?.contains(where: \.isLent) == true { count(id) }
+  }
+
+  /// The leases hold their pools, and those the loop.
+  func loopEnds() { leases = [:] }
 
   /// Has the clients send no more requests, while those that they have sent are answered.
   func stopRequests() {
-    callOpen(.clients) { [self] id, handler in if !handler.willDrain(id) { pause(id) } }
+    callOpen(.clients) { [self] id, handler in
+      if handler.isProgram, !mayBeAnswered(id) {
+        toldEarly.insert(id)
+        loop.activity.during(LoopCall(.draining, id.rawValue)) { handler.draining(id) }
+      } else if !handler.willDrain(id) {
+        pause(id)
+      }
+    }
   }
 
   /// Who is still connecting is asked when it opens.
   func tell(_ scope: OpenConnections.Scope) {
     isHolding = scope == .clients
     callOpen(scope) { [self] id, handler in
+      if scope == .clients, toldEarly.contains(id) { return }
       loop.activity.during(LoopCall(.draining, id.rawValue)) { handler.draining(id) }
       guard held.last != id, paused.contains(id) else { return }
       paused.remove(id)
@@ -63,9 +104,9 @@ final class ConnectionDrain {
 
   /// Closes it at once unless it is a client, and those are being held.
   func hold(_ id: ConnectionID) {
-    guard isHolding, loop.isOpen(id), unsafe loop.find(id)?.pointee.isClient == true else {
-      return loop.close(id)
-    }
+    guard isHolding || toldEarly.contains(id), loop.isOpen(id),
+      unsafe loop.find(id)?.pointee.isClient == true
+    else { return loop.close(id) }
     pause(id)
     expected.remove(id)
     held.append(id)
@@ -88,6 +129,7 @@ final class ConnectionDrain {
         unsafe !state.pointee.flags.contains(.sealed)
       else { return }
       leaving.insert(id)
+      addressed.insert(id)
       loop.departed.insert(id)
       loop.seal(id)
       unsafe loop.releaseNames(id.slot, state)
@@ -105,6 +147,11 @@ final class ConnectionDrain {
   /// No broadcast may follow a post that the seal has kept out.
   func noteRefusedPost(to id: ConnectionID) { leaving.remove(id) }
 
+  func noteRefusedWrite(to id: ConnectionID) {
+    guard released.contains(id) else { return }
+    if leases[id] == nil { addressed.insert(id) } else { count(id) }
+  }
+
   /// Whether the report has it, so that its output needn't be counted again.
   func isCounted(_ id: ConnectionID) -> Bool { counted.contains(id) }
 
@@ -113,8 +160,10 @@ final class ConnectionDrain {
     // Behind the calls of `draining` that the time limit has overtaken.
     loop.callEach([areAnswered]) { [self] loop, areAnswered in
       released = Set(held.filter(loop.isOpen))
-      if !areAnswered { for id in released { count(id) } }
+      addressed.formUnion(released.lazy.filter(mayBeAnswered))
+      for id in areAnswered ? released.intersection(working) : released { count(id) }
       isHolding = false
+      toldEarly = []
       loop.callEach(held) { $0.close($1) }
       held = []
       paused = []
@@ -134,6 +183,10 @@ final class ConnectionDrain {
   func count(_ id: ConnectionID) {
     let isNew: Bool = counted.insert(id).inserted
     if isNew { loop.shutdown.noteCutOff(\.connections) }
+  }
+
+  private func mayBeAnswered(_ id: ConnectionID) -> Bool {
+    unsafe loop.causes.hasSent(id) || loop.find(id)?.pointee.flags.contains(.named) == true
   }
 
   private func isStuck(_ id: ConnectionID) -> Bool {

@@ -7,7 +7,7 @@ import AloftSystem
 final class LeaseBacklog: AcceptedWork {
   /// A program may keep a lease for all its life. So a pool isn't waited for once it has lent
   /// nothing for this time, and got nothing back.
-  private static let stallMsMax: UInt64 = 10_000
+  static let stallMsMax: UInt64 = 10_000
 
   private final class Mark {
     let pool: PoolCoordinator
@@ -70,10 +70,11 @@ extension EventLoop {
   var homePools: [PoolCoordinator] { unsafe hot.pointee.pools.compactMap(\.home) }
 }
 
-/// What a shutdown asks of a pool, on its home's thread.
+/// What a shutdown asks of a pool.
 extension PoolCoordinator {
-  /// A lease that is bound to a borrower lasts as long as that does, and is no work under way.
-  fileprivate var unboundLeases: [LeaseHandle] {
+  /// Any thread. A lease that is bound to a borrower lasts as long as that does, and is no work
+  /// under way.
+  var unboundLeases: [LeaseHandle] {
     (0..<slots).compactMap { slot in
       let seen = table.core.observe(slot)
       let lease = LeaseHandle(pool: number, slot: slot, generation: seen.generation)
@@ -81,6 +82,7 @@ extension PoolCoordinator {
     }
   }
 
+  /// On the home's thread.
   var hasResourcesToClose: Bool {
     let statistics: PoolStatistics = statistics()
     access.lock.lock()

@@ -13,12 +13,17 @@ package final class LoopShutdown {
   private(set) var hasEndedInTime: Bool = false
   /// Any thread may read it once the loop has ended.
   private(set) var lateAnswers: LateAnswers = .init()
+  /// Until when worker processes are listened to. One that never falls silent leaves the rest of
+  /// the shutdown a tenth of the limit.
+  private(set) var lastWordsMs: UInt64 = 0
   private var cutOff = ShutdownReport()
   private var phase: ShutdownPhase?
   /// What the present phase waits for.
   private var account: WorkAccount?
   /// How long the present phase may last beyond the time limit.
   private var patienceMs: UInt64 = 0
+  /// For how long the stop signals of worker processes may still be delayed, in all.
+  private var signalDelayMs: UInt64 = 0
   /// The time from which the limits of workers count.
   private var workersSinceMs: UInt64 = 0
   /// How long the phases of answers have taken.
@@ -77,6 +82,16 @@ package final class LoopShutdown {
   /// An async worker was interrupted, which counts once the requests have had their time.
   func noteCancelledWork() { if cancelsTasks { noteCutOff(\.tasks) } }
 
+  /// Returns for how long a process's stop signal may wait. That isn't taken off the time that the
+  /// process has afterwards.
+  func allowSignalDelay(_ wantedMs: UInt64) -> UInt64 {
+    guard phase == .workers else { return wantedMs }
+    let allowedMs: UInt64 = min(wantedMs, signalDelayMs)
+    signalDelayMs -= allowedMs
+    patienceMs = min(patienceMs, .max / 2) + allowedMs
+    return allowedMs
+  }
+
   // MARK: Phases
 
   func begin(_ phase: ShutdownPhase, _ time: ShutdownTime) {
@@ -106,6 +121,7 @@ package final class LoopShutdown {
     case .listeners:
       loop.driver.keepLingering()
       loop.blockingJobs.shutdownBegan(limitMs: time.limitMs)
+      lastWordsMs = loop.nowMs + min(time.leftMs.saturatingMinus(time.limitMs / 10), .max / 2)
     case .pause:
       loop.closeListeners { !$0.isInternal }
       drain.stopRequests()
@@ -114,6 +130,7 @@ package final class LoopShutdown {
       drain.tell(.clients)
     case .lastAnswers:
       drain.stuckAfterMs = time.limitMs / 2
+      drain.noteUnfinishedWork()
     case .names:
       drain.releaseNamesOfHeld()
     case .requests:
@@ -122,9 +139,10 @@ package final class LoopShutdown {
       cancelTasks()
       for id in OpenConnections.list(.clients, of: loop) { drain.cutOff(id) }
     case .workers:
-      for supervisor in Array(loop.workers.supervisors.values) { supervisor.shutDown() }
       // However long the requests took, a process gets the whole limit before it is killed.
-      if !loop.workers.processes.isEmpty { patienceMs = time.limitMs }
+      patienceMs = time.limitMs
+      signalDelayMs = time.limitMs
+      for supervisor in Array(loop.workers.supervisors.values) { supervisor.shutDown() }
     case .nodes:
       // A shutdown without time is as abrupt for a node as the end of its process.
       if time.limitMs > 0 { patienceMs = node?.depart(within: time.leftMs) ?? 0 }
@@ -179,12 +197,14 @@ package final class LoopShutdown {
   func loopEnds() {
     account = nil
     lateAnswers.loopEnds(loop, with: drain.countPresumedAnswered())
+    drain.loopEnds()
     hasEndedInTime = phase == .lastMessages && !loop.isOverdue
     if discardedBefore == nil { discardedBefore = discarded }
     cancelTasks()
     // An overdue shutdown has left that phase out, and no thread may add to a finished report.
     loop.refuseMessages()
     WorkAccount.close(on: loop)
+    noteCutOff(\.holds, loop.holds.close())
     loop.overdueMs.store(0, ordering: .relaxed)
     node.take()?.loopEnds()
   }

@@ -70,7 +70,7 @@ final class MailboxBacklog: AnsweringWork {
 
   func countOwedAnswers() -> UInt64 {
     marks.reduce(0) { count, mark in
-      // A process answers later than its mailbox passes a message on: see `ProcessAnswers`.
+      // Nothing says whether a process answers a message.
       guard let state = unsafe loop.findMailbox(mark.mailbox),
         unsafe !(state.pointee.handler?.takeUnretainedValue() is ProcessWorker)
       else { return count }

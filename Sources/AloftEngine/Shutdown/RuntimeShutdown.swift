@@ -4,7 +4,7 @@ import Synchronization
 
 /// Leads a runtime's loops through the phases of a shutdown, and then ends them.
 ///
-/// It asks the loops in rounds, so nothing is counted while the runtime serves. Only jobs and a
+/// It asks the loops in rounds, so little is counted while the runtime serves. Only jobs and a
 /// timer of the loops retain it: if they are stopped meanwhile, it is released.
 package final class RuntimeShutdown: @unchecked Sendable {
   // @unchecked: what changes is touched on the first loop alone.

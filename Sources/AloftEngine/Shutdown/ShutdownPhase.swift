@@ -5,13 +5,15 @@
 enum ShutdownPhase: Comparable, Sendable {
   /// Listeners refuse new connections, and accept those that the kernel has queued.
   case listeners
-  /// Listeners are closed. Accepted connections aren't read, or refuse further requests.
+  /// Listeners are closed. Accepted connections aren't read, or refuse further requests. Those that
+  /// no mailbox can answer are told `draining` now.
   case pause
   /// Mailboxes handle what waits, and may answer those connections.
   case answers
-  /// Accepted connections are told `draining`. Those that would only close are held, still unread.
+  /// The others are told. Those that would only close are held, still unread, and the work that
+  /// they have caused finishes.
   case draining
-  /// As `answers`, for the held connections, and with more patience.
+  /// As `answers`, for the held connections, and with more patience. Holds are released.
   case lastAnswers
   /// Held connections leave their names and groups, so that nothing more is accepted for them.
   case names
@@ -58,14 +60,15 @@ enum ShutdownPhase: Comparable, Sendable {
     switch self {
     case .listeners: [.arrivals]
     case .answers: [.promptMessages, .processAnswers]
-    case .pause, .draining: [.undecided]
-    case .lastAnswers: [.messages, .processAnswers, .blockingResults]
+    case .pause: [.undecided]
+    case .draining: [.undecided, .causedWork]
+    case .lastAnswers: [.messages, .processAnswers, .blockingResults, .holds]
     case .names, .refusal: []
-    case .requests: [.clients, .tasks, .calls]
+    case .requests: [.clients, .tasks, .calls, .holds]
     case .cancellation: [.clients, .tasks]
     case .remoteMessages: [.remoteMessages]
-    case .messages, .lateMessages: [.messages, .blockingResults]
-    case .lastMessages: [.messages, .blockingWork]
+    case .messages, .lateMessages: [.messages, .blockingResults, .holds]
+    case .lastMessages: [.messages, .blockingWork, .holds]
     case .workers: [.supervisors, .closingMailboxes]
     case .leases: [.leases]
     case .nodes: [.node]

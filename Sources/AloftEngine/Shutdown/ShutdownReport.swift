@@ -17,13 +17,15 @@ public struct ShutdownReport: Hashable, Sendable, CustomStringConvertible {
   public package(set) var calls: Int = 0
   /// Accepted messages for other nodes that may not have arrived.
   public package(set) var nodeMessages: Int = 0
+  /// Holds of the program's that hadn't been released.
+  public package(set) var holds: Int = 0
 
   /// Each kind of work, with its noun.
   private static var kinds: [(kind: WorkKind, noun: String)] {
     [
       (\.connections, "connection"), (\.tasks, "task"), (\.messages, "message"),
       (\.leases, "lease"), (\.supervisors, "supervisor"), (\.nodes, "node"), (\.calls, "call"),
-      (\.nodeMessages, "node message"),
+      (\.nodeMessages, "node message"), (\.holds, "hold"),
     ]
   }
 

@@ -6,6 +6,10 @@ struct WorkAccount {
     case arrivals
     /// Accepted connections that have yet to be told of the shutdown, or to be held.
     case undecided
+    /// What the callbacks of held connections have begun.
+    case causedWork
+    /// The program's holds, also those that it takes later.
+    case holds
     /// The connections that the program's listeners have accepted.
     case clients
     /// All connections, with their queued output.
@@ -22,7 +26,7 @@ struct WorkAccount {
     case messages
     /// The same without waiting for an async worker that makes no progress.
     case promptMessages
-    /// What worker processes have been given and haven't answered.
+    /// What worker processes may still answer.
     case processAnswers
     /// The mailboxes that were closed with `drain`.
     case closingMailboxes
@@ -45,8 +49,9 @@ struct WorkAccount {
       case .supervisors: \.supervisors
       case .leases: \.leases
       case .node: \.nodes
-      case .arrivals, .undecided, .clients, .tasks, .calls, .remoteMessages, .messages,
-        .promptMessages, .processAnswers, .closingMailboxes, .blockingResults, .resources:
+      case .arrivals, .undecided, .causedWork, .holds, .clients, .tasks, .calls, .remoteMessages,
+        .messages, .promptMessages, .processAnswers, .closingMailboxes, .blockingResults,
+        .resources:
         nil
       }
     }
@@ -80,6 +85,8 @@ struct WorkAccount {
     return switch part {
     case .arrivals: ListenerQuiescence(loop)
     case .undecided: CountedWork { loop.shutdown.drain.countUndecided() }
+    case .causedWork: HeldClientsWork(loop)
+    case .holds: CountedWork { loop.holds.count }
     case .clients: OpenConnections(.clients, of: loop)
     case .connections: OpenConnections(.all, of: loop)
     case .lingering: LingeringOutput(loop)

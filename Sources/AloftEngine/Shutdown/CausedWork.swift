@@ -1,0 +1,125 @@
+import Synchronization
+
+/// One operation that a client's callback has begun, until the operation's own callback has
+/// returned. What that callback begins is the client's work, too. A shutdown keeps the client open
+/// for it.
+///
+/// Any thread may have it, one at a time. Releasing it ends it.
+package final class CausedWork: @unchecked Sendable {
+  // @unchecked: handed on with its operation.
+  private var cause: Cause?
+
+  fileprivate init(_ cause: Cause) {
+    self.cause = cause
+    cause.client.unfinished.add(1, ordering: .sequentiallyConsistent)
+  }
+
+  deinit { cause?.client.unfinished.subtract(1, ordering: .sequentiallyConsistent) }
+
+  /// Any thread: nil unless it is a loop's, in a callback that works for a client.
+  package static func begin() -> CausedWork? {
+    unsafe EventLoop.unretainedCurrent?._withUnsafeGuaranteedRef {
+      $0.activity.call.isTask ? nil : $0.causes.present().map(CausedWork.init)
+    }
+  }
+
+  /// Calls the operation's callback, on any thread. Nil stands for an operation of nobody's, whose
+  /// callback may run within that of a client.
+  package static func finish(_ work: CausedWork?, _ callback: () -> Void) {
+    let cause: Cause? = work?.cause.take()
+    if let loop: EventLoop = EventLoop.current {
+      loop.causes.during(cause, callback)
+    } else {
+      callback()
+    }
+    cause?.client.unfinished.subtract(1, ordering: .sequentiallyConsistent)
+  }
+}
+
+/// The client for which a callback works.
+private struct Cause {
+  let client: ClientWork
+  /// The client's input began it, and not its opening, a timer or room in its queue.
+  let isRequest: Bool
+}
+
+/// What is known of one client's work on all loops.
+private final class ClientWork: Sendable {
+  let id: ConnectionID
+  let unfinished: Atomic<Int> = .init(0)
+  let hasSent: Atomic<Bool> = .init(false)
+
+  init(_ id: ConnectionID) { self.id = id }
+}
+
+/// Knows for which client a loop's present callback works. Used on the loop's thread only.
+///
+/// Only callbacks pass a cause on. A task, a timer or a message may serve anybody, and would make
+/// endless work a client's.
+final class Causes {
+  unowned var loop: EventLoop!
+  /// By slot, for the clients of this loop that have begun any.
+  private var clients: [ClientWork?] = []
+  /// It holds for that call of the program alone, and not for others within it.
+  private var inherited: (cause: Cause, call: LoopCall)?
+
+  /// The client whose input the present callback serves.
+  var requester: ConnectionID? {
+    if let cause: Cause = inheritedCause { return cause.isRequest ? cause.client.id : nil }
+    let call: LoopCall = loop.activity.call
+    return call.isInput ? call.connection(on: loop.number) : nil
+  }
+
+  func hasUnfinished(_ id: ConnectionID) -> Bool {
+    work(of: id).map { $0.unfinished.load(ordering: .sequentiallyConsistent) > 0 } ?? false
+  }
+
+  /// Whether a callback has sent to a mailbox for it, which may then answer it.
+  func hasSent(_ id: ConnectionID) -> Bool {
+    unsafe loop.find(id)?.pointee.hasSent == true
+      || work(of: id)?.hasSent.load(ordering: .relaxed) == true
+  }
+
+  /// For a send while `LoopActivity.isPlain` is false.
+  func noteSend() {
+    if let cause: Cause = inheritedCause {
+      cause.client.hasSent.store(true, ordering: .relaxed)
+    } else if let id: ConnectionID = loop.activity.call.connection(on: loop.number) {
+      unsafe loop.find(id)?.pointee.hasSent = true
+    }
+  }
+
+  func connectionEnded(_ slot: UInt32) { if slot < clients.count { clients[Int(slot)] = nil } }
+
+  fileprivate func present() -> Cause? {
+    if let cause: Cause = inheritedCause { return cause }
+    let call: LoopCall = loop.activity.call
+    guard let id: ConnectionID = call.connection(on: loop.number) else { return nil }
+    if let known: ClientWork = work(of: id) { return Cause(client: known, isRequest: call.isInput) }
+    guard unsafe loop.find(id)?.pointee.isClient == true, loop.handler(of: id)?.isProgram == true
+    else { return nil }
+    let client = ClientWork(id)
+    let missing: Int = Int(id.slot) + 1 - clients.count
+    if missing > 0 { clients += repeatElement(nil, count: missing) }
+    clients[Int(id.slot)] = client
+    return Cause(client: client, isRequest: call.isInput)
+  }
+
+  fileprivate func during(_ cause: Cause?, _ callback: () -> Void) {
+    let outer: (cause: Cause, call: LoopCall)? = inherited
+    let call: LoopCall = loop.activity.call
+    inherited = cause.map { ($0, call) }
+    loop.activity.during(call, callback)
+    inherited = outer
+  }
+
+  private var inheritedCause: Cause? {
+    guard let inherited, inherited.call == loop.activity.call else { return nil }
+    return inherited.cause
+  }
+
+  private func work(of id: ConnectionID) -> ClientWork? {
+    guard id.slot < clients.count, let work: ClientWork = clients[Int(id.slot)] else { return nil }
+    return work.id == id ? work : nil
+  }
+}

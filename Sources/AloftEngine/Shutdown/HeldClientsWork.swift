@@ -1,0 +1,18 @@
+/// The work that a loop's held clients have caused, and the leases of their requests.
+final class HeldClientsWork: AcceptedWork {
+  private unowned let loop: EventLoop
+  /// The leases that were out at the last look, and since when.
+  private var leases: (lent: [UInt64], sinceMs: UInt64) = ([], 0)
+
+  init(_ loop: EventLoop) { self.loop = loop }
+
+  func countUnfinished() -> Int { loop.shutdown.drain.heldWithWork().count }
+
+  func isAwaited() -> Bool {
+    // In this order, because a callback takes its lease before its own work ends.
+    if countUnfinished() > 0 { return true }
+    let lent: [UInt64] = loop.shutdown.drain.leasesOfHeld().map(\.lease.rawValue)
+    if lent != leases.lent { leases = (lent, loop.nowMs) }
+    return !lent.isEmpty && loop.nowMs < leases.sinceMs + LeaseBacklog.stallMsMax
+  }
+}

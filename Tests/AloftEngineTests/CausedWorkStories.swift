@@ -1,0 +1,211 @@
+import AloftAtomics
+import AloftEngine
+import AloftPool
+import AloftQueue
+import AloftRegistry
+import AloftSim
+import Testing
+
+/// What a shutdown knows of its clients' work, and the program's holds, in virtual time.
+struct CausedWorkStories {
+  private final class Borrower: PoolWaiter, @unchecked Sendable {
+    // @unchecked: a simulated world has one thread.
+    private let body: (LeaseHandle) -> Void
+
+    init(_ body: @escaping (LeaseHandle) -> Void) { self.body = body }
+
+    override func granted(_ lease: UInt64) { body(LeaseHandle(rawValue: lease)) }
+  }
+
+  private let scene: Scene
+  private let server: Script
+  private let things: PoolEndStories.Things = .init()
+
+  private var report: String { "\(ShutdownReport(of: scene.loops))" }
+
+  init() throws {
+    scene = try Scene(loops: 2)
+    server = Script(scene.loop)
+    server.isProgram = true
+    server.onDraining = scene.loop.shutdown.closeWhenAnswered
+    scene.listen(server)
+  }
+
+  private func connect(asks: Bool) -> SimPeer {
+    let client: SimPeer = scene.world.connectPeer(to: scene.address)
+    if asks { client.send([1]) }
+    scene.run(5)
+    return client
+  }
+
+  /// Returns the milliseconds until all loops have ended.
+  @discardableResult
+  private func shutDown(within limit: UInt64) -> Double {
+    let began: Double = scene.world.milliseconds
+    scene.world.perform(on: scene.loop) { RuntimeShutdown.begin(scene.loops, within: limit) }
+    #expect(scene.world.run(milliseconds: 100_000) { scene.hasEnded })
+    return scene.world.milliseconds - began
+  }
+
+  private func answer(_ client: ConnectionID) {
+    let block: MessageBlock = Message.carrying(1).take()
+    if EventLoop.post(block, to: client) != .accepted { MessageBlock.release(block) }
+  }
+
+  /// Operations of 100 ms, each of which ends on the other loop and begins the next.
+  private func chain(_ count: Int, then end: @escaping () -> Void = {}) {
+    guard count > 0 else { return end() }
+    let work: CausedWork? = .begin()
+    scene.world.after(nanoseconds: 100_000_000) {
+      guard !scene.hasEnded else { return }
+      scene.world.perform(on: scene.loops[count % 2]) {
+        CausedWork.finish(work) { chain(count - 1, then: end) }
+      }
+    }
+  }
+
+  /// A pool of one on the second loop.
+  private func startPool() throws -> PoolCoordinator {
+    let home: PoolCoordinator = try PoolCoordinator(
+      on: scene.loops[1], limits: PoolOptions(size: 1).limits(), slots: 1, share: 0,
+      handler: things)
+    things.home = home
+    scene.on(scene.loops[1]) { home.start() }
+    return home
+  }
+
+  @Test("A client stays open for its chain of operations, and endless ones of nobody's don't count")
+  func causedChain() {
+    server.onReceived = { id, _ in chain(30) { answer(id) } }
+    scene.on(scene.loop) { chain(.max) }
+    let client: SimPeer = connect(asks: true)
+    #expect((2_900..<3_100).contains(shutDown(within: 60_000)))
+    #expect(client.received.count == 8 && report == "cut off nothing")
+    scene.end()
+  }
+
+  @Test("A client's endless work gets half of the limit, and only that client is reported")
+  func endlessChain() {
+    server.onReceived = { _, _ in chain(.max) }
+    let clients: [SimPeer] = [connect(asks: true), connect(asks: false)]
+    #expect((4_000..<4_100).contains(shutDown(within: 8_000)))
+    #expect(clients.allSatisfy(\.hasEnded) && report == "cut off 1 connection")
+    scene.end()
+  }
+
+  @Test("Work isn't waited for once its client has gone")
+  func clientHasGone() {
+    server.onReceived = { id, _ in
+      chain(.max)
+      scene.loop.close(id)
+    }
+    _ = (connect(asks: true), connect(asks: false))
+    #expect(shutDown(within: 60_000) < 100 && report == "cut off nothing")
+    scene.end()
+  }
+
+  @Test("Requests that wait for a lease, or hold one, are answered or reported")
+  func leases() throws {
+    for limit in stride(from: UInt64(100), through: 2_500, by: 150) {
+      let story: Self = try Self()
+      let pool: PoolCoordinator = try story.startPool()
+      story.server.onReceived = { id, _ in
+        let borrower = Borrower { lease in
+          _ = pool.loop.startTimer(afterMilliseconds: 100) {
+            story.answer(id)
+            _ = pool.giveBack(lease)
+          }
+        }
+        pool.wait(borrower, timeout: 0)
+      }
+      let clients: [SimPeer] = (0..<10).map { _ in story.connect(asks: true) }
+      story.shutDown(within: limit)
+      let unanswered: Int = clients.count(where: \.received.isEmpty)
+      #expect(ShutdownReport(of: story.scene.loops).connections == unanswered, "\(limit) ms")
+      #expect((unanswered == 0) == (limit >= 1_900), "\(limit) ms")
+      story.server.onReceived = { _, _ in }
+      story.scene.end()
+    }
+    scene.end()
+  }
+
+  enum LifeLease: CaseIterable { case atOpening, bound, atRequest }
+
+  @Test("A lease for a connection's life isn't reported", arguments: LifeLease.allCases)
+  func leaseForLife(kind: LifeLease) throws {
+    let pool: PoolCoordinator = try startPool()
+    var held: LeaseHandle?
+    func borrow(for id: ConnectionID) {
+      let borrower = Borrower { lease in
+        held = lease
+        if kind == .bound { _ = pool.bind(lease, to: .connection(id)) }
+      }
+      pool.wait(borrower, timeout: 0)
+    }
+    server.onOpened = { if kind == .atOpening { borrow(for: $0) } }
+    server.onReceived = { id, _ in if kind != .atOpening { borrow(for: id) } }
+    server.onClosed = { _, _ in _ = held.map { pool.giveBack($0) } }
+    _ = connect(asks: true)
+    let waited: Double = shutDown(within: 60_000) - (kind == .atRequest ? 10_000 : 0)
+    #expect(held != nil && (0..<100).contains(waited) && report == "cut off nothing")
+    scene.end()
+  }
+
+  @Test("Holds keep a client open, also those that are taken during the shutdown")
+  func holds() throws {
+    let client: SimPeer = connect(asks: false)
+    let holds: ShutdownHolds = scene.loop.holds
+    func renew(_ count: Int) {
+      #expect(throws: Never.self) { try holds.take() }
+      _ = scene.loop.startTimer(afterMilliseconds: 500) {
+        if count > 1 { renew(count - 1) } else { answer(server.ids[0]) }
+        #expect(holds.release())
+      }
+    }
+    scene.on(scene.loop) { renew(14) }
+    #expect((6_900..<7_100).contains(shutDown(within: 8_000)))
+    #expect(client.received.count == 8 && report == "cut off nothing")
+    #expect(throws: AloftError.runtimeClosed) { try holds.take() }
+    scene.end()
+  }
+
+  @Test("A hold that outlasts the limit is reported", arguments: [false, true])
+  func holdAtLimit(hasClient: Bool) throws {
+    if hasClient { _ = connect(asks: false) }
+    try scene.loop.holds.take()
+    #expect((1_000..<1_100).contains(shutDown(within: 1_000)))
+    #expect(report == (hasClient ? "cut off 1 connection, 1 hold" : "cut off 1 hold"))
+    scene.end()
+  }
+
+  enum Tie: CaseIterable { case none, sendsHere, sendsAway, sendsAfterWork, sendsAtOpening, named }
+
+  @Test("Only a client that a mailbox may answer waits for a backlog", arguments: Tie.allCases)
+  func behindBacklog(tie: Tie) {
+    let names = Names(loops: scene.loops)
+    let mail = MailScript(in: scene.world)
+    let mailboxes: [MailboxID] = scene.loops.map { scene.mailbox(mail, on: $0) }
+    mail.onReceived = { _, _ in scene.world.spend(nanoseconds: 1_000_000) }
+    server.onOpened = { id in
+      if tie == .sendsAtOpening { _ = send(0, to: mailboxes[0]) }
+      guard tie == .named else { return }
+      [UInt8(1)].withUnsafeBytes { try? names.join(names.hashed($0), .connection(id.rawValue)) }
+    }
+    server.onReceived = { _, _ in
+      if tie == .sendsHere { _ = send(0, to: mailboxes[0]) }
+      if tie == .sendsAway { _ = send(0, to: mailboxes[1]) }
+      if tie == .sendsAfterWork { chain(1) { _ = send(0, to: mailboxes[0]) } }
+    }
+    var handled: [Int] = []
+    server.onDraining = { id in
+      handled.append(mail.got[mailboxes[1]]?.count ?? 0)
+      scene.loop.close(id)
+    }
+    _ = connect(asks: true)
+    scene.run(200)
+    scene.on(scene.loops[1]) { for _ in 0..<3_000 { _ = send(0, to: mailboxes[1]) } }
+    shutDown(within: 60_000)
+    #expect(handled.map { $0 >= 3_000 } == [tie != .none])
+    withExtendedLifetime(names) { scene.end() }
+  }
+}
