@@ -155,11 +155,12 @@ SIZE(aloft_process_callbacks, 40);
 AT(aloft_process_callbacks, on_start, 8);
 AT(aloft_process_callbacks, on_end, 24);
 AT(aloft_process_callbacks, on_start_failed, 32);
-SIZE(aloft_process_options, 80);
+SIZE(aloft_process_options, 88);
 AT(aloft_process_options, path, 8);
 AT(aloft_process_options, restart, 40);
 AT(aloft_process_options, progress_ms, 60);
 AT(aloft_process_options, assignment, 64);
+AT(aloft_process_options, answer_silence_ms, 80);
 SIZE(aloft_supervisor_statistics, 32);
 
 // A code of the system's is its negated errno value.

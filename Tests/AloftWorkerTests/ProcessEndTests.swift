@@ -151,6 +151,30 @@ import Testing
     }
   }
 
+  /// It has an unanswered message and ignores the end of its channel, so the signal waits for half
+  /// of the time. SIGKILL is then measured from the signal: a slow machine only makes it later.
+  @Test(arguments: [false, true]) func hasWholeTimeAfterSignal(shutsDown: Bool) async throws {
+    let program: ProcessProgram = Self.python(
+      """
+      import signal
+      signal.signal(signal.SIGTERM, signal.SIG_IGN)
+      channel.sendall(b"\\0\\0\\0\\1a")
+      while True: signal.pause()
+      """)
+    let runtime: Runtime = try Runtime()
+    let diary = Diary()
+    let supervisor: Supervisor = try await runtime.supervise {
+      try .process("p", program, stopWithin: .seconds(1), handler: diary)
+    }
+    try await until("its frame") { diary.all.contains("a") }
+    #expect(try await supervisor.process("p")?.tell("setting") == .accepted)
+    let took: Duration = await ContinuousClock().measure {
+      if !shutsDown { await supervisor.shutDown() }
+      await runtime.shutdown(within: .seconds(1))
+    }
+    #expect(took >= .milliseconds(1_490))
+  }
+
   /// An assignment is no message, so the process may leave it unread.
   @Test func getsSignalAtOnceWithoutMessages() async throws {
     let program: ProcessProgram = Self.python(#"channel.sendall(b"\0\0\0\1a"); end.poll()"#)

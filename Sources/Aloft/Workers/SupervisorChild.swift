@@ -40,11 +40,11 @@ public struct SupervisorChild: Sendable {
   /// A process, on the supervisor's loop.
   /// - Parameters:
   ///   - startWithin: how long its first message may take, if the start waits for that.
-  ///   - stopWithin: how long it may take to end when it is stopped; then it gets SIGKILL. The
-  ///     messages in its mailbox are sent to it first. Then the stop signal goes to its whole
-  ///     process group. If the process has unread or unanswered messages, the signal waits for half
-  ///     of this time, so that the process can read the end of its channel and exit by itself. If
-  ///     the sending and that wait take all of this time, no stop signal precedes SIGKILL.
+  ///   - stopWithin: the time between the stop signal, which goes to its whole process group, and
+  ///     SIGKILL. The messages in its mailbox are sent to it first. If the process has unread or
+  ///     unanswered messages, the signal then waits for half of this time, so that the process can
+  ///     read the end of its channel and exit by itself. The signal comes after this time at the
+  ///     latest.
   public static func process(
     _ name: String? = nil, _ program: ProcessProgram, restart: RestartPolicy = .permanent,
     startWithin: Duration? = nil, stopWithin: Duration = .seconds(5),

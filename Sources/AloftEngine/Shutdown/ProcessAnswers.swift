@@ -4,20 +4,24 @@
 import AloftAtomics
 import AloftQueue
 
-/// The answers that a loop's worker processes may still owe for the messages of one moment.
+/// The worker processes of a loop that may still answer the messages of one moment.
 ///
 /// Nothing on a channel says which message an answer belongs to, or whether one follows. So a
-/// process is waited for while it keeps answering, for the time of its stop at most.
-final class ProcessAnswers: AnsweringWork {
-  /// A process that has answered as often as it was asked may have several answers to a message.
-  private static let pauseMsMax: UInt64 = 100
+/// process is waited for while it has unread input or goes on talking, for the time of its stop at
+/// most, and nothing is reported of it.
+final class ProcessAnswers: AcceptedWork {
+  private struct Mark {
+    let worker: ProcessWorker
+    /// The number of messages that it will have been given in its life.
+    let given: UInt64
+    /// When it was last seen with some of these unread.
+    var unreadMs: UInt64
+    var hasReadAll: Bool = false
+  }
 
   private unowned let loop: EventLoop
   private let sinceMs: UInt64
-  /// Each with the number of messages that it will have been given in its life.
-  private var marks: [(worker: ProcessWorker, given: UInt64)] = []
-  /// Those of them that are still waited for.
-  private lazy var awaited: [(worker: ProcessWorker, given: UInt64)] = marks
+  private var marks: [Mark] = []
 
   /// - Parameter sinceMs: the time from which a worker's limit counts.
   init(_ loop: EventLoop, sinceMs: UInt64) {
@@ -26,30 +30,35 @@ final class ProcessAnswers: AnsweringWork {
     unsafe loop.hot.pointee.mail.table.forEach { _, state in
       guard let worker = unsafe state.pointee.handler?.takeUnretainedValue() as? ProcessWorker
       else { return }
-      marks.append((worker, unsafe worker.traffic.given + UInt64(state.pointee.queue.load)))
+      let given: UInt64 = unsafe worker.traffic.given + UInt64(state.pointee.queue.load)
+      guard given > 0, worker.answerSilenceMs > 0 else { return }
+      let askedMs: UInt64 = given > worker.traffic.given ? .max : worker.traffic.givenMs
+      marks.append(Mark(worker: worker, given: given, unreadMs: min(askedMs, sinceMs)))
     }
   }
 
   func countUnfinished() -> Int {
     let nowMs: UInt64 = loop.nowMs
-    awaited.removeAll { nowMs >= deadlineMs(of: $0.worker, given: $0.given) }
-    return awaited.count
-  }
-
-  func countOwedAnswers() -> UInt64 {
-    marks.reduce(0) { $0 + $1.given.saturatingMinus($1.worker.traffic.answered) }
-  }
-
-  private func deadlineMs(of worker: ProcessWorker, given: UInt64) -> UInt64 {
-    let traffic: ProcessTraffic = worker.traffic
-    // Later messages don't prolong the wait.
-    let askedMs: UInt64 = min(traffic.givenMs, sinceMs)
-    if traffic.answered < given {
-      let quietMs: UInt64 = max(askedMs, traffic.heardMs) + MailboxBacklog.stallMs
-      return min(quietMs, sinceMs + worker.stopLimitMs)
+    for index in marks.indices where !marks[index].hasReadAll {
+      let worker: ProcessWorker = marks[index].worker
+      if worker.hasUnreadInput {
+        marks[index].unreadMs = nowMs
+      } else {
+        marks[index].hasReadAll = worker.traffic.given >= marks[index].given
+      }
     }
-    guard traffic.given == given, given > 0 else { return 0 }
-    return min(traffic.heardMs + Self.pauseMsMax, askedMs + worker.stopLimitMs)
+    marks.removeAll { nowMs >= min(deadlineMs(of: $0), loop.shutdown.lastWordsMs) }
+    return marks.count
+  }
+
+  private func deadlineMs(of mark: Mark) -> UInt64 {
+    let (worker, traffic): (ProcessWorker, ProcessTraffic) = (mark.worker, mark.worker.traffic)
+    let silentMs: UInt64 = max(mark.unreadMs, traffic.heardMs) + worker.answerSilenceMs
+    // Steady traffic or signs of life leave no silence, and endless work must not delay a shutdown.
+    let hasKeptUp: Bool = traffic.answered >= mark.given
+    if hasKeptUp, traffic.given > mark.given { return 0 }
+    let fromMs: UInt64 = hasKeptUp && mark.hasReadAll ? min(traffic.givenMs, sinceMs) : sinceMs
+    return min(silentMs, fromMs + worker.stopLimitMs)
   }
 }
 

@@ -96,6 +96,11 @@ public struct ProcessOptions: Sendable {
   public var stopSignal: Int32 = 15
   /// The time within which the process must send a message. Nil for no limit.
   public var progressLimit: Duration?
+  /// For how long the process may be silent while it has answers to give. A shutdown keeps
+  /// connections open until it has read its messages and then been silent for this time. Make it
+  /// longer than a message takes, and shorter than the period of its signs of life. With zero,
+  /// connections don't wait for the process.
+  public var answerSilence: Duration = .seconds(1)
 
   public init() {}
 
@@ -106,7 +111,8 @@ public struct ProcessOptions: Sendable {
     return ProcessLimits(
       mailbox: try mailbox.validated(), waitsForFirstMessage: waitsForFirstMessage,
       assignment: assignment, stopSignal: stopSignal,
-      progressLimit: try progressLimit.milliseconds("progressLimit"))
+      progressLimit: try progressLimit.milliseconds("progressLimit"),
+      answerSilence: try answerSilence.milliseconds("answerSilence"))
   }
 }
 
@@ -117,6 +123,7 @@ package struct ProcessLimits: Sendable {
   var assignment: [UInt8]?
   var stopSignal: Int32
   var progressLimit: UInt32
+  var answerSilence: UInt32
 }
 
 /// How a process has ended.

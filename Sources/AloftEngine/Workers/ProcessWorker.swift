@@ -48,6 +48,8 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
   private var progress: ProgressWatch?
   /// Until the stop signal, or SIGKILL.
   private var ending: TimerID?
+  /// The process has got the stop signal.
+  private var isSignalled: Bool = false
 
   package init(
     name: String? = nil, of program: ProcessProgram, options: ProcessLimits,
@@ -68,6 +70,11 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
   }
 
   var stopLimitMs: UInt64 { UInt64(id.flatMap { supervisor?.stopLimit(of: $0) } ?? 0) }
+
+  var answerSilenceMs: UInt64 { UInt64(options.answerSilence) }
+
+  /// Whether the process has yet to read some of what has left the mailbox.
+  var hasUnreadInput: Bool { process.map { $0.isBehind || untaken.hasWaiting } ?? false }
 
   // MARK: Orders
 
@@ -157,6 +164,8 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
   package func kill(keep: Bool) {
     isDraining = false
     if let process {
+      // A stop has run out of time, but the time after the signal is the process's own.
+      if isStopping { return signalToEnd() }
       isStopping = true
       process.kill()
     } else if isStopping {
@@ -164,23 +173,24 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
     }
   }
 
-  /// One that owes an answer or has unread messages may be at work on them: it hears that nothing
+  /// One that has unanswered or unread messages may be at work on them: it hears that nothing
   /// follows, by the end of its channel, and has half of the time for its stop to end by itself.
-  /// Then, or at once, comes the signal, and when the time is over SIGKILL.
+  /// That only delays the signal.
   private func askToEnd() {
-    guard let process else { return }
-    let limit = stopLimitMs
-    if limit == 0 { return process.kill() }
-    if let unanswered, unanswered > 0 || process.isBehind {
-      process.finishWriting()
-      setEnding(after: limit / 2) { worker in
-        worker.process?.stop(worker.options.stopSignal)
-        worker.setEnding(after: limit - limit / 2) { $0.process?.kill() }
-      }
-    } else {
-      process.stop(options.stopSignal)
-      setEnding(after: limit) { $0.process?.kill() }
+    guard let process, !isSignalled else { return }
+    guard stopLimitMs > 0, let unanswered, unanswered > 0 || process.isBehind else {
+      return signalToEnd()
     }
+    process.finishWriting()
+    setEnding(after: loop.shutdown.allowSignalDelay(stopLimitMs / 2)) { $0.signalToEnd() }
+  }
+
+  /// SIGKILL follows after the whole time for its stop.
+  private func signalToEnd() {
+    guard let process, !isSignalled else { return }
+    isSignalled = true
+    if stopLimitMs > 0 { setEnding(after: stopLimitMs) { $0.process?.kill() } }
+    if ending == nil { process.kill() } else { process.stop(options.stopSignal) }
   }
 
   private func setEnding(
@@ -359,6 +369,7 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
     progress = nil
     if let ending { loop.cancelTimer(ending) }
     ending = nil
+    isSignalled = false
   }
 }
 
