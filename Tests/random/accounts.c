@@ -11,6 +11,11 @@ const char *const work_names[WORK_KINDS] = {
   [WRITES] = "writes to connections",
   [POSTS] = "messages for connections",
   [ANSWERS] = "answers to orders",
+  [RESULTS] = "results of queries",
+  [JOBS] = "jobs of blocking work",
+  [ENDLESS_JOBS] = "endless blocking work",
+  [LEASES] = "leases",
+  [HOLDS] = "holds",
   [CALLS] = "calls of another node",
   [NODE_MAIL] = "messages for another node",
   [ACKNOWLEDGED] = "acknowledged messages",
@@ -36,11 +41,13 @@ void lane_owe(lane *l) {
 
 static uint64_t minus(uint64_t a, uint64_t b) { return a > b ? a - b : 0; }
 
-static bool is_output(work_kind kind) { return kind == WRITES || kind == POSTS || kind == ANSWERS; }
+static bool is_output(work_kind kind) { return kind >= WRITES && kind <= RESULTS; }
 
 // What has to be delivered or reported. A late message ends with its connection, or its process.
 static uint64_t missing(const lane *l) {
   if (l->kind == PROCESS_MAIL) return 0;
+  // The loop's end may come between a result and the next job.
+  if (l->kind == ENDLESS_JOBS) return 0;
   uint64_t count = minus(is_output(l->kind) ? l->owed : l->accepted, l->handled);
   return l->kind == ORPHANED ? minus(count, l->told) : count;
 }
@@ -59,6 +66,9 @@ static void excuse_connections(uint64_t count) {
 }
 
 static uint64_t *count_for(work_kind kind, aloft_shutdown_report *report) {
+  if (kind == JOBS || kind == ENDLESS_JOBS) return &report->tasks;
+  if (kind == LEASES) return &report->leases;
+  if (kind == HOLDS) return &report->holds;
   if (kind == CALLS) return &report->calls;
   return kind > CALLS ? &report->node_messages : &report->messages;
 }
@@ -90,8 +100,8 @@ static void judge_losses(aloft_shutdown_report report) {
   aloft_shutdown_report rest = report;
   excuse_connections(report.connections);
   // NODE_MAIL comes last: it may be in either of two counts, and the others need theirs first.
-  const work_kind order[] = {MAIL, PROCESS_MAIL, WRITES, POSTS, ANSWERS, CALLS, ACKNOWLEDGED,
-                             ORPHANED, NODE_MAIL};
+  const work_kind order[] = {MAIL, PROCESS_MAIL, WRITES, POSTS, ANSWERS, RESULTS, JOBS,
+                             ENDLESS_JOBS, LEASES, HOLDS, CALLS, ACKNOWLEDGED, ORPHANED, NODE_MAIL};
   _Static_assert(COUNT(order) == WORK_KINDS - MAIL, "each kind is settled");
   for (size_t i = 0; i < COUNT(order); i++) {
     work_kind kind = order[i];
@@ -106,9 +116,10 @@ static void judge_losses(aloft_shutdown_report report) {
   for (work_kind kind = MAIL; kind < WORK_KINDS; kind++) {
     tally t = book->tallies[kind];
     REQUIRE(DELIVERY, t.lost == 0,
-            "%s: %lu of %lu are lost; reported are %lu connections, %lu messages, %lu calls and "
-            "%lu node messages", work_names[kind], t.lost, t.accepted, report.connections,
-            report.messages, report.calls, report.node_messages);
+            "%s: %lu of %lu are lost; reported are %lu connections, %lu messages, %lu tasks, "
+            "%lu leases, %lu holds, %lu calls and %lu node messages", work_names[kind], t.lost,
+            t.accepted, report.connections, report.messages, report.tasks, report.leases,
+            report.holds, report.calls, report.node_messages);
   }
 }
 
@@ -120,6 +131,8 @@ static void judge_excess(aloft_shutdown_report report) {
     if (l->kind == UNCOUNTED) continue;
     // Only the other node knows what it has got.
     uint64_t certain = l->kind < CALLS ? l->handled : is_ample ? l->owed : 0;
+    // These may end just after their loop has counted them.
+    if ((l->kind == LEASES || l->kind == HOLDS) && !is_ample) certain = 0;
     // Those for a forgotten node are given up a moment later, when the shutdown may have begun.
     if (l->kind == ORPHANED) certain = minus(certain, l->told_late);
     *count_for(l->kind, &most) += minus(l->accepted, certain);
@@ -136,6 +149,7 @@ static void judge_excess(aloft_shutdown_report report) {
   AT_MOST(node_messages);
   AT_MOST(tasks);
   AT_MOST(leases);
+  AT_MOST(holds);
   if (!is_ample) return;
   AT_MOST(supervisors);
   AT_MOST(nodes);

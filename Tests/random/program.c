@@ -29,9 +29,10 @@ static const struct kind {
   {"requests", mix_requests, 5},
   {"mail", mix_mail, 3},         {"feed", mix_feed, 5},
   {"orders", mix_orders, 3},     {"partner", mix_partner, 3},
+  {"queries", mix_queries, 4},
 };
 // Those from here on are for counted programs.
-static const struct kind *const counted_kinds = kinds + COUNT(kinds) - 4;
+static const struct kind *const counted_kinds = kinds + COUNT(kinds) - 5;
 
 static const struct kind *kind_named(const char *name) {
   for (size_t i = 0; i < COUNT(kinds); i++) {

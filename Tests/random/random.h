@@ -51,8 +51,8 @@ enum { NOTE_BYTES_MAX = 4096 };
 
 // The kinds of work that a shutdown has to account for. Those from CALLS on need a link.
 typedef enum work_kind {
-  UNCOUNTED, MAIL, PROCESS_MAIL, WRITES, POSTS, ANSWERS, CALLS, NODE_MAIL, ACKNOWLEDGED, ORPHANED,
-  WORK_KINDS
+  UNCOUNTED, MAIL, PROCESS_MAIL, WRITES, POSTS, ANSWERS, RESULTS, JOBS, ENDLESS_JOBS, LEASES, HOLDS,
+  CALLS, NODE_MAIL, ACKNOWLEDGED, ORPHANED, WORK_KINDS
 } work_kind;
 
 // Lost is what wasn't delivered in ample time, or else was neither delivered nor reported.
@@ -229,6 +229,7 @@ void mix_burst(dice *d), mix_backlog(dice *d), mix_room(dice *d), mix_handshakes
 void mix_pipeline(dice *d), mix_pool(dice *d), mix_worker(dice *d), mix_process(dice *d);
 void mix_nodes(dice *d), mix_crowd(dice *d), mix_upstream(dice *d), mix_requests(dice *d);
 void mix_mail(dice *d), mix_feed(dice *d), mix_orders(dice *d), mix_partner(dice *d);
+void mix_queries(dice *d);
 
 // A supervised worker or process that never fails. It books each note, and passes it to `then`.
 target *steady_child(dice *d, bool is_process, void (*then)(note));
