@@ -6,6 +6,13 @@ import Testing
 
 import struct AloftEngine.ThreadProbe
 
+// Swift's public calls don't tell which task a job belongs to.
+#if ALOFT_PUBLIC_TASK_API
+  private let knowsTasksOfJobs: Bool = false
+#else
+  private let knowsTasksOfJobs: Bool = true
+#endif
+
 /// Whom a report of a stall blames.
 @Suite(.timeLimit(.minutes(2))) struct StallBlameTests {
   private final class Blocker: AsyncWorkerHandler, Sendable {
@@ -37,7 +44,9 @@ import struct AloftEngine.ThreadProbe
 
   private let blocker: Blocker = .init()
 
-  @Test("Async workers that share a task are each named after a suspension")
+  @Test(
+    "Async workers that share a task are each named after a suspension",
+    .enabled(if: knowsTasksOfJobs))
   func workers() async throws {
     try await Runtime.with(blocker.options) { [blocker] runtime in
       for name in ["ada", "bob"] {
@@ -50,7 +59,7 @@ import struct AloftEngine.ThreadProbe
     }
   }
 
-  @Test("A connection's task is named after a suspension")
+  @Test("A connection's task is named after a suspension", .enabled(if: knowsTasksOfJobs))
   func connection() async throws {
     try await Runtime.with(blocker.options, drain: .zero) { [blocker] runtime in
       let listener: Listener = try await runtime.listen(on: .init("127.0.0.1", 0)) { served in

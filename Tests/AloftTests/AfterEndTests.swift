@@ -117,6 +117,33 @@ import Testing
     await task.value
   }
 
+  /// Borrows a loop's thread for its tasks, as the executor of a nonblocking tool does.
+  final class Borrower: TaskExecutor {
+    private let loop: EventLoop
+
+    init(_ loop: EventLoop) { self.loop = loop }
+
+    func enqueue(_ job: consuming ExecutorJob) {
+      let job = UnownedJob(job)
+      loop.executeSurely { self.loop.runTaskJob(job, for: self.asUnownedTaskExecutor()) }
+    }
+  }
+
+  @Test("A task that has borrowed the loop's thread can be cancelled, too")
+  func borrowed() async throws {
+    let runtime = try Runtime()
+    let borrower = Borrower(runtime.eventLoops[0])
+    let began: Guarded<Bool> = Guarded(false)
+    let task = Task.detached(executorPreference: borrower) {
+      await Wait.group.untilCancelled { began.with { $0 = true } }
+    }
+    try await until("the task waits") { began.now }
+    await runtime.shutdown(within: .zero)
+    task.cancel()
+    await task.value
+    extendLifetime(borrower)
+  }
+
   @Test("A task that is resumed after the end doesn't run within the call that resumes it")
   func resumption() async throws {
     let runtime = try Runtime()
