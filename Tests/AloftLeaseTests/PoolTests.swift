@@ -298,7 +298,8 @@ import Testing
       let executor = HeldExecutor()
       let late = Task(executorPreference: executor) { try await pool.withLease { $0.number } }
       try await until {
-        executor.goOn()
+        // On the pool's loop, which could otherwise answer before the task has suspended.
+        try await runtime.eventLoops[0].run { executor.goOn() }
         let now = try await pool.statistics
         return now.waiting == 1 || now.leases == 2
       }
