@@ -73,6 +73,7 @@ final class LateCalls: Sendable {
     let counted: @Sendable (Int) -> Void = told("2")
     old.runtime.snapshot(within: Self.long) { counted($0.loops.count) }
     check("false") { loop.isCurrent || EventLoop.current != nil }
+    check("closed") { try old.runtime.hold() }
     check("closed") { try loop.execute {} }
     check("closed") { try old.runtime.execute(on: loop) {} }
     loop.whenRoom(within: Self.long, told("closed"))
@@ -82,6 +83,7 @@ final class LateCalls: Sendable {
     check("closed") { try bound.watch.update(descriptor: old.descriptor, for: .writable) }
     check("false") { bound.watch.cancel() }
     check("closed") { try loop.runBlocking({}, completion: { _ in }) }
+    check("closed") { try loop.runBlocking(startingWithin: Self.long, {}, completion: { _ in }) }
     bound.work.cancel()
     check("closed") { try loop.openMailbox(handler: old.handler) }
     check("closed") { try loop.openMailboxes(contexts: 0..<2, handler: old.handler) }
@@ -189,9 +191,11 @@ final class LateCalls: Sendable {
   private nonisolated(nonsending) func awaitRuntime(_ runtime: Runtime, _ loop: EventLoop) async {
     await runtime.shutdown(within: Self.long)
     _ = await runtime.snapshot(within: Self.long)
+    await wait("closed") { try await runtime.withHold {} }
     await wait("closed") { try await loop.run {} }
     await wait("closed") { try await loop.execute(within: Self.long) {} }
     await wait("closed") { try await loop.runBlocking(within: Self.long) {} }
+    await wait("closed") { try await loop.runBlocking(startingWithin: Self.long) {} }
     await wait("closed") {
       try await loop.ready(descriptor: old.descriptor, for: .readable, within: Self.long)
     }

@@ -175,6 +175,7 @@ static void live(void) {
   aloft_listener web;
   aloft_mailbox worker;
   OK(aloft_runtime_create(&options, &old.runtime));
+  OK(aloft_runtime_hold(old.runtime));
   OK(aloft_message_create("m", 1, &old.message));
   OK(aloft_listen(old.runtime, "127.0.0.1:0", NULL, &calls, NULL, &old.listener));
   OK(aloft_http_listen(old.runtime, "127.0.0.1:0", NULL, NULL, &http_calls, NULL, &web));
@@ -214,6 +215,8 @@ static void use_runtime(aloft_runtime *r) {
   EXPECT(ALOFT_ESHUTDOWN, aloft_runtime_shutdown(r, 0, NULL, NULL));
   EXPECT(1, aloft_runtime_is_shutting_down(r));
   OK(aloft_runtime_wait_for(r, LONG_MS, &report));
+  EXPECT(ALOFT_ESHUTDOWN, aloft_runtime_hold(r));
+  OK(aloft_runtime_release_hold(r));
   EXPECT(2, aloft_loop_count(r));
   EXPECT(ALOFT_EWRONGTHREAD, aloft_loop_index(r));
   OK(aloft_statistics_get(r, 0, &statistics));

@@ -83,7 +83,7 @@ extension EventLoop {
 
   /// Moves a running timer; false when it has fired, was cancelled, or never was.
   package func rearmTimer(_ id: TimerID, afterMilliseconds delay: UInt64) -> Bool {
-    preconditionOnLoop()
+    guard isCurrent else { return noTimerOffLoop() }
     // The entry arrives while the clock is read.
     unsafe hot.pointee.timers.prefetch(id.index)
     let due = tick(after: delay)
@@ -122,12 +122,19 @@ extension EventLoop {
 
   @discardableResult
   package func cancelTimer(_ id: TimerID) -> Bool {
-    preconditionOnLoop()
+    guard isCurrent else { return noTimerOffLoop() }
     guard id.loop == number, let index = unsafe hot.pointee.timers.find(id) else { return false }
     let node = unsafe TimerIndex(rawValue: hot.pointee.timers.entries[Int(index)].node)
     unsafe hot.pointee.wheel.cancel(node, payload: UserTimers.payloadBit | index)
     _ = unsafe hot.pointee.timers.remove(index)
     return true
+  }
+
+  /// An ended loop has no timers, and what comes late for it runs on other threads.
+  @inline(never)
+  private func noTimerOffLoop() -> Bool {
+    if !hasEnded { preconditionOnLoop() }
+    return false
   }
 
   /// At once on the loop's thread, and from others by a job. A loop that is ending drops its timers
