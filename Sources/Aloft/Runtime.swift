@@ -209,6 +209,9 @@ public final class Runtime: Sendable {
   /// Any thread: a `shutdown` that is under way, or follows, closes at once what is left.
   package func hurryShutdown() { group.requestStop() }
 
+  /// Any thread: calls `action` when all loops have ended, or at once if they have.
+  package func whenLoopsEnd(_ action: @escaping @Sendable () -> Void) { group.whenEnded(action) }
+
   package func loopsEnd() async {
     await Promise.value(ended: ()) { ended in group.whenEnded { ended.complete(()) } }
   }

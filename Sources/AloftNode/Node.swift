@@ -86,6 +86,7 @@ public final class Node: Sendable {
   @safe @exclusivity(unchecked) nonisolated(unsafe) private(set) var relay: SessionRelay!
   let calls: NodeCalls
   let channels = NodeChannels()
+  private let waiters: Waiters
   private let joining = Waiter()
   /// Tasks that wait until this node has left.
   private let leaving = Mutex<[Waiter]>([])
@@ -117,6 +118,7 @@ public final class Node: Sendable {
     self.onEvent = onEvent
     name = options.name
     eventLoop = runtime.eventLoops[0]
+    waiters = Waiters(endingWith: runtime)
     calls = NodeCalls(on: eventLoop.engineLoop)
     listener = try runtime.claimListener()
     clientListenerNumber = options.sessionListen == nil ? nil : try runtime.claimListener()
@@ -161,7 +163,7 @@ public final class Node: Sendable {
     let cancelled = "the task that joined was cancelled"
     let late = "it could not join within \(limit)"
     let failure = await withTaskCancellationHandler {
-      await joining.wait(late, within: limit, on: eventLoop)
+      await joining.wait(late, within: limit, among: waiters)
     } onCancel: {
       joining.end(cancelled)
     }
@@ -192,7 +194,7 @@ public final class Node: Sendable {
     guard node.value != nil else { return }
     let stopping = Waiter()
     requestStop(node, Promise(ended: ()) { stopping.end(nil) })
-    _ = await stopping.wait(on: eventLoop)
+    _ = await stopping.wait(among: waiters)
     await closeListeners()
   }
 
@@ -250,7 +252,7 @@ public final class Node: Sendable {
     let end = await waiter.wait(
       "its slots have not moved to the others within \(limit); it continues to "
         + "leave", within: limit,
-      on: eventLoop)
+      among: waiters)
     // The time may be over while a node that has left finishes its traffic.
     let hasLeft: Bool? = await eventLoop.answer(orElse: nil) { node.value?.departure.hasLeft }
     if let end, hasLeft != true { throw NodeFailure(end) }
@@ -313,7 +315,7 @@ public final class Node: Sendable {
     eventLoop.engineLoop.executeUnrefused {
       node.value?.request(request) { answer.end($0.text) }
     }
-    if let text = await answer.wait(on: eventLoop) { throw NodeFailure(text) }
+    if let text = await answer.wait(among: waiters) { throw NodeFailure(text) }
   }
 
   // MARK: Events

@@ -4,9 +4,6 @@ internal import AloftEngine
 import Synchronization
 
 /// Waits for the end of an operation on a loop, or for the reason why it has failed. Any thread.
-///
-/// A loop that has ended runs nothing and notifies nobody, so `wait` checks from time to time
-/// whether it still runs.
 final class Waiter: Sendable {
   private enum State {
     case open(Promise<String?>?)
@@ -26,31 +23,20 @@ final class Waiter: Sendable {
   }
 
   /// Nil for success; `late` when it hasn't ended in time, or the task was cancelled.
-  func wait(_ late: String, within limit: Duration, on loop: Aloft.EventLoop) async -> String? {
-    await withTaskCancellationHandler {
-      await wait(late, until: .now + .milliseconds(limit.limitMilliseconds), on: loop)
+  func wait(_ late: String, within limit: Duration, among waiters: Waiters) async -> String? {
+    let timeLimit = TimeLimit(after: .milliseconds(limit.limitMilliseconds)) { self.end(late) }
+    defer { timeLimit.cancel() }
+    return await withTaskCancellationHandler {
+      await wait(among: waiters)
     } onCancel: {
       end(late)
     }
   }
 
   /// The same for operations that always end, even if the task is cancelled.
-  func wait(on loop: Aloft.EventLoop) async -> String? { await wait("", until: nil, on: loop) }
-
-  private func wait(
-    _ late: String, until end: ContinuousClock.Instant?, on loop: Aloft.EventLoop
-  ) async -> String? {
-    let watch = Task { [self] in
-      while true {
-        let now = ContinuousClock.now
-        if let end, now >= end { return self.end(late) }
-        try await Alarms.sleep(for: min(end.map(now.duration) ?? Self.period, Self.period))
-        if await !loop.answer(orElse: false, { true }) {
-          return self.end("the runtime has been shut down")
-        }
-      }
-    }
-    defer { watch.cancel() }
+  func wait(among waiters: Waiters) async -> String? {
+    waiters.add(self)
+    defer { waiters.remove(self) }
     return await Promise.value(ended: nil) { promise in
       state.withLock { state in
         switch state {
@@ -60,8 +46,34 @@ final class Waiter: Sendable {
       }
     }
   }
+}
 
-  private static let period = Duration.milliseconds(100)
+/// A node's waiters. It ends them with the runtime, because a loop that has ended runs nothing and
+/// notifies nobody. Any thread.
+final class Waiters: Sendable {
+  private static let failure: String = "the runtime has been shut down"
+
+  /// Nil after the runtime's end.
+  private let open: Mutex<[ObjectIdentifier: Waiter]?> = .init([:])
+
+  init(endingWith runtime: Runtime) {
+    runtime.whenLoopsEnd { [weak self] in
+      let left: [ObjectIdentifier: Waiter]? = self?.open.withLock { $0.take() }
+      for waiter in (left ?? [:]).values { waiter.end(Self.failure) }
+    }
+  }
+
+  fileprivate func add(_ waiter: Waiter) {
+    let hasEnded: Bool = open.withLock { open in
+      open?[ObjectIdentifier(waiter)] = waiter
+      return open == nil
+    }
+    if hasEnded { waiter.end(Self.failure) }
+  }
+
+  fileprivate func remove(_ waiter: Waiter) {
+    open.withLock { $0?[ObjectIdentifier(waiter)] = nil }
+  }
 }
 
 extension Aloft.EventLoop {

@@ -9,6 +9,17 @@ import Testing
 /// sees of a cluster.
 @Suite(.serialized)
 struct ClusterStories {
+  @Test("A wait for the cluster ends with the runtime", .timeLimit(.minutes(2)))
+  func waitEndsWithRuntime() async throws {
+    try await withCluster(["a"]) { nodes, _ in
+      await nodes[0].runtime.shutdown(within: .zero)
+      await #expect(throws: NodeFailure.self) { try await nodes[0].node.setWeight("a", 2) }
+      await #expect(throws: NodeFailure.self) {
+        try await nodes[0].node.leave(within: .seconds(3_600))
+      }
+    }
+  }
+
   @Test("A node alone is a cluster of one, and so again after a restart")
   func alone() async throws {
     let data = try DataDirectories()

@@ -13,8 +13,7 @@ package final class RoomWait: Sendable {
     /// Loops and mailboxes that have yet to answer.
     var awaited: Int = 1
     var completion: (@Sendable (WaitOutcome) -> Void)?
-    var timer: TimerID?
-    var alarm: UInt64?
+    var timeLimit: TimeLimit?
   }
 
   private let asker: EventLoop? = EventLoop.current
@@ -76,16 +75,11 @@ package final class RoomWait: Sendable {
 
   /// A limit of 0 would always pass before the loops can answer.
   private func startClock() {
-    let delay: UInt64 = max(limit, 1)
-    if let timer = asker?.startTimer(afterMilliseconds: delay, { [self] in answer(.timedOut) }) {
-      return state.withLock { $0.timer = timer }
-    }
-    let alarm: UInt64? = Alarms.start(afterMilliseconds: UInt32(delay)) { [self] in
+    let timeLimit = TimeLimit(after: .milliseconds(max(limit, 1)), for: .callback) { [self] in
       answer(.timedOut)
     }
-    // Without a timer there would be no limit.
-    if alarm == nil { return answer(.timedOut) }
-    state.withLock { $0.alarm = alarm }
+    // It holds this wait, and only the answer releases it.
+    state.withLock { if $0.completion != nil { $0.timeLimit = timeLimit } }
   }
 
   private func ask(loop number: Int, _ connections: [ConnectionID]) {
@@ -111,13 +105,11 @@ package final class RoomWait: Sendable {
       return state
     }
     guard let last, let completion = last.completion else { return }
-    if let alarm: UInt64 = last.alarm { Alarms.cancel(alarm) }
-    guard let asker else { return completion(outcome) }
-    let timer: TimerID? = last.timer
-    asker.executeSurely { [weak asker] in
-      if let timer, let asker, asker.isCurrent, asker.isRunning { asker.cancelTimer(timer) }
+    let complete: @Sendable () -> Void = { [timeLimit = last.timeLimit] in
+      timeLimit?.cancel()
       completion(outcome)
     }
+    if let asker { asker.executeSurely(complete) } else { complete() }
   }
 }
 

@@ -1,38 +1,50 @@
-internal import AloftAtomics
-internal import AloftEngine
+import AloftAtomics
 import Synchronization
 
 /// The time limit of a wait that doesn't belong to a runtime. Cancelling it frees its memory at
 /// once, whereas a cancelled `Task.sleep` keeps that until its deadline (Swift issue 60441).
 ///
-/// On an event loop it is that loop's timer. Elsewhere, and after the loop's end, it is an alarm.
+/// On an event loop it is that loop's timer. Elsewhere it is an alarm.
 @safe
-final class TimeLimit: @unchecked Sendable {
+package final class TimeLimit: @unchecked Sendable {
   // @unchecked: `timer` is written in `init`, and read by the one caller of `cancel`.
+  /// Who waits.
+  package enum Kind: Sendable {
+    /// A task goes on after its loop's end, and so does its limit, as an alarm.
+    case task
+    /// A callback's limit ends with its loop. It starts no task, which would leave Dispatch's
+    /// threads in a C program.
+    case callback
+  }
+
   /// What the loop's timer holds. A loop that ends releases its timers unfired.
   private final class TimerContext {
     let limit: TimeLimit
 
     init(_ limit: TimeLimit) { self.limit = limit }
 
-    deinit { limit.startAlarm() }
+    deinit { if limit.kind == .task { limit.startAlarm() } }
   }
 
   /// In `alarm`: the limit has expired, or is cancelled.
   private static var over: UInt64 { .max }
   private static var resolution: Duration { .milliseconds(1) }
 
+  private let kind: Kind
   private let deadline: ContinuousClock.Instant
   private let action: @Sendable () -> Void
   /// The alarm's ID, 0 without one, or `over`.
   private let alarm: Atomic<UInt64> = .init(0)
-  @safe @exclusivity(unchecked) private var timer: (id: TimerID, loop: AloftEngine.EventLoop)?
+  @safe @exclusivity(unchecked) private var timer: (id: TimerID, loop: EventLoop)?
 
   /// Calls `action` on any thread after `delay`. It may still be called while `cancel` runs.
-  init(after delay: Duration, _ action: @escaping @Sendable () -> Void) {
+  package init(
+    after delay: Duration, for kind: Kind = .task, _ action: @escaping @Sendable () -> Void
+  ) {
+    self.kind = kind
     deadline = .now + delay.clampedToClock
     self.action = action
-    guard delay >= Self.resolution, let loop = AloftEngine.EventLoop.current, loop.isRunning else {
+    guard delay >= Self.resolution, let loop = EventLoop.current, loop.isRunning else {
       startAlarm()
       return
     }
@@ -41,13 +53,14 @@ final class TimeLimit: @unchecked Sendable {
       context.limit.expire()
     }
     timer = id.map { ($0, loop) }
+    if id == nil { startAlarm() }
   }
 
   /// The time that is left; negative after the deadline.
-  var remaining: Duration { ContinuousClock.now.duration(to: deadline) }
+  package var remaining: Duration { ContinuousClock.now.duration(to: deadline) }
 
   /// Any thread, once.
-  func cancel() {
+  package func cancel() {
     let alarmID: UInt64 = alarm.exchange(Self.over, ordering: .acquiringAndReleasing)
     guard alarmID != Self.over else { return }
     guard alarmID == 0 else { return Alarms.cancel(alarmID) }
@@ -61,11 +74,9 @@ final class TimeLimit: @unchecked Sendable {
 
   private func startAlarm() {
     guard alarm.load(ordering: .acquiring) == 0 else { return }
-    let delay: Duration = remaining
-    // A task whose loop has ended runs on the thread that resumes it, and would hold up all alarms.
-    let expireElsewhere: @Sendable () -> Void = { Task.detached { self.expire() } }
-    guard delay >= Self.resolution, let id = Alarms.start(after: delay, expireElsewhere) else {
+    guard let id: UInt64 = makeAlarm() else {
       // The time is shorter than a timer's tick, or the system has no thread left.
+      guard kind == .task else { return expire() }
       Task.detached { [self] in
         try? await Task.sleep(until: deadline)
         expire()
@@ -76,5 +87,13 @@ final class TimeLimit: @unchecked Sendable {
       expected: 0, desired: id, ordering: .acquiringAndReleasing
     ).exchanged
     if !isRunning { Alarms.cancel(id) }
+  }
+
+  private func makeAlarm() -> UInt64? {
+    let delay: Duration = remaining
+    if kind == .callback { return Alarms.start(after: max(delay, Self.resolution), expire) }
+    guard delay >= Self.resolution else { return nil }
+    // A task whose loop has ended runs on the thread that resumes it, and would hold up all alarms.
+    return Alarms.start(after: delay) { Task.detached { self.expire() } }
   }
 }
