@@ -25,9 +25,9 @@ struct ClockTests {
     let module: Substring = file.path.split(separator: "/")[1]
     let times: [String] = modules.contains(module) ? readings + variables : readings
     return file.lines.indices.compactMap { (index: Int) -> Offence? in
+      guard file.lines[index].has("- ") else { return nil }
       let line: String = file.lines[index].trimmed
-      guard line.contains("- "), !line.hasPrefix("//"), !exempt.contains(where: line.contains)
-      else { return nil }
+      guard !line.hasPrefix("//"), !exempt.contains(where: line.contains) else { return nil }
       let time: String? = operands(line).lazy.compactMap { (operand: Substring) in
         times.first { operand == $0 || operand.hasSuffix(".\($0)") }
       }.first

@@ -61,8 +61,7 @@ struct DependencyTests {
             && !target.exclude.contains { file.path.hasPrefix("\(target.folder)/\($0)") }
         }
         if own.isEmpty { continue }
-        let lines: [Substring] = own.flatMap(\.lines).filter { $0.contains("import ") }
-        let modules: [String] = lines.compactMap(ImportTests.importedModule)
+        let modules: [String] = own.flatMap(\.lines).compactMap(ImportTests.importedModule)
         imports[target.name] = Set(modules.map { $0.replacing("_", with: "-") })
       }
     }

@@ -46,6 +46,7 @@ struct DocumentTests {
   static func isPart(_ code: String, of file: TextFile) -> Bool {
     let lines = code.split(separator: "\n", omittingEmptySubsequences: false).dropLast()
     guard let first = lines.first else { return true }
+    guard lines.allSatisfy({ file.text.has(String($0)) }) else { return false }
     return file.lines.indices.contains { start in
       let there = file.lines[start...].prefix(lines.count)
       let indent = there[start].indent - first.indent

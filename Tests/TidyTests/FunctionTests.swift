@@ -23,6 +23,7 @@ struct FunctionTests {
   /// Lines where a Swift function with a body of several lines begins.
   private static func swiftStarts(_ file: TextFile) -> [Int] {
     file.lines.indices.filter { index in
+      guard keywords.contains(where: file.lines[index].has) else { return false }
       let words = file.lines[index].trimmed.split(separator: " ")
       guard !file.lines[index].trimmed.hasPrefix("//") else { return false }
       // Attributes and modifiers come before the keyword, and only they.
@@ -53,7 +54,7 @@ struct FunctionTests {
     let notFunctions = ["#", "//", "/*", "}", "typedef", "struct", "union", "enum", "extern"]
     return file.lines.indices.filter { index in
       let line = file.lines[index]
-      guard line.contains("("), line.indent == 0, !notFunctions.contains(where: line.hasPrefix)
+      guard line.has("("), line.indent == 0, !notFunctions.contains(where: line.hasPrefix)
       else { return false }
       for next in file.lines[index...].prefix(4) {
         if next.hasSuffix("{") { return true }

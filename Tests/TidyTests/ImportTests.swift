@@ -152,6 +152,7 @@ struct ImportTests {
 
   /// The module that a line imports: the `Module` of `@_spi(X) package import struct Module.Type`.
   static func importedModule(_ line: Substring) -> String? {
+    guard line.has("import ") else { return nil }
     let words = line.split(separator: " ")
     let access = ["public", "package", "internal", "private", "fileprivate"]
     guard let at = words.firstIndex(of: "import"), at + 1 < words.count,
@@ -170,6 +171,7 @@ struct ImportTests {
   static func impure(_ file: TextFile) -> [Offence] {
     guard logic.contains(where: { file.path.hasPrefix("Sources/\($0)/") }) else { return [] }
     return file.lines.indices.compactMap { index in
+      guard impure.contains(where: file.lines[index].has) else { return nil }
       // A message is freed on any thread, and its `deinit` can't be handed that thread's pool.
       let line = file.lines[index].replacing("ThreadLocal.messagePool", with: "")
       guard !line.trimmed.hasPrefix("//"), let word = impure.first(where: { line.contains($0) })

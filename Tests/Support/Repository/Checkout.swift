@@ -106,5 +106,7 @@ extension [Offence] {
 
 extension StringProtocol {
   package var trimmed: String { trimmingCharacters(in: .whitespaces) }
+  /// As `contains`, but by bytes, and so fast enough for every line of the checkout.
+  package func has(_ part: String) -> Bool { withCString { strstr($0, part) != nil } }
   package var indent: Int { prefix { $0 == " " }.count }
 }
