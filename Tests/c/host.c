@@ -139,7 +139,35 @@ static void run_idle(void) {
   CHECK(ended_with == ALOFT_OK);
 }
 
+static int firings;
+
+static void count_firing(void *context) {
+  (void)context;
+  firings++;
+}
+
+// The timer is due by the time of the next turn, before the loop has prepared another poll.
+static void start_hourly(uv_async_t *async) {
+  OK(aloft_timer_start(runtime, 0, 3600000, count_firing, NULL, NULL));
+  uv_sleep(2);
+  uv_close((uv_handle_t *)async, NULL);
+}
+
+static void test_period_without_delay(void) {
+  uv_async_t async;
+  CHECK(uv_loop_init(&loop) == 0 && uv_async_init(&loop, &async, start_hourly) == 0);
+  OK(aloft_runtime_attach(&loop, NULL, &runtime));
+  CHECK(uv_async_send(&async) == 0);
+  while (firings == 0) uv_run(&loop, UV_RUN_NOWAIT);
+  OK(aloft_runtime_shutdown(runtime, 60000, NULL, NULL));
+  uv_run(&loop, UV_RUN_DEFAULT);
+  CHECK(firings == 1);
+  OK(aloft_runtime_destroy(runtime));
+  CHECK(uv_loop_close(&loop) == 0);
+}
+
 int main(void) {
+  test_period_without_delay();
   CHECK(uv_loop_init(&loop) == 0);
   run_once();
   run_idle();

@@ -190,6 +190,7 @@ extension EventLoop {
       action = unsafe hot.pointee.timers.remove(index)
     } else {
       action = unsafe entry.pointee.action
+      unsafe entry.pointee.isImmediate = false
       let last: UInt64 = unsafe hot.pointee.timers.dues[Int(index)]
       let next: UInt64 = unsafe due(behind: last, period: UInt64(entry.pointee.period))
       let node = unsafe hot.pointee.wheel.start(at: next, payload: UserTimers.payloadBit | index)
