@@ -29,7 +29,7 @@ internal import AloftUV
 /// ``PoolOptions/failuresMax`` makes them fail at once instead.
 ///
 /// **Blocking work**: if a borrower or one of its child tasks abandons ``BlockingWork`` that is
-/// running, its resource is neither lent, checked nor closed until that has ended. After
+/// running, its resource is neither lent, checked nor closed until that has ended. After at most
 /// ``PoolOptions/checkMax`` the pool replaces the resource, and still closes it only then.
 ///
 /// **Threads**: all methods may be called from any thread or task, `local` on an event loop.

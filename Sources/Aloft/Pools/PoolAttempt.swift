@@ -30,8 +30,8 @@ final class PoolAttempt: Sendable {
     /// Whether the pool still waits for it.
     var isAwaited: Bool { attempt.tries.withLock { $0.contains { $0.number == number } } }
 
-    /// Starts its task, after the lock: on a loop that has ended, the task runs at once. It is
-    /// detached, because the pool's home may be served from within any borrower's task.
+    /// Starts its task, after the lock. It is detached, because the pool's home may be served from
+    /// within any borrower's task.
     func start(on executor: any TaskExecutor, _ body: @escaping @Sendable (Try) async -> Void) {
       let task = Task.detached(executorPreference: executor) { await body(self) }
       let counts: Bool = attempt.tries.withLock { tries in

@@ -41,7 +41,8 @@ final class PoolOpener<Resource: Sendable>: ResourceHandler<Resource>, @unchecke
 
   override func attach(_ pool: PoolStore<Resource>) {
     super.attach(pool)
-    busy.attach(pool.home)
+    // Blocking work can't use a connection, and others' hung jobs must not keep one open.
+    if Resource.self != AsyncConnection.self { busy.attach(pool.home) }
   }
 
   override func isInUse(afterEndOf lease: UInt64) -> Bool {
