@@ -178,6 +178,70 @@ struct CausedWorkStories {
     scene.end()
   }
 
+  @Test("Requests are answered whose leases a mailbox has asked for")
+  func leasesOfMailbox() throws {
+    let pool: PoolCoordinator = try startPool()
+    let mail = MailScript(in: scene.world)
+    let mailbox: MailboxID = scene.mailbox(mail)
+    server.onReceived = { id, _ in _ = send(id.rawValue, to: mailbox) }
+    mail.onReceived = { _, client in
+      let borrower = Borrower { lease in
+        _ = pool.loop.startTimer(afterMilliseconds: 100) {
+          answer(ConnectionID(rawValue: client))
+          _ = pool.giveBack(lease)
+        }
+      }
+      pool.wait(borrower, timeout: 0)
+    }
+    let clients: [SimPeer] = (0..<10).map { _ in connect(asks: true) }
+    #expect(shutDown(within: 60_000) < 1_100 && report == "cut off nothing")
+    #expect(clients.allSatisfy { $0.received.count == 8 })
+    scene.end()
+  }
+
+  @Test("Work goes on that waits for room in its client's queue")
+  func slowReader() {
+    var left: Int = 12
+    func sendPiece(to id: ConnectionID) {
+      guard left > 0, server.write(id, pattern(200_000)) == .accepted else { return }
+      left -= 1
+      let work: CausedWork? = .begin()
+      _ = scene.loop.startTimer(afterMilliseconds: 10) {
+        CausedWork.finish(work) { sendPiece(to: id) }
+      }
+    }
+    server.onReceived = { id, _ in sendPiece(to: id) }
+    server.onWritable = sendPiece
+    let client: SimPeer = connect(asks: true)
+    client.reads = false
+    scene.world.after(nanoseconds: 2_000_000_000) { client.reads = true }
+    shutDown(within: 60_000)
+    #expect(client.received.count == 2_400_000 && report == "cut off nothing")
+    scene.end()
+  }
+
+  @Test("A client that is told early and ends still gets a backlog", arguments: [false, true])
+  func endsEarly(closes: Bool) {
+    let mail = MailScript(in: scene.world)
+    let mailbox: MailboxID = scene.mailbox(mail, on: scene.loops[1])
+    mail.onReceived = { _, _ in
+      scene.world.spend(nanoseconds: 1_000_000)
+      answer(server.ids[0])
+    }
+    let client: SimPeer = connect(asks: false)
+    server.onDraining = { id in
+      if closes { scene.loop.close(id) } else { scene.loop.finishWriting(id) }
+      client.send([1])
+      if !closes { _ = scene.loop.startTimer(afterMilliseconds: 10) { scene.loop.close(id) } }
+    }
+    scene.on(scene.loops[1]) { for _ in 0..<1_000 { _ = send(0, to: mailbox) } }
+    shutDown(within: 60_000)
+    #expect(client.received.count == 8_000 && report == "cut off nothing")
+    let input: [Script.Told] = closes ? [] : [.received(1)]
+    #expect(server.told() == [.opened, .draining] + input + [.closed(.local)])
+    scene.end()
+  }
+
   enum Tie: CaseIterable { case none, sendsHere, sendsAway, sendsAfterWork, sendsAtOpening, named }
 
   @Test("Only a client that a mailbox may answer waits for a backlog", arguments: Tie.allCases)

@@ -175,6 +175,21 @@ import Testing
     #expect(took >= .milliseconds(1_490))
   }
 
+  /// Each may take half of the shutdown's limit, but only what it does take counts for the next.
+  @Test func manyEndByThemselves() async throws {
+    let runtime: Runtime = try Runtime()
+    let supervisor: Supervisor = try await runtime.supervise()
+    let diaries: [Diary] = (0..<6).map { _ in Diary() }
+    let program = ProcessProgram("/bin/sh", arguments: ["-c", "cat <&3 >/dev/null; sleep 0.1"])
+    for diary in diaries {
+      let process: ProcessWorker = try await supervisor.addProcess(
+        nil, program, stopWithin: .seconds(600), handler: diary)
+      #expect(process.tell("setting") == .accepted)
+    }
+    await runtime.shutdown(within: .seconds(600))
+    #expect(diaries.allSatisfy { $0.all.last == "exited(code: 0)" })
+  }
+
   /// An assignment is no message, so the process may leave it unread.
   @Test func getsSignalAtOnceWithoutMessages() async throws {
     let program: ProcessProgram = Self.python(#"channel.sendall(b"\0\0\0\1a"); end.poll()"#)

@@ -120,6 +120,7 @@ extension EventLoop {
   /// Sends what is queued, then closes. No more is read.
   package func close(_ id: ConnectionID) {
     guard let state = unsafe find(id) else { return }
+    if isShuttingDown, shutdown.drain.postpone(.close, of: id) { return }
     unsafe beginClose(id.slot, state, .local)
   }
 
@@ -192,6 +193,7 @@ extension EventLoop {
     guard let state = unsafe find(id), unsafe state.pointee.phase == .open,
       unsafe !state.pointee.flags.contains(.ending)
     else { return }
+    if isShuttingDown, shutdown.drain.postpone(.finishWriting, of: id) { return }
     if unsafe state.pointee.flags.contains(.peerEnded) {
       unsafe beginClose(id.slot, state, .peer)
       return

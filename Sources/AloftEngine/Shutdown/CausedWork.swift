@@ -23,6 +23,16 @@ package final class CausedWork: @unchecked Sendable {
     }
   }
 
+  /// The same for a wait for room, which only continues a client's work: by itself it may pace an
+  /// endless stream.
+  package static func resuming<Outcome>(
+    _ completion: @escaping @Sendable (Outcome) -> Void
+  ) -> @Sendable (Outcome) -> Void {
+    guard let cause: Cause = EventLoop.current?.causes.inheritedCause else { return completion }
+    let work = CausedWork(cause)
+    return { outcome in finish(work) { completion(outcome) } }
+  }
+
   /// Calls the operation's callback, on any thread. Nil stands for an operation of nobody's, whose
   /// callback may run within that of a client.
   package static func finish(_ work: CausedWork?, _ callback: () -> Void) {
@@ -70,8 +80,11 @@ final class Causes {
     return call.isInput ? call.connection(on: loop.number) : nil
   }
 
+  /// Work whose write was refused goes on in `writable`.
   func hasUnfinished(_ id: ConnectionID) -> Bool {
-    work(of: id).map { $0.unfinished.load(ordering: .sequentiallyConsistent) > 0 } ?? false
+    guard let work: ClientWork = work(of: id) else { return false }
+    return unsafe work.unfinished.load(ordering: .sequentiallyConsistent) > 0
+      || loop.find(id)?.pointee.flags.contains(.blocked) == true
   }
 
   /// Whether a callback has sent to a mailbox for it, which may then answer it.
@@ -113,7 +126,7 @@ final class Causes {
     inherited = outer
   }
 
-  private var inheritedCause: Cause? {
+  fileprivate var inheritedCause: Cause? {
     guard let inherited, inherited.call == loop.activity.call else { return nil }
     return inherited.cause
   }

@@ -2,6 +2,8 @@ import AloftQueue
 
 /// Asks a loop's connections to finish, and ends those that don't do so themselves.
 final class ConnectionDrain {
+  enum Ending { case finishWriting, close }
+
   private unowned let loop: EventLoop
   /// Calls of handlers that wait on the loop's work list.
   private var untold: Int = 0
@@ -13,6 +15,8 @@ final class ConnectionDrain {
   private var isHolding: Bool = false
   /// Those that were told before the mailboxes' answers.
   private var toldEarly: Set<ConnectionID> = []
+  /// How those have asked to end before then; nil from then on.
+  private var postponed: [ConnectionID: Ending]? = [:]
   /// Those whose tasks are about to have them held.
   private var expected: Set<ConnectionID> = []
   /// Those of them whose tasks did so when they were no longer waited for.
@@ -93,6 +97,9 @@ final class ConnectionDrain {
   /// Who is still connecting is asked when it opens.
   func tell(_ scope: OpenConnections.Scope) {
     isHolding = scope == .clients
+    loop.callEach(Array(postponed.take() ?? [:])) { loop, entry in
+      if entry.value == .close { loop.close(entry.key) } else { loop.finishWriting(entry.key) }
+    }
     callOpen(scope) { [self] id, handler in
       if scope == .clients, toldEarly.contains(id) { return }
       loop.activity.during(LoopCall(.draining, id.rawValue)) { handler.draining(id) }
@@ -100,6 +107,18 @@ final class ConnectionDrain {
       paused.remove(id)
       loop.pressHere(id, isHigh: false)
     }
+  }
+
+  /// Returns whether the connection stays writable until the mailboxes have answered. One that was
+  /// told early has sent them nothing, but a mailbox may know its ID all the same.
+  func postpone(_ ending: Ending, of id: ConnectionID) -> Bool {
+    guard postponed != nil, toldEarly.contains(id), loop.isOpen(id) else { return false }
+    guard postponed?[id] != .close else { return true }
+    postponed?[id] = ending
+    if ending == .close, let handler: ConnectionHandler = loop.handler(of: id) {
+      loop.setHandler(id, ClosedHandler(handler))
+    }
+    return true
   }
 
   /// Closes it at once unless it is a client, and those are being held.

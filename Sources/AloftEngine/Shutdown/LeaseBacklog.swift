@@ -4,7 +4,7 @@ import AloftSystem
 
 /// The leases of a loop's pools that are lent or asked for at one moment. Later ones aren't waited
 /// for, because a program may go on asking until the pool is closed.
-final class LeaseBacklog: AcceptedWork {
+final class LeaseBacklog: AnsweringWork {
   /// A program may keep a lease for all its life. So a pool isn't waited for once it has lent
   /// nothing for this time, and got nothing back.
   static let stallMsMax: UInt64 = 10_000
@@ -33,7 +33,7 @@ final class LeaseBacklog: AcceptedWork {
       return nowMs >= progress.sinceMs + LeaseBacklog.stallMsMax
     }
 
-    private func countAwaited() -> UInt64 {
+    func countAwaited() -> UInt64 {
       if lent == nil {
         let statistics: PoolStatistics = pool.statistics()
         if statistics.waiting > 0, statistics.leases < leases {
@@ -47,17 +47,20 @@ final class LeaseBacklog: AcceptedWork {
   }
 
   private unowned let loop: EventLoop
-  private var marks: [Mark]
+  private let marks: [Mark]
+  private lazy var awaited: [Mark] = marks
 
-  init(_ loop: EventLoop) {
+  init(of pools: [PoolCoordinator], on loop: EventLoop) {
     self.loop = loop
-    marks = loop.homePools.map(Mark.init)
+    marks = pools.map(Mark.init)
   }
+
+  func countOwedAnswers() -> UInt64 { marks.reduce(0) { $0 + $1.countAwaited() } }
 
   func isAwaited() -> Bool {
     let nowMs: UInt64 = loop.nowMs
-    marks.removeAll { $0.isOver(nowMs: nowMs) }
-    return !marks.isEmpty
+    awaited.removeAll { $0.isOver(nowMs: nowMs) }
+    return !awaited.isEmpty
   }
 
   func countUnfinished() -> Int {

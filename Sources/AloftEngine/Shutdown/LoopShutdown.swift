@@ -22,8 +22,8 @@ package final class LoopShutdown {
   private var account: WorkAccount?
   /// How long the present phase may last beyond the time limit.
   private var patienceMs: UInt64 = 0
-  /// For how long the stop signals of worker processes may still be delayed, in all.
-  private var signalDelayMs: UInt64 = 0
+  /// When the workers began to stop, and the shutdown's limit.
+  private var stopping: (sinceMs: UInt64, limitMs: UInt64) = (0, 0)
   /// The time from which the limits of workers count.
   private var workersSinceMs: UInt64 = 0
   /// How long the phases of answers have taken.
@@ -86,9 +86,9 @@ package final class LoopShutdown {
   /// process has afterwards.
   func allowSignalDelay(_ wantedMs: UInt64) -> UInt64 {
     guard phase == .workers else { return wantedMs }
-    let allowedMs: UInt64 = min(wantedMs, signalDelayMs)
-    signalDelayMs -= allowedMs
-    patienceMs = min(patienceMs, .max / 2) + allowedMs
+    let spentMs: UInt64 = min(loop.nowMs - stopping.sinceMs, stopping.limitMs)
+    let allowedMs: UInt64 = min(wantedMs, stopping.limitMs - spentMs)
+    patienceMs = max(patienceMs, spentMs + allowedMs + stopping.limitMs)
     return allowedMs
   }
 
@@ -104,7 +104,7 @@ package final class LoopShutdown {
     if phase < .workers { discardedBefore = discarded }
     act(in: phase, time)
     let account = WorkAccount(of: phase.parts, on: loop, sinceMs: workersSinceMs)
-    if phase == .lastAnswers { lateAnswers.roundBegins(with: account) }
+    if phase > .draining, phase.isForAnswers { lateAnswers.roundBegins(with: account) }
     self.account = account
   }
 
@@ -141,7 +141,7 @@ package final class LoopShutdown {
     case .workers:
       // However long the requests took, a process gets the whole limit before it is killed.
       patienceMs = time.limitMs
-      signalDelayMs = time.limitMs
+      stopping = (loop.nowMs, min(time.limitMs, .max / 2))
       for supervisor in Array(loop.workers.supervisors.values) { supervisor.shutDown() }
     case .nodes:
       // A shutdown without time is as abrupt for a node as the end of its process.
@@ -155,7 +155,7 @@ package final class LoopShutdown {
       drain.tell(.all)
     case .refusal:
       loop.refuseMessages()
-    case .answers, .remoteMessages, .messages, .leases, .lateMessages, .lastMessages:
+    case .answers, .leaseAnswers, .remoteMessages, .messages, .leases, .lateMessages, .lastMessages:
       break
     }
   }
@@ -165,7 +165,7 @@ package final class LoopShutdown {
     if phase == .workers, loop.workers.processes.isEmpty { patienceMs = 0 }
     let isFinished: Bool = account.isSettled()
     if phase == .draining { lateAnswers.noteTasksAwaited(on: loop) }
-    if phase == .lastAnswers, isFinished { lateAnswers.noteSettled() }
+    if phase == .leaseAnswers || phase == .lastAnswers && isFinished { lateAnswers.noteSettled() }
     let expectsAnswers: Bool =
       phase <= .answers ? !OpenConnections.list(.clients, of: loop).isEmpty : drain.expectsAnswers
     return ShutdownProgress(

@@ -44,7 +44,8 @@ package final class RuntimeShutdown: @unchecked Sendable {
     phaseBeganMs = nowMs
     let isOverdue: Bool = phaseBeganMs >= overdueMs
     if isOverdue {
-      if phases.first == .lastAnswers, progress.expectsAnswers { areAnswersCutOff = true }
+      let areAnswersNext: Bool = phases.first == .leaseAnswers || phases.first == .lastAnswers
+      if areAnswersNext, progress.expectsAnswers { areAnswersCutOff = true }
       phases = phases.drop(while: \.isForMessages)
     }
     if !progress.expectsAnswers || limitMs == 0 { phases = phases.drop(while: \.isForAnswers) }
@@ -92,7 +93,7 @@ package final class RuntimeShutdown: @unchecked Sendable {
     // Even without a limit, handlers get a turn or two to do what the phase has asked of them.
     let graceMs: UInt64 = max(1, phase.cleansUp ? min(limitMs, Self.graceMsMax) : 0)
     // Connections need time after they are told `draining`.
-    let isBeforeRequests: Bool = phase == .answers || phase == .draining
+    let isBeforeRequests: Bool = (.answers ... .leaseAnswers).contains(phase)
     let isLate: Bool = now - beganMs >= (isBeforeRequests ? limitMs / 2 : limitMs)
     if progress.isFinished || isLate && spentMs >= max(graceMs, progress.patienceMs) {
       // The rounds that are left may finish, but they are too few for an answer's whole way.

@@ -13,6 +13,8 @@ enum ShutdownPhase: Comparable, Sendable {
   /// The others are told. Those that would only close are held, still unread, and the work that
   /// they have caused finishes.
   case draining
+  /// Pools serve those who wait, for whom they work: a mailbox may have asked for a held one.
+  case leaseAnswers
   /// As `answers`, for the held connections, and with more patience. Holds are released.
   case lastAnswers
   /// Held connections leave their names and groups, so that nothing more is accepted for them.
@@ -46,7 +48,8 @@ enum ShutdownPhase: Comparable, Sendable {
   /// A handler may send to another mailbox, so a phase that waits for mailboxes is repeated. It
   /// isn't repeated until all are empty, because one that sends to itself never is.
   static let all: [ShutdownPhase] = [
-    [.listeners, .pause], rounds(of: .answers), [.draining], rounds(of: .lastAnswers),
+    [.listeners, .pause], rounds(of: .answers), [.draining, .leaseAnswers],
+    rounds(of: .lastAnswers),
     [.names, .requests, .cancellation, .remoteMessages], rounds(of: .messages),
     [.workers, .leases, .lateMessages, .nodes, .pools, .connections, .refusal, .lastMessages],
   ].flatMap { $0 }
@@ -62,6 +65,7 @@ enum ShutdownPhase: Comparable, Sendable {
     case .answers: [.promptMessages, .processAnswers]
     case .pause: [.undecided]
     case .draining: [.undecided, .causedWork]
+    case .leaseAnswers: [.leaseWaiters]
     case .lastAnswers: [.messages, .processAnswers, .blockingResults, .holds]
     case .names, .refusal: []
     case .requests: [.clients, .tasks, .calls, .holds]
@@ -70,7 +74,7 @@ enum ShutdownPhase: Comparable, Sendable {
     case .messages, .lateMessages: [.messages, .blockingResults, .holds]
     case .lastMessages: [.messages, .blockingWork, .holds]
     case .workers: [.supervisors, .closingMailboxes]
-    case .leases: [.leases]
+    case .leases: [.leases, .holds]
     case .nodes: [.node]
     case .pools: [.resources]
     case .connections: [.connections, .lingering]
@@ -78,7 +82,7 @@ enum ShutdownPhase: Comparable, Sendable {
   }
 
   /// Whether it is left out if no connection expects an answer.
-  var isForAnswers: Bool { self == .answers || self == .lastAnswers }
+  var isForAnswers: Bool { self == .answers || self == .leaseAnswers || self == .lastAnswers }
 
   /// Whether it only delivers messages, and so is left out once the shutdown is overdue.
   var isForMessages: Bool {

@@ -1,3 +1,5 @@
+import AloftPool
+
 /// The account of a loop's accepted work. A phase of a shutdown waits for its parts of it, and the
 /// report counts what is left of it when the loop ends. Messages count where they are dropped.
 struct WorkAccount {
@@ -36,6 +38,8 @@ struct WorkAccount {
     case blockingResults
     case supervisors
     case leases
+    /// The same for the pools in which requests wait.
+    case leaseWaiters
     /// The resources that pools have yet to close.
     case resources
     case node
@@ -51,7 +55,7 @@ struct WorkAccount {
       case .node: \.nodes
       case .arrivals, .undecided, .causedWork, .holds, .clients, .tasks, .calls, .remoteMessages,
         .messages, .promptMessages, .processAnswers, .closingMailboxes, .blockingResults,
-        .resources:
+        .leaseWaiters, .resources:
         nil
       }
     }
@@ -100,7 +104,9 @@ struct WorkAccount {
     case .blockingWork: loop.blockingJobs.accepted()
     case .blockingResults: loop.blockingJobs.awaitedResults()
     case .supervisors: RunningSupervisors(loop)
-    case .leases: LeaseBacklog(loop)
+    case .leases: LeaseBacklog(of: loop.homePools, on: loop)
+    case .leaseWaiters:
+      LeaseBacklog(of: loop.homePools.filter { $0.statistics().waiting > 0 }, on: loop)
     case .resources: CountedWork { loop.homePools.count(where: \.hasResourcesToClose) }
     case .node: CountedWork { loop.shutdown.node == nil ? 0 : 1 }
     }
