@@ -178,13 +178,12 @@ struct CausedWorkStories {
     scene.end()
   }
 
-  @Test("Requests are answered whose leases a mailbox has asked for")
-  func leasesOfMailbox() throws {
+  @Test("Requests are answered whose leases others have asked for", arguments: [false, true])
+  func leasesOfOthers(isAfterHold: Bool) throws {
     let pool: PoolCoordinator = try startPool()
     let mail = MailScript(in: scene.world)
     let mailbox: MailboxID = scene.mailbox(mail)
-    server.onReceived = { id, _ in _ = send(id.rawValue, to: mailbox) }
-    mail.onReceived = { _, client in
+    func borrow(for client: UInt64) {
       let borrower = Borrower { lease in
         _ = pool.loop.startTimer(afterMilliseconds: 100) {
           answer(ConnectionID(rawValue: client))
@@ -193,8 +192,20 @@ struct CausedWorkStories {
       }
       pool.wait(borrower, timeout: 0)
     }
+    mail.onReceived = { borrow(for: $1) }
+    server.onReceived = { id, _ in
+      guard isAfterHold else {
+        #expect(send(id.rawValue, to: mailbox) == .accepted)
+        return
+      }
+      try? scene.loop.holds.take()
+      _ = scene.loop.startTimer(afterMilliseconds: 300) {
+        borrow(for: id.rawValue)
+        #expect(scene.loop.holds.release())
+      }
+    }
     let clients: [SimPeer] = (0..<10).map { _ in connect(asks: true) }
-    #expect(shutDown(within: 60_000) < 1_100 && report == "cut off nothing")
+    #expect(shutDown(within: 60_000) < 1_400 && report == "cut off nothing")
     #expect(clients.allSatisfy { $0.received.count == 8 })
     scene.end()
   }

@@ -11,9 +11,9 @@ enum ShutdownPhase: Comparable, Sendable {
   /// Mailboxes handle what waits, and may answer those connections.
   case answers
   /// The others are told. Those that would only close are held, still unread, and the work that
-  /// they have caused finishes.
+  /// they have caused finishes. Holds are awaited here too, because their work may ask for leases.
   case draining
-  /// Pools serve those who wait, for whom they work: a mailbox may have asked for a held one.
+  /// Pools serve those who wait, because a mailbox or a task may have asked for a held one.
   case leaseAnswers
   /// As `answers`, for the held connections, and with more patience. Holds are released.
   case lastAnswers
@@ -64,7 +64,7 @@ enum ShutdownPhase: Comparable, Sendable {
     case .listeners: [.arrivals]
     case .answers: [.promptMessages, .processAnswers]
     case .pause: [.undecided]
-    case .draining: [.undecided, .causedWork]
+    case .draining: [.undecided, .causedWork, .holds]
     case .leaseAnswers: [.leaseWaiters]
     case .lastAnswers: [.messages, .processAnswers, .blockingResults, .holds]
     case .names, .refusal: []

@@ -93,7 +93,7 @@ package final class TimeLimit: @unchecked Sendable {
     let delay: Duration = remaining
     if kind == .callback { return Alarms.start(after: max(delay, Self.resolution), expire) }
     guard delay >= Self.resolution else { return nil }
-    // A task whose loop has ended runs on the thread that resumes it, and would hold up all alarms.
+    // What is sent to an ended loop may run on the sending thread, and would hold up all alarms.
     return Alarms.start(after: delay) { Task.detached { self.expire() } }
   }
 }
