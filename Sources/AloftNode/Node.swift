@@ -140,6 +140,7 @@ public final class Node: Sendable {
           guard let self else { return node.stop {} }
           stop(node) {}
         }
+        node.departure.onLoopEnds = { [channels] in channels.set(nil) }
         calls.set(node)
         channels.set(node)
         box.withLock { box in

@@ -73,7 +73,10 @@ final class ClusterHandle: OpaqueObject, @unchecked Sendable {
     node.onEvent = { [self] event in handle(event) }
     node.channelTaker = self
     node.departure.stop = { [self] in stop() }
-    node.departure.onLoopEnds = { [stopped] in stopped.set(false) }
+    node.departure.onLoopEnds = { [self] in
+      for done in exchange(&leaving, with: []) { done.complete(.runtimeClosed) }
+      stopped.set(false)
+    }
     if callbacks.servesCalls {
       unsafe node.onCall = { [self] call, bytes in
         // Other kinds are for what a Swift node has beyond this one.

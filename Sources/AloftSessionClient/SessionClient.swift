@@ -38,7 +38,8 @@ public final class SessionClient: Sendable {
   public let eventLoop: Aloft.EventLoop
   let options: SessionClientOptions
   private let core: Core
-  private let watchers = Mutex<[Int: AsyncStream<State>.Continuation]>([:])
+  /// Nil once the state can't change any more.
+  private let watchers = Mutex<[Int: AsyncStream<State>.Continuation]?>([:])
   private let watchersMade = Atomic<Int>(0)
 
   /// The state of a client.
@@ -134,12 +135,12 @@ public final class SessionClient: Sendable {
 
   private func became(_ inner: ClientState) {
     let state = State(inner)
-    for continuation in watchers.withLock({ Array($0.values) }) { continuation.yield(state) }
+    for watcher in watchers.withLock({ $0 }) ?? [:] { watcher.value.yield(state) }
     switch state {
     case .closed, .failed: break
     case .connecting, .connected, .resuming: return
     }
-    for continuation in watchers.withLock({ Array($0.values) }) { continuation.finish() }
+    for watcher in watchers.withLock({ $0.take() }) ?? [:] { watcher.value.finish() }
   }
 
   /// The present state.
@@ -150,13 +151,18 @@ public final class SessionClient: Sendable {
   }
 
   /// Each change of ``state`` from now on. The last hundred or so that weren't consumed are kept.
+  /// The stream ends when the client is closed or has failed, and at once if that was before.
   public func states() -> AsyncStream<State> {
     let number = watchersMade.add(1, ordering: .relaxed).newValue
     return AsyncStream(bufferingPolicy: .bufferingNewest(128)) { continuation in
       continuation.onTermination = { [weak self] _ in
-        _ = self?.watchers.withLock { $0.removeValue(forKey: number) }
+        _ = self?.watchers.withLock { $0?.removeValue(forKey: number) }
       }
-      watchers.withLock { $0[number] = continuation }
+      let isKept: Bool = watchers.withLock { watchers in
+        watchers?[number] = continuation
+        return watchers != nil
+      }
+      if !isKept { continuation.finish() }
     }
   }
 

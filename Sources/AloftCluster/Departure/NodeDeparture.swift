@@ -128,10 +128,12 @@ package final class NodeDeparture: DepartingNode {
 
   package func loopEnds() {
     if let node, !node.isStopped {
-      node.sessions.scheduler.stop()
-      node.sessions.entities.stop()
-      while node.sessions.entities.abortSome() {}
+      // No timer fires from here on, so all who wait for the node are answered now.
+      node.sessions.stop()
+      node.sessions.teardown.finishNow()
       node.farewell.giveUp()
+      node.links.failOwnCalls()
+      node.giveUpRequests()
     }
     node?.sessions.teardown.finishNow()
     let told: (() -> Void)? = onLoopEnds

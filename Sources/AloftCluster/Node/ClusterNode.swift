@@ -384,10 +384,14 @@ package final class ClusterNode: @unchecked Sendable {
 
   private func submit(_ request: ClusterRequest, _ answer: @escaping (RequestOutcome) -> Void) {
     core.needsTwoVoters = sessions.store.hasReplicated
-    if isStopped { return answer(.unknown) }
+    if isStopped || !loop.isRunning { return answer(.unknown) }
     requestsMade += 1
     requests[requestsMade] = answer
     handle(.requested(request, token: requestsMade))
+  }
+
+  func giveUpRequests() {
+    for answer in exchange(&requests, with: [:]).values { answer(.unknown) }
   }
 
   // MARK: The end
@@ -416,9 +420,7 @@ package final class ClusterNode: @unchecked Sendable {
     farewell.giveUp()
     prefixes.releaseAll()
     links.stop()
-    let asked = requests
-    requests = [:]
-    for answer in asked.values { answer(.unknown) }
+    giveUpRequests()
     endReason = reason
     // The cluster that it has founded must not be used at the next start.
     mark(reason)

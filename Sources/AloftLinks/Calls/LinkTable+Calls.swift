@@ -260,6 +260,9 @@ extension LinkTable {
     unsafe failCalls(of: state.pointee.number, spared: spared)
   }
 
+  /// Ends the node's calls to itself, which no link's end does.
+  package func failOwnCalls() { failCalls(of: OwnCalls.number) }
+
   /// The link has ended: there won't be any answers.
   func failCalls(of peer: UInt32, spared: UInt16? = nil) {
     guard unsafe calls.pointee.count > 0 else { return }

@@ -15,7 +15,8 @@ struct OwnCalls: Sendable {
     to id: NodeID, stream: UInt16, kind: UInt8, _ bytes: UnsafeRawBufferPointer, timeout: UInt32,
     _ owner: consuming CallOwner
   ) -> CallStart {
-    guard id == table.id, id.rawValue != 0, stream == table.options.answersStream, !table.isStopped
+    guard id == table.id, id.rawValue != 0, stream == table.options.answersStream, !table.isStopped,
+      table.loop.isRunning
     else { return .noLink }
     guard bytes.count <= table.options.messageMax else { return .tooLarge }
     let due: UInt64 = table.loop.turnTime / 1_000_000 + UInt64(timeout) + 1

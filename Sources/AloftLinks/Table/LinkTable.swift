@@ -202,7 +202,7 @@ package final class LinkTable: TurnEndHandler, @unchecked Sendable {
     if let heartbeatTimer { loop.cancelTimer(heartbeatTimer) }
     heartbeatTimer = nil
     for connection in Array(connections.values) { end(connection, .stopped) }
-    failCalls(of: OwnCalls.number)
+    failOwnCalls()
     stopCallTimer()
   }
 
