@@ -43,7 +43,7 @@ struct ProgramTests {
     "Nodes, and clients of nodes of which one is killed, do what aloft_node.h says",
     arguments: [
       "node", "session", "backup", "topics", "topic_states", "deadlines", "shutdown", "entities",
-      "owners",
+      "owners", "ended_node",
     ],
     Workbench.compilers)
   func node(name: String, compiler: Workbench.Compiler) throws {

@@ -1,7 +1,8 @@
 import Repository
 import Testing
 
-/// `Tests/c/ended.c` calls each function of libaloft that can meet a runtime which has ended.
+/// `Tests/c/ended.c` and `ended_node.c` call each function of libaloft and libaloft_node that can
+/// meet a runtime which has ended.
 struct LateCallTests {
   /// The beginnings of the names of functions that take nothing of a runtime's.
   private static let unrelated: [String] = [
@@ -10,6 +11,7 @@ struct LateCallTests {
     "aloft_message_tag", "aloft_message_take", "aloft_queue_close", "aloft_queue_pop",
     "aloft_queue_push", "aloft_queue_statistics_get", "aloft_runtime_attach", "aloft_set_allocator",
     "aloft_strerror", "aloft_version", "aloft_websocket_frame",
+    "aloft_cursors_", "aloft_node_recover", "aloft_node_restore", "aloft_session_for_each_field",
   ]
 
   static func uncalled(exports: String, program: String) -> [String] {
@@ -25,6 +27,15 @@ struct LateCallTests {
       exports: try Checkout.current.text("CSources/abi/aloft.map").text,
       program: try Checkout.current.text("Tests/c/ended.c").text)
     #expect(missing.isEmpty, "call these in Tests/c/ended.c: \(missing)")
+  }
+
+  @Test("So is each that the library with nodes adds")
+  func nodes() throws {
+    let missing: [String] = Self.uncalled(
+      exports: try Checkout.current.text("CSources/abi/aloft_node.map").text,
+      program: try Checkout.current.text("Tests/c/ended.c").text
+        + Checkout.current.text("Tests/c/ended_node.c").text)
+    #expect(missing.isEmpty, "call these in Tests/c/ended_node.c: \(missing)")
   }
 
   @Test("The check sees a new function")
