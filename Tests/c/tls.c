@@ -305,6 +305,11 @@ int main(void) {
   OK(aloft_tls_destroy(client));
   OK(aloft_tls_destroy(server));
   OK(aloft_tls_destroy(stranger));
+  OK(aloft_runtime_shutdown(runtime, 0, NULL, NULL));
+  OK(aloft_runtime_wait(runtime));
+  aloft_tls_details details = {.struct_size = sizeof details};
+  EXPECT(ALOFT_ECLOSED, aloft_tls_details_get(by_name.connection, &details));
+  EXPECT(ALOFT_ECLOSED, aloft_tls_peer_certificate(by_name.connection, NULL, 0));
   OK(aloft_runtime_destroy(runtime));
   snprintf(command, sizeof command, "rm -r %s", folder);
   CHECK(system(command) == 0);
