@@ -89,6 +89,11 @@ struct EndedCluster: Sendable {
       node.onCall { _, _ in began() }
       _ = try await node.call(call.from, [1], within: Self.long)
     }
+    let busy: Topic = node.sessions.topic("busy", durability: .durable)
+    try await begin("a publisher") { while true { _ = try await (busy.publish([1]), $0()) } }
+    try await begin("a writer") { while true { _ = try await (session.put([1]), $0()) } }
+    // With a store, a node that stops is gone for good, and no message waits for it.
+    guard testStore == nil else { return }
     try await begin("a send") { began in
       let bytes: [UInt8] = .init(repeating: 0, count: 1 << 20)
       do {
@@ -98,9 +103,6 @@ struct EndedCluster: Sendable {
       }
       try await node.send(absent, bytes, delivery: .acknowledged, within: Self.long)
     }
-    let busy: Topic = node.sessions.topic("busy", durability: .durable)
-    try await begin("a publisher") { while true { _ = try await (busy.publish([1]), $0()) } }
-    try await begin("a writer") { while true { _ = try await (session.put([1]), $0()) } }
   }
 
   private static func entity(at node: Node) async throws -> Entity {
