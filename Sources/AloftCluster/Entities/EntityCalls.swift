@@ -106,7 +106,7 @@ package final class EntityCalls {
     let id: SessionID = keys.id(named: call.name.bytes)
     guard let server: NodeID = owner.server(of: id) else { return hold(call, .unavailable) }
     // Such a node would refuse it, but may stop without an answer, which would leave it in doubt.
-    if releases.mayBeOlder(server) { return hold(call, .unhosted) }
+    if releases.olderPeers.contains(server) { return hold(call, .unhosted) }
     call.attemptedAt = now
     let doubtNs: UInt64? = call.doubtedSince.map { now.saturatingMinus($0) }
     let request = EntityRequest(

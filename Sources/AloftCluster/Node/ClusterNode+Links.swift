@@ -51,7 +51,7 @@ enum NodeKind {
   static let recall: UInt8 = 25
   /// A `MemberVersion`, at the start of each link. Earlier versions ignore it.
   static let version: UInt8 = 39
-  /// On the sessions' stream: a node of 0.5.0 asks whether the receiver reads cursors with proofs.
+  /// On the sessions' stream: asks whether the receiver reads cursors with proofs.
   static let proofs: UInt8 = 31
   /// One byte: whether the sender is low on disk space.
   static let space: UInt8 = 40

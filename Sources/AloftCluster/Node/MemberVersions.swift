@@ -31,11 +31,6 @@ struct MemberVersions {
     reported[name] = MemberVersion(bytes: bytes)
   }
 
-  /// False for releases before 0.5.0, and until a later one has spoken on its link.
-  func isReleaseKnown(of member: Member, own: NodeID) -> Bool {
-    member.id == own || reported[member.name] != nil
-  }
-
   func all(in core: ClusterCore) -> [NodeID: MemberVersion] {
     core.state.members.reduce(into: [:]) { all, member in
       var version = MemberVersion(release: nil, formsMax: core.allowedForms(of: member))

@@ -291,6 +291,7 @@ package final class ClusterSessions: @unchecked Sendable {
 
   /// There is a new link to that node.
   func linkUp(to id: NodeID) {
+    topics.proofSupport.ask(id)
     writable(id)
     followers.linkUp(to: id)
     usageReports?.linkUp(to: id)

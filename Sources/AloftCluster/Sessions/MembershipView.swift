@@ -15,13 +15,5 @@ struct MembershipView {
 
   func isAlive(_ id: NodeID) -> Bool { node.core.state[id]?.isAlive == true }
 
-  func isReleaseKnown(of id: NodeID) -> Bool { node.core.state[id].map(isReleaseKnown) == true }
-
-  var areAllReleasesKnown: Bool { node.core.state.living.allSatisfy(isReleaseKnown) }
-
-  private func isReleaseKnown(_ member: Member) -> Bool {
-    node.versions.isReleaseKnown(of: member, own: node.core.identity.id)
-  }
-
   func hasLostMost(since time: UInt64) -> Bool { node.core.hasLostMost(since: time) }
 }

@@ -156,6 +156,7 @@ package final class NodeTopics {
   func tick(now: UInt64) {
     let index: UInt64 = membership.lossIndex
     if exchange(&lossIndex, with: index) != index { feeds.dropAll() }
+    proofSupport.tick()
     feeds.tick(now: now)
     backlog.tick(now: now)
     if now >= deadline { endOverdue(now: now) }

@@ -1,18 +1,24 @@
+import AloftClientCore
 import AloftLinks
 import AloftMembership
 import AloftSession
 
-/// Whether all members can read a cursor's text with a proof. A browser takes its cursor to any
-/// node, and one of 0.4.0 would answer such a text with a gap.
+/// Finds out whether all members can read a cursor's text with a proof. A browser takes its cursor
+/// to any node, and one of 0.4.0 would answer such a text with a gap.
 ///
-/// Proofs aren't stored, so they have no format version of their own. They came with 0.5.0, as did
-/// entities, format version 6, and the message that names a member's release. Used on the node's
-/// home loop only.
+/// Proofs aren't stored, so they have no format version. Each peer is asked when its link comes up,
+/// and earlier releases answer that the request is malformed. Used on the node's home loop only.
 final class ProofSupport {
+  private static let patienceMs: UInt32 = 2_000
+
   private let owner: SessionOwner
   private let links: LinkTable
   private let membership: MembershipView
   private let scheduler: SessionScheduler
+  /// Those of 0.4.0 or earlier, as of their last answer.
+  private(set) var olderPeers: Set<NodeID> = []
+  /// Peers that are asked again at the next tick.
+  private var unanswered: Set<NodeID> = []
 
   init(
     _ owner: SessionOwner, _ links: LinkTable, _ membership: MembershipView,
@@ -24,20 +30,44 @@ final class ProofSupport {
     self.scheduler = scheduler
   }
 
-  /// Whether this node's cursors get proofs. Formats before the fifth don't store fingerprints.
+  /// Whether this node's cursors get proofs. Earlier formats don't store fingerprints.
   var isEnabled: Bool {
-    if owner.hasSixthForm { return true }
-    return owner.hasFifthForm && !scheduler.hasStopped && membership.areAllReleasesKnown
+    guard owner.hasFifthForm else { return false }
+    return olderPeers.allSatisfy { !scheduler.hasStopped && !membership.isAlive($0) }
   }
 
-  /// Whether a member may be of 0.4.0 or earlier.
-  func mayBeOlder(_ id: NodeID) -> Bool {
-    !owner.hasSixthForm && (scheduler.hasStopped || !membership.isReleaseKnown(of: id))
+  /// Called for each new link.
+  func ask(_ peer: NodeID) {
+    let start: CallStart = unsafe links.call(
+      to: peer, stream: NodeStream.sessions, kind: NodeKind.proofs, .init(start: nil, count: 0),
+      timeout: Self.patienceMs
+    ) { [weak self] in self?.received($0, from: peer) }
+    switch start {
+    case .started, .noLink: break
+    case .wouldBlock, .tooMany, .tooLarge: unanswered.insert(peer)
+    }
   }
 
-  /// A node of 0.5.0 asks each peer, and takes a refusal for an earlier release. It asks again if
-  /// the link has no room for this answer.
+  /// Answers a peer, which asks again if the link has no room for that.
   func called(_ call: IncomingCall) {
     _ = unsafe SessionOutcome(.done).bytes.withUnsafeBytes { unsafe links.reply(to: call, $0) }
+  }
+
+  func tick() {
+    let peers: Set<NodeID> = unanswered
+    unanswered = []
+    for peer in peers { ask(peer) }
+  }
+
+  private func received(_ reply: CallOutcome, from peer: NodeID) {
+    guard case .reply(let bytes) = reply else {
+      unanswered.insert(peer)
+      return
+    }
+    if unsafe SessionWire.answer(bytes)?.0.code == .done {
+      olderPeers.remove(peer)
+    } else {
+      olderPeers.insert(peer)
+    }
   }
 }

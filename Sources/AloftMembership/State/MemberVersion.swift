@@ -1,4 +1,4 @@
-/// What a member runs. Releases before 0.5.0 don't say it. It isn't stored.
+/// What a member runs, for operators. Nothing is decided by it, and it isn't stored.
 package struct MemberVersion: Hashable, Sendable {
   /// Such as `1.2.3`; nil if the member hasn't said it.
   package let release: String?

@@ -155,8 +155,6 @@ package final class SessionOwner {
 
   /// Whether all members read format version 5.
   package var hasFifthForm: Bool { forms >= EntryForm.fifth }
-  /// All members are of 0.5.0 or later.
-  package var hasSixthForm: Bool { forms >= EntryForm.sixth }
 
   var nowMs: UInt64 { now / 1_000_000 }
 }
