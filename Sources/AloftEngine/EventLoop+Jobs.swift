@@ -144,6 +144,7 @@ extension EventLoop {
   func beginHandOver() { unsafe hot.pointee.jobs.handsOver += 1 }
   func endHandOver() { unsafe hot.pointee.jobs.handsOver -= 1 }
 
+  @inline(__always)
   var hasJobs: Bool {
     unsafe hasOwnJobs || hot.pointee.mail.ready.count > 0 || !inbox.isEmpty || !overflow.isEmpty
   }

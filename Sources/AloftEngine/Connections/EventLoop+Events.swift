@@ -33,10 +33,10 @@ extension EventLoop {
   ) {
     guard let handler = unsafe state.pointee.handler else { return }
     activity.begin(unsafe LoopCall(.received, slot, state))
-    let wasPlain: Bool = activity.isPlain
-    activity.setPlain(unsafe wasPlain && state.pointee.hasSent)
+    // Input comes within a turn, and within no other call.
+    activity.setPlain(unsafe state.pointee.hasSent)
     defer {
-      activity.setPlain(wasPlain)
+      activity.setPlain(true)
       activity.end()
     }
     unsafe handler._withUnsafeGuaranteedRef {
