@@ -4,6 +4,7 @@
 // checks that no function is missing.
 #include <ftw.h>
 #include "aloft_entities.h"
+#include "aloft_node.h"
 #include "aloft_topics.h"
 #include "sockets.h"
 
