@@ -2,8 +2,6 @@ import AloftQueue
 
 /// Asks a loop's connections to finish, and ends those that don't do so themselves.
 final class ConnectionDrain {
-  enum Ending { case finishWriting, close }
-
   private unowned let loop: EventLoop
   /// Calls of handlers that wait on the loop's work list.
   private var untold: Int = 0
@@ -16,7 +14,7 @@ final class ConnectionDrain {
   /// Those that were told before the mailboxes' answers.
   private var toldEarly: Set<ConnectionID> = []
   /// How those have asked to end before then; nil from then on.
-  private var postponed: [ConnectionID: Ending]? = [:]
+  private var postponed: [ConnectionID: OutputReserve.Ending]? = [:]
   /// Those whose tasks are about to have them held.
   private var expected: Set<ConnectionID> = []
   /// Those of them whose tasks did so when they were no longer waited for.
@@ -111,7 +109,7 @@ final class ConnectionDrain {
 
   /// Returns whether the connection stays writable until the mailboxes have answered. One that was
   /// told early has sent them nothing, but a mailbox may know its ID all the same.
-  func postpone(_ ending: Ending, of id: ConnectionID) -> Bool {
+  func postpone(_ ending: OutputReserve.Ending, of id: ConnectionID) -> Bool {
     guard postponed != nil, toldEarly.contains(id), loop.isOpen(id) else { return false }
     guard postponed?[id] != .close else { return true }
     postponed?[id] = ending
