@@ -127,7 +127,7 @@ struct HoldTests {
   }
 
   private func add(
-    _ script: String, silence: Duration, to runtime: Runtime, _ relay: Relay
+    _ script: String, silence: Duration?, to runtime: Runtime, _ relay: Relay
   ) async throws -> ProcessWorker {
     var options = ProcessOptions()
     options.answerSilence = silence
@@ -135,6 +135,17 @@ struct HoldTests {
     return try await runtime.supervise().addProcess(
       nil, ProcessProgram("/bin/sh", arguments: ["-c", say + script]), stopWithin: Self.ample,
       options: options, handler: relay)
+  }
+
+  /// Its stop has an hour, so listening to it for that time would be a hang.
+  @Test("Signs of life delay no shutdown of a process that has answered, and names no silence")
+  func signsOfLife() async throws {
+    let runtime: Runtime = try Runtime()
+    let script: String =
+      "head -c 5 <&3 >/dev/null; while :; do say; sleep 0.5; done & cat <&3 >/dev/null; kill $!"
+    let worker: ProcessWorker = try await add(script, silence: nil, to: runtime, Relay())
+    let answers: Set<String> = try await answers(of: runtime, clients: 1) { _ in worker.tell("?") }
+    #expect(answers == [""])
   }
 
   @Test("A process is waited for while it has unread input, and while it goes on talking")

@@ -19,6 +19,9 @@ final class ProcessAnswers: AcceptedWork {
     var hasReadAll: Bool = false
   }
 
+  /// The silence of a process that names none, once it has sent as many messages as it has got.
+  private static let pauseMsMax: UInt64 = 100
+
   private unowned let loop: EventLoop
   private let sinceMs: UInt64
   private var marks: [Mark] = []
@@ -31,7 +34,7 @@ final class ProcessAnswers: AcceptedWork {
       guard let worker = unsafe state.pointee.handler?.takeUnretainedValue() as? ProcessWorker
       else { return }
       let given: UInt64 = unsafe worker.traffic.given + UInt64(state.pointee.queue.load)
-      guard given > 0, worker.answerSilenceMs > 0 else { return }
+      guard given > 0, worker.answerSilenceMs != 0 else { return }
       let askedMs: UInt64 = given > worker.traffic.given ? .max : worker.traffic.givenMs
       marks.append(Mark(worker: worker, given: given, unreadMs: min(askedMs, sinceMs)))
     }
@@ -53,12 +56,13 @@ final class ProcessAnswers: AcceptedWork {
 
   private func deadlineMs(of mark: Mark) -> UInt64 {
     let (worker, traffic): (ProcessWorker, ProcessTraffic) = (mark.worker, mark.worker.traffic)
-    let silentMs: UInt64 = max(mark.unreadMs, traffic.heardMs) + worker.answerSilenceMs
     // Steady traffic or signs of life leave no silence, and endless work must not delay a shutdown.
     let hasKeptUp: Bool = traffic.answered >= mark.given
     if hasKeptUp, traffic.given > mark.given { return 0 }
     let fromMs: UInt64 = hasKeptUp && mark.hasReadAll ? min(traffic.givenMs, sinceMs) : sinceMs
-    return min(silentMs, fromMs + worker.stopLimitMs)
+    let silenceMs: UInt64 =
+      worker.answerSilenceMs ?? (hasKeptUp ? Self.pauseMsMax : MailboxBacklog.stallMs)
+    return min(max(mark.unreadMs, traffic.heardMs) + silenceMs, fromMs + worker.stopLimitMs)
   }
 }
 

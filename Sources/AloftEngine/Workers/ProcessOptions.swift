@@ -99,8 +99,9 @@ public struct ProcessOptions: Sendable {
   /// For how long the process may be silent while it has answers to give. A shutdown keeps
   /// connections open until it has read its messages and then been silent for this time. Make it
   /// longer than a message takes, and shorter than the period of its signs of life. With zero,
-  /// connections don't wait for the process.
-  public var answerSilence: Duration = .seconds(1)
+  /// connections don't wait for the process. Nil means a second, or 100 ms once the process has
+  /// sent as many messages as it has got.
+  public var answerSilence: Duration?
 
   public init() {}
 
@@ -112,7 +113,7 @@ public struct ProcessOptions: Sendable {
       mailbox: try mailbox.validated(), waitsForFirstMessage: waitsForFirstMessage,
       assignment: assignment, stopSignal: stopSignal,
       progressLimit: try progressLimit.milliseconds("progressLimit"),
-      answerSilence: try answerSilence.milliseconds("answerSilence"))
+      answerSilence: try answerSilence?.milliseconds("answerSilence"))
   }
 }
 
@@ -123,7 +124,7 @@ package struct ProcessLimits: Sendable {
   var assignment: [UInt8]?
   var stopSignal: Int32
   var progressLimit: UInt32
-  var answerSilence: UInt32
+  var answerSilence: UInt32?
 }
 
 /// How a process has ended.

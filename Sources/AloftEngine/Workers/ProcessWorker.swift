@@ -71,7 +71,7 @@ package final class ProcessWorker: MailboxHandler, SupervisedChild, ChildProcess
 
   var stopLimitMs: UInt64 { UInt64(id.flatMap { supervisor?.stopLimit(of: $0) } ?? 0) }
 
-  var answerSilenceMs: UInt64 { UInt64(options.answerSilence) }
+  var answerSilenceMs: UInt64? { options.answerSilence.map { UInt64($0) } }
 
   /// Whether the process has yet to read some of what has left the mailbox.
   var hasUnreadInput: Bool { process.map { $0.isBehind || untaken.hasWaiting } ?? false }
