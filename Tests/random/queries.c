@@ -3,6 +3,7 @@
 #include "peers.h"
 
 // Earlier releases, with which this is compared, lack them.
+#pragma weak aloft_blocking_run
 #pragma weak aloft_runtime_hold
 #pragma weak aloft_runtime_release_hold
 
@@ -176,6 +177,7 @@ static database *database_start(dice *d) {
 }
 
 void mix_queries(dice *d) {
+  if (aloft_blocking_run == NULL) return await_start();
   database *base = database_start(d);
   bool is_encrypted = one_in(d, 3);
   NEW(aloft_callbacks, callbacks, .on_open = on_open, .on_data = on_queries);

@@ -1,0 +1,63 @@
+"""Compiles the drawn programs for the builds that are compared."""
+
+import subprocess
+import sys
+from dataclasses import dataclass, field
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+HEADERS = HERE.parent / "Released/5ab896f/include"
+
+
+@dataclass
+class Build:
+    name: str
+    folder: Path
+    binaries: dict[str, Path] = field(default_factory=dict)
+
+    def require(self, name: str, hint: str = "") -> None:
+        if not (self.folder / name).exists():
+            sys.exit(f"transcripts: {self.folder} has no {name}{hint}")
+
+
+def compile_c(builds: list[Build], work: Path) -> None:
+    """One binary serves all builds: it has no run path."""
+    for build in builds:
+        build.require("libAloftC.so")
+        build.binaries["C"] = work / "c"
+    flags = "-std=c17 -D_GNU_SOURCE -O1 -g -pthread -Wall -Wextra -Werror".split()
+    library = ["-L", builds[-1].folder, "-lAloftC"]
+    sources = sorted(HERE.glob("*.c"))
+    subprocess.run(["cc", *flags, "-I", HEADERS, *sources, "-o", work / "c", *library], check=True)
+
+
+def objects_of(module: Path) -> list[Path]:
+    """SwiftPM leaves the objects of Swift files that are gone."""
+    listing = module / "sources"
+    sources = listing.read_text() if listing.exists() else ""
+    return [o for o in module.rglob("*.o") if ".swift" not in o.name or f"/{o.stem}" in sources]
+
+
+def compile_swift(build: Build, work: Path) -> None:
+    """Swift has no stable ABI here, so the program is compiled against each build's modules."""
+    build.require("Modules/AloftNodeJSON.swiftmodule", "; --c-only needs no Swift modules")
+    binary = build.binaries["Swift"] = work / f"swift-{build.name}"
+    # The build is in .build/TRIPLE/release of its package.
+    maps = [*build.folder.glob("CAloft*.build/module.modulemap")]
+    maps += build.folder.parents[2].glob("CSources/*/module.modulemap")
+    # The linker takes what it needs from an archive. The C interface is none of that.
+    modules = [*build.folder.glob("Aloft*.build"), *build.folder.glob("CAloft?*.build")]
+    unneeded = ("Tests.build", "C.build", "Program.build")
+    objects = [o for m in modules if not m.name.endswith(unneeded) for o in objects_of(m)]
+    archive = binary.with_suffix(".a")
+    subprocess.run(["ar", "qcsT", archive, *objects], check=True)
+
+    command = "swiftc -wmo -swift-version 6 -parse-as-library -Xcc -D_GNU_SOURCE".split()
+    command += ["-I", build.folder / "Modules", "-module-name", "Transcripts"]
+    for path in maps:
+        command += ["-Xcc", f"-fmodule-map-file={path}"]
+    libraries = ["-luv", "-lssl", "-lcrypto", "-lz"]
+    if subprocess.run([HERE.parents[1] / "script/parts/has-libraft"]).returncode == 0:
+        libraries.append("-lraft")
+    sources = sorted(HERE.glob("*.swift"))
+    subprocess.run([*command, *sources, archive, *libraries, "-o", binary], check=True)
