@@ -197,7 +197,9 @@ def draw_service(program: Program, dice: Dice) -> None:
         add_pool(program, dice, size=kept + dice.pick(1, 2), slow_ms=900)
     fitting_ms = needed_ms(program.parts) + 1_900
     quiet_ms = dice.pick(0, 1_400) if processes else 0
-    words = "{loops} loops; " + "the processes have a head start of {quiet_ms} ms; " * (quiet_ms > 0)
+    words = "{loops} loops; " + "the processes have a head start of {quiet_ms} ms; " * (
+        quiet_ms > 0
+    )
     program.add(
         "runtime",
         words + "a shutdown within {limit_ms} ms",
