@@ -137,10 +137,10 @@ func probe(_ name: String, in folder: String, _ needs: [Dependency]) -> Target {
 @MainActor
 func suite(
   _ name: String, of subjects: [String], _ needs: [Dependency] = [],
-  _ settings: [SwiftSetting] = tested + unoptimised
+  _ settings: [SwiftSetting] = tested + unoptimised, excluding files: [String] = []
 ) -> Target {
   .testTarget(
-    name: name, dependencies: subjects.map { .target(name: $0) } + needs,
+    name: name, dependencies: subjects.map { .target(name: $0) } + needs, exclude: files,
     swiftSettings: settings + ownIndex)
 }
 
@@ -592,11 +592,10 @@ let suites: [Target] = [
     "AloftClusterTests", of: ["AloftClientCore", "AloftCluster", "AloftLinks", "AloftTLSSession"],
     ["AloftAtomics", "AloftEngine", "AloftLog", "AloftQueue", "AloftSystem", "AloftUV"]
       + ["TestSupport"] + clusterLogic),
-  // Its programs are in Tests/c, and link the libraries.
-  suite(
-    "AloftCTests",
-    of: ["AloftC", "AloftMCPC", "AloftNodeC", "AloftNodeMCPC", "AloftTLSC", "CAloft"],
-    ["TestSupport"]),
+  // Their programs are in Tests/c, and link the libraries.
+  suite("AloftCTests", of: ["AloftC", "AloftTLSC", "CAloft"], ["TestSupport"]),
+  suite("AloftNodeCTests", of: ["AloftNodeC", "CAloft"], ["AloftCTests"]),
+  suite("AloftMCPCTests", of: ["AloftMCPC", "AloftNodeMCPC", "CAloft"], ["AloftCTests"]),
   suite(
     "AloftUVTests", of: ["AloftUV", "CAloftLoop"], ["AloftAtomics", "AloftEngine", "TestSupport"]),
   suite("AloftTests", of: ["Aloft"], ["AloftAtomics"] + runtimeRig),
@@ -604,9 +603,9 @@ let suites: [Target] = [
   suite("AloftLeaseTests", of: ["Aloft"], ["AloftSystem"] + runtimeRig),
   suite("AloftWorkerTests", of: ["Aloft", "process-worker"], runtimeRig),
   suite(
-    "AloftHTTPTests",
-    of: ["AloftDeflate", "AloftHTTP", "AloftHTTPCodec", "example-chat", "example-chat-cluster"],
-    ["Aloft", "TestSupport"]),
+    "AloftHTTPTests", of: ["AloftDeflate", "AloftHTTP", "AloftHTTPCodec", "example-chat"],
+    ["Aloft", "TestSupport"], excluding: ["ChatClusterStories.swift"]),
+  suite("ChatClusterTests", of: ["example-chat-cluster"], ["TestSupport"]),
   suite(
     "AloftTLSTests", of: ["AloftTLS", "AloftTLSSession"], ["Aloft", "AloftHTTP", "TestSupport"]),
   suite(
@@ -674,6 +673,37 @@ let suites: [Target] = [
     "ExampleTests", of: examples.map(\.name),
     ["AloftC", "AloftNodeC", "Repository", "TestSupport"]),
   suite("TidyTests", of: [], ["Repository", "TestSupport"]),
+]
+
+// MARK: Tiers
+
+// `script/test` builds and tests one tier after the other. No target depends on a higher tier, and
+// the runtime's depend on no other package. A target that neither list names is in the rest.
+let runtimeTier: Set<String> = [
+  "CUV", "COpenSSL", "CZlib", "CAloft", "CAloftLoop", "CAloftSystem",
+  "AloftSystem", "AloftAtomics", "AloftQueue", "AloftRegistry", "AloftPool", "AloftSupervision",
+  "AloftEngine", "AloftUV", "AloftSim", "AloftSimRandom", "AloftFigures", "Aloft", "AloftC",
+  "AloftHTTP", "AloftHTTPCodec", "AloftDeflate", "AloftTLS", "AloftTLSC", "AloftTLSSession",
+  // Its suites, and what they use and start.
+  "AloftAtomicsTests", "AloftAtomicsModelTests", "AloftQueueTests", "AloftRegistryTests",
+  "AloftPoolTests", "AloftSupervisionTests", "AloftEngineTests", "AloftUVTests", "AloftTests",
+  "AloftConnectionTests", "AloftLeaseTests", "AloftWorkerTests", "AloftRobustnessTests",
+  "AloftHTTPTests", "AloftTLSTests", "AloftCTests",
+  "Histories", "ModelChecker", "ModelFibers", "RuntimeSupport", "TestSupport",
+  "example-chat", "process-worker", "robust-helper",
+]
+let clusterTier: Set<String> = [
+  "CRaft", "CAloftRaft", "CAloftVersion", "AloftMembership", "AloftSession", "AloftRaft",
+  "AloftLinks", "AloftLog", "AloftPostgres", "AloftClientCore", "AloftCluster", "AloftNode",
+  "AloftNodeC", "AloftNodeHTTP", "AloftTopicStream", "AloftSessionClient", "AloftOperations",
+  "NodeCommands", "aloft-node", "AloftClusterSim", "AloftJournalSim", "AloftNodeSim", "aloft-sim",
+  // Its suites, and what they use and start.
+  "AloftMembershipTests", "AloftRaftCoreTests", "AloftRaftTests", "AloftSessionTests",
+  "AloftSessionOwnerTests", "AloftSessionHistoryTests", "AloftReadCacheModelTests",
+  "AloftPartitionTests", "AloftNodeSimTests", "AloftClusterTests", "AloftNodeTests",
+  "AloftNodeSessionTests", "AloftNodeProgramTests", "AloftSessionClientTests",
+  "AloftOperationsTests", "AloftNodeCTests", "ChatClusterTests",
+  "NodeSupport", "SessionSupport", "example-chat-cluster", "log-writer",
 ]
 
 // MARK: The package
@@ -794,13 +824,27 @@ package.products = package.products.map { product in
   return .library(name: library.name, targets: library.targets + modulesBelow(library.targets))
 }
 
-if let targets = chosenTargets {
-  let needed: Set<String> = closure(of: targets.split(separator: " ").map(String.init)) { _ in true
+/// Leaves these targets, and the products that are made of them.
+@MainActor func keep(_ names: Set<String>) {
+  package.targets.removeAll { !names.contains($0.name) }
+  for target in package.targets {
+    let higher: [String] = target.dependencies.compactMap(targetName).filter { !names.contains($0) }
+    if !higher.isEmpty { fatalError("\(target.name) needs \(higher), which are in a higher tier") }
   }
-  package.targets.removeAll { !needed.contains($0.name) }
   package.products.removeAll {
-    !needed.isSuperset(of: ($0 as? Product.Library)?.targets ?? [$0.name])
+    !names.isSuperset(of: ($0 as? Product.Library)?.targets ?? [$0.name])
   }
+}
+
+if let targets = chosenTargets {
+  keep(closure(of: targets.split(separator: " ").map(String.init)) { _ in true })
+}
+// ALOFT_TIER leaves a tier and those below it. It changes no flag, so a later build of more tiers
+// compiles nothing again.
+switch Context.environment["ALOFT_TIER"] {
+case "runtime": keep(runtimeTier)
+case "cluster": keep(runtimeTier.union(clusterTier))
+default: break
 }
 
 // For other systems every target waits for one that stops the build with a sentence. The manifest

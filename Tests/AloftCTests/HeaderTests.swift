@@ -2,19 +2,19 @@ import Foundation
 import Testing
 
 /// The headers alone: every dialect takes them, and the library exports what they declare.
-struct HeaderTests {
+package struct HeaderTests {
   static let include = Workbench.root.appendingPathComponent("include")
   /// aloft.h and its parts, each of which can be included by itself, and that of HTTP.
   static let headers = ["aloft.h", "aloft_http.h"] + parts
   /// What the libraries with encryption and with nodes have beyond those.
-  static let tlsHeaders = ["aloft_tls.h"]
-  static let nodeHeaders = [
+  package static let tlsHeaders = ["aloft_tls.h"]
+  package static let nodeHeaders = [
     "aloft_entities.h", "aloft_node.h", "aloft_sessions.h", "aloft_topics.h",
   ]
   /// The same of the library with tools for agents.
-  static let toolHeaders = ["aloft_mcp.h"]
+  package static let toolHeaders = ["aloft_mcp.h"]
   /// That of the library which has tools and nodes.
-  static let toolNodeHeaders = ["aloft_node_mcp.h"]
+  package static let toolNodeHeaders = ["aloft_node_mcp.h"]
   static let parts = FileManager.default.enumerator(atPath: include.path + "/aloft")!
     .map { "aloft/\($0)" }.sorted()
 
@@ -71,20 +71,16 @@ struct HeaderTests {
     for part in Self.parts { #expect(text.contains("#include \"\(part)\"\n")) }
   }
 
-  // A function that is declared and not implemented is not diagnosed by the compiler.
   @Test(
     "Each library exports every function of its headers, and no other",
-    arguments: [
-      (Workbench.library, headers), (Workbench.tlsLibrary, headers + tlsHeaders),
-      (Workbench.nodeLibrary, headers + tlsHeaders + nodeHeaders),
-      (Workbench.toolLibrary, headers + toolHeaders),
-      (
-        Workbench.toolNodeLibrary,
-        headers + tlsHeaders + nodeHeaders + toolHeaders + toolNodeHeaders
-      ),
-    ])
+    arguments: [(Workbench.library, []), (Workbench.tlsLibrary, tlsHeaders)])
   func symbols(library: URL, headers: [String]) throws {
-    let declared = try headers.reduce(into: Set<String>()) { all, header in
+    try Self.expectExports(of: library, beyondRuntime: headers)
+  }
+
+  // A function that is declared and not implemented is not diagnosed by the compiler.
+  package static func expectExports(of library: URL, beyondRuntime more: [String]) throws {
+    let declared = try (headers + more).reduce(into: Set<String>()) { all, header in
       let file = Self.include.appendingPathComponent(header)
       all.formUnion(Self.declared(try String(contentsOf: file, encoding: .utf8)))
     }
@@ -123,11 +119,9 @@ struct HeaderTests {
   func needs() throws {
     let plain = try Workbench.run("readelf", ["-d", Workbench.library.path])
     let tls = try Workbench.run("readelf", ["-d", Workbench.tlsLibrary.path])
-    let node = try Workbench.run("readelf", ["-d", Workbench.nodeLibrary.path])
     for need in ["libraft", "libcrypto", "libssl"] {
       #expect(!plain.contains(need), "\(need)")
       #expect(tls.contains(need) == (need != "libraft"), "\(need)")
-      #expect(node.contains(need), "\(need)")
     }
   }
 

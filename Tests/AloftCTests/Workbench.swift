@@ -4,8 +4,8 @@ import var TestSupport.productsUnderTest
 
 /// Where the C programs are made: the compilers, the library of this build, a place for what they
 /// make.
-enum Workbench {
-  enum Compiler: String, CaseIterable, Sendable {
+package enum Workbench {
+  package enum Compiler: String, CaseIterable, Sendable {
     case gcc, clang
   }
 
@@ -21,20 +21,20 @@ enum Workbench {
     var description: String { "\(command) ended with \(status)\n\(output)" }
   }
 
-  static let root = URL(fileURLWithPath: #filePath)
+  package static let root = URL(fileURLWithPath: #filePath)
     .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
 
   static let products = productsUnderTest
 
-  static let library = products.appendingPathComponent("libAloftC.so")
+  package static let library = products.appendingPathComponent("libAloftC.so")
   /// The one with encryption, which has all of the other in itself.
   static let tlsLibrary = products.appendingPathComponent("libAloftTLSC.so")
   /// The one with nodes, which has all of the other in itself.
-  static let nodeLibrary = products.appendingPathComponent("libAloftNodeC.so")
+  package static let nodeLibrary = products.appendingPathComponent("libAloftNodeC.so")
   /// The one with tools for agents, which has all of the first in itself.
-  static let toolLibrary = products.appendingPathComponent("libAloftMCPC.so")
+  package static let toolLibrary = products.appendingPathComponent("libAloftMCPC.so")
   /// The one with tools on a cluster, which has all of the others in itself.
-  static let toolNodeLibrary = products.appendingPathComponent("libAloftNodeMCPC.so")
+  package static let toolNodeLibrary = products.appendingPathComponent("libAloftNodeMCPC.so")
 
   static let sanitizer: Sanitizer? = {
     let symbols = (try? run("nm", ["-D", library.path])) ?? ""
@@ -43,13 +43,13 @@ enum Workbench {
   }()
 
   /// A sanitizer's runtime is the one of the compiler that built the library.
-  static var compilers: [Compiler] { sanitizer == nil ? Compiler.allCases : [.clang] }
+  package static var compilers: [Compiler] { sanitizer == nil ? Compiler.allCases : [.clang] }
 
   static let warnings = ["-Wall", "-Wextra", "-pedantic", "-Werror"]
 
   /// Compiles and links a program, strictly and as C99. Without a library it has to load one
   /// itself.
-  static func make(
+  package static func make(
     _ source: URL, with compiler: Compiler, library: URL? = Workbench.library
   ) throws -> URL {
     let name = source.deletingPathExtension().lastPathComponent
@@ -81,7 +81,7 @@ enum Workbench {
 
   /// Runs a tool, or ends it after two minutes; what it printed.
   @discardableResult
-  static func run(_ tool: String, _ arguments: [String]) throws -> String {
+  package static func run(_ tool: String, _ arguments: [String]) throws -> String {
     let process = Process()
     process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
     // Foundation starts processes with SIGTERM blocked.

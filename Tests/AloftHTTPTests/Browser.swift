@@ -1,5 +1,6 @@
 import Foundation
 import Testing
+import struct TestSupport.TimedOut
 
 /// Chromium without a window, driven by its DevTools protocol over a pair of pipes.
 final class Browser {
@@ -94,5 +95,13 @@ final class Browser {
       if more.isEmpty { throw Failure(what: "the browser has ended") }
       read += more
     }
+  }
+}
+
+func eventually(_ what: String, _ isSo: () throws -> Bool) async throws {
+  let end = ContinuousClock.now + .seconds(90)
+  while try !isSo() {
+    guard ContinuousClock.now < end else { throw TimedOut(what) }
+    try await Task.sleep(for: .milliseconds(20))
   }
 }

@@ -113,14 +113,6 @@ extension Browser.Page {
   }
 }
 
-func eventually(_ what: String, _ isSo: () throws -> Bool) async throws {
-  let end = ContinuousClock.now + .seconds(90)
-  while try !isSo() {
-    guard ContinuousClock.now < end else { throw TimedOut(what) }
-    try await Task.sleep(for: .milliseconds(20))
-  }
-}
-
 @Suite(
   .enabled(
     if: Browser.path != nil && FileManager.default.isExecutableFile(atPath: nginx),

@@ -7,19 +7,7 @@ import Testing
 /// Supervised processes, real ones: how they are started, what they may hold, how they end, and who
 /// takes their place.
 @Suite(.timeLimit(.minutes(1)), .serialized) struct ProcessTests {
-  /// Where SwiftPM puts executables: beside the test bundle that this code is in.
-  static let worker: String = {
-    // ThreadSanitizer's maps are too many to read at once; the runner names the bundle, too.
-    let maps = (try? String(contentsOfFile: "/proc/self/maps", encoding: .utf8)) ?? ""
-    let mapped = maps.split(separator: "\n").first { $0.hasSuffix(".xctest") }
-      .flatMap { line in line.firstIndex(of: "/").map { String(line[$0...]) } }
-    let named = CommandLine.arguments.first { $0.hasSuffix(".xctest") }
-    guard let path = mapped ?? named else {
-      preconditionFailure("the test bundle is not among the mapped files")
-    }
-    return URL(fileURLWithPath: path).deletingLastPathComponent()
-      .appendingPathComponent("process-worker").path
-  }()
+  static let worker: String = productsUnderTest.appendingPathComponent("process-worker").path
 
   /// What a process's handler was told.
   final class Diary: ProcessHandler {

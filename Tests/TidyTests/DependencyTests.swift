@@ -11,6 +11,8 @@ struct DependencyTests {
       var byName: [Word]?
       /// The subject of a suite.
       var target: [Word]?
+      /// A product of another package.
+      var product: [Word]?
 
       var name: String? { (byName ?? target)?.first?.text }
     }
@@ -117,13 +119,13 @@ struct DependencyTests {
     // With a folder of its own, SwiftPM doesn't wait for a build in the checkout.
     let scratch: URL = FileManager.default.temporaryDirectory.appending(path: UUID().uuidString)
     defer { try? FileManager.default.removeItem(at: scratch) }
-    let variables: [String] = ["-u", "ALOFT_TARGETS", "ALOFT_STRICT=1"]
+    let variables: [String] = ["-u", "ALOFT_TARGETS", "-u", "ALOFT_TIER", "ALOFT_STRICT=1"]
     let paths: [String] = ["--package-path", Checkout.current.root.path, "--scratch-path"]
     let command: [String] = ["swift", "package"] + paths + [scratch.path, "dump-package"]
     return try Tool.output("env", variables + command)
   }
 
-  private static let graph: Result<Graph, any Error> = Result {
+  static let graph: Result<Graph, any Error> = Result {
     let manifest: Manifest = try JSONDecoder().decode(Manifest.self, from: Data(dump.get().utf8))
     return Graph(manifest, files: try Checkout.current.files([".swift"]))
   }
@@ -162,8 +164,9 @@ struct DependencyTests {
       ("Sources/AloftMCP/Foundation/A.swift", "AloftMCPTests ToolAuthorTests"),
       ("Sources/Aloft/Aloft.docc/Threads.md", "TidyTests"),
       ("Package.swift", "TidyTests"),
-      ("include/aloft/pool.h", "AloftCTests"),
-      ("Tests/c/errors.c", "AloftCTests"),
+      ("include/aloft/pool.h", "AloftCTests AloftMCPCTests AloftNodeCTests"),
+      ("Tests/c/errors.c", "AloftCTests AloftMCPCTests AloftNodeCTests"),
+      ("Tests/AloftHTTPTests/Browser.swift", "AloftHTTPTests ChatClusterTests"),
       ("Tests/AloftLeaseTests/PoolTests.swift", "AloftLeaseTests"),
       ("Tests/Support/ModelChecker/Model.swift", "AloftAtomicsModelTests AloftReadCacheModelTests"),
       ("Tests/Support/LoopsProbe/Main.swift", "loops-probe"),

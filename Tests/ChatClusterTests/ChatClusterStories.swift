@@ -1,0 +1,1 @@
+../AloftHTTPTests/ChatClusterStories.swift
