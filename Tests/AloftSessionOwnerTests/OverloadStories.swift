@@ -105,4 +105,33 @@ struct OverloadStories {
     #expect(owner.store.state(ref) == expected)
     #expect(owner.pendingOperations == 0 && owner.backlog.count == 0)
   }
+
+  @Test("The writes that are pipelined behind a dropped one return without passing the log")
+  func behindOverdue() {
+    let world = SessionWorld(nodes: 1)
+    let owner: SessionOwner = world.nodes[0].owner
+    let id: SessionID = world.id(1)
+    #expect(world.ask(id, .create(SessionOptions(), name: [], state: [])).isDone)
+    // Two writers take turns, over several entries. The first one's third write is overdue.
+    for token in UInt64(0)..<40 {
+      var sequence = WriteSequence()
+      (sequence.writer, sequence.number) = (1 + token % 2, 1 + token / 2)
+      sequence.unanswered = UInt8(token / 2)
+      let write = SessionRequest(id: id, principal: .anyone, operation: .append([UInt8(token)]))
+      let outcome: SessionOutcome? = owner.submit(
+        write, in: sequence, token: token, deadline: token == 4 ? world.now : .max, now: world.now)
+      #expect(outcome == nil)
+    }
+    func answered() -> [SessionCode: [UInt64]] {
+      var tokens: [SessionCode: [UInt64]] = [:]
+      while let answer: SessionAnswer = owner.nextAnswer() {
+        tokens[answer.outcome.code, default: []].append(answer.token)
+      }
+      return tokens
+    }
+    _ = owner.tick(now: world.now + 1)
+    #expect(answered() == [.notAccepting: [4], .behind: Array(stride(from: 6, to: 40, by: 2))])
+    world.sleep(ms: 100)
+    #expect(answered() == [.done: (0..<40).filter { $0 < 4 || $0 % 2 == 1 }])
+  }
 }

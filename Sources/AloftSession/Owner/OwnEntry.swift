@@ -36,7 +36,7 @@ package struct OwnEntry {
 
   /// Removes and returns the operations for which there is a refusal.
   mutating func removeOperations(
-    _ refusal: (PendingOperation, SessionID) -> SessionOutcome?
+    _ refusal: (PendingOperation, OperationHead) -> SessionOutcome?
   ) -> [(PendingOperation, SessionID, SessionOutcome)] {
     let former: OwnEntry = self
     var rest: ArraySlice<PendingOperation> = operations[...]
@@ -47,7 +47,7 @@ package struct OwnEntry {
     deadline = .max
     try? SessionEntry.forEachOperation(in: former.bytes, index: 0) { view, _ in
       let operation: PendingOperation = rest.removeFirst()
-      if let outcome: SessionOutcome = refusal(operation, view.head.id) {
+      if let outcome: SessionOutcome = refusal(operation, view.head) {
         refused.append((operation, view.head.id, outcome))
       } else {
         bytes += former.bytes[offset..<offset + Int(operation.bytes)]

@@ -69,31 +69,37 @@ extension SessionOwner {
 
   // MARK: Dropping what waits
 
-  /// Drops the writes whose callers won't see their result, unless the log may have them.
+  /// Drops the writes whose callers won't see their result, unless the log may have them. Those
+  /// that are pipelined behind them go back to their writers now, which send them again.
   func dropOverdue() {
     guard pendingOperations > 0, !store.has(.queuesUnbounded) else { return }
     let doneAt: UInt64 = backlog.isCongested ? now + window.flight.usualNs : now
-    if buildingDeadline < doneAt { closeEntry() }
-    dropOperations(from: { $0.sentAt == nil && $0.deadline < doneAt }) { operation, _ in
-      guard operation.deadline < doneAt else { return nil }
+    let isOverdue: (OwnEntry) -> Bool = { $0.sentAt == nil && $0.deadline < doneAt }
+    guard buildingDeadline < doneAt || entries.contains(where: isOverdue) else { return }
+    closeEntry()
+    var gaps = SequenceGaps()
+    dropOperations(from: isOverdue) { operation, head in
+      guard operation.deadline < doneAt || gaps.precede(head) else { return nil }
+      gaps.insert(head)
+      guard operation.deadline < doneAt else { return SessionOutcome(.behind) }
       guard doneAt > now else { return SessionOutcome(.notAccepting) }
       return shed.refuse(at: .storage, waiting: pendingOperations)
     }
   }
 
-  /// Answers the operations of some entries for which there is a refusal; the others keep their
-  /// order. Neither these entries nor those behind them may be in flight.
+  /// Answers the operations from some entry on for which there is a refusal; the others keep their
+  /// order. None of these entries may be in flight.
   func dropOperations(
-    from isChosen: (OwnEntry) -> Bool, refusal: (PendingOperation, SessionID) -> SessionOutcome?
+    from isFirst: (OwnEntry) -> Bool, refusal: (PendingOperation, OperationHead) -> SessionOutcome?
   ) {
-    guard let first: Int = entries.firstIndex(where: isChosen) else { return }
+    guard let first: Int = entries.firstIndex(where: isFirst) else { return }
     assert(first >= nextToSend)
     let waiting = Array(entries[first...])
     entries.removeSubrange(first...)
     lastSequence = waiting[0].sequence - 1
     var refused: [(PendingOperation, SessionID, SessionOutcome)] = []
     for var entry in waiting {
-      if isChosen(entry) { refused += entry.removeOperations(refusal) }
+      refused += entry.removeOperations(refusal)
       guard !entry.operations.isEmpty else {
         backlog.drop(entry.ticket)
         continue

@@ -47,7 +47,7 @@ extension SessionOwner {
     closeEntry()
     dropOperations(
       from: { _ in true },
-      refusal: { lost.contains(Slot(rawValue: $1.place)) ? SessionOutcome(.moved) : nil })
+      refusal: { lost.contains(Slot(rawValue: $1.id.place)) ? SessionOutcome(.moved) : nil })
   }
 
   /// Takes the slots' owners from a snapshot of the log, which has no sessions.
