@@ -119,10 +119,11 @@ struct HistoryTests {
     #expect(run.output.contains("no service"), "\(run.output)")
   }
 
-  /// In seed 30 a closed loop is close to a refusal, and in 53 a crowd's queue runs empty.
+  /// In seed 30 a closed loop is close to a refusal, and in 53 a crowd's queue runs empty. The
+  /// others come closest to the bounds for three owners that share the embedded log.
   @Test(
     "Under overload the capacity is used, and the rest is refused early",
-    arguments: stores, Array(1...testSize(9, long: 18)) + [30, 53])
+    arguments: stores, Array(1...testSize(9, long: 18)) + [30, 53, 27, 54, 84, 98, 99, 102, 108, 120])
   func overload(store: String, seed: Int) throws {
     let run: Run = try Self.simulate("--overload --seeds \(seed)...\(seed) \(store)")
     #expect(run.status == 0, "\(run.output)")

@@ -39,9 +39,13 @@ package final class OverloadSim {
   private static let learningNs: UInt64 = 4_000_000_000
   private static let refusalNs: UInt64 = 1_000_000_000
   private static let recoveryNs: UInt64 = 5_000_000_000
+  /// A queue lets a burst wait so long, and till then can't tell an overload from one.
+  private static let allowanceNs: UInt64 = UInt64(SimWriters.patienceMs) * 800_000
 
   private let sim: NodeSim
   private let shape: Shape
+  /// Whether several owners write to the embedded log. Each knows only its own share of the rate.
+  private let sharesLog: Bool
 
   /// Of the options, the store and the seeded faults count.
   package init(seed: UInt64, options given: NodeSimOptions) {
@@ -52,6 +56,7 @@ package final class OverloadSim {
     options.sessionFaults = given.sessionFaults
     options.isTraced = given.isTraced
     options.hasSmallSizes = false
+    sharesLog = options.nodes > 1 && options.store == nil
     sim = NodeSim(seed: seed, options: options)
   }
 
@@ -91,20 +96,31 @@ package final class OverloadSim {
   }
 
   private func burst(_ writers: SimWriters) {
-    let recoveredAt: UInt64 = sim.world.now + Self.recoveryNs
+    let recoveredAt: UInt64 = sim.world.now + (sharesLog ? replicationNs : Self.recoveryNs)
     for _ in 0..<shape.sessions { writers.write() }
-    offer(perSecond: 10, ms: 7_000, writers)
+    offer(perSecond: 10, ms: 9_000, writers)
     writers.awaitAnswers()
     let failures: [SimWriters.Answer] = writers.answers.filter { $0.code != .done }
-    require(10 * failures.count <= shape.sessions, "\(failures.count) writes fail")
+    let allowed: Int = shape.sessions / (sharesLog ? 5 : 10)
+    require(failures.count <= allowed, "\(failures.count) writes fail")
     require(failures.allSatisfy { $0.code == .busy }, "a write fails, and isn't busy")
     require(failures.allSatisfy { $0.askedAt < recoveredAt }, "later writes fail")
+  }
+
+  /// The time that the embedded log needs for a burst, at its slowest syncs. A leader has 768 KiB
+  /// in flight to a follower, where they wait for the sync that is under way, and then their own.
+  private var replicationNs: UInt64 {
+    let windows: Int = (shape.sessions * shape.bytes - 1) / (768 << 10) + 1
+    return UInt64(windows * 2 * shape.syncMs * 1_050_000)
   }
 
   private func overload(_ writers: SimWriters, _ window: Int) {
     let capacity: Int = measureCapacity(writers, window)
     let factor: Int = sim.world.random.in(2...4)
     let learntAt: UInt64 = sim.world.now + Self.learningNs
+    // Owners' shares of the log even out as their windows shrink, so the busiest loses some of the
+    // rate by which it has admitted a burst. The wait grows by `factor - 1` seconds a second.
+    let settledAt: UInt64 = learntAt + (sharesLog ? Self.allowanceNs / UInt64(factor - 1) : 0)
     offer(perSecond: factor * capacity, ms: Self.overloadMs, writers)
     let lastHalf: Range<UInt64> = sim.world.now - UInt64(Self.overloadMs) * 500_000..<sim.world.now
     writers.awaitAnswers()
@@ -114,11 +130,13 @@ package final class OverloadSim {
       $0.code != .done && $0.askedAt >= learntAt
     }
     let uncertain: Int = failures.count { $0.code != .busy }
-    let late: Int = failures.count { $0.answeredAt - $0.askedAt > Self.refusalNs }
+    let settled: [SimWriters.Answer] = failures.filter { $0.askedAt >= settledAt }
+    let late: Int = settled.count { $0.answeredAt - $0.askedAt > Self.refusalNs }
     let figures: String =
       "at \(factor) times \(capacity) a second, \(goodput) succeed; of \(failures.count) failures "
-      + "\(late) are late, and \(uncertain) aren't busy"
-    require(5 * goodput >= 4 * capacity && 100 * max(late, uncertain) < failures.count, figures)
+      + "\(uncertain) aren't busy, and of the last \(settled.count), \(late) are late"
+    require(5 * goodput >= 4 * capacity && 100 * uncertain < failures.count, figures)
+    require((sharesLog ? 50 : 100) * late < settled.count, figures)
     writers.answers = []
     offer(perSecond: capacity / 2, ms: 1_000, writers)
     writers.awaitAnswers()
