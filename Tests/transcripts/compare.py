@@ -18,6 +18,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import judge
+import known
 from builds import Build, compile_c, compile_swift
 from programs import Program, draw
 
@@ -50,15 +51,17 @@ def run(program: Program, build: Build) -> judge.Transcript:
     return transcript if has_finished else transcript | {UNFINISHED: 1}
 
 
-def examine(program: Program, builds: list[Build]) -> tuple[set, list[judge.Transcript]]:
-    """The steady faults, and each build's last transcript."""
-    rounds = []
+def examine(program: Program, builds: list[Build]) -> tuple[set, set[str], list[judge.Transcript]]:
+    """The steady faults, the known breaks, and each build's last transcript."""
+    rounds, breaks = [], set()
     with ThreadPoolExecutor(len(builds)) as pool:
         while len(rounds) < ROUNDS and (not rounds or judge.steady(rounds)):
             new, *olds = pool.map(lambda build: run(program, build), builds)
             releases = {build.name: old for build, old in zip(builds[1:], olds, strict=True)}
-            rounds.append(judge.faults(new, releases))
-    return judge.steady(rounds), [new, *olds]
+            names = {f: known.name(program, f, new, releases) for f in judge.faults(new, releases)}
+            rounds.append({fault for fault, name in names.items() if name is None})
+            breaks.update(filter(None, names.values()))
+    return judge.steady(rounds), breaks, [new, *olds]
 
 
 def show(program: Program, builds: list[Build], transcripts: list, is_whole: bool) -> None:
@@ -93,12 +96,15 @@ def compare(options: argparse.Namespace, work: Path) -> int:
     builds = prepare(options, programs, work)
     folders = shlex.join(str(build.folder) for build in builds)
     failed, drawn, finished = 0, Counter(program.kind for program in programs), Counter()
-    unseen = set(drawn) if options.old_has_faults else set()
+    unseen = set(drawn) if options.expects_known else set()
+    seeds_by_break = {name: [] for name in known.BREAKS}
     with ThreadPoolExecutor(SIDE_BY_SIDE // len(builds)) as pool:
         results = pool.map(lambda program: examine(program, builds), programs)
-        for program, (faults, transcripts) in zip(programs, results, strict=True):
+        for program, (faults, breaks, transcripts) in zip(programs, results, strict=True):
             finished[program.kind] += all(UNFINISHED not in t for t in transcripts[1:])
             failed += bool(faults)
+            for name in breaks:
+                seeds_by_break[name].append(str(program.seed))
             between = judge.faults(transcripts[1], {"older": transcripts[-1]})
             if any(fault.kind in ("wrong", "lost") for fault in between):
                 unseen.discard(program.kind)
@@ -115,9 +121,15 @@ def compare(options: argparse.Namespace, work: Path) -> int:
         print(f"FAILED: only {finished[kind]} of {drawn[kind]} '{kind}' finish on the releases")
     for kind in sorted(unseen):
         print(f"FAILED: no '{kind}' shows the faults that the old build has and the older lacks")
+    mended = [name for name, seen in seeds_by_break.items() if options.expects_known and not seen]
+    for name, seen in seeds_by_break.items():
+        if seen:
+            print(f"KNOWN BREAK: {name}; seeds: {', '.join(seen)}")
+    for name in mended:
+        print(f"FAILED: no program shows what known.py lists: {name}")
     kinds = ", ".join(f"{count} {kind}" for kind, count in drawn.items())
     print(f"transcripts: {len(programs)} programs ({kinds}), {failed} with a finding")
-    return 1 if failed or idle or unseen else 0
+    return 1 if failed or idle or unseen or mended else 0
 
 
 def main() -> None:
@@ -127,7 +139,7 @@ def main() -> None:
     parser.add_argument("--seed", type=int, action="append", help="shows this one's transcripts")
     parser.add_argument("--c-only", action="store_true", help="for builds without Swift modules")
     parser.add_argument(
-        "--old-has-faults", action="store_true", help="each kind of program must show them"
+        "--expects-known", action="store_true", help="known faults, old and new, must show"
     )
     options = parser.parse_args()
     if len(options.builds) not in (2, 3):
