@@ -420,7 +420,7 @@ void aloft__raft_member_arrives(aloft__raft *raft);
 void aloft__raft_member_lacks(aloft__raft *raft, uint64_t term, uint64_t index);
 
 // mark.c
-enum { MARK_BYTES = 72 };
+enum { MARK_BYTES = 90 }; // with the line of its checksum, and a zero
 void aloft__raft_mark_line(const struct mark *mark, char line[MARK_BYTES]);
 void aloft__raft_mark_read(aloft__raft *raft, const char *lines);
 // Called when the log has been loaded; ends the member if it is shorter than it was.

@@ -221,11 +221,11 @@ final class LogDirectory: @unchecked Sendable {
     isNew = false
   }
 
-  /// Overwrites the mark, without a sync: if that is lost, the older one holds.
+  /// Overwrites the mark, without a sync: if that is lost, the older one holds; if torn, none.
   func write(_ mark: LogMark) {
     self.mark = mark
     guard let markOffset else { return }
-    let bytes: [UInt8] = Array(MemberFile.line(mark).utf8)
+    let bytes: [UInt8] = Array(MemberFile.lines(mark).utf8)
     _ = unsafe pwrite(lock, bytes, bytes.count, off_t(markOffset))
   }
 
@@ -239,7 +239,7 @@ final class LogDirectory: @unchecked Sendable {
       descriptor, other, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0o600)
     guard file >= 0 else { return false }
     let text = MemberFile.text(.aloft, node, born: MemberFile.birth(of: file), state: state)
-    let bytes = Array((text + MemberFile.line(mark)).utf8)
+    let bytes = Array((text + MemberFile.lines(mark)).utf8)
     let isWritten =
       unsafe aloft__raft_lock(file) == 0
       && bytes.withUnsafeBytes { unsafe Glibc.write(file, $0.baseAddress, $0.count) } == bytes.count

@@ -1,5 +1,5 @@
 import AloftMembership
-import AloftRaft
+package import AloftRaft
 import AloftSystem
 import CAloftSystem
 
@@ -9,6 +9,7 @@ import CAloftSystem
 ///     born 1766249632.518220391    when this very file was created
 ///     founding                     or `joining`: there may be no files of the log yet
 ///     reached 00…0412 00…0977      a ``LogMark``, overwritten in place
+///     checksum 1c291ca3            of that line, and overwritten with it
 ///
 /// libraft's directories have the same file with `aloft log 1 node 3`, and `arriving` where entries
 /// may be missing that the member has confirmed. The file is written again at each start and
@@ -28,7 +29,7 @@ package struct MemberFile {
     self.init(bytes.prefix(max(count, 0)))
   }
 
-  init(_ bytes: some Collection<UInt8>) {
+  package init(_ bytes: some Collection<UInt8>) {
     lines = String(decoding: bytes, as: UTF8.self).split(separator: "\n")
   }
 
@@ -48,17 +49,32 @@ package struct MemberFile {
 
   func has(_ line: String) -> Bool { lines.contains { $0 == line } }
 
-  /// All zeros in a file without one.
-  var mark: LogMark {
+  /// All zeros in a file without one, or with a torn one. Earlier releases write no checksum.
+  package var mark: LogMark {
     let words: [Substring] = lines.first { $0.hasPrefix("reached ") }?.split(separator: " ") ?? []
     guard words.count == 3, let batch = UInt64(words[1]), let agreed = UInt64(words[2]) else {
       return LogMark()
     }
-    return LogMark(batch: batch, agreed: agreed)
+    let mark = LogMark(batch: batch, agreed: agreed)
+    guard let stored: Substring = lines.first(where: { $0.hasPrefix("checksum ") }) else {
+      return mark
+    }
+    return Self.checksum(of: Self.line(mark)) == stored ? mark : LogMark()
   }
 
-  /// The line for a mark, which always has the same length.
-  static func line(_ mark: LogMark) -> String {
+  /// The lines for a mark, which always have the same length. The checksum has a line of its own,
+  /// because earlier releases ignore a mark with a further word.
+  package static func lines(_ mark: LogMark) -> String {
+    let line: String = line(mark)
+    return line + checksum(of: line) + "\n"
+  }
+
+  private static func checksum(of line: String) -> String {
+    let digits = String(Checksum.of(Array(line.utf8)), radix: 16)
+    return "checksum " + String(repeating: "0", count: 8 - digits.count) + digits
+  }
+
+  private static func line(_ mark: LogMark) -> String {
     func padded(_ number: UInt64) -> String {
       let digits = String(number)
       return String(repeating: "0", count: 20 - digits.count) + digits

@@ -41,6 +41,8 @@ package struct NodeSimOptions: Sendable {
   package var hasHardships: Bool = false
   /// Most faults are moves of slots while one node is far away, and links that break.
   package var hasMoves: Bool = false
+  /// A loss of power also tears the last write of the log's mark.
+  package var hasTornMarks: Bool = false
   /// Those for which ``canSeed(_:)`` holds.
   package var faults: Set<SeededFault> = []
   package var sessionFaults: Set<SessionFault> = []

@@ -1,6 +1,7 @@
 import AloftClusterSim
 import AloftLog
 import AloftRaft
+import AloftSession
 import AloftSim
 import AloftSimRandom
 import AloftSystem
@@ -16,7 +17,7 @@ package final class SimVolume {
   var isFull: Bool = false { didSet { wasFull = wasFull || isFull } }
   private(set) var wasFull: Bool = false
   fileprivate var files = SimFiles()
-  fileprivate var mark = LogMark()
+  fileprivate var mark = SimMark()
 
   static let usualDelay: ClosedRange<Int> = 20_000...400_000
 }
@@ -61,7 +62,7 @@ final class SimLogStorage: LogStorage, @unchecked Sendable {
     add(.log) { [self] in
       do {
         var found = try LogRecovery(volume.files)
-        try found.check(against: volume.mark)
+        try found.check(against: volume.mark.read())
         told(found, "")
       } catch {
         told(nil, "\(error)")
@@ -108,7 +109,9 @@ final class SimLogStorage: LogStorage, @unchecked Sendable {
   /// Only copies of a directory differ by the member's file, and there are none.
   func renew() {}
 
-  func keep(_ mark: LogMark) { volume.mark = mark }
+  func keep(_ mark: LogMark) {
+    volume.mark.write(mark, hasChecksum: !sim.options.sessionFaults.contains(.markUnchecked))
+  }
 
   func close(_ told: @escaping @Sendable () -> Void) {
     add(.log) { [self] in add(.snapshots, finish: told) }
@@ -124,7 +127,9 @@ final class SimLogStorage: LogStorage, @unchecked Sendable {
         _ = try? real.files.carryOut(step)
       }
     }
-    if sim.chance(50) { real.files.losePower(&sim.world.random) }
+    guard sim.chance(50) else { return }
+    real.files.losePower(&sim.world.random)
+    if sim.options.hasTornMarks { real.mark.tear(&sim.world.random) }
   }
 
   private func add(_ lane: DiskLane, _ steps: [DiskStep] = [], finish: @escaping () -> Void) {

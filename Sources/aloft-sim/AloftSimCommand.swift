@@ -50,6 +50,9 @@ struct AloftSimCommand: ParsableCommand {
   @Flag(help: "Add hung disks, distance, throttling and partial partitions; raise --events, too.")
   var hardships: Bool = false
 
+  @Flag(help: "Let a loss of power tear the log's mark, too; with --sessions.")
+  var tornMarks: Bool = false
+
   @Flag(help: "Move slots all the time, beside a far node and broken links; with --sessions.")
   var moves: Bool = false
 

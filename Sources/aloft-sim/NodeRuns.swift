@@ -40,7 +40,7 @@ extension AloftSimCommand {
     if store { options.store = seed % 2 == 0 ? .synchronous : .asynchronous }
     (options.sessions, options.clients, options.durationMs) = (sessions, clients, events / 2)
     (options.holders, options.hasMoves) = (Int(holders), moves)
-    options.hasKeyedWrites = keys
+    (options.hasKeyedWrites, options.hasTornMarks) = (keys, tornMarks)
     options.hasFrontNode = options.nodes > 2 && seed % (moves ? 2 : 5) == 0
     options.hasMixedReleases = seed % 7 == 3
     (options.delay, options.hasHardships) = (checked.delay, hardships)

@@ -90,6 +90,15 @@ struct HistoryTests {
     #expect(run["repetitions"] > 100)
   }
 
+  @Test("And with marks that a loss of power tears, unless they have no checksum")
+  func tornMarks() throws {
+    let run: Run = try Self.simulate("--seeds 1...\(testSize(2, long: 200)) --torn-marks")
+    #expect(run.status == 0, "\(run.output)")
+    let twin: Run = try Self.simulate(
+      "--seeds 1...200 --torn-marks --stop-at-failure --session-fault markUnchecked")
+    #expect(twin.output.contains("but went further"), "\(twin.output)")
+  }
+
   @Test("And with slots that move all the time, beside broken links", arguments: ["", "--store"])
   func moves(store: String) throws {
     let run: Run = try Self.simulate("--seeds 1...\(testSize(5, long: 200)) \(Self.moves) \(store)")

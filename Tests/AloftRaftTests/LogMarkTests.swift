@@ -38,6 +38,31 @@ import Testing
     try world.finish()
   }
 
+  @Test(
+    "A torn mark counts as none, and one without a checksum as in earlier releases",
+    arguments: LogEngine.available, [true, false])
+  func torn(engine: LogEngine, hasChecksum: Bool) throws {
+    let world: RaftWorld = try RaftWorld(engine: engine)
+    try world.start(1, bootstraps: true)
+    try write(world, 3)
+    try world.stop(1)
+    var lines: [String] = memberLines(world.directory(1))
+    try #require(lines.removeLast().hasPrefix("checksum "))
+    // Earlier releases read the mark only with exactly these numbers.
+    var words: [Substring] = lines.removeLast().split(separator: " ")
+    #expect(words.map(\.count) == [7, 20, 20] + (engine == .aloft ? [] : [20]))
+    words[1] = words[1].prefix(16) + "1" + words[1].suffix(3)
+    lines.append(words.joined(separator: " "))
+    if hasChecksum { lines += memberLines(world.directory(1)).suffix(1) }
+    let bytes: [UInt8] = Array((lines.joined(separator: "\n") + "\n").utf8)
+    let file: Int32 = open("\(world.directory(1))/aloft-member", O_WRONLY | O_TRUNC)
+    #expect(pwrite(file, bytes, bytes.count, 0) == bytes.count)
+    close(file)
+    let reason: String? = try refusal(world)
+    #expect(hasChecksum ? reason == nil : reason?.contains("older files were put back") == true)
+    try world.finish()
+  }
+
   @Test("A member whose directory is deleted or emptied ends", arguments: [false, true])
   func deleted(isThere: Bool) throws {
     let world: RaftWorld = try RaftWorld(engine: .aloft)

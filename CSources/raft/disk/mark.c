@@ -2,6 +2,7 @@
 //
 // It is overwritten in place with each tick, without a sync. It names only what is on disk already,
 // so an older line is true as well; only when entries are removed it has to be on disk first.
+// A loss of power may tear it, so the next line has its checksum. Earlier releases write none.
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -13,9 +14,11 @@
 #ifdef ALOFT__RAFT_IS_BUILT
 
 void aloft__raft_mark_line(const struct mark *m, char line[MARK_BYTES]) {
-  snprintf(
+  size_t length = (size_t)snprintf(
       line, MARK_BYTES, "reached %020" PRIu64 " %020" PRIu64 " %020" PRIu64 "\n", m->stored,
       m->agreed, m->term);
+  uint32_t sum = aloft__raft_crc((const uint8_t *)line, length);
+  snprintf(line + length, MARK_BYTES - length, "checksum %08" PRIx32 "\n", sum);
 }
 
 void aloft__raft_mark_read(aloft__raft *r, const char *lines) {
@@ -25,8 +28,10 @@ void aloft__raft_mark_read(aloft__raft *r, const char *lines) {
   int count =
       sscanf(line, " reached %" SCNu64 " %" SCNu64 " %" SCNu64, &m.stored, &m.agreed, &m.term);
   if (count != 3) { return; }
-  r->mark = m;
   r->mark_offset = (size_t)(line + 1 - lines);
+  char whole[MARK_BYTES];
+  aloft__raft_mark_line(&m, whole);
+  if (strstr(line, "\nchecksum ") == NULL || strstr(line, whole) != NULL) { r->mark = m; }
 }
 
 static bool write_line(const aloft__raft *r) {

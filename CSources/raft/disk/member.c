@@ -6,6 +6,7 @@
 //     founding                     the cluster's first entry may not exist yet
 //     arriving                     entries that this member has confirmed may be missing
 //     reached 0…977 0…975 0…3      how far the log has gone: see mark.c
+//     checksum 1c291ca3            of that line
 //
 // The file is written again at each start and stop. A copy, for example from a backup, contains
 // another creation time than its own.

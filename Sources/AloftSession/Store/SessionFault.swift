@@ -20,6 +20,8 @@ package enum SessionFault: String, Hashable, CaseIterable, Sendable {
   case positionUnconfirmed
   /// A reader isn't told of its session's end if the name has been taken again.
   case endUntold
+  /// A simulated disk gets the log's mark without its checksum, as from earlier releases.
+  case markUnchecked
   /// Lost reports of service count as lost changes of the cluster.
   case reportsAreChanges
   /// A full window of entries is sent again after two seconds, and the leader logs each copy.
