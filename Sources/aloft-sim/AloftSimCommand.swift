@@ -62,6 +62,9 @@ struct AloftSimCommand: ParsableCommand {
   @Flag(help: "Kill a third node, too, if the cluster can spare it; with --bad-link.")
   var failover: Bool = false
 
+  @Flag(help: "Cut a minority on a store off from its peers, one way first; with --sessions.")
+  var cutOff: Bool = false
+
   @Flag(help: "Repeat writes of all kinds with callers' idempotency keys; with --sessions.")
   var keys: Bool = false
 

@@ -17,11 +17,15 @@ extension AloftSimCommand {
     guard sessions > 0 || !store else {
       throw ValidationError("--store needs sessions: add --sessions 20")
     }
+    guard sessions > 0 || !cutOff else {
+      throw ValidationError("--cut-off needs sessions: add --sessions 20")
+    }
     return sessions > 0 && fault.map(NodeSimOptions.canSeed) != false
   }
 
   func runWholeNodes(_ seed: UInt64) throws -> NodeSimResult {
     let options: NodeSimOptions = try nodeOptions(seed)
+    if cutOff { return CutOffSim(seed: seed, options: options).run() }
     if let badLink {
       return BadLinkSim(seed: seed, options: options, fault: badLink, killsThird: failover).run()
     }

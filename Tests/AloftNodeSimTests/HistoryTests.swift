@@ -115,6 +115,15 @@ struct HistoryTests {
     #expect(run.status == 0, "\(run.output)")
   }
 
+  @Test("Followers that are cut off leave the lead alone, and a leader that is cut off loses it")
+  func cutOff() throws {
+    let run: Run = try Self.simulate("--seeds 3...\(testSize(4, long: 200)) --cut-off")
+    #expect(run.status == 0, "\(run.output)")
+    let twin: Run = try Self.simulate(
+      "--seeds 1...200 --cut-off --stop-at-failure --session-fault deadLinksCount")
+    #expect(twin.output.contains("changes the leader"), "\(twin.output)")
+  }
+
   @Test(
     "Without any one rule of links, an outage is found within 200 seeds",
     arguments: [

@@ -1,6 +1,6 @@
 """Scenarios of store.py about connections that lose packets while heartbeats arrive.
 
-They have the default timing, and those of links run on the embedded log, too. Only `--long`, which
+Most have the default timing, and those of links run on the embedded log, too. Only `--long`, which
 runs one scenario at a time, holds them to the promised times.
 """
 
@@ -11,7 +11,7 @@ import threading
 import time
 
 from harness import until
-from store_cluster import expect
+from store_cluster import RELAXED, expect
 from store_servers import Server, in_background, run, url
 from store_sessions import Sessions, are_done, spread
 
@@ -175,6 +175,24 @@ def large_database_packets(cluster):
     cluster.wait_for_owners()
 
 
+def cut_off_follower(cluster):
+    """A follower's packets to the other nodes are lost, and soon theirs to it. It still reaches
+    the database, where it could take the lead."""
+    server = Server()
+    cluster.start(url(server), RELAXED)
+    leader = cluster.leader()
+    follower, other = (node for node in cluster.nodes if node is not leader)
+    term = server.sql("select term from aloft.leader")
+    for node in leader, other:
+        lose(follower, node)
+    time.sleep(0.3)
+    for node in leader, other:
+        lose(node, follower)
+    cluster.wait_for_owners([leader, other])
+    until("its links have ended", lambda: not flows(follower, leader.host))
+    expect(server.sql("select term from aloft.leader") == term, "the leader has changed")
+
+
 def unheard_client(cluster):
     """A client's large packets are lost, while it goes on getting events."""
     node = cluster.launch("--data=data").says("joined")
@@ -198,6 +216,7 @@ def unheard_client(cluster):
     expect_in_time(cluster, began, CONTAINED_S)
 
 
-ALL += [lost_database_flows, large_database_packets, unheard_client]
+ALL += [lost_database_flows, large_database_packets, cut_off_follower, unheard_client]
 # Without `--long`, the others run only when they are named.
 QUICK = [each for each in ALL if each.__name__ in ("lost_flow_failover_log", "large_packets_log")]
+QUICK.append(cut_off_follower)

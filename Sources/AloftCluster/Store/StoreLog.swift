@@ -129,10 +129,20 @@ final class StoreLog: NodeLog, @unchecked Sendable {
     own.address = node.core.description.address
     own.peers = node.links.linkedPeers.count { $0.id.rawValue != 0 && !$0.isImpaired }
     if leadership.isSelf { return lead(as: own, node) }
-    switch election.next(isNewcomer: node.core.isNewcomer, peers: own.peers, now: machine.now()) {
+    let peers: Int = node.options.faults.contains(.deadLinksCount) ? own.peers : heardPeers(node)
+    switch election.next(isNewcomer: node.core.isNewcomer, peers: peers, now: machine.now()) {
     case .follow: send(LogCall(.follow, by: own), tokens: nil)
     case .seize(let beats): send(LogCall(.seize(beats: beats), by: own), tokens: nil)
     case nil: break
+    }
+  }
+
+  /// The links that it would have in place of a leader that it doesn't hear. A link outlasts its
+  /// last message, and the leader may have closed its own end sooner.
+  private func heardPeers(_ node: ClusterNode) -> Int {
+    let unheard: [NodeID] = node.core.silentMembers.map(\.id) + [election.leader.node]
+    return node.links.linkedPeers.count {
+      $0.id.rawValue != 0 && !$0.isImpaired && !unheard.contains($0.id)
     }
   }
 

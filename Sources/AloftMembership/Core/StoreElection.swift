@@ -90,7 +90,8 @@ package struct StoreElection {
   package mutating func isGone(_ node: NodeID) { if node == leader.node { isLeaderGone = true } }
 
   /// What is due. A newcomer gives the members the time to take the lead first.
-  /// - Parameter peers: the number of nodes that this one has links with.
+  /// - Parameter peers: the number of nodes that this one has links with and hears, without the
+  ///   leader.
   package mutating func next(isNewcomer: Bool, peers: Int, now: UInt64) -> Step? {
     guard let reading else { return .follow }
     if leader.term == 0 || isHeir { return .seize(beats: nil) }

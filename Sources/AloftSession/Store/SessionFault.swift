@@ -52,6 +52,8 @@ package enum SessionFault: String, Hashable, CaseIterable, Sendable {
   case replacementUnproven
   /// A late tick begins all suspicions anew.
   case delayRestartsSuspicion
+  /// A follower on a store counts links that have fallen silent when it compares with the leader.
+  case deadLinksCount
   /// An entity's worker goes on, and saves, when another node serves the entity.
   case entitiesUnfenced
   /// No fault: the node neither lends nor borrows, like those of earlier releases.
