@@ -44,6 +44,9 @@ struct AloftSimCommand: ParsableCommand {
   @Flag(help: "Keep the cluster in a simulated database, with --sessions or --departures.")
   var store: Bool = false
 
+  @Option(help: "Let the database refuse this, and demand service beside it; with --sessions.")
+  var refusal: DatabaseRefusal?
+
   @Option(help: "Maximum latency of the network, in milliseconds.")
   var delayMs = 2
 
@@ -172,6 +175,7 @@ struct AloftSimCommand: ParsableCommand {
 extension SeededFault: ExpressibleByArgument {}
 extension SessionFault: ExpressibleByArgument {}
 extension LinkFault: ExpressibleByArgument {}
+extension DatabaseRefusal: ExpressibleByArgument {}
 extension DepartureFault: ExpressibleByArgument {}
 
 extension RaftFault: ExpressibleByArgument {

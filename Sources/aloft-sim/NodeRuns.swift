@@ -14,6 +14,9 @@ extension AloftSimCommand {
     guard badLink == nil || sessions > 0 && nodes ?? 3 >= 3 else {
       throw ValidationError("--bad-link needs three nodes or more, and sessions: add --sessions 20")
     }
+    guard sessions > 0 || refusal == nil else {
+      throw ValidationError("--refusal needs sessions: add --sessions 20")
+    }
     guard sessions > 0 || !store else {
       throw ValidationError("--store needs sessions: add --sessions 20")
     }
@@ -31,6 +34,7 @@ extension AloftSimCommand {
     }
     if overload { return OverloadSim(seed: seed, options: options).run() }
     if entities { return EntitySim(seed: seed, options: options).run() }
+    if let refusal { return RefusalSim(seed: seed, options: options, refusal: refusal).run() }
     guard departures else { return NodeSim(seed: seed, options: options).run() }
     return DepartureSim(seed: seed, options: options, fault: departureFault).run()
   }

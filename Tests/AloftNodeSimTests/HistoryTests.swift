@@ -158,6 +158,20 @@ struct HistoryTests {
     #expect(run.output.contains(symptom), "\(run.output)")
   }
 
+  @Test(
+    "A database's refusal doesn't spread, and without any one rule it does within 200 seeds",
+    arguments: [
+      ("lockedJournal", SessionFault.refusalsAreStalls, "spreads"),
+      ("fullDisk", .refusalsAreStalls, "spreads"),
+    ])
+  func refusals(refusal: String, fault: SessionFault, symptom: String) throws {
+    let run: Run = try Self.simulate("--seeds 1...\(testSize(1, long: 100)) --refusal \(refusal)")
+    #expect(run.status == 0, "\(run.output)")
+    let twin: Run = try Self.simulate(
+      "--seeds 1...200 --refusal \(refusal) --stop-at-failure --session-fault \(fault)")
+    #expect(twin.output.contains(symptom), "\(twin.output)")
+  }
+
   @Test("A node departs, and all that was accepted is delivered or reported", arguments: stores)
   func departures(store: String) throws {
     let run: Run = try Self.simulate("--departures --seeds 1...\(testSize(21, long: 500)) \(store)")

@@ -17,6 +17,7 @@ import store_maintenance
 import store_manifests
 import store_outages
 import store_readiness
+import store_refusals
 import store_runbooks
 import store_schema
 import store_settings
@@ -39,6 +40,7 @@ WAITING = [
     *store_runbooks.ALL,
     *store_manifests.ALL,
     *store_readiness.ALL,
+    *store_refusals.ALL,
     *store_maintenance.ALL,
     *store_links.QUICK,
 ]

@@ -17,8 +17,9 @@ extension ClusterNode {
     guard let health: LogHealth = log?.health else { return }
     // The lease has grown with the pauses that this node has measured.
     log?.tolerate(silenceMs: (core.state[core.identity.id]?.description.leaseMs ?? 0) / 2)
+    core.storeWaitMs = core.hasStore ? UInt32(clamping: health.stalledMilliseconds) : 0
     core.progress = LogProgress(
-      stalledMs: UInt32(clamping: health.stalledMilliseconds),
+      stalledMs: UInt32(clamping: storeLog?.ownStallMs ?? health.stalledMilliseconds),
       applied: max(sessions.store.appliedIndex, core.state.appliedIndex))
   }
 

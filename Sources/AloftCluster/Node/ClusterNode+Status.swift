@@ -12,6 +12,7 @@ extension ClusterNode {
     var status: ClusterStatus = status
     status.storeFailure = storeLanes?.all.compactMap(\.failure).first?.description
     status.unreachableOwner = linkMonitor.unreachableOwner(in: core.state, now: core.now)
+    status.degradation = storeLanes?.refusal.map { "the store refuses writes: \($0)" }
     let absent: Int = sessions.backend.absentSlots
     guard let since: UInt64 = sessions.backend.loadingSince,
       loop.machine.now() >= since + Self.loadingMax, absent > 0

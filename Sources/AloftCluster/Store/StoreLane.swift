@@ -2,6 +2,7 @@ import AloftAtomics
 import AloftEngine
 import AloftLog
 import AloftPostgres
+import AloftSession
 
 /// A connection to the store with a thread of its own, for a loop that must not wait. It has one
 /// call in flight.
@@ -15,17 +16,22 @@ final class StoreLane: @unchecked Sendable {
   private(set) var failures: UInt64 = 0
   private(set) var isBusy: Bool = false
   private var failingSince: UInt64?
+  /// When the database last refused a call, if none has succeeded since.
+  private var refusedAt: UInt64?
   private var times: SyncTimes = SyncTimes()
   private var isClosed: Bool = false
   private let loop: EventLoop
   private let store: any StoreClient
   private let thread: any JobThread
+  private let faults: Set<SessionFault>
 
   /// Short, because writes wait for the next attempt after a failover.
   private static let pauseMaxMs: UInt64 = 250
 
-  init(_ store: any StoreClient, _ thread: any JobThread, on loop: EventLoop) {
-    (self.store, self.thread, self.loop) = (store, thread, loop)
+  init(
+    _ store: any StoreClient, _ thread: any JobThread, on loop: EventLoop, faults: Set<SessionFault>
+  ) {
+    (self.store, self.thread, self.loop, self.faults) = (store, thread, loop, faults)
   }
 
   deinit { thread.end() }
@@ -35,6 +41,18 @@ final class StoreLane: @unchecked Sendable {
   /// For how long all calls have failed.
   var failingMs: UInt64 {
     failingSince.map { loop.machine.now().saturatingMinus($0) / 1_000_000 } ?? 0
+  }
+
+  /// The parts of its call's wait, and of ``failingMs``, that may be this node's fault.
+  var ownStallMs: UInt64 { sinceRefusal(health.stalledMilliseconds) }
+  var ownFailingMs: UInt64 { sinceRefusal(failingMs) }
+
+  /// The attempt after a refusal counts only once it has failed otherwise: it probably waits for
+  /// the same lock.
+  private func sinceRefusal(_ waitMs: UInt64) -> UInt64 {
+    guard let refusedAt else { return waitMs }
+    if failure?.isRefusal == true { return 0 }
+    return min(waitMs, loop.machine.now().saturatingMinus(refusedAt) / 1_000_000)
   }
 
   /// Runs `body` on the thread until it succeeds, or fails with an error that isn't to be repeated;
@@ -71,6 +89,7 @@ final class StoreLane: @unchecked Sendable {
     if isClosed { return }
     if case .failure(let error) = result {
       (failure, failures, failingSince) = (error, failures + 1, failingSince ?? loop.machine.now())
+      if error.isRefusal, !faults.contains(.refusalsAreStalls) { refusedAt = loop.machine.now() }
       onFailure?(error)
       if call.repeats(error) {
         let again = { [self] in attempt(call, pauseMs: min(2 * pauseMs, Self.pauseMaxMs)) }
@@ -78,7 +97,7 @@ final class StoreLane: @unchecked Sendable {
         return
       }
     } else if failure != nil {
-      (failure, failingSince) = (nil, nil)
+      (failure, failingSince, refusedAt) = (nil, nil, nil)
       onFailure?(nil)
     }
     isBusy = false

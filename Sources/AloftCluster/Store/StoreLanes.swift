@@ -29,11 +29,11 @@ final class StoreLanes: @unchecked Sendable {
     func lane(silence: Duration) throws -> StoreLane {
       guard let location else {
         let simulated = options.simulation!.connectToStore(silence: silence)
-        return StoreLane(simulated, simulated, on: loop)
+        return StoreLane(simulated, simulated, on: loop, faults: options.faults)
       }
       return StoreLane(
         try PostgresStore(location, silence: silence), try DiskThread(named: "aloft-store"),
-        on: loop)
+        on: loop, faults: options.faults)
     }
     do {
       log = try lane(silence: .seconds(5))
@@ -45,6 +45,8 @@ final class StoreLanes: @unchecked Sendable {
   }
 
   var all: [StoreLane] { [log, writes, transfers] }
+  /// Why the database refuses a call that is being repeated; nil if it doesn't.
+  var refusal: PostgresError? { [writes, log].compactMap(\.failure).first(where: \.isRefusal) }
   var name: String { location?.database.description ?? "simulated" }
 
   /// Whether this text hasn't been reported within the last minute; it counts as reported then.

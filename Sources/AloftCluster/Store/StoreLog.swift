@@ -104,13 +104,21 @@ final class StoreLog: NodeLog, @unchecked Sendable {
 
   var health: LogHealth {
     var health: LogHealth = lanes.writes.health
-    let isLoading: Bool = node != nil && partition.absentSlots > 0
     health.stalledMilliseconds = max(
       health.stalledMilliseconds, lanes.log.health.stalledMilliseconds,
       isLoading ? lanes.transfers.failingMs : 0, agreement.doubtMs(nowNs: machine.now()))
     health.isLowOnSpace = lanes.writes.failure?.isDiskFull == true
     return health
   }
+
+  /// The part of the stall in ``health`` that another node might not have.
+  var ownStallMs: UInt64 {
+    max(
+      lanes.writes.ownStallMs, lanes.log.ownStallMs, isLoading ? lanes.transfers.ownFailingMs : 0,
+      agreement.doubtMs(nowNs: machine.now()))
+  }
+
+  private var isLoading: Bool { node != nil && partition.absentSlots > 0 }
 
   func tolerate(silenceMs: UInt32) {
     // A newcomer has no lease, and must wait longer than the members.

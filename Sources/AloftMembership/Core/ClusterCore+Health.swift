@@ -41,7 +41,8 @@ extension ClusterCore {
 
   /// Called at each tick.
   mutating func checkHealth() {
-    health.measured(stalledMs: progress.stalledMs, now: now)
+    // Followers of earlier releases report refusals as stalls, and are measured by this.
+    health.measured(stalledMs: max(progress.stalledMs, storeWaitMs), now: now)
     guard isLeader, isMember else { return }
     guard checkup.isDue(now: now) else {
       if forecast.needMs > 0 { note(report, of: identity) }

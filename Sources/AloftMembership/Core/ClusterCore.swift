@@ -78,6 +78,8 @@ package struct ClusterCore {
   /// The same by number of the node that serves them.
   package var sessionCounts: [Int] = []
   package var progress: LogProgress = LogProgress()
+  /// How long a call has waited for the store, also through refusals, which are no stall.
+  package var storeWaitMs: UInt32 = 0
   package internal(set) var forecast: LeaseForecast = .init()
   /// There are sessions that accept no write with a single voter.
   package var needsTwoVoters: Bool = false

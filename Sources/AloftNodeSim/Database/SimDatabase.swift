@@ -18,6 +18,10 @@ package final class SimDatabase {
   var downUntil: UInt64 = 0
   /// Calls hang until then.
   var lockedUntil: UInt64 = 0
+  /// Calls that use the table `journal` wait for its lock, and are refused.
+  var isJournalLocked: Bool = false
+  /// Calls that store sessions are refused.
+  var isFull: Bool = false
   /// By number of a host: its calls get no answer until then.
   var unreachableUntil: [Int: UInt64] = [:]
   /// The percentage of calls whose connection breaks after the commit.

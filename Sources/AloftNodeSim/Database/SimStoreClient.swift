@@ -15,6 +15,9 @@ final class SimStoreClient: StoreClient, JobThread, @unchecked Sendable {
   /// What becomes of the calls of the present job.
   private enum Fate { case answered, answerLost, failed }
 
+  /// What the database may refuse a statement.
+  private enum Need { case journal, space }
+
   private let database: SimDatabase
   private let history: StoreHistory
   private let host: Int
@@ -103,18 +106,32 @@ final class SimStoreClient: StoreClient, JobThread, @unchecked Sendable {
   func probe() {}
 
   /// Runs a statement on the verified server.
-  private func statement<Value>(_ body: (SimTables) -> Value) throws -> Value {
+  private func statement<Value>(needs: Set<Need> = [], _ body: (SimTables) -> Value) throws -> Value
+  {
     do {
       guard fate != .failed else { throw Self.broken }
       if verified != history.current.findings.server { try verify() }
       guard verified == database.server, database.tables.journal.lastIndex >= history.current.index
       else { throw Self.broken }
+      try checkRefusal(of: needs)
       let value: Value = body(database.tables)
       guard fate == .answered else { throw Self.broken }
       return value
+    } catch let error as PostgresError where error.isRefusal {
+      throw error
     } catch {
       verified = nil
       throw error
+    }
+  }
+
+  private func checkRefusal(of needs: Set<Need>) throws(PostgresError) {
+    if needs.contains(.journal), database.isJournalLocked {
+      diskNs = Int(Self.lockTimeout)
+      throw PostgresError("canceling statement due to lock timeout", state: "55P03")
+    }
+    if needs.contains(.space), database.isFull {
+      throw PostgresError("could not extend file: No space left on device", state: "53100")
     }
   }
 
@@ -164,13 +181,13 @@ final class SimStoreClient: StoreClient, JobThread, @unchecked Sendable {
   var isLastEntryReplicated: Bool { database.standby == .synchronous }
 
   func open(_ stream: StreamOpening) throws -> JournalOutcome {
-    let outcome: JournalOutcome = try statement { $0.journal.open(stream) }
+    let outcome: JournalOutcome = try statement(needs: [.space]) { $0.journal.open(stream) }
     try history.note(outcome, head: stream.slots.isEmpty ? nil : (stream.id, 0))
     return outcome
   }
 
   func append(_ entry: [UInt8], after position: StreamPosition) throws -> JournalOutcome {
-    let outcome: JournalOutcome = try statement { tables in
+    let outcome: JournalOutcome = try statement(needs: [.journal, .space]) { tables in
       tables.appends += 1
       diskNs = database.commitNs + database.bandwidth.transfer(bytes: entry.count, now: world.now)
       return tables.journal.append(entry, after: position)
@@ -180,7 +197,7 @@ final class SimStoreClient: StoreClient, JobThread, @unchecked Sendable {
   }
 
   func load(_ slots: SlotMask, below end: UInt64, _ take: (JournalRow) -> Bool) throws {
-    try statement { tables in
+    try statement(needs: [.journal]) { tables in
       tables.journal.load(slots, below: end) { row in
         if case .image(let slot, _, _) = row { database.sim.imageLoadedAt[slot] = world.now }
         return take(row)
@@ -189,23 +206,25 @@ final class SimStoreClient: StoreClient, JobThread, @unchecked Sendable {
   }
 
   func measure(_ slots: SlotMask) throws -> SlotSizes {
-    try statement { $0.journal.measure(slots) }
+    try statement(needs: [.journal]) { $0.journal.measure(slots) }
   }
 
   func checkpoint(_ images: [SlotImage], at position: StreamPosition) throws -> JournalOutcome {
-    let outcome: JournalOutcome = try afterImages { $0.checkpoint(images, at: position) }
+    let outcome: JournalOutcome = try afterImages(.space) { $0.checkpoint(images, at: position) }
     if outcome != .lost, let last = images.last { lastImage = (last.slot, position.index) }
     return outcome
   }
 
   func trim(_ slots: SlotMask, at position: StreamPosition, isWhole: Bool) throws -> JournalOutcome
   {
-    try afterImages { $0.trim(slots, at: position, isWhole: isWhole) }
+    try afterImages(.journal) { $0.trim(slots, at: position, isWhole: isWhole) }
   }
 
   /// Only on a server that has the images which this connection has stored.
-  private func afterImages(_ body: (SimJournal) -> JournalOutcome) throws -> JournalOutcome {
-    let outcome: JournalOutcome = try statement { tables in
+  private func afterImages(
+    _ need: Need, _ body: (SimJournal) -> JournalOutcome
+  ) throws -> JournalOutcome {
+    let outcome: JournalOutcome = try statement(needs: [need]) { tables in
       let lacks: Bool? = lastImage.map { tables.journal.lacksImage(of: $0.slot, index: $0.index) }
       return lacks == true ? .lost : body(tables.journal)
     }

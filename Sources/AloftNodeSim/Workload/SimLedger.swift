@@ -87,6 +87,11 @@ final class SimLedger {
     append(sim.workload.unique(), at: caller, patienceMs: patienceMs) { [name] in
       if !$0 { failed(name) }
     }
+    demandRead(at: caller, patienceMs: patienceMs, failed: failed)
+  }
+
+  /// The read alone.
+  func demandRead(at caller: SimCaller, patienceMs: UInt32, failed: @escaping (String) -> Void) {
     read(at: caller, isLocal: false, patienceMs: patienceMs) { [name] in
       if $0 == nil { failed(name) }
     }

@@ -137,6 +137,13 @@ final class SimWorkload {
     }
   }
 
+  /// Reads each ledger once.
+  func readAll(at caller: SimCaller, patienceMs: UInt32, failed: @escaping (String) -> Void) {
+    for ledger in ledgers where ledger.isMade {
+      caller.perform { ledger.demandRead(at: caller, patienceMs: patienceMs, failed: failed) }
+    }
+  }
+
   // MARK: Lost commits
 
   /// The standby has all that was acknowledged until now.

@@ -8,10 +8,12 @@ extension PostgresStore {
   static var statementRows: Int { 4_096 }
   /// A journal with more entries counts as larger than any images.
   private static var measuredEntriesMax: Int { 16_384 }
+  /// Without it, a locked table would look like a server that doesn't answer this node.
+  private static var loadLockTimeout: String { "set local lock_timeout = '5s';" }
 
   package func measure(_ slots: SlotMask) throws -> SlotSizes {
     var sizes = SlotSizes()
-    try inSnapshot {
+    try inSnapshot(Self.loadLockTimeout) {
       try forEachPage(of: "slot, length(bytes)", from: images(of: slots)) { page in
         for row in page {
           guard row[0].number < Slot.count else { throw PostgresError.malformed }
@@ -34,7 +36,7 @@ extension PostgresStore {
   package func load(_ slots: SlotMask, below end: UInt64, _ take: (JournalRow) -> Bool) throws {
     precondition(!connection.isInTransaction, "a load has to commit")
     var server: UInt64?
-    try inSnapshot {
+    try inSnapshot(Self.loadLockTimeout) {
       server = verification?.server
       if try readImages(of: slots, take) { try readEntries(of: slots, below: end, take: take) }
     }
@@ -45,13 +47,14 @@ extension PostgresStore {
   }
 
   /// Runs `body`, whose statements all see the same moment, or in the snapshot that is open.
-  func inSnapshot(_ body: () throws -> Void) throws {
+  /// - Parameter limits: statements that precede the locks of a new snapshot.
+  func inSnapshot(_ limits: String = "", _ body: () throws -> Void) throws {
     if connection.isInTransaction { return try body() }
     // A sort or a bitmap would read all rows for the first. The locks precede the snapshot, to
     // which a table that is rewritten later would look empty.
     let settings: String = """
       isolation level repeatable read; set local search_path = \(schema.quoted), pg_temp;
-      lock table streams, journal, images in access share mode;
+      \(limits) lock table streams, journal, images in access share mode;
       set local enable_sort = off; set local enable_seqscan = off; set local jit = off;
       set local enable_bitmapscan = off; \(Self.longTransaction(idle: "60s"))
       """

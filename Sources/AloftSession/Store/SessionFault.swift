@@ -24,6 +24,8 @@ package enum SessionFault: String, Hashable, CaseIterable, Sendable {
   case markUnchecked
   /// Lost reports of service count as lost changes of the cluster.
   case reportsAreChanges
+  /// A database's refusal, which any node would get, counts as a stall of the node that gets it.
+  case refusalsAreStalls
   /// A full window of entries is sent again after two seconds, and the leader logs each copy.
   case entriesRepeated
   /// A node's queues are bounded by size alone.

@@ -1,0 +1,62 @@
+"""Scenarios of store.py in which the database is up, and refuses locks, space or connections."""
+
+import shutil
+import subprocess
+import time
+
+from harness import PATIENCE_S, until
+from store_cluster import RELAXED, expect
+from store_maintenance import open_transaction
+from store_servers import FOLDER, Server, run, url
+from store_sessions import Sessions, are_done
+
+# Longer than a node may stall before it isn't ready.
+REFUSAL_S = 6
+
+
+def expect_reads_beside(cluster, node, ids, reason):
+    """The node's writes are refused. It says why, stays ready, and nobody is declared down."""
+    client = Sessions(cluster, [node], patience_s=1)
+
+    def is_reported():
+        client.put(ids, b"a")
+        return reason in node.page("/ready")[1]
+
+    until("/ready has the reason", is_reported)
+    time.sleep(REFUSAL_S)
+    Sessions(cluster, [node]).verify(ids, b"a")
+    status, text = node.page("/ready")
+    expect(status == 200 and text.startswith("ready, but") and reason in text, f"/ready: {text}")
+    expect(node.metric("aloft_log_stalled_seconds") > 5, "the alert doesn't see the wait")
+    logs = "".join(each.log() for each in cluster.nodes)
+    expect("declared a node down" not in logs, "a node was declared down")
+
+
+def refused_writes(cluster):
+    """The journal is locked while only a follower writes, and then the tables' disk is full."""
+    server, disk = Server(), FOLDER / "disk"
+    disk.mkdir()
+    run("mount", "-t", "tmpfs", "-o", "size=16m", "none", disk)
+    shutil.chown(disk, "nobody")
+    server.sql(f"create tablespace small owner aloft location '{disk}'")
+    server.sql("alter role aloft set default_tablespace = small")
+    cluster.start(url(server), RELAXED, count=2)
+    leader = cluster.leader()
+    follower = next(node for node in cluster.nodes if node is not leader)
+    client = Sessions(cluster, [follower])
+    ids = client.create(5, b"a")
+    psql = open_transaction(server, "begin; lock table aloft.journal")
+    expect_reads_beside(cluster, follower, ids, "lock timeout")
+    psql.communicate(timeout=PATIENCE_S)
+    client.write(ids, b"a")
+    large = client.create(1)
+    subprocess.run(["cp", "/dev/zero", disk / "filler"], capture_output=True)
+    hasty = Sessions(cluster, [follower], patience_s=1)
+    until("the disk is full", lambda: not are_done(hasty.put(large, bytes(100_000))))
+    expect_reads_beside(cluster, follower, ids, "No space left")
+    (disk / "filler").unlink()
+    client.write(ids, b"b")
+    until("the node is ready", lambda: follower.page("/ready") == (200, "ready"))
+
+
+ALL = [refused_writes]
