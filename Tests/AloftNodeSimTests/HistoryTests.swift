@@ -163,6 +163,7 @@ struct HistoryTests {
     arguments: [
       ("lockedJournal", SessionFault.refusalsAreStalls, "spreads"),
       ("fullDisk", .refusalsAreStalls, "spreads"),
+      ("lockWithoutConnections", .lockClosesConnection, "spreads"),
     ])
   func refusals(refusal: String, fault: SessionFault, symptom: String) throws {
     let run: Run = try Self.simulate("--seeds 1...\(testSize(1, long: 100)) --refusal \(refusal)")

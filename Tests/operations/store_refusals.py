@@ -7,7 +7,7 @@ import time
 from harness import PATIENCE_S, until
 from store_cluster import RELAXED, expect
 from store_maintenance import open_transaction
-from store_servers import FOLDER, Server, run, url
+from store_servers import FOLDER, Bouncer, Server, run, url
 from store_sessions import Sessions, are_done
 
 # Longer than a node may stall before it isn't ready.
@@ -59,4 +59,33 @@ def refused_writes(cluster):
     until("the node is ready", lambda: follower.page("/ready") == (200, "ready"))
 
 
-ALL = [refused_writes]
+def lock_without_connections(cluster):
+    """After a lock's time-out a node replaces its connection, unless it can't get another: from
+    the server, or from a pooler, which accepts the login and then stays silent."""
+    server = Server()
+    cluster.start(url(server), RELAXED, count=1)
+
+    def locks_out():
+        node = cluster.nodes[0]
+        client = Sessions(cluster, [node])
+        ids, before = client.create(1), node.metric("aloft_store_failures_total")
+        psql = open_transaction(server, "begin; lock table aloft.journal")
+        Sessions(cluster, [node], patience_s=1).put(ids, b"a")
+        until("two time-outs", lambda: node.metric("aloft_store_failures_total") >= before + 2)
+        psql.communicate(timeout=PATIENCE_S)
+        client.write(ids, b"b")
+
+    first = set(server.backends())
+    locks_out()
+    until("a connection is replaced", lambda: first - set(server.backends()))
+    until("the former one is closed", lambda: len(server.backends()) == 3)
+    server.sql("alter role aloft connection limit 0")
+    locks_out()
+    server.sql("alter role aloft connection limit -1")
+    cluster.stop_all()
+    cluster.start(url(Bouncer(server, pool_mode="session", default_pool_size=3)), RELAXED, count=1)
+    locks_out()
+    expect("hasn't responded" not in cluster.nodes[0].log(), "a connection was given up")
+
+
+ALL = [refused_writes, lock_without_connections]

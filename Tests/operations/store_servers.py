@@ -198,17 +198,17 @@ class Relay:
 
 
 class Bouncer:
-    """pgbouncer in transaction mode."""
+    """pgbouncer, by default in transaction mode."""
 
-    def __init__(self, server):
+    def __init__(self, server, pool_mode="transaction", default_pool_size=20):
         self.host, self.port = server.host, server.port + 1000
         (FOLDER / "users").write_text(f'"aloft" "{PASSWORD}"\n')
         settings = FOLDER / f"pgbouncer{server.number}.ini"
         settings.write_text(
             f"[databases]\naloft = host={server.host} port={server.port}\n[pgbouncer]\n"
             f"listen_addr = {self.host}\nlisten_port = {self.port}\nunix_socket_dir =\n"
-            "auth_type = scram-sha-256\nauth_file = users\npool_mode = transaction\n"
-            "server_round_robin = 1\n"
+            f"auth_type = scram-sha-256\nauth_file = users\npool_mode = {pool_mode}\n"
+            f"server_round_robin = 1\ndefault_pool_size = {default_pool_size}\n"
         )
         spawn(settings.stem, "/usr/sbin/pgbouncer", settings, **NOBODY)
         ask = [program("psql"), "-Xc", "select", url(self)]

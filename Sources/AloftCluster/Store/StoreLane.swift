@@ -76,9 +76,13 @@ final class StoreLane: @unchecked Sendable {
 
   private func attempt<Value: Sendable>(_ call: Call<Value>, pauseMs: UInt64) {
     if isClosed { return }
+    // The lock's holder may be a commit on a former primary, which waits for its standby for ever.
+    let wasLockedOut: Bool = failure?.isLockTimeout == true
     thread.run(
-      { [store, body = call.body] in
-        Result { try body(store) }.mapError(PostgresError.init(wrapping:))
+      { [store, faults, body = call.body] in
+        if wasLockedOut, faults.contains(.lockClosesConnection) { store.leaveServer() }
+        if wasLockedOut { store.replaceConnection() }
+        return Result { try body(store) }.mapError(PostgresError.init(wrapping:))
       }, thenOn: loop, { [self] in finish(call, $0, pauseMs: pauseMs) })
   }
 

@@ -9,6 +9,8 @@ package enum DatabaseRefusal: String, CaseIterable, Sendable {
   case lockedJournal
   /// The disk of its tables is full.
   case fullDisk
+  /// A short lock, while others take each connection that becomes free.
+  case lockWithoutConnections
 }
 
 /// A history in which the database refuses something for a while. No node that serves may stop
@@ -37,6 +39,7 @@ package struct RefusalSim {
     switch refusal {
     case .lockedJournal: refuseWrites(by: \.isJournalLocked, of: database)
     case .fullDisk: refuseWrites(by: \.isFull, of: database)
+    case .lockWithoutConnections: lockWithoutConnections(database)
     }
     return sim.finish()
   }
@@ -56,6 +59,20 @@ package struct RefusalSim {
       sim.violate("no node reports the refusal")
     }
     database[keyPath: fault] = false
+  }
+
+  private func lockWithoutConnections(_ database: SimDatabase) {
+    (database.connectionsMax, database.isJournalLocked) = (0, true)
+    expectService(at: sim.hosts, forMs: sim.world.random.in(500...2_000))
+    database.isJournalLocked = false
+    expectService(at: sim.hosts, forMs: 1_500)
+    for caller in sim.hosts.compactMap(\.caller) {
+      sim.workload.useAll(at: caller, patienceMs: UInt32(Self.requestsMs)) { [sim] in
+        sim.violate("the refusal spreads: after the lock, \(caller) fails \($0)")
+      }
+    }
+    expectService(at: sim.hosts, forMs: Self.requestsMs)
+    database.connectionsMax = .max
   }
 
   /// These nodes stay ready, and serve all slots between them.

@@ -24,6 +24,9 @@ package final class SimDatabase {
   var isFull: Bool = false
   /// By number of a host: its calls get no answer until then.
   var unreachableUntil: [Int: UInt64] = [:]
+  /// The connections that are open, and the number beyond which new ones are refused.
+  var connections: Int = 0
+  var connectionsMax: Int = .max
   /// The percentage of calls whose connection breaks after the commit.
   var lostAnswers: Int = 0
   /// When changes of the cluster, or a term, were last lost; 0 for never.

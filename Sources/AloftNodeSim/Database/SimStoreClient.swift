@@ -29,7 +29,8 @@ final class SimStoreClient: StoreClient, JobThread, @unchecked Sendable {
   private var isInterrupted: Bool = false
   /// How long the server's disk delays the present job's answer.
   private var diskNs: Int = 0
-  /// The server that the connection leads to; nil without one.
+  private var isConnected: Bool = false
+  /// The server that the connection leads to; nil until it is verified.
   private var verified: UInt64?
   private var lastImage: (slot: Slot, index: UInt64)?
 
@@ -98,9 +99,23 @@ final class SimStoreClient: StoreClient, JobThread, @unchecked Sendable {
 
   func interrupt() { isInterrupted = true }
 
-  func close() { verified = nil }
+  func connect() throws {
+    guard fate != .failed else { throw Self.broken }
+    if isConnected { return }
+    guard hasSpareConnection else { throw PostgresError("sorry, too many clients already") }
+    (isConnected, database.connections) = (true, database.connections + 1)
+  }
 
-  func leaveServer() { verified = nil }
+  private var hasSpareConnection: Bool { database.connections < database.connectionsMax }
+
+  func close() {
+    if isConnected { database.connections -= 1 }
+    (isConnected, verified) = (false, nil)
+  }
+
+  func leaveServer() { close() }
+
+  func replaceConnection() { if hasSpareConnection { verified = nil } }
 
   /// Its path loses packets of all sizes alike, which the call after this one notices.
   func probe() {}
@@ -109,7 +124,7 @@ final class SimStoreClient: StoreClient, JobThread, @unchecked Sendable {
   private func statement<Value>(needs: Set<Need> = [], _ body: (SimTables) -> Value) throws -> Value
   {
     do {
-      guard fate != .failed else { throw Self.broken }
+      try connect()
       if verified != history.current.findings.server { try verify() }
       guard verified == database.server, database.tables.journal.lastIndex >= history.current.index
       else { throw Self.broken }
@@ -120,7 +135,7 @@ final class SimStoreClient: StoreClient, JobThread, @unchecked Sendable {
     } catch let error as PostgresError where error.isRefusal {
       throw error
     } catch {
-      verified = nil
+      close()
       throw error
     }
   }

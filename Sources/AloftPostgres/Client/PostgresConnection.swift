@@ -58,6 +58,19 @@ final class PostgresConnection {
     close()
   }
 
+  /// Replaces it, and tries the other hosts first: the same name, too, may lead to a new primary by
+  /// now. It stays if no other one opens, because the server may have none to spare.
+  func replace() {
+    guard unsafe handle != nil, !isInTransaction else { return }
+    let former: OpaquePointer? = unsafe handle.take()
+    let kept = (server: server.take(), statements: statements, target: target, number: generation)
+    stalledServer = kept.server
+    // A pooler without a free connection accepts the login, and then stays silent.
+    if (try? connect(patience: .seconds(1))) != nil { return unsafe library.finish(former) }
+    unsafe handle = former
+    (server, statements, target, generation) = kept
+  }
+
   var isInTransaction: Bool { unsafe handle != nil && library.transactionStatus(handle) != 0 }
 
   // MARK: Statements
@@ -141,7 +154,7 @@ final class PostgresConnection {
       try execute("commit")
       return value
     } catch {
-      close()
+      if isInTransaction || (error as? PostgresError)?.isRefusal != true { close() }
       throw error
     }
   }
@@ -168,10 +181,17 @@ final class PostgresConnection {
     if let warning, failure == nil { failure = PostgresError("the database warns: \(warning)") }
     guard let failure else { return }
     if failure.state == "26000" { hasLostStatement = true }
-    if failure.state == "55P03" { stalledServer = server }
     // The next attempt looks for the primary again, unless this one was merely rolled back.
-    if !["40001", "40P01", "53100", "57014"].contains(failure.state) { close() }
+    if !failure.isRefusal { close() } else if isInTransaction { rollBack() }
     throw failure
+  }
+
+  /// Ends a transaction that has failed, or else the connection.
+  private func rollBack() {
+    if unsafe library.sendQuery(handle, "rollback") == 1 {
+      while let result: OpaquePointer = try? unsafe nextResult() { unsafe library.clear(result) }
+    }
+    if isInTransaction { close() }
   }
 
   private func row(of result: OpaquePointer, _ columns: Int) -> Row {
@@ -255,7 +275,8 @@ final class PostgresConnection {
   }
 
   /// - Parameter isStarting: whether a host's refusal of the login is a lasting error.
-  func connect(isStarting: Bool = false) throws(PostgresError) {
+  /// - Parameter patience: for the first answer of a host that has accepted the login.
+  func connect(isStarting: Bool = false, patience: Duration = .seconds(5)) throws(PostgresError) {
     if isStale { close() }
     if unsafe handle != nil { return }
     target = source.current
@@ -270,7 +291,7 @@ final class PostgresConnection {
       if let password { options["password"] = password }
       do throws(PostgresError) {
         if isStarting { try logIn(options) } else { try open(options) }
-        try checkPrimary(options)
+        try checkPrimary(options, within: patience)
         server = index
         return hosts.primary.store(index, ordering: .relaxed)
       } catch {
@@ -283,10 +304,12 @@ final class PostgresConnection {
   }
 
   /// Asks the server itself, because a pooler reports what it has seen first.
-  private func checkPrimary(_ options: [String: String]) throws(PostgresError) {
+  private func checkPrimary(
+    _ options: [String: String], within patience: Duration
+  ) throws(PostgresError) {
     let usual: Duration = silence
     defer { silence = usual }
-    silence = .seconds(5)
+    silence = patience
     let found: Row = try row(
       "select current_setting('transaction_read_only'), pg_backend_pid()::text", columns: 2)
     // A pooler makes up the process ID that it reports at the login.

@@ -18,6 +18,8 @@ package struct PostgresError: Error, Hashable, Sendable, CustomStringConvertible
 
   package var isDiskFull: Bool { state == "53100" }
 
+  package var isLockTimeout: Bool { state == "55P03" }
+
   /// Whether the database has rolled the call back, as it would any node's: for a lock, a full
   /// disk, a cancellation, a conflict or a deadlock. Other errors may be this node's alone.
   package var isRefusal: Bool { ["55P03", "53100", "57014", "40001", "40P01"].contains(state) }

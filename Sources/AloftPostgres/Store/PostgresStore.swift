@@ -61,6 +61,9 @@ package final class PostgresStore: @unchecked Sendable {
   /// The next call connects again, to another host if there is one.
   package func leaveServer() { connection.leaveServer() }
 
+  /// The same, but it keeps its connection unless another one opens.
+  package func replaceConnection() { connection.replace() }
+
   /// Asks for a response that is larger than a jumbo frame.
   package func probe() throws { try connection.row("select repeat('x', 10000)") }
 
@@ -133,7 +136,7 @@ package final class PostgresStore: @unchecked Sendable {
   func unblocking<Value>(_ body: () throws -> Value) throws -> Value {
     do {
       return try body()
-    } catch let error as PostgresError where error.state == "55P03" {
+    } catch let error as PostgresError where error.isLockTimeout {
       _ = try? connection.row("select \(schema.quoted).unblock()")
       throw error
     }

@@ -9,6 +9,7 @@ package protocol StoreClient: SessionJournal, Sendable {
   func perform(_ request: LogCall) throws -> LogReading
   func skipIndexes(beyond known: UInt64) throws
   func leaveServer()
+  func replaceConnection()
   func probe() throws
   func interrupt()
   func close()

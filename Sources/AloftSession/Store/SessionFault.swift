@@ -16,6 +16,8 @@ package enum SessionFault: String, Hashable, CaseIterable, Sendable {
   case clockReadTwice
   /// The router repeats a write as if it were a new one.
   case repetitionUnmarked
+  /// After a lock's time-out, a node closes its connection to the database before it has another.
+  case lockClosesConnection
   /// A reader's position counts as the future although the owner may be behind the log.
   case positionUnconfirmed
   /// A reader isn't told of its session's end if the name has been taken again.
