@@ -164,6 +164,8 @@ struct HistoryTests {
       ("lockedJournal", SessionFault.refusalsAreStalls, "spreads"),
       ("fullDisk", .refusalsAreStalls, "spreads"),
       ("lockWithoutConnections", .lockClosesConnection, "spreads"),
+      ("joinWithoutConnections", .connectionsUnsecured, "spreads"),
+      ("joinWithoutConnections", .partialSetKept, "no join"),
     ])
   func refusals(refusal: String, fault: SessionFault, symptom: String) throws {
     let run: Run = try Self.simulate("--seeds 1...\(testSize(1, long: 100)) --refusal \(refusal)")

@@ -88,4 +88,22 @@ def lock_without_connections(cluster):
     expect("hasn't responded" not in cluster.nodes[0].log(), "a connection was given up")
 
 
-ALL = [refused_writes, lock_without_connections]
+def join_without_connections(cluster):
+    """A pool has two connections left. A node takes no slots with them, and says why. One without
+    a weight needs only one."""
+    server = Server()
+    pooler = Bouncer(server, pool_mode="session", default_pool_size=5)
+    cluster.start(url(pooler), RELAXED, count=1)
+    first, client = cluster.nodes[0], Sessions(cluster, cluster.nodes)
+    ids = client.create(20, b"a")
+    second = cluster.launch().says("needs three connections")
+    expect(len(first.members()) == 1 and second.page("/ready")[0] == 503, "it has joined")
+    client.verify(ids, b"a")
+    # The last node's connections are enough for its successor.
+    first.stop()
+    Sessions(cluster, [second.serves()]).verify(ids, b"a")
+    front = cluster.launch(*cluster.words, "--weight=0").serves()
+    Sessions(cluster, [front]).verify(ids, b"a")
+
+
+ALL = [refused_writes, lock_without_connections, join_without_connections]

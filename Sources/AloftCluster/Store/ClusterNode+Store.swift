@@ -66,8 +66,9 @@ extension ClusterNode {
   var storeJoiningTrouble: String? {
     guard let storeLanes, let leader: StoreLeader = storeLog?.election.leader else { return nil }
     if storeLanes.log.failure != nil || leader.term == 0 {
-      let why: String = storeLanes.log.failure?.description ?? "it doesn't respond"
-      let answers: Bool = storeLanes.log.failure?.state.isEmpty == false
+      let failure: PostgresError? = storeLanes.all.compactMap(\.failure).first
+      let why: String = failure?.description ?? "it doesn't respond"
+      let answers: Bool = failure?.state.isEmpty == false
       let verdict: String = answers ? "can't be used" : "is out of reach"
       return "the store (\(storeLanes.name)) \(verdict): \(why)"
     }

@@ -95,6 +95,7 @@ final class StoreBackend: SessionBackend, @unchecked Sendable {
   }
 
   func advance() {
+    guard lanes.isPrepared else { return }
     let now: UInt64 = loop.machine.now()
     if let call: JournalCall = partition.nextWrite(now: now) { write(call) }
     if !isWorkScheduled {

@@ -114,6 +114,11 @@ final class StoreLane: @unchecked Sendable {
     if !isClosed { thread.run({ [store] in store.leaveServer() }, thenOn: loop, {}) }
   }
 
+  /// Gives its connection back to the server; the next call opens another.
+  func disconnect() {
+    if !isClosed { thread.run({ [store] in store.close() }, thenOn: loop, {}) }
+  }
+
   /// Abandons the call in flight. `closed` follows on the loop.
   func close(_ closed: @escaping @Sendable () -> Void) {
     (isClosed, onFailure) = (true, nil)

@@ -60,7 +60,7 @@ final class StoreLog: NodeLog, @unchecked Sendable {
     election = StoreElection(
       heartbeat: UInt64(node.options.timing.heartbeatMilliseconds) * 1_000_000,
       timeout: UInt64(node.options.timing.raft.electionMilliseconds) * 1_000_000)
-    lanes.log.call(repeating: { !$0.isLasting }, { try $0.prepare() }, done: { self.prepared($0) })
+    lanes.prepare { self.prepared($0) }
   }
 
   private func prepared(_ result: Result<Void, PostgresError>) {
@@ -131,7 +131,7 @@ final class StoreLog: NodeLog, @unchecked Sendable {
 
   /// Makes the next call, if one is due; at each tick, too.
   func advance() {
-    guard let node, !lanes.log.isBusy, !isApplying else { return }
+    guard let node, lanes.isPrepared, !lanes.log.isBusy, !isApplying else { return }
     var own: StoreLeader = election.leader
     (own.holder, own.node) = (holder, node.core.identity.id)
     own.address = node.core.description.address

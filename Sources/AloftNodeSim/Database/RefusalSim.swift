@@ -11,6 +11,8 @@ package enum DatabaseRefusal: String, CaseIterable, Sendable {
   case fullDisk
   /// A short lock, while others take each connection that becomes free.
   case lockWithoutConnections
+  /// Two nodes start while too few connections are free for one, and then enough for one.
+  case joinWithoutConnections
 }
 
 /// A history in which the database refuses something for a while. No node that serves may stop
@@ -40,6 +42,7 @@ package struct RefusalSim {
     case .lockedJournal: refuseWrites(by: \.isJournalLocked, of: database)
     case .fullDisk: refuseWrites(by: \.isFull, of: database)
     case .lockWithoutConnections: lockWithoutConnections(database)
+    case .joinWithoutConnections: joinWithoutConnections(database)
     }
     return sim.finish()
   }
@@ -72,6 +75,24 @@ package struct RefusalSim {
       }
     }
     expectService(at: sim.hosts, forMs: Self.requestsMs)
+    database.connectionsMax = .max
+  }
+
+  private func joinWithoutConnections(_ database: SimDatabase) {
+    let (members, newcomers) = (Array(sim.hosts.dropLast(2)), Array(sim.hosts.suffix(2)))
+    for host in newcomers { host.kill("killed") }
+    sim.expect("no take-over") {
+      let areReady: Bool = members.allSatisfy { $0.node?.status.isReady == true }
+      return areReady && SimHost.serveAllSlots(members) ? nil : "\(members) don't serve all slots"
+    }
+    database.connectionsMax = database.connections + sim.world.random.in(1...2)
+    for host in newcomers { host.start(afterMs: 0...1) }
+    expectService(at: members, forMs: 2_000)
+    database.connectionsMax = 3 * (members.count + 1)
+    sim.expect("no join") {
+      let hasJoined: Bool = newcomers.contains { SimHost.serveAllSlots(members + [$0]) }
+      return hasJoined && !SimHost.serveAllSlots(members) ? nil : "three connections aren't used"
+    }
     database.connectionsMax = .max
   }
 

@@ -35,7 +35,7 @@ package struct PostgresError: Error, Hashable, Sendable, CustomStringConvertible
   }
 
   /// The database answers, and may be fit for use later: `object_not_in_prerequisite_state`.
-  static func unfit(_ text: String) -> PostgresError { PostgresError(text, state: "55000") }
+  package static func unfit(_ text: String) -> PostgresError { PostgresError(text, state: "55000") }
 
   /// The log of members lacks what this node has read from it.
   package static let lostChanges: PostgresError = .fatal(

@@ -56,6 +56,9 @@ package final class PostgresStore: @unchecked Sendable {
   /// Any thread: ends the wait of the present call, and of all later ones.
   package func interrupt() { connection.isInterrupted.store(true, ordering: .relaxed) }
 
+  /// Opens its connection, which would otherwise wait for the first call.
+  package func connect() throws { try connection.connect() }
+
   package func close() { connection.close() }
 
   /// The next call connects again, to another host if there is one.

@@ -5,6 +5,7 @@ package import AloftSession
 package protocol StoreClient: SessionJournal, Sendable {
   /// Whether more than one disk has the entry that was appended last.
   var isLastEntryReplicated: Bool { get }
+  func connect() throws
   func prepare() throws
   func perform(_ request: LogCall) throws -> LogReading
   func skipIndexes(beyond known: UInt64) throws

@@ -50,6 +50,10 @@ package enum SessionFault: String, Hashable, CaseIterable, Sendable {
   case formerOwnerLends
   /// A node borrows although new owners don't wait for it, because it has never had slots.
   case holderNotAwaited
+  /// A node joins with one of its three connections to the database.
+  case connectionsUnsecured
+  /// A starting node keeps the connections that it has got while it waits for the others.
+  case partialSetKept
   /// Heartbeats vouch for a link's data connection, as in earlier releases.
   case heartbeatsVouch
   /// A link that replaces a stalled one counts as sound at once.
