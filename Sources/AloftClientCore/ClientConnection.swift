@@ -25,9 +25,13 @@ package final class ClientConnection: ConnectionHandler, @unchecked Sendable {
   private var heardAt: UInt64 = 0
   /// A ping has to be answered.
   private var isPinged = false
+  /// Reported in pings that the node may not have read.
+  private(set) var refusalsUnconfirmed: UInt64 = 0
   private var isOutputLimited: Bool = false
   /// They end with the connection, because the next one may lead to a cluster that was made anew.
   var namedIDs = NamedIDs()
+  /// The node's limit for the wait of writes; nil if it has none.
+  private(set) var writeWaitMaxNs: UInt64?
 
   private static let greetingFrameMax = 512
 
@@ -76,15 +80,21 @@ package final class ClientConnection: ConnectionHandler, @unchecked Sendable {
   func heard(_ now: UInt64) { heardAt = now }
 
   /// Sends one ping at a time, so that nothing piles up for a node that doesn't read.
-  func ping() {
-    if isPinged { return }
+  func ping() { if !isPinged { report() } }
+
+  /// A ping's number is the count of requests that the client has refused since the last one.
+  func report() {
+    guard let client else { return }
     isPinged = true
     var frame = ByteWriter(.ping)
-    frame.put(UInt32(0))
+    let count = UInt32(clamping: exchange(&client.refusalsUnreported, with: 0))
+    refusalsUnconfirmed += UInt64(count)
+    frame.put(count)
     send(frame.finish())
   }
 
-  func ponged() {
+  func ponged(_ number: UInt32) {
+    refusalsUnconfirmed = refusalsUnconfirmed.saturatingMinus(UInt64(number))
     isPinged = false
     if isOutputLimited { limitOutput(milliseconds: 0) }
   }
@@ -251,6 +261,7 @@ package final class ClientConnection: ConnectionHandler, @unchecked Sendable {
     timer = nil
     isUp = true
     parser.lengthMax = Int(frameMax)
+    writeWaitMaxNs = (try? reader.number() as UInt32).map { UInt64($0) * 1_000_000 }
     client?.connected(self, node: node, appliedIndex: index)
     return nil
   }

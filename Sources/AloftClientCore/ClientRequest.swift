@@ -16,6 +16,8 @@ package final class ClientRequest {
   /// The session to which it writes: writes of one session wait for each other.
   let session: String?
   let answer: Answer
+  /// It is a write that waits for the cluster's storage.
+  var isStored: Bool = false
   /// It was sent on the present connection.
   var isSent = false
   /// It was sent on any connection.

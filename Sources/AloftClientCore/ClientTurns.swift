@@ -9,6 +9,9 @@ final class ClientTurns {
   var waiting = TurnQueue<ClientRequest>()
   /// Of the writes that had to wait, until their answers.
   var backlog = Backlog()
+
+  /// Fewer may wait only because others overload the cluster.
+  var isFilled: Bool { backlog.count > 8 }
 }
 
 extension ClientRequest: Turn {}

@@ -180,17 +180,23 @@ extension SessionClientCore {
     }
     let now = loop.machine.now()
     let earlier: ClientTurns? = session.flatMap { turns[$0] }
-    guard requests.count + heldCount < options.requestsMax,
-      !isInBacklog(kind)
-        || backlog.admits(deadline: deadline, now: now, otherNs: turnNs(behind: earlier, now: now)),
-      earlier?.backlog.admits(deadline: deadline, now: now) != false
+    let isStored: Bool = kind == .write && !SessionKeys.isLocal(text: body)
+    let window: SendWindow = isStored ? writeWindow : readWindow
+    let turnWaitMaxNs: UInt64? = earlier.flatMap { waitMaxNs(isFilling: $0.isFilled) }
+    guard hasRoom(for: kind),
+      !isInBacklog(kind, of: window)
+        || window.backlog.admits(
+          deadline: deadline, now: now, otherNs: turnNs(behind: earlier, in: window, now: now),
+          waitMaxNs: waitMaxNs(isFilling: isStored && window.isFull)),
+      earlier?.backlog.admits(deadline: deadline, now: now, waitMaxNs: turnWaitMaxNs) != false
     else {
-      unsafe answer(busy, none)
+      unsafe answer(refuse(), none)
       return number
     }
     statistics.requests += 1
     let request = unsafe ClientRequest(
       number, kind, body, deadline: deadline, session: session, answer)
+    request.isStored = isStored
     let wait = deadline.saturatingMinus(now) / 1_000_000
     // The node answers a little before that, with what it knows.
     request.timer = loop.startTimer(
@@ -215,45 +221,59 @@ extension SessionClientCore {
     return number
   }
 
-  /// A node answers other requests while writes wait, so those wait only for the window.
-  private func isInBacklog(_ kind: ClientFrameKind) -> Bool {
-    kind == .write || onTheirWay >= Self.onTheirWayMax
+  func window(of request: ClientRequest) -> SendWindow {
+    request.isStored ? writeWindow : readWindow
+  }
+
+  /// Writes that have all places, and wait for the storage, leave room for one window of reads.
+  private func hasRoom(for kind: ClientFrameKind) -> Bool {
+    requests.count + heldCount < options.requestsMax
+      || kind != .write && writeWindow.isFull && readWindow.count < SendWindow.sizeMax
+  }
+
+  /// A node answers other requests while writes wait, so those wait only for their window.
+  private func isInBacklog(_ kind: ClientFrameKind, of window: SendWindow) -> Bool {
+    kind == .write || window.isFull
+  }
+
+  /// The node's limit applies to the writes that would wait in the client.
+  private func waitMaxNs(isFilling: Bool) -> UInt64? {
+    connection?.writeWaitMaxNs.map { isFilling ? $0 : .max }
   }
 
   /// The least time until a write may follow the earlier ones of its session.
-  private func turnNs(behind earlier: ClientTurns?, now: UInt64) -> UInt64 {
+  private func turnNs(behind earlier: ClientTurns?, in window: SendWindow, now: UInt64) -> UInt64 {
     guard let earlier, earlier.underWay >= options.writesPerSession else { return 0 }
     // Each earlier write passes the whole backlog, which stays as long as others wait, too.
-    let isFull: Bool = onTheirWay >= Self.onTheirWayMax
-    let usualCount: Int = isFull ? heldCount / max(1, requests.count) : 0
+    let usualCount: Int = window.isFull ? heldCount / max(1, window.count) : 0
     let passes = UInt64(1 + min(earlier.waiting.all.count, 1 + usualCount))
-    return (earlier.beganAt + passes * backlog.waitNs).saturatingMinus(now)
+    return (earlier.beganAt + passes * window.backlog.waitNs).saturatingMinus(now)
   }
 
-  private var busy: SessionOutcome {
-    SessionOutcome(because: .queueFull(count: UInt64(requests.count + heldCount)))
+  /// Counts a refusal, and returns its answer.
+  private func refuse() -> SessionOutcome {
+    refusalsUnreported += 1
+    return SessionOutcome(because: .queueFull(count: UInt64(requests.count + heldCount)))
   }
 
   /// What a request costs a node beside its bytes.
   private static let overheadBytes = 128
 
   private func begin(_ request: ClientRequest, now: UInt64) {
-    if isInBacklog(request.kind) {
-      request.ticket = backlog.enter(cost: request.body.count + Self.overheadBytes, now: now)
+    let window: SendWindow = window(of: request)
+    if isInBacklog(request.kind, of: window) {
+      request.ticket = window.backlog.enter(cost: request.body.count + Self.overheadBytes, now: now)
     }
+    window.count += 1
     requests[request.number] = request
     order.append(request.number)
     if order.count > 64, order.count > 2 * requests.count {
       order.removeAll { requests[$0] == nil }
     }
     guard let connection, connection.isUp else { return }
-    unsent.append(request.number)
+    window.append(request.number)
     pump()
   }
-
-  /// A node accepts 1,024 requests of a connection at a time. Some that were given up here may be
-  /// among them.
-  private static let onTheirWayMax = 512
 
   /// Sends the waiting requests, as far as there is room.
   func pump() {
@@ -261,23 +281,18 @@ extension SessionClientCore {
     if isPumping { return }
     isPumping = true
     defer { isPumping = false }
-    while onTheirWay < Self.onTheirWayMax, unsentFirst < unsent.count {
-      // A previous frame may have ended the connection.
-      guard let connection, connection.isUp, !connection.isBlocked else { return }
-      let number = unsent[unsentFirst]
-      unsentFirst += 1
+    // A previous frame may have ended the connection.
+    while let connection, connection.isUp, !connection.isBlocked,
+      let number: UInt32 = readWindow.next() ?? writeWindow.next()
+    {
       if let request = requests[number], !request.isSent { send(request, connection) }
-    }
-    if unsentFirst > 256, unsentFirst > unsent.count / 2 {
-      unsent.removeFirst(unsentFirst)
-      unsentFirst = 0
     }
   }
 
   private func send(_ request: ClientRequest, _ connection: ClientConnection) {
     let now: UInt64 = loop.machine.now()
     if !request.wasSent, isTooLate(request, now: now) {
-      return unsafe finish(request, busy, UnsafeRawBufferPointer(start: nil, count: 0))
+      return unsafe finish(request, refuse(), UnsafeRawBufferPointer(start: nil, count: 0))
     }
     request.sentAt = now
     if request.wasSent {
@@ -286,7 +301,7 @@ extension SessionClientCore {
       request.since = knownIndex
     }
     (request.isSent, request.wasSent) = (true, true)
-    onTheirWay += 1
+    window(of: request).onTheirWay += 1
     bytesOnTheirWay += request.body.count
     connection.send(request.frame(now: now))
   }
@@ -294,12 +309,25 @@ extension SessionClientCore {
   /// Whether a request has waited behind others until its answer can't come in time any more.
   private func isTooLate(_ request: ClientRequest, now: UInt64) -> Bool {
     guard request.deadline < now + (request.kind == .write ? flight.usualNs : 0) else {
-      return false
+      return isExcess(request, now: now)
     }
     if request.turnTicket != nil, let session: String = request.session {
       if turns[session]?.backlog.isCongested == true { return true }
     }
-    return backlog.isCongested && onTheirWay > 1
+    let window: SendWindow = window(of: request)
+    return window.backlog.isCongested && window.onTheirWay > 1
+  }
+
+  /// Whether a write has waited for the window until it must miss the node's limit, as those behind
+  /// it will. A burst enters before the rate is known.
+  private func isExcess(_ request: ClientRequest, now: UInt64) -> Bool {
+    guard request.isStored, let waitMaxNs: UInt64 = connection?.writeWaitMaxNs,
+      let ticket: Backlog.Ticket = request.ticket
+    else { return false }
+    let waitedNs: UInt64 = now.saturatingMinus(ticket.enteredAt)
+    // A write that has hardly waited may be slow only because others overload the cluster.
+    return waitedNs > Backlog.quickNs && waitedNs + flight.usualNs > waitMaxNs
+      && writeWindow.backlog.waitNs > waitMaxNs
   }
 
   /// Sends the next write of a session when one of its writes has been answered.
@@ -317,11 +345,12 @@ extension SessionClientCore {
 
   /// The time of the request is over, or the client has ended.
   func giveUp(_ request: ClientRequest) {
-    let isCongested: Bool = connection?.isUp == true && backlog.isCongested
-    var outcome: SessionOutcome = isCongested ? busy : SessionOutcome(.notAccepting)
+    var outcome = SessionOutcome(.notAccepting)
     if request.wasSent {
       outcome = SessionOutcome(.uncertain)
       statistics.uncertain += 1
+    } else if connection?.isUp == true, window(of: request).backlog.isCongested {
+      outcome = refuse()
     }
     unsafe finish(request, outcome, UnsafeRawBufferPointer(start: nil, count: 0))
   }
@@ -334,8 +363,9 @@ extension SessionClientCore {
     if let timer = request.timer { loop.cancelTimer(timer) }
     request.timer = nil
     let now: UInt64 = loop.machine.now()
+    let window: SendWindow = window(of: request)
     if let ticket = request.ticket {
-      backlog.leave(ticket, with: outcome, deadline: request.deadline, now: now)
+      window.backlog.leave(ticket, with: outcome, deadline: request.deadline, now: now)
     }
     if let ticket = request.turnTicket, let session = request.session {
       turns[session]?.backlog.leave(ticket, with: outcome, deadline: request.deadline, now: now)
@@ -345,10 +375,14 @@ extension SessionClientCore {
     }
     if request.isSent {
       request.isSent = false
-      onTheirWay -= 1
+      window.onTheirWay -= 1
       bytesOnTheirWay -= request.body.count
+      if request.isStored, let waitMaxNs: UInt64 = connection?.writeWaitMaxNs {
+        window.adapt(to: outcome, isQuick: now < request.sentAt + waitMaxNs / 2)
+      }
     }
     if requests.removeValue(forKey: request.number) != nil {
+      window.count -= 1
       if let session = request.session { goOn(session, now: now) }
     } else if let session = request.session {
       heldCount -= 1
@@ -365,7 +399,7 @@ extension SessionClientCore {
     guard let number: UInt32 = try? reader.number() else { return false }
     switch kind {
     case .pong:
-      connection?.ponged()
+      connection?.ponged(number)
       return true
     case .answer:
       guard let index: UInt64 = try? reader.number(),

@@ -28,14 +28,13 @@ package final class SessionClientCore: @unchecked Sendable {
   /// The writes of each session, and the number of them that wait for others.
   var turns: [String: ClientTurns] = [:]
   var heldCount = 0
-  /// The requests that aren't sent yet, in order, from that place on; and those that were sent.
-  var unsent: [UInt32] = []
-  var unsentFirst = 0
-  var onTheirWay = 0
+  /// For the writes that wait for the cluster's storage, and for all other requests.
+  let writeWindow: SendWindow = .init()
+  let readWindow: SendWindow
   var bytesOnTheirWay = 0
   var isPumping = false
-  /// Of `requests`, in bytes.
-  var backlog = Backlog(sharesServer: true)
+  /// Requests that this client has refused, and that no node has counted yet.
+  var refusalsUnreported: UInt64 = 0
   /// Of writes.
   var flight = FlightTime()
   /// The last entry of the log that some node is known to have applied.
@@ -64,13 +63,15 @@ package final class SessionClientCore: @unchecked Sendable {
   package internal(set) var token: UInt64 = 0
 
   package init(
-    _ options: ClientOptions, on loop: EventLoop, hosts: HostNames = .shared
+    _ options: ClientOptions, on loop: EventLoop, hosts: HostNames = .shared,
+    faults: Set<SessionFault> = []
   ) throws(ClientError) {
     var options = options
     options.silenceMs = max(options.silenceMs, ClientOptions.silenceMsMin)
     self.options = options
     self.loop = loop
     self.hosts = hosts
+    readWindow = faults.contains(.windowShared) ? writeWindow : SendWindow()
     routes = ClientRoutes(options.addresses, isShuffled: true, random: loop.machine.randomWord)
     guard !options.addresses.isEmpty else {
       throw ClientError("a client needs the address of at least one node")
@@ -123,6 +124,7 @@ package final class SessionClientCore: @unchecked Sendable {
     (retryTimer, beatTimer) = (nil, nil)
     let last = connection
     connection = nil
+    if refusalsUnreported > 0, last?.isUp == true { last?.report() }
     last?.close()
     become(state)
     if place == .waiting { tls?.window.gaveUp() }
@@ -244,8 +246,7 @@ package final class SessionClientCore: @unchecked Sendable {
     statistics.connections += 1
     become(.connected(connection.address, node: node))
     guard connection === self.connection else { return }
-    unsent = order.filter { requests[$0] != nil }
-    unsentFirst = 0
+    for number in order { requests[number].map { window(of: $0).append(number) } }
     pump()
     for subscription in subscriptions.values { attach(subscription) }
   }
@@ -263,7 +264,10 @@ package final class SessionClientCore: @unchecked Sendable {
       if request.wasSent { request.isRepeated = true }
       request.isSent = false
     }
-    (onTheirWay, bytesOnTheirWay) = (0, 0)
+    refusalsUnreported += connection.refusalsUnconfirmed
+    bytesOnTheirWay = 0
+    writeWindow.reset()
+    readWindow.reset()
     for request in requests.values where request.isForOneNode {
       unsafe finish(request, SessionOutcome(.notAccepting), .init(start: nil, count: 0))
     }

@@ -29,10 +29,11 @@ extension Runtime.Options {
 
 extension NodeOptions {
   /// Options from the keys `name`, `data` and `keys`, which are required, and `listen`,
-  /// `advertise`, `seeds`, `cluster`, `zone`, `weight`, `role`, `timing`, `formatVersionMax` and
-  /// `plaintextOffLoopback`. Addresses are texts such as `10.0.0.1:7000`; seeds may also be
-  /// `nodes.example:7000`. With `store` there is no `data`, and `name`, `storeReplicated`,
-  /// `storePasswordFile` and `storePlaintext` are optional. `keys` and `store` are read as secrets.
+  /// `advertise`, `seeds`, `cluster`, `zone`, `weight`, `role`, `timing`, `formatVersionMax`,
+  /// `writeWaitMax` and `plaintextOffLoopback`. Addresses are texts such as `10.0.0.1:7000`; seeds
+  /// may also be `nodes.example:7000`. With `store` there is no `data`, and `name`,
+  /// `storeReplicated`, `storePasswordFile` and `storePlaintext` are optional. `keys` and `store`
+  /// are read as secrets.
   ///
   /// ```swift
   /// let node = try await runtime.join(NodeOptions(config.scoped(to: "aloft.node")))
@@ -77,6 +78,11 @@ extension NodeOptions {
           key: "formatVersionMax", reason: "must be between 1 and 255, not \(value)")
       }
       formatVersionMax = Int(value)
+    }
+    writeWaitMax = try values.duration("writeWaitMax", unit: .seconds(1))
+    if let time: Duration = writeWaitMax, (try? checkWriteWaitMax()) == nil {
+      throw ConfigurationFailure(
+        key: "writeWaitMax", reason: "must be a time from 100ms to 1m, not \(time)")
     }
     if let text = try values.text("role") { role = try Self.role(text.lowercased()) }
     if let text = try values.text("timing") {

@@ -58,8 +58,11 @@ package struct NodeOptionsGiven {
     if forgetAfter != 0 { cluster.forgetAfter = .milliseconds(forgetAfter) }
     let formatMax: UInt32 = unsafe given.format_version_max
     if formatMax != 0 { cluster.formatVersionMax = Int(formatMax) }
+    let waitMax: UInt64 = unsafe given.write_wait_max_ms
+    if waitMax != 0 { cluster.writeWaitMax = .milliseconds(waitMax) }
     do throws(NodeError) {
       try cluster.checkMembership()
+      try cluster.checkWriteWaitMax()
       _ = try cluster.storeLocation()
     } catch {
       throw AloftError(ALOFT_EINVAL, error.description)

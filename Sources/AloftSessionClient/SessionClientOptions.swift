@@ -21,7 +21,8 @@ public struct SessionClientOptions: Sendable {
   public var silence: Duration = .seconds(2)
   /// How long it may take to connect and authenticate.
   public var connectTimeout: Duration = .seconds(1)
-  /// Maximum number of requests that wait for their answers; further ones throw `busy`.
+  /// Maximum number of requests that wait for their answers; further ones throw `busy`. While 512
+  /// writes are under way, as many reads may wait beyond it.
   public var requestsMax = 65_536
   /// Maximum number of writes of one session that are under way; others wait. With one, they take
   /// effect in order. A greater number must not exceed the number of keys that the session keeps

@@ -88,6 +88,9 @@ struct RunOptions: Sendable {
     rows.append(("loops", String(loops)))
     rows.append(("connections", String(node.clientsMax ?? ConnectionBudget.clientsUsual)))
     rows.append(("session-memory", "\(node.sessionMemoryInUse >> 20)MiB"))
+    if let time: Duration = node.writeWaitMax {
+      rows.append(("write-wait-max", "\(Int(time / .milliseconds(1)))ms"))
+    }
     rows.append(("keys", String(node.keys.count)))
     rows.append(("encrypted", node.tls == nil ? "no" : "yes"))
     rows.append(("plaintext-off-loopback", node.plaintextOffLoopback ? "yes" : "no"))

@@ -40,7 +40,7 @@ struct ConfigurationTests {
     let more = [
       "LISTEN": "10.0.0.1:7000", "ADVERTISE": "[::1]:7001", "SEEDS": "10.0.0.2:1,10.0.0.3:2",
       "CLUSTER": "shop", "ZONE": "eu-1", "WEIGHT": "50", "ROLE": "witness", "TIMING": "relaxed",
-      "PLAINTEXT_OFF_LOOPBACK": "true",
+      "PLAINTEXT_OFF_LOOPBACK": "true", "WRITE_WAIT_MAX": "500 ms",
     ]
     options = try NodeOptions(reader(Self.least.merging(more) { $1 }))
     #expect(options.listen == SocketAddress("10.0.0.1", 7_000))
@@ -48,7 +48,7 @@ struct ConfigurationTests {
     #expect(options.seeds == [SocketAddress("10.0.0.2", 1), SocketAddress("10.0.0.3", 2)])
     #expect(options.cluster == "shop" && options.zone == "eu-1" && options.weight == 50)
     #expect(options.role == .witness && options.timing == .relaxed)
-    #expect(options.plaintextOffLoopback)
+    #expect(options.plaintextOffLoopback && options.writeWaitMax == .milliseconds(500))
   }
 
   @Test("A store's options")
@@ -68,6 +68,7 @@ struct ConfigurationTests {
       ("WEIGHT", "70000", "weight"), ("ROLE", "king", "role"), ("TIMING", "soon", "timing"),
       ("SEEDS", "", "seeds"), ("WEIGHT", "heavy", "weight"), ("CLUSTER", " ", "cluster"),
       ("PLAINTEXT_OFF_LOOPBACK", "maybe", "plaintextOffLoopback"), ("KEYS", ",", "keys"),
+      ("WRITE_WAIT_MAX", "500", "writeWaitMax"),
     ])
   func wrong(variable: String, value: String, key: String) throws {
     let failure = #expect(throws: ConfigurationFailure.self) {

@@ -27,6 +27,8 @@ struct OptionStories {
       ("\u{FEFF}zone = east\r\nweight = 50\r\n", "zone east"), ("zone = \"east\"", "zone east"),
       ("zone = \u{201C}east\u{201D}", "zone east"), ("zone = 'a # b'", "zone a\\u{20}#\\u{20}b"),
       ("  zone=east # rack 4", "zone east"), ("zone = \"east\" # the \"old\" one", "zone east"),
+      ("write-wait-max = 500 ms", "write-wait-max 500ms"),
+      ("write-wait-max = 2", "write-wait-max 2000ms"),
       ("zone = rack#4", "zone rack#4"), ("zone = a", "connections 131072"),
       ("connections = 500", "connections 500"), ("session-memory = 2GiB", "session-memory 2048MiB"),
       ("Session_Listen = 127.0.0.1:7", "session-listen 127.0.0.1:7"),
@@ -70,7 +72,8 @@ struct OptionStories {
       ("zone = ${ZONE}", "variable"), ("timing = quick", "fast, standard or relaxed"),
       ("seeds =", "seeds is empty"), ("name", "line 1"), ("log-level = loud", "log-level"),
       ("join-within = soon", "join-within"), ("connections = 0", "connections"),
-      ("session-memory = 512", "at least 1MiB"),
+      ("session-memory = 512", "at least 1MiB"), ("write-wait-max = 500", "from 100ms to 1m"),
+      ("write-wait-max = 5ms", "not `5ms`"), ("write-wait-max = soon", "such as 500ms"),
     ])
   func refused(text: String, word: String) throws {
     let said = try Self.check(Data(text.utf8))

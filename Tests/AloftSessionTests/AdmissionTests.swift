@@ -16,6 +16,16 @@ struct AdmissionTests {
     #expect(admitted == [true, false, false, true, true, true])
   }
 
+  @Test("A session's text tells whether its writes wait for the storage")
+  func localTexts() throws {
+    let keys = SessionKeys(secret: Array(0..<16))
+    for place in UInt16(0)..<0x4100 where place != 0x4000 {
+      let id = try #require(SessionID(high: .max, low: UInt64(place) &* 0x0101, place: place))
+      #expect(SessionKeys.isLocal(text: keys.text(id).utf8) == id.isLocal)
+    }
+    #expect(!SessionKeys.isLocal(text: []))
+  }
+
   @Test("Images keep pace with the journal in small steps, until writes are quick again")
   func images() {
     var pacer = ImagePacer(slots: 10, spanBytes: 100)

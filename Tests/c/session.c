@@ -109,6 +109,9 @@ static int run_node(const char *name, const char *seed) {
   options.session_memory_mib = 1;
   options.principal_clients_max = CLIENTS;
   options.principal_requests_max = 64; // more of them wait
+  options.write_wait_max_ms = 99;
+  EXPECT(ALOFT_EINVAL, aloft_node_join(runtime, &options, NULL, NULL, &node));
+  options.write_wait_max_ms = 60000;
   OK(aloft_node_join(runtime, &options, NULL, NULL, &node));
   OK(aloft_node_sessions(node, "alice", 60000, &own));
   memset(&handler, 0, sizeof handler);

@@ -16,6 +16,7 @@ import store_links
 import store_maintenance
 import store_manifests
 import store_outages
+import store_overload
 import store_readiness
 import store_refusals
 import store_runbooks
@@ -41,6 +42,7 @@ WAITING = [
     *store_manifests.ALL,
     *store_readiness.ALL,
     *store_refusals.ALL,
+    *store_overload.ALL,
     *store_maintenance.ALL,
     *store_links.QUICK,
 ]

@@ -6,12 +6,14 @@ import AloftSession
 /// Requests of authenticated clients.
 extension ClientListener {
   func request(
-    _ connection: ListenerConnection, _ kind: ClientFrameKind, _ reader: inout ByteReader
+    _ connection: ListenerConnection, _ kind: ClientFrameKind, _ reader: inout ByteReader,
+    _ arrival: RequestArrival
   ) -> ClientRefusal? {
+    var arrival: RequestArrival = arrival
     defer {
       // Any other request than a write counts only while it waits.
-      if let ticket: Backlog.Ticket = connection.ticket.take() {
-        connection.share?.backlog.serve(ticket, now: loop.machine.now())
+      if let ticket: Backlog.Ticket = arrival.ticket {
+        arrival.queue?.backlog.serve(ticket, now: loop.machine.now())
       }
     }
     let bytes = reader.remaining
@@ -19,6 +21,10 @@ extension ClientListener {
     statistics.requests += 1
     switch kind {
     case .ping:
+      if number > 0, let owner: SessionOwner = sessions?.owner, !owner.store.has(.refusalsUncounted)
+      {
+        owner.shed.count(UInt64(number), at: .client)
+      }
       var frame = ByteWriter(.pong)
       frame.put(number)
       send(connection, frame.finish())
@@ -34,7 +40,8 @@ extension ClientListener {
     guard let limit: UInt32 = try? reader.number() else { return .malformed }
     guard let sessions, let keys = sessions.keys else { return .notReady }
     let call = ClientCall(
-      connection, number, limitMs: limit, now: loop.machine.now(), bytes: bytes,
+      connection, number, in: arrival.queue, limitMs: limit,
+      from: arrival.wait?.time ?? loop.machine.now(), bytes: bytes,
       isQuestion: kind == .query || kind == .list)
     if kind == .list { return list(call, sessions, keys, &reader) }
     if kind == .newID { return newID(call, sessions, keys, &reader) }
@@ -47,10 +54,10 @@ extension ClientListener {
       return nil
     }
     switch kind {
-    case .write: return write(call, id, sessions, keys, nil, &reader)
+    case .write: return write(call, id, sessions, keys, nil, &arrival, &reader)
     case .repeatedWrite:
       guard let since: UInt64 = try? reader.number() else { return .malformed }
-      return write(call, id, sessions, keys, since, &reader)
+      return write(call, id, sessions, keys, since, &arrival, &reader)
     case .query: return query(call, id, sessions, &reader)
     default: return subscribe(call, id, sessions, &reader)
     }
@@ -83,7 +90,7 @@ extension ClientListener {
 
   private func write(
     _ call: ClientCall, _ id: SessionID, _ sessions: ClusterSessions, _ keys: SessionKeys,
-    _ since: UInt64?, _ reader: inout ByteReader
+    _ since: UInt64?, _ arrival: inout RequestArrival, _ reader: inout ByteReader
   ) -> ClientRefusal? {
     guard var request = try? SessionRequest(bytes: unsafe Array(reader.rest())) else {
       return .malformed
@@ -97,11 +104,11 @@ extension ClientListener {
     // The client's principal was authenticated; the one in the request is ignored.
     request.id = id
     request.principal = call.connection.principal
-    let call: ClientCall = call.inBacklog(now: loop.machine.now())
+    let call: ClientCall = call.inBacklog(with: arrival.ticket.take(), now: loop.machine.now())
     begin(call)
     // A write that had to wait may have been done elsewhere meanwhile, if its client has changed to
     // another node. Any other wasn't sent before the client's welcome.
-    let repeated: UInt64? = since ?? call.connection.waitsSince
+    let repeated: UInt64? = since ?? arrival.wait?.index
     // A client that gets the answer hasn't changed, so for it a refusal is certain.
     let changedFrom: UInt64 = repeated == nil ? ticks.earlier.at + Self.clientStaysNs : 0
     sessions.write(
@@ -209,36 +216,36 @@ extension ClientListener {
 /// A request that isn't answered yet.
 struct ClientCall {
   let connection: ListenerConnection
-  /// The principal's share when the request began.
-  let share: PrincipalShare?
+  /// It counts there until its answer, also if its connection ends.
+  let queue: PrincipalQueue?
   let number: UInt32
   let deadline: UInt64
   /// The size of the request, which the node partly keeps.
   let bytes: Int
   /// Its answer may be large.
   let isQuestion: Bool
-  /// A write's place in its share's backlog.
+  /// A write's place in its queue's backlog.
   private(set) var ticket: Backlog.Ticket?
 
   init(
-    _ connection: ListenerConnection, _ number: UInt32, limitMs: UInt32, now: UInt64, bytes: Int,
-    isQuestion: Bool
+    _ connection: ListenerConnection, _ number: UInt32, in queue: PrincipalQueue?, limitMs: UInt32,
+    from readAt: UInt64, bytes: Int, isQuestion: Bool
   ) {
     self.connection = connection
-    share = connection.share
+    self.queue = queue
     self.number = number
-    deadline = (connection.heldAt ?? now) + UInt64(limitMs) * 1_000_000
+    deadline = readAt + UInt64(limitMs) * 1_000_000
     self.bytes = bytes
     self.isQuestion = isQuestion
   }
 
   /// The call with the ticket that it has waited with, or a new one. A principal that sends one
   /// request at a time needs none.
-  func inBacklog(now: UInt64) -> ClientCall {
+  func inBacklog(with ticket: Backlog.Ticket?, now: UInt64) -> ClientCall {
     var call: ClientCall = self
-    call.ticket = connection.ticket.take()
-    if call.ticket == nil, let share, share.requests > 0 {
-      call.ticket = share.backlog.enter(cost: bytes, now: now)
+    call.ticket = ticket
+    if ticket == nil, let queue, queue.requests > 0 {
+      call.ticket = queue.backlog.enter(cost: bytes, now: now)
     }
     return call
   }

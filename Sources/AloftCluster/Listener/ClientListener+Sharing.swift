@@ -8,8 +8,8 @@ import AloftSession
 /// doesn't exclude others.
 ///
 /// If a connection's answers aren't read yet, or its principal has its maximum number of requests
-/// under way, it isn't read from until there is room. That time counts against a request's limit,
-/// and one that would be late is refused.
+/// under way, it isn't read from until there is room. Only writes wait in memory instead. That time
+/// counts against a request's limit, and one that would be late is refused.
 extension ClientListener {
   // MARK: Connections
 
@@ -56,82 +56,105 @@ extension ClientListener {
     }
     held[connection.channel.id] = nil
     guard let share = connection.share else { return }
-    connection.dropTicket()
+    connection.ticket.take()?.drop()
+    connection.parked.ticket.take()?.drop()
+    while !connection.parked.writes.isEmpty { unpark(connection) }
     share.connections -= 1
     if share.connections == 0 { shares[connection.principal] = nil }
   }
 
   // MARK: Requests
 
-  /// Nil if the next request may begin. One that has to wait isn't read before `goOn`.
+  /// Nil if the next request may begin. One that has to wait is parked, or not read before `goOn`.
   func holdOrRefuse(
-    _ connection: ListenerConnection, _ frame: UnsafeRawBufferPointer
+    _ connection: ListenerConnection, _ frame: UnsafeRawBufferPointer, in queue: PrincipalQueue
   ) -> FrameParser.Step? {
-    switch unsafe frame.first.flatMap(ClientFrameKind.init) {
-    case .newID, .write, .repeatedWrite, .query, .subscribe: break
-    default: return nil
+    let isBehindParked: Bool = queue.isForWrites && !connection.parked.writes.isEmpty
+    let hasOwnRoom: Bool = hasRoom(connection)
+    if hasOwnRoom, !isBehindParked, hasRoom(queue) { return nil }
+    let wait: RequestWait =
+      connection.pause
+      ?? RequestWait(
+        time: loop.machine.now(), index: max(ticks.earlier.index, connection.welcomeIndex))
+    if hasOwnRoom, queue.isForWrites,
+      parkedBytes + queue.parkedBytes + frame.count <= ParkedWrites.bytesMax,
+      sessions?.owner.store.has(.writesUnparked) == false
+    {
+      connection.ticket.take()?.drop()
+      park(ParkedWrites.Write(frame: unsafe Array(frame), wait: wait), of: connection, in: queue)
+      return connection.isOver ? .over : .taken
     }
-    guard let share = connection.share else { return nil }
-    if !hasRoom(connection) {
+    if !hasOwnRoom || isBehindParked {
       connection.waits = .forItself
-      connection.dropTicket()
-    } else if !hasRoom(share) {
-      if unsafe connection.ticket == nil && !admit(frame, of: connection, to: share) {
-        return connection.isOver ? .over : .taken
-      }
-      connection.waits = .forOthers
-      share.waiting.append(connection)
+      connection.ticket.take()?.drop()
     } else {
-      return nil
+      connection.ticket = unsafe connection.ticket ?? admit(frame, of: connection, to: queue, wait)
+      guard connection.ticket != nil else { return connection.isOver ? .over : .taken }
+      connection.waits = .forOthers
+      queue.waiting.append(connection)
     }
-    if connection.waitsSince == nil {
-      connection.waitsSince = max(ticks.earlier.index, connection.welcomeIndex)
-      connection.heldAt = loop.machine.now()
-    }
+    connection.pause = wait
     held[connection.channel.id] = connection
     connection.channel.pauseReading()
     return .later
   }
 
-  /// Enters a request into the share's backlog, or refuses it and returns false.
+  /// Enters a request into the queue's backlog, or refuses it and returns nil.
   private func admit(
-    _ frame: UnsafeRawBufferPointer, of connection: ListenerConnection, to share: PrincipalShare
-  ) -> Bool {
+    _ frame: UnsafeRawBufferPointer, of connection: ListenerConnection, to queue: PrincipalQueue,
+    _ wait: RequestWait
+  ) -> QueueTicket? {
     let now: UInt64 = loop.machine.now()
-    var reader = unsafe ByteReader(UnsafeRawBufferPointer(rebasing: frame.dropFirst()))
-    if let number: UInt32 = try? reader.number(), let limit: UInt32 = try? reader.number(),
-      let owner: SessionOwner = sessions?.owner, !owner.store.has(.queuesUnbounded)
+    if let call: ClientCall = unsafe call(in: frame, of: connection, wait),
+      let owner: SessionOwner = sessions?.owner, !owner.store.has(.queuesUnbounded),
+      !queue.backlog.admits(
+        deadline: call.deadline, now: now,
+        waitMaxNs: owner.waitMaxNs(isFilling: queue.isForWrites)?
+          .saturatingMinus(now.saturatingMinus(wait.time)))
     {
-      let call = ClientCall(
-        connection, number, limitMs: limit, now: now, bytes: 0, isQuestion: false)
-      guard share.backlog.admits(deadline: call.deadline, now: now) else {
-        statistics.requests += 1
-        answer(call, owner.shed.refuse(at: .principal, waiting: share.requests))
-        return false
-      }
+      shed(call, waiting: queue.requests)
+      return nil
     }
-    connection.ticket = share.backlog.enter(cost: frame.count, now: now)
-    return true
+    return QueueTicket(queue: queue, ticket: queue.backlog.enter(cost: frame.count, now: now))
+  }
+
+  /// Enough of a waiting request to refuse it; nil if it is malformed.
+  private func call(
+    in frame: UnsafeRawBufferPointer, of connection: ListenerConnection, _ wait: RequestWait
+  ) -> ClientCall? {
+    var reader = unsafe ByteReader(UnsafeRawBufferPointer(rebasing: frame.dropFirst()))
+    guard let number: UInt32 = try? reader.number(), let limit: UInt32 = try? reader.number() else {
+      return nil
+    }
+    return ClientCall(
+      connection, number, in: nil, limitMs: limit, from: wait.time, bytes: 0, isQuestion: false)
+  }
+
+  private func shed(_ call: ClientCall, waiting: Int) {
+    guard let owner: SessionOwner = sessions?.owner else { return }
+    statistics.requests += 1
+    answer(call, owner.shed.refuse(at: .principal, waiting: waiting))
   }
 
   /// Each of these conditions ends with the end of a request, or with `writable`.
   private func hasRoom(_ connection: ListenerConnection) -> Bool {
     let expected = connection.questions * connection.answerBytes
     return !connection.channel.isBlocked && connection.requests < options.requestsMax
+      && connection.parked.writes.count < options.requestsMax
       && (connection.questions == 0 || expected < options.answerBytesMax)
   }
 
-  private func hasRoom(_ share: PrincipalShare) -> Bool {
-    share.requests == 0
-      || share.requests < options.requestsPerPrincipalMax
-        && share.bytes < options.requestBytesPerPrincipalMax
+  private func hasRoom(_ queue: PrincipalQueue) -> Bool {
+    queue.requests == 0
+      || queue.requests < options.requestsPerPrincipalMax
+        && queue.bytes < options.requestBytesPerPrincipalMax
   }
 
   func begin(_ call: ClientCall) {
     call.connection.requests += 1
     if call.isQuestion { call.connection.questions += 1 }
-    call.share?.requests += 1
-    call.share?.bytes += call.bytes
+    call.queue?.requests += 1
+    call.queue?.bytes += call.bytes
   }
 
   func end(_ call: ClientCall, _ outcome: SessionOutcome, _ view: SessionView?) {
@@ -145,31 +168,85 @@ extension ClientListener {
     }
     answer(call, outcome, view)
     if connection.waits == .forItself, !connection.isOver { goOnSoon(connection) }
-    guard let share = call.share else { return }
-    share.requests -= 1
-    share.bytes -= call.bytes
+    guard let queue: PrincipalQueue = call.queue else { return }
+    queue.requests -= 1
+    queue.bytes -= call.bytes
     if let ticket: Backlog.Ticket = call.ticket {
-      share.backlog.leave(ticket, with: outcome, deadline: call.deadline, now: loop.machine.now())
+      queue.backlog.leave(ticket, with: outcome, deadline: call.deadline, now: loop.machine.now())
     }
-    goOnSoon(share)
+    goOnSoon(queue)
   }
+
+  // MARK: Parked writes
+
+  private func park(
+    _ write: ParkedWrites.Write, of connection: ListenerConnection, in queue: PrincipalQueue
+  ) {
+    parkedBytes += write.frame.count
+    queue.parkedBytes += write.frame.count
+    connection.parked.append(write)
+    if connection.parked.writes.count == 1 { return beginParked(of: connection, in: queue) }
+    // While the storage stands still, a client gives its writes up and sends others.
+    while connection.parked.writes.count > 1, let first = connection.parked.writes.first,
+      let call: ClientCall = unsafe first.frame.withUnsafeBytes({
+        unsafe self.call(in: $0, of: connection, first.wait)
+      }), call.deadline < write.wait.time
+    {
+      unpark(connection)
+      shed(call, waiting: queue.requests)
+    }
+  }
+
+  private func unpark(_ connection: ListenerConnection) {
+    let bytes: Int = connection.parked.removeFirst().frame.count
+    parkedBytes -= bytes
+    connection.share?.writes.parkedBytes -= bytes
+  }
+
+  /// Begins those for which the queue has room. The connection then waits with the next one.
+  private func beginParked(of connection: ListenerConnection, in queue: PrincipalQueue) {
+    while !connection.isOver, let write: ParkedWrites.Write = connection.parked.writes.first {
+      if hasRoom(queue) {
+        let ticket: Backlog.Ticket? = connection.parked.ticket.take()?.ticket
+        let arrival = RequestArrival(queue: queue, wait: write.wait, ticket: ticket)
+        unpark(connection)
+        unsafe write.frame.withUnsafeBytes { unsafe take($0, of: connection, arrival) }
+        continue
+      }
+      connection.parked.ticket = unsafe write.frame.withUnsafeBytes {
+        unsafe admit($0, of: connection, to: queue, write.wait)
+      }
+      if connection.parked.ticket != nil {
+        queue.waiting.append(connection)
+        break
+      }
+      if !connection.isOver { unpark(connection) }
+    }
+    if connection.waits == .forItself, !connection.isOver { goOnSoon(connection) }
+  }
+
+  // MARK: Going on
 
   /// How many of a principal's connections go on in one turn of the loop.
   private static let resumedMax: Int = 32
 
   /// A connection leaves the queue only when its request can begin, so none loses its place.
-  private func goOnSoon(_ share: PrincipalShare) {
-    guard share.waiting.first != nil, !share.isDue, hasRoom(share) else { return }
-    share.isDue = true
+  private func goOnSoon(_ queue: PrincipalQueue) {
+    guard queue.waiting.first != nil, !queue.isDue, hasRoom(queue) else { return }
+    queue.isDue = true
     loop.executeUnrefused { [weak self] in
-      share.isDue = false
+      queue.isDue = false
       guard let self else { return }
       for _ in 0..<Self.resumedMax {
-        guard hasRoom(share), let next: ListenerConnection = share.waiting.next() else { return }
-        next.waits = .no
-        goOn(next)
+        guard hasRoom(queue), let next: ListenerConnection = queue.waiting.next() else { return }
+        if queue.isForWrites, !next.parked.writes.isEmpty {
+          beginParked(of: next, in: queue)
+        } else {
+          next.waits = .no
+          goOn(next)
+        }
       }
-      goOnSoon(share)
+      goOnSoon(queue)
     }
   }
 
@@ -194,8 +271,7 @@ extension ClientListener {
     if connection.isOver { return }
     if !isWellFormed { return refuse(connection, .malformed) }
     if connection.waits == .no {
-      connection.waitsSince = nil
-      connection.heldAt = nil
+      connection.pause = nil
       held[connection.channel.id] = nil
       connection.channel.resumeReading()
     }

@@ -12,9 +12,9 @@ package struct ClientListenerOptions: Hashable, Sendable {
   package var greetingsMax = 1_024
   /// Maximum number of a principal's connections.
   package var perPrincipalMax = 1 << 17
-  /// Maximum number of unanswered requests of one connection and of one principal, and the latter's
-  /// bytes. Further ones wait in their connections. Half of what a node accepts, and of what an
-  /// owner may have waiting for the log.
+  /// Maximum number of unanswered requests of one connection and of a ``PrincipalQueue``, and the
+  /// latter's bytes. Further ones wait. Half of what a node accepts, and of what an owner may have
+  /// waiting for the log.
   package var requestsMax = 1_024
   package var requestsPerPrincipalMax = 1 << 15
   package var requestBytesPerPrincipalMax = 4 << 20
@@ -67,6 +67,8 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
   var held: [ConnectionID: ListenerConnection] = [:]
   var ready: [ListenerConnection] = []
   var assuredAt: UInt64 = 0
+  /// Of all connections' ``ParkedWrites``.
+  var parkedBytes: Int = 0
   /// Kinds of refusals that were reported.
   private var told: Set<ClientRefusal> = []
   /// The cluster's keys when they were last read, and the tag of each.
@@ -233,18 +235,26 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
   func show(
     _ connection: ListenerConnection, _ frame: UnsafeRawBufferPointer
   ) -> FrameParser.Step {
-    if connection.isUp, let step = unsafe holdOrRefuse(connection, frame) { return step }
-    if let problem = unsafe self.frame(connection, frame) { refuse(connection, problem) }
+    let queue: PrincipalQueue? = unsafe connection.share?.queue(for: frame)
+    if let queue, let step = unsafe holdOrRefuse(connection, frame, in: queue) { return step }
+    let arrival = RequestArrival(
+      queue: queue, wait: connection.pause, ticket: connection.ticket.take()?.ticket)
+    unsafe take(frame, of: connection, arrival)
     return connection.isOver ? .over : .taken
   }
 
-  private func frame(
-    _ connection: ListenerConnection, _ frame: UnsafeRawBufferPointer
-  ) -> ClientRefusal? {
-    guard let kind = unsafe frame.first.flatMap(ClientFrameKind.init) else { return .malformed }
+  /// Handles a frame whose turn it is.
+  func take(
+    _ frame: UnsafeRawBufferPointer, of connection: ListenerConnection, _ arrival: RequestArrival
+  ) {
+    guard let kind = unsafe frame.first.flatMap(ClientFrameKind.init) else {
+      return refuse(connection, .malformed)
+    }
     var reader = unsafe ByteReader(UnsafeRawBufferPointer(rebasing: frame.dropFirst()))
-    if connection.isUp { return request(connection, kind, &reader) }
-    return greeting(connection, kind, &reader)
+    let problem: ClientRefusal? =
+      connection.isUp
+      ? request(connection, kind, &reader, arrival) : greeting(connection, kind, &reader)
+    if let problem { refuse(connection, problem) }
   }
 
   override package func writable(_ id: ConnectionID) {

@@ -36,44 +36,14 @@ final class ListenerConnection: Turn {
   /// session has by default.
   var answerBytes = 64 << 10
   var waits = Wait.no
-  /// The last applied entry when the waiting request was read.
-  var waitsSince: UInt64?
-  /// When that was.
-  var heldAt: UInt64?
-  /// Its place in its share's backlog, while its request waits for others. A write takes it along.
-  var ticket: Backlog.Ticket?
+  /// Since when it hasn't been read.
+  var pause: RequestWait?
+  /// Of the request at which it is paused, while that waits for others. A write takes it along.
+  var ticket: QueueTicket?
+  var parked: ParkedWrites = .init()
   /// The index in its welcome: every write that is first sent here gets a higher one.
   var welcomeIndex: UInt64 = 0
   var subscriptions: [UInt32: OutboxFollower] = [:]
 
   init(_ channel: ListenerChannel) { self.channel = channel }
-
-  /// For a request that no longer waits for others, and hasn't begun.
-  func dropTicket() {
-    if let ticket: Backlog.Ticket = ticket.take() { share?.backlog.drop(ticket) }
-  }
-}
-
-/// The requests of a principal's connections that are under way at a node. Used on the node's home
-/// loop only.
-final class PrincipalShare: @unchecked Sendable {
-  var connections = 0
-  var requests = 0
-  var bytes = 0
-  /// Connections whose next request waits until there are fewer.
-  var waiting = TurnQueue<ListenerConnection>()
-  /// Whether the loop is about to let them go on.
-  var isDue: Bool = false
-  /// Those requests, and the writes under way. A write counts until its answer, so the estimate
-  /// outlasts the moments in which none waits, and learns of the storage's refusals.
-  var backlog: Backlog {
-    _read { yield box.backlog }
-    _modify { yield &box.backlog }
-  }
-  private lazy var box: BacklogBox = .init()
-}
-
-/// Keeps a backlog apart from its share, because few principals need one.
-private final class BacklogBox {
-  var backlog: Backlog = .init(sharesServer: true)
 }

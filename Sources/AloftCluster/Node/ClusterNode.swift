@@ -113,6 +113,7 @@ package final class ClusterNode: @unchecked Sendable {
     defer { loop.activity.begin(outer) }
     try options.checkTexts()
     try options.checkMembership()
+    try options.checkWriteWaitMax()
     for seed in options.seeds { try NodeAddress.check(seed, as: "a seed", mayBeName: true) }
     if let told = options.advertise { try NodeAddress.check(told, as: "this node") }
     var options = options

@@ -134,6 +134,13 @@ public struct NodeOptions: Sendable {
   /// Connections of clients; nil for the listener's default.
   package var clientsMax: Int?
 
+  /// Keeps queues of writes short under overload; nil lets writes wait for up to half of their
+  /// callers' patience. From 100 ms to a minute, and the same for all nodes.
+  ///
+  /// While writes would wait longer, those of the principals that fill the queue fail as `busy`,
+  /// and those of others don't. Choose at least five times the time that a write usually takes.
+  public var writeWaitMax: Duration?
+
   /// Limits for each principal, for the cluster's sessions and this node's clients.
   public var principalLimits = PrincipalLimits()
 
@@ -146,7 +153,7 @@ public struct NodeOptions: Sendable {
     /// Connections of clients to this node. When all of the node's connections are in use, a new
     /// client takes the place of a connection of the principal that has most of them.
     public var clients = 1 << 17
-    /// Requests under way at this node. Further ones wait.
+    /// Writes under way at this node, and as many other requests. Further ones wait.
     public var requests = 1 << 15
     /// Bytes of those requests.
     public var requestBytes = 4 << 20
@@ -251,6 +258,15 @@ extension NodeOptions {
     }
   }
 
+  package func checkWriteWaitMax() throws(NodeError) {
+    guard let writeWaitMax, writeWaitMax < .milliseconds(100) || writeWaitMax > .seconds(60) else {
+      return
+    }
+    throw NodeError(
+      "the longest wait of writes must be from 100 ms to a minute, not \(writeWaitMax): 500 ms "
+        + "suits most clusters")
+  }
+
   /// The role as members know it: its number is in the log.
   var memberRole: MemberRole {
     switch role {
@@ -263,6 +279,7 @@ extension NodeOptions {
   var sessionLimits: SessionLimits {
     var limits: SessionLimits = simulation?.sessionLimits ?? SessionLimits()
     limits.memoryBytesMax = sessionMemoryInUse
+    limits.writeWaitMaxNs = writeWaitMax.map { UInt64($0 / .milliseconds(1)) * 1_000_000 }
     limits.sessionsPerPrincipalMax = principalLimits.sessions
     limits.bytesPerPrincipalMax = principalLimits.bytes
     return limits

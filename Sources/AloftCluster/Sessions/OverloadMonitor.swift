@@ -14,7 +14,7 @@ package struct OverloadNews: Hashable, Sendable {
 struct OverloadMonitor {
   private static let periodNs: UInt64 = 1_000_000_000
   private static let calmNs: UInt64 = 10_000_000_000
-  /// Clients refuse most of their own requests. Then the node sees only that writes wait so long.
+  /// Clients up to 0.5.0 don't report their refusals. The node sees only that writes wait so long.
   private static let waitMaxNs: UInt64 = 1_000_000_000
 
   private var lookAt: UInt64 = 0

@@ -75,7 +75,9 @@ final class RequestForwarder {
       requests.returned(request, outcome, view)
     }
     guard case .started = start else { return refuse(request, start, bytes: bytes) }
-    if kind == NodeKind.holderWrite { borrower.holdReads(of: request.id, now: now) }
+    if kind == NodeKind.holderWrite, !requests.router.isSlow(node) {
+      borrower.holdReads(of: request.id, now: now)
+    }
   }
 
   @inline(__always)
@@ -124,8 +126,13 @@ final class RequestForwarder {
   private func refuse(_ request: PendingRequest, _ start: CallStart, bytes: Int) {
     let requests: RequestDispatcher = requests
     switch start {
-    case .wouldBlock: requests.carryOut(requests.router.blocked(request, bytes: bytes))
-    case .tooMany: requests.carryOut(requests.router.finish(request, SessionOutcome(.busy)))
+    case .wouldBlock:
+      let action: RequestRouter.Action? = requests.router.blocked(request, bytes: bytes)
+      if case .answer? = action { owner.shed.count(at: .owner) }
+      requests.carryOut(action)
+    case .tooMany:
+      owner.shed.count(at: .owner)
+      requests.carryOut(requests.router.finish(request, SessionOutcome(.busy)))
     case .tooLarge: requests.carryOut(requests.router.finish(request, SessionOutcome(.tooLarge)))
     case .noLink: requests.returned(request, SessionOutcome(.notAccepting))
     case .started: preconditionFailure("a call that has started is refused")

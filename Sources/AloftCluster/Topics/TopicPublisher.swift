@@ -45,10 +45,13 @@ final class TopicPublisher {
   }
 
   var count: Int { queue.count }
+  /// Whether more wait than the batch under way has. Fewer would only share the storage's wait.
+  private var isBatchWaiting: Bool { queue.count > 2 * sent + 8 }
 
   /// - Parameter bytes: what the node has counted for it.
   func add(_ write: TopicWrite, bytes: Int, deadline: UInt64, _ answer: @escaping Answer) {
-    guard backlog.admits(deadline: deadline, now: owner.now) else {
+    let waitMaxNs: UInt64? = owner.waitMaxNs(isFilling: isBatchWaiting)
+    guard backlog.admits(deadline: deadline, now: owner.now, waitMaxNs: waitMaxNs) else {
       topics.queuedBytes -= bytes
       return answer(owner.shed.refuse(at: .topic, waiting: count), nil)
     }

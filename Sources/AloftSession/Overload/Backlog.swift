@@ -8,7 +8,8 @@ internal import AloftAtomics
 package struct Backlog {
   /// One piece of work in the queue.
   package struct Ticket {
-    fileprivate let enteredAt: UInt64
+    /// When it joined the queue.
+    package let enteredAt: UInt64
     /// The queue's cost at that time, with this piece.
     fileprivate let ahead: Int
     fileprivate var cost: Int
@@ -44,7 +45,7 @@ package struct Backlog {
   private var recent: Progress = .init()
   private var latest: Progress = .init()
   /// Of the last piece that was served.
-  private var latencyNs: UInt64 = 0
+  private(set) var latencyNs: UInt64 = 0
   private var ahead: Int = 1
   private var overloadedUntil: UInt64 = 0
   /// The greatest patience that this overload has refused. Far more patient callers have none.
@@ -69,6 +70,13 @@ package struct Backlog {
   /// latency errs after a pause.
   package var waitNs: UInt64 { waitNs(margin: 1) }
 
+  /// The cost that it serves in some time, at its recent rate; nil unless it is congested.
+  func cost(servedIn timeNs: UInt64) -> Double? {
+    guard isCongested else { return nil }
+    let spanNs = Double(max(1, latest.time.saturatingMinus(earlier.time)))
+    return Double(latest.served - earlier.served) * Double(timeNs) / spanNs
+  }
+
   private func waitNs(margin: Double) -> UInt64 {
     guard isCongested else { return 0 }
     let served = Double(max(1, latest.served - earlier.served))
@@ -81,11 +89,18 @@ package struct Backlog {
   ///
   /// A burst may use four fifths of the patience. Once that wasn't enough, the queue is kept at
   /// half of it, which leaves room for errors of the estimate.
-  /// - Parameter otherNs: the time that the work needs outside this queue.
+  /// - Parameters:
+  ///   - otherNs: the time that the work needs outside this queue.
+  ///   - waitMaxNs: nil unless an operator limits the wait of writes. That limit then keeps the
+  ///     queue short. It applies to work that fills the queue, and other work has `.max` here.
   @inline(__always)
-  package mutating func admits(deadline: UInt64, now: UInt64, otherNs: UInt64 = 0) -> Bool {
+  package mutating func admits(
+    deadline: UInt64, now: UInt64, otherNs: UInt64 = 0, waitMaxNs: @autoclosure () -> UInt64? = nil
+  ) -> Bool {
     guard isCongested, count > 1 else { return true }
-    return admits(patienceNs: deadline.saturatingMinus(now), now: now, otherNs: otherNs)
+    let patienceNs: UInt64 = deadline.saturatingMinus(now)
+    if let most: UInt64 = waitMaxNs() { return waitNs + otherNs <= min(most, patienceNs) / 5 * 4 }
+    return admits(patienceNs: patienceNs, now: now, otherNs: otherNs)
   }
 
   @inline(never)

@@ -12,6 +12,8 @@ package enum RequestQueue: String, CaseIterable, Sendable {
   case principal
   /// The node's event loop.
   case loop
+  /// Earlier requests of a session client, which reports how many it has refused itself.
+  case client
 }
 
 /// The requests that a node has refused or dropped because a queue was too long.
@@ -24,12 +26,17 @@ package struct ShedRequests: Hashable, Sendable {
   /// Those of one queue.
   package subscript(queue: RequestQueue) -> UInt64 { counts[queue] ?? 0 }
 
+  /// Counts refusals that have their answers already.
+  package mutating func count(_ refusals: UInt64 = 1, at queue: RequestQueue) {
+    counts[queue, default: 0] &+= refusals
+  }
+
   /// Counts one, and returns its answer.
   @inline(never)
   package mutating func refuse(at queue: RequestQueue, waiting: Int) -> SessionOutcome {
-    counts[queue, default: 0] += 1
+    count(at: queue)
     // A greater number would read as another reason.
-    let count = UInt64(min(waiting, SessionLimits.memoryBytesMin - 1))
-    return SessionOutcome(because: .queueFull(count: count))
+    let number = UInt64(min(waiting, SessionLimits.memoryBytesMin - 1))
+    return SessionOutcome(because: .queueFull(count: number))
   }
 }

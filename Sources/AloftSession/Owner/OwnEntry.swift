@@ -12,6 +12,8 @@ package struct PendingOperation {
   var bytes: UInt32
   /// The maximum number of bytes that the principal's total may grow by.
   var growth: UInt32 = 0
+  /// Its place in ``FairShares``; 0 for none.
+  var share: UInt32 = 0
   var isCreate: Bool
   /// A caller waits for the answer: it isn't an operation of the owner's own.
   package var isAwaited: Bool

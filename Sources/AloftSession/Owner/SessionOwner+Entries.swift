@@ -69,20 +69,24 @@ extension SessionOwner {
 
   // MARK: Dropping what waits
 
-  /// Drops the writes whose callers won't see their result, unless the log may have them. Those
-  /// that are pipelined behind them go back to their writers now, which send them again.
+  /// Drops the writes whose callers won't see their result, or that have waited beyond the
+  /// operator's limit, unless the log may have them. Those that are pipelined behind them go back
+  /// to their writers now, which send them again.
   func dropOverdue() {
     guard pendingOperations > 0, !store.has(.queuesUnbounded) else { return }
     let doneAt: UInt64 = backlog.isCongested ? now + window.flight.usualNs : now
-    let isOverdue: (OwnEntry) -> Bool = { $0.sentAt == nil && $0.deadline < doneAt }
+    let isOverdue: (OwnEntry) -> Bool = { [self] in
+      $0.sentAt == nil && ($0.deadline < doneAt || fairShares?.hasExcess(in: $0, now: now) == true)
+    }
     guard buildingDeadline < doneAt || entries.contains(where: isOverdue) else { return }
     closeEntry()
     var gaps = SequenceGaps()
     dropOperations(from: isOverdue) { operation, head in
-      guard operation.deadline < doneAt || gaps.precede(head) else { return nil }
+      let isExcess: Bool = fairShares?.isExcess(operation.share, now: now) == true
+      guard operation.deadline < doneAt || isExcess || gaps.precede(head) else { return nil }
       gaps.insert(head)
-      guard operation.deadline < doneAt else { return SessionOutcome(.behind) }
-      guard doneAt > now else { return SessionOutcome(.notAccepting) }
+      guard operation.deadline < doneAt || isExcess else { return SessionOutcome(.behind) }
+      guard doneAt > now || isExcess else { return SessionOutcome(.notAccepting) }
       return shed.refuse(at: .storage, waiting: pendingOperations)
     }
   }
@@ -249,6 +253,9 @@ extension SessionOwner {
     if operation.room != 0 {
       room.give(
         operation.room, sessions: operation.isCreate ? 1 : 0, bytes: Int(operation.growth))
+    }
+    if operation.share != 0 {
+      fairShares?.leave(operation.share, with: evaluation.outcome, now: now)
     }
     if operation.isUpkeep { return upkeep.returned(operation, at: self) }
     if operation.number != 0 {

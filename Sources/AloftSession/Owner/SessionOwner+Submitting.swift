@@ -97,6 +97,7 @@ extension SessionOwner {
     }
     if head.id.isLocal { return unsafe performLocal(head, body, number) }
     guard pendingBytes + body.count <= limits.queuedBytesMax,
+      fairShares?.admits(head.principal ?? .anyone, bytes: body.count, now: now) != false,
       !backlog.isCongested || hasTime(until: deadline, isPipelined: head.sequence.unanswered != 0)
     else { return shed.refuse(at: .storage, waiting: pendingOperations) }
     unsafe add(head, body, number, token: token, deadline: deadline, isAwaited: true)
@@ -110,7 +111,12 @@ extension SessionOwner {
     if entries.last?.sentAt != nil || store.has(.queuesUnbounded) { return true }
     // Its router has admitted it. A refusal here makes all writes behind it go round again.
     if isPipelined { return now + backlog.waitNs < deadline }
-    return backlog.admits(deadline: deadline, now: now)
+    return backlog.admits(deadline: deadline, now: now, waitMaxNs: waitMaxNs(isFilling: false))
+  }
+
+  /// For ``Backlog/admits(deadline:now:otherNs:waitMaxNs:)``.
+  package func waitMaxNs(isFilling: Bool) -> UInt64? {
+    limits.writeWaitMaxNs.map { isFilling ? $0 : .max }
   }
 
   /// The same operation for the topic that has the twin of its ID; nil if that isn't meant.
@@ -359,6 +365,9 @@ extension SessionOwner {
       operation.growth = UInt32(truncatingIfNeeded: growth(head, body.count, number))
       operation.room = room.take(
         principal, sessions: operation.isCreate ? 1 : 0, bytes: Int(operation.growth))
+    }
+    if isAwaited, let fairShares {
+      operation.share = fairShares.enter(head.principal ?? .anyone, bytes: body.count, now: now)
     }
     buildingOperations.append(operation)
     buildingDeadline = min(buildingDeadline, deadline)

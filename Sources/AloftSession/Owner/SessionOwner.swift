@@ -86,6 +86,8 @@ package final class SessionOwner {
   @safe @exclusivity(unchecked) package internal(set) var pendingOperations = 0
   @safe @exclusivity(unchecked) var pendingCreates = 0
   @safe @exclusivity(unchecked) var room = PrincipalRoom()
+  /// Nil unless the wait of writes is limited.
+  let fairShares: FairShares?
 
   @safe @exclusivity(unchecked) var answers = Drain<SessionAnswer>()
   @safe @exclusivity(unchecked) var news = Drain<SessionNews>()
@@ -120,6 +122,7 @@ package final class SessionOwner {
     self.wallOffsetMs = wallOffsetMs
     self.lease = lease
     window = EntryWindow(sizeMax: limits.entriesInFlightMax)
+    fairShares = FairShares(limits, refusesAll: store.has(.sharesUnequal))
   }
 
   /// Call it until it returns nil, after every other call.

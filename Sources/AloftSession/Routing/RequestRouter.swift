@@ -62,6 +62,9 @@ package struct RequestRouter: ~Copyable {
   /// Whether the session has a write in order that hasn't been answered.
   package func isWriting(_ id: SessionID) -> Bool { ordered.contains(id) }
 
+  /// Whether the writes that this node has sent to that owner have to wait.
+  package func isSlow(_ owner: NodeID) -> Bool { backlogs[Int(owner.rawValue)].isSlow }
+
   // MARK: Events of one request
 
   /// A new request.
@@ -193,6 +196,7 @@ package struct RequestRouter: ~Copyable {
   private mutating func endOverdue(now: UInt64, shed: inout ShedRequests) {
     for request in waiting.takeOverdue(now: now) {
       guard case .answer(_, let outcome) = finish(request, request.lastOutcome) else { continue }
+      if outcome.code == .busy { shed.count(at: .owner) }
       steps.add(.answer(request, outcome))
     }
     // Each queue has a write in flight, whose end moves it on.
@@ -209,11 +213,17 @@ package struct RequestRouter: ~Copyable {
   // MARK: Admission
 
   /// Enters a write into that owner's backlog, or returns its refusal.
+  /// - Parameter isHeld: whether it has to wait here for earlier writes to its session.
   private mutating func admit(
-    _ write: PendingRequest, bytes: Int, to server: NodeID, _ owner: SessionOwner
+    _ write: PendingRequest, bytes: Int, to server: NodeID, _ owner: SessionOwner,
+    isHeld: Bool = false
   ) -> SessionOutcome? {
     let index = Int(server.rawValue)
-    guard admitsAll || backlogs[index].admits(deadline: write.deadline, now: now) else {
+    guard
+      admitsAll
+        || backlogs[index].admits(
+          deadline: write.deadline, now: now, waitMaxNs: owner.waitMaxNs(isFilling: isHeld))
+    else {
       let queue: RequestQueue = server == owner.identity.id ? .storage : .owner
       return owner.shed.refuse(at: queue, waiting: backlogs[index].count)
     }
@@ -245,11 +255,13 @@ package struct RequestRouter: ~Copyable {
     if hasStopped { return .answer(write, SessionOutcome(.notAccepting)) }
     let bytes: Int = request.byteCount + Self.overheadBytes
     guard queuedBytes + bytes <= 2 * heldBytesMax,
-      admitsAll || queue.backlog.admits(deadline: write.deadline, now: now)
+      admitsAll
+        || queue.backlog.admits(
+          deadline: write.deadline, now: now, waitMaxNs: owner.waitMaxNs(isFilling: true))
     else { return .answer(write, owner.shed.refuse(at: .session, waiting: queue.count)) }
     // One busy session must not make its owner look slow.
     if queue.count < WriteSequence.windowMax, let server: NodeID = owner.server(of: write.id) {
-      if let refusal = admit(write, bytes: bytes, to: server, owner) {
+      if let refusal = admit(write, bytes: bytes, to: server, owner, isHeld: queue.isFull) {
         return .answer(write, refusal)
       }
     } else {

@@ -53,6 +53,8 @@ final class WriteQueue {
 
   var count: Int { items.count }
   var isEmpty: Bool { items.isEmpty }
+  /// Whether another write would have to wait for the window.
+  var isFull: Bool { items.count >= window }
 
   func append(_ request: PendingRequest, bytes: Int) {
     request.isQueued = true
@@ -144,6 +146,8 @@ final class WriteQueue {
       var outcome: SessionOutcome = known ?? item.request.lastOutcome
       if backlog.isCongested, item.request.server == nil, outcome.code == .notAccepting {
         outcome = shed.refuse(at: .session, waiting: count)
+      } else if known == nil, outcome.code == .busy {
+        shed.count(at: .owner)
       }
       items[index].outcome = outcome
       items[index].isAnswered = true

@@ -32,6 +32,14 @@ package enum SessionFault: String, Hashable, CaseIterable, Sendable {
   case entriesRepeated
   /// A node's queues are bounded by size alone.
   case queuesUnbounded
+  /// An owner whose queue is at the operator's limit refuses every principal.
+  case sharesUnequal
+  /// A client has one window for reads and writes.
+  case windowShared
+  /// A node doesn't read a connection whose next write has to wait.
+  case writesUnparked
+  /// A node doesn't count the refusals that its clients report.
+  case refusalsUncounted
   /// A write enters the log while a loan is out.
   case writtenWithoutRecall
   /// A session is lent while a write is in flight.

@@ -76,6 +76,13 @@ package struct SessionKeys: Sendable {
     return lastWord(id) == words[2] ? id : nil
   }
 
+  /// Whether bytes begin with the text of a session in one node's memory. It checks nothing else.
+  @inline(__always)
+  package static func isLocal(text: some Collection<UInt8>) -> Bool {
+    // That character has the place's four highest bits.
+    text.dropFirst(21).first.map { values[Int($0)] & 4 != 0 } ?? false
+  }
+
   /// The ID in a text that a file or a form has kept: without the line end, spaces or quotation
   /// marks around it, none of which an ID can contain.
   package static func written(_ text: String) -> String {

@@ -112,6 +112,8 @@ package struct SessionLimits: Hashable, Sendable {
   package var entriesInFlightMax = 8
   /// Bytes of operations that wait: beyond that, because the log is too slow, the answer is `busy`.
   package var queuedBytesMax = 8 << 20
+  /// An operator's limit for the time that writes wait: see ``FairShares``.
+  package var writeWaitMaxNs: UInt64?
   /// Maximum number of attachments of one session. All subscriptions at a node are one, and a
   /// cluster has up to 254 nodes. Only the session's owner applies it.
   package var attachmentsMax = 256

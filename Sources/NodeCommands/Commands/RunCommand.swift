@@ -129,6 +129,12 @@ struct RunCommand: AsyncParsableCommand {
       or machine's memory.
       """)
   var sessionMemory: String?
+  @Option(
+    help: """
+      Refuses the writes of those who fill a queue while it is longer than this time, such as \
+      500ms. Default: writes wait for up to half of their time limit.
+      """)
+  var writeWaitMax: String?
   @Option(help: "Logs to standard error as text or json. Default: \(RunDefaults.log).")
   var log: String?
   @Option(
@@ -320,6 +326,13 @@ struct RunCommand: AsyncParsableCommand {
   private func readLimits(_ settings: Settings, into options: inout NodeOptions) throws {
     if let text: String = connections ?? settings["connections"] {
       options.clientsMax = try number(text, "connections", 1...1_000_000)
+    }
+    if let text: String = writeWaitMax ?? settings["write-wait-max"] {
+      options.writeWaitMax = Written.duration(text, unit: .seconds(1))
+      guard options.writeWaitMax != nil, (try? options.checkWriteWaitMax()) != nil else {
+        throw UserError(
+          "write-wait-max must be a time from 100ms to 1m, such as 500ms, not `\(text)`")
+      }
     }
     guard let text: String = sessionMemory ?? settings["session-memory"] else { return }
     guard let bytes: Int = Written.bytes(text), bytes >= 1 << 20 else {

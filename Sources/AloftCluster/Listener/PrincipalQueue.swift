@@ -1,0 +1,105 @@
+import AloftAtomics
+import AloftClientCore
+import AloftSession
+
+/// What a principal's connections use at a node. Used on the node's home loop only.
+final class PrincipalShare {
+  /// The kind, the number and the time limit come before a request's session.
+  private static let sessionOffset: Int = 9
+
+  var connections: Int = 0
+  /// Writes that wait for the storage have their own queue, so that no read waits behind them.
+  private(set) lazy var writes: PrincipalQueue = .init(isForWrites: true)
+  private lazy var others: PrincipalQueue = .init(isForWrites: false)
+
+  /// Nil for a frame that is no request.
+  func queue(for frame: UnsafeRawBufferPointer) -> PrincipalQueue? {
+    switch unsafe frame.first.flatMap(ClientFrameKind.init) {
+    case .write, .repeatedWrite:
+      unsafe SessionKeys.isLocal(text: frame.dropFirst(Self.sessionOffset)) ? others : writes
+    case .newID, .query, .subscribe, .list: others
+    default: nil
+    }
+  }
+}
+
+/// A principal's requests of one kind that are under way at a node, or wait until there are fewer.
+final class PrincipalQueue: @unchecked Sendable {
+  // @unchecked: used on the node's home loop only.
+  let isForWrites: Bool
+  var requests: Int = 0
+  var bytes: Int = 0
+  /// Of its connections' ``ParkedWrites``.
+  var parkedBytes: Int = 0
+  /// Connections whose next request of this kind waits.
+  var waiting: TurnQueue<ListenerConnection> = .init()
+  /// Whether the loop is about to let them go on.
+  var isDue: Bool = false
+  /// Those requests, and the writes under way. A write counts until its answer, so the estimate
+  /// outlasts the moments in which none waits, and learns of the storage's refusals.
+  var backlog: Backlog {
+    _read { yield box.backlog }
+    _modify { yield &box.backlog }
+  }
+  private lazy var box: BacklogBox = .init()
+
+  init(isForWrites: Bool) { self.isForWrites = isForWrites }
+}
+
+/// Keeps a backlog apart from its queue, because few principals need one.
+private final class BacklogBox {
+  var backlog: Backlog = .init(sharesServer: true)
+}
+
+/// When a request was read that couldn't begin at once.
+struct RequestWait {
+  let time: UInt64
+  /// The last applied entry then.
+  let index: UInt64
+}
+
+/// What a request brings along when its turn comes.
+struct RequestArrival {
+  let queue: PrincipalQueue?
+  /// Nil unless it had to wait.
+  let wait: RequestWait?
+  /// Its place in the queue's backlog, if it has waited for others.
+  var ticket: Backlog.Ticket?
+}
+
+/// A request's place in the backlog of a queue.
+struct QueueTicket {
+  let queue: PrincipalQueue
+  let ticket: Backlog.Ticket
+
+  /// For a request that no longer waits for others, and hasn't begun.
+  func drop() { queue.backlog.drop(ticket) }
+}
+
+/// Writes that wait for their principal's queue in the node's memory. In the socket they would hold
+/// up the reads behind them.
+struct ParkedWrites {
+  struct Write {
+    let frame: [UInt8]
+    let wait: RequestWait
+  }
+
+  /// Of all connections of a node; a principal leaves as much free as it has. Beyond that, a
+  /// connection isn't read until its write can begin.
+  static let bytesMax: Int = 48 << 20
+
+  private(set) var writes: ArraySlice<Write> = []
+  /// Only the first one has a place in the queue.
+  var ticket: QueueTicket?
+
+  mutating func append(_ write: Write) { writes.append(write) }
+
+  mutating func removeFirst() -> Write {
+    let first: Write = writes[writes.startIndex]
+    // A slice keeps what it has dropped.
+    writes[writes.startIndex] = Write(frame: [], wait: first.wait)
+    writes.removeFirst()
+    if writes.startIndex > writes.count { writes = ArraySlice(writes.map { $0 }) }
+    return first
+  }
+}
