@@ -25,6 +25,8 @@ package struct NodeSimOptions: Sendable {
   package var hasKeyedWrites: Bool = false
   /// Each node's limit for the memory of sessions.
   package var sessionMemoryMax: Int = 64 << 20
+  /// Each node's limit for the wait of writes.
+  package var writeWaitMaxMs: Int?
   /// The last node starts with a weight of 0.
   package var hasFrontNode: Bool = false
   /// Some starts of nodes behave like a release without loans.

@@ -122,6 +122,7 @@ package final class SimHost: CustomStringConvertible {
     if sim.options.hasUnwatchedLinks, number == 0 { options.faults.insert(.heartbeatsVouch) }
     if isFront { options.weight = 0 }
     options.formatVersionMax = formatVersionMax
+    options.writeWaitMax = sim.options.writeWaitMaxMs.map { .milliseconds($0) }
     // Neither may depend on the real machine.
     (options.sessionMemoryMax, options.diskReserve) = (sim.options.sessionMemoryMax, 0)
     guard sim.database == nil else { return options }

@@ -83,6 +83,12 @@ struct AloftSimCommand: ParsableCommand {
   @Flag(help: "Simulate whole nodes that get more writes than their storage takes.")
   var overload: Bool = false
 
+  @Flag(help: "Simulate an overload by one principal, beside its reads and another's writes.")
+  var fairness: Bool = false
+
+  @Option(help: "The whole nodes' limit for the wait of writes, in milliseconds.")
+  var writeWaitMax: Int?
+
   @Flag(
     help: "Simulate whole nodes with entities: faults for an odd seed, a deploy for an even one.")
   var entities: Bool = false

@@ -10,7 +10,7 @@ extension AloftSimCommand {
 
   /// Faults that the simulator of membership makes by itself are simulated there, without sessions.
   func runsWholeNodes() throws -> Bool {
-    if departures || overload || entities { return true }
+    if departures || overload || fairness || entities { return true }
     guard badLink == nil || sessions > 0 && nodes ?? 3 >= 3 else {
       throw ValidationError("--bad-link needs three nodes or more, and sessions: add --sessions 20")
     }
@@ -33,6 +33,7 @@ extension AloftSimCommand {
       return BadLinkSim(seed: seed, options: options, fault: badLink, killsThird: failover).run()
     }
     if overload { return OverloadSim(seed: seed, options: options).run() }
+    if fairness { return FairnessSim(seed: seed, options: options).run() }
     if entities { return EntitySim(seed: seed, options: options).run() }
     if let refusal { return RefusalSim(seed: seed, options: options, refusal: refusal).run() }
     guard departures else { return NodeSim(seed: seed, options: options).run() }
@@ -49,6 +50,7 @@ extension AloftSimCommand {
     (options.sessions, options.clients, options.durationMs) = (sessions, clients, events / 2)
     (options.holders, options.hasMoves) = (Int(holders), moves)
     (options.hasKeyedWrites, options.hasTornMarks) = (keys, tornMarks)
+    options.writeWaitMaxMs = writeWaitMax
     options.hasFrontNode = options.nodes > 2 && seed % (moves ? 2 : 5) == 0
     options.hasMixedReleases = seed % 7 == 3
     (options.delay, options.hasHardships) = (checked.delay, hardships)

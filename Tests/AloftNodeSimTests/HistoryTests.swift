@@ -141,7 +141,8 @@ struct HistoryTests {
   /// others come closest to the bounds for three owners that share the embedded log.
   @Test(
     "Under overload the capacity is used, and the rest is refused early",
-    arguments: stores, Array(1...testSize(9, long: 18)) + [30, 53, 27, 54, 84, 98, 99, 102, 108, 120])
+    arguments: stores,
+    Array(1...testSize(9, long: 18)) + [30, 53, 27, 54, 84, 98, 99, 102, 108, 120])
   func overload(store: String, seed: Int) throws {
     let run: Run = try Self.simulate("--overload --seeds \(seed)...\(seed) \(store)")
     #expect(run.status == 0, "\(run.output)")
@@ -173,6 +174,31 @@ struct HistoryTests {
     let twin: Run = try Self.simulate(
       "--seeds 1...200 --refusal \(refusal) --stop-at-failure --session-fault \(fault)")
     #expect(twin.output.contains(symptom), "\(twin.output)")
+  }
+
+  @Test(
+    "One principal's overload holds up no read, and with a limit no other principal",
+    arguments: stores, ["", "--write-wait-max 500"])
+  func fairness(store: String, limit: String) throws {
+    // Each shape with one node or three; the longer run has both.
+    let seeds: String = store.isEmpty ? "1...\(testSize(9, long: 18))" : "10...18"
+    let run: Run = try Self.simulate("--fairness --seeds \(seeds) \(store) \(limit)")
+    #expect(run.status == 0, "\(run.output)")
+    #expect(run["reads"] > 2_000 && run["convictions"] == 0, "\(run.output)")
+  }
+
+  @Test(
+    "An unfair queue is found within 200 seeds",
+    arguments: [
+      (SessionFault.windowShared, "", "reads take"), (.writesUnparked, "", "reads take"),
+      (.refusalsUncounted, "", "are counted"),
+      (.sharesUnequal, "--write-wait-max 500", "a light principal is refused"),
+    ])
+  func fairnessFaults(fault: SessionFault, limit: String, symptom: String) throws {
+    let run: Run = try Self.simulate(
+      "--fairness --seeds 0...199 --stop-at-failure --session-fault \(fault) \(limit)")
+    #expect(run.status == 1)
+    #expect(run.output.contains(symptom), "\(run.output)")
   }
 
   @Test("A node departs, and all that was accepted is delivered or reported", arguments: stores)

@@ -22,42 +22,44 @@ final class SimWriters {
   }
 
   static let patienceMs: UInt32 = 10_000
-  private static let principal: String = "alice"
   /// A simulated loop has few timers and connections.
   private static let loopsMax: Int = 16
 
   /// Set it to publish to a topic instead.
   var topic: TopicSpec?
   var answers: [Answer] = []
+  private(set) var readings: [Answer] = []
   private(set) var unanswered: Int = 0
   private let sim: NodeSim
   private let bytes: Int
+  private let principal: String
   private var callers: [SimCaller] = []
   private var loops: [EventLoop] = []
   private var targets: [Target] = []
   private var lastNumber: UInt64 = 0
 
   /// Without clients, the nodes' own programs write.
-  init(clients: Int, bytes: Int, in sim: NodeSim) throws {
+  init(clients: Int, bytes: Int, principal: String = "alice", in sim: NodeSim) throws {
     self.sim = sim
     self.bytes = bytes
+    self.principal = principal
     if clients == 0 { callers = sim.hosts.compactMap(\.caller) }
-    guard let token = ClientToken(principal: Self.principal, expiry: 0, key: NodeSim.key) else {
+    guard let token = ClientToken(principal: principal, expiry: 0, key: NodeSim.key) else {
       preconditionFailure("no token")
     }
     let options = ClientOptions(addresses: sim.hosts.map(\.sessionAddress), token: token)
     for number in 0..<clients {
       if number < Self.loopsMax { loops.append(try sim.makeLoop(in: sim.makeProcess())) }
       let loop: EventLoop = loops[number % loops.count]
-      let client = try SessionClientCore(options, on: loop)
+      let client = try SessionClientCore(options, on: loop, faults: sim.options.sessionFaults)
       callers.append(SimCaller("c\(number)", .client(client), on: loop, in: sim))
       callers[number].perform { client.start() }
     }
   }
 
-  func create(sessions count: Int) {
+  func create(sessions count: Int, prefix: String = "load") {
     for number in 0..<count {
-      let name = Array("load \(number)".utf8)
+      let name = Array("\(prefix) \(number)".utf8)
       let caller: SimCaller = callers[number % callers.count]
       let id: String = sim.hosts[0].caller?.text(ofSessionNamed: name) ?? ""
       let options = SessionOptions(durability: .durable)
@@ -65,6 +67,8 @@ final class SimWriters {
       send(.create(options, name: name, state: SimWords.bytes(0)), to: number) { [sim] in
         if !$0.isDone { sim.violate("a creation is told \($0.code)") }
       }
+      // A limit would refuse a part of a larger burst.
+      if sim.options.writeWaitMaxMs != nil, number % 200 == 199 { awaitAnswers() }
     }
     awaitAnswers()
   }
@@ -88,6 +92,28 @@ final class SimWriters {
     }
   }
 
+  /// Reads a session that was written a moment ago, with the caller that writes it.
+  func read() {
+    let target: Target = targets[Int(lastNumber) % targets.count]
+    let askedAt: UInt64 = sim.world.now
+    read(target) { [self] outcome, _ in
+      readings.append(Answer(code: outcome.code, askedAt: askedAt, answeredAt: sim.world.now))
+      if outcome.isDone { sim.result.reads += 1 }
+    }
+  }
+
+  private func read(_ target: Target, _ answer: @escaping (SessionOutcome, SessionView?) -> Void) {
+    unanswered += 1
+    target.caller.perform { [self] in
+      target.caller.access(as: principal).read(
+        target.id, .linearizable, milliseconds: Self.patienceMs
+      ) { [self] in
+        unanswered -= 1
+        answer($0, $1)
+      }
+    }
+  }
+
   private func send(
     _ operation: SessionOperation, to index: Int, _ answer: @escaping (SessionOutcome) -> Void
   ) {
@@ -97,13 +123,13 @@ final class SimWriters {
       unanswered -= 1
       answer($0)
     }
-    target.caller.perform { [topic] in
+    target.caller.perform { [topic, principal] in
       if let topic, case .put(let event) = operation {
         target.caller.node?.sessions.topics.publish(
           TopicWrite([event]), to: topic, milliseconds: Self.patienceMs
         ) { outcome, _ in told(outcome) }
       } else {
-        target.caller.access(as: Self.principal).write(
+        target.caller.access(as: principal).write(
           target.id, operation, expected: nil, key: 0, milliseconds: Self.patienceMs, told)
       }
     }
@@ -112,16 +138,10 @@ final class SimWriters {
   /// No session may lack its last acknowledged write, or have a refused one.
   func audit() {
     for target in targets {
-      unanswered += 1
-      target.caller.perform { [self] in
-        target.caller.access(as: Self.principal).read(
-          target.id, .linearizable, milliseconds: Self.patienceMs
-        ) { [self] outcome, view in
-          unanswered -= 1
-          let first: [UInt8]? = view.map { unsafe Array($0.bytes.prefix(8)) }
-          if target.possible.contains(where: { SimWords.bytes($0) == first }) { return }
-          sim.violate("a session has none of the writes \(target.possible): \(outcome.code)")
-        }
+      read(target) { [sim] outcome, view in
+        let first: [UInt8]? = view.map { unsafe Array($0.bytes.prefix(8)) }
+        if target.possible.contains(where: { SimWords.bytes($0) == first }) { return }
+        sim.violate("a session has none of the writes \(target.possible): \(outcome.code)")
       }
     }
     awaitAnswers()
