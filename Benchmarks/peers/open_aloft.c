@@ -1,5 +1,6 @@
 // `open-aloft KEY ADDRESS...`: the generator of open_loop.h for Aloft. Its clients have the default
 // options, are spread evenly over the nodes, and replace the states of replicated sessions.
+// Beside an open loop they read those sessions, and a client of another principal creates others.
 #include <aloft_sessions.h>
 #include <errno.h>
 #include <semaphore.h>
@@ -8,10 +9,11 @@
 #include "open_loop.h"
 
 // A generator that is behind must still read its answers, so a tick offers no more than this.
-enum { TICK_WRITES_MAX = 2048, WAIT_S = 80 };
+enum { TICK_WRITES_MAX = 2048, WAIT_S = 80, BYSTANDER_PERIOD_NS = 10000000 };
 
 static aloft_runtime *runtime;
-static aloft_sessions *clients[OPEN_CLIENTS];
+// The last one is the light principal's.
+static aloft_sessions *clients[OPEN_CLIENTS + 1];
 static char ids[OPEN_KEYS][ALOFT_SESSION_ID_SIZE];
 static const char state[OPEN_BYTES];
 static size_t created_count;
@@ -92,6 +94,40 @@ static bool offer_next(uint64_t now) {
   return true;
 }
 
+static void answered_beside(open_bystander *bystander, int status, void *due_at) {
+  step.under_way--;
+  if (status == 0) open_record(&bystander->done, peer_now() - (uintptr_t)due_at);
+  bystander->failed += status != 0;
+}
+
+static void read_done(int status, const aloft_session_result *result, void *due_at) {
+  (void)result;
+  answered_beside(&step.reads, status, due_at);
+}
+
+static void login_done(int status, const aloft_session_result *result, void *due_at) {
+  (void)result;
+  answered_beside(&step.logins, status, due_at);
+}
+
+// Returns false if none is due, or the loop's inbox has no room for it yet.
+static bool offer_beside(open_bystander *bystander, uint64_t now) {
+  uint64_t due_at = step.began + bystander->offered * BYSTANDER_PERIOD_NS;
+  if (step.rate == 0 || due_at > now || now >= step.ends) return false;
+  size_t key = bystander->offered % OPEN_KEYS;
+  void *context = (void *)(uintptr_t)due_at;
+  int status = bystander == &step.reads
+                   ? aloft_session_get(clients[key % OPEN_CLIENTS], ids[key], ALOFT_SESSION_LATEST,
+                                       read_done, context)
+                   : aloft_session_create(clients[OPEN_CLIENTS], NULL, state, sizeof state, NULL,
+                                          login_done, context);
+  if (status == ALOFT_EAGAIN) return false;
+  must(status);
+  bystander->offered++;
+  step.under_way++;
+  return true;
+}
+
 static void calls_taken(int status, void *context) {
   (void)context;
   must(status);
@@ -101,6 +137,7 @@ static void calls_taken(int status, void *context) {
 static void tick(void *context) {
   if (are_calls_queued) return;
   uint64_t now = peer_now();
+  while (offer_beside(&step.reads, now) || offer_beside(&step.logins, now)) {}
   for (int count = 0; now < step.ends && count < TICK_WRITES_MAX; count++)
     if (!offer_next(now)) break;
   if (!open_is_over(now)) {
@@ -125,7 +162,7 @@ int main(int count, char **words) {
   _Static_assert(OPEN_CLIENTS * 65536 < 1 << 20, "the default of timers_max is too low");
   must(aloft_runtime_create(NULL, &runtime));
   sem_init(&finished, 0, 0);
-  for (int at = 0; at < OPEN_CLIENTS; at++) {
+  for (int at = 0; at <= OPEN_CLIENTS; at++) {
     char principal[16], token[ALOFT_CLIENT_TOKEN_SIZE];
     const char *address = words[2 + at % (count - 2)];
     snprintf(principal, sizeof principal, "writer %d", at);

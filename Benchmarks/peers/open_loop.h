@@ -28,6 +28,11 @@ typedef struct open_times {
   uint32_t buckets[OPEN_BUCKETS];
 } open_times;
 
+typedef struct open_bystander {
+  uint64_t offered, failed;
+  open_times done;
+} open_bystander;
+
 typedef struct open_step {
   uint64_t rate, began, ends;
   uint64_t offered, under_way;
@@ -37,6 +42,8 @@ typedef struct open_step {
   uint64_t good;
   uint64_t outcomes[OPEN_OUTCOMES];
   open_times done, refused, lag;
+  // Beside an open loop: the writers' reads, and the logins of a principal that does nothing else.
+  open_bystander reads, logins;
 } open_step;
 
 static open_step step;
@@ -69,6 +76,14 @@ static inline void open_print_time(const char *name, const open_times *times, un
   if (seen > 0) printf(" %s %.1f", name, (double)buckets * OPEN_BUCKET_NS / 1e6);
 }
 
+static inline void open_print_bystander(const char *name, const open_bystander *bystander) {
+  char figure[32];
+  if (bystander->offered == 0) return;
+  snprintf(figure, sizeof figure, "%s_p99_ms", name);
+  open_print_time(figure, &bystander->done, 99);
+  printf(" %s_failed_pct %.2f", name, 100.0 * bystander->failed / bystander->offered);
+}
+
 static inline void open_print(void) {
   static const char *const names[OPEN_OUTCOMES] = {"acknowledged", "busy", "uncertain", "failed"};
   double seconds = (double)(step.ends - step.began) / 1e9;
@@ -83,6 +98,8 @@ static inline void open_print(void) {
   open_print_time("p99_ms", &step.done, 99);
   open_print_time("refusal_p99_ms", &step.refused, 99);
   open_print_time("load_lag_p99_ms", &step.lag, 99);
+  open_print_bystander("read", &step.reads);
+  open_print_bystander("login", &step.logins);
   for (int at = 0; at < OPEN_OUTCOMES; at++)
     printf(" %s %llu", names[at], (unsigned long long)step.outcomes[at]);
   if (step.backlog > 0) printf(" backlog %llu", (unsigned long long)step.backlog);

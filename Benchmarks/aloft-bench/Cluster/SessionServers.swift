@@ -31,11 +31,13 @@ final class SessionNodes: SessionServers {
     data = try ScratchDirectory()
     relays = plan.isDistant ? try SlowRelays(context.machine) : nil
     var prefix: [String] = []
+    let slowDisk: [String] = try slowDiskEnvironment(plan, context)
     if plan.store == .postgres {
-      prefix = ["/usr/bin/env", "ALOFT_BENCH_STORE=\(try startDatabase())"]
+      prefix = ["/usr/bin/env", "ALOFT_BENCH_STORE=\(try startDatabase(in: slowDisk))"]
     } else if plan.store == .embedded, getenv("ALOFT_BENCH_STORE") != nil {
       prefix = ["/usr/bin/env", "-u", "ALOFT_BENCH_STORE"]
     }
+    if plan.store != .postgres, !slowDisk.isEmpty { prefix += ["/usr/bin/env"] + slowDisk }
     var seed: String?
     for index in 0..<plan.nodes {
       var options: [String] = plan.nodeOptions
@@ -64,14 +66,24 @@ final class SessionNodes: SessionServers {
 
   deinit { database?.crash() }
 
+  /// For `peers/slow_disk.c`, of which the database's user needs a copy that it can read.
+  private func slowDiskEnvironment(_ plan: EndToEndPlan, _ context: RunContext) throws -> [String] {
+    guard let speed: Int = plan.diskBytesPerSecond else { return [] }
+    let library: String = "\(data.path)/slow-disk"
+    try FileManager.default.copyItem(atPath: "\(context.machine.peers)/slow-disk", toPath: library)
+    let path: String = plan.store == .postgres ? "/pg_wal/0" : data.path
+    return ["LD_PRELOAD=\(library)", "SLOW_DISK_PATH=\(path)", "SLOW_DISK_BYTES=\(speed)"]
+  }
+
   /// Returns its connection string.
-  private func startDatabase() throws -> String {
+  private func startDatabase(in environment: [String]) throws -> String {
     if geteuid() == 0 {
       try FileManager.default.setAttributes([.ownerAccountName: "nobody"], ofItemAtPath: data.path)
     }
     let server = try PostgresServer(folder: data.path, port: 5432)
     database = server
     try server.create()
+    server.environment = environment
     try server.start(isAlone: true)
     guard let relays else { return server.address }
     // The last value of a keyword counts.

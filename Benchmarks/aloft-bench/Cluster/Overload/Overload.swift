@@ -14,46 +14,88 @@ package struct OverloadScenario: Scenario {
   /// An overload outlasts the default patience, so that a system which only queues times out.
   private static let steps: [Step] = [(0.5, 3_000), (1, 3_000), (2, 14_000), (4, 14_000)]
   private static let quickSteps: [Step] = [(0.5, 200), (2, 200)]
+  /// With a limit no write waits for long, so a shorter overload will do.
+  private static let limitedSteps: [Step] = [(1, 3_000), (2, 10_000)]
+  private static let writeWaitMaxMs: Int = 500
+
+  private struct Part {
+    let system: OverloadRig.System
+    let bottleneck: OverloadRig.Bottleneck
+
+    var name: String { "\(system.rawValue) \(bottleneck.rawValue)" }
+  }
 
   /// The scenario has no options.
   package init() {}
 
   /// Measures one system after the other.
   package func run(_ context: RunContext) throws -> [Figure] {
-    let all: [OverloadRig.System] =
-      context.hasTimeForSlowPeers ? OverloadRig.System.allCases : [.embedded]
+    var all: [Part] = OverloadRig.System.allCases.map { Part(system: $0, bottleneck: .processor) }
+    all += [Part(system: .embedded, bottleneck: .disk), Part(system: .postgres, bottleneck: .disk)]
+    if !context.hasTimeForSlowPeers { all = [all[0]] }
     var charts = OverloadCharts()
     defer { for chart in charts.all { context.charts?.add(chart) } }
-    return try measureEach(context.chosen(all, name: \.rawValue), name: \.rawValue) {
-      try measure($0, context, &charts)
+    return try measureEach(context.chosen(all, name: \.name), name: \.name) { part in
+      let (figures, capacity): ([Figure], Double?) = try measure(part, context, &charts)
+      guard let capacity, part.system != .redis, context.hasTimeForSlowPeers else { return figures }
+      return try figures + measureWithLimit(part, capacity: capacity, context)
     }
   }
 
+  /// At the default options. Returns the capacity, too, if it could be measured.
   private func measure(
-    _ system: OverloadRig.System, _ context: RunContext, _ charts: inout OverloadCharts
-  ) throws -> [Figure] {
-    guard let rig = try OverloadRig(system, context) else { return [] }
-    func figures(_ words: String, _ lines: [Line]) -> [Figure] {
-      let name: String = system == .redis ? "redis" : "aloft"
-      let config: String = "\(words) \(rig.config)"
-      return lines.map { figure(context, system: name, config: config, $0.name, $0.value, $0.unit) }
-    }
+    _ part: Part, _ context: RunContext, _ charts: inout OverloadCharts
+  ) throws -> ([Figure], Double?) {
+    guard let rig = try OverloadRig(part.system, part.bottleneck, context) else { return ([], nil) }
     let closed: [Line] = try bestClosedLoop(rig, context)
-    var all: [Figure] = figures("closed-loop", closed)
+    var all: [Figure] = figures("closed-loop \(rig.config)", closed, of: part, context)
     let capacity: Double = closed[figure: "goodput_per_s"]
     guard capacity >= 2 else {
-      context.progress.note("\(system.rawValue): the machine was too slow to measure a capacity")
-      return all
+      context.progress.note("\(part.name): the machine was too slow to measure a capacity")
+      return (all, nil)
     }
+    guard part.bottleneck == .processor else { return (all, capacity) }
     for step in context.size(Self.steps, quick: Self.quickSteps) {
-      var lines: [Line] =
-        try rig.offer(perSecond: Int(step.load * capacity), milliseconds: step.milliseconds)
-      lines.append(("offered_pct", 100 * lines[figure: "offered_per_s"] / capacity, "%"))
-      lines.append(("goodput_pct", 100 * lines[figure: "goodput_per_s"] / capacity, "%"))
-      charts.add(lines, of: system)
-      all += figures("open-loop load=\(Int(100 * step.load))%", lines)
+      let lines: [Line] = try offer(step, of: capacity, to: rig)
+      charts.add(lines, of: part.system)
+      let config: String = "open-loop load=\(Int(100 * step.load))% \(rig.config)"
+      all += figures(config, lines, of: part, context)
     }
-    return all
+    return (all, capacity)
+  }
+
+  /// The capacity is that without the limit, which might lower it.
+  private func measureWithLimit(
+    _ part: Part, capacity: Double, _ context: RunContext
+  ) throws -> [Figure] {
+    guard
+      let rig = try OverloadRig(
+        part.system, part.bottleneck, writeWaitMaxMs: Self.writeWaitMaxMs, context)
+    else { return [] }
+    var firstReadMs: Double?
+    return try context.size(Self.limitedSteps, quick: Self.quickSteps).flatMap { step in
+      var lines: [Line] = try offer(step, of: capacity, to: rig)
+      let readMs: Double = lines[figure: "read_p99_ms"]
+      if let firstReadMs { lines.append(("read_p99_ratio_to_capacity", readMs / firstReadMs, "1")) }
+      firstReadMs = firstReadMs ?? readMs
+      let load: String = step.load > 1 ? "overloaded" : "at-capacity"
+      return figures("open-loop \(load) \(rig.config)", lines, of: part, context)
+    }
+  }
+
+  private func offer(_ step: Step, of capacity: Double, to rig: OverloadRig) throws -> [Line] {
+    var lines: [Line] =
+      try rig.offer(perSecond: Int(step.load * capacity), milliseconds: step.milliseconds)
+    lines.append(("offered_pct", 100 * lines[figure: "offered_per_s"] / capacity, "%"))
+    lines.append(("goodput_pct", 100 * lines[figure: "goodput_per_s"] / capacity, "%"))
+    return lines
+  }
+
+  private func figures(
+    _ config: String, _ lines: [Line], of part: Part, _ context: RunContext
+  ) -> [Figure] {
+    let name: String = part.system == .redis ? "redis" : "aloft"
+    return lines.map { figure(context, system: name, config: config, $0.name, $0.value, $0.unit) }
   }
 
   /// A round that a cold start or a lost lease has slowed would flatter all shares of the capacity.

@@ -3,23 +3,32 @@ import BenchHarness
 import BenchSupport
 import Foundation
 
-/// Three servers on a part of one core, and a generator of `peers/open_loop.h` on another core.
+/// Three servers on a part of one core or on slow disks, and a generator of `peers/open_loop.h` on
+/// another core.
 final class OverloadRig {
   enum System: String, CaseIterable { case embedded, postgres, redis }
+
+  /// What bounds the servers' rate.
+  enum Bottleneck: String, CaseIterable { case processor, disk }
 
   /// With this share of a core the servers are slow enough for one core to offer them four times
   /// what they can do.
   private static let corePercent: Int = 25
+  private static let diskMegabytesPerSecond: Int = 2
 
   private let system: System
+  private let bottleneck: Bottleneck
+  private let writeWaitMaxMs: Int?
   private var nodes: SessionNodes?
   private var redis: ServerGroup?
   private let generator: Child
   private var throttle: Child?
 
   /// Nil where its programs aren't installed.
-  init?(_ system: System, _ context: RunContext) throws {
-    self.system = system
+  init?(
+    _ system: System, _ bottleneck: Bottleneck, writeWaitMaxMs: Int? = nil, _ context: RunContext
+  ) throws {
+    (self.system, self.bottleneck, self.writeWaitMaxMs) = (system, bottleneck, writeWaitMaxMs)
     let machine: Machine = context.machine
     let name: String = system == .redis ? "open-redis" : "open-aloft"
     let path: String = "\(machine.peers)/\(name)"
@@ -35,13 +44,15 @@ final class OverloadRig {
     } else {
       var plan = try EndToEndPlan(clients: 64, descriptorsMax: machine.descriptorsMax, nodesMin: 3)
       plan.store = system == .postgres ? .postgres : .embedded
+      plan.writeWaitMaxMs = writeWaitMaxMs
+      if bottleneck == .disk { plan.diskBytesPerSecond = Self.diskMegabytesPerSecond * 1_000_000 }
       let cluster = try SessionNodes(plan, context)
       nodes = cluster
       arguments = try [String(decoding: RoleNode.key, as: UTF8.self)] + cluster.sessionAddresses()
     }
     generator = try Child(path: path, arguments: arguments, cpu: machine.loadCore)
     _ = try generator.readLine(within: .seconds(90))
-    if !context.quick { try confine(context) }
+    if !context.quick, bottleneck == .processor { try confine(context) }
     _ = try nodes?.takeLeasesLost()
   }
 
@@ -54,6 +65,8 @@ final class OverloadRig {
   var config: String {
     (system == .redis ? "" : "store=\(system.rawValue) ") + "nodes=3 bytes=256"
       + (throttle == nil ? "" : " core=\(Self.corePercent)%")
+      + (bottleneck == .disk ? " disk=\(Self.diskMegabytesPerSecond)MB/s" : "")
+      + (writeWaitMaxMs.map { " write-wait-max=\($0)ms" } ?? "")
   }
 
   private var servers: [pid_t] {

@@ -46,6 +46,8 @@ package struct RoleNode: ParsableCommand {
   var certificate: String?
   @Option(help: "PEM file of its key.")
   var certificateKey = ""
+  @Option(help: "The limit for the wait of writes, in milliseconds.")
+  var writeWaitMax: Int?
 
   package init() {}
 
@@ -88,6 +90,7 @@ package struct RoleNode: ParsableCommand {
     }
     options.snapshotEntries = snapshotEntries
     options.weight = weight
+    options.writeWaitMax = writeWaitMax.map { .milliseconds($0) }
     if standby { options.role = .standby }
     let all = options
     let node = try waitFor { try await runtime.join(all) { work.happened($0) } }

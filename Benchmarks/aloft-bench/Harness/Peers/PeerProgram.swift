@@ -94,6 +94,7 @@ package final class PeerProgram {
 
   private static func unit(of name: String) -> String {
     if name.hasSuffix("_per_s") { return "1/s" }
+    if name.hasSuffix("_pct") { return "%" }
     if name.hasSuffix("_ns") { return "ns" }
     return name.hasSuffix("_us") ? "us" : name.hasSuffix("_ms") ? "ms" : "1"
   }

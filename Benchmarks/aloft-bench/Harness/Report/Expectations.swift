@@ -229,10 +229,17 @@ private let overloadRows: [Expectation] = [
   .init(scenario: "14-overload", config: "load=200%", figure: "goodput_pct", bar: .atLeast(80)),
   .init(scenario: "14-overload", config: "load=400%", figure: "goodput_pct", bar: .atLeast(60)),
   .init(scenario: "14-overload", config: "load=400%", figure: "offered_pct", bar: .atLeast(390)),
+  bar("14-overload", "overloaded", "goodput_pct", .atLeast(90)),
+  bar("14-overload", "overloaded", "p99_ms", .atMost(1_000)),
+  bar("14-overload", "overloaded disk=2MB/s", "read_p99_ms", .atMost(50)),
+  bar("14-overload", "overloaded core=25%", "read_p99_ratio_to_capacity", .atMost(3)),
+  bar("14-overload", "overloaded", "login_p99_ms", .atMost(1_000)),
+  bar("14-overload", "overloaded", "login_failed_pct", .atMost(1)),
   .init(scenario: "14-overload", figure: "refusal_p99_ms", bar: .atMost(1_000)),
   // The whole load meets an idle database, which then takes as long for a heartbeat as a lease
   // lasts. A longer lease has to go through the same database. The goal is 0.
   bar("14-overload", "closed-loop store=postgres", "leases_lost", .atMost(12)),  // 8
+  bar("14-overload", "store=postgres write-wait-max=500ms", "leases_lost", .atMost(12)),  // 8
   .init(scenario: "14-overload", figure: "leases_lost", bar: .exactly(0)),
 ]
 

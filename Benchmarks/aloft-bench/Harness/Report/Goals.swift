@@ -91,7 +91,8 @@ private let goalRows: KeyValuePairs<String, [GoalRow]> = [
     ("topic", "server_cpu_ratio_to_nchan", .atMost(1)),
   ],
   "14-overload": [
-    ("closed-loop store=postgres", "leases_lost", .exactly(0))
+    ("closed-loop store=postgres", "leases_lost", .exactly(0)),
+    ("store=postgres write-wait-max=500ms", "leases_lost", .exactly(0)),
   ],
   "async": [
     ("call worker=plain", "cpu_ratio_to_go", .atMost(1.2)),

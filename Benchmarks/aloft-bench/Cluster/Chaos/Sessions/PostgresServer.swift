@@ -7,6 +7,8 @@ final class PostgresServer {
   private let folder: String
   private let programs: String
   private var postmaster: Child?
+  /// Assignments for the environment of the programs that it starts from now on.
+  var environment: [String] = []
   private var data: String { "\(folder)/data\(port)" }
   var address: String { "host=\(folder) port=\(port) user=aloft dbname=postgres" }
   var socketPath: String { "\(folder)/.s.PGSQL.\(port)" }
@@ -152,7 +154,7 @@ final class PostgresServer {
 
   /// PostgreSQL refuses to run as root.
   private func spawn(_ script: String, _ program: String, _ arguments: [String]) throws -> Child {
-    var words: [String] = ["--chdir", folder, "setpriv", "--pdeathsig", "QUIT"]
+    var words: [String] = ["--chdir", folder] + environment + ["setpriv", "--pdeathsig", "QUIT"]
     if geteuid() == 0 { words += ["--reuid", "nobody", "--regid", "nogroup", "--clear-groups"] }
     words += ["sh", "-c", script, "sh", "\(programs)/\(program)"]
     return try Child(path: "/usr/bin/env", arguments: words + arguments, cpu: nil)
