@@ -76,7 +76,7 @@ struct ReleaseCheckTests {
     #expect(project.canBeReleased)
   }
 
-  @Test("A pass holds through a change of documents, but of no source and of no list of steps")
+  @Test("A pass holds through a change of documents, but of no source, test or list of steps")
   func exact() throws {
     let project = try Project()
     #expect(try project.check() == "build first second passed")
@@ -84,8 +84,10 @@ struct ReleaseCheckTests {
     #expect(project.canBeReleased)
     try project.commit("echo >>.ci/run")
     #expect(!project.canBeReleased)
-    #expect(try project.check() == "build passed")
+    #expect(try project.check() == "build first second passed")
     #expect(project.canBeReleased)
+    try project.commit("mkdir Tests; echo one >Tests/A.swift")
+    #expect(!project.canBeReleased)
 
     // What passed with a file that isn't committed says nothing about the commit.
     try project.commit("echo two >Sources/A.swift")

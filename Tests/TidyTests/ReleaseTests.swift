@@ -15,7 +15,7 @@ struct ReleaseTests {
     let folder = FileManager.default.temporaryDirectory
       .appendingPathComponent("aloft-release-\(UUID().uuidString)")
     defer { try? FileManager.default.removeItem(at: folder) }
-    let scripts = [".ci/run", "script/release", "script/parts/release-record"]
+    let scripts = ["script/release", "script/parts/release-record"]
     for path in scripts + ["script/parts/version", "include/aloft/base.h"] {
       let copy = folder.appendingPathComponent(path)
       try FileManager.default.createDirectory(
@@ -38,7 +38,7 @@ struct ReleaseTests {
     _ = try Self.git("init", "-q", at: folder)
     _ = try Self.git("add", ".", at: folder)
     _ = try Self.git("commit", "-q", "-m", "a", at: folder)
-    let passed = #"record=$(script/parts/release-record); install -D .ci/run "$record/whole""#
+    let passed = #"record=$(script/parts/release-record); install -D /dev/null "$record/whole""#
     _ = try Tool.output("env", ["-C", folder.path, "bash", "-ec", passed])
     #expect(!release(), "there is no section for the version")
     try "## [Unreleased]\n\n- Later.\n\n## [\(version)]\n"
