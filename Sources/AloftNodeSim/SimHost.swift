@@ -1,6 +1,6 @@
 package import AloftCluster
 import AloftClusterSim
-import AloftEngine
+package import AloftEngine
 import AloftMembership
 import AloftPostgres
 import AloftSession
@@ -163,7 +163,7 @@ package final class SimHost: CustomStringConvertible {
   }
 
   /// Shuts the process's runtime down, and passes on the report when its loops have ended.
-  func shutDown(withinMs limit: UInt64, then told: @escaping (ShutdownReport) -> Void) {
+  package func shutDown(withinMs limit: UInt64, then told: @escaping (ShutdownReport) -> Void) {
     guard let loops: [EventLoop] = running?.loops else { return }
     onShutDown = told
     RuntimeShutdown.begin(loops, within: limit)

@@ -89,6 +89,25 @@ extension Reading {
         .total(
           "session_requests_shed", sessions.shed[$0],
           "Requests refused as busy because this queue was too long.", [("queue", $0.rawValue)])
+      } + all(of: sessions.entities)
+  }
+
+  private static func all(of entities: EntityStatistics) -> [Reading] {
+    [
+      .level("entities_active", entities.active, "Entities in this node's memory."),
+      .total(
+        "entity_alarm_failures", entities.alarmFailures,
+        "Runs of alarms that have thrown, were cut off or lost, or couldn't save."),
+      Reading(
+        name: "aloft_entity_alarm_delay_seconds", labels: [],
+        value: .level(Double(entities.alarmDelayMs) / 1e3),
+        help: "How long the oldest alarm that hasn't ended has been due."),
+    ]
+      + EntityStatistics.Outcome.allCases.map {
+        .total(
+          "entity_calls", entities.calls[$0] ?? 0,
+          "Calls to entities that were made at this node, by how they ended.",
+          [("outcome", $0.rawValue)])
       }
   }
 }

@@ -123,6 +123,30 @@ tests:
         exp_samples:
           - {labels: '{alertname="AloftOverloaded",instance="faulty",queue="topic"}', value: 1}
           - {labels: '{alertname="AloftStorageCongested",instance="faulty"}', value: 1}
+  - name: entities that keep failing raise alerts, and a failover or a handler's own error none
+    interval: 1m
+    input_series:
+      - series: aloft_entity_alarm_failures_total{instance="faulty"}
+        values: 0+1x30
+      - series: aloft_entity_alarm_failures_total{instance="sound"}
+        values: 0+0x10 9+0x20
+      - series: aloft_entity_alarm_delay_seconds{instance="faulty"}
+        values: 0+60x30
+      - series: aloft_entity_alarm_delay_seconds{instance="sound"}
+        values: 0+0x10 90 0+0x19
+      - series: aloft_entity_calls_total{instance="faulty",outcome="busy"}
+        values: 0+90x30
+      - series: aloft_entity_calls_total{instance="sound",outcome="thrown"}
+        values: 0+90x30
+      - series: aloft_entity_calls_total{instance="sound",outcome="uncertain"}
+        values: 0+0x10 9+0x20
+    promql_expr_test:
+      - expr: count by (alertname, instance) (max_over_time(ALERTS{alertstate="firing"}[30m]))
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="AloftAlarmsFailing",instance="faulty"}', value: 1}
+          - {labels: '{alertname="AloftAlarmsOverdue",instance="faulty"}', value: 1}
+          - {labels: '{alertname="AloftEntityCallsFailing",instance="faulty"}', value: 1}
   - name: each fault of a store raises its alert, and a failover or a single database none
     interval: 1m
     input_series:

@@ -113,6 +113,27 @@ groups:
         annotations:
           summary: >-
             Writes at {{ $labels.instance }} wait {{ $value | humanizeDuration }} for the storage.
+      - alert: AloftAlarmsFailing
+        expr: increase(aloft_entity_alarm_failures_total[3m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Alarms of entities keep failing at {{ $labels.instance }}. Their kind's onFailure gets the reasons.
+      - alert: AloftAlarmsOverdue
+        expr: aloft_entity_alarm_delay_seconds > 60
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            An entity's alarm at {{ $labels.instance }} has been due for {{ $value | humanizeDuration }}.
+      - alert: AloftEntityCallsFailing
+        expr: rate(aloft_entity_calls_total{outcome=~"busy|unavailable|uncertain|unsaved"}[2m]) > 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Calls to entities from {{ $labels.instance }} end as {{ $labels.outcome }}.
       - alert: AloftMemoryFilling
         # The histories of topics take what is free, and give way. Older nodes lack some metrics.
         expr: >-

@@ -72,7 +72,9 @@ package final class NodeDeparture: DepartingNode {
     let endingMs: UInt64 = min(ending?.limitMs ?? leaveMs, Self.limitMsMax)
     deadlineMs = nowMs + leftMs
     let hasWorkers: Bool = node?.sessions.entities.workerCount ?? 0 > 0
-    let entitiesMs: UInt64 = hasWorkers ? min(leftMs, EntityDrain.limitMs) : 0
+    // Last saves may use the time that the rest doesn't need.
+    let spareMs: UInt64 = leftMs - min(leftMs, writesMs + endingMs)
+    let entitiesMs: UInt64 = hasWorkers ? max(spareMs, min(leftMs, EntityDrain.limitMs)) : 0
     drainEntities(withinMs: entitiesMs) { [self] in
       awaitWrites(and: acceptedCalls(), untilMs: nowMs + writesMs) { [self] in
         if let ending { ending.begin() } else { leave(within: leaveMs) }

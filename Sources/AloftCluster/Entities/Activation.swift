@@ -18,6 +18,8 @@ final class Activation {
   /// The pause after an alarm's failure doubles from a second to about a minute.
   private static var alarmPauseNs: UInt64 { 1_000_000_000 }
   private static var doublingsMax: Int { 6 }
+  private static let overloaded = EntityError(
+    .busy, "it has more work than it can finish and save in the call's time: try again later")
 
   let id: SessionID
   let name: EntityName
@@ -38,6 +40,11 @@ final class Activation {
   @safe @exclusivity(unchecked) private var isAlarmDue: Bool = false
   private var alarmFailures: Int = 0
   private var alarmRetryAt: UInt64 = 0
+  /// A handler has begun the alarm since it last succeeded or was replaced.
+  private var hasAlarmRun: Bool = false
+  /// Its alarm counts among those that wait for their handlers' loops.
+  private var isAlarmQueued: Bool = false
+  @safe @exclusivity(unchecked) private var pace: EntityPace?
 
   init(_ id: SessionID, _ name: EntityName, _ kind: EntityKind, at host: EntityHost) {
     self.id = id
@@ -47,6 +54,12 @@ final class Activation {
   }
 
   var isBusy: Bool { work != nil || !queue.isEmpty }
+
+  /// Whether this node has seen the end of the alarm's last run, so that it wasn't lost.
+  var hasAlarmFailed: Bool { alarmFailures > 0 && hasAlarmRun }
+
+  /// Whether its step waits only for the storage, which has a time limit of its own.
+  var isSaving: Bool { work != nil && worker?.isPerforming == false }
 
   func hasStep(since time: UInt64) -> Bool { work != nil && usedAt <= time }
 
@@ -68,6 +81,12 @@ final class Activation {
       let text: String = "\(queue.count) calls wait for it, and there is no room for more"
       return host.answer(request, .failure(EntityError(.busy, text)))
     }
+    var request: EntityRequest = request
+    if isBusy {
+      pace = pace ?? EntityPace()
+      request.ticket = pace?.admit(request)
+      guard request.ticket != nil else { return host.answer(request, .failure(Self.overloaded)) }
+    }
     queue.append(request)
     advance(now: request.arrivedAt)
   }
@@ -76,6 +95,11 @@ final class Activation {
     guard now >= alarmRetryAt else { return }
     isAlarmDue = true
     advance(now: now)
+  }
+
+  func noteAlarmBegun() {
+    if isAlarmQueued { host.alarms.queuedCount -= 1 }
+    isAlarmQueued = false
   }
 
   /// Time has passed, or the node's part in the cluster has changed.
@@ -87,7 +111,7 @@ final class Activation {
     if !queue.isEmpty, host.drainingSince != nil || host.owner.isForeign(id) {
       refuse(queue.removeAll { host.owner.isForeign(id) || !host.admits($0) }, .unavailable)
     }
-    if work != nil, now >= usedAt + kind.limitNs {
+    if work != nil, now >= usedAt + kind.limitNs, !isSaving {
       let limit: Duration = kind.options.timeLimit
       discardWorker(EntityError(.uncertain, "its handler hasn't finished within \(limit)"))
     }
@@ -138,7 +162,7 @@ final class Activation {
 
   /// The first of the deadlines that `review` enforces.
   private var dueAt: UInt64 {
-    var due: UInt64 = min(usedAt + kind.limitNs, storage?.handoverEnd ?? .max)
+    var due: UInt64 = min(isSaving ? .max : usedAt + kind.limitNs, storage?.handoverEnd ?? .max)
     if !queue.isEmpty { due = min(due, queue.deadline) }
     if case .call(let request) = work { due = min(due, request.deadline) }
     return due
@@ -171,7 +195,7 @@ final class Activation {
     } else if isAlarmDue {
       isAlarmDue = false
       let isDue: Bool = storage?.record.alarmMs ?? .max <= host.clockMs(at: now)
-      if isDue { perform(.alarm(isReplaced: false), .alarm, now: now) }
+      if isDue { beginAlarm(now: now) }
     } else if now >= queue.deadline {
       refuseOverdue(now: now)
     } else if let request: EntityRequest = queue.popFirst() {
@@ -181,11 +205,56 @@ final class Activation {
   }
 
   private func begin(_ request: EntityRequest, now: UInt64) {
-    guard request.arrivedAt == now || host.isAwaited(request) else { return }
-    if request.key != 0, let former: EntityAnswer = storage?.formerAnswer(to: request) {
-      return host.answer(request, former)
-    }
+    let isAwaited: Bool = request.arrivedAt == now || host.isAwaited(request)
+    var answer: EntityAnswer? = request.key == 0 ? nil : storage?.formerAnswer(to: request)
+    if answer == nil, !hasTime(for: request, now: now) { answer = .failure(Self.overloaded) }
+    pace?.remove(request, beginsAt: isAwaited && answer == nil ? now : nil)
+    guard isAwaited else { return }
+    if let answer { return host.answer(request, answer) }
     perform(.call(request), .call(request.message), now: now)
+  }
+
+  /// Only a call with a key is known to need the storage.
+  private func hasTime(for request: EntityRequest, now: UInt64) -> Bool {
+    pace?.isTooLate(request, now: now) != true
+      && (request.key == 0 || host.writes.admits(deadline: request.deadline, now: now))
+  }
+
+  private func beginAlarm(now: UInt64) {
+    guard let writer: EntityStorage = storage, let alarmMs: UInt64 = writer.record.alarmMs else {
+      preconditionFailure("an alarm that isn't set")
+    }
+    (work, usedAt) = (.alarm(isReplaced: false), now)
+    kind.alarmCount += 1
+    let stored = Int(writer.record.alarmRuns?.count ?? 0)
+    var count: Int = min(stored, 1)
+    if !hasAlarmFailed, stored > 0 || host.alarms.mayHaveRun(dueMs: alarmMs, of: id) {
+      count = stored + 1
+      if stored > 0 { host.alarms.failureCount += 1 }
+    }
+    guard count != stored else { return performAlarm() }
+    writer.write(AlarmRuns(count: count, beganMs: host.clockMs(at: now))) { [self] error in
+      guard storage === writer else { return }
+      // Without memory for the count it still runs, because it may free some.
+      if let error, error.code != .limit { return fail(error) }
+      guard worker?.isCancelled == false else { return fail(.lost) }
+      usedAt = host.scheduler.now()
+      performAlarm()
+      host.watch(self, dueAt: usedAt + kind.limitNs)
+    }
+  }
+
+  private func performAlarm() {
+    hasAlarmRun = true
+    isAlarmQueued = worker?.queuesSteps == true
+    if isAlarmQueued { host.alarms.queuedCount += 1 }
+    worker?.perform(.alarm)
+  }
+
+  private func endAlarm() {
+    noteAlarmBegun()
+    isAlarmDue = false
+    kind.alarmCount -= 1
   }
 
   /// Sees to it that there is a worker with the stored state, or returns why there can't be one.
@@ -250,12 +319,21 @@ final class Activation {
     case .success(let reply):
       var all: EntityWorker.Changes = changes
       if case .alarm(isReplaced: false) = work, all.alarm == nil { all.alarm = .cancel }
-      if all.isEmpty, key == 0 { return succeed(reply) }
+      let endsRuns: Bool = author == .alarm && storage?.record.alarmRuns != nil
+      if all.isEmpty, key == 0, !endsRuns { return succeed(reply) }
       write(all, reply: reply, flushed: nil)
     }
   }
 
   private var key: UInt64 { if case .call(let request) = work { request.key } else { 0 } }
+
+  private var author: EntityStorage.Author {
+    switch work {
+    case .call(let request): .call(key: request.key)
+    case .alarm: .alarm
+    case .stop, nil: .stop
+    }
+  }
 
   /// A write with a reply ends the step.
   private func write(
@@ -264,14 +342,13 @@ final class Activation {
     guard let writer: EntityStorage = storage else { preconditionFailure("a write of no worker") }
     afterWrite = []
     let changesAlarm: Bool = changes.alarm != nil
-    writer.write(changes, key: key, reply: reply) { [self] error in
+    writer.write(changes, of: author, reply: reply) { [self] error in
       guard storage === writer else { return flushed?(error ?? .lost) ?? () }
       let waiting: [() -> Void] = afterWrite.take() ?? []
       if let error {
         fail(error)
       } else if case .call = work, changesAlarm {
-        alarmFailures = 0
-        alarmRetryAt = 0
+        (alarmFailures, alarmRetryAt, hasAlarmRun) = (0, 0, false)
       }
       // Before `flushed`, which may ask for a later write.
       for next in waiting { next() }
@@ -281,12 +358,15 @@ final class Activation {
   }
 
   private func succeed(_ reply: [UInt8]) {
+    let beganAt: UInt64 = usedAt
     usedAt = host.scheduler.now()
     switch work.take() {
-    case .call(let request): host.answer(request, .success(reply))
+    case .call(let request):
+      pace?.noteStep(tookNs: usedAt - min(usedAt, beganAt))
+      host.answer(request, .success(reply))
     case .alarm:
-      alarmFailures = 0
-      isAlarmDue = false
+      (alarmFailures, hasAlarmRun) = (0, false)
+      endAlarm()
     case .stop: discardWorker(.lost)
     case nil: preconditionFailure("a step ends twice")
     }
@@ -303,13 +383,15 @@ final class Activation {
   private func discardWorker(_ error: EntityError, isCounted: Bool = false) {
     guard let former: EntityWorker = worker.take() else { return }
     if storage?.handoverEnd != nil { host.handovers.remove(id) }
+    storage?.isGivenUp = true
     storage = nil
     host.workerCount -= 1
     if !former.isStopping { kind.workerCount -= 1 }
     let waiting: [() -> Void] = afterWrite.take() ?? []
     let unfinished: Work? = work.take()
     if case .alarm = unfinished {
-      isAlarmDue = false
+      endAlarm()
+      host.alarms.failureCount += 1
       alarmRetryAt = host.scheduler.now() + Self.alarmPauseNs << alarmFailures
       alarmFailures = min(alarmFailures + 1, Self.doublingsMax)
     }
@@ -333,6 +415,7 @@ final class Activation {
   }
 
   private func refuse(_ requests: [EntityRequest], _ error: EntityError) {
+    for request in requests { pace?.remove(request, beginsAt: nil) }
     for request in requests { host.answer(request, .failure(error)) }
   }
 }

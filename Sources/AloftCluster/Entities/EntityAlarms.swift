@@ -12,7 +12,14 @@ final class EntityAlarms {
   /// An alarm that is due is looked at again after this time, until it has succeeded.
   private static var recheckMs: UInt64 { 1_000 }
   private static var visitsPerTurn: Int { 4_096 }
+  /// A call waits for its handler's loop behind no more alarms than this.
+  private static var queuedMax: Int { 32 }
+  /// For so long a scan waits at a kind that has its maximum of alarms. Then it passes that kind.
+  private static var blockedMsMax: UInt64 { 500 }
 
+  /// The alarms that wait for their handlers' loops.
+  var queuedCount: Int = 0
+  var failureCount: UInt64 = 0
   private let owner: SessionOwner
   private var scan: SlotScan
   /// By slot and by group, in milliseconds of the cluster's clock. Empty until a kind is hosted.
@@ -20,6 +27,15 @@ final class EntityAlarms {
   private var groupsDueMs: [UInt64] = []
   private var firstDueMs: UInt64 = .max
   private var patrolled: UInt16 = 0
+  /// The scan has stopped at this one, whose kind has no room.
+  private var blocked: SessionID?
+  private var scanBeganMs: UInt64 = 0
+  /// It isn't just a patrol.
+  private var isScanDue: Bool = false
+  /// By slot: since when this node has run all its alarms.
+  private var servedSince: [UInt64] = []
+  /// The greatest delays that the last scan has found, and the present one.
+  private var delaysMs: (last: UInt64, present: UInt64, since: UInt64) = (0, 0, 0)
 
   init(_ owner: SessionOwner) {
     self.owner = owner
@@ -27,17 +43,31 @@ final class EntityAlarms {
   }
 
   /// The node hosts another kind.
-  func begin() {
+  func begin(now: UInt64) {
+    servedSince = Array(repeating: now, count: Slot.count)
+    rescan()
+  }
+
+  /// Records may have changed without this node's workers.
+  func rescan() {
+    guard !servedSince.isEmpty else { return }
     slotsDueMs = Array(repeating: 0, count: Slot.count)
     groupsDueMs = Array(repeating: 0, count: Slot.count / Self.groupSize)
     firstDueMs = 0
   }
 
-  /// Records may have changed without this node's workers.
-  func rescan() { if !slotsDueMs.isEmpty { begin() } }
-
   func handle(_ event: SlotEvent) {
-    if !slotsDueMs.isEmpty, case .ready(let slot) = event { scan.add(slot) }
+    guard !slotsDueMs.isEmpty, case .ready(let slot) = event else { return }
+    servedSince[Int(slot.rawValue)] = owner.now
+    scan.add(slot)
+  }
+
+  /// How long the oldest alarm that hasn't ended has been due, as of the last seconds.
+  var delayMs: UInt64 { max(delaysMs.last, delaysMs.present) }
+
+  /// Whether a former owner, or this node's former process, may have begun the alarm.
+  func mayHaveRun(dueMs: UInt64, of id: SessionID) -> Bool {
+    dueMs <= owner.clock(now: servedSince[Int(id.place)]) ?? .max
   }
 
   func note(_ dueMs: UInt64, of id: SessionID) {
@@ -49,7 +79,16 @@ final class EntityAlarms {
   }
 
   func tick(nowMs: UInt64) {
-    guard scan.isEmpty else { return }
+    if scanBeganMs == 0 { scanBeganMs = nowMs }
+    guard isDone else {
+      // The alarms that it hasn't reached wait, too.
+      let dueMs: UInt64 = isScanDue ? scanBeganMs : max(scanBeganMs, firstDueMs)
+      delaysMs.present = max(delaysMs.present, nowMs - min(nowMs, dueMs))
+      return
+    }
+    (scanBeganMs, isScanDue) = (nowMs, firstDueMs <= nowMs)
+    // Each alarm that is due is visited once in that time.
+    if nowMs > delaysMs.since + 2 * Self.recheckMs { delaysMs = (delaysMs.present, 0, nowMs) }
     // A write that its worker has given up may set an alarm at any later time.
     patrolled = (patrolled + 1) % UInt16(Slot.count)
     scan.add(Slot(rawValue: patrolled))
@@ -73,15 +112,19 @@ final class EntityAlarms {
     groupsDueMs[group] = firstMs
   }
 
+  private var isDone: Bool { scan.isEmpty && blocked == nil }
+
   /// Starts some of the alarms that are due. Returns whether it should go on soon.
   func ring(at host: EntityHost) -> Bool {
-    guard !scan.isEmpty, host.isServing(now: host.scheduler.now()) else { return false }
+    guard !isDone, host.isServing(now: host.scheduler.now()) else { return false }
     host.visit(countMax: Self.visitsPerTurn) { now in
-      guard host.hasRoomForWrites, let id: SessionID = scan.next() else { return false }
-      visit(id, at: host, now: now)
-      return true
+      guard queuedCount < Self.queuedMax, host.writes.hasRoomForAlarms,
+        let id: SessionID = blocked.take() ?? scan.next()
+      else { return false }
+      if id.slot.map(owner.isReady) == true { visit(id, at: host, now: now) }
+      return blocked == nil
     }
-    return !scan.isEmpty
+    return !isDone
   }
 
   private func visit(_ id: SessionID, at host: EntityHost, now: UInt64) {
@@ -93,13 +136,33 @@ final class EntityAlarms {
     guard due.ms <= nowMs else { return note(due.ms, of: id) }
     note(nowMs + Self.recheckMs, of: id)
     let active: Activation? = host.activation(id)
-    if due.isAlarm {
-      (active ?? host.activate(id, EntityName(bytes: store.info(ref).name)))?.noteAlarm(now: now)
-    } else if active == nil, !host.handovers.isHeld(id, now: now) {
-      var close = SessionRequest(
-        id: id, principal: .ofEntity(id), expected: store.version(ref), operation: .close)
-      close.ownerTerm = owner.term(of: id)
-      host.write(close, deadline: now + Self.recheckMs * 1_000_000) { _ in host.writeReturned() }
+    guard due.isAlarm else {
+      if active == nil, !host.handovers.isHeld(id, now: now) { close(id, ref, at: host) }
+      return
     }
+    delaysMs.present = max(delaysMs.present, nowMs - due.ms)
+    if active?.hasAlarmFailed != true, nowMs < due.runs?.resumptionMs(of: id) ?? 0 { return }
+    let info: SessionInfo = store.info(ref)
+    let name = EntityName(bytes: info.name)
+    // Its handler would run again and again, because its end couldn't be stored.
+    // Full disks still take a deletion.
+    guard info.durability != .replicated || owner.voters > 1,
+      !owner.isDiskLow || active?.hasAlarmFailed != true,
+      let kind: EntityKind = host.kind(of: name)
+    else { return }
+    if kind.alarmCount < kind.alarmsMax {
+      (active ?? host.activate(id, name))?.noteAlarm(now: now)
+    } else if nowMs < scanBeganMs + Self.blockedMsMax {
+      blocked = id
+    }
+  }
+
+  /// Deletes an entity that has nothing but old receipts.
+  private func close(_ id: SessionID, _ ref: SessionRef, at host: EntityHost) {
+    var request = SessionRequest(
+      id: id, principal: .ofEntity(id), expected: owner.store.version(ref), operation: .close)
+    request.ownerTerm = owner.term(of: id)
+    let deadline: UInt64 = host.scheduler.now() + Self.recheckMs * 1_000_000
+    host.writes.submit(.init(bytes: 64, request: { (request, deadline) }, done: { _ in }))
   }
 }

@@ -58,6 +58,9 @@ package final class EntityCalls {
   private let links: LinkTable
   private let scheduler: SessionScheduler
   private var waiting: [EntityCall] = []
+  /// By how they have ended. Successes are many, so they are counted apart.
+  @safe @exclusivity(unchecked) private var successes: UInt64 = 0
+  private var failures: [EntityStatistics.Outcome: UInt64] = [:]
   @safe @exclusivity(unchecked) private var buffer: MessageBuffer = .init()
 
   init(for host: EntityHost, _ secret: ClusterSecret, _ releases: ProofSupport) {
@@ -67,6 +70,10 @@ package final class EntityCalls {
     owner = host.owner
     links = host.links
     scheduler = host.scheduler
+  }
+
+  var outcomes: [EntityStatistics.Outcome: UInt64] {
+    failures.merging([.done: successes]) { $1 }
   }
 
   /// `answer` is called once, possibly at once.
@@ -180,6 +187,12 @@ package final class EntityCalls {
 
   private func finish(_ call: EntityCall, _ answer: EntityAnswer) {
     call.isOver = true
-    call.answer.take()?(answer)
+    guard let tell: (EntityAnswer) -> Void = call.answer.take() else { return }
+    if case .failure(let error) = answer {
+      failures[error.outcome, default: 0] += 1
+    } else {
+      successes &+= 1
+    }
+    tell(answer)
   }
 }

@@ -6,13 +6,17 @@ struct EntityDrain {
   /// Of each phase.
   private static var phaseNs: UInt64 { EntityHandovers.limitMs * 1_000_000 }
   static var limitMs: UInt64 { 2 * EntityHandovers.limitMs }
+  /// Saves that haven't moved on for so long aren't waited for beyond its own limit.
+  private static var stallNs: UInt64 { 2_000_000_000 }
 
   /// Called when it is over.
   var waiting: [() -> Void] = []
   private let began: UInt64
   private var unfinished: [Activation]
   private var firstPhaseEnd: UInt64
-  private(set) var end: UInt64 = .max
+  private var end: UInt64 = .max
+  /// Last saves that are being stored may go on until then.
+  private var savesEnd: UInt64 = .max
 
   init(of busy: [Activation], now: UInt64) {
     began = now
@@ -20,10 +24,17 @@ struct EntityDrain {
     firstPhaseEnd = now + Self.phaseNs
   }
 
+  /// With `.max` it has its own limit alone.
   mutating func shorten(toMs limit: UInt64, now: UInt64) {
     let limitNs: UInt64 = min(limit, Self.limitMs) * 1_000_000
     firstPhaseEnd = min(firstPhaseEnd, now + limitNs / 4 * 3)
     end = min(end, now + limitNs)
+    savesEnd = min(savesEnd, limit == .max ? end : now + limit * 1_000_000)
+  }
+
+  /// Whether the workers that are left have to be cut off.
+  func isOver(_ writes: EntityWrites, now: UInt64) -> Bool {
+    now >= end && (now >= savesEnd || now >= writes.progressAt + Self.stallNs)
   }
 
   /// Nil while the first phase goes on; otherwise the entities whose steps have to be cut off.
@@ -31,6 +42,6 @@ struct EntityDrain {
     while unfinished.last?.hasStep(since: began) == false { unfinished.removeLast() }
     guard unfinished.isEmpty || now >= firstPhaseEnd else { return nil }
     end = min(end, now + Self.phaseNs)
-    return unfinished.filter { $0.hasStep(since: began) }
+    return unfinished.filter { $0.hasStep(since: began) && !$0.isSaving }
   }
 }

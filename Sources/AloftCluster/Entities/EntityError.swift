@@ -43,6 +43,18 @@ package struct EntityError: Error, Sendable {
     self.text = text
   }
 
+  var outcome: EntityStatistics.Outcome {
+    switch code {
+    case .unhosted, .unavailable: .unavailable
+    case .busy: .busy
+    case .interrupted, .uncertain: .uncertain
+    case .thrown: .thrown
+    case .limit, .weaker: .unsaved
+    case .invalid: .invalid
+    case .cancelled: .cancelled
+    }
+  }
+
   /// Of a save; nil if it was done.
   init?(_ outcome: SessionOutcome) {
     guard let sentence: String = outcome.sentence(durable: "the durability `durable`") else {
@@ -51,9 +63,9 @@ package struct EntityError: Error, Sendable {
     text = "the handler has run, but its save isn't confirmed: \(sentence)"
     code =
       switch outcome.code {
-      case .tooLarge, .principalFull, .storeFull: .limit
+      case .tooLarge, .principalFull, .storeFull, .busy: .limit
       case .weaker: .weaker
-      case .busy, .forbidden, .malformed: .uncertain
+      case .forbidden, .malformed: .uncertain
       default: .interrupted
       }
   }

@@ -17,8 +17,6 @@ package final class EntityHost {
   private static var idleRoundNs: UInt64 { 1_000_000_000 }
   /// Busy entities are visited at their first deadline, at a change, and otherwise this often.
   private static var watchRoundNs: UInt64 { 250_000_000 }
-  /// Beyond these, alarms and stops wait, so that a burst of them can't overload the storage.
-  private static var writesMax: Int { 4_096 }
   /// The table grows in so many parts, one at a time.
   private static var shardCount: Int { 1_024 }
   private static var abortsPerTurn: Int { 512 }
@@ -28,6 +26,7 @@ package final class EntityHost {
   let scheduler: SessionScheduler
   let handovers: EntityHandovers
   let alarms: EntityAlarms
+  let writes: EntityWrites
   let isUnfenced: Bool
   @safe @exclusivity(unchecked) package private(set) var calls: EntityCalls!
   package internal(set) var workerCount: Int = 0
@@ -38,13 +37,11 @@ package final class EntityHost {
   /// Since when the node is stopping its workers for good.
   @safe @exclusivity(unchecked) private(set) var drainingSince: UInt64?
   private let reader: OwnerReader
-  private let requests: RequestDispatcher
   private var kinds: [EntityKind] = []
   @safe @exclusivity(unchecked) private var table: [[SessionID: Activation]]
   private var active = ActivationRing()
   private var watched = ActivationRing()
   @safe @exclusivity(unchecked) private var hadLease: Bool = false
-  @safe @exclusivity(unchecked) private var writeCount: Int = 0
   /// All activations have to hear of a change soon.
   private var isReviewing: Bool = false
   private var isWorkScheduled: Bool = false
@@ -61,12 +58,12 @@ package final class EntityHost {
   ) {
     self.owner = owner
     self.reader = reader
-    self.requests = requests
     self.links = links
     self.scheduler = scheduler
     isUnfenced = owner.store.has(.entitiesUnfenced)
     table = Array(repeating: [:], count: Self.shardCount)
     alarms = EntityAlarms(owner)
+    writes = EntityWrites(requests, scheduler)
     handovers = EntityHandovers(owner, links, alarms)
     calls = EntityCalls(for: self, secret, releases)
   }
@@ -79,7 +76,14 @@ package final class EntityHost {
       throw EntityError(.invalid, "the node hosts the kind '\(name)' already: keep the first one")
     }
     kinds.append(kind)
-    alarms.begin()
+    alarms.begin(now: scheduler.now())
+  }
+
+  var statistics: EntityStatistics {
+    var all = EntityStatistics()
+    (all.active, all.calls) = (workerCount, calls.outcomes)
+    (all.alarmFailures, all.alarmDelayMs) = (alarms.failureCount, alarms.delayMs)
+    return all
   }
 
   // MARK: Calls
@@ -136,7 +140,6 @@ package final class EntityHost {
   // MARK: For its parts
 
   var chainBit: UInt64 { 1 &<< UInt64(owner.identity.id.rawValue) }
-  var hasRoomForWrites: Bool { writeCount < Self.writesMax }
 
   func isServing(now: UInt64) -> Bool {
     reader.isInTime(now) && owner.isServing && owner.isClockSet && !scheduler.hasStopped
@@ -146,9 +149,11 @@ package final class EntityHost {
 
   func activation(_ id: SessionID) -> Activation? { table[Int(id.place) % Self.shardCount][id] }
 
+  func kind(of name: EntityName) -> EntityKind? { kinds.first { $0.name[...] == name.kind } }
+
   /// Nil if the node doesn't host its kind.
   func activate(_ id: SessionID, _ name: EntityName) -> Activation? {
-    guard let kind = kinds.first(where: { $0.name[...] == name.kind }) else { return nil }
+    guard let kind: EntityKind = kind(of: name) else { return nil }
     let made = Activation(id, name, kind, at: self)
     table[Int(id.place) % Self.shardCount][id] = made
     active.append(made)
@@ -162,17 +167,6 @@ package final class EntityHost {
     activation.isWatched = true
     watched.append(activation)
   }
-
-  /// `done` must call ``writeReturned()``.
-  func write(
-    _ request: consuming SessionRequest, deadline: UInt64,
-    _ done: @escaping (SessionOutcome) -> Void
-  ) {
-    writeCount += 1
-    requests.writeInOrder(request, deadline: deadline, done)
-  }
-
-  func writeReturned() { writeCount -= 1 }
 
   // MARK: Events of the node
 
@@ -206,6 +200,7 @@ package final class EntityHost {
     handovers.tick(now: now)
     guard !kinds.isEmpty else { return }
     checkLease(now: now)
+    writes.tick()
     visitWatched(now: now)
     alarms.tick(nowMs: clockMs(at: now))
     work()
@@ -238,7 +233,7 @@ package final class EntityHost {
       idleRoundAt = now + Self.idleRoundNs
       active.rewind()
     }
-    if hasRoomForWrites || !hadLease {
+    if writes.hasRoomForStops || !hadLease {
       let usual: Int = isBrief ? 4_096 : Self.idleVisitsPerTick
       visitActive(countMax: isReviewing || isCrowded ? 1_024 : usual)
     }
@@ -315,7 +310,8 @@ package final class EntityHost {
       for activation in stuck { activation.abort() }
       if workerCount > 0 { reviewAll() }
     }
-    guard let over: EntityDrain = draining, workerCount == 0 || now >= over.end else { return }
+    guard let over: EntityDrain = draining, workerCount == 0 || over.isOver(writes, now: now)
+    else { return }
     draining = nil
     // A crowd of idle ones, which get no more calls, is left to the visits and the node's end.
     let areFew: Bool = workerCount > 0 && active.count <= Self.abortsPerTurn
@@ -347,6 +343,7 @@ package final class EntityHost {
     kinds = []
     watched = ActivationRing()
     for activation in left { activation.abort() }
+    writes.tick()
     calls.stop()
     // Those that wait find the node stopped, when its end is through.
     nonisolated(unsafe) let waiting: [() -> Void] = draining.take()?.waiting ?? []

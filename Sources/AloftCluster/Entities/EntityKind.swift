@@ -10,7 +10,8 @@ public struct EntityOptions: Sendable {
   public var timeLimit: Duration
   /// The number of calls that may wait for one entity. Further ones fail as `busy`.
   public var queueMax: Int
-  /// The number of entities in one node's memory, above which idle ones leave it early.
+  /// The number of entities in one node's memory, above which idle ones leave it early. It also
+  /// limits the alarms under way, but to no fewer than 256.
   public var activeMax: Int
   /// Gets the failures that have no caller: those of an alarm, of `stopping`, and of their saves.
   /// It runs on the node's loop, and must not block.
@@ -37,6 +38,10 @@ package final class EntityKind {
   let makeBehavior: (EntityWorker) -> any EntityBehavior
   /// Without those that are stopping.
   var workerCount: Int = 0
+  /// The alarms that are under way.
+  var alarmCount: Int = 0
+  /// A low `activeMax` only saves memory, and must not make alarms wait for each other.
+  var alarmsMax: Int { max(256, options.activeMax) }
 
   package init(
     _ name: String, idleAfter: Duration, _ options: EntityOptions,

@@ -3,6 +3,8 @@ import AloftMembership
 /// The state of an entity's session. Times are milliseconds of the cluster's clock.
 ///
 ///     [ flags 1 ] [ alarm 8, if set ] [ forgotten 8, count 2, receipts, if any ] [ state ]
+///
+/// The ``AlarmRuns`` are the first receipt, with a key that no call has, so 0.5.0 reads the record.
 struct EntityRecord {
   /// Says that a call with this key has run. It is stored by the same write as the call's changes.
   struct Receipt {
@@ -23,9 +25,12 @@ struct EntityRecord {
   private static var allRepliesBytesMax: Int { 256 << 10 }
   private static var hasAlarm: UInt8 { 1 }
   private static var hasReceipts: UInt8 { 2 }
+  /// The keys of calls are odd.
+  private static var runsKey: UInt64 { 2 }
 
   var state: [UInt8] = []
   var alarmMs: UInt64?
+  var alarmRuns: AlarmRuns?
   /// Oldest first.
   private(set) var receipts: [Receipt] = []
   /// The time of the newest receipt that was dropped before it was old.
@@ -46,13 +51,24 @@ struct EntityRecord {
         let atMs: UInt64 = try reader.long()
         let length: UInt32 = try reader.word()
         let reply: [UInt8]? = length == .max ? nil : try reader.array(Int(length))
-        receipts.append(Receipt(key: key, atMs: atMs, reply: reply))
+        if key != Self.runsKey {
+          receipts.append(Receipt(key: key, atMs: atMs, reply: reply))
+        } else if alarmMs != nil {
+          alarmRuns = AlarmRuns(count: Int(reply?.first ?? 1), beganMs: atMs)
+        }
       }
     }
     state = unsafe Array(reader.rest())
   }
 
+  /// About the number of its `bytes`.
+  var byteCount: Int { receipts.reduce(32 + state.count) { $0 + 20 + ($1.reply?.count ?? 0) } }
+
   var bytes: [UInt8] {
+    var receipts: [Receipt] = receipts
+    if let runs: AlarmRuns = alarmRuns {
+      receipts.insert(Receipt(key: Self.runsKey, atMs: runs.beganMs, reply: [runs.count]), at: 0)
+    }
     var writer = ByteWriter(capacity: 32 + state.count + 32 * receipts.count)
     writer.put((alarmMs == nil ? 0 : Self.hasAlarm) | (receipts.isEmpty ? 0 : Self.hasReceipts))
     if let alarmMs { writer.put(alarmMs) }
@@ -80,11 +96,19 @@ struct EntityRecord {
 
   /// The same for a stored record, of which it copies nothing.
   static func due(of bytes: UnsafeRawBufferPointer) throws(MalformedBytes) -> (
-    ms: UInt64, isAlarm: Bool
+    ms: UInt64, isAlarm: Bool, runs: AlarmRuns?
   )? {
     var reader = unsafe ByteReader(bytes)
     let flags: UInt8 = try reader.byte()
-    if flags & hasAlarm != 0 { return (try reader.long(), true) }
+    if flags & hasAlarm != 0 {
+      let alarmMs: UInt64 = try reader.long()
+      guard flags & hasReceipts != 0 else { return (alarmMs, true, nil) }
+      try reader.skip(10)
+      guard try reader.long() == runsKey else { return (alarmMs, true, nil) }
+      let beganMs: UInt64 = try reader.long()
+      try reader.skip(4)
+      return (alarmMs, true, AlarmRuns(count: Int(try reader.byte()), beganMs: beganMs))
+    }
     guard flags == hasReceipts else { return nil }
     var lastMs: UInt64 = try reader.long()
     for _ in 0..<(try reader.short()) {
@@ -93,7 +117,7 @@ struct EntityRecord {
       let length: UInt32 = try reader.word()
       if length != .max { try reader.skip(Int(length)) }
     }
-    return reader.remaining == 0 ? (lastMs + receiptMs, false) : nil
+    return reader.remaining == 0 ? (lastMs + receiptMs, false, nil) : nil
   }
 
   mutating func dropOldReceipts(nowMs: UInt64) {

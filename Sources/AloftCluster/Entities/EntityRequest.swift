@@ -24,6 +24,8 @@ struct EntityRequest {
   let arrivedAt: UInt64
   /// If its turn hasn't come by then, it is refused.
   let deadline: UInt64
+  /// Its place in the ``EntityPace``, if it has to wait.
+  var ticket: Backlog.Ticket?
 
   func write(_ name: EntityName, to writer: inout ByteWriter) {
     writer.put(id.high)

@@ -7,8 +7,14 @@ import AloftSession
 /// During a planned hand-over it goes to the next owner, which doesn't start the entity until then
 /// (``EntityHandovers``).
 final class EntityStorage {
-  /// As long as a session's write waits by default.
-  private static var patienceNs: UInt64 { 10_000_000_000 }
+  /// The step that has made some changes.
+  enum Author: Equatable {
+    /// Its key is 0 if it has none.
+    case call(key: UInt64)
+    case alarm
+    case stop
+  }
+
   /// The cluster's clock differs by the delay of a message between nodes, far less than this.
   private static var skewMs: UInt64 { 250 }
 
@@ -17,6 +23,8 @@ final class EntityStorage {
   @safe @exclusivity(unchecked) private(set) var version: UInt64
   /// Once its slot has moved as planned: until when the next owner waits.
   @safe @exclusivity(unchecked) private(set) var handoverEnd: UInt64?
+  /// Its worker was discarded, so a write that still waits isn't sent.
+  var isGivenUp: Bool = false
   private let id: SessionID
   private let name: EntityName
   private let durability: SessionDurability
@@ -63,13 +71,12 @@ final class EntityStorage {
     return .failure(EntityError(.uncertain, "the call may have run, and its key may be forgotten"))
   }
 
-  /// - Parameter key: that of the call which has made the changes, or 0.
+  /// - Parameter reply: nil for a flush.
   func write(
-    _ changes: EntityWorker.Changes, key: UInt64, reply: [UInt8]?,
+    _ changes: EntityWorker.Changes, of author: Author, reply: [UInt8]?,
     _ done: @escaping (EntityError?) -> Void
   ) {
-    let now: UInt64 = host.scheduler.now()
-    let nowMs: UInt64 = host.clockMs(at: now)
+    let nowMs: UInt64 = host.clockMs(at: host.scheduler.now())
     var next: EntityRecord = record
     if let state: [UInt8] = changes.state { next.state = state }
     switch changes.alarm {
@@ -77,31 +84,56 @@ final class EntityStorage {
     case .cancel: next.alarmMs = nil
     case nil: break
     }
+    if author == .alarm, reply == nil, next.alarmMs != nil {
+      // The run may still be lost, and the alarm that it has set won't be overdue then.
+      if changes.alarm != nil, next.alarmRuns == nil {
+        next.alarmRuns = AlarmRuns(count: 1, beganMs: nowMs)
+      }
+    } else if author == .alarm || changes.alarm != nil {
+      next.alarmRuns = nil
+    }
     next.dropOldReceipts(nowMs: nowMs)
-    if key != 0 { next.addReceipt(key: key, reply: reply, nowMs: nowMs) }
+    var isOfCall: Bool = false
+    if case .call(let key) = author {
+      if key != 0 { next.addReceipt(key: key, reply: reply, nowMs: nowMs) }
+      isOfCall = true
+    }
     if next.isEmpty, version == 0 { return done(nil) }
-    store(next, deadline: now + Self.patienceNs, done)
+    store(next, isOfCall: isOfCall, done)
+  }
+
+  /// Stores that a run of the alarm is about to begin.
+  func write(_ runs: AlarmRuns, _ done: @escaping (EntityError?) -> Void) {
+    var next: EntityRecord = record
+    next.alarmRuns = runs
+    store(next, done)
   }
 
   private func store(
-    _ next: EntityRecord, deadline: UInt64, _ done: @escaping (EntityError?) -> Void
+    _ next: EntityRecord, isOfCall: Bool = false, _ done: @escaping (EntityError?) -> Void
   ) {
+    let write = EntityWrites.Write(bytes: next.byteCount, isOfCall: isOfCall) { [self] in
+      isGivenUp ? nil : (request(for: next), handoverEnd ?? .max)
+    } done: { [self] outcome in
+      if outcome.isDone {
+        record = next
+        version = next.isEmpty ? 0 : outcome.version
+      } else if outcome.reason == .fenced, host.activation(id)?.mayHandOver(self) == true {
+        return store(next, done)
+      }
+      if let dueMs: UInt64 = next.dueMs { host.alarms.note(dueMs, of: id) }
+      done(EntityError(outcome))
+    }
+    host.writes.submit(write)
+  }
+
+  private func request(for next: EntityRecord) -> SessionRequest {
     var request = SessionRequest(id: id, principal: .ofEntity(id), operation: operation(for: next))
     if !host.isUnfenced {
       request.expected = version == 0 ? nil : version
       request.ownerTerm = handoverEnd == nil ? term : 0
     }
-    host.write(request, deadline: min(deadline, handoverEnd ?? .max)) { [self] outcome in
-      host.writeReturned()
-      if outcome.isDone {
-        record = next
-        version = next.isEmpty ? 0 : outcome.version
-      } else if outcome.reason == .fenced, host.activation(id)?.mayHandOver(self) == true {
-        return store(next, deadline: deadline, done)
-      }
-      if let dueMs: UInt64 = next.dueMs { host.alarms.note(dueMs, of: id) }
-      done(EntityError(outcome))
-    }
+    return request
   }
 
   private func operation(for next: EntityRecord) -> SessionOperation {

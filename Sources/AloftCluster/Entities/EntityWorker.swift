@@ -24,6 +24,13 @@ package protocol EntityBehavior: AnyObject {
   func perform(_ step: EntityStep)
   /// The step under way should end soon. Called once at most.
   func cancel()
+  /// Whether its steps wait for a loop. It then calls ``EntityWorker/noteAlarmBegun()``.
+  var queuesSteps: Bool { get }
+}
+
+extension EntityBehavior {
+  /// By default a step begins within `perform`.
+  package var queuesSteps: Bool { false }
 }
 
 /// One stay of an entity in a node's memory, as the program sees it.
@@ -165,6 +172,9 @@ package final class EntityWorker: @unchecked Sendable {
     activation.finish(answer, changes, of: self)
   }
 
+  /// The alarm's handler has returned, or suspended for the first time.
+  package func noteAlarmBegun() { activation?.noteAlarmBegun() }
+
   private func begin(_ flushes: [Flush]) {
     for flush in flushes {
       activation?.flush(flush.changes, of: self, flush.done) ?? flush.done(Self.fenced)
@@ -177,6 +187,8 @@ package final class EntityWorker: @unchecked Sendable {
   func chain(at host: EntityHost) -> UInt64 {
     home === host.scheduler.loop ? activation?.chain ?? 0 : 0
   }
+
+  var queuesSteps: Bool { behavior?.queuesSteps == true }
 
   func perform(_ step: EntityStep) {
     assert(!isPerforming && !isStopping)

@@ -119,6 +119,7 @@ package final class ClusterSessions: @unchecked Sendable {
     all.looksForEvents = followers.lookCount
     (all.requestsOut, all.requestsIn) = (requests.forwarder.callCount, callCount)
     all.shed = owner.shed
+    all.entities = entities.statistics
     all.storageWaitNs = owner.backlog.waitNs
     all.requestsHeld = requests.router.waits
     (all.loans, all.recalls) = (borrower.loanCount, owner.lender.recallCount)

@@ -13,6 +13,7 @@ final class EntityTask: EntityBehavior, @unchecked Sendable {
   @TaskLocal static var current: EntityWorker?
 
   private let entity: Entity
+  private let loop: EventLoop
   private let makeHandler: @Sendable (Entity) throws -> any EntityHandler
   @safe @exclusivity(unchecked) private var task: Task<Void, Never>?
   @exclusivity(unchecked) private var waiting: UnsafeContinuation<EntityStep, Never>?
@@ -20,28 +21,38 @@ final class EntityTask: EntityBehavior, @unchecked Sendable {
   init(_ entity: Entity, _ makeHandler: @escaping @Sendable (Entity) throws -> any EntityHandler) {
     self.entity = entity
     self.makeHandler = makeHandler
+    // The home loop renews the node's lease, so it gets handlers only if there is no other.
+    let home: EventLoop = entity.worker.home
+    loop = home.siblings.dropFirst().randomElement() ?? home
   }
+
+  var queuesSteps: Bool { true }
 
   func perform(_ step: EntityStep) {
     if case .stop(.cancelled) = step { cancel() }
-    if let waiting = unsafe waiting.take() { return unsafe waiting.resume(returning: step) }
+    if let waiting = unsafe waiting.take() {
+      unsafe waiting.resume(returning: step)
+    } else {
+      start(with: step)
+    }
+    guard case .alarm = step else { return }
+    // This job follows the step's first one.
+    loop.executeUnrefused { [worker = entity.worker] in
+      worker.home.executeSurely { worker.noteAlarmBegun() }
+    }
+  }
+
+  private func start(with step: EntityStep) {
     assert(task == nil)
-    let loop: EventLoop = loop
     // Detached, because the first caller's task-local values aren't the entity's.
     task = Task.detached(executorPreference: loop) { [self] in
-      await Self.$current.withValue(entity.worker) { await run(from: step, on: loop) }
+      await Self.$current.withValue(entity.worker) { await run(from: step) }
     }
   }
 
   func cancel() { task?.cancel() }
 
-  /// The home loop renews the node's lease, so it gets handlers only if there is no other.
-  private var loop: EventLoop {
-    let home: EventLoop = entity.worker.home
-    return home.siblings.dropFirst().randomElement() ?? home
-  }
-
-  private func run(from first: EntityStep, on loop: EventLoop) async {
+  private func run(from first: EntityStep) async {
     let address: UInt = CurrentTask.address
     defer { loop.taskOwners.release(address) }
     var handler: (any EntityHandler)?

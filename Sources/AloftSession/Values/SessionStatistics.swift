@@ -33,6 +33,7 @@ public struct SessionStatistics: Sendable, Hashable {
   package var shed = ShedRequests()
   /// How long a new write would wait for the storage, if that is congested.
   package var storageWaitNs: UInt64 = 0
+  package var entities = EntityStatistics()
 
   package init() {}
 }

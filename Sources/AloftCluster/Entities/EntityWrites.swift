@@ -1,0 +1,120 @@
+import AloftAtomics
+import AloftSession
+
+/// Passes the entities' writes to the sessions. A handler has run by the time of its write, so one
+/// that finds no room waits for it, in order. Used on the node's home loop only.
+final class EntityWrites {
+  struct Write {
+    /// About the size of its request.
+    let bytes: Int
+    /// It has a caller, who can be told that there is no room.
+    var isOfCall: Bool = false
+    /// Makes the request with its latest deadline; nil if the write was given up meanwhile.
+    let request: () -> (request: SessionRequest, deadline: UInt64)?
+    let done: (SessionOutcome) -> Void
+  }
+
+  private struct Waiting {
+    let write: Write
+    let ticket: Backlog.Ticket
+    /// The answer if no better one comes.
+    var refusal: SessionOutcome = .init(.notAccepting)
+  }
+
+  /// As long as a session's write waits by default. It begins again with each write that succeeds.
+  private static let patienceNs: UInt64 = 10_000_000_000
+  /// Half of what an owner may have waiting for the log.
+  private static let bytesMax: Int = 4 << 20
+  /// Beyond these, alarms and stops wait.
+  private static let countMax: Int = 4_096
+
+  /// When a write last succeeded.
+  private(set) var progressAt: UInt64 = 0
+  private let requests: RequestDispatcher
+  private let scheduler: SessionScheduler
+  private var waiting: ArraySlice<Waiting> = []
+  /// The sessions had no room for these. No write is sent until the next tick.
+  private var refused: [Waiting] = []
+  private var sentBytes: Int = 0
+  /// Of all that have no outcome yet.
+  private var bytes: Int = 0
+  private var backlog: Backlog = .init()
+  private var isAdvancing: Bool = false
+
+  init(_ requests: RequestDispatcher, _ scheduler: SessionScheduler) {
+    self.requests = requests
+    self.scheduler = scheduler
+  }
+
+  var hasRoomForStops: Bool { backlog.count < Self.countMax }
+  /// The saves of calls must not wait behind too many of theirs.
+  var hasRoomForAlarms: Bool { hasRoomForStops && bytes < 2 * Self.bytesMax }
+
+  /// Whether a new write is likely to be stored by then.
+  func admits(deadline: UInt64, now: UInt64) -> Bool {
+    waiting.isEmpty || backlog.admits(deadline: deadline, now: now)
+  }
+
+  func submit(_ write: Write) {
+    let now: UInt64 = scheduler.now()
+    // Otherwise an overload would grow the queue until no caller waits for its save any more.
+    guard !write.isOfCall || admits(deadline: now + Self.patienceNs, now: now) else {
+      return write.done(
+        SessionOutcome(because: .queueFull(count: UInt64(min(backlog.count, 1 << 19)))))
+    }
+    bytes += write.bytes
+    waiting.append(Waiting(write: write, ticket: backlog.enter(cost: write.bytes, now: now)))
+    advance()
+  }
+
+  /// Also after the node's end, which answers all.
+  func tick() {
+    guard !refused.isEmpty || !waiting.isEmpty else { return }
+    waiting += exchange(&refused, with: [])
+    advance()
+  }
+
+  /// A loop and no recursion, because an answer may come at once.
+  private func advance() {
+    if isAdvancing { return }
+    isAdvancing = true
+    defer { isAdvancing = false }
+    while refused.isEmpty, let first: Waiting = waiting.first {
+      let now: UInt64 = scheduler.now()
+      let end: UInt64 = max(first.ticket.enteredAt, progressAt) + Self.patienceNs
+      let isOver: Bool = now >= end || scheduler.hasStopped
+      guard isOver || sentBytes < Self.bytesMax else { return }
+      waiting.removeFirst()
+      // A slice keeps what it has dropped.
+      if waiting.startIndex > waiting.count { waiting = ArraySlice(waiting.map { $0 }) }
+      if !isOver, let (request, deadline) = first.write.request() {
+        send(request, of: first, deadline: min(deadline, now + Self.patienceNs))
+      } else {
+        finish(first, first.refusal)
+      }
+    }
+  }
+
+  private func send(_ request: consuming SessionRequest, of first: Waiting, deadline: UInt64) {
+    sentBytes += first.write.bytes
+    requests.writeInOrder(request, deadline: deadline) { [self] outcome in
+      sentBytes -= first.write.bytes
+      if case .queueFull? = outcome.reason, !scheduler.hasStopped {
+        return refused.append(Waiting(write: first.write, ticket: first.ticket, refusal: outcome))
+      }
+      finish(first, outcome)
+      advance()
+    }
+  }
+
+  private func finish(_ over: Waiting, _ outcome: SessionOutcome) {
+    bytes -= over.write.bytes
+    if outcome.isDone {
+      progressAt = scheduler.now()
+      backlog.serve(over.ticket, now: progressAt)
+    } else {
+      backlog.drop(over.ticket)
+    }
+    over.write.done(outcome)
+  }
+}
