@@ -102,7 +102,7 @@ static void test_shutdown_waits(void) {
   OK(aloft_runtime_shutdown(runtime, 100000, NULL, NULL));
   EXPECT(ALOFT_ETIMEDOUT, aloft_runtime_wait_for(runtime, 400, NULL));
   latch_down(&request.gate);
-  CHECK(recv(client, heard, 2, MSG_WAITALL) == 1);
+  CHECK(receive_all(client, heard, 2) == 1);
   close(client);
   CHECK(count_cut_off() == 0);
 }

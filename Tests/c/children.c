@@ -81,7 +81,7 @@ static void test_death(const char *given) {
     fork_sleeper();
     raise(SIGKILL);
   }
-  CHECK(recv(line[0], address, sizeof address, MSG_WAITALL) == sizeof address);
+  CHECK(receive_all(line[0], address, sizeof address) == sizeof address);
   client = dial_and_talk(address);
   CHECK(write(line[0], "f", 1) == 1 && waitpid(server, NULL, 0) == server);
   CHECK(read(client, &byte, 1) == 0);

@@ -81,7 +81,7 @@ static void converse(const char *said, void (*end)(int client), const char *want
   CHECK(write(client, said, strlen(said)) == (ssize_t)strlen(said));
   end(client);
   latch_wait(&done);
-  recv(client, heard, sizeof heard - 1, MSG_WAITALL);
+  receive_all(client, heard, sizeof heard - 1);
   CHECK(strcmp(heard, wanted) == 0);
   EXPECT(error, close_error);
   close(client);

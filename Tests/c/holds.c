@@ -70,7 +70,7 @@ static void expect_answers(void (*how)(request *), int bytes) {
   while (arrived < CLIENTS) sched_yield();
   OK(aloft_runtime_shutdown(runtime, HOUR_MS, NULL, NULL));
   for (int i = 0; i < CLIENTS; i++) {
-    CHECK(recv(clients[i], heard, sizeof heard, MSG_WAITALL) == bytes);
+    CHECK(receive_all(clients[i], heard, sizeof heard) == bytes);
     close(clients[i]);
   }
   aloft_shutdown_report report = await_end();

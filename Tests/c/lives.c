@@ -5,6 +5,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 #include "check.h"
+#include "receive.h"
 
 static aloft_runtime *runtime;
 static char address[ALOFT_ADDRESS_SIZE];
@@ -384,7 +385,7 @@ static void test_drain(void) {
   latch_wait(&silent.open);
   latch_wait(&stubborn.open);
   OK(aloft_runtime_shutdown(runtime, 50, NULL, NULL));
-  CHECK(recv(fds[0], bye, sizeof bye, MSG_WAITALL) == 3);
+  CHECK(receive_all(fds[0], bye, sizeof bye) == 3);
   CHECK(memcmp(bye, "bye", 3) == 0);
   CHECK(recv(fds[1], bye, 1, 0) == 0);
   OK(aloft_runtime_wait(runtime));

@@ -4,6 +4,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 #include "check.h"
+#include "receive.h"
 
 enum { NORMAL = ALOFT_PRIORITY_NORMAL };
 
@@ -92,7 +93,7 @@ static void test_connection(void) {
   send_mixed(NULL);
   let_go(&h);
   on_loop(runtime, 0, send_mixed, NULL);
-  CHECK(recv(peer, got, 10, MSG_WAITALL) == 10);
+  CHECK(receive_all(peer, got, 10) == 10);
   CHECK(strcmp(got, "1234512345") == 0);
   close(peer);
 }

@@ -4,6 +4,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 #include "check.h"
+#include "receive.h"
 
 enum { POSTS = 500, MESSAGES = 5000, CAPACITY = 8 };
 // More lines in one turn than another loop's inbox has places.
@@ -46,7 +47,7 @@ static void posts(void) {
   }
   latch_wait(&posted);
   for (i = 0; i < POSTS; i++) {
-    CHECK(recv(s, &number, 4, MSG_WAITALL) == 4);
+    CHECK(receive_all(s, &number, 4) == 4);
     CHECK(number == (uint32_t)i);
   }
   close(s);
@@ -175,7 +176,7 @@ static void room(void) {
   latch_wait(&said);
   for (g = 0; g < GUESTS; g++) {
     for (i = 0; i < LINES; i++) {
-      CHECK(recv(guests[g], &number, sizeof number, MSG_WAITALL) == sizeof number);
+      CHECK(receive_all(guests[g], &number, sizeof number) == sizeof number);
       CHECK(number == i);
     }
     close(guests[g]);

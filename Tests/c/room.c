@@ -228,7 +228,7 @@ static void test_burst(uint32_t loops, int count, uint32_t lines) {
   else on_loop(runtime, 1, send_numbers, &lines);
   latch_down(&gate);
   for (int k = 0; k < count; k++) {
-    CHECK(recv(clients[k], heard, lines * sizeof *heard, MSG_WAITALL) == (ssize_t)lines * 4);
+    CHECK(receive_all(clients[k], heard, lines * sizeof *heard) == (ssize_t)lines * 4);
     for (uint32_t i = 0; i < lines; i++) CHECK(heard[i] == i);
   }
   free(heard);

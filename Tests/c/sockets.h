@@ -9,6 +9,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 #include "check.h"
+#include "receive.h"
 
 // Takes "127.0.0.1:PORT", "unix:/path" or "unix:@name". Returns a socket, or -errno.
 static inline int dial_address(const char *address) {
