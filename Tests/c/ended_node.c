@@ -366,6 +366,8 @@ static int remove_entry(const char *path, const struct stat *file, int type, str
   return remove(path);
 }
 
+void __lsan_do_leak_check(void) __attribute__((weak));
+
 int main(void) {
   char root[32] = "/tmp/aloft-ended-";
   alarm(240);
@@ -374,6 +376,9 @@ int main(void) {
   for (int round = 0; round < 4; round++) {
     const int is_busy = round / 2, is_in_callback = round % 2;
     const uint32_t limit_ms = is_busy ? 0 : LONG_MS;
+    // A node that is cut off keeps its memory, which its disk's thread may still use. So leaks are
+    // looked for once, before the first of those.
+    if (is_busy && __lsan_do_leak_check != NULL) __lsan_do_leak_check();
     snprintf(directory, sizeof directory, "%s/%d", root, round);
     live(is_busy);
     OK(aloft_runtime_shutdown(old.runtime, limit_ms, is_in_callback ? use_all : NULL,
