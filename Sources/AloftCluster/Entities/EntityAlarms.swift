@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftMembership
 import AloftSession
 
@@ -83,7 +84,7 @@ final class EntityAlarms {
     guard isDone else {
       // The alarms that it hasn't reached wait, too.
       let dueMs: UInt64 = isScanDue ? scanBeganMs : max(scanBeganMs, firstDueMs)
-      delaysMs.present = max(delaysMs.present, nowMs - min(nowMs, dueMs))
+      delaysMs.present = max(delaysMs.present, nowMs.saturatingMinus(dueMs))
       return
     }
     (scanBeganMs, isScanDue) = (nowMs, firstDueMs <= nowMs)
@@ -140,7 +141,7 @@ final class EntityAlarms {
       if active == nil, !host.handovers.isHeld(id, now: now) { close(id, ref, at: host) }
       return
     }
-    delaysMs.present = max(delaysMs.present, nowMs - due.ms)
+    delaysMs.present = max(delaysMs.present, nowMs.saturatingMinus(due.ms))
     if active?.hasAlarmFailed != true, nowMs < due.runs?.resumptionMs(of: id) ?? 0 { return }
     let info: SessionInfo = store.info(ref)
     let name = EntityName(bytes: info.name)
