@@ -6,48 +6,17 @@ import Testing
 /// Random histories of whole nodes. They run in `aloft-sim`, which gives each a process of its
 /// own.
 struct HistoryTests {
-  private struct Run {
-    let status: Int32
-    let output: String
-
-    /// A figure of the summary.
-    subscript(name: String) -> UInt64 {
-      let word: Substring? = output.split(whereSeparator: \.isWhitespace).last {
-        $0.hasPrefix("\(name)=")
-      }
-      return word.flatMap { UInt64($0.dropFirst(name.count + 1)) } ?? 0
-    }
-  }
-
   private static let moves: String = "--moves --holders 8"
   private static let stores: [String] = ["", "--store"]
 
-  private static func simulate(_ arguments: String) throws -> Run {
-    let scratch: URL = FileManager.default.temporaryDirectory.appending(path: "sim-\(UUID())")
-    try FileManager.default.createDirectory(at: scratch, withIntermediateDirectories: true)
-    defer { try? FileManager.default.removeItem(at: scratch) }
-    let (process, pipe) = (Process(), Pipe())
-    process.executableURL = productsUnderTest.appending(path: "aloft-sim")
-    process.arguments = "--sessions 20 \(arguments)".split(separator: " ").map(String.init)
-    process.environment = ProcessInfo.processInfo.environment.merging(["TMPDIR": scratch.path]) {
-      $1
-    }
-    // A seeded trap would print its backtrace.
-    (process.standardOutput, process.standardError) = (pipe, FileHandle.nullDevice)
-    try process.run()
-    let output: Data = pipe.fileHandleForReading.readDataToEndOfFile()
-    process.waitUntilExit()
-    return Run(status: process.terminationStatus, output: String(decoding: output, as: UTF8.self))
-  }
-
   @Test("Nothing goes wrong, and a seed gives the same history again", arguments: ["", "--store"])
   func sound(store: String) throws {
-    let all: Run = try Self.simulate("--seeds 1...2 \(store)")
+    let all = try SimRun("--seeds 1...2 \(store)")
     #expect(all.status == 0, "\(all.output)")
     for figure in ["writes", "reads", "deliveries", "ends", "convictions", "loans", "recalls"] {
       #expect(all[figure] > 0, "\(all.output)")
     }
-    let digests: [UInt64] = try (1...2).map { try Self.simulate("--seed \($0) \(store)")["digest"] }
+    let digests: [UInt64] = try (1...2).map { try SimRun("--seed \($0) \(store)")["digest"] }
     #expect(digests.reduce(0, &+) == all["digest"])
     #expect(Set(digests).count == 2)
   }
@@ -58,7 +27,7 @@ struct HistoryTests {
   func large(nodes: Int) throws {
     // More nodes use up the events sooner, and one of them must have time to be convicted.
     let events: Int = 500 * (nodes - 4)
-    let run: Run = try Self.simulate(
+    let run = try SimRun(
       "--seeds \(nodes)...\(nodes + 1) --nodes \(nodes) --events \(events)")
     #expect(run.status == 0, "\(run.output)")
     #expect(run["convictions"] > 0 && run["writes"] > 0)
@@ -66,10 +35,10 @@ struct HistoryTests {
 
   @Test("Entities keep their laws through faults and deploys", arguments: ["", "--store"])
   func entities(store: String) throws {
-    let run: Run = try Self.simulate("--entities --seeds 1...\(testSize(4, long: 200)) \(store)")
+    let run = try SimRun("--entities --seeds 1...\(testSize(4, long: 200)) \(store)")
     #expect(run.status == 0, "\(run.output)")
     #expect(run["writes"] > 0 && run["deliveries"] > 0 && run["ends"] > 0, "\(run.output)")
-    let twin: Run = try Self.simulate(
+    let twin: SimRun = try SimRun(
       "--entities --seeds 1...20 --stop-at-failure --session-fault entitiesUnfenced \(store)")
     #expect(
       twin.output.contains("out twice") || twin.output.contains("goes back"), "\(twin.output)")
@@ -78,30 +47,30 @@ struct HistoryTests {
   @Test("And with hung disks, distance and throttling", arguments: ["", "--store"])
   func hardships(store: String) throws {
     let seeds: Int = testSize(2, long: 40)
-    let run: Run = try Self.simulate("--seeds 2...\(1 + seeds) --hardships --events 20000 \(store)")
+    let run = try SimRun("--seeds 2...\(1 + seeds) --hardships --events 20000 \(store)")
     #expect(run.status == 0, "\(run.output)")
   }
 
   @Test(
     "And with keyed writes of all kinds that are repeated anywhere", arguments: ["", "--store"])
   func keys(store: String) throws {
-    let run: Run = try Self.simulate("--seeds 1...\(testSize(4, long: 200)) --keys \(store)")
+    let run = try SimRun("--seeds 1...\(testSize(4, long: 200)) --keys \(store)")
     #expect(run.status == 0, "\(run.output)")
     #expect(run["repetitions"] > 100)
   }
 
   @Test("And with marks that a loss of power tears, unless they have no checksum")
   func tornMarks() throws {
-    let run: Run = try Self.simulate("--seeds 1...\(testSize(2, long: 200)) --torn-marks")
+    let run = try SimRun("--seeds 1...\(testSize(2, long: 200)) --torn-marks")
     #expect(run.status == 0, "\(run.output)")
-    let twin: Run = try Self.simulate(
+    let twin: SimRun = try SimRun(
       "--seeds 1...200 --torn-marks --stop-at-failure --session-fault markUnchecked")
     #expect(twin.output.contains("but went further"), "\(twin.output)")
   }
 
   @Test("And with slots that move all the time, beside broken links", arguments: ["", "--store"])
   func moves(store: String) throws {
-    let run: Run = try Self.simulate("--seeds 1...\(testSize(5, long: 200)) \(Self.moves) \(store)")
+    let run = try SimRun("--seeds 1...\(testSize(5, long: 200)) \(Self.moves) \(store)")
     #expect(run.status == 0, "\(run.output)")
     #expect(run["loans"] > 0 && run["recalls"] > 0)
   }
@@ -110,16 +79,16 @@ struct HistoryTests {
     "Beside a bad link, all sessions are served in time",
     arguments: ["lostFlow", "lostFlow --failover", "largePackets", "oneWay", "lateTicks"], stores)
   func badLinks(fault: String, store: String) throws {
-    let run: Run = try Self.simulate(
+    let run = try SimRun(
       "--seeds 2...\(testSize(3, long: 60)) --bad-link \(fault) \(store)")
     #expect(run.status == 0, "\(run.output)")
   }
 
   @Test("Followers that are cut off leave the lead alone, and a leader that is cut off loses it")
   func cutOff() throws {
-    let run: Run = try Self.simulate("--seeds 3...\(testSize(4, long: 200)) --cut-off")
+    let run = try SimRun("--seeds 3...\(testSize(4, long: 200)) --cut-off")
     #expect(run.status == 0, "\(run.output)")
-    let twin: Run = try Self.simulate(
+    let twin: SimRun = try SimRun(
       "--seeds 1...200 --cut-off --stop-at-failure --session-fault deadLinksCount")
     #expect(twin.output.contains("changes the leader"), "\(twin.output)")
   }
@@ -131,79 +100,15 @@ struct HistoryTests {
       (.replacementUnproven, "largePackets --store"), (.delayRestartsSuspicion, "lateTicks"),
     ])
   func linkRules(fault: SessionFault, link: String) throws {
-    let run: Run = try Self.simulate(
+    let run = try SimRun(
       "--seeds 1...200 --stop-at-failure --session-fault \(fault) --bad-link \(link)")
     #expect(run.status == 1)
     #expect(run.output.contains("no service"), "\(run.output)")
   }
 
-  /// In seed 30 a closed loop is close to a refusal, and in 53 a crowd's queue runs empty. The
-  /// others come closest to the bounds for three owners that share the embedded log.
-  @Test(
-    "Under overload the capacity is used, and the rest is refused early",
-    arguments: stores,
-    Array(1...testSize(9, long: 18)) + [30, 53, 27, 54, 84, 98, 99, 102, 108, 120])
-  func overload(store: String, seed: Int) throws {
-    let run: Run = try Self.simulate("--overload --seeds \(seed)...\(seed) \(store)")
-    #expect(run.status == 0, "\(run.output)")
-    #expect(run["writes"] > 100 && run["convictions"] == 0, "\(run.output)")
-  }
-
-  @Test(
-    "A fault under overload is found within 200 seeds",
-    arguments: [(SessionFault.entriesRepeated, "a burst"), (.queuesUnbounded, "aren't busy")])
-  func overloadFaults(fault: SessionFault, symptom: String) throws {
-    let run: Run = try Self.simulate(
-      "--overload --seeds 0...199 --stop-at-failure --session-fault \(fault)")
-    #expect(run.status == 1)
-    #expect(run.output.contains(symptom), "\(run.output)")
-  }
-
-  @Test(
-    "A database's refusal doesn't spread, and without any one rule it does within 200 seeds",
-    arguments: [
-      ("lockedJournal", SessionFault.refusalsAreStalls, "spreads"),
-      ("fullDisk", .refusalsAreStalls, "spreads"),
-      ("lockWithoutConnections", .lockClosesConnection, "spreads"),
-      ("joinWithoutConnections", .connectionsUnsecured, "spreads"),
-      ("joinWithoutConnections", .partialSetKept, "no join"),
-    ])
-  func refusals(refusal: String, fault: SessionFault, symptom: String) throws {
-    let run: Run = try Self.simulate("--seeds 1...\(testSize(1, long: 100)) --refusal \(refusal)")
-    #expect(run.status == 0, "\(run.output)")
-    let twin: Run = try Self.simulate(
-      "--seeds 1...200 --refusal \(refusal) --stop-at-failure --session-fault \(fault)")
-    #expect(twin.output.contains(symptom), "\(twin.output)")
-  }
-
-  @Test(
-    "One principal's overload holds up no read, and with a limit no other principal",
-    arguments: stores, ["", "--write-wait-max 500"])
-  func fairness(store: String, limit: String) throws {
-    // Each shape with one node or three; the longer run has both.
-    let seeds: String = store.isEmpty ? "1...\(testSize(9, long: 18))" : "10...18"
-    let run: Run = try Self.simulate("--fairness --seeds \(seeds) \(store) \(limit)")
-    #expect(run.status == 0, "\(run.output)")
-    #expect(run["reads"] > 2_000 && run["convictions"] == 0, "\(run.output)")
-  }
-
-  @Test(
-    "An unfair queue is found within 200 seeds",
-    arguments: [
-      (SessionFault.windowShared, "", "reads take"), (.writesUnparked, "", "reads take"),
-      (.refusalsUncounted, "", "are counted"),
-      (.sharesUnequal, "--write-wait-max 500", "a light principal is refused"),
-    ])
-  func fairnessFaults(fault: SessionFault, limit: String, symptom: String) throws {
-    let run: Run = try Self.simulate(
-      "--fairness --seeds 0...199 --stop-at-failure --session-fault \(fault) \(limit)")
-    #expect(run.status == 1)
-    #expect(run.output.contains(symptom), "\(run.output)")
-  }
-
   @Test("A node departs, and all that was accepted is delivered or reported", arguments: stores)
   func departures(store: String) throws {
-    let run: Run = try Self.simulate("--departures --seeds 1...\(testSize(21, long: 500)) \(store)")
+    let run = try SimRun("--departures --seeds 1...\(testSize(21, long: 500)) \(store)")
     #expect(run.status == 0, "\(run.output)")
     #expect(run["deliveries"] > 1_000 && run["reported"] > 0, "\(run.output)")
   }
@@ -219,7 +124,7 @@ struct HistoryTests {
     // An earlier seed may fail with another symptom.
     var failures: String = ""
     for seed in 1...200 {
-      let run: Run = try Self.simulate(
+      let run = try SimRun(
         "--departures --seeds \(seed)...\(seed) --departure-fault \(fault)")
       guard run.status == 1 else { continue }
       if try run.output.contains(Regex(symptom)) { return }
@@ -236,7 +141,7 @@ struct HistoryTests {
       .holderNotAwaited,
     ])
   func loans(fault: SessionFault) throws {
-    let run: Run = try Self.simulate(
+    let run = try SimRun(
       "--seeds 1...200 --stop-at-failure --session-fault \(fault) \(Self.moves)")
     #expect(run.status == 1)
     #expect(try run.output.contains(Regex("read at .* (lacks|shows less)")), "\(run.output)")
@@ -258,7 +163,7 @@ struct HistoryTests {
       (.retryNotDeduplicated, "", "twice|as its event|is told|free name"),
     ])
   func seeded(fault: SessionFault, store: String, symptom: String) throws {
-    let run: Run = try Self.simulate(
+    let run = try SimRun(
       "--seeds 1...200 --stop-at-failure --session-fault \(fault) \(store)")
     #expect(run.status == 1)
     #expect(try run.output.contains(Regex(symptom)), "\(run.output)")

@@ -1,0 +1,72 @@
+import AloftSession
+import TestSupport
+import Testing
+
+/// Random histories of whole nodes whose storage is overloaded, or refuses.
+struct OverloadHistoryTests {
+  private static let stores: [String] = ["", "--store"]
+
+  /// In seed 30 a closed loop is close to a refusal, and in 53 a crowd's queue runs empty. The
+  /// others come closest to the bounds for three owners that share the embedded log.
+  @Test(
+    "Under overload the capacity is used, and the rest is refused early",
+    arguments: stores,
+    Array(1...testSize(9, long: 18)) + [30, 53, 27, 54, 84, 98, 99, 102, 108, 120])
+  func overload(store: String, seed: Int) throws {
+    let run = try SimRun("--overload --seeds \(seed)...\(seed) \(store)")
+    #expect(run.status == 0, "\(run.output)")
+    #expect(run["writes"] > 100 && run["convictions"] == 0, "\(run.output)")
+  }
+
+  @Test(
+    "A fault under overload is found within 200 seeds",
+    arguments: [(SessionFault.entriesRepeated, "a burst"), (.queuesUnbounded, "aren't busy")])
+  func overloadFaults(fault: SessionFault, symptom: String) throws {
+    let run = try SimRun(
+      "--overload --seeds 0...199 --stop-at-failure --session-fault \(fault)")
+    #expect(run.status == 1)
+    #expect(run.output.contains(symptom), "\(run.output)")
+  }
+
+  @Test(
+    "A database's refusal doesn't spread, and without any one rule it does within 200 seeds",
+    arguments: [
+      ("lockedJournal", SessionFault.refusalsAreStalls, "spreads"),
+      ("fullDisk", .refusalsAreStalls, "spreads"),
+      ("lockWithoutConnections", .lockClosesConnection, "spreads"),
+      ("joinWithoutConnections", .connectionsUnsecured, "spreads"),
+      ("joinWithoutConnections", .partialSetKept, "no join"),
+    ])
+  func refusals(refusal: String, fault: SessionFault, symptom: String) throws {
+    let run = try SimRun("--seeds 1...\(testSize(1, long: 100)) --refusal \(refusal)")
+    #expect(run.status == 0, "\(run.output)")
+    let twin: SimRun = try SimRun(
+      "--seeds 1...200 --refusal \(refusal) --stop-at-failure --session-fault \(fault)")
+    #expect(twin.output.contains(symptom), "\(twin.output)")
+  }
+
+  @Test(
+    "One principal's overload holds up no read, and with a limit no other principal",
+    arguments: stores, ["", "--write-wait-max 500"])
+  func fairness(store: String, limit: String) throws {
+    // Each shape with one node or three; the longer run has both.
+    let seeds: String = store.isEmpty ? "1...\(testSize(9, long: 18))" : "10...18"
+    let run = try SimRun("--fairness --seeds \(seeds) \(store) \(limit)")
+    #expect(run.status == 0, "\(run.output)")
+    #expect(run["reads"] > 2_000 && run["convictions"] == 0, "\(run.output)")
+  }
+
+  @Test(
+    "An unfair queue is found within 200 seeds",
+    arguments: [
+      (SessionFault.windowShared, "", "reads take"), (.writesUnparked, "", "reads take"),
+      (.refusalsUncounted, "", "are counted"),
+      (.sharesUnequal, "--write-wait-max 500", "a light principal is refused"),
+    ])
+  func fairnessFaults(fault: SessionFault, limit: String, symptom: String) throws {
+    let run = try SimRun(
+      "--fairness --seeds 0...199 --stop-at-failure --session-fault \(fault) \(limit)")
+    #expect(run.status == 1)
+    #expect(run.output.contains(symptom), "\(run.output)")
+  }
+}
