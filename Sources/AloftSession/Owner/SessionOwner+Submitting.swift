@@ -97,7 +97,7 @@ extension SessionOwner {
     }
     if head.id.isLocal { return unsafe performLocal(head, body, number) }
     guard pendingBytes + body.count <= limits.queuedBytesMax,
-      fairShares?.admits(head.principal ?? .anyone, bytes: body.count, now: now) != false,
+      !hasFairShares || isWithinShare(head.principal, bytes: body.count),
       !backlog.isCongested || hasTime(until: deadline, isPipelined: head.sequence.unanswered != 0)
     else { return shed.refuse(at: .storage, waiting: pendingOperations) }
     unsafe add(head, body, number, token: token, deadline: deadline, isAwaited: true)
@@ -112,6 +112,18 @@ extension SessionOwner {
     // Its router has admitted it. A refusal here makes all writes behind it go round again.
     if isPipelined { return now + backlog.waitNs < deadline }
     return backlog.admits(deadline: deadline, now: now, waitMaxNs: waitMaxNs(isFilling: false))
+  }
+
+  @inline(never)
+  private func isWithinShare(_ principal: Principal?, bytes: Int) -> Bool {
+    fairShares?.admits(principal ?? .anyone, bytes: bytes, now: now) != false
+  }
+
+  /// For the operation that was added last.
+  @inline(never)
+  private func enterShare(of principal: Principal?, bytes: Int) {
+    buildingOperations[buildingOperations.count - 1].share =
+      fairShares?.enter(principal ?? .anyone, bytes: bytes, now: now) ?? 0
   }
 
   /// For ``Backlog/admits(deadline:now:otherNs:waitMaxNs:)``.
@@ -366,10 +378,8 @@ extension SessionOwner {
       operation.room = room.take(
         principal, sessions: operation.isCreate ? 1 : 0, bytes: Int(operation.growth))
     }
-    if isAwaited, let fairShares {
-      operation.share = fairShares.enter(head.principal ?? .anyone, bytes: body.count, now: now)
-    }
     buildingOperations.append(operation)
+    if hasFairShares, isAwaited { enterShare(of: head.principal, bytes: body.count) }
     buildingDeadline = min(buildingDeadline, deadline)
     pendingBytes &+= bytes
     pendingOperations &+= 1

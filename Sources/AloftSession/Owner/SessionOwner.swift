@@ -88,6 +88,8 @@ package final class SessionOwner {
   @safe @exclusivity(unchecked) var room = PrincipalRoom()
   /// Nil unless the wait of writes is limited.
   let fairShares: FairShares?
+  /// Spares each write the counting of that reference.
+  let hasFairShares: Bool
 
   @safe @exclusivity(unchecked) var answers = Drain<SessionAnswer>()
   @safe @exclusivity(unchecked) var news = Drain<SessionNews>()
@@ -123,6 +125,7 @@ package final class SessionOwner {
     self.lease = lease
     window = EntryWindow(sizeMax: limits.entriesInFlightMax)
     fairShares = FairShares(limits, refusesAll: store.has(.sharesUnequal))
+    hasFairShares = fairShares != nil
   }
 
   /// Call it until it returns nil, after every other call.
