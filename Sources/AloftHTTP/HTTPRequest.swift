@@ -25,6 +25,10 @@ public struct HTTPRequest: Sendable {
   public var query: String? { head.query }
   /// The header fields.
   public var fields: HTTPFields { head.fields }
+
+  /// The value of the first cookie with this name, as it was sent; nil if there is none. The case
+  /// of the name matters.
+  public func cookie(named name: String) -> String? { head.cookie(named: name) }
 }
 
 /// The body of a request, in parts as they arrive.

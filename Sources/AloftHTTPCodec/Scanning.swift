@@ -45,16 +45,20 @@ extension RawSpan {
   }
 
   /// The place of the next line feed from `start` on.
-  func lineFeed(from start: Int) -> Int? {
+  func lineFeed(from start: Int) -> Int? { first(.lineFeed, from: start) }
+
+  /// The place of the next such byte from `start` on.
+  @inline(__always)
+  func first(_ wanted: UInt8, from start: Int) -> Int? {
     var at = start
     while byteCount - at >= 8 {
-      let others = word(at) ^ 0x0A0A_0A0A_0A0A_0A0A
+      let others = word(at) ^ (0x0101_0101_0101_0101 &* UInt64(wanted))
       let found = (others &- 0x0101_0101_0101_0101) & ~others & 0x8080_8080_8080_8080
       if found != 0 { return at + found.trailingZeroBitCount / 8 }
       at += 8
     }
     while at < byteCount {
-      if byte(at) == .lineFeed { return at }
+      if byte(at) == wanted { return at }
       at += 1
     }
     return nil

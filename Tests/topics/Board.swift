@@ -14,7 +14,7 @@ struct Board: Sendable {
       let script: Data = try Data(contentsOf: URL(filePath: "board.js"))
       return HTTPResponse(.ok, ["content-type": "text/javascript"], body: Array(script))
     }
-    let cookie = String((call.request.fields["cookie"] ?? "").dropFirst("login=".count))
+    let cookie = call.request.cookie(named: "login") ?? ""
     let user = String(cookie.dropFirst(32))
     if call.request.path == "/events" {
       guard let login: Session = try await loginOfStream(cookie, sessions) else {
