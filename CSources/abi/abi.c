@@ -114,7 +114,7 @@ AT(aloft_target, kind, 8);
 
 SIZE(aloft_lease, 8);
 SIZE(aloft_lease_wait, 8);
-SIZE(aloft_pool_options, 96);
+SIZE(aloft_pool_options, 104);
 AT(aloft_pool_options, size, 8);
 AT(aloft_pool_options, checks_returns, 48);
 AT(aloft_pool_options, kept_per_loop, 68);
@@ -122,6 +122,7 @@ AT(aloft_pool_options, open_ms_max, 72);
 AT(aloft_pool_options, answer_ms_max, 76);
 AT(aloft_pool_options, check_after_idle_ms, 80);
 AT(aloft_pool_options, open_retry_ms, 88);
+AT(aloft_pool_options, lends_per_request, 96);
 SIZE(aloft_pool_callbacks, 40);
 AT(aloft_pool_callbacks, on_open, 8);
 AT(aloft_pool_callbacks, on_drained, 32);

@@ -176,7 +176,11 @@ extension EventLoop {
     completion: @escaping (Result<Value, any Error>) -> Void
   ) throws(AloftError) -> BlockingWork {
     try checkMayRunBlocking()
-    return try start(PendingJob(on: self), within: limit, work, completion: completion)
+    let job = PendingJob(on: self)
+    return try start(job, within: limit, work) { result in
+      guard case .failure = result else { return completion(result) }
+      PendingJob.$failing.withValue(job) { completion(result) }
+    }
   }
 
   /// Runs `work` on a thread that may block, and suspends until it returns. May be called on any
@@ -187,7 +191,7 @@ extension EventLoop {
   public func runBlocking<Value: Sendable>(
     within limit: Duration = .seconds(30), _ work: @escaping @Sendable () throws -> Value
   ) async throws -> Value {
-    let job = PendingJob(on: self, lineage: TaskLineage.current)
+    let job = PendingJob(on: self)
     var handle: BlockingWork?
     defer { if handle == nil { job.end() } }
     return try await reply { reply in

@@ -64,11 +64,12 @@ struct CausedWorkStories {
     }
   }
 
-  /// A pool of one on the second loop.
-  private func startPool() throws -> PoolCoordinator {
+  /// A pool on the second loop.
+  private func startPool(size: Int = 1, lendsPerRequest: Bool = false) throws -> PoolCoordinator {
+    var options = PoolOptions(size: size)
+    options.lendsPerRequest = lendsPerRequest
     let home: PoolCoordinator = try PoolCoordinator(
-      on: scene.loops[1], limits: PoolOptions(size: 1).limits(), slots: 1, share: 0,
-      handler: things)
+      on: scene.loops[1], limits: options.limits(), slots: size, share: 0, handler: things)
     things.home = home
     scene.on(scene.loops[1]) { home.start() }
     return home
@@ -93,6 +94,16 @@ struct CausedWorkStories {
     scene.end()
   }
 
+  @Test("Endless work that a client's opening has begun delays nothing")
+  func endlessSinceOpening() {
+    server.onOpened = { _ in chain(.max) }
+    server.onReceived = { id, _ in chain(3) { answer(id) } }
+    let client: SimPeer = connect(asks: true)
+    #expect((200..<400).contains(shutDown(within: 60_000)))
+    #expect(client.received.count == 8 && report == "cut off nothing")
+    scene.end()
+  }
+
   @Test("Work isn't waited for once its client has gone")
   func clientHasGone() {
     server.onReceived = { id, _ in
@@ -108,7 +119,7 @@ struct CausedWorkStories {
   func leases() throws {
     for limit in stride(from: UInt64(100), through: 2_500, by: 150) {
       let story: Self = try Self()
-      let pool: PoolCoordinator = try story.startPool()
+      let pool: PoolCoordinator = try story.startPool(lendsPerRequest: true)
       story.server.onReceived = { id, _ in
         let borrower = Borrower { lease in
           _ = pool.loop.startTimer(afterMilliseconds: 100) {
@@ -131,9 +142,9 @@ struct CausedWorkStories {
 
   enum LifeLease: CaseIterable { case atOpening, bound, atRequest }
 
-  @Test("A lease for a connection's life isn't reported", arguments: LifeLease.allCases)
+  @Test("A lease for a connection's life costs no time", arguments: LifeLease.allCases)
   func leaseForLife(kind: LifeLease) throws {
-    let pool: PoolCoordinator = try startPool()
+    let pool: PoolCoordinator = try startPool(lendsPerRequest: kind != .atRequest)
     var held: LeaseHandle?
     func borrow(for id: ConnectionID) {
       let borrower = Borrower { lease in
@@ -146,8 +157,45 @@ struct CausedWorkStories {
     server.onReceived = { id, _ in if kind != .atOpening { borrow(for: id) } }
     server.onClosed = { _, _ in _ = held.map { pool.giveBack($0) } }
     _ = connect(asks: true)
-    let waited: Double = shutDown(within: 60_000) - (kind == .atRequest ? 10_000 : 0)
+    let waited: Double = shutDown(within: 60_000)
     #expect(held != nil && (0..<100).contains(waited) && report == "cut off nothing")
+    scene.end()
+  }
+
+  @Test("Nor does it beside a request that waits for another lease")
+  func leaseForLifeBesideWaiter() throws {
+    let pool: PoolCoordinator = try startPool(size: 2)
+    var held: LeaseHandle?
+    server.onReceived = { _, _ in pool.wait(Borrower { held = $0 }, timeout: 0) }
+    server.onClosed = { _, _ in _ = held.map { pool.giveBack($0) } }
+    _ = connect(asks: true)
+    scene.on(scene.loop) {
+      for _ in 0..<3 {
+        let borrower = Borrower { lease in
+          _ = pool.loop.startTimer(afterMilliseconds: 100) { _ = pool.giveBack(lease) }
+        }
+        pool.wait(borrower, timeout: 0)
+      }
+    }
+    #expect(shutDown(within: 60_000) < 400 && held != nil && report == "cut off nothing")
+    scene.end()
+  }
+
+  @Test("An answer that comes too late from an unawaited lease is reported")
+  func unawaitedLease() throws {
+    let pool: PoolCoordinator = try startPool()
+    server.onReceived = { id, _ in
+      let borrower = Borrower { lease in
+        _ = scene.loop.startTimer(afterMilliseconds: 500) {
+          #expect(server.write(id, [1]) == .closed)
+          _ = pool.giveBack(lease)
+        }
+      }
+      pool.wait(borrower, timeout: 0)
+    }
+    let client: SimPeer = connect(asks: true)
+    shutDown(within: 60_000)
+    #expect(client.received.isEmpty && report == "cut off 1 connection")
     scene.end()
   }
 

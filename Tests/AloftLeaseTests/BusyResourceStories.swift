@@ -84,7 +84,7 @@ import Testing
 
   enum Exit: CaseIterable {
     case returned, thrown, ended, dropped, discarded, local, cancelled
-    case taskGroup, asyncLet, unstructured, cancelledUnstructured, callback
+    case taskGroup, asyncLet, unstructured, unstructuredReturned, cancelledUnstructured, callback
   }
 
   /// Begins work, and gives it up once it runs. The time limit may pass before a thread is there.
@@ -138,9 +138,9 @@ import Testing
       let task: Task<Void, any Error> = Task { try await job() }
       try await library.awaitWork()
       task.cancel()
-    case .unstructured:
+    case .unstructured, .unstructuredReturned:
       try await Task { try await overrun(library, handle, on: loop) }.value
-      throw Told(word: "gave up")
+      if exit == .unstructured { throw Told(word: "gave up") }
     case .callback:
       let work: BlockingWork = try loop.runBlocking(
         within: ample, { library.work(handle) }, completion: { _ in })
@@ -156,7 +156,9 @@ import Testing
   func kept(hasCheck: Bool) async throws {
     for exit in Exit.allCases {
       try await Library.with { library, runtime in
-        let pool: Pool<Int> = try library.pool(in: runtime, hasCheck: hasCheck)
+        let pool: Pool<Int> = try library.pool(in: runtime, hasCheck: hasCheck) {
+          $0.awaitsBlockingWork = exit == .unstructured || exit == .unstructuredReturned
+        }
         let loop: EventLoop = runtime.eventLoops[hasCheck ? 0 : 1]
         let borrower: Task<Void, any Error> = Task(executorPreference: loop.executor) {
           try await Self.leave(by: exit, pool, library, loop)
@@ -205,7 +207,64 @@ import Testing
         #expect(library.state.now.inUse == [0])
       }
     }
+
+    @Test("A close doesn't wait for another task's work", arguments: [false, true])
+    func unrelatedAtClose(isTakenBack: Bool) async throws {
+      try await Library.with { library, runtime in
+        let pool: Pool<Int> = try library.pool(in: runtime)
+        let lease: Lease<Int> = try await pool.lease()
+        try await Task.detached {
+          try await Self.overrun(library, 0, on: runtime.eventLoops[0])
+        }.value
+        if isTakenBack {
+          await pool.drain(within: .zero)
+          try await until("it is closed") { library.state.now.closed == [1] }
+          _ = consume lease
+        } else {
+          try lease.discard()
+          try await until("it is closed") { library.state.now.closed == [1] }
+        }
+        #expect(library.state.now.inUse == [0])
+      }
+    }
   #endif
+
+  @Test("A callback's work keeps a lease that ends in its completion", arguments: [false, true])
+  func ofCallback(endsInCompletion: Bool) async throws {
+    try await Library.with { library, runtime in
+      let pool: Pool<Int> = try library.pool(in: runtime)
+      let loop: EventLoop = runtime.eventLoops[0]
+      let held = HeldLease(try await pool.lease())
+      let hasEnded = Guarded(false)
+      try loop.execute {
+        held.work = try? loop.runBlocking(within: ample) {
+          library.work(endsInCompletion ? 1 : 0)
+        } completion: { _ in
+          if endsInCompletion { held.lease = nil }
+        }
+      }
+      try await library.awaitWork()
+      try loop.execute {
+        held.work?.cancel()
+        held.lease = nil
+        hasEnded.with { $0 = true }
+      }
+      try await until("the lease has ended") { hasEnded.now }
+      if endsInCompletion {
+        #expect(try await library.borrowBehindWork(pool) == 1)
+      } else {
+        #expect(try await pool.withLease { $0 } == 1 && library.state.now.inUse == [0])
+      }
+    }
+  }
+
+  private final class HeldLease: @unchecked Sendable {
+    // @unchecked: used on one loop.
+    var lease: Lease<Int>?
+    var work: BlockingWork?
+
+    init(_ lease: consuming Lease<Int>) { self.lease = consume lease }
+  }
 
   enum Revocation: CaseIterable { case leaseMax, borrower, drain }
 
@@ -213,6 +272,7 @@ import Testing
   func revoked(by revocation: Revocation) async throws {
     try await Library.with { library, runtime in
       let pool: Pool<Int> = try library.pool(in: runtime) {
+        $0.awaitsBlockingWork = true
         if revocation == .leaseMax { $0.leaseMax = .milliseconds(200) }
       }
       let loop: EventLoop = runtime.eventLoops[0]

@@ -40,7 +40,7 @@ static void close_resource(aloft_pool *of, uint32_t slot, void *resource, void *
 static void start(uint32_t pool_size) {
   aloft_runtime_options options = {.struct_size = sizeof options, .event_loops = 2};
   aloft_pool_options limits = {.struct_size = sizeof limits, .size = pool_size,
-                               .size_min = pool_size};
+                               .size_min = pool_size, .lends_per_request = 1};
   aloft_pool_callbacks resources = {.struct_size = sizeof resources, .on_open = open_resource,
                                     .on_close = close_resource};
   aloft_pool_statistics counts = {.struct_size = sizeof counts};

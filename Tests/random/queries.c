@@ -168,6 +168,7 @@ static database *database_start(dice *d) {
   base->leases = lane_of(LEASES);
   base->holds = lane_of(HOLDS);
   NEW(aloft_pool_options, limits, .size = 1 + below(d, 4));
+  limits.lends_per_request = aloft_runtime_hold != NULL; // They came with the same release.
   NEW(aloft_pool_callbacks, resources, .on_open = open_resource, .on_close = close_resource);
   uint32_t home = below(d, world.loops);
   MUST(aloft_pool_create(world.runtime, home, &limits, &resources, base, &base->pool));

@@ -58,7 +58,7 @@ def examine(program: Program, builds: list[Build]) -> tuple[set, set[str], list[
         while len(rounds) < ROUNDS and (not rounds or judge.steady(rounds)):
             new, *olds = pool.map(lambda build: run(program, build), builds)
             releases = {build.name: old for build, old in zip(builds[1:], olds, strict=True)}
-            names = {f: known.name(program, f, new, releases) for f in judge.faults(new, releases)}
+            names = {f: known.name(program, f, releases) for f in judge.faults(new, releases)}
             rounds.append({fault for fault, name in names.items() if name is None})
             breaks.update(filter(None, names.values()))
     return judge.steady(rounds), breaks, [new, *olds]

@@ -6,8 +6,8 @@ internal import AloftSystem
 /// stopped waiting for it. The pool neither lends, checks nor closes those. Any thread.
 ///
 /// A job doesn't say which resources it uses, but they were lent when it was submitted. It becomes
-/// a *user* of such a lease when it is abandoned, or when the pool takes the lease back. Only a
-/// lease that ends as sound in an unrelated task is cleared of it.
+/// a *user* of such a lease when it is abandoned, or when the pool takes the lease back. Unless
+/// the pool awaits all jobs, a lease that ends is cleared of those that aren't known as its own.
 final class BusyResources: Sendable {
   /// The resource of a check, which has no lease of its own.
   struct Checked: Sendable {
@@ -40,6 +40,10 @@ final class BusyResources: Sendable {
 
   private static let pools: Locked<[BusyResources]> = .init([])
   private let state: Locked<State> = .init(State())
+  /// The program has said that blocking work uses these resources.
+  private let awaitsAll: Bool
+
+  init(awaitsAll: Bool) { self.awaitsAll = awaitsAll }
 
   /// Those of the pools of a loop's runtime. One runtime's jobs must not hold up another's leases.
   static func all(beside loop: EventLoop) -> [BusyResources] {
@@ -91,18 +95,21 @@ final class BusyResources: Sendable {
 
   // MARK: From the pool
 
-  /// For a lease that the calling task ends as sound: whether its resource may be in use.
+  /// For a lease that the caller ends: whether its resource may be in use.
   func isInUse(afterEndOf lease: LeaseHandle) -> Bool {
-    let task: UInt = CurrentTask.address
-    return state.withLock { state in
-      state.remove(from: lease) { $0.isUnrelated(to: task) }
+    state.withLock { state in
+      if !awaitsAll { state.remove(from: lease) { !$0.isCallers } }
       return state.users[lease] != nil
     }
   }
 
-  /// The pool has taken a lease back, from a holder who may be waiting for any of the jobs.
+  /// The pool has taken a lease back, from a holder who may be waiting for any of the jobs. A
+  /// shutdown waits for them all anyway.
   func revoked(_ lease: LeaseHandle) {
     state.withLock { state in
+      guard awaitsAll || state.home?.isShuttingDown == true else {
+        return state.remove(from: lease) { _ in true }
+      }
       for (job, leases) in state.jobs.values where leases.contains(lease) {
         state.add(job, to: lease)
       }

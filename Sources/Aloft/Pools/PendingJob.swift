@@ -1,3 +1,4 @@
+internal import AloftAtomics
 internal import AloftSystem
 
 /// A blocking job as pools see it, from before its submission until it has run or never will. Any
@@ -9,19 +10,25 @@ final class PendingJob: Sendable {
     var waiters: [@Sendable () -> Void]? = []
   }
 
-  /// The tasks that await or have cancelled it, and their ancestors. Nil if they aren't known.
+  /// The job whose completion the caller is in, if that has been abandoned.
+  @TaskLocal static var failing: PendingJob?
+
+  /// The tasks that have begun or cancelled it, and their ancestors. Nil if they aren't known.
   private let lineage: Locked<[UInt]?>
   private let state: Locked<State> = .init(State())
 
   /// Notes the leases that are out, because it can use no resource but theirs.
-  init(on loop: EventLoop, lineage: [UInt]? = nil) {
-    self.lineage = Locked(lineage)
+  init(on loop: EventLoop) {
+    lineage = Locked(CurrentTask.address == 0 ? [] : TaskLineage.current)
     let pools: [BusyResources] = BusyResources.all(beside: loop).filter { $0.add(self) }
     state.withLock { $0.pools = pools }
   }
 
-  /// Whether it is known to be neither a task's work nor its children's. 0 stands for no task.
-  func isUnrelated(to task: UInt) -> Bool { task != 0 && lineage.value?.contains(task) == false }
+  /// Whether it is the work of the calling task or its children, or the caller is its completion.
+  var isCallers: Bool {
+    let task: UInt = CurrentTask.address
+    return Self.failing === self || task != 0 && lineage.value?.contains(task) != false
+  }
 
   /// Within a cancellation: whoever cancels a task may well have begun it.
   func cancelled() {

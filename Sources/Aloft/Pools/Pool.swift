@@ -31,6 +31,7 @@ internal import AloftUV
 /// **Blocking work**: if a borrower or one of its child tasks abandons ``BlockingWork`` that is
 /// running, its resource is neither lent, checked nor closed until that has ended. After at most
 /// ``PoolOptions/checkMax`` the pool replaces the resource, and still closes it only then.
+/// ``PoolOptions/awaitsBlockingWork`` extends that to jobs whose borrower the pool can't tell.
 ///
 /// **Threads**: all methods may be called from any thread or task, `local` on an event loop.
 /// **Ownership**: a resource belongs to its one borrower until the lease ends. A pool that is
@@ -80,7 +81,9 @@ public final class Pool<Resource: Sendable>: Sendable {
     close: @escaping @Sendable (Resource) async -> Void,
     check: (@Sendable (Resource) async -> Bool)?
   ) throws(PoolError) {
-    opener = PoolOpener(.init(open: openUpstream, close: close, check: check))
+    opener = PoolOpener(
+      .init(open: openUpstream, close: close, check: check),
+      awaitsBlockingWork: options.awaitsBlockingWork)
     store = try PoolStore(on: runtime.group.nextLoop(), options, handler: opener)
     if Resource.self is any PoolResource.Type { store.examineDropped() }
     waitMax = try PoolOptions.nanoseconds(options.waitMax, "waitMax")

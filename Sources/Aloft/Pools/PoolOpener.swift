@@ -27,7 +27,7 @@ final class PoolOpener<Resource: Sendable>: ResourceHandler<Resource>, @unchecke
   }
 
   private let actions: Actions
-  private let busy: BusyResources = .init()
+  private let busy: BusyResources
   /// What the last attempt to open a resource has failed with.
   let lastError = Locked<(any Error)?>(nil)
   /// The last one of each slot.
@@ -35,7 +35,10 @@ final class PoolOpener<Resource: Sendable>: ResourceHandler<Resource>, @unchecke
   private var retriesBegun: Int = 0
   private let retriesEnded: Atomic<Int> = .init(0)
 
-  init(_ actions: Actions) { self.actions = actions }
+  init(_ actions: Actions, awaitsBlockingWork: Bool) {
+    self.actions = actions
+    busy = BusyResources(awaitsAll: awaitsBlockingWork)
+  }
 
   override var hasCheck: Bool { actions.check != nil }
 

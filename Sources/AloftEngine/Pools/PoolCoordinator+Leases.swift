@@ -150,12 +150,16 @@ extension PoolCoordinator {
   /// Any thread: while a slot is busy, the handler is asked about each lease of it that ends.
   package func setBusy(_ slot: Int, _ isBusy: Bool) { recalls.set(slot, .busy, isBusy) }
 
+  /// Any thread: whether the runtime is shutting down, or has ended.
+  package var isShuttingDown: Bool { loop.isShuttingDown }
+
   /// A resource that is still in use is checked, which the handler puts off until it is free.
   @inline(never)
   private func amend(_ ending: LeaseEnding, of lease: LeaseHandle) -> LeaseEnding {
-    guard ending == .sound || ending == .dropped else { return ending }
+    guard ending != .reclaimed else { return ending }
     let own = LeaseHandle(pool: number, slot: lease.slot, generation: lease.generation)
-    return handler.isInUse(afterEndOf: own.rawValue) ? .dropped : ending
+    let isInUse: Bool = handler.isInUse(afterEndOf: own.rawValue)
+    return isInUse && ending == .sound ? .dropped : ending
   }
 
   /// Any thread: the second half of a return.

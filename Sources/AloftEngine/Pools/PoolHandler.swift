@@ -28,7 +28,7 @@ open class PoolHandler: @unchecked Sendable {
   open func abandon(_ slot: Int) -> Bool { false }
   /// Whether a slot may get a call before the last one has ended or passed its time limit.
   open var overlapsCalls: Bool { true }
-  /// Called on the thread that ends a lease as sound, while a slot is busy.
+  /// Called on the thread that ends a lease, while a slot is busy.
   open func isInUse(afterEndOf lease: UInt64) -> Bool { false }
   /// A slot's lease was taken back from its holder.
   open func reclaimed(_ slot: Int) {}

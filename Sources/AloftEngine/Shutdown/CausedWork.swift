@@ -2,7 +2,7 @@ import Synchronization
 
 /// One operation that a client's callback has begun, until the operation's own callback has
 /// returned. What that callback begins is the client's work, too. A shutdown keeps the client open
-/// for it.
+/// for it if a request has begun it. Other work may go on for as long as the client is there.
 ///
 /// Any thread may have it, one at a time. Releasing it ends it.
 package final class CausedWork: @unchecked Sendable {
@@ -11,10 +11,10 @@ package final class CausedWork: @unchecked Sendable {
 
   fileprivate init(_ cause: Cause) {
     self.cause = cause
-    cause.client.unfinished.add(1, ordering: .sequentiallyConsistent)
+    cause.operationBegan()
   }
 
-  deinit { cause?.client.unfinished.subtract(1, ordering: .sequentiallyConsistent) }
+  deinit { cause?.operationEnded() }
 
   /// Any thread: nil unless it is a loop's, in a callback that works for a client.
   package static func begin() -> CausedWork? {
@@ -42,21 +42,33 @@ package final class CausedWork: @unchecked Sendable {
     } else {
       callback()
     }
-    cause?.client.unfinished.subtract(1, ordering: .sequentiallyConsistent)
+    cause?.operationEnded()
   }
 }
 
 /// The client for which a callback works.
 private struct Cause {
   let client: ClientWork
-  /// The client's input began it, and not its opening, a timer or room in its queue.
+  /// The client's input began it, and not its opening or a timer.
   let isRequest: Bool
+
+  func operationBegan() {
+    guard isRequest else { return }
+    client.hasRequested.store(true, ordering: .relaxed)
+    client.unfinished.add(1, ordering: .sequentiallyConsistent)
+  }
+
+  func operationEnded() {
+    if isRequest { client.unfinished.subtract(1, ordering: .sequentiallyConsistent) }
+  }
 }
 
 /// What is known of one client's work on all loops.
 private final class ClientWork: Sendable {
   let id: ConnectionID
   let unfinished: Atomic<Int> = .init(0)
+  /// A request has begun work, which room in the client's queue may continue.
+  let hasRequested: Atomic<Bool> = .init(false)
   let hasSent: Atomic<Bool> = .init(false)
 
   init(_ id: ConnectionID) { self.id = id }
@@ -82,7 +94,9 @@ final class Causes {
 
   /// Work whose write was refused goes on in `writable`.
   func hasUnfinished(_ id: ConnectionID) -> Bool {
-    guard let work: ClientWork = work(of: id) else { return false }
+    guard let work: ClientWork = work(of: id), work.hasRequested.load(ordering: .relaxed) else {
+      return false
+    }
     return unsafe work.unfinished.load(ordering: .sequentiallyConsistent) > 0
       || loop.find(id)?.pointee.flags.contains(.blocked) == true
   }
@@ -108,7 +122,10 @@ final class Causes {
     if let cause: Cause = inheritedCause { return cause }
     let call: LoopCall = loop.activity.call
     guard let id: ConnectionID = call.connection(on: loop.number) else { return nil }
-    if let known: ClientWork = work(of: id) { return Cause(client: known, isRequest: call.isInput) }
+    if let known: ClientWork = work(of: id) {
+      let continues: Bool = call.kind == .writable && known.hasRequested.load(ordering: .relaxed)
+      return Cause(client: known, isRequest: call.isInput || continues)
+    }
     guard unsafe loop.find(id)?.pointee.isClient == true, loop.handler(of: id)?.isProgram == true
     else { return nil }
     let client = ClientWork(id)

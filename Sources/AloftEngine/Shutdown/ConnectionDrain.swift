@@ -74,7 +74,8 @@ final class ConnectionDrain {
 
   /// After its `closed`, in which a program returns the leases that last as long as a connection.
   func connectionEnded(_ id: ConnectionID) {
-    if released.contains(id), leases[id]?.contains(where: \.isLent) == true { count(id) }
+    guard released.contains(id), let held: [RequestLease] = leases[id] else { return }
+    if held.contains(where: { $0.endsWithRequest && $0.isLent }) { count(id) }
   }
 
   /// The leases hold their pools, and those the loop.

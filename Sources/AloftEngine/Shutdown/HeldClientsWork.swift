@@ -1,4 +1,4 @@
-/// The work that a loop's held clients have caused, and the leases of their requests.
+/// The work that a loop's held clients have caused, and the leases that end with their requests.
 final class HeldClientsWork: AcceptedWork {
   private unowned let loop: EventLoop
   /// The leases that were out at the last look, and since when.
@@ -11,7 +11,8 @@ final class HeldClientsWork: AcceptedWork {
   func isAwaited() -> Bool {
     // In this order, because a callback takes its lease before its own work ends.
     if countUnfinished() > 0 { return true }
-    let lent: [UInt64] = loop.shutdown.drain.leasesOfHeld().map(\.lease.rawValue)
+    let lent: [UInt64] = loop.shutdown.drain.leasesOfHeld()
+      .filter(\.endsWithRequest).map(\.lease.rawValue)
     if lent != leases.lent { leases = (lent, loop.nowMs) }
     return !lent.isEmpty && loop.nowMs < leases.sinceMs + LeaseBacklog.stallMsMax
   }

@@ -15,11 +15,14 @@ final class LeaseBacklog: AnsweringWork {
     let leases: UInt64
     /// The leases that are out at that time.
     var lent: [LeaseHandle]?
+    /// Those that aren't waited for.
+    let exempt: Set<LeaseHandle>
     /// How much is still awaited, and since when.
     var progress: (awaited: UInt64, sinceMs: UInt64)?
 
-    init(_ pool: PoolCoordinator) {
+    init(_ pool: PoolCoordinator, exempt: [LeaseHandle] = []) {
       self.pool = pool
+      self.exempt = Set(exempt)
       let statistics: PoolStatistics = pool.statistics()
       leases = statistics.leases + UInt64(statistics.waiting)
     }
@@ -39,7 +42,7 @@ final class LeaseBacklog: AnsweringWork {
         if statistics.waiting > 0, statistics.leases < leases {
           return leases - statistics.leases + UInt64(pool.slots)
         }
-        lent = pool.unboundLeases
+        lent = pool.unboundLeases.filter { !exempt.contains($0) }
       }
       lent?.removeAll { !pool.isLent($0) }
       return UInt64(lent?.count ?? 0)
@@ -52,7 +55,16 @@ final class LeaseBacklog: AnsweringWork {
 
   init(of pools: [PoolCoordinator], on loop: EventLoop) {
     self.loop = loop
-    marks = pools.map(Mark.init)
+    marks = pools.map { Mark($0) }
+  }
+
+  /// The requests that wait in a loop's pools, while clients are open. A lease that is out already
+  /// may end only with its client.
+  init(ofWaitersOn loop: EventLoop) {
+    self.loop = loop
+    marks = loop.homePools.filter { $0.statistics().waiting > 0 }.map {
+      Mark($0, exempt: $0.lendsPerRequest ? [] : $0.unboundLeases)
+    }
   }
 
   func countOwedAnswers() -> UInt64 { marks.reduce(0) { $0 + $1.countAwaited() } }

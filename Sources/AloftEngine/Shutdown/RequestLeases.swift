@@ -50,6 +50,9 @@ struct RequestLease {
 
   var isLent: Bool { pool.isLent(lease) }
 
+  /// Otherwise it may last as long as its client, or longer.
+  var endsWithRequest: Bool { pool.lendsPerRequest }
+
   /// Those of a loop's clients, from the pools of all loops.
   static func all(on loop: EventLoop) -> [RequestLease] {
     let homes: [EventLoop] = loop.siblings.isEmpty ? [loop] : loop.siblings

@@ -8,7 +8,7 @@ struct WorkAccount {
     case arrivals
     /// Accepted connections that have yet to be told of the shutdown, or to be held.
     case undecided
-    /// What the callbacks of held connections have begun.
+    /// What the requests of held connections have begun.
     case causedWork
     /// The program's holds, also those that it takes later.
     case holds
@@ -105,8 +105,7 @@ struct WorkAccount {
     case .blockingResults: loop.blockingJobs.awaitedResults()
     case .supervisors: RunningSupervisors(loop)
     case .leases: LeaseBacklog(of: loop.homePools, on: loop)
-    case .leaseWaiters:
-      LeaseBacklog(of: loop.homePools.filter { $0.statistics().waiting > 0 }, on: loop)
+    case .leaseWaiters: LeaseBacklog(ofWaitersOn: loop)
     case .resources: CountedWork { loop.homePools.count(where: \.hasResourcesToClose) }
     case .node: CountedWork { loop.shutdown.node == nil ? 0 : 1 }
     }
