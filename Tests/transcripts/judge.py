@@ -15,12 +15,16 @@ counts. The new build must be no worse than any release, unless the releases dis
   first that is at least as grave.
 - It may differ from a release in a fact or a cost if it agrees with the other one, or if it avoids
   a harm of the first. So a delay is preferred to wrong or lost data.
+
+A report that counts connections is no fault if both builds lose answers: the release's clean report
+was a wrong result.
 """
 
 import sys
 from typing import NamedTuple
 
 GRAVITY = {"wrong": 3, "lost": 2, "alarm": 1, "fact": 0, "cost": 0}
+CONNECTIONS = ("fact", "the report's connections")
 
 Transcript = dict[tuple[str, str], str | float]
 
@@ -42,7 +46,14 @@ def parse(text: str) -> Transcript:
     return transcript
 
 
+def reports_loss(new: Transcript, old: Transcript) -> bool:
+    is_lost = any(k == "lost" and "answers" in subject for k, subject in new.keys() & old.keys())
+    return is_lost and new.get(CONNECTIONS) == "some"
+
+
 def is_worse(key: tuple[str, str], new: Transcript, old: Transcript) -> bool:
+    if key == CONNECTIONS and reports_loss(new, old):
+        return False
     if key[0] == "fact":
         return new.get(key) != old.get(key)
     if key[0] == "cost":
@@ -104,6 +115,10 @@ def check_the_judge() -> None:
         found = faults(written(new), {str(i): written(old) for i, old in enumerate(olds)})
         if {fault.subject for fault in found} != set(expected):
             sys.exit(f"transcripts: the judge is wrong about {new} against {olds}")
+    some, none, missed = {CONNECTIONS: "some"}, {CONNECTIONS: "none"}, {("lost", "answers"): 1.0}
+    pairs = [(some | missed, none | missed), (none | missed, some | missed), (some, none)]
+    if [is_worse(CONNECTIONS, new, old) for new, old in pairs] != [False, True, True]:
+        sys.exit("transcripts: the judge is wrong about a report of lost answers")
     first, second, third = (
         faults(written(new), {"old": written([one])}) for new in ([lost, two], [two], ["fact f z"])
     )
