@@ -394,6 +394,9 @@ let bench: [Target] = [
   cProgram("floor-uv", in: "Benchmarks/peers/floor-uv", ["CUV"]),
   cProgram("floor-raft", in: "Benchmarks/peers/floor-raft", ["CUV"] + libraft, libraftC),
   cProgram("process-worker", in: "Benchmarks/process-worker"),
+  .executableTarget(
+    name: "login-server", dependencies: ["Aloft", "AloftHTTP", "AloftNode"],
+    path: "Benchmarks/login-server", swiftSettings: tested),
   cModule("CBenchLoad", in: "Benchmarks/load"),
   cModule("CBenchBricks", in: "Benchmarks/bricks", ["CUV"]),
   // Only what runs while time is measured is optimised.
@@ -418,7 +421,8 @@ let bench: [Target] = [
       "BenchCore", "BenchCoreWorkloads", "CAloft", "floor-epoll", "floor-uv", "process-worker",
     ], path: "Benchmarks/aloft-bench/CoreMain", swiftSettings: tested + unoptimised),
   .executableTarget(
-    name: "aloft-bench", dependencies: harness + scenarios + ["CAloft", "process-worker"],
+    name: "aloft-bench",
+    dependencies: harness + scenarios + ["CAloft", "login-server", "process-worker"],
     path: "Benchmarks/aloft-bench/Main", swiftSettings: tested + unoptimised),
 ]
 

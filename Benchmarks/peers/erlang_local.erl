@@ -1,5 +1,5 @@
 %% What Aloft does within a process, done the way Erlang programs do it: messages between processes,
-%% names in a table of ETS, and workers under a supervisor.
+%% names in a table of ETS, and workers under supervisors.
 %%
 %% Says `ready` and answers each line with `did`, then names of figures and their values:
 %%   queue RECEIVERS PRODUCERS MESSAGES N  with N above 1, in lists of up to N messages
@@ -10,6 +10,10 @@
 -module(erlang_local).
 -behaviour(gen_server).
 -export([main/0, start_worker/2, init/1, handle_call/3, handle_cast/2]).
+
+%% A supervisor scans the exits that wait for it at each start of a child, so programs spread many
+%% children over several.
+-define(SUPERVISORS, 100).
 
 main() ->
     %% Reports of thousands of workers that were killed on purpose would be all that is measured.
@@ -33,14 +37,15 @@ order("queue", [Receivers, Producers, Messages, Slice], State) ->
     {queue(Receivers, Producers, Messages, Slice), State};
 order("names", [Count], State) -> names(Count, State);
 order("restarts", [Workers, Killed, Rounds], State) ->
-    {ok, Supervisor} = supervisor:start_link(?MODULE, {supervisor, self()}),
-    [{ok, _} = supervisor:start_child(Supervisor, [Index]) || Index <- lists:seq(1, Workers)],
+    Supervisors = [element(2, supervisor:start_link(?MODULE, {supervisor, self()}))
+                   || _ <- lists:seq(1, ?SUPERVISORS)],
+    Each = max(1, Workers div ?SUPERVISORS),
+    [{ok, _} = supervisor:start_child(
+                 lists:nth((Index - 1) div Each rem ?SUPERVISORS + 1, Supervisors), [Index])
+     || Index <- lists:seq(1, Workers)],
     Pids = started(Workers, #{}),
     Times = restart(Rounds, Workers div Killed, Pids),
-    unlink(Supervisor),
-    Ended = monitor(process, Supervisor),
-    exit(Supervisor, shutdown),
-    receive {'DOWN', Ended, _, _, _} -> ok end,
+    lists:foreach(fun stop/1, Supervisors),
     {[{"recovery_ms", lists:nth(Rounds div 2 + 1, lists:sort(Times)) / 1000000}], State};
 order("lookups", [Count], {_, Table, Names, _} = State) ->
     {Taken, Found} = both(fun(Index) -> look(Table, Names, Index, Count, 0) end),
@@ -127,6 +132,12 @@ init({supervisor, Main}) ->
 init({worker, Main, Index}) ->
     Main ! {started, Index, self()},
     {ok, 0}.
+
+stop(Supervisor) ->
+    unlink(Supervisor),
+    Ended = monitor(process, Supervisor),
+    exit(Supervisor, shutdown),
+    receive {'DOWN', Ended, _, _, _} -> ok end.
 
 start_worker(Main, Index) -> gen_server:start_link(?MODULE, {worker, Main, Index}, []).
 

@@ -18,6 +18,7 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"os"
 	"runtime"
@@ -252,6 +253,25 @@ func calls(messages, burst int) string {
 
 type resource struct{ uses uint64 }
 
+// lease waits with a time limit and a context, as Aloft's does. It has no timer unless it must wait.
+func lease(caller context.Context, free chan *resource) *resource {
+	select {
+	case one := <-free:
+		return one
+	default:
+	}
+	limit := time.NewTimer(time.Minute)
+	defer limit.Stop()
+	select {
+	case one := <-free:
+		return one
+	case <-limit.C:
+		panic("no resource within a minute")
+	case <-caller.Done():
+		panic(caller.Err())
+	}
+}
+
 // Callers that are more than the resources wait, and give up their turn with one in hand.
 func pool(pools, size, callers, cycles, streak int) string {
 	free := make([]chan *resource, pools)
@@ -264,6 +284,7 @@ func pool(pools, size, callers, cycles, streak int) string {
 	each := cycles/callers + 1
 	waits := make([][]int64, callers)
 	isWaiting := callers > 64
+	usedBefore := processorTime()
 	taken := inParallel(callers, func(caller int) {
 		if !isWaiting {
 			at, left := caller%pools, streak
@@ -283,9 +304,11 @@ func pool(pools, size, callers, cycles, streak int) string {
 		}
 		mine := free[caller%pools]
 		own := make([]int64, 0, each)
+		scope, cancel := context.WithCancel(context.Background())
+		defer cancel()
 		for cycle := 0; cycle < each; cycle++ {
 			asked := now()
-			one := <-mine
+			one := lease(scope, mine)
 			own = append(own, now()-asked)
 			one.uses++
 			runtime.Gosched()
@@ -293,7 +316,7 @@ func pool(pools, size, callers, cycles, streak int) string {
 		}
 		waits[caller] = own
 	})
-	uses := 0
+	used, uses := processorTime()-usedBefore, 0
 	for _, channel := range free {
 		for left := size; left > 0; left-- {
 			uses += int((<-channel).uses)
@@ -303,8 +326,8 @@ func pool(pools, size, callers, cycles, streak int) string {
 	for _, own := range waits {
 		all = append(all, own...)
 	}
-	return fmt.Sprintf("cycles_per_s %.0f lost %d%s",
-		perSecond(each*callers, taken), each*callers-uses, percentiles(all))
+	return fmt.Sprintf("cycles_per_s %.0f cpu_ns %.2f lost %d%s", perSecond(each*callers, taken),
+		float64(used)/float64(each*callers), each*callers-uses, percentiles(all))
 }
 
 // 32 bytes.

@@ -27,7 +27,8 @@ final class SessionNodes: SessionServers {
 
   var processes: [Child] { nodes.map(\.child) }
 
-  init(_ plan: EndToEndPlan, _ context: RunContext) throws {
+  /// - Parameter program: one that stands in for `role-node`.
+  init(_ plan: EndToEndPlan, _ context: RunContext, program: String? = nil) throws {
     data = try ScratchDirectory()
     relays = plan.isDistant ? try SlowRelays(context.machine) : nil
     var prefix: [String] = []
@@ -50,7 +51,7 @@ final class SessionNodes: SessionServers {
       let node = try NodeProcess(
         .aloft, index: index, machine: context.machine, data: data.path,
         seed: seed, cpu: context.machine.serverCore,
-        options: options + (index < 4 ? [] : ["--standby"]), prefix: prefix)
+        options: options + (index < 4 ? [] : ["--standby"]), prefix: prefix, program: program)
       nodes.append(node)
       try node.waitUntilReady()
       seed = seed ?? node.address

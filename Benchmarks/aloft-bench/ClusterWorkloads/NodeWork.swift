@@ -66,6 +66,8 @@ final class NodeWork: Sendable {
       return "got \(sink.count) \(sink.disorders) \(sink.ended)"
     case ("calls", 3):
       return try await calls(numbers[0], bytes: numbers[1], outstanding: numbers[2])
+    case ("awaited-calls", 3):
+      return try await awaitedCalls(numbers[0], bytes: numbers[1], tasks: numbers[2])
     case ("transfer", 3):
       return try await calls(
         numbers[0], bytes: numbers[1], outstanding: 1, transferBytes: numbers[2])
@@ -211,11 +213,37 @@ final class NodeWork: Sendable {
       }
       caller.begin(outstanding: outstanding)
     }
-    let taken = made.ended - began
-    let sorted = made.times.sorted()
-    let transfers = large.map { " \($0.count)" } ?? ""
+    return Self.did(made.times, in: made.ended - began) + (large.map { " \($0.count)" } ?? "")
+  }
+
+  /// The same from tasks on the node's loop, each of which awaits one call after the other.
+  private func awaitedCalls(_ count: Int, bytes: Int, tasks: Int) async throws -> String {
+    guard let node = current() else { throw BenchError("no node") }
+    let target = called.withLock { $0 }
+    let began = monotonicNow()
+    let times = try await withThrowingTaskGroup(of: [UInt64].self) { group in
+      for task in 0..<tasks {
+        group.addTask(executorPreference: node.eventLoop.executor) {
+          let body = [UInt8](repeating: UInt8(truncatingIfNeeded: task), count: bytes)
+          var times: [UInt64] = []
+          for _ in 0..<(count + task) / tasks {
+            let asked = monotonicNow()
+            guard try await node.call(target, body, within: .seconds(20)) == body else {
+              throw BenchError("a call got the answer of another")
+            }
+            times.append(monotonicNow() - asked)
+          }
+          return times
+        }
+      }
+      return try await group.reduce(into: []) { $0 += $1 }
+    }
+    return Self.did(times, in: monotonicNow() - began)
+  }
+
+  private static func did(_ times: [UInt64], in taken: UInt64) -> String {
+    let (sorted, count) = (times.sorted(), times.count)
     return "did \(taken) \(sorted[count / 2]) \(sorted[min(count - 1, count * 99 / 100)])"
-      + transfers
   }
 }
 

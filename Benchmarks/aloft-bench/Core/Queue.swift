@@ -50,7 +50,7 @@ struct QueueScenario: Scenario {
       Part(producers: 2, batch: 256, pack: 256), Part(producers: 100, batch: 256, pack: 256),
     ]
     let parts: [Part] = try context.chosen(all) { $0.config(shape($0)) }
-    let peers = PeerProgram.start([.go, .otp, .moodycamel], context)
+    let peers = PeerProgram.start([.go, .otp], context)
     return try measureEach(parts, name: { $0.config(shape($0)) }) { part in
       var shape = shape(part)
       shape.messages = context.size(10_000_000, quick: 1_000_000)
@@ -59,8 +59,7 @@ struct QueueScenario: Scenario {
       let ours = Contender(name: "aloft") { [shape] in
         lines(try waitFor { try await part.run(shape) })
       }
-      // The program for moodycamel's queue doesn't pack.
-      var others = peers.filter { part.pack == 1 || $0.kind != .moodycamel }.map { peer in
+      var others = peers.map { peer in
         // Some tenths of a second of each.
         let messages = shape.messages / (peer.kind == .otp ? 20 : 4) * (part.pack > 1 ? 4 : 1)
         let order: String =

@@ -1,5 +1,5 @@
-/// The parts that run only with `--all`, `--only`, `--parts` or `--quick`, because the report's
-/// first page and summary don't need them. A part is meant if its name has all words of an entry.
+/// The parts that run only with `--all`, `--only`, `--parts` or `--quick`, such as further sizes. A
+/// part is meant if its name has all words of an entry.
 ///
 /// Steps that have no name ask `RunContext.isAbridged` themselves.
 package let extraParts: [String: [String]] = [
@@ -13,11 +13,11 @@ package let extraParts: [String: [String]] = [
     "pack=256 from=tasks",
   ],
   "5-memory": ["one-process"],
-  "7-sessions": ["writers=1", "writers=1000", "stops"],
+  "7-sessions": ["writers=1", "stops"],
   "8-internode": ["bytes=1024", "outstanding=1", "outstanding=1000"],
   "10-echo": ["conns=1", "conns=64 pipeline=16", "conns=1000 pipeline=1", "conns=10000"],
   "11-endtoend": [
-    "kill=follower", "tls", "snapshots", "recovery", "delay", "memory", "recovery-anywhere",
+    "kill=follower", "kill=leader", "tls", "snapshots", "recovery", "cookie", "delay", "memory",
     "loops", "crowd",
   ],
   "13-door": [

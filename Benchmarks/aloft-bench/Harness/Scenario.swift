@@ -80,7 +80,7 @@ package struct RunContext {
   /// The scenario's `extraParts`, if this run leaves them out.
   var omitted: [String]?
 
-  /// Whether this is the default run, which measures little more than its first page shows.
+  /// Whether this is the default run, which leaves out the `extraParts`.
   package var isAbridged: Bool { omitted != nil }
 
   /// All parts, but for the extra ones in an abridged run.

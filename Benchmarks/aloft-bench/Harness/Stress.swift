@@ -24,7 +24,7 @@ package struct Stress<Catalog: ScenarioCatalog>: ParsableCommand {
   var connections: Int?
   @Flag(help: "Every scenario at least ten times smaller: about a minute. None begins after five.")
   var quick = false
-  @Flag(help: "Also runs the parts that the report's first page doesn't need, as --only does.")
+  @Flag(help: "Also runs further sizes, large clusters and more kills, as --only does.")
   var all: Bool = false
   @Option(help: "How often to run each scenario: the report gives median and spread.")
   var runs = 1

@@ -91,7 +91,7 @@ final class StressRun {
   private func tellHeadlines(_ measured: [Figure], isShared: Bool) {
     let report = Report(figures: measured, system: server.rawValue, runs: 1)
     let rows = report.rows
-    for headline in Headline.all {
+    for headline in Summary.keyFigures {
       let entries = headline.entries(rows, system: report.system, isShared: isShared)
       guard !entries.isEmpty else { continue }
       let values = entries.map { "\($0.system.title) \($0.value)" }.joined(separator: ", ")
@@ -105,7 +105,7 @@ final class StressRun {
     return "\n  other programs took \(String(format: "%.0f", others)) % of the processors meanwhile"
       + (others > Self.othersMin ? ": only ratios tell something" : "")
       + "\n  the scenarios took \(String(format: "%.1f", results.elapsed.seconds / 60)) minutes"
-      + (isAbridged ? "; --all also runs the parts that the first page doesn't need" : "")
+      + (isAbridged ? "; --all also runs further sizes, large clusters and more kills" : "")
   }
 }
 

@@ -8,6 +8,13 @@ package func monotonicNow() -> UInt64 {
   return UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
 }
 
+/// The processor time of all threads of this process.
+package func processNanoseconds() -> UInt64 {
+  var time = timespec()
+  clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &time)
+  return UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
+}
+
 /// The processor time of the calling thread.
 @inlinable
 package func threadNanoseconds() -> UInt64 {

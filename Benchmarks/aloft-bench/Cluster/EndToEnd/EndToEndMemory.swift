@@ -12,21 +12,27 @@ struct EndToEndMemory {
 
   let context: RunContext
 
-  /// The straight line through the resident memory with half of the clients, and with all.
+  /// The straight line through the memory with half of the clients, and with all. Resident memory
+  /// counts shared code in each process, and anonymous memory doesn't.
   /// - Parameter half: a plan with half of the clients that the servers have room for.
   func measureLine(_ servers: any SessionServers, half: EndToEndPlan) throws -> [Line] {
     var rigs: [EndToEndRig] = []
-    var bytes: [Double] = []
+    var memory: [ProcFS.Memory] = []
     for _ in 0..<2 {
       rigs.append(try EndToEndRig(half, servers, context))
-      bytes.append(Double(try ProcFS.memory(of: servers.processes.map(\.pid)).resident))
+      memory.append(try ProcFS.memory(of: servers.processes.map(\.pid)))
     }
-    let growth: Double = bytes[1] - bytes[0]
-    return withExtendedLifetime(rigs) {
-      [
-        ("fixed_bytes_per_node", (bytes[0] - growth) / Double(servers.targets.count), "B"),
-        ("bytes_per_further_client", growth / Double(half.clients), "B"),
+    func line(_ name: String, _ bytes: [Int]) -> [Line] {
+      let growth = Double(bytes[1] - bytes[0])
+      return [
+        (
+          "fixed_\(name)_per_node", (Double(bytes[0]) - growth) / Double(servers.targets.count), "B"
+        ),
+        ("\(name)_per_further_client", growth / Double(half.clients), "B"),
       ]
+    }
+    return withExtendedLifetime(rigs) {
+      line("anonymous_bytes", memory.map(\.anonymous)) + line("bytes", memory.map(\.resident))
     }
   }
 

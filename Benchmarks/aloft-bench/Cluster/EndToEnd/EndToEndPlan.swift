@@ -12,6 +12,13 @@ package struct EndToEndPlan: Hashable {
     case embedded, postgres
     /// The database of `ALOFT_BENCH_STORE`, or without that the embedded log.
     case configured
+
+    /// If it isn't, a note says so.
+    func isInstalled(_ context: RunContext) -> Bool {
+      if self != .postgres || (try? PostgresServer(folder: "", port: 0)) != nil { return true }
+      context.progress.noteOnce("without PostgreSQL: `script/bootstrap --with-postgres` adds it")
+      return false
+    }
   }
 
   /// Requests that a client sends at once.
@@ -26,7 +33,7 @@ package struct EndToEndPlan: Hashable {
   private static let loopsMax: Int = 250
 
   let clients: Int
-  package let nodes: Int
+  package var nodes: Int
   /// Processes of clients.
   package let loads: Int
   package private(set) var loops: Int = 1

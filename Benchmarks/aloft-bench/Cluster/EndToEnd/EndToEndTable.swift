@@ -45,14 +45,15 @@ struct EndToEndTable {
 
   /// In an order in which each finds the connections of the one before.
   var parts: [Part] {
-    var parts: [Part] = [("table balancer rates three-nodes await anywhere", measureCosts)]
+    var parts: [Part] = [("table balancer headline rates three-nodes await anywhere", measureCosts)]
     // A snapshot is due after as many writes however few the clients are.
     if !context.quick || context.partWords != nil {
       parts.append(("table snapshots", measureSnapshots))
     }
-    guard !isBrief else { return parts + [("crowd", measureCrowd)] }
+    let logins: Part = ("table balancer logins", measureLogins)
+    guard !isBrief else { return parts + [logins, ("crowd", measureCrowd)] }
     return parts + [
-      ("table recovery", { try measureRecovery(isAnywhere: false) }),
+      ("table recovery", { try measureRecovery(isAnywhere: false) }), logins,
       ("table balancer cookie cookie-callback", measureCookies),
       ("table balancer delay", measureDelay),
       ("table balancer memory", measureMemory),
@@ -101,24 +102,31 @@ struct EndToEndTable {
     }
     let count: Int = isBalancer ? min(clients, Self.fewClients) : clients
     let owners = Row(part: "rates", plan: try basePlan(count))
-    var ours: [Row] = []
+    let headline: [Row] = anywhere(try threeNodes(count, loopsMin: 1)).map {
+      Row(part: "anywhere", plan: $0)
+    }
+    if context.isAbridged || !isWanted("rates", "three-nodes", "await", "anywhere", "balancer") {
+      return try compare(headline, counting: context.isAbridged ? [headline[0]] : []) {
+        [Row(part: "rates", plan: try redis(beside: $0.plan))]
+      }
+    }
+    var ours: [Row] = !isBrief && isWanted("headline", "anywhere", "balancer") ? headline : []
     if isBrief {
       ours += [Row(part: "anywhere", plan: owners.plan.with(\.isAnywhere, true))]
     } else if isWanted("anywhere", "balancer") {
-      let plans: [EndToEndPlan] = [owners.plan, try threeNodes(count, loopsMin: 1)]
-      ours += plans.flatMap(anywhere).map { Row(part: "anywhere", plan: $0) }
+      ours += anywhere(owners.plan).map { Row(part: "anywhere", plan: $0) }
     }
-    if isWanted("await"), !context.isAbridged {
+    if isWanted("await") {
       ours += [Row(part: "await", plan: owners.plan, awaits: true)]
     }
     if isWanted("rates", "await", "anywhere", "balancer") { ours += [owners] }
-    if isWanted("three-nodes"), !isBrief, !context.isAbridged {
+    if isWanted("three-nodes"), !isBrief {
       ours += [Row(part: "three-nodes", plan: try threeNodes(count, loopsMin: 1))]
     }
     func peers(of row: Row) throws -> [Row] {
       if row.awaits { return [] }
       var plans: [EndToEndPlan] = []
-      if !isBrief, isWanted("rates", "three-nodes", "anywhere", "balancer") {
+      if !isBrief, isWanted("rates", "three-nodes", "headline", "anywhere", "balancer") {
         plans += [try redis(beside: row.plan.isAnywhere ? row.plan : owners.plan)]
       }
       if !row.plan.isAnywhere, isWanted("rates", "three-nodes") {
@@ -127,7 +135,7 @@ struct EndToEndTable {
       return plans.map { Row(part: "rates", plan: $0) }
     }
     func isAlike(_ row: Row) -> Bool { row.plan == owners.plan.with(\.isAnywhere, true) }
-    var counted: [Row] = ours.filter { context.isAbridged ? isAlike($0) : $0.plan.isAnywhere }
+    var counted: [Row] = ours.filter(\.plan.isAnywhere)
     if !counted.isEmpty { counted.append(owners) }
     return try compare(ours, counting: counted, with: peers) { row, turns in
       if row.awaits { return ratios(of: row, to: owners, as: "callbacks", turns) }
@@ -137,6 +145,11 @@ struct EndToEndTable {
           turns.ratio("\($0)_ratio_to_owners", "\($0)_per_op", of: row.name, to: owners.name)
         }
     }
+  }
+
+  private func measureLogins() throws -> [Figure] {
+    try rigs.prepare([])
+    return try EndToEndLogins(stores: isBrief ? [.embedded] : stores, context).measure()
   }
 
   private func measureCookies() throws -> [Figure] {
@@ -213,7 +226,8 @@ struct EndToEndTable {
   private func measureRecovery(isAnywhere: Bool) throws -> [Figure] {
     let plans = try prepareStores()
     let ours: [EndToEndPlan] = plans.ours.map { $0.with(\.isAnywhere, isAnywhere) }
-    let peers: [EndToEndPlan] = [plans.redis, plans.redis.with(\.system, .floor)]
+    let floor: [EndToEndPlan] = context.isAbridged ? [] : [plans.redis.with(\.system, .floor)]
+    let peers: [EndToEndPlan] = [plans.redis] + floor
     let part: String = "recovery\(isAnywhere ? "-anywhere" : "") killed=leader"
     let title: String = "\(EndToEndScenario.id) \(part)"
     context.progress.step(title)
@@ -352,8 +366,9 @@ struct EndToEndTable {
         }
       }
     }
-    let rounds: Int = context.size(rows.count > 4 && !isBalancer ? 7 : 5, quick: 1)
-    var turns = try Turns(title, context, rounds: rounds, ours: ours.count, contenders)
+    let rounds: Int = context.size(isBalancer ? 5 : 7, quick: 1)
+    var turns = try Turns(
+      title, context, rounds: rounds, ours: ours.count, isHeadline: context.isAbridged, contenders)
     for row in repeatElement(counted, count: min(rounds, 3)).joined() {
       context.progress.detail("counting, \(row.name)")
       turns.add(try rigs.use(row.plan) { try $0.countedTurn(duration) }, of: row.name)
@@ -368,8 +383,6 @@ struct EndToEndTable {
   }
 
   private func figures(_ config: String, _ lines: [Line], system: String = "aloft") -> [Figure] {
-    lines.map {
-      EndToEndScenario().figure(context, system: system, config: config, $0.name, $0.value, $0.unit)
-    }
+    EndToEndScenario.figures(config, lines, system: system, context)
   }
 }

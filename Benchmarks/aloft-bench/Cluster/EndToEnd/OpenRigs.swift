@@ -38,10 +38,7 @@ final class OpenRigs {
 
   /// Servers without clients, which the caller keeps; nil if they aren't installed.
   func startServers(_ plan: EndToEndPlan) throws -> (any SessionServers)? {
-    if plan.store == .postgres, (try? PostgresServer(folder: "", port: 0)) == nil {
-      context.progress.noteOnce("without PostgreSQL: `script/bootstrap --with-postgres` adds it")
-      return nil
-    }
+    guard plan.store.isInstalled(context) else { return nil }
     context.progress.detail("connecting to \(plan.system.rawValue)")
     switch plan.system {
     case .aloft: return try SessionNodes(plan, context)

@@ -11,7 +11,6 @@ final class DoorServer {
     case nginx
     case floorOpenSSL = "floor-openssl"
     case swiftNIO = "swift-nio"
-    case hummingbird
   }
 
   /// The files of the servers: a certificate that all of them show, and nginx's configuration.
@@ -61,7 +60,6 @@ final class DoorServer {
     case .floorOpenSSL:
       (program, arguments) = ("\(built)/tls-echo", [files.certificate, files.key])
     case .swiftNIO: (program, arguments) = (ServerKind.swiftNIO.path(on: machine), ["--websocket"])
-    case .hummingbird: (program, arguments) = (Self.hummingbird(machine), [])
     case .nginx:
       let free = try LoopbackPort.free()
       (program, arguments) = (Self.nginx, try Self.nginxArguments(free, files))
@@ -86,7 +84,6 @@ final class DoorServer {
       switch kind {
       case .nginx: nginx
       case .swiftNIO: ServerKind.swiftNIO.path(on: context.machine)
-      case .hummingbird: hummingbird(context.machine)
       case .floorOpenSSL, .aloft: context.machine.peers + "/tls-echo"
       }
     guard FileManager.default.isExecutableFile(atPath: program) else {
@@ -104,12 +101,6 @@ final class DoorServer {
   }
 
   private static let nginx = "/usr/sbin/nginx"
-
-  /// Built with the SwiftNIO server, whose package it shares.
-  private static func hummingbird(_ machine: Machine) -> String {
-    URL(fileURLWithPath: ServerKind.swiftNIO.path(on: machine)).deletingLastPathComponent()
-      .appendingPathComponent("hummingbird-hello").path
-  }
 
   /// One process that ends with the bench, and writes no file.
   private static func nginxArguments(_ port: UInt16, _ files: Files) throws -> [String] {

@@ -18,6 +18,8 @@ package struct DoorScenario: Scenario {
     var connections: Int
     /// Of a message, or the depth of a pipeline.
     var size = 64
+    /// Aloft's twin of the service without tasks, which takes turns too.
+    var handler: RoleDoor.Service?
 
     var config: String {
       let unit = order == "pipeline" ? "depth" : "bytes"
@@ -26,17 +28,17 @@ package struct DoorScenario: Scenario {
   }
 
   private static let parts = [
+    Part(name: "http", service: .http, peers: [.nginx], order: "http", connections: 64),
+    Part(name: "http-tasks", service: .httpTasks, peers: [.nginx], order: "http", connections: 64),
     Part(
-      name: "http", service: .http, peers: [.nginx, .hummingbird], order: "http", connections: 64),
-    Part(
-      name: "http-tasks", service: .httpTasks, peers: [.nginx, .hummingbird], order: "http",
-      connections: 64),
-    Part(
-      name: "http-pipeline", service: .http, peers: [.nginx, .hummingbird], order: "pipeline",
-      connections: 64, size: 16),
+      name: "http-pipeline", service: .http, peers: [.nginx], order: "pipeline", connections: 64,
+      size: 16),
     Part(
       name: "websocket", service: .webSocket, peers: [.swiftNIO], order: "websocket",
       connections: 64),
+    Part(
+      name: "websocket-tasks", service: .webSocketTasks, peers: [.swiftNIO], order: "websocket",
+      connections: 64, handler: .webSocket),
     Part(name: "tls", service: .tls, peers: [.floorOpenSSL], order: "tls", connections: 64),
     Part(
       name: "tls", service: .tls, peers: [.floorOpenSSL], order: "tls", connections: 64,
@@ -73,10 +75,15 @@ package struct DoorScenario: Scenario {
     let peers = part.peers.compactMap {
       DoorServer.peer($0, part.service, files, context, prepare: open)
     }
-    let servers = [ours] + peers
-    defer { servers.forEach { $0.stop() } }
+    var servers = ([ours] + peers).map { (name: $0.kind.rawValue, server: $0) }
+    defer { servers.forEach { $0.server.stop() } }
     try open(ours)
-    return try inTurn(servers.map { ($0.kind.rawValue, $0) }, part.config, context)
+    if let service = part.handler {
+      let handler = try DoorServer(.aloft, service, files, context.machine)
+      servers.append(("handler", handler))
+      try open(handler)
+    }
+    return try inTurn(servers, part.config, context)
   }
 
   /// Two loops beside one. The pipelines are deep, so that the load takes little of the cores,

@@ -40,6 +40,12 @@ package struct EndToEndScenario: Scenario {
     }
   }
 
+  static func figures(
+    _ config: String, _ lines: [Line], system: String = "aloft", _ context: RunContext
+  ) -> [Figure] {
+    lines.map { Self().figure(context, system: system, config: config, $0.name, $0.value, $0.unit) }
+  }
+
   private func measure(_ shape: EndToEndShape, _ clients: Int, _ context: RunContext) throws
     -> [Figure]
   {

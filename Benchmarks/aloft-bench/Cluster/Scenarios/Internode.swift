@@ -25,46 +25,69 @@ package struct InternodeScenario: Scenario {
   }
 
   package func run(_ context: RunContext) throws -> [Figure] {
-    let kinds = NodeKind.allCases.filter { kind in
-      let isThere = kind.isInstalled(on: context.machine)
-      if !isThere {
-        context.progress.noteOnce(
-          "without \(kind.rawValue): `script/stress --with-peers` adds it")
-      }
-      return isThere
-    }
-    var groups: [NodeGroup] = []
-    for kind in kinds {
-      do {
-        groups.append(try NodeGroup(kind, context))
-      } catch  where kind != .aloft {
-        context.progress.note("\(Self.id) without \(kind.rawValue): \(error)")
-      }
-    }
+    // ZeroMQ and Erlang have threads for their sockets, which want a core of their own.
+    var free = context
+    free.machine.pins = false
+    return try compare(free) + transfer(NodeGroup(.aloft, context), context)
+  }
+
+  private func compare(_ context: RunContext) throws -> [Figure] {
+    let files = try DoorServer.Files(context.machine)
+    let plain = try NodeGroup(.aloft, context)
+    let encrypted = try NodeGroup(
+      .aloft, context,
+      options: ["--certificate", files.certificate, "--certificate-key", files.key])
+    let peers: [NodeGroup] = [NodeKind.zeromq, .otp].compactMap { startPeer($0, context) }
     let shapes =
       [64, 1_024].map { Shape.flood(bytes: $0) }
       + [1, 64, 1_000].map { Shape.calls(outstanding: $0) }
-    let figures = try measureEach(context.included(shapes, name: \.config), name: \.config) {
-      shape in
+    return try measureEach(context.included(shapes, name: \.config), name: \.config) { shape in
       context.progress.step("\(Self.id) \(shape.config)")
-      let contenders = groups.map { group in
-        Contender(name: group.kind.rawValue) {
+      func contender(_ name: String, _ group: NodeGroup, awaits: Bool = false) -> Contender {
+        Contender(name: name) {
           switch shape {
           case .flood(let bytes): try group.flood(bytes: bytes, context)
-          case .calls(let outstanding): try group.calls(outstanding: outstanding, context)
+          case .calls(let count): try group.calls(outstanding: count, awaits: awaits, context)
           }
         }
       }
-      return try Turns.figures(
-        self, context, config: shape.config, rounds: context.rounds(of: contenders.count),
-        contenders)
+      // Each of ours is named by its config.
+      var ours = [contender(shape.config, plain), contender(shape.config + " tls", encrypted)]
+      if case .calls = shape { ours += [contender(shape.config + " await", plain, awaits: true)] }
+      let turns = try Turns(
+        "\(Self.id) \(shape.config)", context, rounds: context.rounds(of: 1 + peers.count),
+        ours: ours.count, isHeadline: true, ours + peers.map { contender($0.kind.rawValue, $0) })
+      return ours.flatMap { figures($0.name, turns, peers: peers.map(\.kind.rawValue), context) }
     }
-    return try figures + transfer(groups[0].nodes[0], context)
+  }
+
+  private func startPeer(_ kind: NodeKind, _ context: RunContext) -> NodeGroup? {
+    guard kind.isInstalled(on: context.machine) else {
+      context.progress.noteOnce("without \(kind.rawValue): `script/stress --with-peers` adds it")
+      return nil
+    }
+    do {
+      return try NodeGroup(kind, context)
+    } catch {
+      context.progress.note("\(Self.id) without \(kind.rawValue): \(error)")
+      return nil
+    }
+  }
+
+  private func figures(
+    _ config: String, _ turns: Turns, peers: [String], _ context: RunContext
+  ) -> [Figure] {
+    let ours: [Line] = turns.lines(of: config) + turns.ratios(of: config, to: peers)
+    return ([("aloft", ours)] + peers.map { ($0, turns.lines(of: $0)) }).flatMap { system, lines in
+      lines.map { figure(context, system: system, config: config, $0.name, $0.value, $0.unit) }
+    }
   }
 
   /// Small calls, one at a time, while nothing else goes on and while messages of 10 MB go to the
   /// same node, one after the other.
-  private func transfer(_ node: NodeProcess, _ context: RunContext) throws -> [Figure] {
+  private func transfer(_ group: NodeGroup, _ context: RunContext) throws -> [Figure] {
+    defer { withExtendedLifetime(group) {} }
+    let node = group.nodes[0]
     let config = "call outstanding=1 bytes=64 transfer=10MB processes=2"
     context.progress.step("\(Self.id) \(config)")
     let count = context.size(5_000, quick: 500)
@@ -100,15 +123,15 @@ private final class NodeGroup {
   private let data: ScratchDirectory
   private(set) var nodes: [NodeProcess] = []
 
-  init(_ kind: NodeKind, _ context: RunContext) throws {
+  init(_ kind: NodeKind, _ context: RunContext, options: [String] = []) throws {
     self.kind = kind
     data = try ScratchDirectory()
     let machine = context.machine
     for index in 0..<4 {
-      // The sender has a core, the receivers share the other.
+      // Where processes keep to cores, the sender has one, and the receivers share the other.
       let node = try NodeProcess(
         kind, index: index, machine: machine, data: data.path, seed: nodes.first?.address,
-        cpu: index == 0 ? machine.serverCore : machine.loadCore)
+        cpu: index == 0 ? machine.serverCore : machine.loadCore, options: options)
       nodes.append(node)
       try node.waitUntilReady()
     }
@@ -118,11 +141,17 @@ private final class NodeGroup {
 
   deinit { for node in nodes { node.child.stop() } }
 
+  /// Of all four nodes.
+  private func processorNanoseconds() throws -> Double {
+    try nodes.reduce(0) { try $0 + ProcFS.scheduling(of: $1.child.pid).running }
+  }
+
   func flood(bytes: Int, _ context: RunContext) throws -> [Line] {
     // Less than a second of each.
     let whole = kind == .otp ? 100_000 : bytes == 64 ? 1_000_000 : 200_000
     let count = context.size(whole, quick: whole / 20)
     for node in nodes.dropFirst() { _ = try node.order("expect \(count)", "ok") }
+    let usedBefore = try processorNanoseconds()
     let sent = try nodes[0].order("flood \(count) \(bytes)", "sent")
     guard let began = UInt64(sent[1]) else { throw BenchError("no time in \(sent)") }
     var (got, disorders, ended) = (0, 0, began)
@@ -137,20 +166,24 @@ private final class NodeGroup {
     return [
       ("msgs_per_s", Double(got) / seconds, "1/s"), ("lost", Double(3 * count - got), "1"),
       ("out_of_order", Double(disorders), "1"),
+      ("cpu_ns", try (processorNanoseconds() - usedBefore) / Double(3 * count), "ns"),
     ]
   }
 
-  func calls(outstanding: Int, _ context: RunContext) throws -> [Line] {
+  func calls(outstanding: Int, awaits: Bool, _ context: RunContext) throws -> [Line] {
     let whole =
       outstanding == 1 ? 4_000 : kind == .otp ? 10_000 : outstanding == 64 ? 150_000 : 500_000
     let count = context.size(whole, quick: whole / 10)
-    let words = try nodes[0].order("calls \(count) 64 \(outstanding)", "did")
+    let order = "\(awaits ? "awaited-calls" : "calls") \(count) 64 \(outstanding)"
+    let usedBefore = try processorNanoseconds()
+    let words = try nodes[0].order(order, "did")
     let numbers = words.dropFirst().compactMap { Double($0) }
     guard numbers.count == 3 else { throw BenchError("\(nodes[0].child.name) did \(words)") }
     return [
       ("calls_per_s", Double(count) / (numbers[0] / 1e9), "1/s"),
       ("p50_us", numbers[1] / 1e3, "us"),
       ("p99_us", numbers[2] / 1e3, "us"),
+      ("cpu_ns", try (processorNanoseconds() - usedBefore) / Double(count), "ns"),
     ]
   }
 }

@@ -80,7 +80,7 @@ package struct SessionsScenario: Scenario {
     let config = "nodes=4 writers=\(writers) bytes=\(Self.bytes) processes=4 replicated closed-loop"
     context.progress.step("\(Self.id) \(config)")
     let cluster = try SessionCluster(context)
-    let rounds = others.isEmpty ? 1 : context.size(3, quick: 1)
+    let rounds = others.isEmpty ? 1 : context.size(7, quick: 1)
     var written: [SessionCluster.Written] = []
     var contenders = [
       Contender(name: "aloft") {
@@ -93,8 +93,8 @@ package struct SessionsScenario: Scenario {
       }
     ]
     for other in others {
-      // Some seconds: they make fewer.
-      let share = other.kind == .etcd ? 20 : 5
+      // Some seconds: etcd makes fewer.
+      let share = other.kind == .etcd ? 20 : 1
       contenders.append(
         Contender(name: other.kind.rawValue) {
           try other.create(
@@ -102,7 +102,7 @@ package struct SessionsScenario: Scenario {
         })
     }
     let inTurn = try Turns.figures(
-      self, context, config: config, rounds: rounds, contenders)
+      self, context, config: config, rounds: rounds, isHeadline: true, contenders)
     let creates = SessionCluster.Written(
       perSecond: Quantiles.median(written.map(\.perSecond)), p50: 0, p99: 0,
       failures: written.reduce(0) { $0 + $1.failures },

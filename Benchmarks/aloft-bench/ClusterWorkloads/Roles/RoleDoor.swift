@@ -20,7 +20,9 @@ package struct RoleDoor: ParsableCommand {
     /// Answers from a task for each request.
     case httpTasks = "http-tasks"
     case webSocket = "websocket"
-    /// The same, with all sockets in one group.
+    /// Echoes from a task for each socket.
+    case webSocketTasks = "websocket-tasks"
+    /// As `webSocket`, with all sockets in one group.
     case webSocketGroup = "websocket-group"
     case tls
   }
@@ -49,6 +51,12 @@ package struct RoleDoor: ParsableCommand {
       case .http: HTTPServer(handler: HelloHandler())
       case .httpTasks: HTTPServer { _ in .text("hello\n") }
       case .webSocket: HTTPServer(handler: EchoUpgrade(nil))
+      case .webSocketTasks:
+        HTTPServer { _ in
+          .webSocket(.withoutPings) { socket in
+            for await message in socket.messages { try await socket.send(message) }
+          }
+        }
       case .webSocketGroup: HTTPServer(handler: EchoUpgrade(group))
       case .tls: EchoHandler()
       }
@@ -76,19 +84,22 @@ private final class HelloHandler: HTTPHandler {
   func received(_ request: HTTPRequestHead, _ exchange: HTTPExchange) { exchange.respond(hello) }
 }
 
-private final class EchoUpgrade: HTTPHandler {
-  private let echo: EchoSocket
-  private let options = {
+extension WebSocketOptions {
+  /// The load expects no pings. A socket has what it needs for them, as usual.
+  fileprivate static var withoutPings: WebSocketOptions {
     var options = WebSocketOptions()
-    // The load expects no pings. A socket has what it needs for them, as usual.
     options.pingInterval = .seconds(86_400)
     return options
-  }()
+  }
+}
+
+private final class EchoUpgrade: HTTPHandler {
+  private let echo: EchoSocket
 
   init(_ group: Registry.Group?) { echo = EchoSocket(group) }
 
   func received(_ request: HTTPRequestHead, _ exchange: HTTPExchange) {
-    exchange.upgrade(options, handler: echo)
+    exchange.upgrade(.withoutPings, handler: echo)
   }
 }
 

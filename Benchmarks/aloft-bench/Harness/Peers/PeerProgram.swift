@@ -7,12 +7,13 @@ package enum PeerKind: String, CaseIterable {
   case go
   case otp
   case liburcu
-  case moodycamel
   case redis
   case etcd
   case mutex = "floor-mutex"
   /// No peer: Aloft itself, as a C program uses it.
   case aloftC = "aloft-c"
+  /// No peer: the browsers of the part `logins`.
+  case loginLoad = "login-load"
 
   package static let redisServer = "/usr/bin/redis-server"
   package static let etcdServer = "/usr/bin/etcd"
@@ -32,11 +33,11 @@ package enum PeerKind: String, CaseIterable {
         "\(built)/erlang_local.beam"
       )
     case .liburcu: program("urcu-names")
-    case .moodycamel: program("moodycamel-messages")
     case .redis: ("\(built)/redis-writers", [], Self.redisServer)
     case .etcd: ("\(built)/etcd-writers", [], Self.etcdServer)
     case .mutex: program("mutex-pool")
     case .aloftC: program("aloft-c")
+    case .loginLoad: program("login-load")
     }
   }
 }

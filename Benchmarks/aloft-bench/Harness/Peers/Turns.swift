@@ -25,9 +25,11 @@ package struct Turns {
 
   /// The first contender is ours. A peer that fails is left out with a note; ours may not.
   package static func figures<S: Scenario>(
-    _ scenario: S, _ context: RunContext, config: String, rounds: Int, _ contenders: [Contender]
+    _ scenario: S, _ context: RunContext, config: String, rounds: Int, isHeadline: Bool = false,
+    _ contenders: [Contender]
   ) throws -> [Figure] {
-    let turns = try Turns("\(S.id) \(config)", context, rounds: rounds, contenders)
+    let turns = try Turns(
+      "\(S.id) \(config)", context, rounds: rounds, isHeadline: isHeadline, contenders)
     return contenders.flatMap { contender in
       let others = contenders.map(\.name).filter { $0 != contenders[0].name }
       let ratios =
@@ -44,14 +46,16 @@ package struct Turns {
   package init() {}
 
   /// Runs the rounds. The first `ours` contenders may not fail.
+  /// - Parameter isHeadline: whether all rounds run, however long they take.
   package init(
-    _ title: String, _ context: RunContext, rounds: Int, ours: Int = 1, _ contenders: [Contender]
+    _ title: String, _ context: RunContext, rounds: Int, ours: Int = 1, isHeadline: Bool = false,
+    _ contenders: [Contender]
   ) throws {
     let required: [String] = contenders.prefix(ours).map(\.name)
     var racing = contenders
     let end = ContinuousClock.now + Self.moreRoundsWithin
     for round in 0..<rounds {
-      if round >= 3, !context.isChosen, ContinuousClock.now > end { break }
+      if round >= 3, !context.isChosen, !isHeadline, ContinuousClock.now > end { break }
       // Who goes first changes, or the second would always find the warmer machine.
       for place in racing.indices {
         let contender = racing[(place + round) % racing.count]
@@ -120,7 +124,7 @@ package struct Turns {
   static func ratioName(_ figure: String, to peer: String) -> String? {
     let times = [
       "p99_us": "p99", "recovery_ms": "recovery", "formation_ms": "formation",
-      "server_cpu_us": "server_cpu",
+      "server_cpu_us": "server_cpu", "cpu_ns": "cpu", "idle_cpu_ms": "idle_cpu",
     ]
     let name = times[figure] ?? (figure == "detect_p50_ms" ? "detect_p50" : nil)
     return name.map { "\($0)_ratio_to_\(peer.figureName)" }

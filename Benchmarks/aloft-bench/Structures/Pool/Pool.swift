@@ -254,7 +254,7 @@ package struct PoolScenario: Scenario {
     let loops = runtime.eventLoops
     let turns = Self.waitingCycles(context) / callers + 1
     let results = WaitLog(callers: callers, turns: turns)
-    let begin = PoolBench.now()
+    let (begin, usedBefore) = (PoolBench.now(), processNanoseconds())
     try PoolBench.waiting {
       try await withThrowingTaskGroup(of: Void.self) { group in
         for caller in 0..<callers {
@@ -274,7 +274,9 @@ package struct PoolScenario: Scenario {
       }
     }
     let seconds = (PoolBench.now() - begin) / 1e9
+    let used = Double(processNanoseconds() - usedBefore)
     var lines = try account(pools, cycles: callers * turns, seconds: seconds)
+    lines.append(("cpu_ns", used / Double(callers * turns), "ns"))
     var latencies = Latencies()
     for wait in results.all { latencies.add(nanoseconds: wait.length) }
     lines += latencies.figures.map { ($0.name, $0.microseconds, "us") }
