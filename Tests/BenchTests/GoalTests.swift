@@ -4,7 +4,7 @@ import Testing
 import aloft_bench
 
 struct GoalTests {
-  private static let config: String = "anywhere nodes=7 store=embedded"
+  private static let config: String = "anywhere nodes=3 store=embedded"
 
   private static func report(
     _ values: KeyValuePairs<String, Double>, in scenario: String = "11-endtoend"
@@ -22,14 +22,14 @@ struct GoalTests {
   }
 
   private let healthy: Report = report([
-    "ratio_to_redis": 0.816, "ratio_to_redis_q1": 0.8, "ratio_to_redis_q3": 0.9,
+    "ratio_to_redis": 1.056, "ratio_to_redis_q1": 1.02, "ratio_to_redis_q3": 1.2,
     "cpu_ratio_to_owners": 1.26, "ratio_to_owners": 0.85, "lost_acked": 0,
   ])
 
   @Test func eachGoalHasItsDistance() {
     #expect(
       Self.lines(healthy) == [
-        ["ratio_to_redis", "0.82 x", "0.80-0.90", ">= 0.85 x", "4.0% short"],
+        ["ratio_to_redis", "1.06 x", "1.02-1.20", ">= 1.10 x", "4.0% short"],
         ["cpu_ratio_to_owners", "1.26 x", "", "<= 1.20 x", "5.0% over"],
         ["ratio_to_owners", "0.85 x", "", ">= 0.85 x", "reached"],
       ])

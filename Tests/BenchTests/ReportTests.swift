@@ -105,23 +105,6 @@ func aJSONLineReadsBackAsItself(value: Double) throws {
     ])
 }
 
-@Test func theFirstPageSaysWhatWasDoneAndAgainstWhom() throws {
-  func queue(_ system: String, _ name: String, _ value: Double, _ more: String = "") -> Figure {
-    Figure(
-      system: system, scenario: "4-queue", config: "receivers=100 producers=2 on-loops\(more)",
-      figure: name, value: value, unit: name == "msgs_per_s" ? "1/s" : "x", run: 1)
-  }
-  let figures = [
-    queue("aloft", "msgs_per_s", 8e6), queue("go", "msgs_per_s", 2e6),
-    queue("aloft", "ratio_to_go", 4.25), queue("aloft", "msgs_per_s", 1e6, " shared"),
-  ]
-  let report = Report(figures: figures, system: "aloft", runs: 1)
-  let pages = report.headlines(report.rows)
-  #expect(pages.count == 2, "what ran on a shared machine is apart")
-  #expect(pages.first?.lines.map { $0.dropFirst() } == [["8.000 M/s", "Go 2.000 M/s", "4.25 x"]])
-  #expect(pages.last?.lines.map { $0.dropFirst() } == [["1.000 M/s", "", ""]])
-}
-
 @Test(arguments: [false, true]) func aSharedScenarioIsNoNoise(isShared: Bool) {
   let stolen: Figure = figure("stolen_pct", 90, config: isShared ? "conns=64 shared" : "conns=64")
   let report = Report(figures: [stolen], system: "aloft", runs: 1)

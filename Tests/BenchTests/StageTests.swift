@@ -124,6 +124,9 @@ final class StageTests {
       let extra: [String] = extraParts[headline.scenario] ?? []
       #expect(extra.filter(headline.config.hasWords) == [], "\(headline.text)")
     }
+    for required in Requirement.all.map(\.expectation) {
+      #expect(extraParts[required.scenario]?.filter(required.config.hasWords) == [])
+    }
   }
 
   @Test func aDamagedCheckpointIsAnError() throws {

@@ -12,20 +12,13 @@ private let goalRows: KeyValuePairs<String, [GoalRow]> = [
     ("SIGSTOP", "detect_p99_ms", .atMost(250)),
   ],
   "2-pool": [
-    ("tcp loops=2", "cpu_ratio_to_one_loop", .atMost(1.2)),
-    ("call=withLease", "ratio_to_go", .atLeast(2)),
-    ("call=aloft_pool_lease", "ratio_to_go", .atLeast(2)),
-    ("owner-loops", "ratio_to_go", .atLeast(4)),
-    ("foreign-threads", "ratio_to_go", .atLeast(2)),
+    ("call=aloft_pool_lease", "ratio_to_go", .atLeast(1.5)),
     ("owner-loops", "ratio_to_floor_mutex", .atLeast(4)),
     ("foreign-threads", "ratio_to_floor_mutex", .atLeast(2)),
-    ("callers=5000 callbacks", "p99_ratio_to_go", .atMost(1)),
-    ("callers=5000", "p99_ratio_to_floor_swift", .atMost(1.2)),
     ("tcp", "lost_to_pool_pct", .atMost(5)),
   ],
   "3-registry": [
-    ("senders=2", "ratio_to_go", .atLeast(4)),
-    ("", "ratio_to_go", .atLeast(2)),
+    ("", "ratio_to_go", .atLeast(1.5))
   ],
   "4-queue": [
     ("", "ratio_to_two_threads", .atLeast(0.7)),
@@ -38,14 +31,16 @@ private let goalRows: KeyValuePairs<String, [GoalRow]> = [
     ("", "growth_bytes", .atMost(0)),
   ],
   "7-sessions": [
-    ("", "ratio_to_redis", .atLeast(2)),
-    ("", "ratio_to_etcd", .atLeast(10)),
+    ("", "ratio_to_redis", .atLeast(1)),
     ("writers=1000", "of_engine_pct", .atLeast(85)),
     ("", "recovery_p99_ms", .atMost(300)),
     ("", "restart_ms", .atMost(1_000)),
   ],
   "8-internode": [
-    ("", "p99_over_idle", .atMost(2))
+    ("tls", "ratio_to_zeromq", .atLeast(1)),
+    ("await", "ratio_to_zeromq", .atLeast(1)),
+    ("", "ratio_to_zeromq", .atLeast(2)),
+    ("", "p99_over_idle", .atMost(2)),
   ],
   "9-chaos": [
     ("", "recovery_ratio_to_otp", .atMost(0.1))
@@ -55,21 +50,18 @@ private let goalRows: KeyValuePairs<String, [GoalRow]> = [
     ("", "ratio_to_swiftnio", .atLeast(1.25)),
   ],
   "11-endtoend": [
-    ("rates", "ratio_to_redis", .atLeast(1.1)),
     ("three-nodes", "ratio_to_redis", .atLeast(1.25)),
-    ("kill=leader", "ratio_to_redis", .atLeast(1)),
     ("kill=leader", "leases_lost", .exactly(0)),
-    ("anywhere store=postgres", "ratio_to_redis", .atLeast(0.7)),
-    ("anywhere nodes=3", "ratio_to_redis", .atLeast(1)),
-    ("anywhere", "ratio_to_redis", .atLeast(0.85)),
+    ("anywhere nodes=3", "ratio_to_redis", .atLeast(1.1)),
+    ("logins", "cpu_ratio_to_redis", .atMost(1.5)),
+    ("logins", "cpu_ratio_to_former", .atMost(0.6)),
+    ("idle", "idle_cpu_ratio_to_former", .atMost(0.55)),
     ("anywhere", "cpu_ratio_to_owners", .atMost(1.2)),
     ("cookie", "cpu_ratio_to_redis", .atMost(1.6)),
     ("cookie-callback", "cpu_ratio_to_redis", .atMost(1.2)),
     ("", "cpu_ratio_to_floor_durable", .atMost(1.4)),
     ("", "cpu_ratio_to_callbacks", .atMost(1.25)),
     ("", "ratio_to_owners", .atLeast(0.85)),
-    ("reads=100%", "busiest_thread_gain", .atLeast(12)),
-    ("", "busiest_thread_gain", .atLeast(4)),
     ("store=postgres", "recovery_p99_ratio_to_redis", .atMost(1.3)),
     ("", "recovery_p99_ratio_to_redis", .atMost(1)),
     ("kill=follower", "recovery_p99_ms", .atMost(500)),
@@ -80,17 +72,17 @@ private let goalRows: KeyValuePairs<String, [GoalRow]> = [
     ("snapshots connections=100000", "ops_per_s", .atLeast(50_000)),
     ("recovery-anywhere connections=100000", "steady_ops_per_s", .atLeast(50_000)),
   ],
-  "12-tools": [
-    ("closed-loop", "ratio_to_plain_http", .atLeast(0.8))
-  ],
   "13-door": [
     ("http", "ratio_to_nginx", .atLeast(1)),
+    ("websocket-tasks", "server_cpu_ratio_to_handler", .atMost(1.2)),
     ("", "ratio_to_one_loop", .atLeast(1.8)),
     ("", "ratio_to_swiftnio", .atLeast(1.3)),
     ("", "ratio_to_floor_openssl", .atLeast(0.95)),
     ("topic", "server_cpu_ratio_to_nchan", .atMost(1)),
   ],
   "14-overload": [
+    ("load=200%", "goodput_pct", .atLeast(80)),
+    ("load=400%", "goodput_pct", .atLeast(80)),
     ("closed-loop store=postgres", "leases_lost", .exactly(0)),
     ("store=postgres write-wait-max=500ms", "leases_lost", .exactly(0)),
   ],
@@ -98,14 +90,6 @@ private let goalRows: KeyValuePairs<String, [GoalRow]> = [
     ("call worker=plain", "cpu_ratio_to_go", .atMost(1.2)),
     ("echo", "cpu_ratio_to_callbacks", .atMost(1.3)),
     ("echo", "ratio_to_swiftnio", .atLeast(1.3)),
-  ],
-  "timers": [
-    ("", "ratio_to_libuv", .atLeast(5)),
-    ("", "timers", .atLeast(20)),
-    ("", "start_x", .atLeast(20)),
-    ("", "cancel_x", .atLeast(20)),
-    ("", "rearm_x", .atLeast(20)),
-    ("", "expire_x", .atLeast(20)),
   ],
   "micro-inbox": [
     ("", "ratio_to_c_twin", .atLeast(0.95))

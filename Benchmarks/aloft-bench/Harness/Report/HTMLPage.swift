@@ -40,7 +40,7 @@ package struct HTMLPage {
       </style>
       <h1>Aloft: the stress test</h1>
       <pre>\(Self.escaped(heading))</pre>
-      \(Self.firstPage(report.headlines(rows)))
+      \(Self.firstPage(report.firstPage(rows)))
       <pre>\(Self.escaped(report.verdict(rows)))</pre>
       \(Self.goals(GoalTable(rows, system: report.system)))
       <nav>\(links.joined(separator: "\n"))</nav>
@@ -95,13 +95,13 @@ package struct HTMLPage {
     return "<h2>\(GoalTable.title)</h2>\n<p>\(tally)</p>\n" + sections.joined()
   }
 
-  private static func firstPage(_ tables: [(title: String, lines: [[String]])]) -> String {
+  private static func firstPage(_ tables: [Report.Table]) -> String {
     tables.map { table in
       let lines = table.lines.map { line in
         "<tr>" + line.map { "<td>\(escaped($0))</td>" }.joined() + "</tr>"
       }
       return "<h2>\(escaped(table.title))</h2>\n<div class=wide><table class=first><tr>"
-        + Report.firstColumns.map { "<th>\(escaped($0))</th>" }.joined() + "</tr>\n"
+        + table.columns.map { "<th>\(escaped($0))</th>" }.joined() + "</tr>\n"
         + lines.joined(separator: "\n") + "</table></div>\n"
     }.joined()
   }

@@ -53,27 +53,41 @@ package struct Report {
     }
   }
 
-  /// The first page, and another of what was measured beside programs that compute.
-  package func headlines(_ rows: [Row]) -> [(title: String, lines: [[String]])] {
-    [false, true].compactMap { isShared in
-      let lines = Headline.all.flatMap {
-        $0.lines($0.entries(rows, system: system, isShared: isShared))
-      }
-      let title = isShared ? "The same while another program computes on each core" : "In short"
-      return lines.isEmpty ? nil : (title, lines)
-    }
+  /// One of the first page's tables.
+  package struct Table {
+    package var title: String
+    var columns: [String]
+    /// As in `padded`.
+    var widths: [Int]
+    package var lines: [[String]]
   }
 
-  static let firstColumns = ["what was done", "Aloft", "beside it, in turn", "Aloft to it"]
+  /// The original test's requirements, its nine scenarios, and those beside programs that compute.
+  package func firstPage(_ rows: [Row]) -> [Table] {
+    let required = Table(
+      title: "The original test's requirements, with 100,000 clients at any node",
+      columns: Requirement.columns, widths: [-37, 12, 10, 12, -6],
+      lines: Requirement.all.compactMap { $0.line(rows, system: system) })
+    let scenarios = [false, true].map { isShared in
+      Table(
+        title: isShared
+          ? "The same while another program computes on each core"
+          : "Its nine scenarios; with a lead above 1, Aloft is ahead",
+        columns: ["what was done", "Aloft", "strongest peer", "lead (quartiles)"],
+        widths: [-37, 12, -20, -1],
+        lines: Headline.all.compactMap {
+          $0.line($0.entries(rows, system: system, isShared: isShared))
+        })
+    }
+    return ([required] + scenarios).filter { !$0.lines.isEmpty }
+  }
 
   package func text(_ listed: [any Scenario.Type]) -> String {
     let rows = rows
     var text = ""
-    for (title, lines) in headlines(rows) {
-      text += "\n\(title)\n"
-      for line in [Self.firstColumns] + lines {
-        text += Self.padded(line, [-58, 12, -24, 11])
-      }
+    for table in firstPage(rows) {
+      text += "\n\(table.title)\n"
+      for line in [table.columns] + table.lines { text += Self.padded(line, table.widths) }
     }
     for (number, scenario) in listed.enumerated() {
       text += "\n[\(number + 1)/\(listed.count)] \(scenario.id)  \(scenario.title)\n"
