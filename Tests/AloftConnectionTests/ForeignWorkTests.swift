@@ -76,6 +76,32 @@ import Testing
     #expect(ended?.code == .closed)
   }
 
+  @Test("A wait that has ended leaves nothing that the next file with its number would notice")
+  func descriptorIsReplaced() async throws {
+    let (first, second) = (Pipe(), Pipe())
+    let number: Int32 = dup(first.ends[0])
+    defer { close(number) }
+    try await Runtime.with { runtime in
+      let loop: EventLoop = runtime.eventLoops[0]
+      for pipe in [first, first, second, first] {
+        try #require(dup2(pipe.ends[0], number) == number)
+        let other: Pipe = pipe === first ? second : first
+        other.fill()
+        let late = await #expect(throws: AloftError.self) {
+          try await loop.ready(descriptor: number, for: .readable, within: .milliseconds(2))
+        }
+        #expect(late?.code == .timedOut)
+        other.take()
+        pipe.fill()
+        for _ in 0..<2 {
+          let events = try await loop.ready(descriptor: number, for: .readable, within: Self.long)
+          #expect(events == .readable)
+        }
+        pipe.take()
+      }
+    }
+  }
+
   @Test func blockingWork() async throws {
     var options = Runtime.Options()
     options.blockingThreadsMax = 1

@@ -48,6 +48,9 @@ package final class DescriptorWatches {
     var events: DescriptorEvents = []
     /// Changes whenever it is armed, so that it gets no event of an earlier descriptor.
     var serial: UInt32 = 0
+    /// Its entry has given its one event. That may stay in the driver's set, where the next watch
+    /// of the descriptor arms it with one system call.
+    var hasFired: Bool = false
 
     init(_ id: ID, _ body: @escaping (ID, DescriptorEvents) -> Void) {
       self.id = id
@@ -107,6 +110,7 @@ package final class DescriptorWatches {
       serial == event.length
         ? DescriptorEvents(rawValue: event.flags) : driver.readiness(of: descriptor))
     if events.isEmpty, serial != event.length { return }
+    if serial == event.length { watch.hasFired = true }
     loop.activity.during(LoopCall(.descriptor, UInt64(event.slot))) { watch.body(watch.id, events) }
     guard owners[descriptor] === watch, watch.serial == serial else { return }
     // This fails for a descriptor that the call has closed, whose watch then rests.
@@ -135,6 +139,7 @@ package final class DescriptorWatches {
     watch.descriptor = descriptor
     watch.events = events
     watch.serial = lastSerial
+    watch.hasFired = false
     owners[descriptor] = watch
     loop.workCame()
   }
@@ -142,7 +147,7 @@ package final class DescriptorWatches {
   private func disarm(_ watch: Watch) {
     guard owners[watch.descriptor] === watch else { return }
     owners[watch.descriptor] = nil
-    if loop.isRunning { driver?.disarm(descriptor: watch.descriptor) }
+    if loop.isRunning, !watch.hasFired { driver?.disarm(descriptor: watch.descriptor) }
   }
 
   private static func error(_ errno: Int32, watching descriptor: Int32) -> AloftError {
