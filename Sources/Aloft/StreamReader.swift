@@ -1,17 +1,17 @@
-internal import AloftAtomics
+public import AloftAtomics
 internal import AloftEngine
 
 /// The task that waits for the next element of a `LoopStream`.
-@safe
-enum StreamReader<Element: Sendable> {
+@safe @usableFromInline
+package enum StreamReader<Element: Sendable> {
   /// It has asked from another thread, by a job that the loop's end may release.
   case remote(Reply<Element?>)
   /// It has asked on the stream's loop.
   case local(UnsafeContinuation<Element?, any Error>)
 
   /// Must be called once.
-  @inline(__always)
-  func complete(_ result: Result<Element?, any Error>) {
+  @inlinable @inline(__always)
+  package func complete(_ result: Result<Element?, any Error>) {
     switch self {
     case .remote(let reply): reply.complete(result)
     case .local(let task): unsafe task.resume(with: result)
@@ -21,7 +21,8 @@ enum StreamReader<Element: Sendable> {
 
 /// Elements that arrive on one event loop, for one reader at a time. The stream answers its reader
 /// before the loop ends. All requirements but `noteCancellation` are used on the loop.
-protocol LoopStream: AnyObject, Sendable {
+@usableFromInline
+package protocol LoopStream: AnyObject, Sendable {
   associatedtype Element: Sendable
 
   /// Counts the waits, so that a cancellation that comes late doesn't end the next one.
@@ -36,16 +37,23 @@ protocol LoopStream: AnyObject, Sendable {
 
 /// The task can't wait on the loop after all. It has just been cancelled, or it has moved to its
 /// actor's executor.
-private struct NotParked: Error {}
+@usableFromInline
+struct NotParked: Error {
+  @usableFromInline init() {}
+}
+
+extension EventLoop {
+  /// Whether the calling task runs on this loop, and may begin a wait there without a job.
+  @usableFromInline
+  package var mayParkTask: Bool { isCurrent && core.isRunning && !CurrentTask.isCancelled }
+}
 
 extension LoopStream {
   /// Waits for the next element; nil at the end. The loop alone decides whether an element or a
   /// cancellation came first, so a cancelled task takes none.
-  @inline(__always)
-  nonisolated(nonsending) func read(on loop: EventLoop) async throws -> Element? {
-    guard loop.isCurrent, loop.core.isRunning, !CurrentTask.isCancelled else {
-      return try await readByJob(on: loop)
-    }
+  @inlinable @inline(__always)
+  nonisolated(nonsending) package func read(on loop: EventLoop) async throws -> Element? {
+    guard loop.mayParkTask else { return try await readByJob(on: loop) }
     waitCount &+= 1
     let number: UInt32 = waitCount
     do {
@@ -62,14 +70,16 @@ extension LoopStream {
     }
   }
 
-  private func cancelWait(_ number: UInt32, on loop: EventLoop) {
+  @usableFromInline
+  func cancelWait(_ number: UInt32, on loop: EventLoop) {
     noteCancellation()
     loop.core.executeUnrefused { [self] in
       if waitCount == number { withdrawReader()?.complete(.failure(CancellationError())) }
     }
   }
 
-  private func readByJob(on loop: EventLoop) async throws -> Element? {
+  @usableFromInline
+  func readByJob(on loop: EventLoop) async throws -> Element? {
     try await loop.reply { reply in
       self.waitCount &+= 1
       self.wait(.remote(reply))

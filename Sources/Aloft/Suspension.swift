@@ -4,6 +4,7 @@ internal import AloftAtomics
   /// `withUnsafeThrowingContinuation` within `withTaskCancellationHandler`. `park` runs in the
   /// caller's isolation. `onCancel` runs on the cancelling thread, and before `park` if the task is
   /// cancelled already.
+  @usableFromInline
   package func suspend<Value: Sendable>(
     isolation: isolated (any Actor)? = #isolation,
     _ park: (UnsafeContinuation<Value, any Error>) -> Void, onCancel: @Sendable () -> Void
@@ -30,7 +31,7 @@ internal import AloftAtomics
   /// `onCancel` runs on the cancelling thread, and before `park` if the task is cancelled already.
   /// This function is never inlined: the handler must outlive its record, and the record lies on
   /// the task's stack, where no allocation of the caller's may come between its two ends.
-  @inline(never)
+  @usableFromInline @inline(never)
   nonisolated(nonsending) package func suspend<Value: Sendable>(
     _ park: (UnsafeContinuation<Value, any Error>) -> Void, onCancel: @Sendable () -> Void
   ) async throws -> Value {

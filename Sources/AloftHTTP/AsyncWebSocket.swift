@@ -8,6 +8,20 @@ public enum WebSocketMessage: Hashable, Sendable {
   case text(String)
   /// Bytes.
   case binary([UInt8])
+
+  fileprivate var byteCount: Int {
+    switch self {
+    case .text(let text): text.utf8.count
+    case .binary(let bytes): bytes.count
+    }
+  }
+
+  fileprivate func send(to socket: WebSocket) -> Connection.WriteResult {
+    switch self {
+    case .text(let text): socket.send(text)
+    case .binary(let bytes): socket.send(bytes)
+    }
+  }
 }
 
 /// A WebSocket for `async` code.
@@ -34,21 +48,31 @@ public final class AsyncWebSocket: Sendable {
 
   /// Sends a text, suspending while the peer is slow.
   /// - Throws: `HTTPConnectionClosed` when the socket is closed or closing; `CancellationError`.
-  public func send(_ text: String) async throws {
-    try await write(text.utf8.count) { $0.send(text) }
-  }
+  @inlinable @inline(__always)
+  public func send(_ text: String) async throws { try await send(.text(text)) }
 
   /// The same with bytes.
-  public func send(_ bytes: [UInt8]) async throws {
-    try await write(bytes.count) { $0.send(bytes) }
-  }
+  @inlinable @inline(__always)
+  public func send(_ bytes: [UInt8]) async throws { try await send(.binary(bytes)) }
 
   /// The same with a message as it was received.
+  @inlinable @inline(__always)
   public func send(_ message: WebSocketMessage) async throws {
-    switch message {
-    case .text(let text): try await send(text)
-    case .binary(let bytes): try await send(bytes)
+    switch sendIfRoom(message) {
+    case .sent: break
+    case .sentMustPass: await Task.yield()
+    case .mustWait: try await sendWaiting(message)
     }
+  }
+
+  @frozen @usableFromInline
+  enum FirstTry { case sent, sentMustPass, mustWait }
+
+  @usableFromInline
+  func sendIfRoom(_ message: WebSocketMessage) -> FirstTry {
+    let loop: EventLoop = socket.eventLoop
+    guard loop.mayParkTask, message.send(to: socket) == .accepted else { return .mustWait }
+    return loop.isTimeToPass(afterWriting: message.byteCount) ? .sentMustPass : .sent
   }
 
   /// Sends a ping and waits until it's answered.
@@ -72,15 +96,14 @@ public final class AsyncWebSocket: Sendable {
     }
   }
 
-  private func write(
-    _ byteCount: Int, _ body: @escaping @Sendable (WebSocket) -> Connection.WriteResult
-  ) async throws {
+  @usableFromInline
+  func sendWaiting(_ message: WebSocketMessage) async throws {
     let socket = socket
     while true {
       try Task.checkCancellation()
-      switch try await socket.eventLoop.run({ body(socket) }) {
+      switch try await socket.eventLoop.run({ message.send(to: socket) }) {
       case .accepted:
-        if socket.eventLoop.isTimeToPass(afterWriting: byteCount) { await Task.yield() }
+        if socket.eventLoop.isTimeToPass(afterWriting: message.byteCount) { await Task.yield() }
         return
       case .closed: throw HTTPConnectionClosed()
       case .wouldBlock:
@@ -101,18 +124,33 @@ public final class AsyncWebSocket: Sendable {
     public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(inbox: inbox, loop: loop) }
 
     /// Reads message by message.
-    public struct AsyncIterator: AsyncIteratorProtocol {
+    public struct AsyncIterator: AsyncIteratorProtocol, Sendable {
       let inbox: WebSocketInbox
       let loop: EventLoop
 
       /// The next message; nil at the end.
-      public mutating func next() async -> WebSocketMessage? {
+      @inlinable
+      public mutating func next() async -> WebSocketMessage? { await read() }
+
+      /// The same as `next()`, for `for await`.
+      @inlinable @inline(__always)
+      public mutating func next(isolation actor: isolated (any Actor)?) async -> WebSocketMessage? {
+        let iterator: AsyncIterator = self
+        guard actor == nil else { return await iterator.readOffActor() }
+        return await iterator.read()
+      }
+
+      /// Leaves the caller's actor, which a peer that keeps sending would else have to itself.
+      @usableFromInline
+      func readOffActor() async -> WebSocketMessage? { await read() }
+
+      @usableFromInline
+      nonisolated(nonsending) func read() async -> WebSocketMessage? {
+        if loop.mayParkTask, let message: WebSocketMessage = inbox.takeForReader() {
+          return message
+        }
         do {
-          return try await loop.reply { [inbox] in
-            inbox.answer($0)
-          } cancelled: { [inbox] _ in
-            inbox.forgetReader()
-          }
+          return try await inbox.read(on: loop)
         } catch {
           // The socket's end cancels its task, which still gets what arrived before.
           return try? await loop.run { [inbox] in inbox.hasCancelled ? inbox.take() : nil }
@@ -123,7 +161,7 @@ public final class AsyncWebSocket: Sendable {
 }
 
 /// Keeps what arrives until a task reads it.
-final class WebSocketInbox: WebSocketHandler, @unchecked Sendable {
+final class WebSocketInbox: WebSocketHandler, LoopStream, @unchecked Sendable {
   // @unchecked: everything is touched on the socket's event loop alone.
   private var socket: WebSocket?
   private var messages: [WebSocketMessage] = []
@@ -132,7 +170,8 @@ final class WebSocketInbox: WebSocketHandler, @unchecked Sendable {
   private var byteCount = 0
   private var isPaused = false
   private(set) var code: UInt16?
-  private var reader: Reply<WebSocketMessage?>?
+  @safe @exclusivity(unchecked) private var reader: StreamReader<WebSocketMessage>?
+  @safe @exclusivity(unchecked) var waitCount: UInt32 = 0
   private var writers: [Reply<Void>] = []
   /// Pings whose answer is waited for, by their numbers.
   private var pings: [(number: UInt8, reply: Reply<Void>)] = []
@@ -163,10 +202,7 @@ final class WebSocketInbox: WebSocketHandler, @unchecked Sendable {
   }
 
   private func add(_ message: WebSocketMessage, _ bytes: RawSpan) {
-    if let reader {
-      self.reader = nil
-      return reader.complete(.success(message))
-    }
+    if let reader = reader.take() { return reader.complete(.success(message)) }
     messages.append(message)
     byteCount += bytes.byteCount + Self.messageBytes
     guard byteCount > Self.bytesMax, !isPaused else { return }
@@ -190,18 +226,21 @@ final class WebSocketInbox: WebSocketHandler, @unchecked Sendable {
     return message
   }
 
-  func answer(_ reply: Reply<WebSocketMessage?>) {
+  func takeForReader() -> WebSocketMessage? {
     isRead = true
-    if let message = take() {
-      reply.complete(.success(message))
-    } else if code != nil {
-      reply.complete(.success(nil))
-    } else {
-      reader = reply
-    }
+    return take()
   }
 
-  func forgetReader() { reader = nil }
+  func wait(_ reader: StreamReader<WebSocketMessage>) {
+    if let message = takeForReader() { return reader.complete(.success(message)) }
+    guard code == nil else { return reader.complete(.success(nil)) }
+    // A second reader takes the place of the first, which must not wait for ever.
+    exchange(&self.reader, with: reader)?.complete(.success(nil))
+  }
+
+  func withdrawReader() -> StreamReader<WebSocketMessage>? { reader.take() }
+
+  func noteCancellation() {}
 
   func waitForRoom(_ reply: Reply<Void>) {
     if code != nil {
@@ -238,8 +277,7 @@ final class WebSocketInbox: WebSocketHandler, @unchecked Sendable {
   func closed(_ socket: WebSocket, code: UInt16) {
     self.code = code
     self.socket = nil
-    reader?.complete(.success(nil))
-    reader = nil
+    reader.take()?.complete(.success(nil))
     for reply in writers + pings.map(\.reply) {
       reply.complete(.failure(HTTPConnectionClosed()))
     }

@@ -1,43 +1,43 @@
-internal import AloftAtomics
-internal import AloftLinks
+internal import AloftEngine
 
-/// A call that a task waits for, and may cancel. Used on the node's loop only.
+/// A call for which a task waits. The loop alone decides whether its end or its cancellation came
+/// first.
+@safe
 final class AwaitedCall: @unchecked Sendable {
-  // @unchecked: see above.
-  private enum State {
-    case new
-    case begun(Reply<[UInt8]>, CallID?)
-    case over
+  // @unchecked: what changes is used on the node's loop only.
+  private let node: Int
+  private let kind: UInt8
+  private let milliseconds: UInt32
+  private let bytes: [UInt8]
+  @safe @exclusivity(unchecked) private var task: UnsafeContinuation<[UInt8], any Error>?
+  @safe @exclusivity(unchecked) private var ticket: NodeCalls.Ticket?
+  @safe @exclusivity(unchecked) private var isCancelled: Bool = false
+
+  init(to node: Int, kind: UInt8, _ bytes: [UInt8], milliseconds: UInt32) {
+    (self.node, self.kind, self.bytes, self.milliseconds) = (node, kind, bytes, milliseconds)
   }
 
-  private var state = State.new
-
-  /// Returns false when it was cancelled before it began.
-  func begins(_ reply: Reply<[UInt8]>) -> Bool {
-    guard case .new = state else {
-      reply.complete(.failure(CancellationError()))
-      return false
+  func begin(by calls: NodeCalls, for task: UnsafeContinuation<[UInt8], any Error>) {
+    guard !isCancelled else { return unsafe task.resume(throwing: CancellationError()) }
+    unsafe self.task = task
+    let bytes: [UInt8] = bytes
+    let start = unsafe calls.begin(node, kind: kind, bytes.span.bytes, milliseconds: milliseconds) {
+      [self] reply, error in
+      guard let task = unsafe self.task.take() else { return }
+      if let error { return unsafe task.resume(throwing: error) }
+      unsafe task.resume(returning: reply.withUnsafeBytes { unsafe Array($0) })
     }
-    state = .begun(reply, nil)
-    return true
-  }
-
-  func started(_ call: CallID) {
-    if case .begun(let reply, nil) = state { state = .begun(reply, call) }
-  }
-
-  func end() { state = .over }
-
-  /// Cancels it, unless it is over; `body` notifies the other side, and returns whether that was in
-  /// time.
-  func cancel(_ body: (CallID) -> Bool) {
-    switch state {
-    case .new: state = .over
-    case .begun(let reply, let call?):
-      guard body(call) else { return }
-      state = .over
-      reply.complete(.failure(CancellationError()))
-    case .begun, .over: return
+    switch start {
+    case .success(let ticket): self.ticket = ticket
+    // By a job, or a task that tries again at once would keep the loop from making room.
+    case .failure(let error): calls.loop.executeSurely { unsafe task.resume(throwing: error) }
     }
+  }
+
+  /// Notifies the other side, unless the call is over or hasn't begun.
+  func cancel(by calls: NodeCalls) {
+    isCancelled = true
+    guard unsafe task != nil, let ticket, calls.cancel(ticket) else { return }
+    unsafe task.take()?.resume(throwing: CancellationError())
   }
 }

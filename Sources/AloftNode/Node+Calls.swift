@@ -122,37 +122,30 @@ extension Node {
   /// cancelled, the call is cancelled and the other side is notified.
   /// - Parameter limit: how long to wait for the answer, up to 49 days.
   /// - Throws: ``NodeCallError``; ``NodeFailure`` for a longer `limit`; `CancellationError`.
-  public func call(
+  nonisolated(nonsending) public func call(
     _ node: Int, _ bytes: [UInt8], within limit: Duration = .seconds(5)
   ) async throws -> [UInt8] {
     try await call(node, kind: CallKind.application, bytes, within: limit)
   }
 
-  package func call(
+  @inline(__always)
+  nonisolated(nonsending) package func call(
     _ node: Int, kind: UInt8, _ bytes: [UInt8], within limit: Duration
   ) async throws -> [UInt8] {
-    guard limit.shortLimitMilliseconds != nil else {
+    guard let milliseconds: UInt32 = limit.shortLimitMilliseconds else {
       throw NodeFailure("a call's time limit must be at most 49 days, not \(limit)")
     }
-    let awaited = AwaitedCall()
-    let loop = eventLoop.engineLoop
-    return try await withTaskCancellationHandler {
-      try await Reply<[UInt8]>.value(ended: .failure(NodeCallError.noLink)) { reply in
-        loop.executeUnrefused { [self] in
-          guard awaited.begins(reply) else { return }
-          let started = unsafe calls.begin(node, kind: kind, bytes.span.bytes, within: limit) {
-            bytes, error in
-            awaited.end()
-            if let error { return reply.complete(.failure(error)) }
-            reply.complete(.success(unsafe bytes.withUnsafeBytes { unsafe Array($0) }))
-          }
-          if let started { awaited.started(started) }
-        }
-      }.get()
-    } onCancel: {
-      loop.executeUnrefused { [self] in
-        awaited.cancel { call in carried.value?.cancel(call) ?? true }
+    let call = AwaitedCall(to: node, kind: kind, bytes, milliseconds: milliseconds)
+    return unsafe try await suspend { task in
+      // A task that is cancelled already has sent its job, and this one must follow that.
+      if eventLoop.mayParkTask { return unsafe call.begin(by: calls, for: task) }
+      let unrun = Promise<Void>(ended: ()) { unsafe task.resume(throwing: NodeCallError.noLink) }
+      eventLoop.executeUnrefused { [calls] in
+        unrun.withdraw()
+        unsafe call.begin(by: calls, for: task)
       }
+    } onCancel: { [self] in
+      eventLoop.executeUnrefused { [calls] in call.cancel(by: calls) }
     }
   }
 

@@ -17,7 +17,7 @@ final class NodeCalls: CallTaker, @unchecked Sendable {
 
   // References are retained here, and used below without reference counting.
   private var node: ClusterNode?
-  private let loop: AloftEngine.EventLoop
+  let loop: AloftEngine.EventLoop
   private let links: UnsafeMutablePointer<Unmanaged<LinkTable>?>
   private let handler: UnsafeMutablePointer<Handler?>
   private let given = Mutex<Handler?>(nil)
@@ -106,29 +106,37 @@ final class NodeCalls: CallTaker, @unchecked Sendable {
     refused(word, start)
   }
 
-  /// The same with a number for cancelling it. Nil when the call can't be made, which `answer` has
-  /// got already.
+  /// Names a call for `cancel`.
+  struct Ticket {
+    fileprivate let call: CallID
+    fileprivate let word: UInt32
+  }
+
+  /// The same for a call that may be cancelled. `answer` isn't called for one that can't be made.
   func begin(
-    _ number: Int, kind: UInt8, _ bytes: RawSpan, within limit: Duration,
-    _ answer: @escaping Answer
-  ) -> CallID? {
-    guard let node, let number = UInt8(exactly: number), number != 0 else {
-      Self.fail(.noLink, answer)
-      return nil
+    _ number: Int, kind: UInt8, _ bytes: RawSpan, milliseconds: UInt32, _ answer: @escaping Answer
+  ) -> Result<Ticket, NodeCallError> {
+    guard let links = unsafe links.pointee, let number = UInt8(exactly: number), number != 0
+    else { return .failure(.noLink) }
+    let word: UInt32 = place(answer)
+    let start: CallStart = unsafe bytes.withUnsafeBytes { bytes in
+      unsafe links._withUnsafeGuaranteedRef { links in
+        unsafe links.call(
+          to: NodeID(rawValue: number), stream: NodeStream.calls, kind: kind, bytes,
+          timeout: milliseconds, word: word)
+      }
     }
-    if limit != self.limit, !setLimit(limit) {
-      Self.fail(.tooLarge, answer)
-      return nil
-    }
-    let milliseconds = milliseconds
-    let start = unsafe bytes.withUnsafeBytes { bytes in
-      unsafe node.call(
-        NodeID(rawValue: number), kind: kind, bytes, milliseconds: milliseconds
-      ) { Self.complete($0, answer) }
-    }
-    if case .started(let call) = start { return call }
-    Self.refuse(start, answer)
-    return nil
+    if case .started(let call) = start { return .success(Ticket(call: call, word: word)) }
+    _ = take(word)
+    return .failure(Self.refusal(start))
+  }
+
+  /// For a call whose `answer` hasn't been called. Returns false if that is still to come.
+  func cancel(_ ticket: Ticket) -> Bool {
+    guard let node else { return true }
+    guard node.cancel(ticket.call) else { return false }
+    _ = take(ticket.word)
+    return true
   }
 
   /// Returns false for a time that a call can't carry.
@@ -142,15 +150,15 @@ final class NodeCalls: CallTaker, @unchecked Sendable {
 
   @inline(never)
   private func refused(_ word: UInt32, _ start: CallStart) {
-    Self.refuse(start, take(word))
+    Self.fail(Self.refusal(start), take(word))
   }
 
-  private static func refuse(_ start: CallStart, _ answer: Answer) {
+  private static func refusal(_ start: CallStart) -> NodeCallError {
     switch start {
-    case .started: return
-    case .wouldBlock, .tooMany: fail(.busy, answer)
-    case .noLink: fail(.noLink, answer)
-    case .tooLarge: fail(.tooLarge, answer)
+    case .started: preconditionFailure("a call that has begun is taken for refused")
+    case .wouldBlock, .tooMany: .busy
+    case .noLink: .noLink
+    case .tooLarge: .tooLarge
     }
   }
 

@@ -136,6 +136,35 @@ import Testing
     }
   }
 
+  @Test("A reader that is cancelled loses no message, on any thread", arguments: [false, true])
+  func cancelledReader(isOnLoop: Bool) async throws {
+    let count: Int = 300
+    let server = HTTPServer { _ in
+      .webSocket { socket in
+        let executor: (any TaskExecutor)? = isOnLoop ? socket.socket.eventLoop.executor : nil
+        for turn in 0..<count {
+          let reader = Task.detached(executorPreference: executor) {
+            await socket.messages.first { _ in true }
+          }
+          try await socket.send("go")
+          for _ in 0..<turn % 8 { await Task.yield() }
+          reader.cancel()
+          var message: WebSocketMessage? = await reader.value
+          if message == nil { message = await socket.messages.first { _ in true } }
+          try await socket.send(message ?? .text("lost"))
+        }
+      }
+    }
+    try await Place.serving(server) { place in
+      let peer = try await SocketStories.Peer(place)
+      for number in 0..<count {
+        try await peer.send("\(number)")
+        #expect(try await peer.receive() == "go")
+        #expect(try await peer.receive() == "\(number)")
+      }
+    }
+  }
+
   @Test("A client that reads only when it has sent all gets its early refusal")
   func earlyRefusal() async throws {
     let server = HTTPServer { _ in throw HTTPError(.unauthorized, "no token") }

@@ -218,6 +218,39 @@ struct ClusterStories {
     }
   }
 
+  @Test("On the node's loop, a cancelled task's call isn't sent, and a refusal lets the loop run")
+  func callOnLoop() async throws {
+    try await withCluster(["a", "b"], timing: .relaxed) { nodes, _ in
+      let (node, other) = (nodes[0].node, await nodes[1].number)
+      let (asked, givenUp) = (Events(), Events())
+      nodes[1].node.onCall { call, bytes in
+        asked.add(.joined)
+        if bytes.isEmpty { call.onCancelled { givenUp.add(.joined) } } else { call.reply(bytes) }
+      }
+      let loop: any TaskExecutor = node.eventLoop.executor
+      let early = Task(executorPreference: loop) {
+        withUnsafeCurrentTask { $0?.cancel() }
+        return try await node.call(other, [1], within: .seconds(60))
+      }
+      await #expect(throws: CancellationError.self) { try await early.value }
+      let late = Task(executorPreference: loop) {
+        try await node.call(other, [], within: .seconds(600))
+      }
+      try await eventually("it is called") { !asked.all.isEmpty }
+      late.cancel()
+      await #expect(throws: CancellationError.self) { try await late.value }
+      try await eventually("the other side is told") { givenUp.all.count == 1 }
+      try await Task(executorPreference: loop) {
+        let turns = Events()
+        try node.eventLoop.execute { turns.add(.joined) }
+        await #expect(throws: NodeCallError.noLink) { try await node.call(200, [1]) }
+        #expect(turns.all.count == 1)
+        #expect(try await node.call(other, [2], within: .seconds(60)) == [2])
+      }.value
+      #expect(asked.all.count == 2)
+    }
+  }
+
   @Test("A runtime has one node at a time, and another one when that has stopped")
   func again() async throws {
     let data = try DataDirectories()
