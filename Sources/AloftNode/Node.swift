@@ -1,5 +1,6 @@
 public import Aloft
 internal import AloftAtomics
+internal import AloftClientCore
 public import AloftCluster
 internal import AloftEngine
 internal import AloftLog
@@ -86,6 +87,7 @@ public final class Node: Sendable {
   @safe @exclusivity(unchecked) nonisolated(unsafe) private(set) var relay: SessionRelay!
   let calls: NodeCalls
   let channels = NodeChannels()
+  let updates = UpdateTurns()
   private let waiters: Waiters
   private let joining = Waiter()
   /// Tasks that wait until this node has left.

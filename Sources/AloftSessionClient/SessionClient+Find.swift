@@ -32,7 +32,10 @@ extension SessionClient {
   ) async throws -> (session: ClientSession, contents: ClientSession.Contents, isNew: Bool) {
     let opening = try SessionOpening(named: name, state, idleTimeout: idleTimeout, options)
     let session: ClientSession = try await session(named: name)
-    return try await opening.findOrCreate(session, by: session.caller)
+    if let contents = try await opening.open(by: session.caller) {
+      return (session, contents, false)
+    }
+    return (session, try await SessionOpening.contents(ofNew: session), true)
   }
 
   /// The session with this name, without checking that it exists. This doesn't count as use.

@@ -37,6 +37,7 @@ public final class SessionClient: Sendable {
   /// The event loop of its connection.
   public let eventLoop: Aloft.EventLoop
   let options: SessionClientOptions
+  let updates = UpdateTurns()
   private let core: Core
   /// Nil once the state can't change any more.
   private let watchers = Mutex<[Int: AsyncStream<State>.Continuation]?>([:])
@@ -276,7 +277,7 @@ struct ClientRoute: SessionRoute {
   let client: SessionClient
   func execute(_ body: sending @escaping () -> Void) { client.loop.executeUnrefused(body) }
   var access: SessionClientCore? { client.access }
-  var updateScope: UpdateScope { UpdateScope(client) }
+  func enterUpdate(of id: String) -> UpdateTurn { client.updates.enter(.named(Array(id.utf8))) }
 }
 
 extension SessionClient.State {

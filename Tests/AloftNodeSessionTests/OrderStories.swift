@@ -136,6 +136,36 @@ struct OrderStories {
     }
   }
 
+  @Test("Updates that are cancelled while they wait hold up none of those behind them")
+  func cancelledUpdates() async throws {
+    try await withCluster(["a"]) { nodes, _ in
+      var sessions: Sessions = nodes[0].node.sessions
+      // An update that is never woken would go ahead only after half of it.
+      sessions.patience = .seconds(3_600)
+      let session: Session = try await sessions.create(options: .init(durability: .durable))
+      let loop: any TaskExecutor = nodes[0].node.eventLoop.executor
+      for _ in 0..<2 {
+        try await session.put([])
+        let cancelled: [UInt8] = [2, 3, 7, 11]
+        let done: [UInt8] = await Task(executorPreference: loop) {
+          let updates: [Task<Void, any Error>] = (0..<12).map { (number: UInt8) in
+            Task(executorPreference: loop) { try await session.update { $0.append(number) } }
+          }
+          // All have their places now, and the first one waits for the disk.
+          await Task.yield()
+          for number in cancelled { updates[Int(number)].cancel() }
+          var done: [UInt8] = []
+          for (number, update) in zip(UInt8(0)..., updates) {
+            if case .success = await update.result { done.append(number) }
+          }
+          return done
+        }.value
+        #expect(done.filter { !cancelled.contains($0) } == [0, 1, 4, 5, 6, 8, 9, 10])
+        #expect(try await session.read().state == done)
+      }
+    }
+  }
+
   @Test("Calls with callbacks work on another loop, and are answered there")
   func otherLoop() async throws {
     try await withCluster(["a"], eventLoops: 2) { nodes, _ in

@@ -40,7 +40,12 @@ extension ClusterSession {
   public nonisolated(nonsending) func update<Result>(
     key: String, _ body: (inout [UInt8]) throws -> Result
   ) async throws -> (result: Result?, version: UInt64) {
-    try await calls.caller.update(key: IdempotencyKey.hash(ofUpdate: key), body)
+    let hash: UInt64 = try IdempotencyKey.hash(ofUpdate: key)
+    var result: Result?
+    let (version, isRepetition) = try await calls.caller.change(key: hash) {
+      result = try body(&$0)
+    }
+    return (isRepetition ? nil : result, version)
   }
 
   private func write(

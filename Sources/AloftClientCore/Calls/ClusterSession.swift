@@ -17,6 +17,7 @@ public protocol ClusterSession: Sendable, Hashable {
 /// How the functions of a ``ClusterSession`` reach the session.
 public struct SessionCalls: Sendable {
   let caller: any SessionCaller
+  @usableFromInline var changer: any SessionChanger { caller }
 
   package init(_ caller: any SessionCaller) { self.caller = caller }
 }
@@ -36,12 +37,13 @@ extension ClusterSession {
   /// - Throws: ``SessionFailure``, with `conflict` when other writes came first each time until the
   ///   patience was over (``Sessions/patience``, or that of the client's options);
   ///   `CancellationError`; errors of the closure.
-  @discardableResult
+  @discardableResult @inlinable @inline(__always)
   public nonisolated(nonsending) func update<Result>(
     _ body: (inout [UInt8]) throws -> Result
   ) async throws -> (result: Result, version: UInt64) {
-    let (result, version): (Result?, UInt64) = try await caller.update(key: 0, body)
-    guard let result else {
+    var result: Result?
+    let (version, isRepetition) = try await calls.changer.change(key: 0) { result = try body(&$0) }
+    guard let result, !isRepetition else {
       preconditionFailure("an update without a key is taken for a repetition")
     }
     return (result, version)

@@ -33,7 +33,7 @@ package struct OpenOrCreate<ID: Hashable & Sendable> {
       guard outcome.code.isAbsent || outcome.code == .forbidden else {
         return answer(outcome, view, false)
       }
-      create(Contention(patience: .milliseconds(milliseconds)), answer)
+      create(Contention(patienceNs: UInt64(milliseconds) * 1_000_000), answer)
     }
   }
 

@@ -1,6 +1,7 @@
 public import AloftAtomics
 import AloftEngine
 public import AloftSession
+internal import AloftSystem
 
 /// A session as it was read.
 @usableFromInline
@@ -20,10 +21,44 @@ package protocol SessionRoute: Sendable {
   func execute(_ body: sending @escaping () -> Void)
   /// Must be used on the loop; nil after its end.
   var access: Access? { get }
-  var updateScope: UpdateScope { get }
+  /// A place behind the session's other updates by this route.
+  func enterUpdate(of id: Access.ID) -> UpdateTurn
+  // A route may have shorter ways for these than `ask`.
+  /// A linearizable read, unless that would have to wait.
+  func stateNow(_ id: Access.ID) -> (state: [UInt8], version: UInt64)?
+  nonisolated(nonsending) func readState(
+    _ id: Access.ID, milliseconds: UInt32
+  ) async throws -> (state: [UInt8], version: UInt64)
+  nonisolated(nonsending) func write(
+    _ id: Access.ID, _ operation: SessionOperation, expected: UInt64?, key: UInt64,
+    milliseconds: UInt32
+  ) async throws -> SessionOutcome
 }
 
 extension SessionRoute {
+  @usableFromInline
+  package func stateNow(_ id: Access.ID) -> (state: [UInt8], version: UInt64)? { nil }
+
+  @usableFromInline
+  package nonisolated(nonsending) func readState(
+    _ id: Access.ID, milliseconds: UInt32
+  ) async throws -> (state: [UInt8], version: UInt64) {
+    let contents: Contents = try await RoutedCaller(self, id, milliseconds: milliseconds).read()
+    return (contents.state, contents.version)
+  }
+
+  @usableFromInline
+  package nonisolated(nonsending) func write(
+    _ id: Access.ID, _ operation: SessionOperation, expected: UInt64?, key: UInt64,
+    milliseconds: UInt32
+  ) async throws -> SessionOutcome {
+    try await ask { access, promise in
+      access.write(id, operation, expected: expected, key: key, milliseconds: milliseconds) {
+        promise.complete(($0, $0))
+      }
+    }
+  }
+
   /// Runs `body` on the loop, and returns the promise's value; the outcome must be `done`.
   /// Inlinable, so that a read is specialized for its route.
   /// - Throws: ``SessionFailure``.
@@ -70,18 +105,23 @@ extension SessionRoute {
   }
 }
 
+/// The part of a `SessionCaller` that inlined code uses.
+@usableFromInline
+package protocol SessionChanger: Sendable {
+  /// Reads, calls `body` and writes, repeatedly until no other write comes in between. It is a
+  /// repetition if an earlier update had the key, which is 0 for none.
+  nonisolated(nonsending) func change(
+    key: UInt64, _ body: (inout [UInt8]) throws -> Void
+  ) async throws -> (version: UInt64, isRepetition: Bool)
+}
+
 /// The calls of one session, by any route. Each waits for its answer for at most the session's
 /// patience.
-package protocol SessionCaller: Sendable {
+package protocol SessionCaller: SessionChanger {
   @discardableResult
-  func write(
+  nonisolated(nonsending) func write(
     _ operation: SessionOperation, expected: UInt64?, key: UInt64
   ) async throws -> SessionOutcome
-  /// Reads, calls `body` and writes, repeatedly until no other write comes in between. The result
-  /// is nil if an earlier update had the key, which is 0 for none.
-  nonisolated(nonsending) func update<Result>(
-    key: UInt64, _ body: (inout [UInt8]) throws -> Result
-  ) async throws -> (result: Result?, version: UInt64)
   func describe() async throws -> SessionDescription
   func touch() async throws
   /// 0 for none.
@@ -93,7 +133,9 @@ package protocol SessionCaller: Sendable {
 
 extension SessionCaller {
   @discardableResult
-  func write(_ operation: SessionOperation, expected: UInt64?) async throws -> SessionOutcome {
+  nonisolated(nonsending) func write(
+    _ operation: SessionOperation, expected: UInt64?
+  ) async throws -> SessionOutcome {
     try await write(operation, expected: expected, key: 0)
   }
 }
@@ -134,56 +176,54 @@ package struct RoutedCaller<Route: SessionRoute>: SessionCaller {
   }
 
   @discardableResult
-  package func write(
+  package nonisolated(nonsending) func write(
     _ operation: SessionOperation, expected: UInt64? = nil, key: UInt64 = 0
   ) async throws -> SessionOutcome {
-    try await route.ask { [id, milliseconds] access, promise in
-      access.write(id, operation, expected: expected, key: key, milliseconds: milliseconds) {
-        promise.complete(($0, $0))
-      }
-    }
+    try await route.write(id, operation, expected: expected, key: key, milliseconds: milliseconds)
   }
 
-  package nonisolated(nonsending) func update<Result>(
-    key: UInt64, _ body: (inout [UInt8]) throws -> Result
-  ) async throws -> (result: Result?, version: UInt64) {
-    let turn = UpdateTurn(route.updateScope, id)
+  @usableFromInline
+  package nonisolated(nonsending) func change(
+    key: UInt64, _ body: (inout [UInt8]) throws -> Void
+  ) async throws -> (version: UInt64, isRepetition: Bool) {
+    let turn: UpdateTurn = route.enterUpdate(of: id)
     var written: UpdateTurn.Written?
     defer { turn.leave(written) }
-    var contention = Contention(
-      patience: try await turn.wait(patience: .milliseconds(milliseconds)))
-    var known: UpdateTurn.Written? = try await turn.takeOver(patience: contention.patience)
+    var (contention, known): (Contention, UpdateTurn.Written?) =
+      try await turn.begin(patienceMs: UInt64(milliseconds))
     while true {
-      try Task.checkCancellation()
+      if CurrentTask.isCancelled { throw CancellationError() }
       var state: [UInt8]
       let version: UInt64
       if let before: UpdateTurn.Written = known.take() {
-        state = before.state
-        version = before.version
+        (state, version) = (before.state, before.version)
+      } else if let before: (state: [UInt8], version: UInt64) = route.stateNow(id) {
+        (state, version) = before
       } else {
-        let before = try await within(contention.patience).read()
-        state = before.state
-        version = before.version
+        (state, version) = try await route.readState(
+          id, milliseconds: contention.patienceMs(now: BootClock.now()))
       }
-      let result: Result
-      do { result = try body(&state) } catch {
+      do { try body(&state) } catch {
+        // A task that polls by updates which throw must not keep its thread.
+        await Task.yield()
         // It may have failed because of what an earlier attempt has done.
         guard key != 0, let first = try await within(contention.patience).version(ofUpdate: key)
         else { throw error }
-        return (nil, first)
+        return (first, true)
       }
       do {
-        let sentAt = ContinuousClock.now
-        let outcome = try await within(contention.patience)
-          .write(.put(state), expected: version, key: key)
+        let sentAt: UInt64 = BootClock.now()
+        let outcome: SessionOutcome = try await route.write(
+          id, .put(state), expected: version, key: key,
+          milliseconds: contention.patienceMs(now: sentAt))
         // The node's own repetition has this state, and came after the version that was read.
         if key != 0, outcome.version <= version || outcome.result.hasOtherContents {
-          return (nil, outcome.version)
+          return (outcome.version, true)
         }
         written = UpdateTurn.Written(state: state, version: outcome.version, sentAt: sentAt)
-        return (result, outcome.version)
+        return (outcome.version, false)
       } catch let failure as SessionFailure where failure.code == .exists {
-        return (nil, failure.version)
+        return (failure.version, true)
       } catch let failure as SessionFailure where failure.code == .conflict {
         turn.noteConflict()
         try await contention.wait(after: failure, isUrgent: turn.isStarving)

@@ -6,7 +6,7 @@ package struct SessionOpening: Sendable {
   /// Has no value after a failure, and the value nil for a session that is new.
   private typealias Opened<Contents: Sendable> = Promise<(SessionOutcome, Contents??)>
 
-  private let creation: SessionOperation
+  package let creation: SessionOperation
 
   /// - Throws: `invalid` for a name or options that no session can have, before any request.
   package init(
@@ -42,17 +42,13 @@ package struct SessionOpening: Sendable {
     }
   }
 
-  /// The same, with the contents of a new session, too. They have to be read, because a name that
-  /// is used again continues the numbers of its events.
-  package nonisolated(nonsending) func findOrCreate<Session: ReadableSession, Route>(
-    _ session: Session, by caller: RoutedCaller<Route>
-  ) async throws -> (session: Session, contents: Session.Contents, isNew: Bool)
-  where Route.Contents == Session.Contents {
-    if let contents: Session.Contents = try await open(by: caller) {
-      return (session, contents, false)
-    }
+  /// The contents of a session that was just created. They have to be read, because a name that is
+  /// used again continues the numbers of its events.
+  package static nonisolated(nonsending) func contents<Session: ReadableSession>(
+    ofNew session: Session
+  ) async throws -> Session.Contents {
     do {
-      return (session, try await session.read(as: .linearizable), true)
+      return try await session.read(as: .linearizable)
     } catch let failure as SessionFailure where failure.code != .closed {
       // Other codes would claim that nothing was done.
       throw SessionFailure(.uncertain, "the session was created, but not read: \(failure)")

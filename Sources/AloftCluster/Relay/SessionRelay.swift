@@ -112,7 +112,11 @@ package final class SessionRelay: @unchecked Sendable {
   ) -> Bool {
     switch consistency {
     case .linearizable: return readLatest(id, principal, body)
-    case .peek, .describe, .beforeCreating, .confirmed: return false
+    case .beforeCreating:
+      // Only the home loop knows of the writes that a creation would have to follow.
+      return home.isCurrent && sessions?.requests.router.isWriting(id) == false
+        && readLatest(id, principal, body)
+    case .peek, .describe, .confirmed: return false
     case .atLeast(let token):
       var isRecent: Bool = false
       _ = readLatest(id, principal) { view in

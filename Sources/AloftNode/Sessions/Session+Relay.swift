@@ -3,7 +3,7 @@ internal import AloftAtomics
 package import AloftClientCore
 internal import AloftCluster
 internal import AloftEngine
-internal import AloftSession
+package import AloftSession
 
 /// The most frequent calls. They stay on the caller's executor, and their answers come in batches.
 extension Session: ReadableSession {
@@ -39,6 +39,36 @@ extension Session: ReadableSession {
     if let contents { return (self, contents) }
     guard outcome.code.isAbsent else { throw Self.failure(outcome) }
     return nil
+  }
+
+  /// The contents of the session if it exists; nil if this call has created it.
+  @inline(__always)
+  nonisolated(nonsending) func open(by opening: SessionOpening) async throws -> Contents? {
+    var found: Contents?
+    _ = sessions.node.relay.readNow(id, principal, .beforeCreating) { found = Contents($0) }
+    guard let found else { return try await openByRequest(opening.creation) }
+    if Self.isTimeToYield() { await Task.yield() }
+    return found
+  }
+
+  nonisolated(nonsending) private func openByRequest(
+    _ creation: SessionOperation
+  ) async throws -> Contents? {
+    let (id, principal, milliseconds) = (id, principal, sessions.milliseconds)
+    let (outcome, contents): (SessionOutcome, Contents?) = unsafe await withDirectContinuation {
+      task in
+      sessions.node.relay.call { sessions, call in
+        let access = NodeSessionAccess(sessions, principal)
+        OpenOrCreate(id, by: creation, at: access, milliseconds: milliseconds).run {
+          outcome, view, _ in call.finish(outcome, view)
+        }
+      } answer: {
+        unsafe task.resume(returning: ($0, $1.map(Contents.init)))
+      }
+    }
+    CurrentTask.acquireResumption()
+    if let failure = SessionFailure(outcome) { throw failure }
+    return contents
   }
 
   private static func failure(_ outcome: SessionOutcome) -> SessionFailure {
@@ -101,5 +131,45 @@ extension Session: ReadableSession {
   private static func isTimeToYield() -> Bool {
     AloftEngine.EventLoop.current?.isTimeToPass(after: 0)
       ?? ((ClusterNode.monotonicNow() &* 0x9E37_79B9_7F4A_7C15) >> 57 == 0)
+  }
+}
+
+/// The same ways for the calls that a node's sessions share with those of clients.
+extension NodeRoute {
+  package func stateNow(_ id: SessionID) -> (state: [UInt8], version: UInt64)? {
+    var found: (state: [UInt8], version: UInt64)?
+    _ = node.relay.readNow(id, principal, .linearizable) {
+      found = (unsafe Array($0.bytes), $0.version)
+    }
+    return found
+  }
+
+  nonisolated(nonsending) package func readState(
+    _ id: SessionID, milliseconds: UInt32
+  ) async throws -> (state: [UInt8], version: UInt64) {
+    var sessions: Sessions = node.sessions
+    sessions.patience = .milliseconds(milliseconds)
+    let contents: Contents = try await sessions.session(id, principal: principal)
+      .read(as: .linearizable)
+    return (contents.state, contents.version)
+  }
+
+  nonisolated(nonsending) package func write(
+    _ id: SessionID, _ operation: SessionOperation, expected: UInt64?, key: UInt64,
+    milliseconds: UInt32
+  ) async throws -> SessionOutcome {
+    let outcome: SessionOutcome = unsafe await withDirectContinuation { task in
+      node.relay.call { [principal, ownerTerm] sessions, call in
+        NodeSessionAccess(sessions, principal, ownerTerm: ownerTerm)
+          .write(id, operation, expected: expected, key: key, milliseconds: milliseconds) {
+            call.finish($0)
+          }
+      } answer: { outcome, _ in
+        unsafe task.resume(returning: outcome)
+      }
+    }
+    CurrentTask.acquireResumption()
+    if let failure = SessionFailure(outcome) { throw failure }
+    return outcome
   }
 }

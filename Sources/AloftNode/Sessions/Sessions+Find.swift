@@ -41,7 +41,8 @@ extension Sessions {
   ) async throws -> (session: Session, contents: Session.Contents, isNew: Bool) {
     let opening = try SessionOpening(named: name, state, idleTimeout: idleTimeout, options)
     let session: Session = try await session(named: name, principal: principal)
-    return try await opening.findOrCreate(session, by: caller(session.id, principal))
+    if let contents = try await session.open(by: opening) { return (session, contents, false) }
+    return (session, try await SessionOpening.contents(ofNew: session), true)
   }
 
   /// The session whose ID has this text, without a request; nil if this cluster never made the

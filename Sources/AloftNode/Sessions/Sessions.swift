@@ -61,7 +61,7 @@ public struct Sessions: Sendable {
   ) async throws -> (session: Session, isNew: Bool) {
     let opening = try SessionOpening(named: name, state, idleTimeout: idleTimeout, options)
     let session: Session = try await session(named: name, principal: principal)
-    return (session, try await opening.open(by: caller(session.id, principal)) == nil)
+    return (session, try await session.open(by: opening) == nil)
   }
 
   /// The session with this ID; nil if there is none, or it has ended. This counts as use.
@@ -202,7 +202,9 @@ package struct NodeRoute: SessionRoute {
   package func execute(_ body: sending @escaping () -> Void) {
     node.relay.execute(body)
   }
-  package var updateScope: UpdateScope { UpdateScope(node, principal) }
+  package func enterUpdate(of id: SessionID) -> UpdateTurn {
+    node.updates.enter(.session(id, principal))
+  }
   package var access: NodeSessionAccess? {
     node.sessionsHere.map { NodeSessionAccess($0, principal, ownerTerm: ownerTerm) }
   }

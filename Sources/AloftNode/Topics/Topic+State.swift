@@ -1,5 +1,6 @@
 internal import AloftClientCore
 internal import AloftCluster
+internal import AloftEngine
 public import AloftSession
 
 /// A topic can have a state of up to 1 MiB, which changes in one write with an event. So a page
@@ -63,11 +64,11 @@ extension Topic {
     key: String? = nil, _ body: (inout [UInt8]) throws -> [UInt8]
   ) async throws -> TopicCursor {
     let key: [UInt8]? = try Self.bytes(of: key)
-    let turn = UpdateTurn(sessions.route(.anyone).updateScope, Array(name.utf8))
+    let turn: UpdateTurn = sessions.node.updates.enter(.named(Array(name.utf8)))
     var written: UpdateTurn.Written?
     defer { turn.leave(written) }
-    var contention = Contention(patience: try await turn.wait(patience: sessions.patience))
-    _ = try await turn.takeOver(patience: contention.patience)
+    var contention: Contention =
+      try await turn.begin(patienceMs: sessions.patience.limitMilliseconds).contention
     while true {
       try Task.checkCancellation()
       let before: Contents = try await read(patience: contention.patience)
@@ -81,7 +82,7 @@ extension Topic {
       let write = TopicWrite(
         [event], key: key, change: TopicChange(state: state), after: before.cursor, isUpdate: true)
       do {
-        let sentAt = ContinuousClock.now
+        let sentAt: UInt64 = ClusterNode.monotonicNow()
         let cursor: TopicCursor = try await store(write, patience: contention.patience)
         written = UpdateTurn.Written(state: [], version: cursor.number, sentAt: sentAt)
         return cursor
