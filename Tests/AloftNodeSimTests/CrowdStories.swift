@@ -90,6 +90,8 @@ struct CrowdStories {
         id, from: nil, milliseconds: 20_000, { outcome, _ in done(outcome) }, told: { _, _ in },
         ended: { _ in ends[sim.world.now / 1_000_000, default: 0] += 1 })
     }
+    // Ticks that preemptions have delayed would follow each other at once.
+    sim.hosts[0].process.readingsPerPreemption = 0
     sim.hosts[1].kill("its sessions end")
     #expect(sim.run(ms: stepMs) { ends.values.reduce(0, +) == ids.count })
     #expect(ends.count > 1)

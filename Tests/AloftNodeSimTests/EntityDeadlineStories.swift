@@ -33,6 +33,8 @@ struct EntityDeadlineStories {
     let host: SimHost = sim.hosts[0]
     host.start(afterMs: 0...0)
     try #require(sim.run(ms: 10_000) { sim.unrest() == nil })
+    // A preemption would carry the clock past the steps that `nowMs` counts.
+    host.process.readingsPerPreemption = 0
     var nowMs: Int = 0
     var answeredMs: [String: Int] = [:]
     var stoppedMs: [String: Int] = [:]

@@ -90,6 +90,8 @@ package final class EntityCalls {
     finish(call, .failure(Self.cancelled))
   }
 
+  var needsEveryTick: Bool { !waiting.isEmpty }
+
   func tick() {
     guard !waiting.isEmpty else { return }
     let due = Array(waiting.prefix(Self.retriesPerTick))
@@ -176,6 +178,7 @@ package final class EntityCalls {
       return fail(call, obstacle)
     }
     call.obstacle = obstacle
+    scheduler.stir()
     waiting.append(call)
   }
 

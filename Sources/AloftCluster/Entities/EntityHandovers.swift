@@ -41,6 +41,8 @@ final class EntityHandovers {
     self.alarms = alarms
   }
 
+  var needsEveryTick: Bool { own != nil || !others.isEmpty }
+
   func tick(now: UInt64) {
     sendChanges(now: now)
     for (node, hold) in others where now >= hold.end { lift(node) }

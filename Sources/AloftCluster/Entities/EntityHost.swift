@@ -75,6 +75,7 @@ package final class EntityHost {
       let name = String(decoding: kind.name, as: UTF8.self)
       throw EntityError(.invalid, "the node hosts the kind '\(name)' already: keep the first one")
     }
+    scheduler.stir()
     kinds.append(kind)
     alarms.begin(now: scheduler.now())
   }
@@ -194,6 +195,8 @@ package final class EntityHost {
     handovers.begin(after: former, now: scheduler.now())
     reviewAll()
   }
+
+  var needsEveryTick: Bool { !kinds.isEmpty || calls.needsEveryTick || handovers.needsEveryTick }
 
   func tick(now: UInt64) {
     calls.tick()

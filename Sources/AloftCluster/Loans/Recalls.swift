@@ -31,6 +31,8 @@ final class Recalls {
   /// No write has a deadline before this time.
   private var deadline: UInt64 = .max
 
+  var hasWaitingWrites: Bool { !waiting.isEmpty }
+
   init(_ owner: SessionOwner, _ links: LinkTable, _ scheduler: SessionScheduler) {
     self.owner = owner
     self.links = links

@@ -66,6 +66,8 @@ final class MailboxCalls {
     return true
   }
 
+  var needsEveryTick: Bool { !outgoing.isEmpty }
+
   func tick() {
     for (number, call) in outgoing.filter({ !$0.value.ticket.isAwaited }) {
       links.cancel(call.id)

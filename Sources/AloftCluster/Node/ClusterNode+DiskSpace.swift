@@ -6,15 +6,14 @@ import AloftSession
 
 /// Watches the free space of the log's disk, and tells the others: see ``DiskSpace``.
 extension ClusterNode {
-  private static let spacePeriodMs: UInt32 = 250
+  private static let spacePeriodNs: UInt64 = 250_000_000
 
-  func watchSpace() {
-    spaceTimer = loop.startTimer(
-      afterMilliseconds: UInt64(Self.spacePeriodMs), period: Self.spacePeriodMs
-    ) { [self] in lookAtSpace() }
-  }
+  func watchSpace() { spaceDueAt = loop.machine.now() + Self.spacePeriodNs }
 
-  private func lookAtSpace() {
+  /// Called at each tick.
+  func lookAtSpace() {
+    guard core.now >= spaceDueAt else { return }
+    spaceDueAt = core.now + Self.spacePeriodNs
     guard !isStopped, let health = log?.health else { return }
     if space.note(isLow: health.isLowOnSpace, reserve: options.diskReserve) {
       for peer in links.linkedPeers { tellSpace(to: peer) }

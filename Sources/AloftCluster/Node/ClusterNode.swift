@@ -42,7 +42,7 @@ package final class ClusterNode: @unchecked Sendable {
   /// The options of a log whose engine isn't known yet.
   var awaitedLog: RaftLogOptions?
   var space = DiskSpace()
-  var spaceTimer: TimerID?
+  var spaceDueAt: UInt64 = .max
   var pacer = StandbyPacer()
   var pacerTimer: TimerID?
   /// Of the certificates in use; nil without any.
@@ -81,6 +81,10 @@ package final class ClusterNode: @unchecked Sendable {
   var versions = MemberVersions()
   var probes: [ObjectIdentifier: Probe] = [:]
   var tickTimer: TimerID?
+  /// The last tick before which something had happened.
+  var stirredAt: UInt64 = 0
+  /// While it rests, when the next tick would have been due otherwise.
+  var skippedTickAt: UInt64?
   private var isPerforming = false
   package internal(set) var isStopped = false
   /// The reason why it has ended by itself.
@@ -292,23 +296,7 @@ package final class ClusterNode: @unchecked Sendable {
   private func go(with backend: StoreBackend?) {
     // Released with the timer, also if the loop ends while the node still runs.
     let end = Promise<Void>(ended: (), sessions.relay.end)
-    tickTimer = loop.startTimer(
-      afterMilliseconds: core.options.tick / 1_000_000,
-      period: UInt32(core.options.tick / 1_000_000)
-    ) {
-      guard !self.isStopped else { return end.complete(()) }
-      self.noteProgress()
-      self.handle(.tick)
-      if self.isStopped { return }
-      self.storeLog?.advance()
-      self.followSeeds()
-      if let log = self.options.onVersions { self.versions.logChanges(in: self.core, to: log) }
-      self.tickMailboxes()
-      self.departure.tick()
-      self.departingPeers.forgetThoseGone()
-      self.sessions.tick()
-      self.clientListener?.tick()
-    }
+    startTicks(afterNs: core.options.tick, end)
     handle(.started)
     if let backend { openStore(for: backend) }
   }
@@ -331,6 +319,7 @@ package final class ClusterNode: @unchecked Sendable {
   /// meanwhile are passed at once, and their actions are carried out in order.
   func handle(_ event: ClusterEvent) {
     if isStopped { return }
+    if !event.isRoutine { sessions.scheduler.stir() }
     core.handle(event, now: loop.machine.now())
     // Before any action tells others that this node has stopped serving.
     if !core.isAccepting { sessions.serveCopies(until: 0) }
@@ -431,8 +420,6 @@ package final class ClusterNode: @unchecked Sendable {
     } else if let reason {
       onEvent?(.stopped(reason))
     }
-    if let spaceTimer { loop.cancelTimer(spaceTimer) }
-    spaceTimer = nil
     guard let log else { return finished() }
     log.onStopped = { self.finished() }
     log.stop()

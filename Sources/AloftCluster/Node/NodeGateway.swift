@@ -64,6 +64,7 @@ final class NodeGateway: PeerWay, MonitoringWay, @unchecked Sendable {
   @inline(__always)
   private func send(_ block: MessageBlock) -> Bool {
     if block.hasAttachment, let ticket: CallTicket = block.ticket {
+      unsafe node.sessions.scheduler.stir()
       return unsafe node.calls(of: peer).send(block, ticket)
     }
     let header = unsafe block.header
@@ -80,10 +81,13 @@ final class NodeGateway: PeerWay, MonitoringWay, @unchecked Sendable {
   }
 
   func setPaused(_ id: MailboxID, _ isPaused: Bool) {
+    unsafe node.sessions.scheduler.stir()
     if isPaused, !isDraining { return unsafe pauses.pause(id, now: node.loop.turnTime) }
     pauses.resume(id)
     advancePauses()
   }
+
+  var needsEveryTick: Bool { !pauses.isEmpty }
 
   func tick() {
     guard !pauses.isEmpty else { return }

@@ -193,6 +193,8 @@ package final class OutboxFollowers {
     if !scheduler.hasStopped { fetcher.turnEnds(backlog: deliveries.fetchedCount) }
   }
 
+  var needsEveryTick: Bool { !paused.isEmpty || !polling.isEmpty || !walks.isEmpty }
+
   func tick(now: UInt64) {
     for _ in 0..<min(paused.count, Self.visitsPerTick) {
       guard let follower: OutboxFollower = paused.popFirst() else { break }

@@ -109,6 +109,7 @@ package final class ClusterSessions: @unchecked Sendable {
     census = CensusTaker(owner, reader, requests, backend, links, membership, scheduler)
     entities = EntityHost(owner, reader, requests, secret, links, scheduler, topics.proofSupport)
     scheduler.begin { [unowned self] in turnEnds() }
+    scheduler.onStir = { [unowned self] in stirred() }
     relay.begin(self)
     return storeBackend
   }
@@ -187,6 +188,7 @@ package final class ClusterSessions: @unchecked Sendable {
   // MARK: Messages of other nodes
 
   func received(_ message: UnsafeRawBufferPointer, kind: UInt8, from peer: LinkPeer) {
+    if kind == NodeKind.hold || kind == NodeKind.wake { scheduler.stir() }
     switch kind {
     case NodeKind.hold: unsafe entities.handovers.received(message, from: peer.id, now: now())
     case NodeKind.wake: unsafe followers.woken(message)
@@ -200,6 +202,7 @@ package final class ClusterSessions: @unchecked Sendable {
 
   /// A call on the sessions' stream.
   func called(_ peer: LinkPeer, _ call: IncomingCall, _ message: UnsafeRawBufferPointer) {
+    scheduler.stir()
     if call.kind == NodeKind.recall { return unsafe requests.forwarder.recalled(call, message) }
     if call.kind == NodeKind.proofs { return topics.proofSupport.called(call) }
     callCount &+= 1
@@ -319,13 +322,28 @@ package final class ClusterSessions: @unchecked Sendable {
     scheduler.due()
   }
 
-  /// Called at each tick of the node.
-  func tick() {
+  /// Before the work that has ended a rest, which would seem to have waited since the last tick.
+  private func stirred() {
+    guard node.endRest() else { return }
+    let now: UInt64 = now()
+    owner.note(now: now)
+    requests.router.note(now: now)
+  }
+
+  /// Whether one of its parts has work or a time-out that it looks at with each tick.
+  var needsEveryTick: Bool {
+    owner.needsEveryTick || borrower.needsEveryTick || requests.router.needsReviews
+      || requests.service.needsEveryTick || followers.needsEveryTick || topics.needsEveryTick
+      || entities.needsEveryTick
+  }
+
+  /// Called at each tick of the node. Returns when the next of the sessions' timers is due.
+  func tick() -> UInt64 {
     let now: UInt64 = now()
     relay.knownIndex.store(owner.knownIndex, ordering: .relaxed)
     backend.tick(now: now)
     owner.noteOutages(now: now)
-    _ = owner.tick(now: now)
+    let dueAt: UInt64? = owner.tick(now: now)
     if announcer.leader.isSelf {
       announcer.lead(now: now)
       countLoads(now: now)
@@ -341,6 +359,7 @@ package final class ClusterSessions: @unchecked Sendable {
     topics.tick(now: now)
     entities.tick(now: now)
     overload.tick(at: owner, now: now) { node.options.onOverload?($0) }
+    return dueAt ?? .max
   }
 
   // MARK: Entries of the log

@@ -227,6 +227,8 @@ final class OwnerService {
     }
   }
 
+  var needsEveryTick: Bool { !owedReplies.isEmpty || recalls.hasWaitingWrites }
+
   func tick(now: UInt64) {
     if now >= deadline { giveUp(until: now) }
     sendOwedReplies()

@@ -63,6 +63,7 @@ final class RequestDispatcher {
     _ request: SessionRequest, deadline: UInt64, repeatedSince since: UInt64? = nil,
     doubtedFrom: UInt64? = nil, _ answer: @escaping (SessionOutcome) -> Void
   ) {
+    scheduler.stir()
     let pending = PendingRequest(
       request.id, request.principal, .write(request), deadline: deadline
     ) { outcome, _ in answer(outcome) }
@@ -76,6 +77,7 @@ final class RequestDispatcher {
     _ request: consuming SessionRequest, deadline: UInt64,
     _ answer: @escaping (SessionOutcome) -> Void
   ) {
+    scheduler.stir()
     var hasSequence: Bool = owner.hasFourthForm
     // Nobody else knows its ID yet, so a key will do, which takes less memory.
     if case .create(_, let name, _) = request.operation, name.isEmpty { hasSequence = false }
@@ -96,6 +98,7 @@ final class RequestDispatcher {
     _ query: SessionQuery, _ id: SessionID, _ principal: Principal, deadline: UInt64,
     _ answer: @escaping PendingRequest.Answer
   ) {
+    scheduler.stir()
     if case .read = query, !scheduler.hasStopped,
       forwarder.forwardRead(id, principal, deadline: deadline, answer)
     {

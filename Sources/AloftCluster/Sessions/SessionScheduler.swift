@@ -11,6 +11,10 @@ final class SessionScheduler: TurnEndHandler, @unchecked Sendable {
   @safe @exclusivity(unchecked) private(set) var hasStopped: Bool = false
   @safe @exclusivity(unchecked) private var isDue: Bool = false
   @safe @exclusivity(unchecked) private var onTurnEnd: () -> Void = {}
+  /// Whether ``stir()`` was called since the node's last tick, which resets it.
+  @safe @exclusivity(unchecked) var isStirred: Bool = true
+  /// Called for the first of those calls.
+  var onStir: () -> Void = {}
 
   init(on loop: EventLoop) {
     self.loop = loop
@@ -26,8 +30,17 @@ final class SessionScheduler: TurnEndHandler, @unchecked Sendable {
 
   func deadline(inMs milliseconds: UInt32) -> UInt64 { now() + UInt64(milliseconds) * 1_000_000 }
 
+  /// Something begins that ticks may have to go on with, so a node that rests must stop that.
+  @inline(__always)
+  func stir() {
+    guard !isStirred else { return }
+    isStirred = true
+    if !hasStopped { onStir() }
+  }
+
   /// There is something to be sent or reported when this turn ends.
   func due() {
+    stir()
     guard !isDue else { return }
     isDue = true
     loop.whenTurnEnds(self)

@@ -153,6 +153,8 @@ package final class NodeTopics {
     run(true)
   }
 
+  var needsEveryTick: Bool { deadline != .max || backlog.count > 0 || feeds.needsEveryTick }
+
   func tick(now: UInt64) {
     let index: UInt64 = membership.lossIndex
     if exchange(&lossIndex, with: index) != index { feeds.dropAll() }

@@ -148,6 +148,8 @@ final class TopicFeeds {
   /// The store has lost commits, so any copy may have events that no longer exist.
   func dropAll() { staleShards += exchange(&sources, with: .init()).shards }
 
+  var needsEveryTick: Bool { !stale.isEmpty || !staleShards.isEmpty || isShort }
+
   func tick(now: UInt64) {
     while stale.count < Self.handledPerTick, let shard = staleShards.popLast() {
       stale += shard.values

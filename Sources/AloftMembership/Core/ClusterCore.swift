@@ -90,7 +90,8 @@ package struct ClusterCore {
   var phaseAt: UInt64 = 0
   /// When this node last accepted.
   var acceptedAt: UInt64 = 0
-  var lastTick: UInt64?
+  /// When the next tick is due. A driver that lets ticks rest sets it: see ``restEnd``.
+  package var tickDueAt: UInt64?
   /// The random number of this attempt to join; see `Member.birth`.
   package var birth: UInt64 = 0
   var joining: Joining
@@ -246,10 +247,10 @@ package struct ClusterCore {
 
   private mutating func tick() {
     // Late ticks show that this loop was delayed: silence during that time proves nothing.
-    if let lastTick, now > lastTick + options.tick {
-      detector.delayed(by: now.saturatingMinus(lastTick + options.tick), now: now)
+    if let tickDueAt, now > tickDueAt {
+      detector.delayed(by: now.saturatingMinus(tickDueAt), now: now)
     }
-    lastTick = now
+    tickDueAt = now + options.tick
     detector.tick(now: now)
     checkHealth()
     if isSeeking, !isConvalescent { askToJoin() }

@@ -203,8 +203,17 @@ package struct FailureDetector: Sendable {
     }
   }
 
+  private var silenceMax: UInt64 { options.suspectAfter + (isMonitor ? 0 : options.slowInterval) }
+
+  /// No tick before this time has a verdict, unless a peer or its time-outs change.
+  var dueAt: UInt64 {
+    peers.reduce(.max) { time, peer in
+      guard case .fine = peer.phase else { return 0 }
+      return min(time, peer.heardAt + silenceMax + peer.patience)
+    }
+  }
+
   package mutating func tick(now: UInt64) {
-    let silenceMax: UInt64 = options.suspectAfter + (isMonitor ? 0 : options.slowInterval)
     for position in peers.indices {
       switch peers[position].phase {
       case .fine:

@@ -47,6 +47,9 @@ package struct LeaseForecast {
   /// 0 while the load is light.
   package var needMs: UInt32 { UInt32(clamping: needNs / 1_000_000) }
 
+  /// Whether a longer pause between two ticks can't be taken for a long turn or a rush of clients.
+  func isCalm(now: UInt64) -> Bool { needNs == 0 && lastTurnNs == 0 && now >= returningUntil }
+
   /// Called at each tick.
   package mutating func note(_ work: Work, membersHeard: Int, now: UInt64) {
     if now >= heldUntil { needNs = 0 }

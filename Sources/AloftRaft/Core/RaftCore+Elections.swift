@@ -26,7 +26,13 @@ extension RaftCore {
   // MARK: Time
 
   /// The time of the next call of ``tick(now:)``.
-  package var deadline: UInt64 { role == .leader ? min(beatAt, newsAt) : electionAt }
+  package var deadline: UInt64 {
+    guard role == .leader else { return electionAt }
+    return min(peers.isEmpty ? beatAt + Self.lonePauseNs : beatAt, newsAt)
+  }
+
+  /// A leader without peers has nobody to send heartbeats to. Its first peer gets one at once.
+  private static var lonePauseNs: UInt64 { 1_000_000_000 }
 
   package mutating func tick(now time: UInt64) {
     now = time

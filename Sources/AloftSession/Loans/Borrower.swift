@@ -85,6 +85,9 @@ package final class Borrower {
     follow(owner)
   }
 
+  /// Whether it has work for the next tick.
+  package var needsEveryTick: Bool { unswept > 0 || !held.isEmpty }
+
   /// Called at each tick. Returns the reads that have waited long enough.
   package func tick(at owner: SessionOwner, now: UInt64) -> [PendingRequest] {
     if let until: UInt64 = full?.until, now >= until { full = nil }

@@ -24,6 +24,8 @@ struct StoreCompactor {
   /// Operations in flight have kept a record from moving in the last pass.
   private var isIncomplete: Bool = false
 
+  var isUnderWay: Bool { if case .resting = stage { false } else { true } }
+
   mutating func tick(_ store: SessionStore, nowMs: UInt64) {
     store.trimTables()
     let bytes: Int = store.totalBytes

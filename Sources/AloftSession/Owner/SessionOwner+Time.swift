@@ -91,6 +91,15 @@ extension SessionOwner {
     return next
   }
 
+  /// Whether it has work that it does a part of at each tick.
+  package var needsEveryTick: Bool {
+    pendingOperations > 0 || upkeep.isUnderWay || compactor.isUnderWay
+      || (store.readCache?.orphans ?? 0) > 0
+  }
+
+  /// Time has passed without a tick.
+  package func note(now: UInt64) { self.now = now }
+
   /// Starts timers for the slots that came, a few at a time, so that other work doesn't have to
   /// wait.
   private func armSome() {

@@ -59,6 +59,9 @@ package struct RequestRouter: ~Copyable {
   /// Whether all writes in order have been answered.
   package var isIdle: Bool { ordered.isEmpty }
 
+  /// Whether a request may be waiting for a review.
+  package var needsReviews: Bool { waiting.count > 0 || !ordered.isEmpty }
+
   /// Whether the session has a write in order that hasn't been answered.
   package func isWriting(_ id: SessionID) -> Bool { ordered.contains(id) }
 
@@ -149,6 +152,9 @@ package struct RequestRouter: ~Copyable {
 
   /// The link to that node has room again, or is a new one. A review should follow.
   package mutating func reachable(_ node: NodeID) { waiting.noteRecovery(of: node) }
+
+  /// Time has passed without a review.
+  package mutating func note(now: UInt64) { self.now = now }
 
   /// Time has passed, or the cluster has changed.
   package mutating func review(at owner: SessionOwner, now: UInt64) {

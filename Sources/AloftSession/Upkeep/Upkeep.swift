@@ -17,6 +17,8 @@ package final class Upkeep {
       (self.recordsPerTick, self.periodMs) = (recordsPerTick, periodMs)
     }
 
+    var isUnderWay: Bool { next != 1 }
+
     /// Whether the next part is the first of a pass.
     func isBeginning(nowMs: UInt64) -> Bool { next == 1 && nowMs >= dueAtMs }
 
@@ -61,6 +63,12 @@ package final class Upkeep {
   private var loneWriters = WriterSweep(quietSeconds: 3_600, needsSeveral: false)
   private var emptyTopics = Sweep(recordsPerTick: 1_024, periodMs: 1_000)
   private var uses = Sweep(recordsPerTick: 256, periodMs: 60_000)
+
+  /// Whether the next tick goes on with something.
+  var isUnderWay: Bool {
+    inFlight > 0 || hasNewShortage || uses.isUnderWay || emptyTopics.isUnderWay
+      || writers.isUnderWay || loneWriters.isUnderWay
+  }
 
   func tick(at owner: SessionOwner) {
     let store: SessionStore = owner.store

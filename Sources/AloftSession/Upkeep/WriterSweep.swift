@@ -21,6 +21,8 @@ struct WriterSweep {
     self.needsSeveral = needsSeveral
   }
 
+  var isUnderWay: Bool { next != 1 }
+
   private mutating func reset() {
     mark = nil
     next = 1
