@@ -503,6 +503,9 @@ let checkPrograms: [Target] = [
       "InstructionMarks",
     ]),
   probe("async-probe", in: "AsyncProbe", ["Aloft", "AloftSystem", "InstructionMarks"]),
+  probe(
+    "guide-probe", in: "GuideProbe",
+    ["Aloft", "AloftHTTP", "AloftNode", "AloftNodeHTTP", "AloftNodeJSON", "InstructionMarks"]),
   // A node with entities: script/chaos entities, and script/measure entities.
   probe("entity-probe", in: "EntityProbe", ["Aloft", "AloftNode"]),
   // A runtime with more and more event loops: script/measure loops.
