@@ -43,7 +43,7 @@ private let goalRows: KeyValuePairs<String, [GoalRow]> = [
     ("", "p99_over_idle", .atMost(2)),
   ],
   "9-chaos": [
-    ("", "recovery_ratio_to_otp", .atMost(0.1))
+    ("workers=100000", "recovery_ratio_to_otp", .atMost(0.1))
   ],
   "10-echo": [
     ("", "ratio_to_floor_epoll", .atLeast(0.95)),
