@@ -122,7 +122,7 @@ extension Node {
   /// cancelled, the call is cancelled and the other side is notified.
   /// - Parameter limit: how long to wait for the answer, up to 49 days.
   /// - Throws: ``NodeCallError``; ``NodeFailure`` for a longer `limit`; `CancellationError`.
-  nonisolated(nonsending) public func call(
+  public func call(
     _ node: Int, _ bytes: [UInt8], within limit: Duration = .seconds(5)
   ) async throws -> [UInt8] {
     try await call(node, kind: CallKind.application, bytes, within: limit)
