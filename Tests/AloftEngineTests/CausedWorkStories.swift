@@ -104,6 +104,28 @@ struct CausedWorkStories {
     scene.end()
   }
 
+  @Test("Nor does an endless feed that goes on in `writable` after a request")
+  func endlessFeed() {
+    var resumptions: Int = 0
+    func feed(_ id: ConnectionID) {
+      chain(1) { if server.write(id, pattern(200_000)) == .accepted { feed(id) } }
+    }
+    server.onOpened = feed
+    server.onWritable = { id in
+      resumptions += 1
+      feed(id)
+    }
+    server.onReceived = { _, _ in chain(1) }
+    let client: SimPeer = connect(asks: true)
+    client.reads = false
+    scene.run(3_000)
+    client.reads = true
+    scene.run(500)
+    #expect(resumptions > 0)
+    #expect(shutDown(within: 60_000) < 400 && report == "cut off nothing")
+    scene.end()
+  }
+
   @Test("Work isn't waited for once its client has gone")
   func clientHasGone() {
     server.onReceived = { id, _ in

@@ -53,9 +53,7 @@ private struct Cause {
   let isRequest: Bool
 
   func operationBegan() {
-    guard isRequest else { return }
-    client.hasRequested.store(true, ordering: .relaxed)
-    client.unfinished.add(1, ordering: .sequentiallyConsistent)
+    if isRequest { client.unfinished.add(1, ordering: .sequentiallyConsistent) }
   }
 
   func operationEnded() {
@@ -67,8 +65,9 @@ private struct Cause {
 private final class ClientWork: Sendable {
   let id: ConnectionID
   let unfinished: Atomic<Int> = .init(0)
-  /// A request has begun work, which room in the client's queue may continue.
-  let hasRequested: Atomic<Bool> = .init(false)
+  /// When the client was last blocked, only a request's work was refused. So `writable` continues
+  /// that, and nothing endless.
+  let awaitsRoom: Atomic<Bool> = .init(false)
   let hasSent: Atomic<Bool> = .init(false)
 
   init(_ id: ConnectionID) { self.id = id }
@@ -94,11 +93,25 @@ final class Causes {
 
   /// Work whose write was refused goes on in `writable`.
   func hasUnfinished(_ id: ConnectionID) -> Bool {
-    guard let work: ClientWork = work(of: id), work.hasRequested.load(ordering: .relaxed) else {
-      return false
-    }
+    guard let work: ClientWork = work(of: id) else { return false }
     return unsafe work.unfinished.load(ordering: .sequentiallyConsistent) > 0
-      || loop.find(id)?.pointee.flags.contains(.blocked) == true
+      || work.awaitsRoom.load(ordering: .relaxed)
+        && loop.find(id)?.pointee.flags.contains(.blocked) == true
+  }
+
+  /// A write to the connection has found no room.
+  func noteRefusal(of id: ConnectionID, wasBlocked: Bool) {
+    guard let work: ClientWork = work(of: id) else { return }
+    let call: LoopCall = loop.activity.call
+    // What goes on in `writable` stays whose it was.
+    if inheritedCause == nil, call.kind == .writable, call.connection(on: loop.number) == id {
+      return
+    }
+    let mayAwait: Bool =
+      wasBlocked
+      ? work.awaitsRoom.load(ordering: .relaxed)
+      : work.unfinished.load(ordering: .sequentiallyConsistent) > 0
+    work.awaitsRoom.store(mayAwait && requester == id, ordering: .relaxed)
   }
 
   /// Whether a callback has sent to a mailbox for it, which may then answer it.
@@ -123,7 +136,7 @@ final class Causes {
     let call: LoopCall = loop.activity.call
     guard let id: ConnectionID = call.connection(on: loop.number) else { return nil }
     if let known: ClientWork = work(of: id) {
-      let continues: Bool = call.kind == .writable && known.hasRequested.load(ordering: .relaxed)
+      let continues: Bool = call.kind == .writable && known.awaitsRoom.load(ordering: .relaxed)
       return Cause(client: known, isRequest: call.isInput || continues)
     }
     guard unsafe loop.find(id)?.pointee.isClient == true, loop.handler(of: id)?.isProgram == true
