@@ -152,6 +152,10 @@ extension EventLoop {
   @inline(__always)
   var hasOwnJobs: Bool { unsafe hot.pointee.jobs.count > 0 || hot.pointee.parcel != nil }
 
+  /// On the loop: whether work that is done at once, instead of by `execute`, would overtake a
+  /// closure. A task that waits for its turn has asked for nothing yet.
+  package var hasQueuedClosures: Bool { unsafe hot.pointee.jobs.closures > 0 }
+
   /// Runs what waits, and what that adds, up to a turn's fair share: jobs, what has come in, and
   /// mailboxes, in rounds, so that none of them waits until another has no more to do. Each of them
   /// makes some progress in a turn, whatever time the others have taken.

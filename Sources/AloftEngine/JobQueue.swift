@@ -9,6 +9,8 @@ package struct JobQueue: ~Copyable {
   package var handsOver = 0
   /// How many are left up to the last one that later messages must not overtake.
   private(set) var ordered = 0
+  /// How many of them are closures.
+  private(set) var closures = 0
 
   /// This number in a row may overtake those that wait, which so get their turn however many more
   /// arrive.
@@ -23,12 +25,14 @@ package struct JobQueue: ~Copyable {
     if handsOver > 0, tag == EventLoop.Tag.task || tag == EventLoop.Tag.executor {
       urgent.append(word)
     } else {
+      closures &+= Self.closures(in: word)
       usual.append(word)
     }
   }
 
   /// For a word from another thread that keeps its place before all which arrive later.
   mutating func appendInOrder(_ word: UInt) {
+    closures &+= Self.closures(in: word)
     usual.append(word)
     ordered = usual.count
   }
@@ -40,6 +44,14 @@ package struct JobQueue: ~Copyable {
     }
     streak = 0
     if ordered > 0 { ordered -= 1 }
-    return usual.popFirst()
+    guard let word: UInt = usual.popFirst() else { return nil }
+    closures &-= Self.closures(in: word)
+    return word
+  }
+
+  @inline(__always)
+  private static func closures(in word: UInt) -> Int {
+    let tag: UInt = word & EventLoop.Tag.mask
+    return tag == EventLoop.Tag.job || tag == EventLoop.Tag.sureJob ? 1 : 0
   }
 }

@@ -137,8 +137,10 @@ extension Node {
     }
     let call = AwaitedCall(to: node, kind: kind, bytes, milliseconds: milliseconds)
     return unsafe try await suspend { task in
-      // A task that is cancelled already has sent its job, and this one must follow that.
-      if eventLoop.mayParkTask { return unsafe call.begin(by: calls, for: task) }
+      // It must follow the jobs that wait: one may make an earlier call, or cancel this one.
+      if eventLoop.mayParkTask, !calls.loop.hasQueuedClosures {
+        return unsafe call.begin(by: calls, for: task)
+      }
       let unrun = Promise<Void>(ended: ()) { unsafe task.resume(throwing: NodeCallError.noLink) }
       eventLoop.executeUnrefused { [calls] in
         unrun.withdraw()

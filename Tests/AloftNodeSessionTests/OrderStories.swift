@@ -166,6 +166,53 @@ struct OrderStories {
     }
   }
 
+  @Test("On the node's loop, findOrCreate and update follow the writes that are queued there")
+  func queuedWrites() async throws {
+    try await withCluster(["a"]) { nodes, _ in
+      let sessions: Sessions = nodes[0].node.sessions
+      let loop: any TaskExecutor = nodes[0].node.eventLoop.executor
+      let durable = SessionOptions(durability: .durable)
+      let named: Session = try await sessions.create(name: "cart", options: durable)
+      let local: Session = try await sessions.create(options: .init(durability: .local))
+      try await Task(executorPreference: loop) {
+        let closing = Task(executorPreference: loop) { try await named.close() }
+        let opening = Task(executorPreference: loop) {
+          try await sessions.findOrCreate(named: "cart", options: durable).isNew
+        }
+        _ = try await closing.value
+        #expect(try await opening.value)
+        let writing = Task(executorPreference: loop) { try await local.put([1]) }
+        let updating = Task(executorPreference: loop) {
+          var seen: [[UInt8]] = []
+          try await local.update { seen.append($0) }
+          return seen
+        }
+        _ = try await writing.value
+        #expect(try await updating.value == [[1]])
+      }.value
+    }
+  }
+
+  @Test("On the node's loop, an awaited call follows one that a queued job makes")
+  func queuedCall() async throws {
+    try await withCluster(["a", "b"]) { nodes, _ in
+      let (node, other) = (nodes[0].node, await nodes[1].number)
+      let calls = Log()
+      nodes[1].node.onCall { call, _ in
+        calls.codes.withLock { $0.append(nil) }
+        call.reply("\(calls.count)")
+      }
+      let place: [UInt8] = try await Task(executorPreference: node.eventLoop.executor) {
+        try node.eventLoop.execute {
+          let first: [UInt8] = [1]
+          node.call(other, first.span.bytes, within: .seconds(60)) { _, _ in }
+        }
+        return try await node.call(other, [2], within: .seconds(60))
+      }.value
+      #expect(place == Array("2".utf8))
+    }
+  }
+
   @Test("Calls with callbacks work on another loop, and are answered there")
   func otherLoop() async throws {
     try await withCluster(["a"], eventLoops: 2) { nodes, _ in

@@ -82,6 +82,9 @@ package final class SessionRelay: @unchecked Sendable {
   /// The reads with `atLeast` that ``readNow(_:_:_:_:)`` has answered.
   package var readsHere: UInt64 { readsAtLeast.load(ordering: .relaxed) }
 
+  /// Whether the caller is on the home loop, where a job waits that may write to a session.
+  package var wouldOvertake: Bool { home.isCurrent && home.hasQueuedClosures }
+
   var hasOtherLoops: Bool { lanes.count > 1 }
 
   /// Nil for the home loop, and for those of other runtimes.
@@ -114,8 +117,8 @@ package final class SessionRelay: @unchecked Sendable {
     case .linearizable: return readLatest(id, principal, body)
     case .beforeCreating:
       // Only the home loop knows of the writes that a creation would have to follow.
-      return home.isCurrent && sessions?.requests.router.isWriting(id) == false
-        && readLatest(id, principal, body)
+      return home.isCurrent && !home.hasQueuedClosures
+        && sessions?.requests.router.isWriting(id) == false && readLatest(id, principal, body)
     case .peek, .describe, .confirmed: return false
     case .atLeast(let token):
       var isRecent: Bool = false
