@@ -19,6 +19,8 @@ package final class Upkeep {
 
     var isUnderWay: Bool { next != 1 }
 
+    mutating func abandonPass() { next = 1 }
+
     /// Whether the next part is the first of a pass.
     func isBeginning(nowMs: UInt64) -> Bool { next == 1 && nowMs >= dueAtMs }
 
@@ -78,6 +80,7 @@ package final class Upkeep {
       store.histories.isShort = false
     }
     let budget = HistoryBudget(store)
+    if !budget.isShortOfRecords { emptyTopics.abandonPass() }
     if budget.excess == 0 || progress.trims != store.histories.trims {
       progress = (store.histories.trims, owner.nowMs)
     }
