@@ -192,7 +192,7 @@ package final class Attachments {
         attachment.stage = .known
       }
       if outcome.code != .done {
-        if removeUser(attachment) { owed.now.append(attachment) }
+        if removeUser(attachment) { owe(attachment) }
       } else if !scheduler.hasStopped {
         if !key.isPassive, hasOtherLoops { owner.cache(key.id) }
         if attachment.told != term {
@@ -201,7 +201,7 @@ package final class Attachments {
           scheduler.due()
         }
         attachment.told = term
-        if self.term(of: key.id) != term { owed.now.append(attachment) }
+        if self.term(of: key.id) != term { owe(attachment) }
       }
       answer(attachment, outcome, view)
     }
@@ -264,6 +264,13 @@ package final class Attachments {
     }
   }
 
+  var needsEveryTick: Bool { owed.cursor != nil || !owed.now.isEmpty || !owed.later.isEmpty }
+
+  private func owe(_ attachment: Attachment) {
+    owed.now.append(attachment)
+    scheduler.stir()
+  }
+
   private func isOwed(_ attachment: Attachment) -> Bool {
     attachment.isOver || attachment.told != term(of: attachment.id)
   }
@@ -303,6 +310,6 @@ package final class Attachments {
     // Subscriptions of a new session with the same name may share it by now.
     if isDetached || code != .done && !attachment.isShared { return forget(attachment) }
     attachment.told = term
-    if isOwed(attachment) { owed.now.append(attachment) }
+    if isOwed(attachment) { owe(attachment) }
   }
 }

@@ -334,7 +334,7 @@ package final class ClusterSessions: @unchecked Sendable {
   var needsEveryTick: Bool {
     owner.needsEveryTick || borrower.needsEveryTick || requests.router.needsReviews
       || requests.service.needsEveryTick || followers.needsEveryTick || topics.needsEveryTick
-      || entities.needsEveryTick
+      || entities.needsEveryTick || attachments.needsEveryTick || reclaimer.needsEveryTick
   }
 
   /// Called at each tick of the node. Returns when the next of the sessions' timers is due.

@@ -42,6 +42,8 @@ struct MemoryReclaimer {
   private var workersPeak: Int = 0
   private var trimAt: UInt64 = .max
   private var trimPauseNs: UInt64 = 0
+  /// Free pages are left, of which each tick gives some back.
+  private(set) var needsEveryTick: Bool = false
 
   init(_ store: SessionStore, hasThreads: Bool) {
     self.store = store
@@ -81,7 +83,7 @@ struct MemoryReclaimer {
   }
 
   mutating func tick(attachments: Int, log: @autoclosure () -> (any NodeLog)?, now: UInt64) {
-    store.discardFreePages(to: SystemPages())
+    needsEveryTick = store.discardFreePages(to: SystemPages())
     let bytes: Int = store.totalBytes
     snapshotPeak = max(snapshotPeak, bytes)
     if snapshotPeak > 4 * bytes + Self.notableBytes {

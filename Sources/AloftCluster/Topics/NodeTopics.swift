@@ -153,7 +153,9 @@ package final class NodeTopics {
     run(true)
   }
 
-  var needsEveryTick: Bool { deadline != .max || backlog.count > 0 || feeds.needsEveryTick }
+  var needsEveryTick: Bool {
+    deadline != .max || backlog.count > 0 || feeds.needsEveryTick || proofSupport.needsEveryTick
+  }
 
   func tick(now: UInt64) {
     let index: UInt64 = membership.lossIndex

@@ -44,13 +44,20 @@ final class ProofSupport {
     ) { [weak self] in self?.received($0, from: peer) }
     switch start {
     case .started, .noLink: break
-    case .wouldBlock, .tooMany, .tooLarge: unanswered.insert(peer)
+    case .wouldBlock, .tooMany, .tooLarge: askLater(peer)
     }
   }
 
   /// Answers a peer, which asks again if the link has no room for that.
   func called(_ call: IncomingCall) {
     _ = unsafe SessionOutcome(.done).bytes.withUnsafeBytes { unsafe links.reply(to: call, $0) }
+  }
+
+  var needsEveryTick: Bool { !unanswered.isEmpty }
+
+  private func askLater(_ peer: NodeID) {
+    unanswered.insert(peer)
+    scheduler.stir()
   }
 
   func tick() {
@@ -60,10 +67,7 @@ final class ProofSupport {
   }
 
   private func received(_ reply: CallOutcome, from peer: NodeID) {
-    guard case .reply(let bytes) = reply else {
-      unanswered.insert(peer)
-      return
-    }
+    guard case .reply(let bytes) = reply else { return askLater(peer) }
     if unsafe SessionWire.answer(bytes)?.0.code == .done {
       olderPeers.remove(peer)
     } else {

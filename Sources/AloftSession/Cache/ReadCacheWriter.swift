@@ -19,10 +19,13 @@ package final class ReadCacheWriter {
   package func serve(until time: UInt64) { core.serve(until: time) }
 
   /// Gives back up to 4 MiB that no copy uses.
-  func discardFreeChunks() {
+  /// Returns whether there may be more.
+  @discardableResult
+  func discardFreeChunks() -> Bool {
     for _ in 0..<16 {
-      guard let address: UInt = core.takeEmptyChunk() else { return }
+      guard let address: UInt = core.takeEmptyChunk() else { return false }
       cache.discard(chunk: address)
     }
+    return true
   }
 }

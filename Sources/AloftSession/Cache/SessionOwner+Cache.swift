@@ -59,12 +59,15 @@ extension SessionOwner {
   /// Called at each tick, after the timers.
   func sweepCache() {
     refreshCache()
+    // A node at rest leaves out ticks, of 10 ms each. The limit keeps the one after a pause short.
+    let ticks = Int(min(max(nowMs.saturatingMinus(cacheSweptAtMs) / 10, 1), 32))
+    cacheSweptAtMs = nowMs
     if let writer = store.readCache, writer.orphans > 0 { return sweepOrphans(writer) }
     guard let writer = store.readCache, writer.core.count > 0, nowMs > Self.unusedCopyMs else {
       return
     }
     let usedBeforeMs: UInt64 = nowMs.saturatingMinus(Self.unusedCopyMs)
-    for id in writer.core.sweep(positions: Self.sweptAtATime, usedBeforeMs: usedBeforeMs) {
+    for id in writer.core.sweep(positions: ticks * Self.sweptAtATime, usedBeforeMs: usedBeforeMs) {
       let number: UInt32 = store.number(of: id)
       precondition(number != 0, "a copy outlives its session")
       if !store.isKeptAlive(number) || !writer.core.isCurrent(id) { store.removeCopy(number) }

@@ -41,9 +41,11 @@ struct Pages: ~Copyable {
     unsafe free.append(page)
   }
 
+  var hasSurplus: Bool { unsafe free.count > 16 }
+
   /// Gives back up to 4 MiB, which takes about a millisecond. 1 MiB stays for the next needs.
   mutating func discardSome(to source: any PageSource) {
-    for _ in 0..<max(0, min(64, unsafe free.count - 16)) {
+    for _ in 0..<64 where hasSurplus {
       let page = unsafe free.removeLast()
       unsafe source.discard(UnsafeMutableRawBufferPointer(start: page, count: Self.bytes))
       unsafe discarded.append(page)

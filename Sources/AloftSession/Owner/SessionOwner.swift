@@ -100,6 +100,7 @@ package final class SessionOwner {
   @safe @exclusivity(unchecked) var unarmed: [Slot] = []
   @safe @exclusivity(unchecked) var placer = SlotPlacer()
   @safe @exclusivity(unchecked) var compactor = StoreCompactor()
+  @safe @exclusivity(unchecked) var cacheSweptAtMs: UInt64 = 0
   /// The time of its last event, which is at most a tick ago.
   @safe @exclusivity(unchecked) package internal(set) var now: UInt64 = 0
   /// The number of writes that were refused because of the memory limit.

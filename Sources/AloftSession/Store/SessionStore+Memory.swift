@@ -42,9 +42,11 @@ extension SessionStore {
     if isTopic { open.topics = root } else { principals[owner].first = root.first }
   }
 
-  /// Gives some of its free pages back to the system, and some of its cache's.
-  package func discardFreePages(to source: any PageSource) {
+  /// Gives some of its free pages back to the system, and some of its cache's. Returns whether
+  /// there may be more.
+  @discardableResult
+  package func discardFreePages(to source: any PageSource) -> Bool {
     slabs.pages.discardSome(to: source)
-    readCache?.discardFreeChunks()
+    return readCache?.discardFreeChunks() == true || slabs.pages.hasSurplus
   }
 }
