@@ -11,7 +11,9 @@ import Synchronization
 /// both, and counts what outlasts it among the tasks that it has cut off.
 ///
 /// A ``Pool`` of the same runtime neither lends, checks nor closes a resource while abandoned work
-/// of its borrower is running. For all else that the work uses, prefer `startingWithin`.
+/// of its borrower is running. That needs ``PoolOptions/awaitsBlockingWork`` if the lease is taken
+/// back at ``PoolOptions/leaseMax``, or is ended outside a task and outside the work's completion.
+/// For all else that the work uses, prefer `startingWithin`.
 public final class BlockingWork {
   private let loop: EventLoop
   private let job: PendingJob
