@@ -343,7 +343,8 @@ let modules: [Target] = [
   module("AloftMCPTelemetry", ["AloftMCP", logging, metrics, tracing]),
   // The same server on a cluster, whose nodes take each other's tasks over.
   module("AloftNodeMCP", ["AloftAtomics", "AloftMCPCore", "AloftNode", "AloftSession"]),
-  module("AloftNodeJSON", ["Aloft", "AloftJSON", "AloftNode", "AloftSessionClient"]),
+  module(
+    "AloftNodeJSON", ["Aloft", "AloftCluster", "AloftJSON", "AloftNode", "AloftSessionClient"]),
   module(
     "AloftMCPC",
     [
@@ -507,7 +508,7 @@ let checkPrograms: [Target] = [
     "guide-probe", in: "GuideProbe",
     ["Aloft", "AloftHTTP", "AloftNode", "AloftNodeHTTP", "AloftNodeJSON", "InstructionMarks"]),
   // A node with entities: script/chaos entities, and script/measure entities.
-  probe("entity-probe", in: "EntityProbe", ["Aloft", "AloftNode"]),
+  probe("entity-probe", in: "EntityProbe", ["Aloft", "AloftNode", "AloftNodeJSON"]),
   // A runtime with more and more event loops: script/measure loops.
   probe("loops-probe", in: "LoopsProbe", ["Aloft"]),
   // Messages over a link between two loops, as fast as they go: script/measure link.

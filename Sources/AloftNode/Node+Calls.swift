@@ -23,7 +23,7 @@ public enum NodeCallError: Error, Hashable, Sendable {
   case refused(code: UInt8)
 }
 
-/// The kinds of calls: each has a handler of its own. `EntityCalls.kind` is another.
+/// The kinds of calls: each has a handler of its own. `EntityCalls` has two more.
 package enum CallKind {
   package static let application: UInt8 = 0
   /// Calls of distributed actors.

@@ -245,7 +245,7 @@ final class NodeCalls: CallTaker, @unchecked Sendable {
 
   @inline(never)
   private func calledOther(_ call: IncomingCall, _ from: UInt8, _ bytes: UnsafeRawBufferPointer) {
-    if call.kind == EntityCalls.kind, let node {
+    if EntityCalls.has(call.kind), let node {
       return unsafe node.sessions.entities.called(call, bytes)
     }
     let outer = Node.IncomingCall(call, from: from, self)

@@ -132,6 +132,19 @@ public func aloft_entity_has_alarm(_ entity: OpaquePointer!) -> Int32 {
 }
 
 @c @implementation
+public func aloft_entity_send(
+  _ entity: OpaquePointer!, _ kind: UnsafePointer<CChar>!, _ name: UnsafePointer<CChar>!,
+  _ data: UnsafeRawPointer!, _ length: Int, _ afterMs: UInt64
+) -> Int32 {
+  unsafe EntityHandle.with(entity) {
+    let receiver = unsafe try EntityName(
+      kind: givenText(kind, "kind"), name: givenText(name, "name"))
+    let bytes = unsafe try Array(readBytes(data, length, max: OutgoingMessage.bytesMax))
+    try $0.worker.send(OutgoingMessage(to: receiver, bytes, delayMs: afterMs))
+  }
+}
+
+@c @implementation
 public func aloft_entity_reply(
   _ entity: OpaquePointer!, _ data: UnsafeRawPointer!, _ length: Int
 ) -> Int32 {

@@ -31,6 +31,7 @@ final class EntityHandle: OpaqueObject, EntityBehavior, @unchecked Sendable {
       status = unsafe message.withUnsafeBytes {
         unsafe app.functions.on_call(pointer, $0.baseAddress, $0.count, app.context)
       }
+    case .batch: preconditionFailure("a batch for callbacks that may suspend")
     case .alarm: status = unsafe app.functions.on_alarm?(pointer, app.context)
     case .stop(let reason):
       let number: Int =

@@ -143,6 +143,11 @@ package final class NodeSim {
     database != nil || hosts.count < 3 || hosts.allSatisfy { $0.node?.core.voters.count == 3 }
   }
 
+  /// Whether a node may be stopped, in a cluster of any size from three on.
+  var haveVotes: Bool {
+    database != nil || hosts.allSatisfy { $0.node?.core.voters.count ?? 0 >= 3 }
+  }
+
   func makeProcess() -> SimProcess {
     let process = SimProcess()
     process.bootOffset = UInt64(world.random.below(1 << 50))

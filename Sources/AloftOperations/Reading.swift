@@ -102,6 +102,14 @@ extension Reading {
         name: "aloft_entity_alarm_delay_seconds", labels: [],
         value: .level(Double(entities.alarmDelayMs) / 1e3),
         help: "How long the oldest alarm that hasn't ended has been due."),
+      .total("entity_messages", entities.messages, "Messages that entities have handled here."),
+      .total(
+        "entity_message_failures", entities.messageFailures,
+        "Runs of messages that have thrown, were cut off or lost, or couldn't save."),
+      Reading(
+        name: "aloft_entity_message_delay_seconds", labels: [],
+        value: .level(Double(entities.messageDelayMs) / 1e3),
+        help: "How long the oldest message in this node's outboxes has been due."),
     ]
       + EntityStatistics.Outcome.allCases.map {
         .total(

@@ -16,7 +16,7 @@ struct AloftNodeCommand: AsyncParsableCommand {
     version: "aloft-node \(aloftVersion)",
     subcommands: [
       RunCommand.self, CheckConfigCommand.self, StatusCommand.self, MembersCommand.self,
-      SlotsCommand.self, MetricsCommand.self, TopCommand.self,
+      SlotsCommand.self, MetricsCommand.self, TopCommand.self, EntitiesCommand.self,
       DrainCommand.self, UndrainCommand.self, ForgetCommand.self, ReloadCommand.self,
       LeaveCommand.self, TokenCommand.self, BackupCommand.self, RestoreCommand.self,
       RecoverCommand.self, ConvertLogCommand.self, StoreSchemaCommand.self,

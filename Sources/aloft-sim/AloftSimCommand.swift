@@ -93,6 +93,9 @@ struct AloftSimCommand: ParsableCommand {
     help: "Simulate whole nodes with entities: faults for an odd seed, a deploy for an even one.")
   var entities: Bool = false
 
+  @Flag(help: "Simulate entities that pay each other through a deploy, faults and an outage.")
+  var bank: Bool = false
+
   @Flag(help: "Simulate the replicated log by itself, with its storage.")
   var log = false
 

@@ -116,7 +116,7 @@ struct EntityLoadStories {
     #expect(scene.failures.isEmpty)
     let host: SimHost = scene.sim.hosts[0]
     scene.run(ms: 3_000) {
-      host.perform { _ in for worker in workers { worker.noteAlarmBegun() } }
+      host.perform { _ in for worker in workers { worker.noteStepBegun() } }
       return false
     }
     #expect(workers.count == 300 && scene.statistics.alarmDelayMs > 2_000)
@@ -137,20 +137,16 @@ struct EntityLoadStories {
     let scene = try EntityScene(store: .synchronous)
     scene.options.durability = .replicated
     var runs: Int = 0
-    Self.arm(scene, dueMs: scene.nowMs + 2_000) { _, worker, _ in
+    Self.arm(scene, dueMs: scene.nowMs + 8_000) { _, worker, _ in
       runs += 1
       worker.finish(.success([]))
     }
     scene.callAll(50)
-    let owner: SessionOwner = try #require(scene.sim.hosts[0].node).sessions.owner
-    // As the store's next reading would say without a standby.
-    scene.sim.run(ms: 6_000) {
-      owner.voters = 0
-      return false
-    }
+    scene.sim.database?.isStandbyAway = true
+    scene.run(ms: 12_000)
     #expect(runs == 0 && scene.statistics.alarmDelayMs > 2_000)
-    owner.voters = 3
-    scene.run(ms: 3_000)
+    scene.sim.database?.isStandbyAway = false
+    scene.run(ms: 8_000)
     #expect(runs == 50 && scene.statistics.alarmFailures == 0)
     scene.end()
   }

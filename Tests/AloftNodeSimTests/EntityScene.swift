@@ -29,17 +29,26 @@ final class EntityScene {
   private(set) var failures: [EntityError.Code] = []
   var options: EntityOptions = .init(durability: .durable)
   var queuesSteps: Bool = false
+  var isHosting: Bool = true
+  /// Set for a kind that shares commits, instead of a script.
+  var makeBehavior: ((EntityWorker) -> any EntityBehavior)?
   private var script: Script = { _, worker, _ in worker.finish(.success([])) }
   private var open: Int = 0
   /// By host: the node that has the kind.
   private var hosting: [Int: ClusterNode] = [:]
 
-  init(nodes: Int = 1, store: NodeSimOptions.Standby? = nil, memory: Int = 256 << 20) throws {
+  init(
+    nodes: Int = 1, store: NodeSimOptions.Standby? = nil, memory: Int = 256 << 20,
+    format: Int? = nil
+  ) throws {
     var options = NodeSimOptions()
     (options.nodes, options.store, options.sessionMemoryMax) = (nodes, store, memory)
     options.hasSmallSizes = false
     sim = NodeSim(seed: 1, options: options)
-    for host in sim.hosts { host.start(afterMs: 0...0) }
+    for host in sim.hosts {
+      host.formatVersionMax = format
+      host.start(afterMs: 0...0)
+    }
     try #require(sim.run(ms: 20_000) { sim.unrest() == nil })
     sim.run(ms: 3_000)
   }
@@ -57,7 +66,8 @@ final class EntityScene {
   @discardableResult
   func run(ms: Int, until isSo: () -> Bool = { false }) -> Bool {
     for _ in 0..<ms / 10 {
-      for host in sim.hosts where host.node != nil && host.node !== hosting[host.number] {
+      for host in sim.hosts
+      where isHosting && host.node != nil && host.node !== hosting[host.number] {
         hosting[host.number] = host.node
         host.perform { [self] in addKind(to: $0, at: host) }
       }
@@ -69,19 +79,24 @@ final class EntityScene {
 
   private func addKind(to node: ClusterNode, at host: SimHost) {
     #expect(throws: Never.self) {
-      let kind = try EntityKind("k", idleAfter: .seconds(600), options) { [self] worker in
-        Behavior(queuesSteps: queuesSteps) { [self] in script($0, worker, host) }
+      let kind = try EntityKind(
+        "k", idleAfter: .seconds(600), options, sharesCommits: makeBehavior != nil
+      ) { [self] worker in
+        makeBehavior?(worker)
+          ?? Behavior(queuesSteps: queuesSteps) { [self] in script($0, worker, host) }
       }
       try node.sessions.entities.add(kind)
     }
   }
 
   /// At the first node.
-  func call(_ name: String, _ message: [UInt8] = [], withinMs limit: UInt64 = 10_000) {
+  func call(
+    _ name: String, _ message: [UInt8] = [], key: String? = nil, withinMs limit: UInt64 = 10_000
+  ) {
     open += 1
     sim.hosts[0].perform { [self] node in
       let call: EntityCall? = try? EntityCall(
-        EntityName(kind: "k", name: name), message, key: nil,
+        EntityName(kind: "k", name: name), message, key: key,
         deadline: node.loop.machine.now() + limit * 1_000_000, parent: nil)
       guard let call else { return }
       node.sessions.entities.calls.start(call) { [self] answer in
@@ -105,6 +120,52 @@ final class EntityScene {
   }
 
   func awaitAnswers() { #expect(run(ms: 20_000) { open == 0 }) }
+
+  /// Calls, and returns the reply, or the code of the failure.
+  @discardableResult
+  func ask(_ name: String, _ text: String, key: String? = nil) -> String {
+    (replies, failures) = ([], [])
+    call(name, Array(text.utf8), key: key)
+    awaitAnswers()
+    return failures.first.map { "\($0)" } ?? String(decoding: replies.first ?? [], as: UTF8.self)
+  }
+
+  /// Asks as an operator would, at the first node.
+  func administer<Value>(
+    _ body: @escaping (EntityAdministration, @escaping EntityAdministration.Done<Value>) -> Void
+  ) throws -> Value {
+    var answer: Result<Value, EntityError>?
+    sim.hosts[0].perform { body(EntityAdministration($0.sessions.entities)) { answer = $0 } }
+    run(ms: 20_000) { answer != nil }
+    return try #require(answer).get()
+  }
+
+  func describe(_ name: String) throws -> EntityDescription? {
+    let full = try EntityName(kind: "k", name: name)
+    return try administer { $0.describe(full, $1) }
+  }
+
+  @discardableResult
+  func remove(_ name: String, message: UInt64? = nil) throws -> Bool {
+    let full = try EntityName(kind: "k", name: name)
+    return try administer { $0.remove(full, message: message, $1) }
+  }
+
+  func list(_ kind: String? = "k") throws -> [String] {
+    var names: [String] = []
+    try administer { $0.list(kind: kind, { names += $0.map(\.name) }, $1) }
+    return names.sorted()
+  }
+
+  /// Kills all nodes, and waits until they serve again.
+  func restart() {
+    for host in sim.hosts {
+      host.kill("for a test")
+      host.start(afterMs: 0...0)
+    }
+    run(ms: 100)
+    #expect(run(ms: 20_000) { sim.unrest() == nil })
+  }
 
   func end() {
     hosting = [:]

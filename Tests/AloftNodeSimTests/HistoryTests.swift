@@ -44,6 +44,16 @@ struct HistoryTests {
       twin.output.contains("out twice") || twin.output.contains("goes back"), "\(twin.output)")
   }
 
+  @Test("A bank's transfers arrive once and in order", arguments: ["", "--store"])
+  func bank(store: String) throws {
+    let run = try SimRun("--bank --seeds 1...\(testSize(3, long: 200)) \(store)")
+    #expect(run.status == 0, "\(run.output)")
+    #expect(run["writes"] > 0 && run["deliveries"] > 0, "\(run.output)")
+    let twin: SimRun = try SimRun(
+      "--bank --seeds 1...20 --stop-at-failure --session-fault messagesRepeated \(store)")
+    #expect(twin.output.contains("a transfer twice"), "\(twin.output)")
+  }
+
   @Test("And with hung disks, distance and throttling", arguments: ["", "--store"])
   func hardships(store: String) throws {
     let seeds: Int = testSize(2, long: 40)

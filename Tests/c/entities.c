@@ -53,6 +53,19 @@ static int on_call(aloft_entity *entity, const void *data, size_t length, void *
   return ALOFT_ENTITY_PENDING;
 }
 
+// Stores its message, and passes it on to x and, after an hour, to itself.
+static int on_relay(aloft_entity *entity, const void *data, size_t length, void *context) {
+  static char large[(64 << 10) + 1];
+  (void)context;
+  EXPECT(ALOFT_EMSGSIZE, aloft_entity_send(entity, "counter", "x", large, sizeof large, 0));
+  EXPECT(ALOFT_EINVAL, aloft_entity_send(entity, "counter", "", data, length, 0));
+  EXPECT(ALOFT_EINVAL, aloft_entity_send(entity, NULL, "x", data, length, 0));
+  OK(aloft_entity_send(entity, "relay", "x", large, sizeof large - 1, 3600000));
+  EXPECT(ALOFT_ELIMIT, aloft_entity_send(entity, "relay", "x", large, sizeof large - 1, 0));
+  OK(aloft_entity_send(entity, "counter", "x", data, length, 0));
+  return aloft_entity_save(entity, data, length);
+}
+
 static int on_alarm(aloft_entity *entity, void *context) {
   (void)context;
   sem_post(&rung);
@@ -128,6 +141,9 @@ static void start(void) {
   EXPECT(ALOFT_EINVAL, aloft_node_host_entities(node, "counter", &limits, &callbacks, root));
   limits.time_limit_ms = 50;
   OK(aloft_node_host_entities(node, "hasty", &limits, &callbacks, root));
+  const aloft_entity_callbacks relay = {.struct_size = sizeof relay, .on_call = on_relay};
+  limits.time_limit_ms = 0;
+  OK(aloft_node_host_entities(node, "relay", &limits, &relay, NULL));
   sem_wait(&joined);
 }
 
@@ -161,6 +177,52 @@ static void pending_steps(void) {
   OK(aloft_entity_complete(pending, 0));
 }
 
+static void finished(int status, void *context) { answered(status, NULL, 0, context); }
+
+static void on_listed(const char *kind, const char *name, void *count) {
+  CHECK(strcmp(name, "x") == 0 && (strcmp(kind, "relay") == 0 || strcmp(kind, "counter") == 0));
+  ++*(int *)count;
+}
+
+static void on_described(int status, const aloft_entity_info *info, void *id) {
+  CHECK((status == 0) == (info != NULL));
+  if (info) {
+    CHECK(info->state_length == 1 && *(const char *)info->state == 'p' && !info->has_alarm);
+    const aloft_entity_message *last = info->outbox + info->outbox_count - 1;
+    CHECK(strcmp(last->kind, "relay") == 0 && strcmp(last->name, "x") == 0);
+    CHECK(last->length == 64 << 10 && last->due_in_ms > 3000000);
+    *(uint64_t *)id = last->id;
+  }
+  finished(status, NULL);
+}
+
+static int status_of(int started) {
+  OK(started);
+  sem_wait(&answer);
+  return outcome;
+}
+
+static void messages(void) {
+  uint64_t id = 0;
+  int count = 0;
+  begin("relay", "p", NULL);
+  OK(status_of(0));
+  sem_wait(&waiting);
+  OK(aloft_entity_complete(pending, 0));
+  EXPECT(119, call("+", NULL));
+  OK(status_of(aloft_entity_list(node, NULL, on_listed, finished, &count)));
+  OK(status_of(aloft_entity_list(node, "relay", on_listed, finished, &count)));
+  EXPECT(3, count);
+  EXPECT(ALOFT_EINVAL, aloft_entity_list(node, "", on_listed, finished, &count));
+  OK(status_of(aloft_entity_describe(node, "relay", "x", on_described, &id)));
+  OK(status_of(aloft_entity_remove_message(node, "relay", "x", id, finished, NULL)));
+  EXPECT(ALOFT_ENOENT, status_of(aloft_entity_remove_message(node, "relay", "x", id, finished, 0)));
+  OK(status_of(aloft_entity_remove(node, "relay", "x", finished, NULL)));
+  EXPECT(ALOFT_ENOENT, status_of(aloft_entity_remove(node, "relay", "x", finished, NULL)));
+  EXPECT(ALOFT_ENOENT, status_of(aloft_entity_describe(node, "relay", "x", on_described, &id)));
+  EXPECT(ALOFT_EINVAL, aloft_entity_describe(node, "relay", "x", NULL, NULL));
+}
+
 static int remove_one(const char *path, const struct stat *status, int kind, struct FTW *walk) {
   (void)status, (void)kind, (void)walk;
   return remove(path);
@@ -189,6 +251,7 @@ int main(void) {
   EXPECT(1, call("+", "first"));
   EXPECT(ALOFT_EFAILED, call("F", NULL));
   EXPECT(117, call("+", NULL));
+  messages();
   stop();
   CHECK(nftw(root, remove_one, 8, FTW_DEPTH | FTW_PHYS) == 0);
   puts("entities: ok");

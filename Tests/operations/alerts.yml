@@ -134,6 +134,14 @@ tests:
         values: 0+60x30
       - series: aloft_entity_alarm_delay_seconds{instance="sound"}
         values: 0+0x10 90 0+0x19
+      - series: aloft_entity_message_failures_total{instance="faulty"}
+        values: 0+1x30
+      - series: aloft_entity_message_failures_total{instance="sound"}
+        values: 0+0x10 9+0x20
+      - series: aloft_entity_message_delay_seconds{instance="faulty"}
+        values: 0+60x30
+      - series: aloft_entity_message_delay_seconds{instance="sound"}
+        values: 0+0x10 90 0+0x19
       - series: aloft_entity_calls_total{instance="faulty",outcome="busy"}
         values: 0+90x30
       - series: aloft_entity_calls_total{instance="sound",outcome="thrown"}
@@ -147,6 +155,8 @@ tests:
           - {labels: '{alertname="AloftAlarmsFailing",instance="faulty"}', value: 1}
           - {labels: '{alertname="AloftAlarmsOverdue",instance="faulty"}', value: 1}
           - {labels: '{alertname="AloftEntityCallsFailing",instance="faulty"}', value: 1}
+          - {labels: '{alertname="AloftMessagesFailing",instance="faulty"}', value: 1}
+          - {labels: '{alertname="AloftMessagesOverdue",instance="faulty"}', value: 1}
   - name: each fault of a store raises its alert, and a failover or a single database none
     interval: 1m
     input_series:

@@ -11,7 +11,7 @@ from pathlib import Path
 from harness import Wrong, until
 from upgrade import PORTS, Cluster
 
-NEWEST = "6"
+NEWEST = "7"
 
 
 def restart(cluster: Cluster, name: str, programs: Path, *more: str) -> None:

@@ -127,6 +127,20 @@ groups:
         annotations:
           summary: >-
             An entity's alarm at {{ $labels.instance }} has been due for {{ $value | humanizeDuration }}.
+      - alert: AloftMessagesFailing
+        expr: increase(aloft_entity_message_failures_total[3m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Messages to entities keep failing at {{ $labels.instance }}. Their kind's onFailure gets the reasons.
+      - alert: AloftMessagesOverdue
+        expr: aloft_entity_message_delay_seconds > 60
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            A message in an outbox at {{ $labels.instance }} has been due for {{ $value | humanizeDuration }}.
       - alert: AloftEntityCallsFailing
         expr: rate(aloft_entity_calls_total{outcome=~"busy|unavailable|uncertain|unsaved"}[2m]) > 0
         for: 3m

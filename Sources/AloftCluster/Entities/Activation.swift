@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftEngine
 import AloftMembership
 import AloftSession
@@ -10,6 +11,7 @@ import AloftSession
 final class Activation {
   private enum Work {
     case call(EntityRequest)
+    case batch(EntityBatch)
     /// `isReplaced`: a flush has stored another alarm, or none.
     case alarm(isReplaced: Bool)
     case stop
@@ -23,7 +25,9 @@ final class Activation {
 
   let id: SessionID
   let name: EntityName
-  let kind: EntityKind
+  @safe @exclusivity(unchecked) var kind: EntityKind {
+    didSet { storage?.durability = kind.options.durability }
+  }
   /// It is in the host's list of those whose deadlines are checked.
   @safe @exclusivity(unchecked) var isWatched: Bool = false
   private let host: EntityHost
@@ -42,8 +46,12 @@ final class Activation {
   private var alarmRetryAt: UInt64 = 0
   /// A handler has begun the alarm since it last succeeded or was replaced.
   private var hasAlarmRun: Bool = false
-  /// Its alarm counts among those that wait for their handlers' loops.
-  private var isAlarmQueued: Bool = false
+  @safe @exclusivity(unchecked) private var inbox: EntityInbox?
+  /// Calls and messages take turns.
+  private var prefersMessages: Bool = false
+  /// A batch begins after the loop's other work, which may bring more calls for it.
+  private var isGathering: Bool = false
+  private var hasGathered: Bool = false
   @safe @exclusivity(unchecked) private var pace: EntityPace?
 
   init(_ id: SessionID, _ name: EntityName, _ kind: EntityKind, at host: EntityHost) {
@@ -53,7 +61,8 @@ final class Activation {
     self.host = host
   }
 
-  var isBusy: Bool { work != nil || !queue.isEmpty }
+  var isBusy: Bool { work != nil || !queue.isEmpty || hasMessages }
+  private var hasMessages: Bool { inbox?.readyCount ?? 0 > 0 }
 
   /// Whether this node has seen the end of the alarm's last run, so that it wasn't lost.
   var hasAlarmFailed: Bool { alarmFailures > 0 && hasAlarmRun }
@@ -66,6 +75,7 @@ final class Activation {
   /// Whether nothing is left that has to be remembered.
   func isSpent(now: UInt64) -> Bool {
     worker == nil && !isBusy && (alarmFailures == 0 || now > alarmRetryAt + 10 * Self.alarmPauseNs)
+      && storage?.isWriting != true && inbox?.isSpent(now: now) != false
   }
 
   /// For the calls that the worker makes.
@@ -97,15 +107,27 @@ final class Activation {
     advance(now: now)
   }
 
-  func noteAlarmBegun() {
-    if isAlarmQueued { host.alarms.queuedCount -= 1 }
-    isAlarmQueued = false
+  func pull(from sender: EntityName) {
+    inbox = inbox ?? EntityInbox(at: host)
+    inbox?.pull(from: sender, for: self)
+  }
+
+  func noteMessages() { advance(now: host.scheduler.now()) }
+
+  func noteStepBegun() {
+    guard let worker, exchange(&worker.isQueued, with: false) else { return }
+    host.alarms.queuedCount -= 1
+    host.delivery.schedule()
   }
 
   /// Time has passed, or the node's part in the cluster has changed.
   func review(now: UInt64) {
     if case .call(let request) = work, case .local = request.caller, now >= request.deadline {
       host.answer(request, .failure(.late))
+    } else if case .batch(let batch) = work, now >= batch.deadline {
+      for request in batch.calls where now >= request.deadline {
+        if case .local = request.caller { host.answer(request, .failure(.late)) }
+      }
     }
     if now >= queue.deadline { refuseOverdue(now: now) }
     if !queue.isEmpty, host.drainingSince != nil || host.owner.isForeign(id) {
@@ -128,16 +150,57 @@ final class Activation {
     let shutdown: LoopShutdown = host.scheduler.loop.shutdown
     if case .call = work {
       shutdown.noteCutOff(\.calls)
+    } else if case .batch(let batch) = work, !batch.calls.isEmpty {
+      shutdown.noteCutOff(\.calls, batch.calls.count)
     } else if worker != nil {
       shutdown.noteCutOff(\.tasks)
     }
     refuse(queue.removeAll { _ in true }, .unavailable)
     discardWorker(.lost, isCounted: true)
+    discardStorage()
+    inbox?.dropReady(of: self)
   }
 
   func mayHandOver(_ asking: EntityStorage) -> Bool {
     if storage === asking { checkRight(now: host.scheduler.now()) }
     return storage === asking && asking.handoverEnd != nil
+  }
+
+  // MARK: Its record, beside the steps
+
+  /// The record for a reader or a writer that isn't its handler.
+  func openStorage() -> Result<EntityStorage, EntityError> {
+    let now: UInt64 = host.scheduler.now()
+    checkRight(now: now)
+    guard storage?.handoverEnd == nil, storage?.hasLease != false, host.drainingSince == nil else {
+      return .failure(.unavailable)
+    }
+    return prepareStorage(now: now)
+  }
+
+  func change(
+    _ storage: EntityStorage, by author: EntityStorage.Author, _ body: (inout EntityRecord) -> Void,
+    done: @escaping (EntityError?) -> Void
+  ) {
+    storage.change(by: author) { record, _ in
+      body(&record)
+    } done: { [self] error in
+      done(error)
+      advance(now: host.scheduler.now())
+    }
+  }
+
+  /// Its receipts and cursors stay for their time, so that no key or message is applied twice.
+  func remove(_ storage: EntityStorage, done: @escaping (EntityError?) -> Void) {
+    // The failure of the step under way must not begin another one first.
+    let wasAdvancing: Bool = exchange(&isAdvancing, with: true)
+    discardWorker(EntityError(.uncertain, "it was removed while its handler ran"))
+    (alarmFailures, alarmRetryAt, hasAlarmRun, isAlarmDue) = (0, 0, false, false)
+    isAdvancing = wasAdvancing
+    change(
+      storage, by: .step,
+      { ($0.state, $0.alarmMs, $0.alarmRuns, $0.outbox) = ([], nil, nil, EntityOutbox()) },
+      done: done)
   }
 
   // MARK: Beginning steps
@@ -165,6 +228,7 @@ final class Activation {
     var due: UInt64 = min(isSaving ? .max : usedAt + kind.limitNs, storage?.handoverEnd ?? .max)
     if !queue.isEmpty { due = min(due, queue.deadline) }
     if case .call(let request) = work { due = min(due, request.deadline) }
+    if case .batch(let batch) = work { due = min(due, batch.deadline) }
     return due
   }
 
@@ -172,25 +236,32 @@ final class Activation {
   private func checkRight(now: UInt64) {
     host.checkLease(now: now)
     guard let storage else { return }
+    if storage.isGivenUp { return discardStorage() }
     if storage.hasMoved {
-      storage.noteMove()
-      if now >= storage.handoverEnd ?? 0 { return discardWorker(.lost) }
+      if worker != nil { storage.noteMove() }
+      if now >= storage.handoverEnd ?? 0 { return discardStorage() }
     }
     if storage.hasLease { return }
-    if work == nil { discardWorker(.lost) } else { worker?.cancel() }
+    if work == nil { discardStorage() } else { worker?.cancel() }
   }
 
   /// Returns false if there is nothing to do.
   private func beginStep(now: UInt64) -> Bool {
     let isDraining: Bool = host.drainingSince != nil
-    if isDraining { isAlarmDue = false }
-    if let storage, storage.handoverEnd != nil || isDraining && queue.isEmpty {
+    if isDraining {
+      isAlarmDue = false
+      inbox?.dropReady(of: self)
+    }
+    if worker != nil, storage?.handoverEnd != nil || isDraining && queue.isEmpty {
       perform(.stop, .stop(.handOver), now: now)
-    } else if queue.isEmpty, !isAlarmDue {
+    } else if queue.isEmpty, !isAlarmDue, !hasMessages {
       guard worker != nil, now >= usedAt + kind.idleNs else { return false }
       perform(.stop, .stop(.idle), now: now)
+    } else if worker == nil && storage?.unsettledCount ?? 0 > 0 || isGatheringBatch() {
+      return false
     } else if let obstacle: EntityError = prepareWorker(now: now) {
       isAlarmDue = false
+      inbox?.dropReady(of: self)
       refuse(queue.removeAll { _ in true }, obstacle)
     } else if isAlarmDue {
       isAlarmDue = false
@@ -198,20 +269,63 @@ final class Activation {
       if isDue { beginAlarm(now: now) }
     } else if now >= queue.deadline {
       refuseOverdue(now: now)
+    } else if kind.sharesCommits || hasMessages && (queue.isEmpty || prefersMessages) {
+      beginBatch(now: now)
     } else if let request: EntityRequest = queue.popFirst() {
-      begin(request, now: now)
+      if hasMessages { prefersMessages = true }
+      guard mayBegin(request, now: now) else { return true }
+      pace?.remove(request, beginsAt: now)
+      perform(.call(request), .call(request.message), now: now)
     }
     return true
   }
 
-  private func begin(_ request: EntityRequest, now: UInt64) {
+  private func isGatheringBatch() -> Bool {
+    guard kind.sharesCommits, !hasGathered else { return false }
+    if exchange(&isGathering, with: true) { return true }
+    host.scheduler.after(milliseconds: 0) { [self] in
+      (isGathering, hasGathered) = (false, true)
+      advance(now: host.scheduler.now())
+      hasGathered = false
+    }
+    return true
+  }
+
+  private func beginBatch(now: UInt64) {
+    guard let storage else { preconditionFailure("a step without a record") }
+    let batch = EntityBatch()
+    let countMax: Int = kind.sharesCommits ? EntityBatch.countMax : 1
+    // A slow handler gets only to the first ones.
+    if prefersMessages { inbox?.fill(batch, count: countMax, of: self, storage) }
+    while kind.sharesCommits, batch.count < countMax, let next: EntityRequest = queue.popFirst() {
+      guard !batch.hasKey(of: next) else {
+        queue.prepend(next)
+        break
+      }
+      if mayBegin(next, now: now) { batch.add(next) }
+    }
+    inbox?.fill(batch, count: countMax - batch.count, of: self, storage)
+    prefersMessages = kind.sharesCommits && !prefersMessages
+    let inputs: [BatchInput.Item] = batch.inputs
+    guard let first: BatchInput.Item = inputs.first else { return }
+    if batch.hasMessages { noteStepQueued() }
+    guard kind.sharesCommits else {
+      // A flush counts as the message's effect, so it stores the cursor, too.
+      _ = batch.note([.success([])]) { _ in }
+      return perform(.batch(batch), .call(first.bytes), now: now)
+    }
+    perform(.batch(batch), .batch(BatchInput(items: inputs, room: outboxRoom)), now: now)
+  }
+
+  /// Answers a call that isn't to run.
+  private func mayBegin(_ request: EntityRequest, now: UInt64) -> Bool {
     let isAwaited: Bool = request.arrivedAt == now || host.isAwaited(request)
     var answer: EntityAnswer? = request.key == 0 ? nil : storage?.formerAnswer(to: request)
     if answer == nil, !hasTime(for: request, now: now) { answer = .failure(Self.overloaded) }
-    pace?.remove(request, beginsAt: isAwaited && answer == nil ? now : nil)
-    guard isAwaited else { return }
-    if let answer { return host.answer(request, answer) }
-    perform(.call(request), .call(request.message), now: now)
+    if isAwaited, answer == nil { return true }
+    pace?.remove(request, beginsAt: nil)
+    if isAwaited, let answer { host.answer(request, answer) }
+    return false
   }
 
   /// Only a call with a key is known to need the storage.
@@ -233,8 +347,10 @@ final class Activation {
       if stored > 0 { host.alarms.failureCount += 1 }
     }
     guard count != stored else { return performAlarm() }
-    writer.write(AlarmRuns(count: count, beganMs: host.clockMs(at: now))) { [self] error in
-      guard storage === writer else { return }
+    writer.change(by: .step) { record, nowMs in
+      record.alarmRuns = AlarmRuns(count: count, beganMs: nowMs)
+    } done: { [self, asking = worker] error in
+      guard worker === asking else { return advance(now: host.scheduler.now()) }
       // Without memory for the count it still runs, because it may free some.
       if let error, error.code != .limit { return fail(error) }
       guard worker?.isCancelled == false else { return fail(.lost) }
@@ -246,40 +362,49 @@ final class Activation {
 
   private func performAlarm() {
     hasAlarmRun = true
-    isAlarmQueued = worker?.queuesSteps == true
-    if isAlarmQueued { host.alarms.queuedCount += 1 }
-    worker?.perform(.alarm)
+    noteStepQueued()
+    worker?.perform(.alarm, room: outboxRoom)
+  }
+
+  private func noteStepQueued() {
+    guard let worker, worker.queuesSteps else { return }
+    worker.isQueued = true
+    host.alarms.queuedCount += 1
   }
 
   private func endAlarm() {
-    noteAlarmBegun()
     isAlarmDue = false
     kind.alarmCount -= 1
   }
 
-  /// Sees to it that there is a worker with the stored state, or returns why there can't be one.
-  private func prepareWorker(now: UInt64) -> EntityError? {
-    guard host.isServing(now: now) else { return .unavailable }
-    let store: SessionStore = host.owner.store
+  /// Sees to it that there is a copy of the stored record, or returns why there can't be one.
+  private func prepareStorage(now: UInt64) -> Result<EntityStorage, EntityError> {
+    guard host.isServing(now: now) else { return .failure(.unavailable) }
     let reading: SessionReading = host.owner.peek(id, by: .ofEntity(id), now: now)
-    guard reading.refusal?.isAbsent ?? true else { return .unavailable }
-    let version: UInt64 = reading.ref.map { store.version($0) } ?? 0
-    // They differ if a former worker's write, which it had given up, has taken effect after all.
-    if storage?.version == version { return nil }
-    guard !host.handovers.isHeld(id, now: now) else { return .unavailable }
-    var record = EntityRecord()
-    if let ref: SessionRef = reading.ref {
-      guard let stored = unsafe store.withState(ref, { try? unsafe EntityRecord($0) }) else {
-        return EntityError(.invalid, "its record is of a later release: upgrade this node")
-      }
-      record = stored
+    guard reading.refusal?.isAbsent ?? true else { return .failure(.unavailable) }
+    let version: UInt64 = reading.ref.map { host.owner.store.version($0) } ?? 0
+    // They differ if a write that was given up has taken effect after all.
+    if let storage, storage.version == version || storage.isWriting { return .success(storage) }
+    guard !host.handovers.isHeld(id, now: now) else { return .failure(.unavailable) }
+    guard let read = EntityStorage(of: self, reading.ref, at: host) else {
+      return .failure(EntityError(.invalid, "its record is of a later release: upgrade this node"))
     }
-    discardWorker(.lost)
-    usedAt = now
-    storage = EntityStorage(of: self, record, version: version, at: host)
-    worker = EntityWorker(of: self, record, on: host.scheduler.loop)
-    host.workerCount += 1
-    kind.workerCount += 1
+    discardStorage()
+    storage = read
+    return .success(read)
+  }
+
+  /// The same for a worker.
+  private func prepareWorker(now: UInt64) -> EntityError? {
+    switch prepareStorage(now: now) {
+    case .failure(let error): return error
+    case .success(let storage) where worker == nil:
+      usedAt = now
+      worker = EntityWorker(of: self, storage.record, on: host.scheduler.loop)
+      host.workerCount += 1
+      kind.workerCount += 1
+    case .success: break
+    }
     return nil
   }
 
@@ -288,7 +413,14 @@ final class Activation {
     work = next
     usedAt = now
     if case .stop = next { kind.workerCount -= 1 }
-    worker?.perform(step)
+    worker?.perform(step, room: outboxRoom)
+  }
+
+  private var outboxRoom: OutboxRoom {
+    var room = OutboxRoom()
+    (room.usedBytes, room.exists) = (storage?.record.outbox.byteCount ?? 0, host.hasJournals)
+    if case .batch = work { room.hasReserve = true }
+    return room
   }
 
   // MARK: Ending steps
@@ -311,27 +443,35 @@ final class Activation {
     guard afterWrite == nil else {
       return afterWrite?.append { [self] in finish(answer, changes, of: asking) } ?? ()
     }
-    switch answer {
-    case .failure(let error): fail(asking.isCancelled ? .lost : error)
-    case .success(let reply) where reply.count > EntityCall.bytesMax:
-      let most: Int = EntityCall.bytesMax
-      fail(EntityError(.limit, "a reply must have at most \(most) bytes, not \(reply.count)"))
-    case .success(let reply):
+    do throws(EntityError) {
+      let reply: [UInt8] = try answer.mapError { asking.isCancelled ? .lost : $0 }.get()
+      try EntityCall.check(reply: reply)
       var all: EntityWorker.Changes = changes
       if case .alarm(isReplaced: false) = work, all.alarm == nil { all.alarm = .cancel }
-      let endsRuns: Bool = author == .alarm && storage?.record.alarmRuns != nil
-      if all.isEmpty, key == 0, !endsRuns { return succeed(reply) }
+      if all.isEmpty, !needsWrite { return succeed(reply) }
       write(all, reply: reply, flushed: nil)
+    } catch {
+      fail(error)
     }
   }
 
-  private var key: UInt64 { if case .call(let request) = work { request.key } else { 0 } }
+  /// The calls that the batch's handler hasn't reached wait for the next one.
+  func noteAnswers(_ answers: [EntityAnswer?]) {
+    guard case .batch(let batch) = work else { preconditionFailure("answers without a batch") }
+    let now: UInt64 = host.scheduler.now()
+    let left: [EntityRequest] = batch.note(answers) { pace?.remove($0, beginsAt: now) }
+    for request in left.reversed() { queue.prepend(request) }
+  }
 
-  private var author: EntityStorage.Author {
+  /// Whether the step's end has to be stored, even if its handler has changed nothing.
+  private var needsWrite: Bool {
     switch work {
-    case .call(let request): .call(key: request.key)
-    case .alarm: .alarm
-    case .stop, nil: .stop
+    case .call(let request): request.key != 0
+    case .batch(let batch): batch.needsWrite
+    case .alarm: storage?.record.alarmRuns != nil
+    // The next owner must not start the entity while an acknowledgement's write is under way.
+    case .stop: storage?.handoverEnd != nil && storage?.isWriting == true
+    case nil: false
     }
   }
 
@@ -339,15 +479,23 @@ final class Activation {
   private func write(
     _ changes: EntityWorker.Changes, reply: [UInt8]?, flushed: ((EntityError?) -> Void)?
   ) {
-    guard let writer: EntityStorage = storage else { preconditionFailure("a write of no worker") }
+    guard let storage else { preconditionFailure("a write of no worker") }
     afterWrite = []
     let changesAlarm: Bool = changes.alarm != nil
-    writer.write(changes, of: author, reply: reply) { [self] error in
-      guard storage === writer else { return flushed?(error ?? .lost) ?? () }
+    var author: EntityStorage.Author = .step
+    if case .call = work { author = .call }
+    if case .batch(let batch) = work, !batch.hasMessages { author = .call }
+    storage.change(by: author) { record, nowMs in
+      apply(changes, reply: reply, to: &record, nowMs: nowMs)
+    } done: { [self, asking = worker] error in
+      guard worker === asking else {
+        flushed?(error ?? .lost)
+        return advance(now: host.scheduler.now())
+      }
       let waiting: [() -> Void] = afterWrite.take() ?? []
       if let error {
         fail(error)
-      } else if case .call = work, changesAlarm {
+      } else if changesAlarm, !isInAlarm {
         (alarmFailures, alarmRetryAt, hasAlarmRun) = (0, 0, false)
       }
       // Before `flushed`, which may ask for a later write.
@@ -357,13 +505,45 @@ final class Activation {
     }
   }
 
+  private var isInAlarm: Bool { if case .alarm = work { true } else { false } }
+
+  /// - Parameter reply: nil for a flush.
+  private func apply(
+    _ changes: EntityWorker.Changes, reply: [UInt8]?, to record: inout EntityRecord, nowMs: UInt64
+  ) {
+    if let state: [UInt8] = changes.state { record.state = state }
+    switch changes.alarm {
+    case .set(let afterMs): record.alarmMs = nowMs + afterMs + 1
+    case .cancel: record.alarmMs = nil
+    case nil: break
+    }
+    if isInAlarm, reply == nil, record.alarmMs != nil {
+      // The run may still be lost, and the alarm that it has set won't be overdue then.
+      if changes.alarm != nil, record.alarmRuns == nil {
+        record.alarmRuns = AlarmRuns(count: 1, beganMs: nowMs)
+      }
+    } else if isInAlarm || changes.alarm != nil {
+      record.alarmRuns = nil
+    }
+    record.outbox.add(changes.messages, nowMs: nowMs) { host.randomWord() }
+    if case .call(let request) = work, request.key != 0 {
+      record.receipts.add(key: request.key, reply: reply, nowMs: nowMs)
+    } else if case .batch(let batch) = work {
+      batch.store(in: &record, nowMs: nowMs)
+    }
+  }
+
   private func succeed(_ reply: [UInt8]) {
     let beganAt: UInt64 = usedAt
     usedAt = host.scheduler.now()
+    noteStepBegun()
     switch work.take() {
     case .call(let request):
-      pace?.noteStep(tookNs: usedAt - min(usedAt, beganAt))
+      pace?.noteStep(tookNs: usedAt.saturatingMinus(beganAt))
       host.answer(request, .success(reply))
+    case .batch(let batch):
+      if kind.sharesCommits { pace?.noteStep(tookNs: usedAt.saturatingMinus(beganAt)) }
+      end(batch, nil)
     case .alarm:
       (alarmFailures, hasAlarmRun) = (0, false)
       endAlarm()
@@ -373,18 +553,37 @@ final class Activation {
     advance(now: usedAt)
   }
 
+  private func end(_ batch: EntityBatch, _ error: EntityError?) {
+    // An answer may bring the next call at once, which must not begin before the others have theirs.
+    let wasAdvancing: Bool = exchange(&isAdvancing, with: true)
+    batch.finish(error) { request, answer in
+      pace?.remove(request, beginsAt: nil)
+      host.answer(request, answer)
+    } pull: {
+      inbox?.finish($0, handled: $1, $2, of: self)
+    }
+    isAdvancing = wasAdvancing
+  }
+
   private func fail(_ error: EntityError) {
     discardWorker(error)
     advance(now: host.scheduler.now())
   }
 
+  /// Its worker goes with it, and a write that still waits isn't sent.
+  private func discardStorage() {
+    guard let former: EntityStorage = storage.take() else { return }
+    former.isGivenUp = true
+    if former.handoverEnd != nil { host.handovers.remove(id) }
+    discardWorker(.lost)
+  }
+
   /// The step under way, if there is one, ends with the error. If it `isCounted`, the shutdown's
   /// report has it already.
   private func discardWorker(_ error: EntityError, isCounted: Bool = false) {
+    noteStepBegun()
     guard let former: EntityWorker = worker.take() else { return }
-    if storage?.handoverEnd != nil { host.handovers.remove(id) }
-    storage?.isGivenUp = true
-    storage = nil
+    if storage?.handoverEnd != nil || storage?.isGivenUp == true { discardStorage() }
     host.workerCount -= 1
     if !former.isStopping { kind.workerCount -= 1 }
     let waiting: [() -> Void] = afterWrite.take() ?? []
@@ -404,6 +603,7 @@ final class Activation {
     for next in waiting { next() }
     switch unfinished {
     case .call(let request): host.answer(request, .failure(error))
+    case .batch(let batch): end(batch, error)
     case .alarm, .stop: kind.options.onFailure?(former.name, error.text)
     case nil: break
     }

@@ -1,6 +1,4 @@
-import AloftSession
-
-/// The runs of an entity's alarm that have begun and never ended, as when it ends its process.
+/// The runs of an alarm or a message that have begun and never ended, as when it ends its process.
 ///
 /// An alarm's first run costs no write. An owner that finds it overdue can't know whether a former
 /// one has lost a run, so it stores that it begins one. The alarm's end removes that count.
@@ -19,8 +17,8 @@ struct AlarmRuns: Hashable {
 
   /// When the next run may begin. Alarms that were lost together get different pauses, so that the
   /// sound ones don't run beside the broken one again.
-  func resumptionMs(of id: SessionID) -> UInt64 {
+  func resumptionMs(seed: UInt64) -> UInt64 {
     let pauseMs: UInt64 = 1_000 << (2 * UInt64(count))
-    return beganMs &+ pauseMs &+ (id.low >> UInt64(count)) % (pauseMs / 2)
+    return beganMs &+ pauseMs &+ (seed >> UInt64(count)) % (pauseMs / 2)
   }
 }

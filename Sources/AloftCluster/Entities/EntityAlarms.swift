@@ -2,23 +2,29 @@ import AloftAtomics
 import AloftMembership
 import AloftSession
 
-/// Finds the alarms that are due in this node's slots.
+/// Finds the alarms and messages that are due in this node's slots.
 ///
 /// It keeps one time for each slot, before which none of the slot's alarms is due, and then reads
 /// the slot's sessions. So an alarm takes no memory beside its record, and a slot that comes from
 /// another node needs no more than being due at once.
 final class EntityAlarms {
+  /// How long the oldest alarm and the oldest message have been due.
+  struct Delays {
+    var alarmMs: UInt64 = 0
+    var messageMs: UInt64 = 0
+  }
+
   /// The slots of a group share a lower bound, so that a tick reads few times.
   private static var groupSize: Int { 128 }
-  /// An alarm that is due is looked at again after this time, until it has succeeded.
-  private static var recheckMs: UInt64 { 1_000 }
+  /// What is due is looked at again after this time, until it has succeeded.
+  static var recheckMs: UInt64 { 1_000 }
   private static var visitsPerTurn: Int { 4_096 }
   /// A call waits for its handler's loop behind no more alarms than this.
   private static var queuedMax: Int { 32 }
   /// For so long a scan waits at a kind that has its maximum of alarms. Then it passes that kind.
   private static var blockedMsMax: UInt64 { 500 }
 
-  /// The alarms that wait for their handlers' loops.
+  /// The alarms and messages that wait for their handlers' loops.
   var queuedCount: Int = 0
   var failureCount: UInt64 = 0
   private let owner: SessionOwner
@@ -36,7 +42,7 @@ final class EntityAlarms {
   /// By slot: since when this node has run all its alarms.
   private var servedSince: [UInt64] = []
   /// The greatest delays that the last scan has found, and the present one.
-  private var delaysMs: (last: UInt64, present: UInt64, since: UInt64) = (0, 0, 0)
+  private var delaysMs: (last: Delays, present: Delays, since: UInt64) = (.init(), .init(), 0)
 
   init(_ owner: SessionOwner) {
     self.owner = owner
@@ -63,20 +69,42 @@ final class EntityAlarms {
     scan.add(slot)
   }
 
-  /// How long the oldest alarm that hasn't ended has been due, as of the last seconds.
-  var delayMs: UInt64 { max(delaysMs.last, delaysMs.present) }
+  /// As of the last seconds.
+  var delays: Delays {
+    Delays(
+      alarmMs: max(delaysMs.last.alarmMs, delaysMs.present.alarmMs),
+      messageMs: max(delaysMs.last.messageMs, delaysMs.present.messageMs))
+  }
 
-  /// Whether a former owner, or this node's former process, may have begun the alarm.
+  /// Whether a further step that has no caller may begin.
+  func hasRoom(_ writes: EntityWrites) -> Bool {
+    queuedCount < Self.queuedMax && writes.hasRoomForAlarms
+  }
+
+  /// Whether a former owner, or this node's former process, may have begun what was due then.
   func mayHaveRun(dueMs: UInt64, of id: SessionID) -> Bool {
     dueMs <= owner.clock(now: servedSince[Int(id.place)]) ?? .max
   }
 
   func note(_ dueMs: UInt64, of id: SessionID) {
     let slot = Int(id.place)
-    guard dueMs < slotsDueMs[slot] else { return }
+    guard !slotsDueMs.isEmpty, dueMs < slotsDueMs[slot] else { return }
     slotsDueMs[slot] = dueMs
     groupsDueMs[slot / Self.groupSize] = min(groupsDueMs[slot / Self.groupSize], dueMs)
     firstDueMs = min(firstDueMs, dueMs)
+  }
+
+  /// The record is stored, or may be. The receivers of its due messages have been told.
+  func note(_ record: EntityRecord, of id: SessionID, nowMs: UInt64) {
+    let due: EntitySchedule = record.schedule
+    if let ms: UInt64 = due.alarmMs ?? (due.deliveryMs == nil ? due.endMs : nil) {
+      note(ms, of: id)
+    }
+    guard let ms: UInt64 = due.deliveryMs else { return }
+    if ms <= nowMs { note(nowMs + Self.recheckMs, of: id) }
+    if let next = record.outbox.messages.first(where: { $0.dueMs > nowMs }) {
+      note(next.dueMs, of: id)
+    }
   }
 
   func tick(nowMs: UInt64) {
@@ -84,12 +112,14 @@ final class EntityAlarms {
     guard isDone else {
       // The alarms that it hasn't reached wait, too.
       let dueMs: UInt64 = isScanDue ? scanBeganMs : max(scanBeganMs, firstDueMs)
-      delaysMs.present = max(delaysMs.present, nowMs.saturatingMinus(dueMs))
+      delaysMs.present.alarmMs = max(delaysMs.present.alarmMs, nowMs.saturatingMinus(dueMs))
       return
     }
     (scanBeganMs, isScanDue) = (nowMs, firstDueMs <= nowMs)
     // Each alarm that is due is visited once in that time.
-    if nowMs > delaysMs.since + 2 * Self.recheckMs { delaysMs = (delaysMs.present, 0, nowMs) }
+    if nowMs > delaysMs.since + 2 * Self.recheckMs {
+      delaysMs = (delaysMs.present, Delays(), nowMs)
+    }
     // A write that its worker has given up may set an alarm at any later time.
     patrolled = (patrolled + 1) % UInt16(Slot.count)
     scan.add(Slot(rawValue: patrolled))
@@ -119,7 +149,7 @@ final class EntityAlarms {
   func ring(at host: EntityHost) -> Bool {
     guard !isDone, host.isServing(now: host.scheduler.now()) else { return false }
     host.visit(countMax: Self.visitsPerTurn) { now in
-      guard queuedCount < Self.queuedMax, host.writes.hasRoomForAlarms,
+      guard hasRoom(host.writes), host.delivery.hasRoom(now: now),
         let id: SessionID = blocked.take() ?? scan.next()
       else { return false }
       if id.slot.map(owner.isReady) == true { visit(id, at: host, now: now) }
@@ -131,31 +161,49 @@ final class EntityAlarms {
   private func visit(_ id: SessionID, at host: EntityHost, now: UInt64) {
     let store: SessionStore = owner.store
     guard let ref: SessionRef = store.read(id, by: .ofEntity(id)).ref,
-      let due = unsafe store.withState(ref, { try? unsafe EntityRecord.due(of: $0) })
+      let due = unsafe store.withState(ref, { try? unsafe EntitySchedule($0) })
     else { return }
     let nowMs: UInt64 = host.clockMs(at: now)
-    guard due.ms <= nowMs else { return note(due.ms, of: id) }
+    if let ms: UInt64 = due.deliveryMs {
+      if ms > nowMs { note(ms, of: id) } else { deliver(id, ref, at: host, nowMs: nowMs) }
+    }
+    guard let dueMs: UInt64 = due.alarmMs ?? due.endMs else { return }
+    guard dueMs <= nowMs else { return note(dueMs, of: id) }
     note(nowMs + Self.recheckMs, of: id)
     let active: Activation? = host.activation(id)
-    guard due.isAlarm else {
-      if active == nil, !host.handovers.isHeld(id, now: now) { close(id, ref, at: host) }
+    guard due.alarmMs != nil else {
+      let isUnused: Bool = active == nil && due.deliveryMs == nil
+      if isUnused, !host.handovers.isHeld(id, now: now) { close(id, ref, at: host) }
       return
     }
-    delaysMs.present = max(delaysMs.present, nowMs.saturatingMinus(due.ms))
-    if active?.hasAlarmFailed != true, nowMs < due.runs?.resumptionMs(of: id) ?? 0 { return }
+    delaysMs.present.alarmMs = max(delaysMs.present.alarmMs, nowMs.saturatingMinus(dueMs))
+    let resumptionMs: UInt64 = due.alarmRuns?.resumptionMs(seed: id.low) ?? 0
+    if active?.hasAlarmFailed != true, nowMs < resumptionMs { return }
     let info: SessionInfo = store.info(ref)
     let name = EntityName(bytes: info.name)
     // Its handler would run again and again, because its end couldn't be stored.
     // Full disks still take a deletion.
-    guard info.durability != .replicated || owner.voters > 1,
-      !owner.isDiskLow || active?.hasAlarmFailed != true,
+    guard host.isPossible(info.durability), !owner.isDiskLow || active?.hasAlarmFailed != true,
       let kind: EntityKind = host.kind(of: name)
     else { return }
     if kind.alarmCount < kind.alarmsMax {
-      (active ?? host.activate(id, name))?.noteAlarm(now: now)
+      host.activate(id, name).noteAlarm(now: now)
     } else if nowMs < scanBeganMs + Self.blockedMsMax {
       blocked = id
     }
+  }
+
+  /// Reminds the receivers of its messages, and has it acknowledge those that it has handled.
+  private func deliver(_ id: SessionID, _ ref: SessionRef, at host: EntityHost, nowMs: UInt64) {
+    guard let record = unsafe owner.store.withState(ref, { try? unsafe EntityRecord($0) }) else {
+      return
+    }
+    note(record, of: id, nowMs: nowMs)
+    let name = EntityName(bytes: owner.store.info(ref).name)
+    let delayMs: UInt64 = nowMs.saturatingMinus(record.outbox.messages.first?.dueMs ?? nowMs)
+    delaysMs.present.messageMs = max(delaysMs.present.messageMs, delayMs)
+    host.delivery.announce(record.outbox.messages, of: name, nowMs: nowMs)
+    for cursor in record.cursors { host.delivery.add(from: cursor.sender, to: name, id) }
   }
 
   /// Deletes an entity that has nothing but old receipts.

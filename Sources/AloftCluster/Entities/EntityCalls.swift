@@ -17,6 +17,10 @@ package final class EntityCall: @unchecked Sendable {
   fileprivate let deadline: UInt64
   /// The entity that makes the call, if one does.
   fileprivate let parent: EntityWorker?
+  /// Nil for a call to the handler.
+  fileprivate var operation: EntityOperation?
+  /// It goes to the owner of this slot instead of the entity's.
+  fileprivate var slot: Slot?
   @safe @exclusivity(unchecked) fileprivate var answer: ((EntityAnswer) -> Void)?
   @safe @exclusivity(unchecked) fileprivate var linkCall: CallID?
   @safe @exclusivity(unchecked) fileprivate var attemptedAt: UInt64 = 0
@@ -24,6 +28,12 @@ package final class EntityCall: @unchecked Sendable {
   /// The answer if its time ends while it waits for another attempt.
   @safe @exclusivity(unchecked) fileprivate var obstacle: EntityError?
   @safe @exclusivity(unchecked) fileprivate(set) var isOver: Bool = false
+
+  static func check(reply: [UInt8]) throws(EntityError) {
+    guard reply.count <= bytesMax else {
+      throw EntityError(.limit, "a reply must have at most \(bytesMax) bytes, not \(reply.count)")
+    }
+  }
 
   package init(
     _ name: EntityName, _ message: [UInt8], key: String?, deadline: UInt64, parent: EntityWorker?
@@ -39,17 +49,28 @@ package final class EntityCall: @unchecked Sendable {
     self.deadline = deadline
     self.parent = parent
   }
+
+  init(
+    _ operation: EntityOperation, _ name: EntityName, at slot: Slot? = nil, _ message: [UInt8],
+    deadline: UInt64
+  ) {
+    (self.operation, self.name, self.slot) = (operation, name, slot)
+    (self.message, self.deadline, key, parent) = (message, deadline, nil, nil)
+  }
 }
 
 /// Takes this node's calls to the entities' owners. It repeats a call that hasn't run, and one
 /// that may have if that has a key. Used on the node's home loop only.
 package final class EntityCalls {
-  /// The kind of call on the program's stream. Earlier releases refuse it with code 1.
-  package static var kind: UInt8 { 3 }
+  /// The kinds of calls on the program's stream. Releases that lack one refuse it with code 1.
+  static var handlerKind: UInt8 { 3 }
+  static var operationKind: UInt8 { 4 }
   /// As many as may be under way on the links.
   private static var waitingMax: Int { 1 << 16 }
   private static var retriesPerTick: Int { 1_024 }
   private static let cancelled = EntityError(.cancelled, "the call was cancelled")
+  private static let outdated = EntityError(
+    .unavailable, "a node runs 0.5.0 or an earlier release: finish the upgrade")
 
   private unowned let host: EntityHost
   private let owner: SessionOwner
@@ -71,6 +92,9 @@ package final class EntityCalls {
     links = host.links
     scheduler = host.scheduler
   }
+
+  /// Whether a call of this kind is one of these.
+  package static func has(_ kind: UInt8) -> Bool { kind == handlerKind || kind == operationKind }
 
   var outcomes: [EntityStatistics.Outcome: UInt64] {
     failures.merging([.done: successes]) { $1 }
@@ -112,18 +136,21 @@ package final class EntityCalls {
     let marginNs: UInt64 = call.obstacle == nil ? 0 : 50_000_000
     guard now + marginNs < call.deadline else { return fail(call, call.obstacle ?? .unavailable) }
     guard let keys: SessionKeys = secret.keys else { return hold(call, .unavailable) }
-    let id: SessionID = keys.id(named: call.name.bytes)
+    let id: SessionID =
+      call.slot.map { SessionID(high: 0, low: 0, slot: $0) } ?? keys.id(named: call.name.bytes)
     guard let server: NodeID = owner.server(of: id) else { return hold(call, .unavailable) }
     // Such a node would refuse it, but may stop without an answer, which would leave it in doubt.
     if releases.olderPeers.contains(server) { return hold(call, .unhosted) }
     call.attemptedAt = now
     let doubtNs: UInt64? = call.doubtedSince.map { now.saturatingMinus($0) }
+    let key: UInt64? = call.key.map { keys.id(named: Array($0.utf8)).low | 1 }
     let request = EntityRequest(
-      id: id, key: call.key.map { keys.id(named: Array($0.utf8)).low | 1 } ?? 0,
+      id: id, key: key ?? call.operation?.rawValue ?? 0,
       chain: call.parent?.chain(at: host) ?? 0,
       doubtMs: doubtNs.map { UInt32(clamping: $0 / 1_000_000 + 1) } ?? 0,
       message: call.message, caller: .local(call), arrivedAt: now, deadline: call.deadline)
     guard server == owner.identity.id else { return forward(request, of: call, to: server) }
+    guard call.operation == nil else { return host.operations.serve(request, name: call.name) }
     host.accept(request, name: call.name)
   }
 
@@ -131,9 +158,10 @@ package final class EntityCalls {
     var writer: ByteWriter = buffer.take()
     request.write(call.name, to: &writer)
     let timeout = UInt32(clamping: (call.deadline - request.arrivedAt) / 1_000_000 + 1)
+    let kind: UInt8 = call.operation == nil ? Self.handlerKind : Self.operationKind
     let start: CallStart = unsafe writer.withBytes { bytes in
       unsafe links.call(
-        to: server, stream: NodeStream.calls, kind: Self.kind, bytes, timeout: timeout
+        to: server, stream: NodeStream.calls, kind: kind, bytes, timeout: timeout
       ) { [self] outcome in
         call.linkCall = nil
         returned(call, Self.answer(outcome))
@@ -174,16 +202,16 @@ package final class EntityCalls {
   }
 
   private func hold(_ call: EntityCall, _ obstacle: EntityError) {
-    guard !scheduler.hasStopped, waiting.count < Self.waitingMax else {
-      return fail(call, obstacle)
-    }
-    call.obstacle = obstacle
+    guard !scheduler.hasStopped, waiting.count < Self.waitingMax,
+      call.operation?.isOfDelivery != true
+    else { return fail(call, obstacle) }
+    call.obstacle = call.operation != nil && obstacle.code == .unhosted ? Self.outdated : obstacle
     scheduler.stir()
     waiting.append(call)
   }
 
   private func fail(_ call: EntityCall, _ error: EntityError) {
-    if error.code == .thrown { return finish(call, .failure(error)) }
+    if error.code == .thrown || call.slot != nil { return finish(call, .failure(error)) }
     let code: EntityError.Code = call.doubtedSince == nil ? error.code : .uncertain
     finish(call, .failure(EntityError(code, "\(call.name): \(error.text)")))
   }
@@ -191,6 +219,7 @@ package final class EntityCalls {
   private func finish(_ call: EntityCall, _ answer: EntityAnswer) {
     call.isOver = true
     guard let tell: (EntityAnswer) -> Void = call.answer.take() else { return }
+    guard call.operation == nil else { return tell(answer) }
     if case .failure(let error) = answer {
       failures[error.outcome, default: 0] += 1
     } else {

@@ -30,6 +30,7 @@ package struct EntityError: Error, Sendable {
     .unhosted,
     "its owner doesn't host this kind: every node with slots must, so finish the deploy, or give "
       + "the other nodes a weight of 0")
+  static let malformed = EntityError(.invalid, "the call is malformed")
   static let late = EntityError(.uncertain, "there was no answer in time: the call may have run")
   static let lost = EntityError(
     .interrupted, "its node has stopped serving it meanwhile: the call may have run")
@@ -55,12 +56,19 @@ package struct EntityError: Error, Sendable {
     }
   }
 
+  private static var unconfirmed: String { "the handler has run, but its save isn't confirmed: " }
+
+  /// The failure of a write that no handler has made.
+  var ofRemoval: EntityError {
+    EntityError(code, "the removal isn't confirmed: " + text.dropFirst(Self.unconfirmed.count))
+  }
+
   /// Of a save; nil if it was done.
   init?(_ outcome: SessionOutcome) {
     guard let sentence: String = outcome.sentence(durable: "the durability `durable`") else {
       return nil
     }
-    text = "the handler has run, but its save isn't confirmed: \(sentence)"
+    text = Self.unconfirmed + sentence
     code =
       switch outcome.code {
       case .tooLarge, .principalFull, .storeFull, .busy: .limit

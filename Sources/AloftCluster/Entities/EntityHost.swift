@@ -29,6 +29,10 @@ package final class EntityHost {
   let writes: EntityWrites
   let isUnfenced: Bool
   @safe @exclusivity(unchecked) package private(set) var calls: EntityCalls!
+  private(set) var operations: EntityOperations!
+  private(set) var delivery: MessageDelivery!
+  /// The node is alone, and about to raise the format version, which `send` may need.
+  @safe @exclusivity(unchecked) var awaitsFormat: Bool = false
   package internal(set) var workerCount: Int = 0
   /// Counts the gaps in the node's lease. No worker outlives one.
   @safe @exclusivity(unchecked) private(set) var leasePeriod: UInt64 = 0
@@ -37,7 +41,9 @@ package final class EntityHost {
   /// Since when the node is stopping its workers for good.
   @safe @exclusivity(unchecked) private(set) var drainingSince: UInt64?
   private let reader: OwnerReader
+  private let requests: RequestDispatcher
   private var kinds: [EntityKind] = []
+  private let unhosted: EntityKind = .init()
   @safe @exclusivity(unchecked) private var table: [[SessionID: Activation]]
   private var active = ActivationRing()
   private var watched = ActivationRing()
@@ -58,14 +64,17 @@ package final class EntityHost {
   ) {
     self.owner = owner
     self.reader = reader
+    self.requests = requests
     self.links = links
     self.scheduler = scheduler
     isUnfenced = owner.store.has(.entitiesUnfenced)
     table = Array(repeating: [:], count: Self.shardCount)
     alarms = EntityAlarms(owner)
-    writes = EntityWrites(requests, scheduler)
+    writes = EntityWrites(owner, requests, scheduler)
     handovers = EntityHandovers(owner, links, alarms)
     calls = EntityCalls(for: self, secret, releases)
+    operations = EntityOperations(host: self)
+    delivery = MessageDelivery(for: self)
   }
 
   /// Hosts a kind from now on.
@@ -77,13 +86,18 @@ package final class EntityHost {
     }
     scheduler.stir()
     kinds.append(kind)
+    for each in active.all where each.kind === unhosted && each.name.kind == kind.name[...] {
+      each.kind = kind
+    }
     alarms.begin(now: scheduler.now())
   }
 
   var statistics: EntityStatistics {
     var all = EntityStatistics()
     (all.active, all.calls) = (workerCount, calls.outcomes)
-    (all.alarmFailures, all.alarmDelayMs) = (alarms.failureCount, alarms.delayMs)
+    (all.alarmFailures, all.alarmDelayMs) = (alarms.failureCount, alarms.delays.alarmMs)
+    (all.messages, all.messageFailures) = (delivery.handledCount, delivery.failureCount)
+    all.messageDelayMs = alarms.delays.messageMs
     return all
   }
 
@@ -93,20 +107,25 @@ package final class EntityHost {
   package func called(_ call: IncomingCall, _ bytes: UnsafeRawBufferPointer) {
     guard
       let (request, name) = try? unsafe EntityRequest.read(bytes, of: call, now: scheduler.now())
-    else { return refuse(call, EntityError(.invalid, "the call is malformed")) }
+    else { return refuse(call, .malformed) }
+    guard call.kind == EntityCalls.handlerKind else {
+      return operations.serve(request, name: EntityName(bytes: unsafe Array(bytes[name])))
+    }
     accept(request, name: EntityName(bytes: unsafe Array(bytes[name])))
   }
 
   func accept(_ request: EntityRequest, name: @autoclosure () -> EntityName) {
-    guard admits(request), request.id.slot.map(owner.isReady) == true else {
-      // On a store, this has the slot loaded before others.
-      _ = owner.peek(request.id, by: .anyone, now: request.arrivedAt)
-      return answer(request, .failure(.unavailable))
-    }
-    guard let found: Activation = activation(request.id) ?? activate(request.id, name()) else {
-      return answer(request, .failure(.unhosted))
-    }
+    guard isReady(for: request) else { return answer(request, .failure(.unavailable)) }
+    let found: Activation = activate(request.id, name())
+    guard found.kind !== unhosted else { return answer(request, .failure(.unhosted)) }
     found.accept(request)
+  }
+
+  func isReady(for request: EntityRequest) -> Bool {
+    if admits(request), request.id.slot.map(owner.isReady) == true { return true }
+    // On a store, this has the slot loaded before others.
+    _ = owner.peek(request.id, by: .anyone, now: request.arrivedAt)
+    return false
   }
 
   /// A draining node runs only the calls that can't go to the next owner instead.
@@ -144,7 +163,17 @@ package final class EntityHost {
 
   func isServing(now: UInt64) -> Bool {
     reader.isInTime(now) && owner.isServing && owner.isClockSet && !scheduler.hasStopped
+      && !awaitsFormat
   }
+
+  /// Whether all members read outboxes, journals and dropped keys.
+  var hasJournals: Bool { owner.forms >= Forms.messaging }
+
+  func isPossible(_ durability: SessionDurability) -> Bool {
+    durability != .replicated || owner.voters > 1
+  }
+
+  func randomWord() -> UInt64 { requests.random() }
 
   func clockMs(at time: UInt64) -> UInt64 { owner.clock(now: time) ?? 0 }
 
@@ -152,12 +181,15 @@ package final class EntityHost {
 
   func kind(of name: EntityName) -> EntityKind? { kinds.first { $0.name[...] == name.kind } }
 
-  /// Nil if the node doesn't host its kind.
-  func activate(_ id: SessionID, _ name: EntityName) -> Activation? {
-    guard let kind: EntityKind = kind(of: name) else { return nil }
+  /// Makes an activation, unless the entity has one.
+  func activate(_ id: SessionID, _ name: @autoclosure () -> EntityName) -> Activation {
+    if let found: Activation = activation(id) { return found }
+    let name: EntityName = name()
+    let kind: EntityKind = kind(of: name) ?? unhosted
     let made = Activation(id, name, kind, at: self)
     table[Int(id.place) % Self.shardCount][id] = made
     active.append(made)
+    scheduler.stir()
     if kind.workerCount >= kind.options.activeMax { scheduleWork() }
     return made
   }
@@ -196,16 +228,18 @@ package final class EntityHost {
     reviewAll()
   }
 
-  var needsEveryTick: Bool { !kinds.isEmpty || calls.needsEveryTick || handovers.needsEveryTick }
+  var needsEveryTick: Bool {
+    !kinds.isEmpty || active.count > 0 || calls.needsEveryTick || handovers.needsEveryTick
+  }
 
   func tick(now: UInt64) {
     calls.tick()
     handovers.tick(now: now)
-    guard !kinds.isEmpty else { return }
+    guard !kinds.isEmpty || active.count > 0 else { return }
     checkLease(now: now)
     writes.tick()
     visitWatched(now: now)
-    alarms.tick(nowMs: clockMs(at: now))
+    if !kinds.isEmpty { alarms.tick(nowMs: clockMs(at: now)) }
     work()
   }
 
@@ -218,7 +252,7 @@ package final class EntityHost {
     scheduleWork()
   }
 
-  private func scheduleWork() {
+  func scheduleWork() {
     guard !isWorkScheduled, !scheduler.hasStopped else { return }
     isWorkScheduled = true
     scheduler.after(milliseconds: 1) { [self] in
@@ -245,6 +279,7 @@ package final class EntityHost {
       handovers.noteAllAdded(now: scheduler.now())
     }
     let hasAlarmsLeft: Bool = drainingSince == nil && alarms.ring(at: self)
+    delivery.advance()
     if draining != nil { advanceDrain(now: scheduler.now()) }
     if isReviewing || hasAlarmsLeft || draining != nil { scheduleWork() }
   }

@@ -13,8 +13,8 @@ public struct EntityOptions: Sendable {
   /// The number of entities in one node's memory, above which idle ones leave it early. It also
   /// limits the alarms under way, but to no fewer than 256.
   public var activeMax: Int
-  /// Gets the failures that have no caller: those of an alarm, of `stopping`, and of their saves.
-  /// It runs on the node's loop, and must not block.
+  /// Gets the failures that have no caller: those of an alarm, of a message, of `stopping`, and of
+  /// their saves. It runs on the node's loop, and must not block.
   public var onFailure: (@Sendable (_ name: String, _ reason: String) -> Void)?
 
   /// By default saves are replicated, a handler has 30 s, and 1,024 calls may wait.
@@ -35,16 +35,28 @@ package final class EntityKind {
   let options: EntityOptions
   let idleNs: UInt64
   let limitNs: UInt64
-  let makeBehavior: (EntityWorker) -> any EntityBehavior
+  /// Its steps are batches.
+  let sharesCommits: Bool
+  /// Nil for the stand-in of all kinds that the node doesn't host, whose records it still serves.
+  let makeBehavior: ((EntityWorker) -> any EntityBehavior)?
   /// Without those that are stopping.
   var workerCount: Int = 0
   /// The alarms that are under way.
   var alarmCount: Int = 0
+  /// The pulls of messages that are under way.
+  var pullCount: Int = 0
   /// A low `activeMax` only saves memory, and must not make alarms wait for each other.
   var alarmsMax: Int { max(256, options.activeMax) }
+  var isHosted: Bool { makeBehavior != nil }
+
+  /// Makes that stand-in.
+  init() {
+    (name, options, idleNs, limitNs) = ([], EntityOptions(), 0, 0)
+    (sharesCommits, makeBehavior) = (false, nil)
+  }
 
   package init(
-    _ name: String, idleAfter: Duration, _ options: EntityOptions,
+    _ name: String, idleAfter: Duration, _ options: EntityOptions, sharesCommits: Bool = false,
     _ makeBehavior: @escaping (EntityWorker) -> any EntityBehavior
   ) throws(EntityError) {
     try EntityName.check(kind: name)
@@ -59,6 +71,7 @@ package final class EntityKind {
     }
     self.name = Array(name.utf8)
     self.options = options
+    self.sharesCommits = sharesCommits
     self.makeBehavior = makeBehavior
     idleNs = try Self.nanoseconds(idleAfter, "idleAfter")
     limitNs = try Self.nanoseconds(options.timeLimit, "timeLimit")
@@ -74,7 +87,7 @@ package final class EntityKind {
 
 /// The name of an entity's session: its kind and its own name, each behind a byte that no UTF-8
 /// text has. It is stored, so it must never change.
-package struct EntityName: Sendable, CustomStringConvertible {
+package struct EntityName: Hashable, Sendable, CustomStringConvertible {
   private static var separator: UInt8 { 0xFF }
   /// With the separators, both fit into the 255 bytes of a session's name.
   private static var kindBytesMax: Int { 48 }
@@ -83,6 +96,15 @@ package struct EntityName: Sendable, CustomStringConvertible {
   let bytes: [UInt8]
 
   init(bytes: [UInt8]) { self.bytes = bytes }
+
+  init(_ reader: inout ByteReader) throws(MalformedBytes) {
+    bytes = try reader.array(Int(reader.byte()))
+  }
+
+  func write(to writer: inout ByteWriter) {
+    writer.put(UInt8(bytes.count))
+    writer.put(raw: bytes)
+  }
 
   package init(kind: String, name: String) throws(EntityError) {
     try Self.check(kind: kind)
@@ -96,7 +118,7 @@ package struct EntityName: Sendable, CustomStringConvertible {
     self.bytes = bytes
   }
 
-  static func check(kind: String) throws(EntityError) {
+  package static func check(kind: String) throws(EntityError) {
     try check(kind, "an entity's kind", max: kindBytesMax)
   }
 
@@ -107,8 +129,9 @@ package struct EntityName: Sendable, CustomStringConvertible {
   }
 
   var kind: ArraySlice<UInt8> { bytes.dropFirst().prefix { $0 != Self.separator } }
-  var name: String { String(decoding: bytes.dropFirst(kind.count + 2), as: UTF8.self) }
-  package var description: String { "\(String(decoding: kind, as: UTF8.self)) '\(name)'" }
+  package var kindName: String { String(decoding: kind, as: UTF8.self) }
+  package var name: String { String(decoding: bytes.dropFirst(kind.count + 2), as: UTF8.self) }
+  package var description: String { "\(kindName) '\(name)'" }
 }
 
 extension Principal {

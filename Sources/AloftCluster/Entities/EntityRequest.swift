@@ -12,7 +12,7 @@ struct EntityRequest {
   }
 
   let id: SessionID
-  /// 0 for none.
+  /// 0 for none. An ``EntityOperation`` has its number here.
   let key: UInt64
   /// A bit for each node at which an entity waits for this call, however indirectly. A node that
   /// is stopping still serves the calls that its own entities wait for.
@@ -34,8 +34,7 @@ struct EntityRequest {
     writer.put(key)
     writer.put(chain)
     writer.put(doubtMs)
-    writer.put(UInt8(name.bytes.count))
-    writer.put(raw: name.bytes)
+    name.write(to: &writer)
     writer.put(raw: message)
   }
 
@@ -86,6 +85,15 @@ struct EntityQueue {
     deadline = isEmpty ? request.deadline : min(deadline, request.deadline)
     bytes += request.message.count
     if isEmpty { head = request } else { back.append(request) }
+    count += 1
+  }
+
+  /// Puts back a request that `popFirst` has returned.
+  mutating func prepend(_ request: EntityRequest) {
+    deadline = isEmpty ? request.deadline : min(deadline, request.deadline)
+    bytes += request.message.count
+    if let next: EntityRequest = head.take() { front.append(next) }
+    head = request
     count += 1
   }
 

@@ -1,41 +1,70 @@
 import AloftAtomics
 import AloftSession
 
-/// One worker's copy of an entity's record, and its right to write it.
+/// An activation's copy of its entity's record, and its right to write it.
 ///
-/// Each write is fenced twice: by the owner's term, and by the version that the worker has seen.
-/// During a planned hand-over it goes to the next owner, which doesn't start the entity until then
+/// One write is in flight at a time, and the changes that are made meanwhile share the next one.
+/// Each write is fenced twice: by the owner's term, and by the version that this copy has. During a
+/// planned hand-over it goes to the next owner, which doesn't start the entity until then
 /// (``EntityHandovers``).
 final class EntityStorage {
-  /// The step that has made some changes.
-  enum Author: Equatable {
-    /// Its key is 0 if it has none.
-    case call(key: UInt64)
-    case alarm
-    case stop
+  /// Who has made a change.
+  enum Author {
+    /// It has a caller, who can be told that there is no room.
+    case call
+    /// Another step, or a removal.
+    case step
+    /// No handler sees what it changes.
+    case delivery
   }
 
   /// The cluster's clock differs by the delay of a message between nodes, far less than this.
   private static var skewMs: UInt64 { 250 }
+  /// Fewer bytes of receipts are cheaper to write again than to keep in a journal.
+  private static var plainReceiptBytesMax: Int { 2 << 10 }
 
+  /// As it is stored.
   @safe @exclusivity(unchecked) private(set) var record: EntityRecord
   /// 0 while the entity has no session.
   @safe @exclusivity(unchecked) private(set) var version: UInt64
   /// Once its slot has moved as planned: until when the next owner waits.
   @safe @exclusivity(unchecked) private(set) var handoverEnd: UInt64?
-  /// Its worker was discarded, so a write that still waits isn't sent.
-  var isGivenUp: Bool = false
+  @safe @exclusivity(unchecked) private(set) var isWriting: Bool = false
+  /// What is stored may differ from this copy, so no further write is sent.
+  @safe @exclusivity(unchecked) var isGivenUp: Bool = false
+  let term: UInt64
+  /// With the changes that aren't stored yet.
+  @safe @exclusivity(unchecked) private(set) var draft: EntityRecord
+  /// The changes that wait for the next write.
+  @safe @exclusivity(unchecked) private var waiting: [Waiter] = []
+  /// The changes under way that a handler would see.
+  @safe @exclusivity(unchecked) private(set) var unsettledCount: Int = 0
+  /// The length of the stored journal; nil if the record has its plain form.
+  @safe @exclusivity(unchecked) private var journalLength: Int?
   private let id: SessionID
   private let name: EntityName
-  private let durability: SessionDurability
   private let host: EntityHost
-  private let term: UInt64
   private let leasePeriod: UInt64
   private let membership: UInt64
+  /// Of a session that it creates.
+  var durability: SessionDurability
 
-  init(of activation: Activation, _ record: EntityRecord, version: UInt64, at host: EntityHost) {
-    self.record = record
-    self.version = version
+  private typealias Waiter = (author: Author, done: (EntityError?) -> Void)
+
+  /// Nil for a record of a later release.
+  init?(of activation: Activation, _ ref: SessionRef?, at host: EntityHost) {
+    let store: SessionStore = host.owner.store
+    var stored: EntityRecord? = EntityRecord()
+    var length: Int?
+    if let ref {
+      unsafe store.withState(ref) { bytes in
+        stored = try? unsafe EntityRecord(bytes)
+        if unsafe bytes.first == EntityRecord.isJournal { length = bytes.count }
+      }
+    }
+    guard let stored else { return nil }
+    (record, draft, journalLength) = (stored, stored, length)
+    version = ref.map { store.version($0) } ?? 0
     self.host = host
     id = activation.id
     name = activation.name
@@ -58,77 +87,100 @@ final class EntityStorage {
   /// The answer to a call whose key may have been used; nil if the call is to run.
   func formerAnswer(to request: EntityRequest) -> EntityAnswer? {
     let agedMs: UInt64 =
-      host.clockMs(at: host.scheduler.now()).saturatingMinus(EntityRecord.receiptMs)
-    if let receipt = record.receipts.last(where: { $0.key == request.key }), receipt.atMs > agedMs {
+      host.clockMs(at: host.scheduler.now()).saturatingMinus(EntityReceipts.keptMs)
+    let receipt: EntityReceipts.Receipt? = record.receipts.all.last { $0.key == request.key }
+    if let reply: [UInt8] = receipt?.reply, receipt?.atMs ?? 0 > agedMs { return .success(reply) }
+    if receipt?.atMs ?? 0 > agedMs || host.owner.store.hasKey(request.key, of: id, sinceMs: agedMs)
+    {
       let text: String =
         "a call with this key has run, but it has ended after a flush, or its reply wasn't kept"
-      return receipt.reply.map { .success($0) } ?? .failure(EntityError(.uncertain, text))
+      return .failure(EntityError(.uncertain, text))
     }
     guard request.doubtMs != 0 else { return nil }
     let doubtedFromMs: UInt64 =
       host.clockMs(at: request.arrivedAt).saturatingMinus(UInt64(request.doubtMs) + Self.skewMs)
-    guard doubtedFromMs <= max(record.forgottenMs, agedMs) else { return nil }
+    guard doubtedFromMs <= max(record.receipts.forgottenMs, agedMs) else { return nil }
     return .failure(EntityError(.uncertain, "the call may have run, and its key may be forgotten"))
   }
 
-  /// - Parameter reply: nil for a flush.
-  func write(
-    _ changes: EntityWorker.Changes, of author: Author, reply: [UInt8]?,
-    _ done: @escaping (EntityError?) -> Void
+  /// Calls `body` at once, with the time. `done` follows when the result is stored, maybe at once.
+  func change(
+    by author: Author, _ body: (inout EntityRecord, _ nowMs: UInt64) -> Void,
+    done: @escaping (EntityError?) -> Void
   ) {
     let nowMs: UInt64 = host.clockMs(at: host.scheduler.now())
-    var next: EntityRecord = record
-    if let state: [UInt8] = changes.state { next.state = state }
-    switch changes.alarm {
-    case .set(let afterMs): next.alarmMs = nowMs + afterMs + 1
-    case .cancel: next.alarmMs = nil
-    case nil: break
-    }
-    if author == .alarm, reply == nil, next.alarmMs != nil {
-      // The run may still be lost, and the alarm that it has set won't be overdue then.
-      if changes.alarm != nil, next.alarmRuns == nil {
-        next.alarmRuns = AlarmRuns(count: 1, beganMs: nowMs)
-      }
-    } else if author == .alarm || changes.alarm != nil {
-      next.alarmRuns = nil
-    }
-    next.dropOldReceipts(nowMs: nowMs)
-    var isOfCall: Bool = false
-    if case .call(let key) = author {
-      if key != 0 { next.addReceipt(key: key, reply: reply, nowMs: nowMs) }
-      isOfCall = true
-    }
-    if next.isEmpty, version == 0 { return done(nil) }
-    store(next, isOfCall: isOfCall, done)
+    body(&draft, nowMs)
+    draft.receipts.trim(nowMs: nowMs, keepsKeys: host.hasJournals)
+    if author != .delivery { unsettledCount += 1 }
+    waiting.append((author, done))
+    if !isWriting { writeDraft() }
   }
 
-  /// Stores that a run of the alarm is about to begin.
-  func write(_ runs: AlarmRuns, _ done: @escaping (EntityError?) -> Void) {
-    var next: EntityRecord = record
-    next.alarmRuns = runs
-    store(next, done)
+  private func writeDraft() {
+    isWriting = true
+    let (next, waiters): (EntityRecord, [Waiter]) = (draft, exchange(&waiting, with: []))
+    draft.receipts.droppedKeys = []
+    if next.isEmpty, version == 0 { return finish(waiters, nil) }
+    write(next, mayAppend: true, for: waiters)
   }
 
-  private func store(
-    _ next: EntityRecord, isOfCall: Bool = false, _ done: @escaping (EntityError?) -> Void
-  ) {
-    let write = EntityWrites.Write(bytes: next.byteCount, isOfCall: isOfCall) { [self] in
-      isGivenUp ? nil : (request(for: next), handoverEnd ?? .max)
+  /// The changes, if appending them is far cheaper than a rewrite, and at most triples the memory.
+  private func appendix(for next: EntityRecord, of byteCount: Int) -> [UInt8]? {
+    guard let journalLength, !next.isEmpty, byteCount > Self.plainReceiptBytesMax else {
+      return nil
+    }
+    let bytes: [UInt8] = next.journalBytes(since: record)
+    let lengthMax: Int = min(3 * byteCount, Int(EntityRecord.bytesMax))
+    return 2 * bytes.count < byteCount && journalLength + bytes.count <= lengthMax ? bytes : nil
+  }
+
+  private func write(_ next: EntityRecord, mayAppend: Bool, for waiters: [Waiter]) {
+    let byteCount: Int = next.byteCount
+    let appended: [UInt8]? = mayAppend ? appendix(for: next, of: byteCount) : nil
+    var length: Int?
+    let write = EntityWrites.Write(
+      bytes: appended?.count ?? byteCount, isOfCall: waiters.contains { $0.author == .call }
+    ) { [self] in
+      if isGivenUp { return nil }
+      return (request(operation(for: next, appended, length: &length)), handoverEnd ?? .max)
     } done: { [self] outcome in
-      if outcome.isDone {
-        record = next
-        version = next.isEmpty ? 0 : outcome.version
-      } else if outcome.reason == .fenced, host.activation(id)?.mayHandOver(self) == true {
-        return store(next, done)
+      let error: EntityError? = EntityError(outcome)
+      // A rewrite may need no further memory.
+      if appended != nil, outcome.code == .storeFull || outcome.code == .principalFull {
+        return self.write(next, mayAppend: false, for: waiters)
       }
-      if let dueMs: UInt64 = next.dueMs { host.alarms.note(dueMs, of: id) }
-      done(EntityError(outcome))
+      if outcome.reason == .fenced, host.activation(id)?.mayHandOver(self) == true {
+        return self.write(next, mayAppend: mayAppend, for: waiters)
+      }
+      let nowMs: UInt64 = host.clockMs(at: host.scheduler.now())
+      host.alarms.note(next, of: id, nowMs: nowMs)
+      if error == nil {
+        let added: [EntityOutbox.Message] = next.outbox.added(since: record.outbox)
+        (record, version, journalLength) = (next, next.isEmpty ? 0 : outcome.version, length)
+        record.receipts.droppedKeys = []
+        if !added.isEmpty { host.delivery.announce(added, of: name, nowMs: nowMs) }
+      }
+      finish(waiters, error)
     }
     host.writes.submit(write)
   }
 
-  private func request(for next: EntityRecord) -> SessionRequest {
-    var request = SessionRequest(id: id, principal: .ofEntity(id), operation: operation(for: next))
+  private func finish(_ waiters: [Waiter], _ error: EntityError?) {
+    var over: [Waiter] = waiters
+    if let error {
+      // The later changes rest on these.
+      over += exchange(&waiting, with: [])
+      draft = record
+      if error.code != .limit, error.code != .weaker { isGivenUp = true }
+    }
+    unsettledCount -= over.count { $0.author != .delivery }
+    for waiter in over { waiter.done(error) }
+    isWriting = false
+    if !waiting.isEmpty { writeDraft() }
+  }
+
+  private func request(_ operation: SessionOperation) -> SessionRequest {
+    var request = SessionRequest(id: id, principal: .ofEntity(id), operation: operation)
     if !host.isUnfenced {
       request.expected = version == 0 ? nil : version
       request.ownerTerm = handoverEnd == nil ? term : 0
@@ -136,10 +188,23 @@ final class EntityStorage {
     return request
   }
 
-  private func operation(for next: EntityRecord) -> SessionOperation {
+  /// - Parameter length: becomes that of the journal afterwards.
+  private func operation(
+    for next: EntityRecord, _ appended: [UInt8]?, length: inout Int?
+  ) -> SessionOperation {
     if next.isEmpty { return .close }
-    if version != 0 { return .put(next.bytes) }
+    let keys: [UInt64] = next.receipts.droppedKeys
+    if let appended {
+      length = (journalLength ?? 0) + appended.count
+      return .write(appended, appends: true, keys: keys)
+    }
+    let isJournal: Bool =
+      next.needsJournal || host.hasJournals && next.receipts.byteCount > Self.plainReceiptBytesMax
+    let bytes: [UInt8] = isJournal ? next.journalBytes(since: nil) : next.plainBytes
+    length = isJournal ? bytes.count : nil
+    if version != 0 { return .write(bytes, appends: false, keys: keys) }
+    assert(keys.isEmpty, "one step has more keys than a record keeps")
     let options = SessionOptions(durability: durability, stateMax: EntityRecord.bytesMax)
-    return .create(options, name: name.bytes, state: next.bytes)
+    return .create(options, name: name.bytes, state: bytes)
   }
 }

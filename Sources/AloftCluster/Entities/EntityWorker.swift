@@ -14,6 +14,8 @@ public enum EntityStopReason: Hashable, Sendable {
 /// One piece of an entity's work. A worker's last step is always `stop`.
 package enum EntityStep: Sendable {
   case call([UInt8])
+  /// Only for a kind that shares commits, which gets no `call`.
+  case batch(BatchInput)
   case alarm
   case stop(EntityStopReason)
 }
@@ -24,7 +26,7 @@ package protocol EntityBehavior: AnyObject {
   func perform(_ step: EntityStep)
   /// The step under way should end soon. Called once at most.
   func cancel()
-  /// Whether its steps wait for a loop. It then calls ``EntityWorker/noteAlarmBegun()``.
+  /// Whether its steps wait for a loop. It then calls ``EntityWorker/noteStepBegun()``.
   var queuesSteps: Bool { get }
 }
 
@@ -36,7 +38,7 @@ extension EntityBehavior {
 /// One stay of an entity in a node's memory, as the program sees it.
 ///
 /// A step collects its changes here, and they become one write when it ends. So the state, the
-/// alarm and the receipt of a call's key are stored together or not at all.
+/// alarm, the messages and the receipt of a call's key are stored together or not at all.
 package final class EntityWorker: @unchecked Sendable {
   // @unchecked: any thread may use the draft, which is locked. The other variables belong to the
   // home loop.
@@ -50,8 +52,9 @@ package final class EntityWorker: @unchecked Sendable {
 
     var state: [UInt8]?
     var alarm: Alarm?
+    var messages: [OutgoingMessage] = []
 
-    var isEmpty: Bool { state == nil && alarm == nil }
+    var isEmpty: Bool { state == nil && alarm == nil && messages.isEmpty }
   }
 
   private struct Flush {
@@ -63,6 +66,7 @@ package final class EntityWorker: @unchecked Sendable {
     var state: [UInt8]
     var hasAlarm: Bool
     var changes = Changes()
+    var room: OutboxRoom = .init()
     var isInStep: Bool = false
     var isFenced: Bool = false
     /// Those that the home loop has yet to begin.
@@ -87,6 +91,8 @@ package final class EntityWorker: @unchecked Sendable {
   /// Nil once it has stopped.
   @safe @exclusivity(unchecked) private var behavior: (any EntityBehavior)?
   @safe @exclusivity(unchecked) private(set) var isPerforming: Bool = false
+  /// The step has no caller, and its node counts it until its loop has begun it.
+  @safe @exclusivity(unchecked) package internal(set) var isQueued: Bool = false
   /// Called when a step ends that was given up.
   @safe @exclusivity(unchecked) var onLateFinish: (() -> Void)?
   @safe @exclusivity(unchecked) private(set) var isStopping: Bool = false
@@ -98,7 +104,7 @@ package final class EntityWorker: @unchecked Sendable {
     name = activation.name.name
     draft = Mutex(Draft(state: record.state, hasAlarm: record.alarmMs != nil))
     home.notes.noteEntity(loopCall, name: activation.name.bytes)
-    behavior = activation.kind.makeBehavior(self)
+    behavior = activation.kind.makeBehavior?(self)
   }
 
   deinit { home.notes.noteEntity(loopCall, name: nil) }
@@ -108,18 +114,17 @@ package final class EntityWorker: @unchecked Sendable {
     LoopCall(.entity, UInt64(UInt(bitPattern: ObjectIdentifier(self))) & (1 << 56 - 1))
   }
 
+  /// A loop for its handler. The home loop renews the node's lease, so it gets handlers only if
+  /// there is no other.
+  package var handlerLoop: EventLoop { home.siblings.dropFirst().randomElement() ?? home }
+
   // MARK: For the program, on any thread
 
   package var state: [UInt8] { draft.withLock { $0.state } }
   package var hasAlarm: Bool { draft.withLock { $0.hasAlarm } }
 
   package func save(_ state: [UInt8]) throws(EntityError) {
-    guard state.count <= EntityRecord.stateBytesMax else {
-      throw EntityError(
-        .limit,
-        "an entity's state must have at most \(EntityRecord.stateBytesMax) bytes, not "
-          + "\(state.count)")
-    }
+    try EntityRecord.check(state: state)
     try change { draft in
       draft.state = state
       draft.changes.state = state
@@ -133,6 +138,19 @@ package final class EntityWorker: @unchecked Sendable {
       // Thousands of years are as good as more, and their sum with the time doesn't overflow.
       draft.changes.alarm = delay.map { .set(afterMs: min($0, 1 << 48)) } ?? .cancel
     }
+  }
+
+  package func send(_ message: OutgoingMessage) throws(EntityError) {
+    var refusal: EntityError?
+    try change { draft in
+      do throws(EntityError) {
+        try draft.room.take(message)
+        draft.changes.messages.append(message)
+      } catch {
+        refusal = error
+      }
+    }
+    if let refusal { throw refusal }
   }
 
   private func change(_ body: (inout Draft) -> Void) throws(EntityError) {
@@ -172,8 +190,17 @@ package final class EntityWorker: @unchecked Sendable {
     activation.finish(answer, changes, of: self)
   }
 
-  /// The alarm's handler has returned, or suspended for the first time.
-  package func noteAlarmBegun() { activation?.noteAlarmBegun() }
+  /// Ends a step that is a batch.
+  func finish(_ output: BatchOutput) {
+    draft.withLock { draft in
+      draft.changes = Changes(state: output.state, messages: output.messages)
+    }
+    activation?.noteAnswers(output.answers)
+    finish(.success([]))
+  }
+
+  /// The handler has returned, or suspended for the first time.
+  package func noteStepBegun() { activation?.noteStepBegun() }
 
   private func begin(_ flushes: [Flush]) {
     for flush in flushes {
@@ -190,12 +217,13 @@ package final class EntityWorker: @unchecked Sendable {
 
   var queuesSteps: Bool { behavior?.queuesSteps == true }
 
-  func perform(_ step: EntityStep) {
+  func perform(_ step: EntityStep, room: OutboxRoom = .init()) {
     assert(!isPerforming && !isStopping)
     isPerforming = true
     if case .stop = step { isStopping = true }
     draft.withLock { draft in
       draft.isInStep = true
+      draft.room = room
       if case .alarm = step { draft.hasAlarm = false }
     }
     home.activity.during(loopCall) { behavior?.perform(step) }

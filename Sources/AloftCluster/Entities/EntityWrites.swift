@@ -30,9 +30,10 @@ final class EntityWrites {
 
   /// When a write last succeeded.
   private(set) var progressAt: UInt64 = 0
+  private let owner: SessionOwner
   private let requests: RequestDispatcher
   private let scheduler: SessionScheduler
-  private var waiting: ArraySlice<Waiting> = []
+  private var waiting: ChunkedQueue<Waiting> = .init()
   /// The sessions had no room for these. No write is sent until the next tick.
   private var refused: [Waiting] = []
   private var sentBytes: Int = 0
@@ -41,7 +42,8 @@ final class EntityWrites {
   private var backlog: Backlog = .init()
   private var isAdvancing: Bool = false
 
-  init(_ requests: RequestDispatcher, _ scheduler: SessionScheduler) {
+  init(_ owner: SessionOwner, _ requests: RequestDispatcher, _ scheduler: SessionScheduler) {
+    self.owner = owner
     self.requests = requests
     self.scheduler = scheduler
   }
@@ -59,8 +61,7 @@ final class EntityWrites {
     let now: UInt64 = scheduler.now()
     // Otherwise an overload would grow the queue until no caller waits for its save any more.
     guard !write.isOfCall || admits(deadline: now + Self.patienceNs, now: now) else {
-      return write.done(
-        SessionOutcome(because: .queueFull(count: UInt64(min(backlog.count, 1 << 19)))))
+      return write.done(owner.shed.refuse(at: .storage, waiting: backlog.count))
     }
     bytes += write.bytes
     waiting.append(Waiting(write: write, ticket: backlog.enter(cost: write.bytes, now: now)))
@@ -70,7 +71,7 @@ final class EntityWrites {
   /// Also after the node's end, which answers all.
   func tick() {
     guard !refused.isEmpty || !waiting.isEmpty else { return }
-    waiting += exchange(&refused, with: [])
+    for each in exchange(&refused, with: []) { waiting.append(each) }
     advance()
   }
 
@@ -84,9 +85,7 @@ final class EntityWrites {
       let end: UInt64 = max(first.ticket.enteredAt, progressAt) + Self.patienceNs
       let isOver: Bool = now >= end || scheduler.hasStopped
       guard isOver || sentBytes < Self.bytesMax else { return }
-      waiting.removeFirst()
-      // A slice keeps what it has dropped.
-      if waiting.startIndex > waiting.count { waiting = ArraySlice(waiting.map { $0 }) }
+      _ = waiting.popFirst()
       if !isOver, let (request, deadline) = first.write.request() {
         send(request, of: first, deadline: min(deadline, now + Self.patienceNs))
       } else {

@@ -270,7 +270,7 @@ extension ClusterNode: LinkClient {
       return unsafe sessions.called(call, entry: message)
     }
     if call.stream == NodeStream.farewells { return departingPeers.called(peer, call) }
-    if call.kind == EntityCalls.kind { return unsafe sessions.entities.called(call, message) }
+    if EntityCalls.has(call.kind) { return unsafe sessions.entities.called(call, message) }
     if call.stream == NodeStream.messages { return unsafe calledMailbox(peer, call, message) }
     unsafe callProgram(call, from: peer.id, message)
   }
@@ -301,7 +301,7 @@ extension ClusterNode: LinkClient {
 
   package func cancelled(_ peer: LinkPeer, _ call: IncomingCall) {
     if call.stream == NodeStream.messages { mailboxCalls[ObjectIdentifier(peer)]?.cancelled(call) }
-    guard call.stream == NodeStream.calls, call.kind != EntityCalls.kind else { return }
+    guard call.stream == NodeStream.calls, !EntityCalls.has(call.kind) else { return }
     onCancelled?(NodeCall(call: call, from: peer.id))
   }
 }

@@ -229,6 +229,7 @@ package final class ClusterSessions: @unchecked Sendable {
     requests.router.needsUpgrade =
       isAccepting && !owner.hasFifthForm
       && (node.core.state.members.count > 1 || !node.core.wantsNewerForms)
+    entities.awaitsFormat = node.core.wantsNewerForms && node.core.state.members.count == 1
     publishLease()
     leaderIs(Leadership(id: node.core.leader, term: node.core.term, isSelf: node.core.isLeader))
     guard wasAccepting != isAccepting else { return }

@@ -20,14 +20,15 @@ package struct BackupHead: Hashable, Sendable {
     forms: UInt8, cluster: UInt64, index: UInt64, time: UInt64, clusterName: String,
     nodeName: String
   ) {
-    form = 1 + UInt16([Forms.extended, Forms.timed, Forms.compact].count { $0 <= forms })
+    let steps: [UInt8] = [Forms.extended, Forms.timed, Forms.compact, Forms.messaging]
+    form = 1 + UInt16(steps.count { $0 <= forms })
     (self.forms, self.cluster, self.index, self.time) = (forms, cluster, index, time)
     (self.clusterName, self.nodeName) = (clusterName, nodeName)
   }
 
   /// The newest form that this version reads. Any change of the file, or of a snapshot's pieces,
   /// needs a new one.
-  package static let newest: UInt16 = 4
+  package static let newest: UInt16 = 5
 }
 
 /// A backup is a mark of 16 bytes, followed by blocks: a head, the cluster's secret, the sessions

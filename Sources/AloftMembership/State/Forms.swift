@@ -19,7 +19,9 @@ package enum Forms {
   /// Sessions forget their quiet writers, and only memory limits their number. Written as soon as
   /// possible.
   package static let compact: UInt8 = 6
-  package static let newest: UInt8 = compact
+  /// Entities have outboxes, and keep all keys. Written as soon as possible.
+  package static let messaging: UInt8 = 7
+  package static let newest: UInt8 = messaging
 }
 
 /// How long an incarnation of a node goes on accepting requests without a majority, in

@@ -23,20 +23,50 @@ extension Node {
     _ makeHandler: @escaping @Sendable (Entity) throws -> Handler
   ) async throws -> Entities {
     let all: Entities = entities(kind)
+    return try await hostEntities(kind, idleAfter: idleAfter, options, sharesCommits: false) {
+      EntityTask(Entity(worker: $0, siblings: all), makeHandler)
+    }
+  }
+
+  package func hostEntities(
+    _ kind: String, idleAfter: Duration, _ options: EntityOptions, sharesCommits: Bool,
+    _ makeBehavior: @escaping @Sendable (EntityWorker) -> any EntityBehavior
+  ) async throws -> Entities {
     let added: Result<Void, EntityError>? = await sessions.here { inner in
       Result { () throws(EntityError) in
         try inner.entities.add(
-          EntityKind(kind, idleAfter: idleAfter, options) { worker in
-            EntityTask(Entity(worker: worker, siblings: all), makeHandler)
-          })
+          EntityKind(
+            kind, idleAfter: idleAfter, options, sharesCommits: sharesCommits, makeBehavior))
       }
     }
     if case .failure(let error) = added ?? .failure(.ended) { throw error.thrown }
-    return all
+    return entities(kind)
   }
 
   /// The entities of a kind, only to call them.
   public func entities(_ kind: String) -> Entities { Entities(node: self, kind: kind) }
+
+  /// Those of a kind, or for nil of all kinds.
+  package func entityNames(kind: String?) async throws -> [EntityName] {
+    try await administerEntities { administration, done in
+      var names: [EntityName] = []
+      administration.list(kind: kind, { names += $0 }, { done($0.map { names }) })
+    }
+  }
+
+  fileprivate func administerEntities<Value: Sendable>(
+    _ body:
+      @escaping @Sendable (EntityAdministration, @escaping EntityAdministration.Done<Value>)
+      -> Void
+  ) async throws -> Value {
+    typealias Answer = Promise<Result<Value, EntityError>>
+    return try await Answer.value(ended: .failure(.ended)) { [self] promise in
+      eventLoop.executeUnrefused { [self] in
+        guard let sessions: ClusterSessions = sessionsHere else { return }
+        body(EntityAdministration(sessions.entities)) { promise.complete($0) }
+      }
+    }.mapError(\.thrown).get()
+  }
 }
 
 /// The entities of one kind, in the whole cluster. **Threads**: any.
@@ -51,6 +81,13 @@ public struct Entities: Sendable {
     EntityReference(
       node: node, name: Result { () throws(EntityError) in try EntityName(kind: kind, name: name) })
   }
+
+  /// The names of those that have a state, an alarm or unsent messages, in no order. No handler
+  /// runs for this, and the kind needn't be hosted.
+  /// - Throws: ``SessionFailure`` with `notAccepting` if an owner doesn't answer for ten seconds.
+  public func list() async throws -> [String] {
+    try await node.entityNames(kind: kind).map(\.name)
+  }
 }
 
 /// An entity, whichever node serves it. **Threads**: any.
@@ -63,7 +100,8 @@ public struct EntityReference: Sendable {
   /// - Parameters:
   ///   - message: up to 1 MiB.
   ///   - key: an idempotency key of 1 to 255 bytes. With one, a call that may have run is repeated,
-  ///     too, and its changes are stored once. An entity keeps its last 256 keys for two minutes.
+  ///     too, and its changes are stored once. An entity keeps each key for two minutes, and the
+  ///     replies of the last 256.
   ///   - limit: for all attempts together.
   /// - Throws: ``EntityFailure`` if the handler has thrown; `CancellationError`;
   ///   ``SessionFailure``, where `busy` and `notAccepting` say that the call hasn't run, and
@@ -95,6 +133,31 @@ public struct EntityReference: Sendable {
     _ text: String, key: String? = nil, within limit: Duration = .seconds(10)
   ) async throws -> String {
     String(decoding: try await call(Array(text.utf8), key: key, within: limit), as: UTF8.self)
+  }
+
+  /// What is stored of the entity; nil if nothing is. No handler runs for this.
+  /// - Throws: ``SessionFailure`` with `notAccepting` if no node serves it for ten seconds.
+  public func describe() async throws -> EntityDescription? {
+    let name: EntityName = try name.mapError(\.thrown).get()
+    return try await node.administerEntities { $0.describe(name, $1) }
+  }
+
+  /// Removes its state, its alarm and its outbox, and cancels a handler that is running. A later
+  /// call or message finds a new entity. Returns false if there was nothing to remove.
+  /// - Throws: ``SessionFailure``, where `uncertain` says that it may be removed.
+  @discardableResult
+  public func remove() async throws -> Bool { try await remove(nil) }
+
+  /// Removes a message from its outbox, so that the later ones can arrive. Returns false if that
+  /// isn't there. A message that its receiver has fetched already may still be handled.
+  /// - Parameter id: an ``EntityDescription/Message/id``.
+  /// - Throws: as ``remove()`` does.
+  @discardableResult
+  public func remove(message id: UInt64) async throws -> Bool { try await remove(id) }
+
+  private func remove(_ message: UInt64?) async throws -> Bool {
+    let name: EntityName = try name.mapError(\.thrown).get()
+    return try await node.administerEntities { $0.remove(name, message: message, $1) }
   }
 
   private func start(_ call: EntityCall, _ answer: @escaping @Sendable (EntityAnswer) -> Void) {

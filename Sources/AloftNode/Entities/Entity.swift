@@ -19,7 +19,7 @@ internal import AloftEngine
 /// **Threads**: one task on an event loop, so a handler may suspend but must not block. The task is
 /// cancelled when the node's lease ends.
 public protocol EntityHandler: SendableMetatype {
-  /// Handles a call and returns its reply, which is sent when the changes are stored.
+  /// Handles a call or a message. A call gets the reply when the changes are stored.
   nonisolated(nonsending) mutating func received(
     _ entity: Entity, _ message: [UInt8]
   ) async throws -> [UInt8]
@@ -79,6 +79,31 @@ public struct Entity: Sendable {
     do { try worker.setAlarm(afterMs: nil) } catch { throw error.thrown }
   }
 
+  /// Sends a message that is stored with this step's other changes, or not at all. The receiver's
+  /// `received` gets it afterwards, and its changes are stored exactly once. Its reply is discarded.
+  ///
+  /// Messages to one receiver arrive in the order in which they are due.
+  /// - Parameters:
+  ///   - message: up to 64 KiB.
+  ///   - receiver: any entity of the cluster, also this one.
+  ///   - delay: counts from when the change is stored.
+  /// - Throws: as `save` does; also `limit` if the outbox is full, and `invalid` until the cluster
+  ///   writes format version 7.
+  public func send(
+    _ message: [UInt8], to receiver: EntityReference, after delay: Duration = .zero
+  ) throws {
+    do throws(EntityError) {
+      try worker.send(OutgoingMessage(to: receiver.name.get(), message, after: delay))
+    } catch {
+      throw error.thrown
+    }
+  }
+
+  /// Sends a text, as UTF-8.
+  public func send(
+    _ text: String, to receiver: EntityReference, after delay: Duration = .zero
+  ) throws { try send(Array(text.utf8), to: receiver, after: delay) }
+
   /// Stores the changes so far, for a handler that is about to tell others of them.
   /// - Throws: ``SessionFailure``. The handler is then cancelled and replaced.
   nonisolated(nonsending) public func flush() async throws {
@@ -104,7 +129,7 @@ public struct EntityFailure: Error, Hashable, Sendable, CustomStringConvertible 
 
 extension EntityError {
   /// As a program gets it.
-  var thrown: any Error {
+  package var thrown: any Error {
     switch code {
     case .unhosted, .unavailable: SessionFailure(.notAccepting, text)
     case .busy: SessionFailure(.busy, text)

@@ -21,9 +21,7 @@ final class EntityTask: EntityBehavior, @unchecked Sendable {
   init(_ entity: Entity, _ makeHandler: @escaping @Sendable (Entity) throws -> any EntityHandler) {
     self.entity = entity
     self.makeHandler = makeHandler
-    // The home loop renews the node's lease, so it gets handlers only if there is no other.
-    let home: EventLoop = entity.worker.home
-    loop = home.siblings.dropFirst().randomElement() ?? home
+    loop = entity.worker.handlerLoop
   }
 
   var queuesSteps: Bool { true }
@@ -35,10 +33,10 @@ final class EntityTask: EntityBehavior, @unchecked Sendable {
     } else {
       start(with: step)
     }
-    guard case .alarm = step else { return }
+    guard entity.worker.isQueued else { return }
     // This job follows the step's first one.
     loop.executeUnrefused { [worker = entity.worker] in
-      worker.home.executeSurely { worker.noteAlarmBegun() }
+      worker.home.executeSurely { worker.noteStepBegun() }
     }
   }
 
@@ -65,6 +63,7 @@ final class EntityTask: EntityBehavior, @unchecked Sendable {
         case .call(let message):
           if handler == nil { handler = try makeHandler(entity) }
           answer = .success(try await handler?.received(entity, message) ?? [])
+        case .batch: preconditionFailure("a batch for a handler that may suspend")
         case .alarm:
           if handler == nil { handler = try makeHandler(entity) }
           try await handler?.alarm(entity)

@@ -6,6 +6,8 @@ import AloftSim
 package final class SimDatabase {
   unowned let sim: NodeSim
   let standby: NodeSimOptions.Standby
+  /// Commits don't wait for the standby for the time being.
+  package var isStandbyAway: Bool = false
   private(set) var tables = SimTables()
   /// The primary's fingerprint.
   private(set) var server: UInt64 = 1

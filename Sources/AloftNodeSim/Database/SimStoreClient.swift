@@ -193,7 +193,7 @@ final class SimStoreClient: StoreClient, JobThread, @unchecked Sendable {
 
   // MARK: Sessions
 
-  var isLastEntryReplicated: Bool { database.standby == .synchronous }
+  var isLastEntryReplicated: Bool { database.standby == .synchronous && !database.isStandbyAway }
 
   func open(_ stream: StreamOpening) throws -> JournalOutcome {
     let outcome: JournalOutcome = try statement(needs: [.space]) { $0.journal.open(stream) }

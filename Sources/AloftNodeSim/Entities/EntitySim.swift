@@ -86,10 +86,7 @@ package final class EntitySim {
   }
 
   private func settle(_ what: String) {
-    sim.expect(what) {
-      let vote: Bool = sim.hosts.allSatisfy { $0.node?.core.voters.count ?? 0 >= 3 }
-      return sim.unrest() ?? (vote || sim.database != nil ? nil : "not all vote")
-    }
+    sim.expect(what) { sim.unrest() ?? (sim.haveVotes ? nil : "not all vote") }
   }
 
   private func replace(_ host: SimHost) {

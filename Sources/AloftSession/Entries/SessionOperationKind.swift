@@ -10,6 +10,8 @@ package enum SessionOperationKind: UInt8, Sendable {
   case publishAll = 20
   // From the fifth form on. Only owners write `upkeep`.
   case writeTopic, configureTopic, upkeep
+  // From format version 7 on, which their writers wait for.
+  case putWithKeys, appendWithKeys
 }
 
 /// The fields that follow an operation's head before its body, in this order.

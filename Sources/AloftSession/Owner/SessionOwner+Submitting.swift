@@ -198,7 +198,7 @@ extension SessionOwner {
       return SessionOutcome(because: .diskLow)
     }
     if body.count > bodyMax { return SessionOutcome(because: .tooLarge(limit: UInt64(bodyMax))) }
-    if head.hasCallersKey || head.kind == .writeTopic, unsafe !hasRoomForKey(head, body, number) {
+    if head.hasCallersKey || head.kind.bringsKeys, unsafe !hasRoomForKey(head, body, number) {
       refusedForMemory &+= 1
       return SessionOutcome(because: .keysFull)
     }
@@ -281,7 +281,7 @@ extension SessionOwner {
   /// The number of bytes by which its principal's total may grow: a new state replaces the old one.
   @inline(__always)
   private func growth(_ head: OperationHead, _ bytes: Int, _ number: UInt32) -> Int {
-    guard head.kind == .put, number != 0 else { return bytes }
+    guard head.kind == .put || head.kind == .putWithKeys, number != 0 else { return bytes }
     return max(0, bytes - Int(records[number].stateLength))
   }
 
@@ -438,11 +438,16 @@ extension SessionOperationKind {
   /// Whether its body is a series of publications.
   var isPublication: Bool { self == .publishAll || self == .writeTopic }
 
+  /// Whether its body has callers' keys.
+  @inline(__always)
+  var bringsKeys: Bool { self == .writeTopic || self == .putWithKeys || self == .appendWithKeys }
+
   /// Whether it may need more room.
   @inline(__always)
   var adds: Bool {
     switch self {
     case .create, .put, .append, .patch, .publish, .publishAll, .writeTopic: true
+    case .putWithKeys, .appendWithKeys: true
     case .setPhase, .acknowledge, .close, .expire, .remove: false
     case .markIdle, .setIdleTimeout, .setLifetime, .releaseOutcomes: false
     case .configureTopic, .upkeep: false

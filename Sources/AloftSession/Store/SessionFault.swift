@@ -72,6 +72,8 @@ package enum SessionFault: String, Hashable, CaseIterable, Sendable {
   case deadLinksCount
   /// An entity's worker goes on, and saves, when another node serves the entity.
   case entitiesUnfenced
+  /// An entity forgets which messages it has handled, although their sender hasn't answered.
+  case messagesRepeated
   /// No fault: the node neither lends nor borrows, like those of earlier releases.
   case loansUnknown
 }

@@ -53,6 +53,7 @@ extension SessionStore {
     case .put: return put(view, number, keeping: 0, version)
     case .append:
       return put(view, number, keeping: Int(records[number].stateLength), version)
+    case .putWithKeys, .appendWithKeys: return writeWithKeys(view, number, version)
     case .patch: return patch(view, number, version)
     case .setPhase:
       guard unsafe view.body.count == 1, let next = unsafe SessionPhase(rawValue: view.body[0])
@@ -217,7 +218,7 @@ extension SessionStore {
     return changed(number, view, version)
   }
 
-  private func tooLarge(_ number: UInt32) -> Evaluation {
+  func tooLarge(_ number: UInt32) -> Evaluation {
     Evaluation(
       SessionOutcome(
         because: .tooLarge(limit: UInt64(records[number].stateMax)),

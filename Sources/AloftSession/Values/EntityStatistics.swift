@@ -13,6 +13,12 @@ package struct EntityStatistics: Hashable, Sendable {
   package var alarmFailures: UInt64 = 0
   /// How long the oldest alarm that hasn't ended has been due.
   package var alarmDelayMs: UInt64 = 0
+  /// The messages that this node's entities have handled.
+  package var messages: UInt64 = 0
+  /// Runs of messages that have thrown, were cut off or lost, or couldn't save.
+  package var messageFailures: UInt64 = 0
+  /// How long the oldest message in the outboxes of this node's entities has been due.
+  package var messageDelayMs: UInt64 = 0
 
   /// Nothing so far.
   package init() {}

@@ -87,7 +87,8 @@ extension SessionOperation {
       self = .setLifetime(milliseconds: try reader.long(), isFirm: try reader.byte() != 0)
       try reader.end()
     // Only nodes write these.
-    case .expire, .remove, .markIdle, .releaseOutcomes, .writeTopic, .configureTopic, .upkeep:
+    case .expire, .remove, .markIdle, .releaseOutcomes, .writeTopic, .configureTopic, .upkeep,
+      .putWithKeys, .appendWithKeys:
       throw MalformedBytes()
     }
   }

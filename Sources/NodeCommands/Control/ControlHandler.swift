@@ -28,8 +28,9 @@ final class ControlHandler: ConnectionHandler {
   func received(_ connection: Connection, _ bytes: RawSpan) {
     // Our own command sends a whole line at once; anything else gets an error.
     let text = unsafe bytes.withUnsafeBytes { unsafe String(decoding: $0, as: UTF8.self) }
-    guard text.last?.isNewline == true, text.utf8.count <= Self.lineMax else {
-      connection.write("error: a request must be one line of at most \(Self.lineMax) bytes\n\n")
+    let lineMax: Int = EntityAnswers.takes(text[...]) ? EntityAnswers.lineMax : Self.lineMax
+    guard text.last?.isNewline == true, text.utf8.count <= lineMax else {
+      connection.write("error: a request must be one line of at most \(lineMax) bytes\n\n")
       return connection.close()
     }
     if BackupAnswer.takes(text, connection, place) { return }
@@ -56,6 +57,7 @@ final class ControlHandler: ConnectionHandler {
     let words = line.split(separator: " ", maxSplits: 1).map(String.init)
     let status = await soon(.seconds(5)) { [place] in await place.node?.status() }
     guard let status else { return "error: the node's event loop hasn't answered for 5 s" }
+    if EntityAnswers.takes(line) { return await EntityAnswers(line).text(at: place.node) }
     let answers = Answers(name: name, standing: place.standing, status: status)
     switch words {
     case ["status"]: return answers.statusLines

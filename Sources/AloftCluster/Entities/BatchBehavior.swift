@@ -1,0 +1,149 @@
+import AloftEngine
+
+/// A handler that doesn't suspend, and acts only through its own value and its messages. So a copy
+/// undoes a call, and many calls can share a commit.
+package protocol PureEntity: Sendable {
+  /// What is to be stored of it.
+  var state: [UInt8] { get throws }
+
+  /// Returns the reply.
+  mutating func handle(_ message: [UInt8], _ sending: inout Sending) throws -> [UInt8]
+}
+
+/// The messages that a ``PureEntity`` has sent.
+package struct Sending: Sendable {
+  package private(set) var messages: [OutgoingMessage] = []
+  fileprivate var room: OutboxRoom = .init()
+
+  /// For an empty outbox.
+  package init() {}
+
+  package mutating func send(_ message: OutgoingMessage) throws(EntityError) {
+    try room.take(message)
+    messages.append(message)
+  }
+}
+
+/// What a batch gives the handler.
+package struct BatchInput: Sendable {
+  struct Item: Sendable {
+    let bytes: [UInt8]
+    /// Nil for a call. After a message's failure, the later ones of its sender don't run.
+    let sender: Int?
+  }
+
+  let items: [Item]
+  let room: OutboxRoom
+}
+
+/// What has come of a batch.
+struct BatchOutput: Sendable {
+  /// By item; nil for those that haven't run.
+  var answers: [EntityAnswer?]
+  /// Nil if it hasn't changed.
+  var state: [UInt8]?
+  var messages: [OutgoingMessage] = []
+}
+
+/// Runs the batches of a ``PureEntity``.
+package final class BatchBehavior<Handler: PureEntity>: EntityBehavior, @unchecked Sendable {
+  // @unchecked: the variable belongs to the loop that works on the step.
+
+  /// After this time the rest of a batch waits for the next one, and the loop serves others.
+  private static var stretchNs: UInt64 { 5_000_000 }
+
+  private let worker: EntityWorker
+  private let loop: EventLoop
+  private let load: @Sendable (_ name: String, _ state: [UInt8]) throws -> Handler
+  private var current: (handler: Handler, state: [UInt8])?
+
+  /// - Parameter load: makes the handler from its stored state.
+  package init(
+    _ worker: EntityWorker, load: @escaping @Sendable (String, [UInt8]) throws -> Handler
+  ) {
+    self.worker = worker
+    self.load = load
+    loop = worker.handlerLoop
+  }
+
+  package var queuesSteps: Bool { true }
+
+  package func cancel() {}
+
+  package func perform(_ step: EntityStep) {
+    switch step {
+    case .stop: worker.finish(.success([]))
+    case .call, .alarm:
+      worker.finish(.failure(EntityError(.thrown, "it has an alarm, which a typed entity lacks")))
+    case .batch(let input):
+      loop.executeSurely { [self] in
+        loop.activity.during(worker.loopCall) { finish(Result { try run(input) }) }
+      }
+    }
+  }
+
+  private func finish(_ result: Result<BatchOutput, any Error>) {
+    worker.home.executeSurely { [worker] in
+      worker.noteStepBegun()
+      switch result {
+      case .success(let output): worker.finish(output)
+      case .failure(let error): worker.finish(.failure(EntityError(.thrown, "\(error)")))
+      }
+    }
+  }
+
+  private func run(_ input: BatchInput) throws -> BatchOutput {
+    let former: (handler: Handler, state: [UInt8]) = try current ?? start()
+    var countMax: Int = input.items.count
+    while true {
+      var handler: Handler = former.handler
+      var output: BatchOutput = run(input, countMax: countMax, &handler)
+      do {
+        let state: [UInt8] = try handler.state
+        try EntityRecord.check(state: state)
+        if state != former.state { output.state = state }
+        current = (handler, state)
+        return output
+      } catch  where countMax > 1 {
+        // Some call has left a state that can't be stored. Only that one is to fail.
+        countMax /= 2
+      } catch {
+        var failed = BatchOutput(answers: input.items.map { _ in nil })
+        failed.answers[0] = .failure(error as? EntityError ?? EntityError(.thrown, "\(error)"))
+        return failed
+      }
+    }
+  }
+
+  private func start() throws -> (handler: Handler, state: [UInt8]) {
+    let handler: Handler = try load(worker.name, worker.state)
+    // Another release may have encoded the same value differently.
+    return (handler, try handler.state)
+  }
+
+  private func run(_ input: BatchInput, countMax: Int, _ handler: inout Handler) -> BatchOutput {
+    var output = BatchOutput(answers: input.items.map { _ in nil })
+    var room: OutboxRoom = input.room
+    var failed: Set<Int> = []
+    let end: UInt64 = loop.machine.now() + Self.stretchNs
+    for (index, item) in input.items.prefix(countMax).enumerated() {
+      if index > 0, loop.machine.now() >= end { break }
+      if let sender: Int = item.sender, failed.contains(sender) { continue }
+      var next: Handler = handler
+      var sending = Sending()
+      sending.room = room
+      sending.room.hasReserve = item.sender != nil
+      do {
+        let reply: [UInt8] = try next.handle(item.bytes, &sending)
+        if item.sender == nil { try EntityCall.check(reply: reply) }
+        (handler, room) = (next, sending.room)
+        output.messages += sending.messages
+        output.answers[index] = .success(reply)
+      } catch {
+        if let sender: Int = item.sender { failed.insert(sender) }
+        output.answers[index] = .failure(error as? EntityError ?? EntityError(.thrown, "\(error)"))
+      }
+    }
+    return output
+  }
+}

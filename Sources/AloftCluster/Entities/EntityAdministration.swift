@@ -1,0 +1,129 @@
+import AloftEngine
+package import AloftMembership
+import AloftSession
+
+/// What is stored of an entity.
+public struct EntityDescription: Hashable, Sendable {
+  /// A message that it has sent, and whose receiver hasn't acknowledged it yet.
+  public struct Message: Hashable, Sendable {
+    /// Identifies it in this outbox, and in the reports of its failures.
+    public let id: UInt64
+    /// The kind of its receiver.
+    public let kind: String
+    /// The name of its receiver.
+    public let name: String
+    /// What was sent.
+    public let bytes: [UInt8]
+    /// The time until it is due, which is negative afterwards.
+    public let dueIn: Duration
+  }
+
+  /// What it has saved.
+  public let state: [UInt8]
+  /// The time until its alarm, which is negative if that is overdue; nil if it has none.
+  public let alarmIn: Duration?
+  /// Its messages, in the order in which they are due.
+  public let outbox: [Message]
+  /// The number of senders of which it remembers a message, so as not to handle that twice.
+  public let senderCount: Int
+
+  package init(_ reader: inout ByteReader) throws(MalformedBytes) {
+    let nowMs: UInt64 = try reader.long()
+    func left(_ ms: UInt64) -> Duration { .milliseconds(Int64(bitPattern: ms &- nowMs)) }
+    let record = unsafe try EntityRecord(reader.rest())
+    (state, alarmIn, senderCount) = (record.state, record.alarmMs.map(left), record.cursors.count)
+    outbox = record.outbox.messages.map {
+      Message(
+        id: $0.number, kind: $0.sent.receiver.kindName, name: $0.sent.receiver.name,
+        bytes: $0.sent.body, dueIn: left($0.dueMs))
+    }
+  }
+}
+
+/// Lists, reads and removes entities without their handlers, from any node. Each request waits
+/// through a failover. Used on the node's home loop only.
+package struct EntityAdministration {
+  /// Called once, possibly at once.
+  package typealias Done<Value> = (Result<Value, EntityError>) -> Void
+
+  /// Of each request to an owner.
+  private static var limitMs: UInt32 { 10_000 }
+
+  private let host: EntityHost
+
+  package init(_ host: EntityHost) { self.host = host }
+
+  package func describe(_ name: EntityName, _ done: @escaping Done<EntityDescription?>) {
+    ask(.describe, name, [], done) { reader throws(MalformedBytes) in
+      reader.remaining == 0 ? nil : try EntityDescription(&reader)
+    }
+  }
+
+  /// Removes the entity, or with a number that message of its outbox. Tells whether it was there.
+  package func remove(_ name: EntityName, message: UInt64?, _ done: @escaping Done<Bool>) {
+    let bytes: [UInt8] = ByteWriter.array(capacity: 8) { $0.put(message ?? 0) }
+    ask(message == nil ? .remove : .removeMessage, name, bytes, done) {
+      reader throws(MalformedBytes) in try reader.byte() != 0
+    }
+  }
+
+  /// Passes the entities of a kind, or for nil those of all kinds, some at a time.
+  package func list(
+    kind: String?, _ page: @escaping ([EntityName]) -> Void, _ done: @escaping Done<Void>
+  ) {
+    do {
+      if let kind { try EntityName.check(kind: kind) }
+    } catch {
+      return done(.failure(error))
+    }
+    list(Array((kind ?? "").utf8), in: Array(0..<UInt16(Slot.count)), page, done)
+  }
+
+  private func list(
+    _ kind: [UInt8], in slots: [UInt16], _ page: @escaping ([EntityName]) -> Void,
+    _ done: @escaping Done<Void>
+  ) {
+    func server(_ slot: UInt16) -> NodeID? {
+      host.owner.server(of: SessionID(high: 0, low: 0, slot: Slot(rawValue: slot)))
+    }
+    guard let first: UInt16 = slots.first else { return done(.success(())) }
+    let owner: NodeID? = server(first)
+    let asked: [UInt16] = Array(slots.lazy.filter { server($0) == owner }.prefix(1_024))
+    let bytes: [UInt8] = ByteWriter.array(capacity: 64 + 2 * asked.count) { writer in
+      writer.put(UInt8(kind.count))
+      writer.put(raw: kind)
+      for slot in asked { writer.put(slot) }
+    }
+    let goOn: Done<(count: Int, names: [EntityName])> = { result in
+      guard case .success(let (count, names)) = result else { return done(result.map { _ in }) }
+      page(names)
+      var read: ArraySlice<UInt16> = asked.prefix(count)
+      let left: [UInt16] = slots.filter { $0 != read.first || read.popFirst() == nil }
+      // This also runs after the node's end, which then is the answer.
+      nonisolated(unsafe) let next: () -> Void = { list(kind, in: left, page, done) }
+      host.scheduler.loop.endTurnEarly()
+      host.scheduler.loop.executeSurely { unsafe next() }
+    }
+    ask(.list, EntityName(bytes: []), at: Slot(rawValue: first), bytes, goOn) {
+      reader throws(MalformedBytes) in
+      let count = Int(try reader.short())
+      var names: [EntityName] = []
+      while reader.remaining > 0 { names.append(try EntityName(&reader)) }
+      return (count, names)
+    }
+  }
+
+  private func ask<Value>(
+    _ operation: EntityOperation, _ name: EntityName, at slot: Slot? = nil, _ bytes: [UInt8],
+    _ done: @escaping Done<Value>,
+    read: @escaping (inout ByteReader) throws(MalformedBytes) -> Value
+  ) {
+    let deadline: UInt64 = host.scheduler.deadline(inMs: Self.limitMs)
+    host.calls.start(EntityCall(operation, name, at: slot, bytes, deadline: deadline)) { answer in
+      done(
+        answer.flatMap { bytes in
+          Result { try ByteReader.read(bytes, read) }.mapError { _ in .malformed }
+        })
+    }
+  }
+}

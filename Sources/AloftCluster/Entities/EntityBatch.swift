@@ -1,0 +1,116 @@
+/// The calls and messages of one step, which share its commit. A kind that shares no commits has a
+/// batch for each message, and none for its calls.
+final class EntityBatch {
+  private enum Item {
+    case call(EntityRequest)
+    /// The index is that of its pull.
+    case message([UInt8], pull: Int)
+  }
+
+  /// The record keeps the replies of so many calls.
+  static var countMax: Int { EntityReceipts.countMax }
+
+  /// The first of its calls' deadlines.
+  private(set) var deadline: UInt64 = .max
+  private var items: [Item] = []
+  private var pulls: [MessagePull] = []
+  private var keys: Set<UInt64> = []
+  /// By item, once the handler has run. Nil for those that it hasn't begun.
+  private var answers: [EntityAnswer?] = []
+
+  var count: Int { items.count }
+  var hasMessages: Bool { !pulls.isEmpty }
+
+  var calls: [EntityRequest] {
+    items.compactMap { if case .call(let request) = $0 { request } else { nil } }
+  }
+
+  var inputs: [BatchInput.Item] {
+    items.map { item in
+      switch item {
+      case .call(let request): BatchInput.Item(bytes: request.message, sender: nil)
+      case .message(let bytes, let pull): BatchInput.Item(bytes: bytes, sender: pull)
+      }
+    }
+  }
+
+  /// A repetition has to wait until the first call's receipt is stored.
+  func hasKey(of request: EntityRequest) -> Bool { request.key != 0 && keys.contains(request.key) }
+
+  func add(_ request: EntityRequest) {
+    if request.key != 0 { keys.insert(request.key) }
+    deadline = min(deadline, request.deadline)
+    items.append(.call(request))
+  }
+
+  func add(_ messages: [[UInt8]], of pull: MessagePull) {
+    for bytes in messages { items.append(.message(bytes, pull: pulls.count)) }
+    pulls.append(pull)
+  }
+
+  /// Returns the calls that haven't run, which leave the batch. `served` gets the others.
+  func note(_ given: [EntityAnswer?], served: (EntityRequest) -> Void) -> [EntityRequest] {
+    assert(given.count == items.count && answers.isEmpty)
+    var left: [EntityRequest] = []
+    let all: [Item] = items
+    items = []
+    for (item, answer) in zip(all, given) {
+      var kept: Item = item
+      if case .call(var request) = item {
+        if answer == nil { left.append(request) } else { served(request) }
+        request.ticket = nil
+        kept = .call(request)
+      }
+      guard answer != nil else { continue }
+      items.append(kept)
+      answers.append(answer)
+    }
+    return left
+  }
+
+  /// Whether it has something to store, even if the handler has changed nothing.
+  var needsWrite: Bool {
+    zip(items, answers).contains { item, answer in
+      guard case .success = answer else { return false }
+      if case .call(let request) = item { return request.key != 0 }
+      return true
+    }
+  }
+
+  /// By pull: the number of messages that have succeeded, and the error of the next one.
+  private var progress: [(handled: Int, error: EntityError?)] {
+    var all: [(handled: Int, error: EntityError?)] = pulls.map { _ in (0, nil) }
+    for case (.message(_, let pull), let answer?) in zip(items, answers) {
+      if case .failure(let error) = answer {
+        all[pull].error = error
+      } else {
+        all[pull].handled += 1
+      }
+    }
+    return all
+  }
+
+  /// Adds the receipts and the cursors.
+  func store(in record: inout EntityRecord, nowMs: UInt64) {
+    for case (.call(let request), .success(let reply)) in zip(items, answers) where request.key != 0
+    {
+      record.receipts.add(key: request.key, reply: reply, nowMs: nowMs)
+    }
+    for (pull, done) in zip(pulls, progress) where done.handled > 0 {
+      record[pull.sender] = pull.cursor(after: done.handled)
+    }
+  }
+
+  /// Its changes are stored, or with an error they may not be.
+  func finish(
+    _ error: EntityError?, call: (EntityRequest, EntityAnswer) -> Void,
+    pull: (MessagePull, _ handled: Int, EntityError?) -> Void
+  ) {
+    for (each, done) in zip(pulls, progress) {
+      pull(each, error == nil ? done.handled : 0, error ?? done.error)
+    }
+    for case (let index, .call(let request)) in items.enumerated() {
+      call(request, error.map { .failure($0) } ?? answers[index] ?? .failure(.lost))
+    }
+  }
+}

@@ -1,0 +1,73 @@
+internal import AloftCluster
+internal import AloftJSON
+public import AloftNode
+
+extension Node {
+  /// Hosts a kind of typed entity. Every node that owns slots must do so, soon after it has joined.
+  ///
+  /// ```swift
+  /// let counters = try await node.host(Counter.self)
+  /// print(try await counters["visits"].call(1))
+  /// ```
+  /// - Parameters:
+  ///   - type: the entities' type.
+  ///   - idleAfter: the time without work after which an entity leaves memory. Its state stays.
+  ///   - options: its durability and limits.
+  /// - Throws: `EncodingError`; otherwise as `entities(_:idleAfter:options:_:)` does.
+  @discardableResult
+  public func host<Value: TypedEntity>(
+    _ type: Value.Type, idleAfter: Duration = .seconds(60), options: EntityOptions = EntityOptions()
+  ) async throws -> TypedEntities<Value> {
+    let blank: [UInt8] = try JSONCoding.sortedBytes(Value())
+    let all: Entities = try await hostEntities(
+      Value.kind, idleAfter: idleAfter, options, sharesCommits: true
+    ) { BatchBehavior($0) { try TypedHandler<Value>(name: $0, state: $1, blank: blank) } }
+    return TypedEntities(untyped: all)
+  }
+
+  /// The entities of a type, only to call them.
+  public func entities<Value: TypedEntity>(of type: Value.Type) -> TypedEntities<Value> {
+    TypedEntities(untyped: entities(Value.kind))
+  }
+}
+
+/// The entities of one type, in the whole cluster. **Threads**: any.
+public struct TypedEntities<Value: TypedEntity>: Sendable {
+  /// The same entities, with bytes for their states and requests.
+  public let untyped: Entities
+
+  /// The entity with this name of 1 to 200 bytes.
+  public subscript(name: String) -> TypedEntityReference<Value> {
+    TypedEntityReference(untyped: untyped[name])
+  }
+
+  /// The names of those that are stored, as `Entities.list()` returns them.
+  public func list() async throws -> [String] { try await untyped.list() }
+}
+
+/// A typed entity, whichever node serves it. **Threads**: any.
+public struct TypedEntityReference<Value: TypedEntity>: Sendable {
+  /// The same entity, for its outbox, or for an untyped handler to send JSON to.
+  public let untyped: EntityReference
+
+  /// Calls the entity, and returns its reply when its changes are stored.
+  /// - Throws: `EncodingError`, `DecodingError`; otherwise as `EntityReference.call` does, whose
+  ///   parameters these are.
+  @discardableResult
+  nonisolated(nonsending) public func call(
+    _ request: Value.Request, key: String? = nil, within limit: Duration = .seconds(10)
+  ) async throws -> Value.Reply {
+    let reply: [UInt8] = try await untyped.call(JSONCoding.bytes(request), key: key, within: limit)
+    return try JSONCoding.value(Value.Reply.self, reply)
+  }
+
+  /// Its stored value, which is a new one if nothing is stored. No handler runs for this.
+  /// - Throws: `DecodingError`; otherwise as `EntityReference.describe()` does.
+  public func state() async throws -> Value {
+    try await Value(stored: untyped.describe()?.state ?? [])
+  }
+
+  /// Removes its state and its outbox, as `EntityReference.remove()` does.
+  @discardableResult
+  public func remove() async throws -> Bool { try await untyped.remove() }
+}

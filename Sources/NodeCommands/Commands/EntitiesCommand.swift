@@ -1,0 +1,42 @@
+import ArgumentParser
+
+/// Asks a running node about the cluster's entities.
+struct EntitiesCommand: ParsableCommand {
+  static let configuration: CommandConfiguration = .init(
+    commandName: "entities",
+    abstract: "Lists, shows and removes the cluster's entities, without running their handlers.",
+    subcommands: [List.self, Show.self, Remove.self])
+
+  struct List: ParsableCommand {
+    static let configuration: CommandConfiguration = .init(
+      abstract: "Lists the entities that have a state, an alarm or unsent messages.")
+    @OptionGroup var node: ControlOption
+    @Argument(help: "Names their kind. Default: all kinds.") var kind: String?
+
+    func run() throws { try node.ask(EntityAnswers.line("list", kind.map { [$0] } ?? [])) }
+  }
+
+  struct Show: ParsableCommand {
+    static let configuration: CommandConfiguration = .init(
+      abstract: "Shows an entity's state, its alarm and its outbox.")
+    @OptionGroup var node: ControlOption
+    @Argument(help: "Names the entity's kind.") var kind: String
+    @Argument(help: "Names the entity.") var name: String
+
+    func run() throws { try node.ask(EntityAnswers.line("show", [kind, name])) }
+  }
+
+  struct Remove: ParsableCommand {
+    static let configuration: CommandConfiguration = .init(
+      abstract: "Removes an entity's state, its alarm and its outbox.")
+    @OptionGroup var node: ControlOption
+    @Argument(help: "Names the entity's kind.") var kind: String
+    @Argument(help: "Names the entity.") var name: String
+    @Option(help: "Removes only the message with this ID from its outbox.") var message: UInt64?
+
+    func run() throws {
+      try node.order(
+        EntityAnswers.line("remove", [kind, name] + (message.map { ["\($0)"] } ?? [])))
+    }
+  }
+}

@@ -1,0 +1,126 @@
+import AloftCluster
+import AloftNode
+import AloftOperations
+
+/// The control socket's requests about entities: `[json] entities VERB WORD...`. A name may have
+/// any characters, so the words are hexadecimal.
+struct EntityAnswers {
+  /// The longest kind and name, and a message's ID.
+  static var lineMax: Int { 640 }
+
+  private let isJSON: Bool
+  private let verb: Substring
+  private let words: [String]
+
+  init(_ line: Substring) {
+    isJSON = line.hasPrefix("json ")
+    let all: ArraySlice<Substring> = line.split(separator: " ", omittingEmptySubsequences: false)
+      .dropFirst(isJSON ? 2 : 1)
+    verb = all.first ?? ""
+    words = all.dropFirst().map { word in
+      let digits: [UInt8] = word.compactMap(\.hexDigitValue).map { UInt8($0) }
+      let bytes: [UInt8] = (0..<digits.count / 2).map { digits[2 * $0] << 4 | digits[2 * $0 + 1] }
+      return String(decoding: bytes, as: UTF8.self)
+    }
+  }
+
+  static func takes(_ line: Substring) -> Bool {
+    line.hasPrefix("entities ") || line.hasPrefix("json entities ")
+  }
+
+  /// The request with these arguments, of which the first two are a kind and a name.
+  static func line(_ verb: String, _ words: [String]) throws -> String {
+    do throws(EntityError) {
+      if let kind: String = words.first {
+        _ = try EntityName(kind: kind, name: words.dropFirst().first ?? "any")
+      }
+    } catch {
+      throw UserError(error.text)
+    }
+    return (["entities", verb] + words.map { hex(Array($0.utf8)) }).joined(separator: " ")
+  }
+
+  private static func hex(_ bytes: [UInt8]) -> String {
+    bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+  }
+
+  func text(at node: Node?) async -> String {
+    guard let node else { return "error: the node isn't a member of a cluster yet, or no longer" }
+    do {
+      switch (verb, words.count) {
+      case ("list", 0...1): return list(try await node.entityNames(kind: words.first))
+      case ("show", 2):
+        guard let found: EntityDescription = try await entity(at: node).describe() else { break }
+        return isJSON ? Self.json(of: found).description : Self.lines(of: found)
+      case ("remove", 2): if try await entity(at: node).remove() { return "done" }
+      case ("remove", 3):
+        if try await entity(at: node).remove(message: UInt64(words[2]) ?? 0) { return "done" }
+        return
+          "error: its outbox has no message \(Terminal.word(words[2])): `entities show` lists it"
+      default: return "error: unknown command: entities \(Terminal.word(String(verb)))"
+      }
+    } catch {
+      return "error: "
+        + "\(error)".split(separator: " ").map { Terminal.word(String($0)) }
+        .joined(separator: " ")
+    }
+    return "error: there is no entity \(Terminal.word(words[0])) \(Terminal.word(words[1])): "
+      + "`entities list` lists them"
+  }
+
+  private func entity(at node: Node) -> EntityReference { node.entities(words[0])[words[1]] }
+
+  private func list(_ names: [EntityName]) -> String {
+    let pairs: [(String, String)] = names.map { ($0.kindName, $0.name) }.sorted(by: <)
+    guard isJSON else {
+      return pairs.map { "\(Terminal.word($0)) \(Terminal.word($1))" }.joined(separator: "\n")
+    }
+    return JSONOutput.list(pairs.map { .object([("kind", .text($0)), ("name", .text($1))]) })
+      .description
+  }
+
+  private static func milliseconds(_ time: Duration) -> Int64 {
+    Int64((time / .milliseconds(1)).rounded())
+  }
+
+  /// Bytes are a text if they are UTF-8, and otherwise hexadecimal under another name.
+  private static func field(_ name: String, _ bytes: [UInt8]) -> (name: String, text: String) {
+    String(validating: bytes, as: UTF8.self).map { (name, $0) } ?? (name + "_hex", hex(bytes))
+  }
+
+  private static func json(of found: EntityDescription) -> JSONOutput {
+    let state: (name: String, text: String) = field("state", found.state)
+    let outbox: [JSONOutput] = found.outbox.map { message in
+      let body: (name: String, text: String) = field("message", message.bytes)
+      return .object([
+        ("id", .whole(Int64(message.id))), ("kind", .text(message.kind)),
+        ("name", .text(message.name)), ("due_in_ms", .whole(milliseconds(message.dueIn))),
+        (body.name, .text(body.text)),
+      ])
+    }
+    return .object([
+      (state.name, .text(state.text)),
+      ("alarm_in_ms", found.alarmIn.map { .whole(milliseconds($0)) } ?? .null),
+      ("senders", .whole(Int64(found.senderCount))), ("outbox", .list(outbox)),
+    ])
+  }
+
+  private static func lines(of found: EntityDescription) -> String {
+    func shown(_ bytes: [UInt8]) -> String {
+      String(validating: bytes, as: UTF8.self).map(Terminal.word) ?? "0x" + hex(bytes)
+    }
+    let rows: [[String]] = found.outbox.map {
+      [
+        "\($0.id)", Terminal.word($0.kind), Terminal.word($0.name), "\(milliseconds($0.dueIn))",
+        shown($0.bytes),
+      ]
+    }
+    let head: [[String]] = rows.isEmpty ? [] : [["id", "kind", "name", "due-in-ms", "message"]]
+    let facts: [String] = [
+      "state \(shown(found.state))",
+      "alarm-in-ms \(found.alarmIn.map { "\(milliseconds($0))" } ?? "none")",
+      "senders \(found.senderCount)", "outbox \(rows.count)",
+    ]
+    return (facts + Terminal.table(head + rows)).joined(separator: "\n")
+  }
+}

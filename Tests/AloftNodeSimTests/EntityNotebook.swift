@@ -1,0 +1,74 @@
+import AloftCluster
+import AloftEngine
+import AloftNodeSim
+import AloftSession
+import Testing
+
+/// An entity that obeys the words of a message, and replies with its state:
+///
+/// - `+TEXT` appends to its state, `pad` appends 300 KB, `clear` empties it, and `fail` throws.
+/// - `long` has the reply filled to 1,000 bytes.
+/// - `NAME<WORDS` and `NAME@MS<WORDS` send words, which commas separate.
+struct EntityNotebook: PureEntity {
+  var state: [UInt8]
+
+  mutating func handle(_ message: [UInt8], _ sending: inout Sending) throws -> [UInt8] {
+    var length: Int = 0
+    for word in String(decoding: message, as: UTF8.self).split(separator: " ") {
+      let parts: [Substring] = word.split(separator: "<", maxSplits: 1)
+      if parts.count == 2 {
+        let address: [Substring] = parts[0].split(separator: "@")
+        let body = String(parts[1].map { $0 == "," && !parts[1].contains("<") ? " " : $0 })
+        try sending.send(
+          OutgoingMessage(
+            to: EntityName(kind: "k", name: String(address[0])), Array(body.utf8),
+            delayMs: address.dropFirst().first.flatMap { UInt64($0) } ?? 0))
+      }
+      if word.hasPrefix("+") { state += word.utf8.dropFirst() }
+      if word == "pad" { state += Array(repeating: 46, count: 300_000) }
+      if word == "clear" { state = [] }
+      if word == "long" { length = 1_000 }
+      if word == "fail" { throw EntityError(.thrown, "on purpose") }
+    }
+    return state.prefix(100) + Array(repeating: 46, count: max(0, length - state.count))
+  }
+}
+
+extension EntityScene {
+  /// Hosts notebooks, whose steps share commits or else are single.
+  func hostNotebooks(
+    sharing: Bool, intercept: @escaping (String, SimHost) -> Bool = { _, _ in false }
+  ) {
+    if sharing {
+      makeBehavior = { BatchBehavior($0) { EntityNotebook(state: $1) } }
+    }
+    host { step, worker, host in
+      guard case .call(let message) = step else { return worker.finish(.success([])) }
+      if intercept(String(decoding: message, as: UTF8.self), host) { return }
+      var (notebook, sending) = (EntityNotebook(state: worker.state), Sending())
+      do {
+        let reply: [UInt8] = try notebook.handle(message, &sending)
+        if notebook.state != worker.state { try worker.save(notebook.state) }
+        for each in sending.messages { try worker.send(each) }
+        worker.finish(.success(reply))
+      } catch {
+        worker.finish(.failure(error as? EntityError ?? EntityError(.thrown, "\(error)")))
+      }
+    }
+  }
+
+  func text(of name: String) throws -> String {
+    String(decoding: try describe(name)?.state ?? [], as: UTF8.self)
+  }
+
+  /// As the first node has it.
+  func storedRecord(of name: String) throws -> [UInt8] {
+    let sessions: ClusterSessions = try #require(sim.hosts[0].node).sessions
+    let id: SessionID = try #require(sessions.keys).id(named: [0xFF, 107, 0xFF] + name.utf8)
+    let principal = Principal(high: UInt64(id.place & 63), low: 0x656E_7469_7469_6573)
+    return sessions.store.state(try #require(sessions.store.read(id, by: principal).ref))
+  }
+
+  /// The entries that the first node has applied.
+  var entryCount: UInt64 { sim.hosts[0].node?.sessions.store.appliedIndex ?? 0 }
+}
