@@ -1,6 +1,8 @@
-"""Three nodes count with entities through a rolling deploy, kills, pauses and partitions.
+"""Three nodes count and pay with entities through a rolling deploy, kills, pauses, partitions and
+an outage of all of them.
 
 No count may be given out twice or be lost, every alarm must run, and a deploy must fail no call.
+The money must be whole, each transfer must arrive once and in order, and no cursor may be left.
 It changes the network, so script/chaos runs it in a namespace of its own. With ALOFT_TEST_STORE
 the cluster is in PostgreSQL.
 """
@@ -13,6 +15,7 @@ import signal
 import subprocess
 import time
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 
 from rig import FOLDER, KEY, PATIENCE_S, Child, require, until
 
@@ -51,6 +54,10 @@ class Machine:
         self.node = Child(command, HISTORY, LOOPS=str(self.number), **self.settings())
         self.node.answer()
         self.node.ask("load", call_limit_s)
+
+    def start_paying(self) -> None:
+        self.start()
+        self.node.ask("pay")
 
     def start_former(self) -> None:
         words = [f"--{name.lower()}={value}" for name, value in self.settings().items()]
@@ -109,10 +116,10 @@ def deploy(machines: list[Machine]) -> None:
             machine.node.ask("weight", weight)
             count_on()
         machine.stop()
-        machine.start()
+        machine.start_paying()
         settle(machines)
-    failed = lines("refused", "doubted")
-    story = "\n".join(map(" ".join, lines("event", "refused", "doubted")))
+    failed = lines("refused", "doubted", "unpaid")
+    story = "\n".join(map(" ".join, lines("event", "refused", "doubted", "unpaid")))
     require(not failed, f"a deploy has failed {len(failed)} calls:\n{story}")
     print(f"ok  a deploy: {len(lines('add', 'arm'))} calls, and none has failed", flush=True)
 
@@ -130,13 +137,45 @@ def harm(fault: str, victim: Machine, machines: list[Machine]) -> None:
     count_on()
     time.sleep(random.random())
     if fault == "kill":
-        victim.start()
+        victim.start_paying()
     elif fault == "pause":
         victim.node.process.send_signal(signal.SIGCONT)
     else:
         ip(f"link set to{victim.number} master hub")
     settle(machines)
     count_on()
+
+
+def outage(machines: list[Machine], seconds: int) -> None:
+    for machine in machines:
+        machine.node.kill()
+    time.sleep(seconds)
+    with ThreadPoolExecutor() as starters:
+        list(starters.map(Machine.start_paying, machines))
+    settle(machines)
+    count_on()
+
+
+def audit(machine: Machine) -> None:
+    """The accounts aren't read at one moment, so two readings in a row must agree."""
+    readings = ["busy"]
+
+    def is_calm() -> bool:
+        readings.append(machine.node.ask("audit"))
+        return readings[-1] == readings[-2] != "busy"
+
+    until(is_calm, "the end of all messages and cursors")
+    accounts = json.loads(readings[-1])
+    money = sum(each["balance"] for each in accounts)
+    require(money == 0, f"the money is off by {money}")
+    paid, tried = (Counter(int(words[0]) for words in lines(kind)) for kind in ("paid", "paying"))
+    for number, account in enumerate(accounts):
+        require(account["faults"] == 0, f"{number} has got a transfer twice, or out of order")
+        arrived = [each["received"][number] for each in accounts]
+        require(account["sent"] == arrived, f"{number} has sent {account['sent']}, not {arrived}")
+        require(paid[number] <= sum(arrived) <= tried[number], f"{number} has made {sum(arrived)}")
+    made = sum(sum(each["sent"]) for each in accounts)
+    print(f"ok  {made} transfers have arrived once and in order, and no cursor is left")
 
 
 def greatest(*kinds: str) -> Counter[str]:
@@ -173,6 +212,7 @@ def main() -> None:
     parser.add_argument("probe", type=os.path.abspath)
     parser.add_argument("--former", type=os.path.abspath, help="an earlier release's aloft-node")
     parser.add_argument("--count", type=int, default=12, help="the number of faults")
+    parser.add_argument("--outage", type=int, default=5, help="its seconds")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--timing", default="relaxed")
     options = parser.parse_args()
@@ -188,10 +228,14 @@ def main() -> None:
             machine.start()
     settle(machines)
     machines[0].node.ask("arm", "singleton")
+    for machine in machines:
+        machine.node.ask("pay")
     deploy(machines)
     for number in range(options.count):
         harm(("pause", "partition", "kill")[number % 3], random.choice(machines), machines)
+    outage(machines, options.outage)
     judge(machines)
+    audit(machines[0])
 
 
 if __name__ == "__main__":

@@ -23,6 +23,7 @@ private struct Counter: EntityHandler {
 /// Calls counters, and prints each call's beginning and outcome for Tests/entities/chaos.py.
 actor Counting {
   private let counters: Entities
+  private let bank: Bank
   private var callers: [Task<Void, Never>] = []
   private var isCalling: Bool = false
 
@@ -30,14 +31,20 @@ actor Counting {
     counters = try await node.entities(
       "counter", idleAfter: .seconds(1), options: EntityOptions(durability: .durable)
     ) { Counter(count: Int($0.text) ?? 0) }
+    bank = try await Bank(node)
   }
 
-  /// `load SECONDS` with each call's limit, `halt`, `read NAME` or `arm NAME`.
+  /// `load SECONDS` with each call's limit, `pay`, `halt`, `audit`, `read NAME` or `arm NAME`.
   func obey(_ words: [String]) async -> String {
     switch words[0] {
     case "load":
       isCalling = true
       callers = (0..<4).map { _ in Task { await load(within: .seconds(Int(words[1]) ?? 0)) } }
+    case "pay":
+      callers += (0..<2).map { _ in
+        Task { while isCalling { await bank.pay(within: .seconds(10)) } }
+      }
+    case "audit": return (try? await bank.audit()) ?? "busy"
     case "halt":
       isCalling = false
       for caller in callers { await caller.value }

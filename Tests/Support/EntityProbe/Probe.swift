@@ -6,7 +6,7 @@ import Glibc
 func say(_ line: String) { _ = (line + "\n").withCString { write(1, $0, strlen($0)) } }
 
 /// A node for the scripts in Tests/entities. Its variables are NAME, KEY, LISTEN, LOOPS, TIMING,
-/// and STORE or else DATA and SEEDS. It answers each line of its input with one that begins `=`.
+/// DUE, and STORE or else DATA and SEEDS. It answers each line with one that begins `=`.
 @main
 struct Probe: AsyncProgram {
   static func setting(_ name: String) -> String? { getenv(name).map { String(cString: $0) } }
@@ -25,6 +25,8 @@ struct Probe: AsyncProgram {
     }
     let counting = try await Counting(node)
     let rates = try await Rates(node)
+    let delay: Int = setting("DUE").flatMap { Int($0) } ?? 0
+    let loads = try await Loads(node, dueIn: .seconds(delay))
     say("= \(await node.address)")
     for await words in input() {
       switch words[0] {
@@ -37,6 +39,7 @@ struct Probe: AsyncProgram {
       case "weight":
         try await node.setWeight(node.name, UInt16(words[1]) ?? 0)
         say("= done")
+      case "try": say("= \(try await loads.obey(words[1], words[2...].compactMap { Int($0) }))")
       case "measure":
         say("= \(try await rates.measure(words[1], words[2...].compactMap { Int($0) }))")
       default: say("= \(await counting.obey(words))")
