@@ -1,6 +1,6 @@
 """programs.py PRODUCTS: builds and runs the whole programs of README and the guides.
 
-A block after a line "`FILE`:" is a program, or a module map. Each program must print its page's
+A block after a line "`FILE`:" is a program, or a module map. Each program must print the next
 `text` block, except README's, which must echo. All Swift programs become one executable, which
 also prints the defaults that the tables of options state.
 """
@@ -48,7 +48,7 @@ def must(fault: str, subject: str) -> None:
 def library_objects(products: Path) -> list[Path]:
     """The compiled libraries that these products link, so that no library is built again."""
     found: set[Path] = set()
-    for product in ("example-notes", "example-calculator", "AloftTLSC"):
+    for product in ("example-notes", "example-calculator", "example-cart", "AloftTLSC"):
         listed = (products / f"{product}.product/Objects.LinkFileList").read_text()
         found |= {products / part for part in re.findall(r"/(C?Aloft\w*\.build/\S*)", listed)}
     return sorted(found)
@@ -148,7 +148,8 @@ def main() -> None:
             if program.page.name == "README.md":
                 must(echo_fault(command, port + 1), program.file.name)
             else:
-                must(output_fault(command, program.page.read_text()), program.file.name)
+                rest = program.page.read_text().partition(f"`{program.file}`:\n")[2]
+                must(output_fault(command, rest), program.file.name)
             print(f"ok  {program.file.name} of {program.page.name}", flush=True)
         if not output_fault(["echo", "43"], "It prints:\n\n```text\n42\n```\n"):
             raise SystemExit("FAILED: a wrong output isn't reported")
