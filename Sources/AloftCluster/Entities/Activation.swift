@@ -469,9 +469,7 @@ final class Activation {
     case .call(let request): request.key != 0
     case .batch(let batch): batch.needsWrite
     case .alarm: storage?.record.alarmRuns != nil
-    // The next owner must not start the entity while an acknowledgement's write is under way.
-    case .stop: storage?.handoverEnd != nil && storage?.isWriting == true
-    case nil: false
+    case .stop, nil: false
     }
   }
 
@@ -573,8 +571,7 @@ final class Activation {
   /// Its worker goes with it, and a write that still waits isn't sent.
   private func discardStorage() {
     guard let former: EntityStorage = storage.take() else { return }
-    former.isGivenUp = true
-    if former.handoverEnd != nil { host.handovers.remove(id) }
+    former.giveUp()
     discardWorker(.lost)
   }
 

@@ -31,7 +31,7 @@ final class EntityStorage {
   @safe @exclusivity(unchecked) private(set) var handoverEnd: UInt64?
   @safe @exclusivity(unchecked) private(set) var isWriting: Bool = false
   /// What is stored may differ from this copy, so no further write is sent.
-  @safe @exclusivity(unchecked) var isGivenUp: Bool = false
+  @safe @exclusivity(unchecked) private(set) var isGivenUp: Bool = false
   let term: UInt64
   /// With the changes that aren't stored yet.
   @safe @exclusivity(unchecked) private(set) var draft: EntityRecord
@@ -82,6 +82,13 @@ final class EntityStorage {
   func noteMove() {
     guard handoverEnd == nil, hasMoved, membership == host.membership else { return }
     handoverEnd = host.handovers.add(id)
+  }
+
+  /// The next owner is kept waiting as long as a write is on its way, which would make its first
+  /// save fail.
+  func giveUp() {
+    isGivenUp = true
+    if !isWriting, handoverEnd != nil { host.handovers.remove(id) }
   }
 
   /// The answer to a call whose key may have been used; nil if the call is to run.
@@ -176,7 +183,7 @@ final class EntityStorage {
     unsettledCount -= over.count { $0.author != .delivery }
     for waiter in over { waiter.done(error) }
     isWriting = false
-    if !waiting.isEmpty { writeDraft() }
+    if !waiting.isEmpty { writeDraft() } else if isGivenUp { giveUp() }
   }
 
   private func request(_ operation: SessionOperation) -> SessionRequest {

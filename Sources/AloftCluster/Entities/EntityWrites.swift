@@ -25,8 +25,10 @@ final class EntityWrites {
   private static let patienceNs: UInt64 = 10_000_000_000
   /// Half of what an owner may have waiting for the log.
   private static let bytesMax: Int = 4 << 20
-  /// Beyond these, alarms and stops wait.
+  /// Beyond these, stops wait.
   private static let countMax: Int = 4_096
+  /// Beyond these, alarms and messages wait. The answers to all may come in one turn.
+  private static let alarmsMax: Int = 512
 
   /// When a write last succeeded.
   private(set) var progressAt: UInt64 = 0
@@ -50,7 +52,7 @@ final class EntityWrites {
 
   var hasRoomForStops: Bool { backlog.count < Self.countMax }
   /// The saves of calls must not wait behind too many of theirs.
-  var hasRoomForAlarms: Bool { hasRoomForStops && bytes < 2 * Self.bytesMax }
+  var hasRoomForAlarms: Bool { backlog.count < Self.alarmsMax && bytes < 2 * Self.bytesMax }
 
   /// Whether a new write is likely to be stored by then.
   func admits(deadline: UInt64, now: UInt64) -> Bool {
