@@ -50,6 +50,25 @@ struct EntityCommitStories {
     scene.end()
   }
 
+  @Test("Saves that need no write don't grow the stack", .slowInDebug)
+  func emptySaves() throws {
+    let scene = try EntityScene()
+    scene.options.queueMax = 50_000
+    scene.host { step, worker, _ in
+      if case .call(let message) = step { try? worker.save(message) }
+      guard case .call([1]) = step else { return worker.finish(.success([])) }
+      _ = worker.home.startTimer(afterMilliseconds: 3_000) { worker.finish(.success([])) }
+    }
+    scene.call("a", [1])
+    for _ in 0..<10 {
+      for _ in 0..<2_000 { scene.call("a") }
+      scene.run(ms: 100)
+    }
+    scene.awaitAnswers()
+    #expect(scene.replies.count == 20_001)
+    scene.end()
+  }
+
   @Test("A keyed call writes little more than its own reply", .slowInDebug)
   func bytesWritten() throws {
     let scene = try EntityScene()

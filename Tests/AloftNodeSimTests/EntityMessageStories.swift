@@ -52,7 +52,7 @@ struct EntityMessageStories {
     let first: EntityDescription.Message = try #require(try scene.describe("a")?.outbox.first)
     #expect(reports.all.withLock { $0.first } == "bthe message \(first.id) of k 'a': on purpose")
     #expect(try scene.remove("a", message: first.id) && !scene.remove("a", message: first.id))
-    scene.run(ms: 15_000)
+    scene.run(ms: 25_000)
     #expect(try scene.text(of: "b") == "1c2" && scene.statistics.messageDelayMs == 0)
     scene.end()
   }
@@ -84,13 +84,49 @@ struct EntityMessageStories {
   func fullOutboxes(sharing: Bool) throws {
     let scene = try EntityScene()
     scene.hostNotebooks(sharing: sharing)
+    // Each answer is three times as long as its request.
     let filler = String(repeating: "x", count: 4_000)
     for (own, other) in [("a", "b"), ("b", "a")] {
-      for _ in 0..<32 { #expect(scene.ask(own, "\(other)@5000<\(own)<+1,\(filler)") == "") }
+      for _ in 0..<32 { #expect(scene.ask(own, "\(other)@5000<\(own)*3<+1,\(filler)") == "") }
       #expect(scene.ask(own, "\(other)<\(filler)") == "limit")
     }
     scene.run(ms: 30_000)
-    #expect(try scene.text(of: "a").count == 32 && scene.text(of: "b").count == 32)
+    #expect(try scene.text(of: "a").count == 96 && scene.text(of: "b").count == 96)
+    scene.end()
+  }
+
+  @Test("Timers that fill their outbox still replace themselves", arguments: [false, true])
+  func periodicTimers(sharing: Bool) throws {
+    let scene = try EntityScene()
+    scene.hostNotebooks(sharing: sharing)
+    let timer: String = "a@2000<again," + String(repeating: "x", count: 4_000)
+    for _ in 0..<32 { #expect(scene.ask("a", timer) == "") }
+    scene.ask("b", "a<" + timer)
+    scene.run(ms: 11_000)
+    #expect(try scene.describe("a")?.outbox.count == 32 && scene.describe("b")?.outbox.count == 1)
+    #expect(scene.statistics.messages >= 4 * 32)
+    scene.end()
+  }
+
+  @Test("Clean restarts don't pause the messages that a slow receiver has yet to handle")
+  func restartsWithBacklog() throws {
+    let scene = try EntityScene()
+    scene.host { step, worker, _ in
+      guard case .call(let message) = step else { return worker.finish(.success([])) }
+      for _ in 0..<(message.isEmpty ? 0 : 200) {
+        try? worker.send(OutgoingMessage(to: EntityName(kind: "k", name: "b"), [], delayMs: 0))
+      }
+      _ = worker.home.startTimer(afterMilliseconds: 200) { worker.finish(.success([])) }
+    }
+    scene.ask("a", "send")
+    let host: SimHost = scene.sim.hosts[0]
+    for _ in 0..<5 {
+      host.perform { _ in host.shutDown(withinMs: 30_000) { #expect($0.isClean) } }
+      #expect(scene.run(ms: 30_000) { host.node == nil })
+      host.start(afterMs: 0...0)
+      #expect(scene.run(ms: 3_000) { scene.statistics.messages > 1 })
+      #expect(scene.statistics.messageFailures == 0)
+    }
     scene.end()
   }
 

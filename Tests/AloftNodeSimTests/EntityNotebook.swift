@@ -8,7 +8,8 @@ import Testing
 ///
 /// - `+TEXT` appends to its state, `pad` appends 300 KB, `clear` empties it, and `fail` throws.
 /// - `long` has the reply filled to 1,000 bytes.
-/// - `NAME<WORDS` and `NAME@MS<WORDS` send words, which commas separate.
+/// - `NAME<WORDS`, `NAME@MS<WORDS` and `NAME*TIMES<WORDS` send words, which commas separate.
+/// - `again` sends the message to `a` again, in two seconds.
 struct EntityNotebook: PureEntity {
   var state: [UInt8]
 
@@ -17,13 +18,10 @@ struct EntityNotebook: PureEntity {
     for word in String(decoding: message, as: UTF8.self).split(separator: " ") {
       let parts: [Substring] = word.split(separator: "<", maxSplits: 1)
       if parts.count == 2 {
-        let address: [Substring] = parts[0].split(separator: "@")
         let body = String(parts[1].map { $0 == "," && !parts[1].contains("<") ? " " : $0 })
-        try sending.send(
-          OutgoingMessage(
-            to: EntityName(kind: "k", name: String(address[0])), Array(body.utf8),
-            delayMs: address.dropFirst().first.flatMap { UInt64($0) } ?? 0))
+        try send(Array(body.utf8), to: parts[0], &sending)
       }
+      if word == "again" { try send(message, to: "a@2000", &sending) }
       if word.hasPrefix("+") { state += word.utf8.dropFirst() }
       if word == "pad" { state += Array(repeating: 46, count: 300_000) }
       if word == "clear" { state = [] }
@@ -31,6 +29,16 @@ struct EntityNotebook: PureEntity {
       if word == "fail" { throw EntityError(.thrown, "on purpose") }
     }
     return state.prefix(100) + Array(repeating: 46, count: max(0, length - state.count))
+  }
+
+  private func send(_ body: [UInt8], to address: Substring, _ sending: inout Sending) throws {
+    func number(after sign: Character) -> UInt64? {
+      address.split(separator: sign).dropFirst().first.flatMap { UInt64($0) }
+    }
+    let name = try EntityName(kind: "k", name: String(address.prefix { $0 != "@" && $0 != "*" }))
+    for _ in 0..<(number(after: "*") ?? 1) {
+      try sending.send(OutgoingMessage(to: name, body, delayMs: number(after: "@") ?? 0))
+    }
   }
 }
 

@@ -112,7 +112,7 @@ struct ImportTests {
     case "aloft-mcp": gateway
     // Foundation's coders are allowed in these alone, which nothing else imports.
     case "AloftJSON": ["Aloft", "FoundationEssentials"]
-    case "AloftNodeJSON": ["Aloft", "AloftJSON", "AloftNode", "AloftSessionClient"]
+    case "AloftNodeJSON": ["Aloft", "AloftCluster", "AloftJSON", "AloftNode", "AloftSessionClient"]
     case "AloftService":
       [
         "Aloft", "AloftNode", "AloftOperations", "AloftRuntimeService", "Logging", "Metrics",

@@ -171,6 +171,7 @@ static void pending_steps(void) {
   EXPECT(ALOFT_EINVAL, add(pending, 1));
 
   begin("hasty", "p", NULL);
+  sem_wait(&waiting);
   sem_wait(&cancelled);
   EXPECT(ALOFT_EUNDECIDED, result());
   EXPECT(ALOFT_ENODE, add(pending, 1));

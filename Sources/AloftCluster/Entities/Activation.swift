@@ -293,7 +293,7 @@ final class Activation {
 
   private func beginBatch(now: UInt64) {
     guard let storage else { preconditionFailure("a step without a record") }
-    let batch = EntityBatch()
+    let batch = EntityBatch(of: name)
     let countMax: Int = kind.sharesCommits ? EntityBatch.countMax : 1
     // A slow handler gets only to the first ones.
     if prefersMessages { inbox?.fill(batch, count: countMax, of: self, storage) }
@@ -312,7 +312,7 @@ final class Activation {
     guard kind.sharesCommits else {
       // A flush counts as the message's effect, so it stores the cursor, too.
       _ = batch.note([.success([])]) { _ in }
-      return perform(.batch(batch), .call(first.bytes), now: now)
+      return perform(.batch(batch), .call(first.bytes), room: outboxRoom.left(for: first), now: now)
     }
     perform(.batch(batch), .batch(BatchInput(items: inputs, room: outboxRoom)), now: now)
   }
@@ -408,19 +408,16 @@ final class Activation {
     return nil
   }
 
-  private func perform(_ next: Work, _ step: EntityStep, now: UInt64) {
+  private func perform(_ next: Work, _ step: EntityStep, room: OutboxRoom? = nil, now: UInt64) {
     assert(work == nil && worker != nil)
     work = next
     usedAt = now
     if case .stop = next { kind.workerCount -= 1 }
-    worker?.perform(step, room: outboxRoom)
+    worker?.perform(step, room: room ?? outboxRoom)
   }
 
   private var outboxRoom: OutboxRoom {
-    var room = OutboxRoom()
-    (room.usedBytes, room.exists) = (storage?.record.outbox.byteCount ?? 0, host.hasJournals)
-    if case .batch = work { room.hasReserve = true }
-    return room
+    storage.map { OutboxRoom(of: $0.record, exists: host.hasJournals) } ?? OutboxRoom()
   }
 
   // MARK: Ending steps

@@ -30,6 +30,8 @@ package struct BatchInput: Sendable {
     let bytes: [UInt8]
     /// Nil for a call. After a message's failure, the later ones of its sender don't run.
     let sender: Int?
+    /// What it takes of the entity's own outbox.
+    var freedBytes: Int = 0
   }
 
   let items: [Item]
@@ -131,8 +133,7 @@ package final class BatchBehavior<Handler: PureEntity>: EntityBehavior, @uncheck
       if let sender: Int = item.sender, failed.contains(sender) { continue }
       var next: Handler = handler
       var sending = Sending()
-      sending.room = room
-      sending.room.hasReserve = item.sender != nil
+      sending.room = room.left(for: item)
       do {
         let reply: [UInt8] = try next.handle(item.bytes, &sending)
         if item.sender == nil { try EntityCall.check(reply: reply) }

@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftEngine
 package import AloftMembership
 import AloftSession
@@ -29,7 +30,9 @@ public struct EntityDescription: Hashable, Sendable {
 
   package init(_ reader: inout ByteReader) throws(MalformedBytes) {
     let nowMs: UInt64 = try reader.long()
-    func left(_ ms: UInt64) -> Duration { .milliseconds(Int64(bitPattern: ms &- nowMs)) }
+    func left(_ ms: UInt64) -> Duration {
+      .milliseconds(ms.saturatingMinus(nowMs)) - .milliseconds(nowMs.saturatingMinus(ms))
+    }
     let record = unsafe try EntityRecord(reader.rest())
     (state, alarmIn, senderCount) = (record.state, record.alarmMs.map(left), record.cursors.count)
     outbox = record.outbox.messages.map {

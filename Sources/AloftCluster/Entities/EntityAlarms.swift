@@ -8,16 +8,10 @@ import AloftSession
 /// the slot's sessions. So an alarm takes no memory beside its record, and a slot that comes from
 /// another node needs no more than being due at once.
 final class EntityAlarms {
-  /// How long the oldest alarm and the oldest message have been due.
-  struct Delays {
-    var alarmMs: UInt64 = 0
-    var messageMs: UInt64 = 0
-  }
-
   /// The slots of a group share a lower bound, so that a tick reads few times.
   private static var groupSize: Int { 128 }
   /// What is due is looked at again after this time, until it has succeeded.
-  static var recheckMs: UInt64 { 1_000 }
+  private static var recheckMs: UInt64 { 1_000 }
   private static var visitsPerTurn: Int { 4_096 }
   /// A call waits for its handler's loop behind no more alarms than this.
   private static var queuedMax: Int { 32 }
@@ -42,7 +36,9 @@ final class EntityAlarms {
   /// By slot: since when this node has run all its alarms.
   private var servedSince: [UInt64] = []
   /// The greatest delays that the last scan has found, and the present one.
-  private var delaysMs: (last: Delays, present: Delays, since: UInt64) = (.init(), .init(), 0)
+  private var delaysMs: (last: UInt64, present: UInt64, since: UInt64) = (0, 0, 0)
+  /// How long the oldest message has been due. It counts until that must have been seen again.
+  private(set) var messageDelay: (ms: UInt64, endMs: UInt64) = (0, 0)
 
   init(_ owner: SessionOwner) {
     self.owner = owner
@@ -69,12 +65,8 @@ final class EntityAlarms {
     scan.add(slot)
   }
 
-  /// As of the last seconds.
-  var delays: Delays {
-    Delays(
-      alarmMs: max(delaysMs.last.alarmMs, delaysMs.present.alarmMs),
-      messageMs: max(delaysMs.last.messageMs, delaysMs.present.messageMs))
-  }
+  /// How long the oldest alarm that hasn't ended has been due, as of the last seconds.
+  var delayMs: UInt64 { max(delaysMs.last, delaysMs.present) }
 
   /// Whether a further step that has no caller may begin.
   func hasRoom(_ writes: EntityWrites) -> Bool {
@@ -101,10 +93,19 @@ final class EntityAlarms {
       note(ms, of: id)
     }
     guard let ms: UInt64 = due.deliveryMs else { return }
-    if ms <= nowMs { note(nowMs + Self.recheckMs, of: id) }
+    if ms <= nowMs { note(nowMs + recheckMs(for: record, of: id, nowMs: nowMs), of: id) }
     if let next = record.outbox.messages.first(where: { $0.dueMs > nowMs }) {
       note(next.dueMs, of: id)
     }
+  }
+
+  /// Messages that have long been waiting at this node are announced less often.
+  private func recheckMs(for record: EntityRecord, of id: SessionID, nowMs: UInt64) -> UInt64 {
+    guard !servedSince.isEmpty, let dueMs: UInt64 = record.outbox.messages.first?.dueMs else {
+      return Self.recheckMs
+    }
+    let sinceMs: UInt64 = max(dueMs, owner.clock(now: servedSince[Int(id.place)]) ?? 0)
+    return min(max(Self.recheckMs, nowMs.saturatingMinus(sinceMs) / 4), 10 * Self.recheckMs)
   }
 
   func tick(nowMs: UInt64) {
@@ -112,14 +113,13 @@ final class EntityAlarms {
     guard isDone else {
       // The alarms that it hasn't reached wait, too.
       let dueMs: UInt64 = isScanDue ? scanBeganMs : max(scanBeganMs, firstDueMs)
-      delaysMs.present.alarmMs = max(delaysMs.present.alarmMs, nowMs.saturatingMinus(dueMs))
+      delaysMs.present = max(delaysMs.present, nowMs.saturatingMinus(dueMs))
       return
     }
     (scanBeganMs, isScanDue) = (nowMs, firstDueMs <= nowMs)
     // Each alarm that is due is visited once in that time.
-    if nowMs > delaysMs.since + 2 * Self.recheckMs {
-      delaysMs = (delaysMs.present, Delays(), nowMs)
-    }
+    if nowMs > delaysMs.since + 2 * Self.recheckMs { delaysMs = (delaysMs.present, 0, nowMs) }
+    if nowMs > messageDelay.endMs { messageDelay.ms = 0 }
     // A write that its worker has given up may set an alarm at any later time.
     patrolled = (patrolled + 1) % UInt16(Slot.count)
     scan.add(Slot(rawValue: patrolled))
@@ -176,7 +176,7 @@ final class EntityAlarms {
       if isUnused, !host.handovers.isHeld(id, now: now) { close(id, ref, at: host) }
       return
     }
-    delaysMs.present.alarmMs = max(delaysMs.present.alarmMs, nowMs.saturatingMinus(dueMs))
+    delaysMs.present = max(delaysMs.present, nowMs.saturatingMinus(dueMs))
     let resumptionMs: UInt64 = due.alarmRuns?.resumptionMs(seed: id.low) ?? 0
     if active?.hasAlarmFailed != true, nowMs < resumptionMs { return }
     let info: SessionInfo = store.info(ref)
@@ -201,7 +201,11 @@ final class EntityAlarms {
     note(record, of: id, nowMs: nowMs)
     let name = EntityName(bytes: owner.store.info(ref).name)
     let delayMs: UInt64 = nowMs.saturatingMinus(record.outbox.messages.first?.dueMs ?? nowMs)
-    delaysMs.present.messageMs = max(delaysMs.present.messageMs, delayMs)
+    if delayMs > messageDelay.ms {
+      messageDelay = (
+        delayMs, nowMs + recheckMs(for: record, of: id, nowMs: nowMs) + Self.recheckMs
+      )
+    }
     host.delivery.announce(record.outbox.messages, of: name, nowMs: nowMs)
     for cursor in record.cursors { host.delivery.add(from: cursor.sender, to: name, id) }
   }

@@ -12,6 +12,7 @@ final class EntityBatch {
 
   /// The first of its calls' deadlines.
   private(set) var deadline: UInt64 = .max
+  private let name: EntityName
   private var items: [Item] = []
   private var pulls: [MessagePull] = []
   private var keys: Set<UInt64> = []
@@ -25,11 +26,17 @@ final class EntityBatch {
     items.compactMap { if case .call(let request) = $0 { request } else { nil } }
   }
 
+  init(of name: EntityName) { self.name = name }
+
   var inputs: [BatchInput.Item] {
     items.map { item in
       switch item {
       case .call(let request): BatchInput.Item(bytes: request.message, sender: nil)
-      case .message(let bytes, let pull): BatchInput.Item(bytes: bytes, sender: pull)
+      case .message(let bytes, let pull):
+        BatchInput.Item(
+          bytes: bytes, sender: pull,
+          freedBytes: pulls[pull].sender == name
+            ? OutgoingMessage.byteCount(of: bytes, to: name) : 0)
       }
     }
   }
@@ -90,14 +97,19 @@ final class EntityBatch {
     return all
   }
 
-  /// Adds the receipts and the cursors.
+  /// Adds the receipts and the cursors, and removes the entity's messages to itself.
   func store(in record: inout EntityRecord, nowMs: UInt64) {
     for case (.call(let request), .success(let reply)) in zip(items, answers) where request.key != 0
     {
       record.receipts.add(key: request.key, reply: reply, nowMs: nowMs)
     }
     for (pull, done) in zip(pulls, progress) where done.handled > 0 {
-      record[pull.sender] = pull.cursor(after: done.handled)
+      let cursor: EntityRecord.Cursor = pull.cursor(after: done.handled)
+      record[pull.sender] = cursor
+      guard pull.sender == name, let position: EntityOutbox.Position = cursor.position else {
+        continue
+      }
+      record.outbox.removeAll(where: record.outbox.isHandled(by: name, at: position))
     }
   }
 

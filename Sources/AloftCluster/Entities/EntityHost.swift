@@ -95,9 +95,9 @@ package final class EntityHost {
   var statistics: EntityStatistics {
     var all = EntityStatistics()
     (all.active, all.calls) = (workerCount, calls.outcomes)
-    (all.alarmFailures, all.alarmDelayMs) = (alarms.failureCount, alarms.delays.alarmMs)
+    (all.alarmFailures, all.alarmDelayMs) = (alarms.failureCount, alarms.delayMs)
     (all.messages, all.messageFailures) = (delivery.handledCount, delivery.failureCount)
-    all.messageDelayMs = alarms.delays.messageMs
+    all.messageDelayMs = alarms.messageDelay.ms
     return all
   }
 

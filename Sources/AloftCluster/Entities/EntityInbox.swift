@@ -22,9 +22,12 @@ final class MessagePull {
     position = storage.record[sender]?.position
   }
 
-  /// Whether no other owner, and no write that was given up, can have handled its messages.
+  /// Whether no other owner, and no write that was given up, can have handled its messages or
+  /// taken the room for its cursor.
   fileprivate func isValid(_ storage: EntityStorage) -> Bool {
-    storage.term == term && storage.draft[sender]?.position == position
+    let cursor: EntityRecord.Cursor? = storage.draft[sender]
+    return storage.term == term && cursor?.position == position
+      && (cursor != nil || storage.draft.cursors.count < EntityRecord.cursorsMax)
   }
 
   /// What is to be stored when it has handled so many of its messages.
@@ -32,7 +35,7 @@ final class MessagePull {
     let next: FetchedMessage? = messages.dropFirst(count).first
     return EntityRecord.Cursor(
       sender: sender, position: messages.prefix(count).last?.position ?? position,
-      runs: next == nil ? nil : runs, next: next?.position.number ?? 0)
+      runs: count == 0 ? runs : nil, next: next?.position.number ?? 0)
   }
 }
 
@@ -84,6 +87,7 @@ final class EntityInbox {
     else { return }
     if storage.record[sender] == nil {
       if host.scheduler.now() < failures[sender]?.retryAt ?? 0 { return }
+      if !pulls.isEmpty, waitingSet.contains(sender) { return }
       guard hasRoom(storage) else { return enqueue(sender) }
     }
     let pull = MessagePull(from: sender, storage)
@@ -99,7 +103,7 @@ final class EntityInbox {
   }
 
   private func hasRoom(_ storage: EntityStorage) -> Bool {
-    let cursors: [EntityRecord.Cursor] = storage.record.cursors
+    let cursors: [EntityRecord.Cursor] = storage.draft.cursors
     let most: Int = EntityRecord.cursorsMax
     if cursors.count + pulls.count < most { return true }
     return Set(cursors.map(\.sender) + pulls.map(\.sender)).count < most

@@ -26,24 +26,45 @@ package struct OutgoingMessage: Sendable {
   }
 
   /// What it takes of an outbox.
-  var byteCount: Int { 21 + receiver.bytes.count + body.count }
+  var byteCount: Int { Self.byteCount(of: body, to: receiver) }
+
+  static func byteCount(of body: [UInt8], to receiver: EntityName) -> Int {
+    21 + receiver.bytes.count + body.count
+  }
 }
 
 /// What a step may still add to its entity's outbox.
 package struct OutboxRoom: Sendable {
-  /// With the state, the receipts and the cursors, the reserve fits into the largest session.
   private static var bytesMax: Int { 128 << 10 }
-  private static var reserveBytes: Int { 80 << 10 }
+  /// With the largest state, the receipts and the cursors, this fits into the largest session.
+  private static var reserveBytesMin: Int { 80 << 10 }
 
-  var usedBytes: Int = 0
-  /// The step handles a message, which frees room in another outbox. It may use the reserve, so
-  /// that two entities whose outboxes calls have filled can still answer each other.
-  var hasReserve: Bool = false
+  private var usedBytes: Int = 0
+  private var stateBytes: Int = 0
+  /// The limits of the request that is being handled.
+  private var bytesMax: (atOnce: Int, delayed: Int) = (Self.bytesMax, Self.bytesMax)
   /// The cluster's format version has outboxes.
-  var exists: Bool = true
+  private var exists: Bool = true
 
   /// That of an empty outbox.
   package init() {}
+
+  init(of record: EntityRecord, exists: Bool) {
+    (usedBytes, stateBytes, self.exists) = (record.outbox.byteCount, record.state.count, exists)
+  }
+
+  /// A message that is handled frees room in its sender's outbox. So its answers may use all that
+  /// the record has room for, and two entities whose outboxes calls have filled don't wait for each
+  /// other. A timer may always replace itself.
+  func left(for item: BatchInput.Item) -> OutboxRoom {
+    var room: OutboxRoom = self
+    room.bytesMax = (Self.bytesMax, Self.bytesMax)
+    guard item.sender != nil else { return room }
+    room.bytesMax.atOnce += Self.reserveBytesMin + EntityRecord.stateBytesMax - stateBytes
+    room.bytesMax.delayed = max(Self.bytesMax, usedBytes)
+    room.usedBytes -= item.freedBytes
+    return room
+  }
 
   package mutating func take(_ message: OutgoingMessage) throws(EntityError) {
     guard exists else {
@@ -52,7 +73,7 @@ package struct OutboxRoom: Sendable {
         "sending needs the cluster's format version \(Forms.messaging): upgrade all nodes, and "
           + "remove their limit of the format version")
     }
-    let most: Int = Self.bytesMax + (hasReserve ? Self.reserveBytes : 0)
+    let most: Int = message.delayMs == 0 ? bytesMax.atOnce : bytesMax.delayed
     guard usedBytes + message.byteCount <= most else {
       throw EntityError(
         .limit,

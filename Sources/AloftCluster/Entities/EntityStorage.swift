@@ -181,9 +181,12 @@ final class EntityStorage {
       if error.code != .limit, error.code != .weaker { isGivenUp = true }
     }
     unsettledCount -= over.count { $0.author != .delivery }
+    // The next step's change must not wait for this call's end, or steps that end at once would
+    // follow each other from here, and grow the stack.
+    let goesOn: Bool = !waiting.isEmpty
+    isWriting = goesOn
     for waiter in over { waiter.done(error) }
-    isWriting = false
-    if !waiting.isEmpty { writeDraft() } else if isGivenUp { giveUp() }
+    if goesOn { writeDraft() } else if isGivenUp { giveUp() }
   }
 
   private func request(_ operation: SessionOperation) -> SessionRequest {

@@ -174,8 +174,10 @@ package final class BankSim {
     let accounts: [SimAccount] = numbers.map {
       SimAccount(name: "\($0)", state: found[$0]?.state ?? [])
     }
+    if let number: Int = accounts.firstIndex(where: { $0.faults > 0 }) {
+      sim.violate("\(number) has got a transfer twice, or out of order")
+    }
     for (number, account) in accounts.enumerated() {
-      if account.faults > 0 { sim.violate("\(number) has got a transfer twice, or out of order") }
       if account.sent != accounts.map({ $0.received[number] }) {
         sim.violate("the transfers of \(number) haven't all arrived")
       }
