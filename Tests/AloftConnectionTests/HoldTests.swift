@@ -111,6 +111,7 @@ struct HoldTests {
     let runtime: Runtime = try Runtime(.init(eventLoops: 2))
     var options = PoolOptions(size: size)
     options.sizeMin = size
+    options.lendsPerRequest = true
     let pool: Pool<Int> = try Pool(runtime, options) { 1 }
     try await until("all are open") { try await pool.statistics.idle == size }
     let answers: Set<String> = try await answers(of: runtime) { connection in
