@@ -129,6 +129,16 @@ static int keep_entity(aloft_entity *entity, const void *data, size_t length, vo
   return ALOFT_ENTITY_PENDING;
 }
 
+static void no_entity_listed(const char *kind, const char *name, void *context) {
+  (void)kind, (void)name, (void)context;
+  abort();
+}
+
+static void no_entity_found(int status, const aloft_entity_info *info, void *context) {
+  (void)status, (void)info, (void)context;
+  abort();
+}
+
 static void entity_stopped(aloft_entity *entity, uint32_t reason, void *context) {
   CHECK(entity == old.entity && reason == ALOFT_ENTITY_CANCELLED);
   told(context);
@@ -263,6 +273,10 @@ static void use_node(aloft_node *n) {
   EXPECT(ALOFT_EWRONGTHREAD, aloft_node_write(n, 2, 0, "m", 1, &taken));
   REFUSED(aloft_node_host_entities(n, "late", &kind, &entity_calls, NULL));
   REFUSED(aloft_entity_call(n, "k", "e", "c", 1, &patient, unanswered, NULL));
+  REFUSED(aloft_entity_list(n, NULL, no_entity_listed, failed, NULL));
+  REFUSED(aloft_entity_describe(n, "k", "e", no_entity_found, NULL));
+  REFUSED(aloft_entity_remove(n, "k", "e", failed, NULL));
+  REFUSED(aloft_entity_remove_message(n, "k", "e", 1, failed, NULL));
   EXPECT(ALOFT_EWRONGTHREAD, aloft_node_sessions_as_owner(n, old.id, NULL, 0, &sessions));
   OK(aloft_node_sessions(n, NULL, 0, &sessions));
   REFUSED(aloft_session_touch(sessions, old.id, never, NULL));
@@ -341,6 +355,7 @@ static void use_entity(aloft_entity *e) {
   EXPECT(ALOFT_ENODE, aloft_entity_save(e, "s", 1));
   EXPECT(ALOFT_ENODE, aloft_entity_set_alarm(e, 1));
   EXPECT(ALOFT_ENODE, aloft_entity_cancel_alarm(e));
+  EXPECT(ALOFT_ENODE, aloft_entity_send(e, "k", "e", "m", 1, 0));
   EXPECT(ALOFT_ENODE, aloft_entity_flush(e, failed, NULL));
   OK(aloft_entity_reply(e, "r", 1));
   OK(aloft_entity_complete(e, 0));
