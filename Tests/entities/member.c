@@ -1,5 +1,5 @@
-// member NAME PORT FORMAT_VERSION_MAX [SEED]: a node for upgrade.py, which runs with the libraries of
-// 0.5.0 and of later releases. It answers each line "ENTITY KEY WORD..." with "= STATUS REPLY".
+// member NAME PORT FORMAT_VERSION_MAX [SEED]: a node for upgrade.py, which runs with the libraries
+// of 0.5.0 and later ones. It answers each line "ENTITY KEY WORD..." with "= STATUS REPLY".
 // An entity is a count, and the words are `get`, `add`, `alarm MS` and `send ENTITY`.
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -69,7 +69,8 @@ int main(int count, char **arguments) {
       aloft_node_host_entities(node, "count", &durable, &callbacks, NULL)) {
     return fprintf(stderr, "%s\n", aloft_last_error_message()), 1;
   }
-  while (fgets(line, sizeof line, stdin) && sscanf(line, "%255s %63s %279[^\n]", name, key, words)) {
+  while (fgets(line, sizeof line, stdin)) {
+    if (sscanf(line, "%255s %63s %279[^\n]", name, key, words) != 3) break;
     aloft_entity_call_options call = {sizeof call, .timeout_ms = 120000};
     call.key = strcmp(key, "-") ? key : NULL;
     if (aloft_entity_call(node, "count", name, words, strlen(words) + 1, &call, answered, 0)) break;

@@ -549,7 +549,7 @@ final class Activation {
   }
 
   private func end(_ batch: EntityBatch, _ error: EntityError?) {
-    // An answer may bring the next call at once, which must not begin before the others have theirs.
+    // An answer may bring the next call at once, which must wait until all have theirs.
     let wasAdvancing: Bool = exchange(&isAdvancing, with: true)
     batch.finish(error) { request, answer in
       pace?.remove(request, beginsAt: nil)

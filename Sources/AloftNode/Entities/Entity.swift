@@ -80,7 +80,7 @@ public struct Entity: Sendable {
   }
 
   /// Sends a message that is stored with this step's other changes, or not at all. The receiver's
-  /// `received` gets it afterwards, and its changes are stored exactly once. Its reply is discarded.
+  /// `received` gets it afterwards, and its changes are stored exactly once. Nobody gets a reply.
   ///
   /// Messages to one receiver arrive in the order in which they are due.
   /// - Parameters:
