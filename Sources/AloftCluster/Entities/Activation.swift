@@ -390,8 +390,10 @@ final class Activation {
       return .failure(EntityError(.invalid, "its record is of a later release: upgrade this node"))
     }
     discardStorage()
-    storage = read
-    return .success(read)
+    // The failure of a step may have brought the next call at once.
+    let current: EntityStorage = storage ?? read
+    storage = current
+    return .success(current)
   }
 
   /// The same for a worker.
