@@ -44,7 +44,7 @@ static void *answer(void *router) {
 
 static void *open_socket(int kind) {
   void *socket = zmq_socket(context, kind);
-  int mark = 100000, linger = 0, timeout = WAIT_MS;
+  int mark = 10000, linger = 0, timeout = WAIT_MS;
   if (!socket) peer_fail("no socket");
   zmq_setsockopt(socket, ZMQ_SNDHWM, &mark, sizeof mark);
   zmq_setsockopt(socket, ZMQ_RCVHWM, &mark, sizeof mark);

@@ -25,19 +25,21 @@ package struct InternodeScenario: Scenario {
   }
 
   package func run(_ context: RunContext) throws -> [Figure] {
-    // ZeroMQ and Erlang have threads for their sockets, which want a core of their own.
-    var free = context
-    free.machine.pins = false
-    return try compare(free) + transfer(NodeGroup(.aloft, context), context)
+    try compare(pinned: context) + transfer(NodeGroup(.aloft, context), context)
   }
 
-  private func compare(_ context: RunContext) throws -> [Figure] {
+  private func compare(pinned: RunContext) throws -> [Figure] {
+    var context = pinned
+    context.machine.pins = false
     let files = try DoorServer.Files(context.machine)
     let plain = try NodeGroup(.aloft, context)
     let encrypted = try NodeGroup(
       .aloft, context,
       options: ["--certificate", files.certificate, "--certificate-key", files.key])
     let peers: [NodeGroup] = [NodeKind.zeromq, .otp].compactMap { startPeer($0, context) }
+    // On some machines ZeroMQ's threads want a core each, and on others they are three times as
+    // fast on one. Each round takes the better placement.
+    let held: NodeGroup? = startPeer(.zeromq, pinned)
     let shapes =
       [64, 1_024].map { Shape.flood(bytes: $0) }
       + [1, 64, 1_000].map { Shape.calls(outstanding: $0) }
@@ -54,9 +56,18 @@ package struct InternodeScenario: Scenario {
       // Each of ours is named by its config.
       var ours = [contender(shape.config, plain), contender(shape.config + " tls", encrypted)]
       if case .calls = shape { ours += [contender(shape.config + " await", plain, awaits: true)] }
+      let theirs: [Contender] = peers.map { peer in
+        let name = peer.kind.rawValue
+        let groups = [peer] + (peer.kind == .zeromq ? [held].compactMap { $0 } : [])
+        return Contender(name: name) {
+          // The first line is the rate.
+          try groups.map { try contender(name, $0).measure() }.max { $0[0].value < $1[0].value }
+            ?? []
+        }
+      }
       let turns = try Turns(
         "\(Self.id) \(shape.config)", context, rounds: context.rounds(of: 1 + peers.count),
-        ours: ours.count, isHeadline: true, ours + peers.map { contender($0.kind.rawValue, $0) })
+        ours: ours.count, isHeadline: true, ours + theirs)
       return ours.flatMap { figures($0.name, turns, peers: peers.map(\.kind.rawValue), context) }
     }
   }
