@@ -230,7 +230,7 @@ private let doorRows: [Expectation] = [
 ]
 
 private let overloadRows: [Expectation] = [
-  bar("14-overload", "load=200%", "goodput_pct", .atLeast(70)),  // 78
+  .init(scenario: "14-overload", config: "load=200%", figure: "goodput_pct", bar: .atLeast(80)),
   .init(scenario: "14-overload", config: "load=400%", figure: "goodput_pct", bar: .atLeast(60)),
   .init(scenario: "14-overload", config: "load=400%", figure: "offered_pct", bar: .atLeast(390)),
   bar("14-overload", "overloaded", "goodput_pct", .atLeast(90)),
@@ -259,7 +259,7 @@ private let readRows: [Expectation] = [
   bar("async", "call worker=async", "cpu_ratio_to_go", .atMost(2.8)),  // 2.56
   bar("async", "echo", "cpu_ratio_to_callbacks", .atMost(1.45)),  // 1.35
   bar("async", "echo conns=1", "ratio_to_swiftnio", .atLeast(1.15)),  // 1.4
-  bar("async", "echo", "ratio_to_swiftnio", .atLeast(1.65)),  // 1.88
+  bar("async", "echo", "ratio_to_swiftnio", .atLeast(2.1)),  // 2.64
   bar("async", "", "lost", .exactly(0)),
   bar("async", "echo", "mismatched", .exactly(0)),
 ]
