@@ -227,9 +227,11 @@ final class Activation {
   private var dueAt: UInt64 {
     var due: UInt64 = min(isSaving ? .max : usedAt + kind.limitNs, storage?.handoverEnd ?? .max)
     if !queue.isEmpty { due = min(due, queue.deadline) }
-    if case .call(let request) = work { due = min(due, request.deadline) }
-    if case .batch(let batch) = work { due = min(due, batch.deadline) }
-    return due
+    switch work {
+    case .call(let request): return min(due, request.deadline)
+    case .batch(let batch): return min(due, batch.deadline)
+    case .alarm, .stop, nil: return due
+    }
   }
 
   /// Ends the work that another node may be doing by now.
@@ -419,7 +421,7 @@ final class Activation {
   }
 
   private var outboxRoom: OutboxRoom {
-    storage.map { OutboxRoom(of: $0.record, exists: host.hasJournals) } ?? OutboxRoom()
+    storage?.outboxRoom ?? OutboxRoom()
   }
 
   // MARK: Ending steps
@@ -478,12 +480,19 @@ final class Activation {
   ) {
     guard let storage else { preconditionFailure("a write of no worker") }
     afterWrite = []
-    let changesAlarm: Bool = changes.alarm != nil
-    var author: EntityStorage.Author = .step
-    if case .call = work { author = .call }
-    if case .batch(let batch) = work, !batch.hasMessages { author = .call }
+    var (author, key, isInAlarm): (EntityStorage.Author, UInt64, Bool) = (.step, 0, false)
+    var batch: EntityBatch?
+    switch work {
+    case .call(let request): (author, key) = (.call, request.key)
+    case .batch(let own): (author, batch) = (own.hasMessages ? .step : .call, own)
+    case .alarm: isInAlarm = true
+    case .stop, nil: break
+    }
+    let replacesAlarm: Bool = changes.alarm != nil && !isInAlarm
     storage.change(by: author) { record, nowMs in
-      apply(changes, reply: reply, to: &record, nowMs: nowMs)
+      apply(changes, isFlush: reply == nil, isInAlarm: isInAlarm, to: &record, nowMs: nowMs)
+      if key != 0 { record.receipts.add(key: key, reply: reply, nowMs: nowMs) }
+      batch?.store(in: &record, nowMs: nowMs)
     } done: { [self, asking = worker] error in
       guard worker === asking else {
         flushed?(error ?? .lost)
@@ -492,7 +501,7 @@ final class Activation {
       let waiting: [() -> Void] = afterWrite.take() ?? []
       if let error {
         fail(error)
-      } else if changesAlarm, !isInAlarm {
+      } else if replacesAlarm {
         (alarmFailures, alarmRetryAt, hasAlarmRun) = (0, 0, false)
       }
       // Before `flushed`, which may ask for a later write.
@@ -502,11 +511,9 @@ final class Activation {
     }
   }
 
-  private var isInAlarm: Bool { if case .alarm = work { true } else { false } }
-
-  /// - Parameter reply: nil for a flush.
   private func apply(
-    _ changes: EntityWorker.Changes, reply: [UInt8]?, to record: inout EntityRecord, nowMs: UInt64
+    _ changes: EntityWorker.Changes, isFlush: Bool, isInAlarm: Bool, to record: inout EntityRecord,
+    nowMs: UInt64
   ) {
     if let state: [UInt8] = changes.state { record.state = state }
     switch changes.alarm {
@@ -514,7 +521,7 @@ final class Activation {
     case .cancel: record.alarmMs = nil
     case nil: break
     }
-    if isInAlarm, reply == nil, record.alarmMs != nil {
+    if isInAlarm, isFlush, record.alarmMs != nil {
       // The run may still be lost, and the alarm that it has set won't be overdue then.
       if changes.alarm != nil, record.alarmRuns == nil {
         record.alarmRuns = AlarmRuns(count: 1, beganMs: nowMs)
@@ -522,12 +529,8 @@ final class Activation {
     } else if isInAlarm || changes.alarm != nil {
       record.alarmRuns = nil
     }
+    if changes.messages.isEmpty { return }
     record.outbox.add(changes.messages, nowMs: nowMs) { host.randomWord() }
-    if case .call(let request) = work, request.key != 0 {
-      record.receipts.add(key: request.key, reply: reply, nowMs: nowMs)
-    } else if case .batch(let batch) = work {
-      batch.store(in: &record, nowMs: nowMs)
-    }
   }
 
   private func succeed(_ reply: [UInt8]) {

@@ -31,7 +31,9 @@ public struct EntityDescription: Hashable, Sendable {
   package init(_ reader: inout ByteReader) throws(MalformedBytes) {
     let nowMs: UInt64 = try reader.long()
     func left(_ ms: UInt64) -> Duration {
-      .milliseconds(ms.saturatingMinus(nowMs)) - .milliseconds(nowMs.saturatingMinus(ms))
+      let isAhead: Bool = ms >= nowMs
+      return .milliseconds(isAhead ? ms.saturatingMinus(nowMs) : nowMs.saturatingMinus(ms))
+        * (isAhead ? 1 : -1)
     }
     let record = unsafe try EntityRecord(reader.rest())
     (state, alarmIn, senderCount) = (record.state, record.alarmMs.map(left), record.cursors.count)

@@ -49,8 +49,8 @@ package struct OutboxRoom: Sendable {
   /// That of an empty outbox.
   package init() {}
 
-  init(of record: EntityRecord, exists: Bool) {
-    (usedBytes, stateBytes, self.exists) = (record.outbox.byteCount, record.state.count, exists)
+  init(usedBytes: Int, stateBytes: Int, exists: Bool) {
+    (self.usedBytes, self.stateBytes, self.exists) = (usedBytes, stateBytes, exists)
   }
 
   /// A message that is handled frees room in its sender's outbox. So its answers may use all that

@@ -18,6 +18,31 @@ final class EntityStorage {
     case delivery
   }
 
+  /// The changes that share a write. Most writes have one, which needs no array.
+  private final class Commit {
+    struct Waiter {
+      let done: (EntityError?) -> Void
+    }
+
+    let first: Waiter
+    @safe @exclusivity(unchecked) var others: [Waiter] = []
+    @safe @exclusivity(unchecked) var hasCall: Bool = false
+    /// The number of them that a handler would see.
+    @safe @exclusivity(unchecked) var visibleCount: Int = 0
+    @safe @exclusivity(unchecked) var record: EntityRecord = .init()
+    /// Set if only the changes are written.
+    @safe @exclusivity(unchecked) var appended: [UInt8]?
+    /// That of the journal afterwards.
+    @safe @exclusivity(unchecked) var length: Int?
+
+    init(_ first: Waiter) { self.first = first }
+
+    func finish(_ error: EntityError?) {
+      first.done(error)
+      for other in others { other.done(error) }
+    }
+  }
+
   /// The cluster's clock differs by the delay of a message between nodes, far less than this.
   private static var skewMs: UInt64 { 250 }
   /// Fewer bytes of receipts are cheaper to write again than to keep in a journal.
@@ -36,7 +61,7 @@ final class EntityStorage {
   /// With the changes that aren't stored yet.
   @safe @exclusivity(unchecked) private(set) var draft: EntityRecord
   /// The changes that wait for the next write.
-  @safe @exclusivity(unchecked) private var waiting: [Waiter] = []
+  @safe @exclusivity(unchecked) private var waiting: Commit?
   /// The changes under way that a handler would see.
   @safe @exclusivity(unchecked) private(set) var unsettledCount: Int = 0
   /// The length of the stored journal; nil if the record has its plain form.
@@ -48,8 +73,6 @@ final class EntityStorage {
   private let membership: UInt64
   /// Of a session that it creates.
   var durability: SessionDurability
-
-  private typealias Waiter = (author: Author, done: (EntityError?) -> Void)
 
   /// Nil for a record of a later release.
   init?(of activation: Activation, _ ref: SessionRef?, at host: EntityHost) {
@@ -77,6 +100,11 @@ final class EntityStorage {
   var hasMoved: Bool { host.owner.term(of: id) != term && !host.isUnfenced }
   /// Whether the node's lease has run without a gap since the record was read.
   var hasLease: Bool { leasePeriod == host.leasePeriod || host.isUnfenced }
+
+  var outboxRoom: OutboxRoom {
+    OutboxRoom(
+      usedBytes: record.outbox.byteCount, stateBytes: record.state.count, exists: host.hasJournals)
+  }
 
   /// Takes part in the node's hand-over, if the slot has moved as planned.
   func noteMove() {
@@ -118,17 +146,23 @@ final class EntityStorage {
     let nowMs: UInt64 = host.clockMs(at: host.scheduler.now())
     body(&draft, nowMs)
     draft.receipts.trim(nowMs: nowMs, keepsKeys: host.hasJournals)
-    if author != .delivery { unsettledCount += 1 }
-    waiting.append((author, done))
-    if !isWriting { writeDraft() }
+    waiting?.others.append(Commit.Waiter(done: done))
+    let commit: Commit = waiting ?? Commit(Commit.Waiter(done: done))
+    if author == .call { commit.hasCall = true }
+    if author != .delivery {
+      commit.visibleCount += 1
+      unsettledCount += 1
+    }
+    waiting = isWriting ? commit : nil
+    if !isWriting { begin(commit) }
   }
 
-  private func writeDraft() {
+  private func begin(_ commit: Commit) {
     isWriting = true
-    let (next, waiters): (EntityRecord, [Waiter]) = (draft, exchange(&waiting, with: []))
-    draft.receipts.droppedKeys = []
-    if next.isEmpty, version == 0 { return finish(waiters, nil) }
-    write(next, mayAppend: true, for: waiters)
+    commit.record = draft
+    if !draft.receipts.droppedKeys.isEmpty { draft.receipts.droppedKeys = [] }
+    if version == 0, draft.isEmpty { return finish(commit, nil) }
+    write(commit, mayAppend: journalLength != nil)
   }
 
   /// The changes, if appending them is far cheaper than a rewrite, and at most triples the memory.
@@ -141,52 +175,55 @@ final class EntityStorage {
     return 2 * bytes.count < byteCount && journalLength + bytes.count <= lengthMax ? bytes : nil
   }
 
-  private func write(_ next: EntityRecord, mayAppend: Bool, for waiters: [Waiter]) {
-    let byteCount: Int = next.byteCount
-    let appended: [UInt8]? = mayAppend ? appendix(for: next, of: byteCount) : nil
-    var length: Int?
+  private func write(_ commit: Commit, mayAppend: Bool) {
+    let byteCount: Int = commit.record.byteCount
+    commit.appended = mayAppend ? appendix(for: commit.record, of: byteCount) : nil
     let write = EntityWrites.Write(
-      bytes: appended?.count ?? byteCount, isOfCall: waiters.contains { $0.author == .call }
+      bytes: commit.appended?.count ?? byteCount, isOfCall: commit.hasCall
     ) { [self] in
-      if isGivenUp { return nil }
-      return (request(operation(for: next, appended, length: &length)), handoverEnd ?? .max)
-    } done: { [self] outcome in
-      let error: EntityError? = EntityError(outcome)
-      // A rewrite may need no further memory.
-      if appended != nil, outcome.code == .storeFull || outcome.code == .principalFull {
-        return self.write(next, mayAppend: false, for: waiters)
-      }
-      if outcome.reason == .fenced, host.activation(id)?.mayHandOver(self) == true {
-        return self.write(next, mayAppend: mayAppend, for: waiters)
-      }
-      let nowMs: UInt64 = host.clockMs(at: host.scheduler.now())
-      host.alarms.note(next, of: id, nowMs: nowMs)
-      if error == nil {
-        let added: [EntityOutbox.Message] = next.outbox.added(since: record.outbox)
-        (record, version, journalLength) = (next, next.isEmpty ? 0 : outcome.version, length)
-        record.receipts.droppedKeys = []
-        if !added.isEmpty { host.delivery.announce(added, of: name, nowMs: nowMs) }
-      }
-      finish(waiters, error)
+      isGivenUp ? nil : (request(operation(for: commit)), handoverEnd ?? .max)
+    } done: { [self] in
+      written(commit, $0)
     }
     host.writes.submit(write)
   }
 
-  private func finish(_ waiters: [Waiter], _ error: EntityError?) {
-    var over: [Waiter] = waiters
+  private func written(_ commit: Commit, _ outcome: SessionOutcome) {
+    // A rewrite may need no further memory.
+    if outcome.code == .storeFull || outcome.code == .principalFull, commit.appended != nil {
+      return write(commit, mayAppend: false)
+    }
+    if !outcome.isDone, outcome.reason == .fenced, host.activation(id)?.mayHandOver(self) == true {
+      return write(commit, mayAppend: commit.appended != nil)
+    }
+    let hasPost: Bool = commit.record.needsJournal
+    let nowMs: UInt64 = hasPost ? host.clockMs(at: host.scheduler.now()) : 0
+    host.alarms.note(commit.record, of: id, nowMs: nowMs)
+    guard outcome.isDone else { return finish(commit, EntityError(outcome)) }
+    let added: [EntityOutbox.Message]? =
+      hasPost ? commit.record.outbox.added(since: record.outbox) : nil
+    swap(&record, &commit.record)
+    (version, journalLength) = (record.isEmpty ? 0 : outcome.version, commit.length)
+    if !record.receipts.droppedKeys.isEmpty { record.receipts.droppedKeys = [] }
+    if let added, !added.isEmpty { host.delivery.announce(added, of: name, nowMs: nowMs) }
+    finish(commit, nil)
+  }
+
+  private func finish(_ commit: Commit, _ error: EntityError?) {
+    // After a failure the later changes fail, too, because they rest on these.
+    let later: Commit? = error == nil ? nil : waiting.take()
     if let error {
-      // The later changes rest on these.
-      over += exchange(&waiting, with: [])
       draft = record
       if error.code != .limit, error.code != .weaker { isGivenUp = true }
     }
-    unsettledCount -= over.count { $0.author != .delivery }
+    unsettledCount -= commit.visibleCount + (later?.visibleCount ?? 0)
     // The next step's change must not wait for this call's end, or steps that end at once would
     // follow each other from here, and grow the stack.
-    let goesOn: Bool = !waiting.isEmpty
+    let goesOn: Bool = waiting != nil
     isWriting = goesOn
-    for waiter in over { waiter.done(error) }
-    if goesOn { writeDraft() } else if isGivenUp { giveUp() }
+    commit.finish(error)
+    later?.finish(error)
+    if goesOn, let next: Commit = waiting.take() { begin(next) } else if isGivenUp { giveUp() }
   }
 
   private func request(_ operation: SessionOperation) -> SessionRequest {
@@ -198,20 +235,20 @@ final class EntityStorage {
     return request
   }
 
-  /// - Parameter length: becomes that of the journal afterwards.
-  private func operation(
-    for next: EntityRecord, _ appended: [UInt8]?, length: inout Int?
-  ) -> SessionOperation {
-    if next.isEmpty { return .close }
-    let keys: [UInt64] = next.receipts.droppedKeys
-    if let appended {
-      length = (journalLength ?? 0) + appended.count
+  private func operation(for commit: Commit) -> SessionOperation {
+    commit.length = nil
+    if commit.record.isEmpty { return .close }
+    let keys: [UInt64] = commit.record.receipts.droppedKeys
+    if let appended: [UInt8] = commit.appended {
+      commit.length = (journalLength ?? 0) + appended.count
       return .write(appended, appends: true, keys: keys)
     }
     let isJournal: Bool =
-      next.needsJournal || host.hasJournals && next.receipts.byteCount > Self.plainReceiptBytesMax
-    let bytes: [UInt8] = isJournal ? next.journalBytes(since: nil) : next.plainBytes
-    length = isJournal ? bytes.count : nil
+      commit.record.needsJournal
+      || commit.record.receipts.byteCount > Self.plainReceiptBytesMax && host.hasJournals
+    let bytes: [UInt8] =
+      isJournal ? commit.record.journalBytes(since: nil) : commit.record.plainBytes
+    if isJournal { commit.length = bytes.count }
     if version != 0 { return .write(bytes, appends: false, keys: keys) }
     assert(keys.isEmpty, "one step has more keys than a record keeps")
     let options = SessionOptions(durability: durability, stateMax: EntityRecord.bytesMax)
