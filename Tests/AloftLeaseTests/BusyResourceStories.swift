@@ -332,7 +332,7 @@ import Testing
   @Test("The runtime's end closes no resource under its work", arguments: [false, true])
   func shutdown(isAwaited: Bool) async throws {
     try await Library.with { library, runtime in
-      let pool: Pool<Int> = try library.pool(in: runtime)
+      let pool: Pool<Int> = try library.pool(in: runtime) { $0.awaitsBlockingWork = true }
       let loop: EventLoop = runtime.eventLoops[1]
       async let borrower: Void = pool.withLease { handle in
         let work: @Sendable () -> Void = { library.work(handle) }
@@ -345,6 +345,23 @@ import Testing
       try await borrower
       library.release()
       try await until("it is closed") { library.state.now.closed == [1] }
+    }
+  }
+
+  @Test("By default, the runtime's end closes a lent resource beside another task's work")
+  func shutdownBesideWork() async throws {
+    try await Library.with { library, runtime in
+      let pool: Pool<Int> = try library.pool(in: runtime)
+      let lease: Lease<Int> = try await pool.lease()
+      let other: Task<Void, any Error> = Task.detached {
+        try await runtime.eventLoops[1].runBlocking(within: ample) { library.work(0) }
+      }
+      try await library.awaitWork()
+      await runtime.shutdown(within: .zero)
+      try await until("it is closed") { library.state.now.closed == [1] }
+      #expect(library.state.now.inUse == [0])
+      _ = await other.result
+      _ = consume lease
     }
   }
 

@@ -103,13 +103,10 @@ final class BusyResources: Sendable {
     }
   }
 
-  /// The pool has taken a lease back, from a holder who may be waiting for any of the jobs. A
-  /// shutdown waits for them all anyway.
+  /// The pool has taken a lease back, from a holder who may be waiting for any of the jobs.
   func revoked(_ lease: LeaseHandle) {
     state.withLock { state in
-      guard awaitsAll || state.home?.isShuttingDown == true else {
-        return state.remove(from: lease) { _ in true }
-      }
+      guard awaitsAll else { return state.remove(from: lease) { _ in true } }
       for (job, leases) in state.jobs.values where leases.contains(lease) {
         state.add(job, to: lease)
       }

@@ -150,9 +150,6 @@ extension PoolCoordinator {
   /// Any thread: while a slot is busy, the handler is asked about each lease of it that ends.
   package func setBusy(_ slot: Int, _ isBusy: Bool) { recalls.set(slot, .busy, isBusy) }
 
-  /// Any thread: whether the runtime is shutting down, or has ended.
-  package var isShuttingDown: Bool { loop.isShuttingDown }
-
   /// A resource that is still in use is checked, which the handler puts off until it is free.
   @inline(never)
   private func amend(_ ending: LeaseEnding, of lease: LeaseHandle) -> LeaseEnding {
