@@ -48,8 +48,9 @@ struct EndToEndLogins {
   private var inFlight: Int { min(plan.clients, EndToEndPlan.inFlight) }
 
   func measure() throws -> [Figure] {
-    guard FileManager.default.isExecutableFile(atPath: server) else {
-      context.progress.noteOnce("without logins: this installation has no login-server")
+    for program in [server, context.machine.peers + "/login-load"]
+    where !FileManager.default.isExecutableFile(atPath: program) {
+      context.progress.noteOnce("without logins: `script/stress` in a checkout adds \(program)")
       return []
     }
     let idle: [Figure] =
@@ -122,7 +123,7 @@ struct EndToEndLogins {
 
   private func logIn(at ports: [UInt16]) throws -> PeerProgram {
     guard let load: PeerProgram = PeerProgram.start([.loginLoad], context).first else {
-      throw BenchError("the load of logins is missing: run script/peers")
+      throw BenchError("login-load could not be started")
     }
     let lines: [Line] = try load.measure(
       "users \(plan.clients) \(inFlight) " + ports.map(String.init).joined(separator: " "))

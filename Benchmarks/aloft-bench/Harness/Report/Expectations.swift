@@ -167,6 +167,7 @@ private let endToEndRows: [Expectation] = [
   endToEnd("rates", "wakeups_per_op", .atMost(0.12)),  // 0.066
   endToEnd("logins store=embedded", "cpu_ratio_to_redis", .atMost(1.6)),  // 1.43
   endToEnd("logins store=postgres", "cpu_ratio_to_redis", .atMost(1.75)),  // 1.54
+  endToEnd("logins", "refused", .exactly(0)),
   endToEnd("cookie store=embedded", "cpu_ratio_to_redis", .atMost(1.95)),  // 1.61
   endToEnd("cookie store=postgres", "cpu_ratio_to_redis", .atMost(2.2)),  // 1.79
   endToEnd("cookie-callback", "cpu_ratio_to_redis", .atMost(1.5)),  // 1.32
