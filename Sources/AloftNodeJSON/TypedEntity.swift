@@ -19,7 +19,8 @@ internal import AloftNode
 /// once for a request. In return, the requests that wait for an entity share one commit.
 ///
 /// An entity whose value equals `init()` takes no storage, so `self = Self()` deletes it. A
-/// property that is added later must be optional, or the stored states can't be decoded.
+/// property that is added later must be optional, or the stored states can't be decoded. A program
+/// that lacks the property drops it when it saves, so deploy it to all nodes before you set it.
 ///
 /// **Threads**: an event loop, so the handler must not block.
 public protocol TypedEntity: Codable, Sendable {
@@ -91,7 +92,13 @@ struct TypedHandler<Value: TypedEntity>: PureEntity {
 
   init(name: String, state: [UInt8], blank: [UInt8]) throws {
     (self.name, self.blank) = (name, blank)
-    value = try Value(stored: state)
+    do {
+      value = try Value(stored: state)
+    } catch {
+      throw EntityFailure(
+        "the stored state of the \(Value.kind) \(name.debugDescription) can't be decoded; a "
+          + "property that is added later must be optional: \(error)")
+    }
   }
 
   var state: [UInt8] {

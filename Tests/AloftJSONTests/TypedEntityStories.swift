@@ -95,6 +95,54 @@ struct TypedEntityStories {
     }
   }
 
+  /// It can't read what it stores, as after a deploy that adds a property which isn't optional.
+  private struct Changed: TypedEntity {
+    private enum Key: CodingKey { case limit }
+
+    static let kind: String = "changed"
+    var balance: Int = 0
+
+    init() {}
+
+    init(from decoder: any Decoder) throws {
+      balance = try decoder.container(keyedBy: Key.self).decode(Int.self, forKey: .limit)
+    }
+
+    mutating func handle(_ amount: Int, _ context: inout EntityContext) throws -> Int {
+      balance += amount
+      return balance
+    }
+  }
+
+  @Test("A state that can't be decoded fails with its entity's name and the remedy")
+  func undecodable() async throws {
+    try await withBank(loops: 1) { _, node in
+      let others: TypedEntities<Changed> = try await node.host(
+        Changed.self, idleAfter: .milliseconds(1), options: .init(durability: .durable))
+      let failure: EntityFailure? = await #expect(throws: EntityFailure.self) {
+        // Until it has left memory.
+        for seconds in 1... {
+          try await others["ann"].call(1)
+          try await Task.sleep(for: .seconds(seconds))
+        }
+      }
+      #expect(failure?.description.hasPrefix(#"the stored state of the changed "ann""#) == true)
+    }
+  }
+
+  @Test("A save with a durability that isn't possible is said to be refused")
+  func refusedSave() async throws {
+    try await withBank(loops: 1) { _, node in
+      let others: TypedEntities<Changed> = try await node.host(Changed.self)
+      let failure: SessionFailure? = await #expect(throws: SessionFailure.self) {
+        try await others["ann"].call(1)
+      }
+      #expect(failure?.code == .weaker)
+      #expect(failure?.description.contains("its save was refused") == true)
+      #expect(try await others.list() == [])
+    }
+  }
+
   @Test("Entities are listed, read and removed, and one with its first value isn't stored")
   func administration() async throws {
     try await withBank(loops: 2) { accounts, node in

@@ -38,6 +38,8 @@ package struct EntityError: Error, Sendable {
 
   package let code: Code
   package let text: String
+  /// What has become of the write, if this is a write's failure.
+  private var verdict: String?
 
   package init(_ code: Code, _ text: String) {
     self.code = code
@@ -56,19 +58,14 @@ package struct EntityError: Error, Sendable {
     }
   }
 
-  private static var unconfirmed: String { "the handler has run, but its save isn't confirmed: " }
-
   /// The failure of a write that no handler has made.
-  var ofRemoval: EntityError {
-    EntityError(code, "the removal isn't confirmed: " + text.dropFirst(Self.unconfirmed.count))
-  }
+  var ofRemoval: EntityError { verdict.map { EntityError(code, "the removal \($0)") } ?? self }
 
   /// Of a save; nil if it was done.
   init?(_ outcome: SessionOutcome) {
     guard let sentence: String = outcome.sentence(durable: "the durability `durable`") else {
       return nil
     }
-    text = Self.unconfirmed + sentence
     code =
       switch outcome.code {
       case .tooLarge, .principalFull, .storeFull, .busy: .limit
@@ -76,6 +73,9 @@ package struct EntityError: Error, Sendable {
       case .forbidden, .malformed: .uncertain
       default: .interrupted
       }
+    let verdict: String =
+      (code == .limit || code == .weaker ? "was refused: " : "isn't confirmed: ") + sentence
+    (self.verdict, text) = (verdict, "the handler has run, but its save \(verdict)")
   }
 }
 
