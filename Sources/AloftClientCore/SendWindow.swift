@@ -20,6 +20,9 @@ final class SendWindow {
   private var unsentFirst: Int = 0
 
   var isFull: Bool { onTheirWay >= size }
+  /// Slow requests have at least half of its places. Answers come in batches, so a window that is
+  /// overloaded is often not full.
+  var isBusy: Bool { backlog.isCongested && 2 * onTheirWay >= size }
 
   func append(_ number: UInt32) { unsent.append(number) }
 

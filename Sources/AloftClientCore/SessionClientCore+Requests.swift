@@ -318,16 +318,18 @@ extension SessionClientCore {
     return window.backlog.isCongested && window.onTheirWay > 1
   }
 
-  /// Whether a write has waited for the window until it must miss the node's limit, as those behind
-  /// it will. A burst enters before the rate is known.
+  /// Whether a write has waited in the client until it must miss the node's limit, although the
+  /// client fills the queues itself. A burst enters before the rate is known.
   private func isExcess(_ request: ClientRequest, now: UInt64) -> Bool {
     guard request.isStored, let waitMaxNs: UInt64 = connection?.writeWaitMaxNs,
       let ticket: Backlog.Ticket = request.ticket
     else { return false }
-    let waitedNs: UInt64 = now.saturatingMinus(ticket.enteredAt)
+    let waitedNs: UInt64 = now.saturatingMinus((request.turnTicket ?? ticket).enteredAt)
+    guard waitedNs + flight.usualNs > waitMaxNs else { return false }
+    // Behind its session's earlier writes, it has passed the whole queue once for each of them.
+    if request.turnTicket != nil, waitedNs > waitMaxNs / 2, writeWindow.isBusy { return true }
     // A write that has hardly waited may be slow only because others overload the cluster.
-    return waitedNs > Backlog.quickNs && waitedNs + flight.usualNs > waitMaxNs
-      && writeWindow.backlog.waitNs > waitMaxNs
+    return now > ticket.enteredAt + Backlog.quickNs && writeWindow.backlog.waitNs > waitMaxNs
   }
 
   /// Sends the next write of a session when one of its writes has been answered.
