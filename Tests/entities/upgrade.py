@@ -1,11 +1,12 @@
 """upgrade.py NEW [OLD]: entities through an upgrade, a roll-back and the switch of the format; and
-then an operator's commands for them.
+then an operator's commands for them, and a restore.
 
 NEW has aloft-node and libAloftNodeC.so, and OLD the library of 0.5.0. Without OLD, the new library
 with a limit of the format version stands in for it. It needs a network of its own.
 """
 
 import json
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -56,6 +57,13 @@ class Cluster:
             self.start(name, library, limit)
             self.count_on(name)
 
+    def start_operator(self) -> None:
+        """A node that has no slots, and hosts nothing."""
+        options = "--name d --data d --key-file key --listen 127.0.0.1:7004 --seeds 127.0.0.1:7001"
+        options += f" --weight 0 --timing relaxed --control {FOLDER}/control"
+        self.nodes["d"] = Child([NEW / "aloft-node", "run", *options.split()])
+        until(lambda: self.command("list").returncode == 0, "a list")
+
     def command(self, *words: str) -> subprocess.CompletedProcess:
         line = [NEW / "aloft-node", "entities", *words, "--control", FOLDER / "control"]
         return subprocess.run(line, capture_output=True, text=True, timeout=PATIENCE_S)
@@ -79,13 +87,9 @@ def upgrade(cluster: Cluster) -> None:
 
 
 def operate(cluster: Cluster) -> None:
-    """By a node that has no slots, and hosts nothing."""
-    options = "--name d --data d --key-file key --listen 127.0.0.1:7004 --seeds 127.0.0.1:7001"
-    options += f" --weight 0 --timing relaxed --control {FOLDER}/control"
-    Child([NEW / "aloft-node", "run", *options.split()])
+    cluster.start_operator()
     odd = "\x1b[2Jé" + "x" * 194
     cluster.call("a", odd, "send later 3600000")
-    until(lambda: cluster.command("list").returncode == 0, "a list")
     listed = [
         each["name"] for each in json.loads(cluster.command("list", "count", "--json").stdout)
     ]
@@ -103,7 +107,33 @@ def operate(cluster: Cluster) -> None:
     print("ok  entities are listed, shown and removed")
 
 
+def restore(cluster: Cluster) -> None:
+    def run(*words: object) -> None:
+        subprocess.run([NEW / "aloft-node", *words], cwd=FOLDER, check=True, timeout=PATIENCE_S)
+
+    def receivers() -> list[str]:
+        shown = json.loads(cluster.command("show", "count", "payer", "--json").stdout)
+        return [message["name"] for message in shown["outbox"]]
+
+    for words in "send now", "send soon 3000", "send late 3600000":
+        cluster.call("a", "payer", words)
+    run("backup", "backup", "--control", FOLDER / "control")
+    for name in list(cluster.nodes):
+        cluster.nodes.pop(name).kill()
+        shutil.rmtree(FOLDER / name)
+    run("restore", "backup", "--data-dir", "a")
+    for name in PORTS:
+        cluster.start(name, NEW, 0)
+    cluster.start_operator()
+    until(lambda: receivers() == ["late"], "the messages that are due")
+    counts = [cluster.call("b", name, "get") for name in ("now", "soon", "late")]
+    require(counts == ["1", "1", "0"], f"after a restore the receivers have {counts}")
+    cluster.count_on("c")
+    print("ok  a restored backup has the states, the keys and the unsent messages")
+
+
 if __name__ == "__main__":
     nodes = Cluster()
     upgrade(nodes)
     operate(nodes)
+    restore(nodes)
