@@ -20,9 +20,10 @@ final class SendWindow {
   private var unsentFirst: Int = 0
 
   var isFull: Bool { onTheirWay >= size }
-  /// Slow requests have at least half of its places. Answers come in batches, so a window that is
-  /// overloaded is often not full.
-  var isBusy: Bool { backlog.isCongested && 2 * onTheirWay >= size }
+
+  /// Whether its requests are slow, and with the held ones would take half of its places.
+  /// Answers come in batches, so a window that is overloaded is often not full.
+  func isBusy(held: Int) -> Bool { backlog.isCongested && 2 * (count + held) >= size }
 
   func append(_ number: UInt32) { unsent.append(number) }
 

@@ -327,7 +327,9 @@ extension SessionClientCore {
     let waitedNs: UInt64 = now.saturatingMinus((request.turnTicket ?? ticket).enteredAt)
     guard waitedNs + flight.usualNs > waitMaxNs else { return false }
     // Behind its session's earlier writes, it has passed the whole queue once for each of them.
-    if request.turnTicket != nil, waitedNs > waitMaxNs / 2, writeWindow.isBusy { return true }
+    if request.turnTicket != nil, waitedNs > waitMaxNs / 2, writeWindow.isBusy(held: heldCount) {
+      return true
+    }
     // A write that has hardly waited may be slow only because others overload the cluster.
     return now > ticket.enteredAt + Backlog.quickNs && writeWindow.backlog.waitNs > waitMaxNs
   }

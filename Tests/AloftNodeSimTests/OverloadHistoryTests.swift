@@ -50,7 +50,7 @@ struct OverloadHistoryTests {
     arguments: stores, ["", "--write-wait-max 500"])
   func fairness(store: String, limit: String) throws {
     // Each shape with one node or three; the longer run has both.
-    let seeds: String = store.isEmpty ? "1...\(testSize(9, long: 18))" : "10...18"
+    let seeds: String = store.isEmpty ? "1...\(testSize(11, long: 22))" : "12...22"
     let run = try SimRun("--fairness --seeds \(seeds) \(store) \(limit)")
     #expect(run.status == 0, "\(run.output)")
     #expect(run["reads"] > 2_000 && run["convictions"] == 0, "\(run.output)")

@@ -10,7 +10,9 @@ import AloftSim
 package final class FairnessSim {
   private static let shapes: [OverloadShape] =
     OverloadShape.all.filter { $0.window != nil } + [
-      OverloadShape(name: "a client's small writes", clients: 1, sessions: 3_000, bytes: 500)
+      OverloadShape(name: "a client's small writes", clients: 1, sessions: 3_000, bytes: 500),
+      OverloadShape(name: "a client's short turns", clients: 1, sessions: 500, bytes: 500),
+      OverloadShape(name: "a client's long turns", clients: 1, sessions: 200, bytes: 500),
     ]
   private static let overloadMs: Int = 12_000
   /// A queue needs some results before it knows its rate.
