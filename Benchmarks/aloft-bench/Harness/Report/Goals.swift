@@ -83,6 +83,7 @@ private let goalRows: KeyValuePairs<String, [GoalRow]> = [
   "14-overload": [
     ("load=200%", "goodput_pct", .atLeast(80)),
     ("load=400%", "goodput_pct", .atLeast(80)),
+    ("overloaded core=25%", "goodput_pct", .atLeast(90)),
     ("closed-loop store=postgres", "leases_lost", .exactly(0)),
     ("store=postgres write-wait-max=500ms", "leases_lost", .exactly(0)),
   ],
