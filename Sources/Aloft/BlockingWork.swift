@@ -12,8 +12,8 @@ import Synchronization
 ///
 /// A ``Pool`` of the same runtime neither lends, checks nor closes a resource while abandoned work
 /// of its borrower is running. That needs ``PoolOptions/awaitsBlockingWork`` if the lease is taken
-/// back, as at ``PoolOptions/leaseMax`` or by a shutdown, or is ended outside a task and outside
-/// the work's completion. For all else that the work uses, prefer `startingWithin`.
+/// back at ``PoolOptions/leaseMax``, or is ended outside a task and outside the work's completion.
+/// For all else that the work uses, prefer `startingWithin`.
 public final class BlockingWork {
   private let loop: EventLoop
   private let job: PendingJob

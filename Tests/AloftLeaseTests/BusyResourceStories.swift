@@ -332,7 +332,7 @@ import Testing
   @Test("The runtime's end closes no resource under its work", arguments: [false, true])
   func shutdown(isAwaited: Bool) async throws {
     try await Library.with { library, runtime in
-      let pool: Pool<Int> = try library.pool(in: runtime) { $0.awaitsBlockingWork = true }
+      let pool: Pool<Int> = try library.pool(in: runtime)
       let loop: EventLoop = runtime.eventLoops[1]
       async let borrower: Void = pool.withLease { handle in
         let work: @Sendable () -> Void = { library.work(handle) }
@@ -348,7 +348,7 @@ import Testing
     }
   }
 
-  @Test("By default, the runtime's end closes a lent resource beside another task's work")
+  @Test("A lease that is taken back during a shutdown doesn't wait for another task's work")
   func shutdownBesideWork() async throws {
     try await Library.with { library, runtime in
       let pool: Pool<Int> = try library.pool(in: runtime)
@@ -357,10 +357,16 @@ import Testing
         try await runtime.eventLoops[1].runBlocking(within: ample) { library.work(0) }
       }
       try await library.awaitWork()
-      await runtime.shutdown(within: .zero)
+      let hold: ShutdownHold = try runtime.hold()
+      let shutdown: Task<Void, Never> = Task { await runtime.shutdown(within: ample) }
+      try await until("it shuts down") { runtime.isShuttingDown }
+      await pool.drain(within: .zero)
       try await until("it is closed") { library.state.now.closed == [1] }
       #expect(library.state.now.inUse == [0])
+      library.release()
       _ = await other.result
+      hold.release()
+      await shutdown.value
       _ = consume lease
     }
   }

@@ -32,8 +32,8 @@ internal import AloftUV
 /// running, its resource is neither lent, checked nor closed until that has ended. After at most
 /// ``PoolOptions/checkMax`` the pool replaces the resource, and still closes it only then.
 /// ``PoolOptions/awaitsBlockingWork`` extends that to jobs whose borrower the pool can't tell.
-/// Without it, the pool doesn't wait if ``PoolOptions/leaseMax`` or a shutdown has taken the lease
-/// back, or if the lease is ended outside a task and outside that job's completion.
+/// Without it, the pool doesn't wait if it has taken the lease back at ``PoolOptions/leaseMax``, or
+/// if the lease is ended outside a task and outside that job's completion.
 ///
 /// **Threads**: all methods may be called from any thread or task, `local` on an event loop.
 /// **Ownership**: a resource belongs to its one borrower until the lease ends. A pool that is
