@@ -18,7 +18,6 @@ struct BoardStories {
     board.run(periods: 365 / days + 1, days: days)
     #expect(sim.end().violation == nil)
     #expect(board.publishedBytes > 7 * options.sessionMemoryMax && board.logins > 1_000)
-    #expect(board.countedBytesMax <= options.sessionMemoryMax)
     #expect(board.gaps > 0 && board.deliveries > 10 * board.gaps)
   }
 

@@ -8,7 +8,8 @@ import AloftSimRandom
 /// A service with logins and rooms that runs for months at a fixed limit of memory. Each period has
 /// some seconds of work, and then all clocks jump to the next.
 ///
-/// No login may be refused, and each reader must get each event once, or a gap that it deserves.
+/// No login may be refused, no node may stay over its limit, and each reader must get each event
+/// once, or a gap that it deserves.
 package final class SimBoard {
   /// A page that stays open or returns now and then, at any node.
   private final class Page: TopicConsumer {
@@ -41,8 +42,6 @@ package final class SimBoard {
   package private(set) var gaps: Int = 0
   /// The bytes of all events that were acknowledged.
   package private(set) var publishedBytes: Int = 0
-  /// The most that any node's sessions have counted for at the end of a period.
-  package private(set) var countedBytesMax: Int = 0
 
   private static let dayMs: UInt64 = 86_400_000
   private static let patienceMs: UInt32 = 10_000
@@ -75,7 +74,7 @@ package final class SimBoard {
         host.start(afterMs: 300...600)
       }
       sim.run(ms: 210)
-      sim.expect("no answer") { pending.contains { !$0.isGone } ? "a request waits" : sim.unrest() }
+      sim.expect("no answer") { unanswered() ?? sim.unrest() }
       sim.expect("no delivery") { catchUp() }
       endPeriod(days: days)
     }
@@ -84,11 +83,9 @@ package final class SimBoard {
   }
 
   private func endPeriod(days: Int) {
+    checkMemory()
     pending = []
     for page in pages where sim.chance(70) { close(page) }
-    for node in sim.hosts.compactMap(\.node) {
-      countedBytesMax = max(countedBytesMax, node.sessions.store.countedBytes)
-    }
     for host in sim.hosts {
       host.process.bootOffset &+= UInt64(days) * Self.dayMs * 1_000_000
       host.process.wallOffset += UInt64(days) * Self.dayMs * 1_000_000
@@ -96,9 +93,27 @@ package final class SimBoard {
     sim.run(ms: 50)
   }
 
-  /// Runs `body` at a node, and counts a request until it calls the closure that it gets.
-  private func atNode(_ body: @escaping (SimCaller, ClusterNode, @escaping () -> Void) -> Void) {
-    guard let caller: SimCaller = sim.pick(sim.hosts.compactMap(\.caller)), let node = caller.node
+  /// Concurrent writes at several owners may pass the limit, and so may a takeover. The next write
+  /// at such a node must end that.
+  private func checkMemory() {
+    func isOverLimit(_ host: SimHost) -> Bool {
+      host.node?.sessions.store.countedBytes ?? 0 > sim.options.sessionMemoryMax
+    }
+    for host in sim.hosts where isOverLimit(host) { logIn(at: host.caller) }
+    sim.expect("no room") {
+      sim.hosts.contains(where: isOverLimit) ? "a node stays over its limit" : unanswered()
+    }
+  }
+
+  private func unanswered() -> String? { pending.contains { !$0.isGone } ? "a request waits" : nil }
+
+  /// Runs `body` at that node or any, and counts a request until it calls the closure that it gets.
+  private func atNode(
+    _ given: SimCaller? = nil,
+    _ body: @escaping (SimCaller, ClusterNode, @escaping () -> Void) -> Void
+  ) {
+    guard let caller: SimCaller = given ?? sim.pick(sim.hosts.compactMap(\.caller)),
+      let node = caller.node
     else { return }
     pending.append(caller)
     caller.perform { [self] in
@@ -112,12 +127,12 @@ package final class SimBoard {
 
   // MARK: Logins
 
-  private func logIn() {
+  private func logIn(at given: SimCaller? = nil) {
     var options = SessionOptions(durability: .durable, lifetimeMs: 30 * Self.dayMs)
     options.isLifetimeFirm = true
     let create: SessionOperation = .create(
       options, name: [], state: Array(repeating: 1, count: 4_000))
-    atNode { [self] caller, _, done in
+    atNode(given) { [self] caller, _, done in
       let access: any SessionAccess<String> = caller.access(as: "user \(sim.workload.unique())")
       func finish(_ outcome: SessionOutcome) {
         done()
