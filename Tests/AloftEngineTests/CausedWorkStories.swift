@@ -94,6 +94,17 @@ struct CausedWorkStories {
     scene.end()
   }
 
+  @Test("A handler that closes in its own `draining` doesn't wait for such work")
+  func endlessChainIsGivenUp() {
+    server.onReceived = { _, _ in chain(.max) }
+    server.onDraining = { scene.loop.close($0) }
+    _ = connect(asks: true)
+    #expect(shutDown(within: 60_000) < 100)
+    #expect(server.told() == [.opened, .received(1), .draining, .closed(.local)])
+    #expect(report == "cut off nothing")
+    scene.end()
+  }
+
   @Test("Endless work that a client's opening has begun delays nothing")
   func endlessSinceOpening() {
     server.onOpened = { _ in chain(.max) }
