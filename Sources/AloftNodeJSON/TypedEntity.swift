@@ -96,8 +96,8 @@ struct TypedHandler<Value: TypedEntity>: PureEntity {
       value = try Value(stored: state)
     } catch {
       throw EntityFailure(
-        "the stored state of the \(Value.kind) \(name.debugDescription) can't be decoded; a "
-          + "property that is added later must be optional: \(error)")
+        "the stored state of the \(Value.kind) \(name.debugDescription) can't be decoded: "
+          + "\(error). If a property was added since it was stored, make that optional")
     }
   }
 

@@ -119,12 +119,10 @@ struct TypedEntityStories {
     try await withBank(loops: 1) { _, node in
       let others: TypedEntities<Changed> = try await node.host(
         Changed.self, idleAfter: .milliseconds(1), options: .init(durability: .durable))
+      try await others["ann"].call(1)
+      try await wait { await node.sessions.statistics()?.entities.active == 0 }
       let failure: EntityFailure? = await #expect(throws: EntityFailure.self) {
-        // Until it has left memory.
-        for seconds in 1... {
-          try await others["ann"].call(1)
-          try await Task.sleep(for: .seconds(seconds))
-        }
+        try await others["ann"].call(1)
       }
       #expect(failure?.description.hasPrefix(#"the stored state of the changed "ann""#) == true)
     }
