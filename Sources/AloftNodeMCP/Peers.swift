@@ -45,7 +45,7 @@ final class Peers: Sendable {
   }
 
   /// A server's reply; nil without one.
-  /// - Parameter patience: how long to try again while the node can't be reached.
+  /// - Parameter patience: how long to try again while that node can't be reached, and this one runs.
   func ask(_ number: Int, _ message: JSON, patience: Duration = .zero) async -> JSONText? {
     let (end, bytes): (ContinuousClock.Instant, [UInt8]) = (.now + patience, message.bytes)
     while true {
@@ -55,7 +55,7 @@ final class Peers: Sendable {
       } catch let error as NodeCallError
         where [.noLink, .busy, .linkDown, .timedOut].contains(error)
       {
-        guard ContinuousClock.now < end else { return nil }
+        guard ContinuousClock.now < end, await node.status() != nil else { return nil }
         do { try await Task.sleep(for: .milliseconds(200)) } catch { return nil }
       } catch { return nil }
     }
