@@ -124,6 +124,20 @@ static int remove_one(const char *path, const struct stat *s, int kind, struct F
   return remove(path);
 }
 
+int __lsan_do_recoverable_leak_check(void) __attribute__((weak));
+
+// A server's tasks may hold its ended node for a moment. LeakSanitizer can't follow Swift's pointer
+// from a living object to its side table, so only a report that lasts is a leak.
+static void exit_without_leaks(void) {
+  int left = 120;
+  while (__lsan_do_recoverable_leak_check() != 0) {
+    CHECK(--left > 0);
+    pause_ms(250);
+  }
+  fflush(stdout);
+  _exit(0);
+}
+
 int main(void) {
   char task[200] = "", *id;
   int number, second, third;
@@ -149,5 +163,6 @@ int main(void) {
   OK(aloft_tools_destroy(servers[third]));
   CHECK(nftw(root, remove_one, 16, FTW_DEPTH | FTW_PHYS) == 0);
   puts("tools_node: ok");
+  if (__lsan_do_recoverable_leak_check != NULL) exit_without_leaks();
   return 0;
 }
