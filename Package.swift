@@ -506,7 +506,10 @@ let checkPrograms: [Target] = [
   probe("async-probe", in: "AsyncProbe", ["Aloft", "AloftSystem", "InstructionMarks"]),
   probe(
     "guide-probe", in: "GuideProbe",
-    ["Aloft", "AloftHTTP", "AloftNode", "AloftNodeHTTP", "AloftNodeJSON", "InstructionMarks"]),
+    [
+      "Aloft", "AloftHTTP", "AloftJWT", "AloftMCP", "AloftNode", "AloftNodeHTTP", "AloftNodeJSON",
+      "AloftTLS", "InstructionMarks",
+    ]),
   // A node with entities: script/chaos entities, and script/measure entities.
   probe("entity-probe", in: "EntityProbe", ["Aloft", "AloftNode", "AloftNodeJSON"]),
   // A runtime with more and more event loops: script/measure loops.

@@ -12,10 +12,8 @@ struct SampleCountTests {
 
   /// The guides of which the probe quotes nothing, and why.
   private static let uncounted: [String: String] = [
-    "MCP.md": "instruction-probe counts a tool call",
     "MCP-CLUSTER.md": "instruction-probe counts a tool call on a cluster",
     "MCP-TUTORIAL.md": "its tools spend their time in SQLite",
-    "TLS.md": "its request is that of HTTP.md, and the rest is OpenSSL's work",
   ]
 
   /// Without white space, because the formatter breaks lines at other places.

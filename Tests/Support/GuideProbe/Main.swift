@@ -8,8 +8,8 @@ import InstructionMarks
 ///     guide-probe CASE...   runs each 2,000 times, and has callgrind dump that as one part
 ///     guide-probe idle      prints how often the loop of an idle node wakes in a second
 ///
-/// Nodes keep their data in the current directory. The lines between `// From PATH:` and `// End.`
-/// are that document's own, which `SampleCountTests` checks.
+/// The current directory gets the nodes' data, and needs the files of `probe-credentials`. The
+/// lines between `// From PATH:` and `// End.` are that document's own (`SampleCountTests`).
 @main
 struct GuideProbe {
   /// Not asynchronous: Valgrind 3.19 crashes where the main thread is given to Dispatch.
@@ -37,6 +37,8 @@ struct GuideProbe {
     } else if let found = SessionCase(rawValue: word) {
       work = try await found.prepare(rig)
     } else if let found = MessageCase(rawValue: word) {
+      work = try await found.prepare(rig)
+    } else if let found = ToolCase(rawValue: word) {
       work = try await found.prepare(rig)
     } else {
       fatalError("there is no case \(word)")

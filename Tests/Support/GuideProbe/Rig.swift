@@ -57,9 +57,11 @@ struct Rig: Sendable {
     }
   }
 
-  /// A blocking client that repeats a request. Each answer must begin with `answer`.
+  /// A blocking client that repeats a request. Each answer must begin with `answer`, and the first
+  /// must contain `text`.
   func client(
-    of listener: Listener, greeting: String? = nil, _ request: [UInt8], answer: [UInt8]
+    of listener: Listener, greeting: String? = nil, _ request: [UInt8], answer: [UInt8],
+    containing text: String? = nil
   ) -> Work {
     let descriptor: Int32 = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
     var address = sockaddr_in()
@@ -71,18 +73,44 @@ struct Rig: Sendable {
     }
     precondition(status == 0, "the listener takes no connection")
     if let greeting { Self.ask(descriptor, Array(greeting.utf8), Array("HTTP/1.1 101".utf8), 1) }
+    if let text {
+      let first = String(decoding: Self.ask(descriptor, request, answer, 1), as: UTF8.self)
+      precondition(first.contains(text), "another answer: \(first)")
+    }
     return { count in
-      withExtendedLifetime(listener) { Self.ask(descriptor, request, answer, count) }
+      withExtendedLifetime(listener) { _ = Self.ask(descriptor, request, answer, count) }
     }
   }
 
-  private static func ask(_ descriptor: Int32, _ request: [UInt8], _ answer: [UInt8], _ count: Int)
-  {
+  /// The same through `openssl s_client`, whose half of TLS isn't counted. It ends with the server.
+  func tlsClient(of listener: Listener, _ request: [UInt8], answer: [UInt8]) -> Work {
+    var ends: [Int32] = [0, 0]
+    var actions = posix_spawn_file_actions_t()
+    guard socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue), 0, &ends) == 0,
+      posix_spawn_file_actions_init(&actions) == 0
+    else { fatalError("no socket for the client") }
+    for stream in Int32(0)...1 { posix_spawn_file_actions_adddup2(&actions, ends[1], stream) }
+    let command: String = "exec openssl s_client -quiet -connect \(listener.address) 2>/dev/null"
+    let words: [UnsafeMutablePointer<CChar>?] = [strdup("sh"), strdup("-c"), strdup(command), nil]
+    let status: Int32 = posix_spawn(nil, "/bin/sh", &actions, nil, words, nil)
+    precondition(status == 0, "the client can't be started")
+    close(ends[1])
+    return { [descriptor = ends[0]] count in
+      withExtendedLifetime(listener) { _ = Self.ask(descriptor, request, answer, count) }
+    }
+  }
+
+  /// Returns a buffer that begins with the last answer.
+  @discardableResult
+  private static func ask(
+    _ descriptor: Int32, _ request: [UInt8], _ answer: [UInt8], _ count: Int
+  ) -> [UInt8] {
     var room: [UInt8] = Array(repeating: 0, count: 4_096)
     for _ in 0..<count {
       guard write(descriptor, request, request.count) == request.count,
         read(descriptor, &room, 4_096) >= answer.count, memcmp(room, answer, answer.count) == 0
       else { fatalError("another answer: \(String(decoding: room.prefix(200), as: UTF8.self))") }
     }
+    return room
   }
 }

@@ -1,14 +1,17 @@
 import Aloft
 import AloftHTTP
 import AloftNode
+import AloftTLS
 
 /// One request or message of a client on a socket, with all that the server does for it.
 enum WebCase: String {
-  case frame, http, post, browser, cookie, notes
+  case frame, http, https, post, browser, cookie, notes
   case loggedIn = "login"
   case httpHandler = "http-handler"
   case webSocket = "ws"
   case webSocketHandler = "ws-handler"
+
+  private static let shortRequest: String = "GET / HTTP/1.1\r\nHost: a\r\n\r\n"
 
   private final class Hello: HTTPHandler, WebSocketHandler {
     private let hello: HTTPResponse = .text("hello\n")
@@ -44,6 +47,7 @@ enum WebCase: String {
       }
       return rig.client(of: listener, [0, 64] + Rig.payload, answer: [0, 64])
     }
+    if self == .https { return try await Self.secure(rig) }
     let (server, request): (HTTPServer, String) = try await server(rig)
     let listener: Listener = try await rig.runtime.listen(on: anywhere, handler: server)
     guard self == .webSocket || self == .webSocketHandler else {
@@ -54,13 +58,13 @@ enum WebCase: String {
   }
 
   private func server(_ rig: Rig) async throws -> (HTTPServer, request: String) {
-    let short: String = "GET / HTTP/1.1\r\nHost: a\r\n\r\n"
+    let short: String = Self.shortRequest
     let long: String = Self.browserRequest(sid: String(repeating: "a", count: 35))
     let upgrade: String =
       "GET / HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
       + "Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\nSec-WebSocket-Version: 13\r\n\r\n"
     switch self {
-    case .frame: preconditionFailure("frames need no HTTP server")
+    case .frame, .https: preconditionFailure("\(self) listens by itself")
     case .httpHandler: return (HTTPServer(handler: Hello()), short)
     case .webSocketHandler: return (HTTPServer(handler: Hello()), upgrade)
     case .webSocket: return (Self.chat(), upgrade)
@@ -79,6 +83,18 @@ enum WebCase: String {
       _ = try await sessions.create(name: "/", options: Rig.durable)
       return (HTTPServer { try await Self.notes($0, sessions) }, short)
     }
+  }
+
+  private static func secure(_ rig: Rig) async throws -> Work {
+    // From docs/guides/TLS.md:
+    let tls = try TLSServer([TLSCertificate(file: "fullchain.pem", keyFile: "privkey.pem")])
+    var options = ConnectionOptions()
+    options.security = .tls(tls)
+    let server = HTTPServer { request in .text("hello\n") }
+    // End.
+    let listener: Listener = try await rig.runtime.listen(
+      on: .init("127.0.0.1", 0), options: options, handler: server)
+    return rig.tlsClient(of: listener, Array(shortRequest.utf8), answer: Array("HTTP/1.1 200".utf8))
   }
 
   private static func first() -> HTTPServer {
