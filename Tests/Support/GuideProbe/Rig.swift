@@ -90,9 +90,11 @@ struct Rig: Sendable {
       posix_spawn_file_actions_init(&actions) == 0
     else { fatalError("no socket for the client") }
     for stream in Int32(0)...1 { posix_spawn_file_actions_adddup2(&actions, ends[1], stream) }
-    let command: String = "exec openssl s_client -quiet -connect \(listener.address) 2>/dev/null"
+    let command: String =
+      "exec openssl s_client -quiet -verify_quiet -CAfile fullchain.pem "
+      + "-connect \(listener.address)"
     let words: [UnsafeMutablePointer<CChar>?] = [strdup("sh"), strdup("-c"), strdup(command), nil]
-    let status: Int32 = posix_spawn(nil, "/bin/sh", &actions, nil, words, nil)
+    let status: Int32 = posix_spawn(nil, "/bin/sh", &actions, nil, words, environ)
     precondition(status == 0, "the client can't be started")
     close(ends[1])
     return { [descriptor = ends[0]] count in
