@@ -1,10 +1,10 @@
-internal import AloftMCPCore
-internal import AloftNode
+package import AloftMCPCore
+package import AloftNode
 internal import Synchronization
 
 /// The tool servers of the other nodes. Messages are JSON objects; a server replies `null` to one
 /// that it doesn't know, and a node without a server, or of version 0.1, refuses them.
-final class Peers: Sendable {
+package final class Peers: Sendable {
   private struct State {
     /// The other members that are up, and those of them that have replied.
     var living: Set<NodeIncarnation> = []
@@ -16,7 +16,7 @@ final class Peers: Sendable {
   private let node: Node
   private let state: Mutex<State> = Mutex(State())
 
-  init(of node: Node) { self.node = node }
+  package init(of node: Node) { self.node = node }
 
   /// Whether each member is known to attend to the tasks whose sessions it serves.
   var areAllServers: Bool { state.withLock { $0.living.isSubset(of: $0.servers) } }
@@ -45,8 +45,8 @@ final class Peers: Sendable {
   }
 
   /// A server's reply; nil without one.
-  /// - Parameter patience: how long to try again while that node can't be reached, and this one runs.
-  func ask(_ number: Int, _ message: JSON, patience: Duration = .zero) async -> JSONText? {
+  /// - Parameter patience: how long to try again while this node runs and can't reach that one.
+  package func ask(_ number: Int, _ message: JSON, patience: Duration = .zero) async -> JSONText? {
     let (end, bytes): (ContinuousClock.Instant, [UInt8]) = (.now + patience, message.bytes)
     while true {
       do {
