@@ -18,6 +18,8 @@ struct BoardStories {
     board.run(periods: 365 / days + 1, days: days)
     #expect(sim.end().violation == nil)
     #expect(board.publishedBytes > 7 * options.sessionMemoryMax && board.logins > 1_000)
+    // Each of two survivors takes over half of the third node's sessions.
+    #expect(board.countedBytesMax <= options.sessionMemoryMax * 3 / 2)
     #expect(board.gaps > 0 && board.deliveries > 10 * board.gaps)
   }
 

@@ -42,6 +42,8 @@ package final class SimBoard {
   package private(set) var gaps: Int = 0
   /// The bytes of all events that were acknowledged.
   package private(set) var publishedBytes: Int = 0
+  /// The most that any node's sessions have counted for at the end of a period.
+  package private(set) var countedBytesMax: Int = 0
 
   private static let dayMs: UInt64 = 86_400_000
   private static let patienceMs: UInt32 = 10_000
@@ -99,7 +101,10 @@ package final class SimBoard {
     func isOverLimit(_ host: SimHost) -> Bool {
       host.node?.sessions.store.countedBytes ?? 0 > sim.options.sessionMemoryMax
     }
-    for host in sim.hosts where isOverLimit(host) { logIn(at: host.caller) }
+    for node in sim.hosts.compactMap(\.node) {
+      countedBytesMax = max(countedBytesMax, node.sessions.store.countedBytes)
+    }
+    for host in sim.hosts where isOverLimit(host) { logIn(locallyAt: host.caller) }
     sim.expect("no room") {
       sim.hosts.contains(where: isOverLimit) ? "a node stays over its limit" : unanswered()
     }
@@ -127,8 +132,10 @@ package final class SimBoard {
 
   // MARK: Logins
 
-  private func logIn(at given: SimCaller? = nil) {
-    var options = SessionOptions(durability: .durable, lifetimeMs: 30 * Self.dayMs)
+  private func logIn(locallyAt given: SimCaller? = nil) {
+    let isLocal: Bool = given != nil
+    var options = SessionOptions(
+      durability: isLocal ? .local : .durable, lifetimeMs: 30 * Self.dayMs)
     options.isLifetimeFirm = true
     let create: SessionOperation = .create(
       options, name: [], state: Array(repeating: 1, count: 4_000))
@@ -139,7 +146,7 @@ package final class SimBoard {
         if outcome.isDone { logins += 1 }
         if !outcome.isDone, !caller.isGone { sim.violate("a login is refused as \(outcome.code)") }
       }
-      access.newID(name: nil, isLocal: false, milliseconds: Self.patienceMs) { outcome, id in
+      access.newID(name: nil, isLocal: isLocal, milliseconds: Self.patienceMs) { outcome, id in
         guard let id else { return finish(outcome) }
         access.write(id, create, expected: nil, key: 0, milliseconds: Self.patienceMs, finish)
       }
