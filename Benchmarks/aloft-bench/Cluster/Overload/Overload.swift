@@ -17,6 +17,7 @@ package struct OverloadScenario: Scenario {
   /// With a limit no write waits for long, so a shorter overload will do.
   private static let limitedSteps: [Step] = [(1, 3_000), (2, 10_000)]
   private static let writeWaitMaxMs: Int = 500
+  private static let closedLoopMs: Int = 2_000
 
   private struct Part {
     let system: OverloadRig.System
@@ -55,8 +56,8 @@ package struct OverloadScenario: Scenario {
       return (all, nil)
     }
     guard part.bottleneck == .processor else { return (all, capacity) }
-    for step in context.size(Self.steps, quick: Self.quickSteps) {
-      let lines: [Line] = try offer(step, of: capacity, to: rig)
+    let steps: [Step] = context.size(Self.steps, quick: Self.quickSteps)
+    for (step, lines) in try zip(steps, offer(steps, of: capacity, to: rig, context)) {
       charts.add(lines, of: part.system)
       let config: String = "open-loop load=\(Int(100 * step.load))% \(rig.config)"
       all += figures(config, lines, of: part, context)
@@ -64,7 +65,7 @@ package struct OverloadScenario: Scenario {
     return (all, capacity)
   }
 
-  /// The capacity is that without the limit, which might lower it.
+  /// The load follows from the capacity without the limit, which might lower it.
   private func measureWithLimit(
     _ part: Part, capacity: Double, _ context: RunContext
   ) throws -> [Figure] {
@@ -73,8 +74,9 @@ package struct OverloadScenario: Scenario {
         part.system, part.bottleneck, writeWaitMaxMs: Self.writeWaitMaxMs, context)
     else { return [] }
     var firstReadMs: Double?
-    return try context.size(Self.limitedSteps, quick: Self.quickSteps).flatMap { step in
-      var lines: [Line] = try offer(step, of: capacity, to: rig)
+    let steps: [Step] = context.size(Self.limitedSteps, quick: Self.quickSteps)
+    return try zip(steps, offer(steps, of: capacity, to: rig, context)).flatMap { step, measured in
+      var lines: [Line] = measured
       let readMs: Double = lines[figure: "read_p99_ms"]
       if let firstReadMs { lines.append(("read_p99_ratio_to_capacity", readMs / firstReadMs, "1")) }
       firstReadMs = firstReadMs ?? readMs
@@ -83,12 +85,31 @@ package struct OverloadScenario: Scenario {
     }
   }
 
-  private func offer(_ step: Step, of capacity: Double, to rig: OverloadRig) throws -> [Line] {
-    var lines: [Line] =
-      try rig.offer(perSecond: Int(step.load * capacity), milliseconds: step.milliseconds)
-    lines.append(("offered_pct", 100 * lines[figure: "offered_per_s"] / capacity, "%"))
-    lines.append(("goodput_pct", 100 * lines[figure: "goodput_per_s"] / capacity, "%"))
-    return lines
+  /// A shared processor's speed drifts, so its overload is compared with the mean of the closed
+  /// loops just before and after it. The better of the two would mostly measure the noise.
+  private func offer(
+    _ steps: [Step], of capacity: Double, to rig: OverloadRig, _ context: RunContext
+  ) throws -> [[Line]] {
+    /// A loop that refusals have narrowed, or a lost lease has slowed, would flatter the share.
+    func closedRate() throws -> Double {
+      let lines: [Line] = try rig.offer(perSecond: 0, milliseconds: Self.closedLoopMs)
+      guard lines[figure: "unaccounted"] == 0 else { throw BenchError("writes got no answer") }
+      let isDisturbed: Bool = lines[figure: "busy"] > 0 || lines[figure: "leases_lost"] > 0
+      return isDisturbed ? capacity : lines[figure: "goodput_per_s"]
+    }
+    var after: Double?
+    return try steps.map { step in
+      let isInTurn: Bool = step.load > 1 && rig.bottleneck == .processor && !context.quick
+      let before: Double = try isInTurn ? after ?? closedRate() : capacity
+      var lines: [Line] =
+        try rig.offer(perSecond: Int(step.load * capacity), milliseconds: step.milliseconds)
+      after = try isInTurn ? closedRate() : nil
+      let present: Double = (before + (after ?? before)) / 2
+      if isInTurn { lines.append(("capacity_pct", 100 * present / capacity, "%")) }
+      lines.append(("offered_pct", 100 * lines[figure: "offered_per_s"] / capacity, "%"))
+      lines.append(("goodput_pct", 100 * lines[figure: "goodput_per_s"] / present, "%"))
+      return lines
+    }
   }
 
   private func figures(
@@ -100,7 +121,8 @@ package struct OverloadScenario: Scenario {
 
   /// A round that a cold start or a lost lease has slowed would flatter all shares of the capacity.
   private func bestClosedLoop(_ rig: OverloadRig, _ context: RunContext) throws -> [Line] {
-    let rounds: [[Line]] = try context.size([2_000, 2_000, 2_000], quick: [400]).map {
+    let lengths: [Int] = Array(repeating: Self.closedLoopMs, count: 3)
+    let rounds: [[Line]] = try context.size(lengths, quick: [400]).map {
       try rig.offer(perSecond: 0, milliseconds: $0)
     }
     let best: [Line] =

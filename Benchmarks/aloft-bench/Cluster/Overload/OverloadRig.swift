@@ -16,8 +16,8 @@ final class OverloadRig {
   private static let corePercent: Int = 25
   private static let diskMegabytesPerSecond: Int = 2
 
+  let bottleneck: Bottleneck
   private let system: System
-  private let bottleneck: Bottleneck
   private let writeWaitMaxMs: Int?
   private var nodes: SessionNodes?
   private var redis: ServerGroup?

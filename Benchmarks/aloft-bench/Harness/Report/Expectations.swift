@@ -234,8 +234,9 @@ private let overloadRows: [Expectation] = [
   .init(scenario: "14-overload", config: "load=200%", figure: "goodput_pct", bar: .atLeast(80)),
   .init(scenario: "14-overload", config: "load=400%", figure: "goodput_pct", bar: .atLeast(60)),
   .init(scenario: "14-overload", config: "load=400%", figure: "offered_pct", bar: .atLeast(390)),
-  // The capacity is another cluster's, a minute earlier, and a shared processor's speed drifts.
-  bar("14-overload", "overloaded core=25%", "goodput_pct", .atLeast(70)),  // 73.6
+  // Neither an overload nor the limit of the wait may cost the capacity that the share refers to.
+  bar("14-overload", "core=25%", "capacity_pct", .atLeast(70)),
+  bar("14-overload", "overloaded core=25%", "goodput_pct", .atLeast(80)),
   bar("14-overload", "overloaded", "goodput_pct", .atLeast(90)),
   bar("14-overload", "overloaded", "p99_ms", .atMost(1_000)),
   bar("14-overload", "overloaded disk=2MB/s", "read_p99_ms", .atMost(50)),
