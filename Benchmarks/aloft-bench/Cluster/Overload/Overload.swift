@@ -8,8 +8,7 @@ package struct OverloadScenario: Scenario {
   /// The heading in the report.
   package static let title: String = "Writes that arrive faster than a cluster can take them"
 
-  /// A multiple of the capacity, and for how long it is offered.
-  private typealias Step = (load: Double, milliseconds: Int)
+  private typealias Step = OverloadCapacity.Step
 
   /// An overload outlasts the default patience, so that a system which only queues times out.
   private static let steps: [Step] = [(0.5, 3_000), (1, 3_000), (2, 14_000), (4, 14_000)]
@@ -17,7 +16,6 @@ package struct OverloadScenario: Scenario {
   /// With a limit no write waits for long, so a shorter overload will do.
   private static let limitedSteps: [Step] = [(1, 3_000), (2, 10_000)]
   private static let writeWaitMaxMs: Int = 500
-  private static let closedLoopMs: Int = 2_000
 
   private struct Part {
     let system: OverloadRig.System
@@ -37,7 +35,7 @@ package struct OverloadScenario: Scenario {
     var charts = OverloadCharts()
     defer { for chart in charts.all { context.charts?.add(chart) } }
     return try measureEach(context.chosen(all, name: \.name), name: \.name) { part in
-      let (figures, capacity): ([Figure], Double?) = try measure(part, context, &charts)
+      let (figures, capacity): ([Figure], OverloadCapacity?) = try measure(part, context, &charts)
       guard let capacity, part.system != .redis, context.hasTimeForSlowPeers else { return figures }
       return try figures + measureWithLimit(part, capacity: capacity, context)
     }
@@ -46,18 +44,18 @@ package struct OverloadScenario: Scenario {
   /// At the default options. Returns the capacity, too, if it could be measured.
   private func measure(
     _ part: Part, _ context: RunContext, _ charts: inout OverloadCharts
-  ) throws -> ([Figure], Double?) {
+  ) throws -> ([Figure], OverloadCapacity?) {
     guard let rig = try OverloadRig(part.system, part.bottleneck, context) else { return ([], nil) }
     let closed: [Line] = try bestClosedLoop(rig, context)
     var all: [Figure] = figures("closed-loop \(rig.config)", closed, of: part, context)
-    let capacity: Double = closed[figure: "goodput_per_s"]
-    guard capacity >= 2 else {
+    let capacity = OverloadCapacity(closed[figure: "goodput_per_s"], isQuick: context.quick)
+    guard capacity.first >= 2 else {
       context.progress.note("\(part.name): the machine was too slow to measure a capacity")
       return (all, nil)
     }
     guard part.bottleneck == .processor else { return (all, capacity) }
     let steps: [Step] = context.size(Self.steps, quick: Self.quickSteps)
-    for (step, lines) in try zip(steps, offer(steps, of: capacity, to: rig, context)) {
+    for (step, lines) in try zip(steps, capacity.offer(steps, to: rig)) {
       charts.add(lines, of: part.system)
       let config: String = "open-loop load=\(Int(100 * step.load))% \(rig.config)"
       all += figures(config, lines, of: part, context)
@@ -67,7 +65,7 @@ package struct OverloadScenario: Scenario {
 
   /// The load follows from the capacity without the limit, which might lower it.
   private func measureWithLimit(
-    _ part: Part, capacity: Double, _ context: RunContext
+    _ part: Part, capacity: OverloadCapacity, _ context: RunContext
   ) throws -> [Figure] {
     guard
       let rig = try OverloadRig(
@@ -75,40 +73,13 @@ package struct OverloadScenario: Scenario {
     else { return [] }
     var firstReadMs: Double?
     let steps: [Step] = context.size(Self.limitedSteps, quick: Self.quickSteps)
-    return try zip(steps, offer(steps, of: capacity, to: rig, context)).flatMap { step, measured in
+    return try zip(steps, capacity.offer(steps, to: rig)).flatMap { step, measured in
       var lines: [Line] = measured
       let readMs: Double = lines[figure: "read_p99_ms"]
       if let firstReadMs { lines.append(("read_p99_ratio_to_capacity", readMs / firstReadMs, "1")) }
       firstReadMs = firstReadMs ?? readMs
       let load: String = step.load > 1 ? "overloaded" : "at-capacity"
       return figures("open-loop \(load) \(rig.config)", lines, of: part, context)
-    }
-  }
-
-  /// A shared processor's speed drifts, so its overload is compared with the mean of the closed
-  /// loops just before and after it. The better of the two would mostly measure the noise.
-  private func offer(
-    _ steps: [Step], of capacity: Double, to rig: OverloadRig, _ context: RunContext
-  ) throws -> [[Line]] {
-    /// A loop that refusals have narrowed, or a lost lease has slowed, would flatter the share.
-    func closedRate() throws -> Double {
-      let lines: [Line] = try rig.offer(perSecond: 0, milliseconds: Self.closedLoopMs)
-      guard lines[figure: "unaccounted"] == 0 else { throw BenchError("writes got no answer") }
-      let isDisturbed: Bool = lines[figure: "busy"] > 0 || lines[figure: "leases_lost"] > 0
-      return isDisturbed ? capacity : lines[figure: "goodput_per_s"]
-    }
-    var after: Double?
-    return try steps.map { step in
-      let isInTurn: Bool = step.load > 1 && rig.bottleneck == .processor && !context.quick
-      let before: Double = try isInTurn ? after ?? closedRate() : capacity
-      var lines: [Line] =
-        try rig.offer(perSecond: Int(step.load * capacity), milliseconds: step.milliseconds)
-      after = try isInTurn ? closedRate() : nil
-      let present: Double = (before + (after ?? before)) / 2
-      if isInTurn { lines.append(("capacity_pct", 100 * present / capacity, "%")) }
-      lines.append(("offered_pct", 100 * lines[figure: "offered_per_s"] / capacity, "%"))
-      lines.append(("goodput_pct", 100 * lines[figure: "goodput_per_s"] / present, "%"))
-      return lines
     }
   }
 
@@ -121,7 +92,7 @@ package struct OverloadScenario: Scenario {
 
   /// A round that a cold start or a lost lease has slowed would flatter all shares of the capacity.
   private func bestClosedLoop(_ rig: OverloadRig, _ context: RunContext) throws -> [Line] {
-    let lengths: [Int] = Array(repeating: Self.closedLoopMs, count: 3)
+    let lengths: [Int] = Array(repeating: OverloadCapacity.closedLoopMs, count: 3)
     let rounds: [[Line]] = try context.size(lengths, quick: [400]).map {
       try rig.offer(perSecond: 0, milliseconds: $0)
     }
