@@ -90,11 +90,13 @@ static int remove_entry(const char *path, const struct stat *status, int type, s
 int main(void) {
   static member members[2] = {{.joined = LATCH_INIT(1)}, {.joined = LATCH_INIT(1)}};
   member *owner = &members[0], *other = &members[1];
-  char top[] = "/tmp/aloft-deadlines-XXXXXX";
+  // In memory, the second node joins within the first one's first tick, and must serve at once.
+  char top[] = "aloft-deadlines-XXXXXX";
   char address[ALOFT_ADDRESS_SIZE];
   const aloft_session_options local = {
       .struct_size = sizeof local, .durability = ALOFT_DURABILITY_LOCAL};
   answer created = {LATCH_INIT(1), 0};
+  CHECK(chdir(access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp") == 0);
   CHECK(mkdtemp(top) != NULL && chdir(top) == 0);
   join(owner, "a", NULL);
   OK(aloft_node_address(owner->node, address, sizeof address));
@@ -122,7 +124,7 @@ int main(void) {
     OK(aloft_node_destroy(m->node));
     OK(aloft_runtime_destroy(m->runtime));
   }
-  CHECK(nftw(top, remove_entry, 16, FTW_DEPTH | FTW_PHYS) == 0);
+  CHECK(chdir("..") == 0 && nftw(top, remove_entry, 16, FTW_DEPTH | FTW_PHYS) == 0);
   puts("deadlines: ok");
   return 0;
 }

@@ -99,6 +99,7 @@ extension ClusterNode {
     let seeds = asked
     asked = []
     for seed in seeds { dialNoMore(seed) }
+    if core.isLeader { sessions.announcer.proposeSecret() }
     onEvent?(.joined(identity))
     for member in news.joined(core.state.living) {
       onEvent?(.up(member.id, member.incarnation))

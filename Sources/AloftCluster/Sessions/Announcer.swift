@@ -54,7 +54,9 @@ final class Announcer {
     startClock(now: now)
   }
 
-  private func proposeSecret() {
+  /// A founder also calls this when it has joined, so that the secret precedes the next member in
+  /// the log. That one would refuse all IDs of sessions until it has the secret.
+  func proposeSecret() {
     guard secret.bytes == nil, !isSecretProposed, let log = node.log else { return }
     isSecretProposed = true
     let random: [UInt8] = scheduler.loop.machine.randomWords().map { UInt8($0 >> 56) }
