@@ -164,7 +164,7 @@ struct HistoryTests {
       (.repetitionUnmarked, "", "ledger"),
       (.positionUnconfirmed, "", "badNumber|false gap"),
       (.endUntold, "", "next session|isn't told|ends after . of"),
-      (.endUntold, "--store", "next session|isn't told"),
+      (.endUntold, "--store", "next session|isn't told|ends after . of"),
       (.reportsAreChanges, "--store", "ends without a cause"),
       (.servedTooEarly, "", "serves slot"),
       (.servedTooEarly, "--store", "serves slot"),
