@@ -197,6 +197,7 @@ struct OrderStories {
   func queuedCall() async throws {
     try await withCluster(["a", "b"]) { nodes, _ in
       let (node, other) = (nodes[0].node, await nodes[1].number)
+      try await eventually("there is a link") { await node.broadcast([0]) == 1 }
       let calls = Log()
       nodes[1].node.onCall { call, _ in
         calls.codes.withLock { $0.append(nil) }
