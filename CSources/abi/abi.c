@@ -18,7 +18,7 @@ AT(aloft_allocator, allocate, 8);
 AT(aloft_allocator, release, 16);
 AT(aloft_allocator, context, 24);
 
-SIZE(aloft_runtime_options, 80);
+SIZE(aloft_runtime_options, 88);
 AT(aloft_runtime_options, struct_size, 0);
 AT(aloft_runtime_options, event_loops, 8);
 AT(aloft_runtime_options, connections_max, 12);
@@ -34,6 +34,7 @@ AT(aloft_runtime_options, blocking_queue_max, 52);
 AT(aloft_runtime_options, stall_ms, 56);
 AT(aloft_runtime_options, on_stall, 64);
 AT(aloft_runtime_options, stall_context, 72);
+AT(aloft_runtime_options, awaits_caused_work, 80);
 
 SIZE(aloft_stall, 64);
 SIZE(aloft_loop_snapshot, 88);

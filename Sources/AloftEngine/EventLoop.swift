@@ -16,6 +16,8 @@ package struct EventLoopOptions: Sendable {
   /// Threads for blocking work, as many as libuv has by default, and jobs that wait for them.
   package var blockingThreadsMax: Int = 4
   package var blockingQueueMax: Int = 4_096
+  /// The program says that all work ends which a client's input begins.
+  package var awaitsCausedWork: Bool = false
   /// For how long at most to poll before sleeping, in nanoseconds; 0 sleeps at once.
   package var busyPollMax: UInt64 = 0
   /// The same for times at which an answer is expected.

@@ -98,7 +98,9 @@ struct HoldTests {
 
   @Test("A chain of blocking work on several loops is finished")
   func chain() async throws {
-    let runtime: Runtime = try Runtime(.init(eventLoops: 2))
+    var options = Runtime.Options(eventLoops: 2)
+    options.awaitsCausedWork = true
+    let runtime: Runtime = try Runtime(options)
     let loops: [EventLoop] = runtime.eventLoops
     let answers: Set<String> = try await answers(of: runtime) {
       Self.sendPieces(20, to: $0, by: loops)

@@ -23,8 +23,10 @@ struct CausedWorkStories {
 
   private var report: String { "\(ShutdownReport(of: scene.loops))" }
 
-  init() throws {
-    scene = try Scene(loops: 2)
+  init() throws { try self.init(awaitsCausedWork: false) }
+
+  private init(awaitsCausedWork: Bool) throws {
+    scene = try Scene(loops: 2) { $0.awaitsCausedWork = awaitsCausedWork }
     server = Script(scene.loop)
     server.isProgram = true
     server.onDraining = scene.loop.shutdown.closeWhenAnswered
@@ -85,12 +87,45 @@ struct CausedWorkStories {
     scene.end()
   }
 
-  @Test("A client's endless work gets half of the limit, and only that client is reported")
-  func endlessChain() {
-    server.onReceived = { _, _ in chain(.max) }
+  @Test("A chain that ends with a message gets the mailbox's answer")
+  func chainToMailbox() {
+    let mail = MailScript(in: scene.world)
+    let mailbox: MailboxID = scene.mailbox(mail, on: scene.loops[1])
+    mail.onReceived = { _, client in
+      scene.world.spend(nanoseconds: 1_000_000)
+      answer(ConnectionID(rawValue: client))
+    }
+    server.onReceived = { id, _ in
+      chain(10) { for _ in 0..<1_000 { _ = send(id.rawValue, to: mailbox) } }
+    }
+    let client: SimPeer = connect(asks: true)
+    shutDown(within: 60_000)
+    #expect(client.received.count == 8_000 && report == "cut off nothing")
+    scene.end()
+  }
+
+  @Test(
+    "A client's endless feed gets the time of blocking results, and isn't reported",
+    arguments: [(8_000, 4_000), (60_000, 5_000)] as [(UInt64, Double)])
+  func endlessChain(limit: UInt64, expected: Double) {
+    func feed(_ id: ConnectionID) { chain(1) { _ = (answer(id), feed(id)) } }
+    server.onReceived = { id, _ in feed(id) }
     let clients: [SimPeer] = [connect(asks: true), connect(asks: false)]
-    #expect((4_000..<4_100).contains(shutDown(within: 8_000)))
-    #expect(clients.allSatisfy(\.hasEnded) && report == "cut off 1 connection")
+    #expect((expected..<expected + 100).contains(shutDown(within: limit)))
+    #expect(clients.allSatisfy(\.hasEnded) && report == "cut off nothing")
+    scene.end()
+  }
+
+  @Test("Work that is said to end gets half of the limit, and only its client is reported")
+  func awaitedChain() throws {
+    let story: Self = try Self(awaitsCausedWork: true)
+    var lengths: [Int] = [200, .max]
+    story.server.onReceived = { id, _ in story.chain(lengths.removeFirst()) { story.answer(id) } }
+    let clients: [SimPeer] = [true, true, false].map(story.connect)
+    #expect((30_000..<30_100).contains(story.shutDown(within: 60_000)))
+    #expect(clients.map(\.received.count) == [8, 0, 0] && clients.allSatisfy(\.hasEnded))
+    #expect(story.report == "cut off 1 connection")
+    story.scene.end()
     scene.end()
   }
 

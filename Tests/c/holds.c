@@ -38,7 +38,8 @@ static void close_resource(aloft_pool *of, uint32_t slot, void *resource, void *
 }
 
 static void start(uint32_t pool_size) {
-  aloft_runtime_options options = {.struct_size = sizeof options, .event_loops = 2};
+  aloft_runtime_options options = {.struct_size = sizeof options, .event_loops = 2,
+                                   .awaits_caused_work = 1};
   aloft_pool_options limits = {.struct_size = sizeof limits, .size = pool_size,
                                .size_min = pool_size, .lends_per_request = 1};
   aloft_pool_callbacks resources = {.struct_size = sizeof resources, .on_open = open_resource,
@@ -158,6 +159,32 @@ static void test_chain_beside_endless_jobs(void) {
   OK(aloft_supervisor_destroy(supervisor, NULL, NULL));
 }
 
+// ---- An endless feed of jobs, in a runtime with the default options
+
+static void feed(int status, void *context) {
+  request *r = context;
+  if (status == 0 && aloft_write(r->client, "!", 1) == 0) {
+    OK(aloft_blocking_run(runtime, ALOFT_NEVER, block, feed, r, NULL));
+  }
+}
+
+static void begin_feed(request *r) { feed(0, r); }
+
+static void test_endless_feed(void) {
+  char address[ALOFT_ADDRESS_SIZE] = "127.0.0.1:0", heard[64];
+  OK(aloft_runtime_create(NULL, &runtime));
+  begin = begin_feed, arrived = 0;
+  listen_at(runtime, address, (aloft_callbacks){.on_data = on_data});
+  int client = dial_surely(address);
+  CHECK(write(client, "?", 1) == 1 && read(client, heard, 1) == 1);
+  OK(aloft_runtime_shutdown(runtime, HOUR_MS, NULL, NULL));
+  while (read(client, heard, sizeof heard) > 0) continue;
+  close(client);
+  aloft_shutdown_report report = await_end();
+  CHECK(report.connections + report.messages + report.tasks == 0);
+  OK(aloft_runtime_destroy(runtime));
+}
+
 // ---- Holds
 
 static void answer_and_release(void *context) {
@@ -189,6 +216,7 @@ int main(void) {
   start(CLIENTS), expect_answers(lease, 1);
   start(CLIENTS), expect_answers(try_lease, 1);
   test_chain_beside_endless_jobs();
+  test_endless_feed();
   start(1), expect_answers(hold, 1);
   test_holds_at_limit(0);
   test_holds_at_limit(50);

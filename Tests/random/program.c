@@ -152,11 +152,16 @@ void await_memory(const char *when) {
          "%ld MiB more are resident %s", resident_mib() - resident_before, when);
 }
 
+// Earlier releases, with which this is compared, lack it, and awaits_caused_work with it.
+#pragma weak aloft_runtime_hold
+
 static void create_runtime(dice *d) {
+  dice aside = *d; // A seed's other draws don't depend on this one.
+  world.awaits_caused_work = below(&aside, 7) < 3 && aloft_runtime_hold != NULL;
   world.loops = 1 + below(d, 4);
   world.inbox_capacity = ONE_OF(d, 8, 32, 256, 4096);
   NEW(aloft_runtime_options, options, .event_loops = world.loops, .connections_max = 2048,
-      .inbox_capacity = world.inbox_capacity);
+      .inbox_capacity = world.inbox_capacity, .awaits_caused_work = world.awaits_caused_work);
   options.sibling_inbox_capacity = ONE_OF(d, 4, 32, 1024);
   options.timers_max = ONE_OF(d, 16, 100, 0);
   DESCRIBE("%u loops, inboxes of %u and %u;", world.loops, world.inbox_capacity,

@@ -174,6 +174,7 @@ typedef struct program {
   uint32_t drain_ms;   // the limit of its shutdown
   bool drains_at_rest; // it shuts down after all activities, and with ample time
   bool sends_on;       // its senders go on during the shutdown
+  bool awaits_caused_work;
   uint32_t traffic_us; // from await_start until the shutdown is prepared
   atomic_bool is_stopping, has_ended, has_lost_link;
   target shared[3];

@@ -52,7 +52,8 @@ package final class BlockingJobs {
   private unowned let loop: EventLoop
   private let threads: BlockingThreads
   private var jobs: [ID: Job] = [:]
-  private var patientUntilMs: UInt64 = 0
+  /// Until when a shutdown keeps connections open for results.
+  private(set) var patientUntilMs: UInt64 = 0
 
   init(_ loop: EventLoop) {
     self.loop = loop

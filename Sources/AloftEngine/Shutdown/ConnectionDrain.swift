@@ -25,11 +25,13 @@ final class ConnectionDrain {
   private var counted: Set<ConnectionID> = []
   /// The held ones that the shutdown has closed.
   private var released: Set<ConnectionID> = []
-  /// The held ones for which a mailbox may have had an answer.
+  /// The held ones for which a mailbox, a pool or a job may have had an answer.
   private var addressed: Set<ConnectionID> = []
   /// The held ones whose work went on when the last round of answers began, and their leases.
   private var working: [ConnectionID] = []
   private var leases: [ConnectionID: [RequestLease]] = [:]
+  /// Whether any round has begun with such work.
+  private(set) var hadWork: Bool = false
   /// A client that takes none of its output for so long doesn't hold up the others.
   var stuckAfterMs: UInt64 = .max
 
@@ -69,6 +71,7 @@ final class ConnectionDrain {
   /// Before a round of answers. What finishes after the last one has begun may answer too late.
   func noteUnfinishedWork() {
     working = heldWithWork()
+    hadWork = hadWork || !working.isEmpty
     leases = Dictionary(grouping: leasesOfHeld(), by: \.client)
   }
 
@@ -178,8 +181,11 @@ final class ConnectionDrain {
     // Behind the calls of `draining` that the time limit has overtaken.
     loop.callEach([areAnswered]) { [self] loop, areAnswered in
       released = Set(held.filter(loop.isOpen))
-      addressed.formUnion(released.lazy.filter(mayBeAnswered))
-      for id in areAnswered ? released.intersection(working) : released { count(id) }
+      let unfinished: Set<ConnectionID> = released.intersection(working)
+      addressed.formUnion(unfinished.union(released.lazy.filter(mayBeAnswered)))
+      // Unless the program says otherwise, such work may be an endless feed, which is no loss.
+      let lost: Set<ConnectionID> = loop.options.awaitsCausedWork ? unfinished : []
+      for id in areAnswered ? lost : released { count(id) }
       isHolding = false
       toldEarly = []
       loop.callEach(held) { $0.close($1) }

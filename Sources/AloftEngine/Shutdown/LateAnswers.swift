@@ -3,7 +3,8 @@ import Synchronization
 /// Whether a loop has worked for held connections after they had stopped waiting for it.
 ///
 /// Nothing says which connection an answer is for. So if any loop has, the report counts those that
-/// have sent to a mailbox, had a name or a group, or were written to after their close.
+/// have sent to a mailbox, had a name, a group or unfinished work, or were written to after their
+/// close.
 struct LateAnswers {
   /// What each round waited for, and how many answers that still owed when the round ended.
   private var rounds: [(account: WorkAccount, owed: UInt64)] = []
