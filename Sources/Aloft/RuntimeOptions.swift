@@ -25,9 +25,9 @@ extension Runtime {
     public var blockingThreadsMax: Int = 4
     /// Jobs of each loop that may wait for those threads, 1 to 65,536.
     public var blockingQueueMax: Int = 4_096
-    /// Says that no connection's input begins an endless feed. A shutdown then gives the work that
-    /// such input has caused half of its limit, and reports the connections whose work it cuts off.
-    /// Otherwise that work gets five seconds at most. See <doc:ShuttingDown>.
+    /// Says that no connection's input begins an endless feed. A shutdown then keeps connections
+    /// open for all steps that their input has caused, for half of its limit, and reports those
+    /// whose work is left. See <doc:ShuttingDown>.
     public var awaitsCausedWork: Bool = false
     /// For how long at most a loop polls before it sleeps; zero never polls. A message that comes
     /// while it polls is answered some 40-80 us sooner; the price is a processor that is busy all

@@ -23,7 +23,7 @@ struct CausedWorkStories {
 
   private var report: String { "\(ShutdownReport(of: scene.loops))" }
 
-  init() throws { try self.init(awaitsCausedWork: false) }
+  init() throws { try self.init(awaitsCausedWork: true) }
 
   private init(awaitsCausedWork: Bool) throws {
     scene = try Scene(loops: 2) { $0.awaitsCausedWork = awaitsCausedWork }
@@ -104,28 +104,37 @@ struct CausedWorkStories {
     scene.end()
   }
 
-  @Test(
-    "A client's endless feed gets the time of blocking results, and isn't reported",
-    arguments: [(8_000, 4_000), (60_000, 5_000)] as [(UInt64, Double)])
-  func endlessChain(limit: UInt64, expected: Double) {
-    func feed(_ id: ConnectionID) { chain(1) { _ = (answer(id), feed(id)) } }
-    server.onReceived = { id, _ in feed(id) }
-    let clients: [SimPeer] = [connect(asks: true), connect(asks: false)]
-    #expect((expected..<expected + 100).contains(shutDown(within: limit)))
-    #expect(clients.allSatisfy(\.hasEnded) && report == "cut off nothing")
+  @Test("By default an endless feed is neither awaited nor reported", arguments: [false, true])
+  func feedByDefault(takesLeases: Bool) throws {
+    let story: Self = try Self(awaitsCausedWork: false)
+    let pool: PoolCoordinator = try story.startPool()
+    func feed(_ id: ConnectionID) {
+      story.chain(2) { if story.server.write(id, [1]) == .accepted { feed(id) } }
+    }
+    func feedByLeases(_ id: ConnectionID) {
+      let borrower = Borrower { lease in
+        story.chain(2) {
+          _ = pool.giveBack(lease)
+          if story.server.write(id, [1]) == .accepted { feedByLeases(id) }
+        }
+      }
+      pool.wait(borrower, timeout: 0)
+    }
+    story.server.onReceived = { id, _ in takesLeases ? feedByLeases(id) : feed(id) }
+    let client: SimPeer = story.connect(asks: true)
+    #expect(story.shutDown(within: 60_000) < 400)
+    #expect(client.hasEnded && story.report == "cut off nothing")
+    story.server.onReceived = { _, _ in }
+    story.scene.end()
     scene.end()
   }
 
-  @Test("Work that is said to end gets half of the limit, and only its client is reported")
-  func awaitedChain() throws {
-    let story: Self = try Self(awaitsCausedWork: true)
-    var lengths: [Int] = [200, .max]
-    story.server.onReceived = { id, _ in story.chain(lengths.removeFirst()) { story.answer(id) } }
-    let clients: [SimPeer] = [true, true, false].map(story.connect)
-    #expect((30_000..<30_100).contains(story.shutDown(within: 60_000)))
-    #expect(clients.map(\.received.count) == [8, 0, 0] && clients.allSatisfy(\.hasEnded))
-    #expect(story.report == "cut off 1 connection")
-    story.scene.end()
+  @Test("A client's endless work gets half of the limit, and only that client is reported")
+  func endlessChain() {
+    server.onReceived = { _, _ in chain(.max) }
+    let clients: [SimPeer] = [connect(asks: true), connect(asks: false)]
+    #expect((4_000..<4_100).contains(shutDown(within: 8_000)))
+    #expect(clients.allSatisfy(\.hasEnded) && report == "cut off 1 connection")
     scene.end()
   }
 
@@ -183,10 +192,10 @@ struct CausedWorkStories {
     scene.end()
   }
 
-  @Test("Requests that wait for a lease, or hold one, are answered or reported")
-  func leases() throws {
+  @Test("Requests for a lease are answered or reported", arguments: [false, true])
+  func leases(awaitsCausedWork: Bool) throws {
     for limit in stride(from: UInt64(100), through: 2_500, by: 150) {
-      let story: Self = try Self()
+      let story: Self = try Self(awaitsCausedWork: awaitsCausedWork)
       let pool: PoolCoordinator = try story.startPool(lendsPerRequest: true)
       story.server.onReceived = { id, _ in
         let borrower = Borrower { lease in

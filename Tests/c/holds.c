@@ -1,4 +1,4 @@
-// A shutdown waits for holds, and for the work that a connection without on_drain has caused.
+// A shutdown waits for holds, and with awaits_caused_work for what a connection has caused.
 // Its limit is an hour, so a wait for endless work would be a hang.
 #include <stdatomic.h>
 #include "sockets.h"

@@ -120,9 +120,7 @@ static void on_queries(aloft_connection connection, const void *data UNUSED, siz
     *q = (query){.base = base, .client = c, .dice = split(&c->dice)};
     q->steps = below(&q->dice, STEPS_MAX);
     lane_owe(c->results);
-    // Only a hold or awaits_caused_work has a chain reported that a short limit cuts off.
-    bool needs_hold = !world.awaits_caused_work && world.drain_ms != AMPLE_MS;
-    q->has_hold = (one_in(&q->dice, 6) || needs_hold) && hold(base);
+    q->has_hold = (one_in(&q->dice, 6) || !world.awaits_caused_work) && hold(base);
     if (one_in(&q->dice, 2)) {
       go_on(q);
     } else {

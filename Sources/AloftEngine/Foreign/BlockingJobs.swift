@@ -52,8 +52,7 @@ package final class BlockingJobs {
   private unowned let loop: EventLoop
   private let threads: BlockingThreads
   private var jobs: [ID: Job] = [:]
-  /// Until when a shutdown keeps connections open for results.
-  private(set) var patientUntilMs: UInt64 = 0
+  private var patientUntilMs: UInt64 = 0
 
   init(_ loop: EventLoop) {
     self.loop = loop

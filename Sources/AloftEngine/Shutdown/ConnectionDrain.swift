@@ -30,8 +30,6 @@ final class ConnectionDrain {
   /// The held ones whose work went on when the last round of answers began, and their leases.
   private var working: [ConnectionID] = []
   private var leases: [ConnectionID: [RequestLease]] = [:]
-  /// Whether any round has begun with such work.
-  private(set) var hadWork: Bool = false
   /// A client that takes none of its output for so long doesn't hold up the others.
   var stuckAfterMs: UInt64 = .max
 
@@ -71,7 +69,6 @@ final class ConnectionDrain {
   /// Before a round of answers. What finishes after the last one has begun may answer too late.
   func noteUnfinishedWork() {
     working = heldWithWork()
-    hadWork = hadWork || !working.isEmpty
     leases = Dictionary(grouping: leasesOfHeld(), by: \.client)
   }
 
@@ -170,7 +167,10 @@ final class ConnectionDrain {
 
   func noteRefusedWrite(to id: ConnectionID) {
     guard released.contains(id) else { return }
-    if leases[id] == nil { addressed.insert(id) } else { count(id) }
+    // An endless feed may hold a lease, too.
+    let isAnswer: Bool =
+      leases[id]?.contains { $0.endsWithRequest || loop.options.awaitsCausedWork } == true
+    if isAnswer { count(id) } else { addressed.insert(id) }
   }
 
   /// Whether the report has it, so that its output needn't be counted again.

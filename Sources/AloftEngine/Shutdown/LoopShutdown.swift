@@ -128,7 +128,7 @@ package final class LoopShutdown {
     case .draining:
       loop.closeListeners { !$0.isInternal }
       drain.tell(.clients)
-    case .lastAnswers, .causedAnswers:
+    case .lastAnswers:
       drain.stuckAfterMs = time.limitMs / 2
       drain.noteUnfinishedWork()
     case .names:
@@ -165,12 +165,12 @@ package final class LoopShutdown {
     if phase == .workers, loop.workers.processes.isEmpty { patienceMs = 0 }
     let isFinished: Bool = account.isSettled()
     if phase == .draining { lateAnswers.noteTasksAwaited(on: loop) }
-    if phase == .leaseAnswers || phase.isForLastAnswers && isFinished { lateAnswers.noteSettled() }
+    if phase == .leaseAnswers || phase == .lastAnswers && isFinished { lateAnswers.noteSettled() }
     let expectsAnswers: Bool =
       phase <= .answers ? !OpenConnections.list(.clients, of: loop).isEmpty : drain.expectsAnswers
     return ShutdownProgress(
       isFinished: isFinished, patienceMs: isFinished ? 0 : patienceMs,
-      expectsAnswers: expectsAnswers, hadCausedWork: drain.hadWork)
+      expectsAnswers: expectsAnswers)
   }
 
   /// Accepted messages that were released unhandled. They are counted there, and not in their

@@ -42,7 +42,6 @@ package final class RuntimeShutdown: @unchecked Sendable {
 
   private func beginNextPhase(after progress: ShutdownProgress) {
     phaseBeganMs = nowMs
-    if !progress.hadCausedWork { phases = phases.drop { $0 == .causedAnswers } }
     let isOverdue: Bool = phaseBeganMs >= overdueMs
     if isOverdue {
       let areAnswersNext: Bool = phases.first == .leaseAnswers || phases.first == .lastAnswers
@@ -98,7 +97,7 @@ package final class RuntimeShutdown: @unchecked Sendable {
     let isLate: Bool = now - beganMs >= (isBeforeRequests ? limitMs / 2 : limitMs)
     if progress.isFinished || isLate && spentMs >= max(graceMs, progress.patienceMs) {
       // The rounds that are left may finish, but they are too few for an answer's whole way.
-      if phase.isForLastAnswers, !progress.isFinished { areAnswersCutOff = true }
+      if phase == .lastAnswers, !progress.isFinished { areAnswersCutOff = true }
       return beginNextPhase(after: progress)
     }
     let pauseMs: UInt64 = min(max(1, spentMs / 16), Self.pauseMsMax)

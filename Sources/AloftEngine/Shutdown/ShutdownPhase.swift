@@ -10,16 +10,13 @@ enum ShutdownPhase: Comparable, Sendable {
   case pause
   /// Mailboxes handle what waits, and may answer those connections.
   case answers
-  /// The others are told. Those that would only close are held, still unread, and their work
-  /// finishes if the program says that it ends. So do holds, whose work may ask for leases.
+  /// The others are told. Those that would only close are held, still unread, and the work that
+  /// they have caused finishes. Holds are awaited here too, because their work may ask for leases.
   case draining
   /// Pools serve those who wait, because a mailbox or a task may have asked for a held one.
   case leaseAnswers
   /// As `answers`, for the held connections, and with more patience. Holds are released.
   case lastAnswers
-  /// The same with all work that they have caused, if there was any. It follows the rounds before,
-  /// which decide the report, so that an endless feed is closed late but isn't reported.
-  case causedAnswers
   /// Held connections leave their names and groups, so that nothing more is accepted for them.
   case names
   /// Held connections close. Accepted connections, their tasks and other nodes' calls finish.
@@ -52,7 +49,7 @@ enum ShutdownPhase: Comparable, Sendable {
   /// isn't repeated until all are empty, because one that sends to itself never is.
   static let all: [ShutdownPhase] = [
     [.listeners, .pause], rounds(of: .answers), [.draining, .leaseAnswers],
-    rounds(of: .lastAnswers), rounds(of: .causedAnswers),
+    rounds(of: .lastAnswers),
     [.names, .requests, .cancellation, .remoteMessages], rounds(of: .messages),
     [.workers, .leases, .lateMessages, .nodes, .pools, .connections, .refusal, .lastMessages],
   ].flatMap { $0 }
@@ -67,10 +64,9 @@ enum ShutdownPhase: Comparable, Sendable {
     case .listeners: [.arrivals]
     case .answers: [.promptMessages, .processAnswers]
     case .pause: [.undecided]
-    case .draining: [.undecided, .finiteWork, .holds]
+    case .draining: [.undecided, .causedWork, .holds]
     case .leaseAnswers: [.leaseWaiters]
     case .lastAnswers: [.messages, .processAnswers, .blockingResults, .holds]
-    case .causedAnswers: [.causedWork, .messages, .processAnswers, .holds]
     case .names, .refusal: []
     case .requests: [.clients, .tasks, .calls, .holds]
     case .cancellation: [.clients, .tasks]
@@ -86,10 +82,7 @@ enum ShutdownPhase: Comparable, Sendable {
   }
 
   /// Whether it is left out if no connection expects an answer.
-  var isForAnswers: Bool { self == .answers || self == .leaseAnswers || isForLastAnswers }
-
-  /// Whether held connections may miss answers if the time limit ends it.
-  var isForLastAnswers: Bool { self == .lastAnswers || self == .causedAnswers }
+  var isForAnswers: Bool { self == .answers || self == .leaseAnswers || self == .lastAnswers }
 
   /// Whether it only delivers messages, and so is left out once the shutdown is overdue.
   var isForMessages: Bool {
@@ -109,13 +102,10 @@ struct ShutdownProgress: Sendable {
   var patienceMs: UInt64 = 0
   /// Whether there are connections for which the phases of answers are worth their time.
   var expectsAnswers: Bool = false
-  /// Whether a round of last answers has begun while a held connection's work went on.
-  var hadCausedWork: Bool = false
 
   mutating func add(_ other: ShutdownProgress) {
     isFinished = isFinished && other.isFinished
     patienceMs = max(patienceMs, other.patienceMs)
     expectsAnswers = expectsAnswers || other.expectsAnswers
-    hadCausedWork = hadCausedWork || other.hadCausedWork
   }
 }

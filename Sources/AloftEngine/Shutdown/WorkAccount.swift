@@ -8,9 +8,7 @@ struct WorkAccount {
     case arrivals
     /// Accepted connections that have yet to be told of the shutdown, or to be held.
     case undecided
-    /// What the requests of held connections have begun, as far as the program says that it ends.
-    case finiteWork
-    /// All that they have begun, for a part of the time only, because it may be endless.
+    /// What the requests of held connections have begun.
     case causedWork
     /// The program's holds, also those that it takes later.
     case holds
@@ -55,9 +53,9 @@ struct WorkAccount {
       case .supervisors: \.supervisors
       case .leases: \.leases
       case .node: \.nodes
-      case .arrivals, .undecided, .finiteWork, .causedWork, .holds, .clients, .tasks, .calls,
-        .remoteMessages, .messages, .promptMessages, .processAnswers, .closingMailboxes,
-        .blockingResults, .leaseWaiters, .resources:
+      case .arrivals, .undecided, .causedWork, .holds, .clients, .tasks, .calls, .remoteMessages,
+        .messages, .promptMessages, .processAnswers, .closingMailboxes, .blockingResults,
+        .leaseWaiters, .resources:
         nil
       }
     }
@@ -91,10 +89,7 @@ struct WorkAccount {
     return switch part {
     case .arrivals: ListenerQuiescence(loop)
     case .undecided: CountedWork { loop.shutdown.drain.countUndecided() }
-    case .finiteWork:
-      HeldClientsWork(loop, awaitsOperations: loop.options.awaitsCausedWork, untilMs: .max)
-    case .causedWork:
-      HeldClientsWork(loop, awaitsOperations: true, untilMs: loop.blockingJobs.patientUntilMs)
+    case .causedWork: HeldClientsWork(loop)
     case .holds: CountedWork { loop.holds.count }
     case .clients: OpenConnections(.clients, of: loop)
     case .connections: OpenConnections(.all, of: loop)
