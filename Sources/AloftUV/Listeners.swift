@@ -124,19 +124,19 @@ package final class Listeners: @unchecked Sendable {
       index: UInt16(index), address: address, backlog: backlog, first: true,
       handOver: isShared && handsOver)
     request.inherited = descriptor
+    let bound: SocketAddress
+    do throws(AloftError) {
+      bound = try here.listen(request, handler: handler)
+    } catch {
+      free(index)
+      throw error
+    }
     let siblings = loops.filter { $0 !== here }
     // What a loop sends arrives in order: the handler before the first connection.
     if isShared {
       for loop in siblings {
         loop.executeUnrefused { loop.setListenerHandler(UInt16(index), handler) }
       }
-    }
-    let bound: SocketAddress
-    do throws(AloftError) {
-      bound = try here.listen(request, handler: handler)
-    } catch {
-      close(index) {}
-      throw error
     }
     let listener = opened(index, bound)
     let answer = Promise<AloftError?>(ended: nil) { joined(listener, $0) }

@@ -117,7 +117,9 @@ extension Robustness {
       let theirs = try await other.listen(on: .anyLocal, handler: Recorder())
       let port = byRuntime ? try #require(theirs.address.port) : plain.port
       try await Runtime.with(.init(eventLoops: 2)) { runtime in
-        // More often than there are listeners to be had: none is leaked.
+        // More often than there are listeners to be had: none is leaked, or waits for a busy loop.
+        let isBusy: Locked<Bool> = .init(true)
+        try runtime.eventLoops[1].execute { while isBusy.value { usleep(1_000) } }
         for _ in 0..<100 {
           let error = await #expect(throws: AloftError.self) {
             try await runtime.listen(on: .init("127.0.0.1", port), handler: Recorder())
@@ -125,6 +127,7 @@ extension Robustness {
           #expect(error?.code == .system && error?.errno == EADDRINUSE)
           #expect(error?.message.contains("127.0.0.1:\(port)") == true)
         }
+        isBusy.with { $0 = false }
         let elsewhere = try await runtime.listen(on: .anyLocal, handler: Recorder())
         #expect(try Peer(port: #require(elsewhere.address.port)).echoes([1]))
         await theirs.close()
