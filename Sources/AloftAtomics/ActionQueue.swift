@@ -13,7 +13,7 @@ public struct ActionQueue<Action: Sendable>: Sendable {
   /// The next action; nil when none is left.
   public mutating func next() -> Action? {
     guard taken < actions.count else {
-      actions.removeAll(keepingCapacity: true)
+      if taken > 0 { actions.removeAll(keepingCapacity: true) }
       taken = 0
       return nil
     }

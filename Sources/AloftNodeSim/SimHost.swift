@@ -259,7 +259,7 @@ package final class SimHost: CustomStringConvertible {
     }
     let owner: SessionOwner = node.sessions.owner
     let slots: UInt64 = Self.sample.reduce(0) { $0 << 1 | (owner.isReady($1) ? 1 : 0) }
-    served = (slots, node.core.acceptsUntil)
+    served = (slots, node.sessions.reader.acceptsUntil)
     guard !sim.workload.isSuspended,
       let other = sim.hosts.first(where: { $0 !== self && $0.slotsServed & slotsServed != 0 })
     else { return }

@@ -10,7 +10,7 @@ package final class OwnerReader {
   package typealias StateReceiver = (SessionOutcome, UnsafeRawBufferPointer) -> Void
 
   /// As of the core's last event. Reading it from the core would copy the core.
-  @safe @exclusivity(unchecked) var acceptsUntil: UInt64 = 0
+  @safe @exclusivity(unchecked) package internal(set) var acceptsUntil: UInt64 = 0
   private let owner: SessionOwner
   private let store: SessionStore
   private let borrower: Borrower

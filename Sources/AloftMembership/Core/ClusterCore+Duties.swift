@@ -39,9 +39,9 @@ extension ClusterCore {
     duties.readers[member.incarnation]?.forms ?? member.description.forms
   }
 
-  /// Whether this node would raise the form if it were alone.
+  /// Whether this node would raise the form if it were alone. See ``acceptsUntil`` for `mutating`.
   package var wantsNewerForms: Bool {
-    state.forms < (allowedForms == Forms.paced ? Forms.usual : allowedForms)
+    mutating get { state.forms < (allowedForms == Forms.paced ? Forms.usual : allowedForms) }
   }
 
   /// Newer forms may be written once they are read by all members, including those that may rejoin.
@@ -170,7 +170,7 @@ extension ClusterCore {
       members: state.members, log: logMembers, leader: identity.id, gone: gone,
       ready: Set(state.members.filter { duties.isReady($0) }.map(\.id)),
       votersMax: options.votersMax,
-      heard: Set(logMembers.map(\.id).filter(answers)))
+      heard: Set(logMembers.map(\.id).filter { answers($0) }))
     guard let change = plan.next else { return }
     act(.changeLog(change, token: duties.addLogChange()))
   }

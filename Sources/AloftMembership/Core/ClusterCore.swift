@@ -53,8 +53,9 @@ package struct ClusterCore {
   package internal(set) var isLeader = false
   package internal(set) var isAccepting = false
   /// Until when it may accept requests, on the clock of its events: for callers that can't wait for
-  /// the event which says that the time is over.
-  package var acceptsUntil: UInt64 { isAccepting ? lease.until : 0 }
+  /// the event which says that the time is over. It is read after every event, and without
+  /// `mutating` the compiler copies the whole core for each call.
+  package var acceptsUntil: UInt64 { mutating get { isAccepting ? lease.until : 0 } }
   /// The log's own configuration, as far as this node knows.
   package internal(set) var logMembers: [LogMember] = []
   /// For incarnations that were declared dead a moment ago: when their leases end at the latest.

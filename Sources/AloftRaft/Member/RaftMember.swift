@@ -174,10 +174,14 @@ package struct RaftMember: Sendable {
     pump(now: now)
   }
 
+  /// It is read after every event, and without `mutating` the compiler copies the whole member.
   package var deadline: UInt64 {
-    guard isOpen else { return .max }
-    let stalled = transfers.lazy.map { $0.movedAt + 2 * options.pace.election }.min()
-    return min(core.deadline, promotion?.until ?? .max, stalled ?? .max, batchDueAt, forgetAt)
+    mutating get {
+      guard isOpen else { return .max }
+      let patience: UInt64 = 2 * options.pace.election
+      let stalled = transfers.lazy.map { $0.movedAt + patience }.min()
+      return min(core.deadline, promotion?.until ?? .max, stalled ?? .max, batchDueAt, forgetAt)
+    }
   }
 
   /// The free disk space; must be reported from time to time as long as it isn't plenty.
