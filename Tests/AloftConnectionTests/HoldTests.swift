@@ -35,7 +35,7 @@ struct HoldTests {
   /// Shuts down when the requests of all clients have begun, and returns what each has got.
   private func answers(
     of runtime: Runtime, clients count: Int = 3, within limit: Duration = ample,
-    _ begin: @escaping @Sendable (Connection) -> Void
+    areCutOff: Bool = false, _ begin: @escaping @Sendable (Connection) -> Void
   ) async throws -> Set<String> {
     let server = Server(begin)
     let listener: Listener = try await runtime.listen(on: .init("127.0.0.1", 0), handler: server)
@@ -52,7 +52,11 @@ struct HoldTests {
     }
     await runtime.shutdown(within: limit)
     try await until("the clients have read all") { answers.now != nil }
-    #expect(runtime.shutdownReport?.description == "cut off nothing")
+    if areCutOff {
+      #expect(runtime.shutdownReport?.connections == count)
+    } else {
+      #expect(runtime.shutdownReport?.description == "cut off nothing")
+    }
     return answers.now ?? []
   }
 
@@ -162,6 +166,17 @@ struct HoldTests {
       worker.tell("?")
     }
     #expect(answers == ["!!"])
+  }
+
+  @Test("Connections are reported if the limit cuts a silence short, and the process then answers")
+  func hurriedProcess() async throws {
+    let runtime: Runtime = try Runtime()
+    let worker: ProcessWorker = try await add(
+      "cat <&3 >/dev/null; say", silence: Self.ample, to: runtime, Relay())
+    let answers: Set<String> = try await answers(
+      of: runtime, within: .seconds(4), areCutOff: true
+    ) { _ in worker.tell("?") }
+    #expect(answers == [""])
   }
 
   @Test(

@@ -8,8 +8,8 @@ import AloftQueue
 ///
 /// Nothing on a channel says which message an answer belongs to, or whether one follows. So a
 /// process is waited for while it has unread input or goes on talking, for the time of its stop at
-/// most, and nothing is reported of it.
-final class ProcessAnswers: AcceptedWork {
+/// most. Only one that the shutdown's limit has hurried may owe answers.
+final class ProcessAnswers: AnsweringWork {
   private struct Mark {
     let worker: ProcessWorker
     /// The number of messages that it will have been given in its life.
@@ -25,6 +25,8 @@ final class ProcessAnswers: AcceptedWork {
   private unowned let loop: EventLoop
   private let sinceMs: UInt64
   private var marks: [Mark] = []
+  /// Those that the limit has left less than one silence since they had unread messages.
+  private var hurried: [Mark] = []
 
   /// - Parameter sinceMs: the time from which a worker's limit counts.
   init(_ loop: EventLoop, sinceMs: UInt64) {
@@ -42,6 +44,11 @@ final class ProcessAnswers: AcceptedWork {
 
   func countUnfinished() -> Int {
     let nowMs: UInt64 = loop.nowMs
+    if nowMs >= loop.shutdown.lastWordsMs {
+      hurried += exchange(&marks, with: []).filter {
+        nowMs < $0.unreadMs + ($0.worker.answerSilenceMs ?? MailboxBacklog.stallMs)
+      }
+    }
     for index in marks.indices where !marks[index].hasReadAll {
       let worker: ProcessWorker = marks[index].worker
       if worker.hasUnreadInput {
@@ -50,8 +57,12 @@ final class ProcessAnswers: AcceptedWork {
         marks[index].hasReadAll = worker.traffic.given >= marks[index].given
       }
     }
-    marks.removeAll { nowMs >= min(deadlineMs(of: $0), loop.shutdown.lastWordsMs) }
+    marks.removeAll { nowMs >= deadlineMs(of: $0) }
     return marks.count
+  }
+
+  func countOwedAnswers() -> UInt64 {
+    hurried.reduce(0) { $0 + $1.given.saturatingMinus($1.worker.traffic.answered) }
   }
 
   private func deadlineMs(of mark: Mark) -> UInt64 {
