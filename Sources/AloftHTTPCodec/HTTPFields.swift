@@ -28,6 +28,9 @@ public struct HTTPFields: Sendable {
   /// Whether there are none.
   public var isEmpty: Bool { marks.isEmpty }
 
+  /// The bytes that they have allocated.
+  package var allocatedBytes: Int { bytes.capacity + marks.capacity * MemoryLayout<Mark>.stride }
+
   /// The value of a field, as text; several of one name are joined by commas, which means the same
   /// (RFC 9110, 5.2). Setting it replaces all of that name; nil removes them.
   public subscript(name: String) -> String? {

@@ -48,6 +48,16 @@ public struct HTTPRequestHead: Sendable {
   public var host: String { fields.text(authorityRange.isEmpty ? hostRange : authorityRange) }
 }
 
+extension Array {
+  /// Keeps the memory, unless a copy has it. `removeAll(keepingCapacity:)` alone would then allocate
+  /// the whole former capacity, which the allocator rounds up a little each time.
+  @inline(__always)
+  fileprivate mutating func clear(for expected: Int) {
+    reserveCapacity(expected)
+    removeAll(keepingCapacity: true)
+  }
+}
+
 /// What the fields that concern a request's framing have said, until all are read.
 private struct Findings {
   var hosts = 0
@@ -65,7 +75,7 @@ extension HTTPRequestHead {
   mutating func read(
     _ bytes: RawSpan, from start: Int, _ limits: HTTPRequestParser.Limits
   ) throws(HTTPError) -> Int? {
-    fields.marks.removeAll(keepingCapacity: true)
+    fields.marks.clear(for: fields.marks.count)
     (authorityRange, hostRange) = (0..<0, 0..<0)
     (hasExpectation, framing) = (false, .none)
     guard var at = try readRequestLine(bytes, start, limits.methodBytes) else { return nil }
@@ -80,7 +90,7 @@ extension HTTPRequestHead {
       try look(at: line.name, line.value, in: bytes, base: start, &findings)
       at = line.next
     }
-    fields.bytes.removeAll(keepingCapacity: true)
+    fields.bytes.clear(for: at - start)
     fields.bytes.append(bytes, start..<at)
     try conclude(findings)
     return at + 2

@@ -321,8 +321,7 @@ extension EventLoop {
   /// Tells `closed` to those whose end has come, and forgets them.
   func deliverFinished() {
     while unsafe !hot.pointee.finished.isEmpty {
-      let slots = unsafe hot.pointee.finished
-      unsafe hot.pointee.finished.removeAll(keepingCapacity: true)
+      let slots = unsafe exchange(&hot.pointee.finished, with: [])
       var held: ArraySlice<UInt32> = []
       for slot in slots {
         let isBehind: Bool = unsafe !hot.pointee.lateEnds.runs.isEmpty && isRunning

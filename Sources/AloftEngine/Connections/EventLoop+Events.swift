@@ -276,8 +276,7 @@ extension EventLoop {
   /// Tells `writable` to those who were refused and for whom there is room now.
   func deliverWritable() {
     guard unsafe !hot.pointee.writable.isEmpty else { return }
-    let slots = unsafe hot.pointee.writable
-    unsafe hot.pointee.writable.removeAll(keepingCapacity: true)
+    let slots = unsafe exchange(&hot.pointee.writable, with: [])
     for slot in slots {
       guard let state = unsafe hot.pointee.table.find(slot),
         unsafe state.pointee.phase == .open, let handler = unsafe state.pointee.handler

@@ -25,8 +25,7 @@ extension EventLoop {
 
   private func startFences() {
     guard unsafe !hot.pointee.mail.unfenced.isEmpty else { return }
-    unsafe hot.pointee.mail.fencing = unsafe hot.pointee.mail.unfenced
-    unsafe hot.pointee.mail.unfenced.removeAll(keepingCapacity: true)
+    unsafe hot.pointee.mail.fencing = unsafe exchange(&hot.pointee.mail.unfenced, with: [])
     unsafe hot.pointee.mail.fencesLeft = 1
     for sibling in siblings where sibling !== self {
       unsafe hot.pointee.mail.fencesLeft += 1

@@ -98,8 +98,7 @@ extension EventLoop {
   func deliverFinishedMailboxes() {
     deliverPressure()
     while unsafe !hot.pointee.mail.finished.isEmpty {
-      let slots = unsafe hot.pointee.mail.finished
-      unsafe hot.pointee.mail.finished.removeAll(keepingCapacity: true)
+      let slots = unsafe exchange(&hot.pointee.mail.finished, with: [])
       callEach(slots) { $0.finishMailbox($1) }
     }
     while let handler = unsafe hot.pointee.mail.retired.popLast() { unsafe handler.release() }

@@ -68,8 +68,7 @@ extension EventLoop {
   /// Tells handlers of marks that were crossed.
   func deliverPressure() {
     while unsafe !hot.pointee.mail.pressed.isEmpty {
-      let changes = unsafe hot.pointee.mail.pressed
-      unsafe hot.pointee.mail.pressed.removeAll(keepingCapacity: true)
+      let changes = unsafe exchange(&hot.pointee.mail.pressed, with: [])
       callEach(changes) { loop, change in
         let (id, isHigh) = change
         // One whose end has come in the same turn is told, too: `closed` is the last call.

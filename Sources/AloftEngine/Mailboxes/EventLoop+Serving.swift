@@ -177,8 +177,7 @@ extension EventLoop {
     unsafe hot.pointee.mail.left.append(slot)
     guard unsafe hot.pointee.mail.left.count == 1 else { return }
     startReservedTimer { [unowned self] in
-      let slots = unsafe hot.pointee.mail.left
-      unsafe hot.pointee.mail.left.removeAll(keepingCapacity: true)
+      let slots = unsafe exchange(&hot.pointee.mail.left, with: [])
       // Whoever lives there by now: one without messages isn't served.
       for slot in slots { unsafe makeReady(slot, hot.pointee.mail.table.state(slot)) }
     }

@@ -19,14 +19,15 @@ extension LinkTable {
   }
 
   func flushDirty() {
-    let peers = dirty
-    dirty.removeAll(keepingCapacity: true)
+    var peers: [LinkPeer] = exchange(&dirty, with: [])
     for peer in peers {
       let state = unsafe peer.state
       unsafe state.pointee.isDirty = false
       guard unsafe state.pointee.isUp && !state.pointee.isBlocked else { continue }
       unsafe flush(state)
     }
+    peers.removeAll(keepingCapacity: true)
+    if dirty.isEmpty { dirty = peers }
   }
 
   private func flush(_ state: UnsafeMutablePointer<PeerState>) {
@@ -311,8 +312,7 @@ extension LinkTable {
 
   func feedStarved(_ state: UnsafeMutablePointer<PeerState>) {
     guard unsafe !state.pointee.starved.isEmpty else { return }
-    let streams = unsafe state.pointee.starved
-    unsafe state.pointee.starved.removeAll(keepingCapacity: true)
+    let streams = unsafe exchange(&state.pointee.starved, with: [])
     for number in streams {
       let stream = unsafe state.pointee.out.find(number)
       unsafe activate(state, number, stream)
@@ -412,8 +412,7 @@ extension LinkTable {
     guard unsafe !state.pointee.awaited.isEmpty && state.pointee.isUp,
       let peer = unsafe state.pointee.peer?.takeUnretainedValue()
     else { return }
-    let numbers = unsafe state.pointee.awaited
-    unsafe state.pointee.awaited.removeAll(keepingCapacity: true)
+    let numbers = unsafe exchange(&state.pointee.awaited, with: [])
     var ready: [UInt16] = []
     for number in numbers {
       let stream = unsafe state.pointee.out.find(number)

@@ -58,10 +58,7 @@ package struct FailureDetector: Sendable {
 
   package init(_ options: DetectorOptions) { self.options = options }
 
-  package mutating func takeVerdicts() -> [DetectorVerdict] {
-    defer { verdicts.removeAll(keepingCapacity: true) }
-    return verdicts
-  }
+  package mutating func takeVerdicts() -> [DetectorVerdict] { exchange(&verdicts, with: []) }
 
   package var hasVerdicts: Bool { !verdicts.isEmpty }
 
