@@ -180,7 +180,7 @@ extension SessionClientCore {
     }
     let now = loop.machine.now()
     let earlier: ClientTurns? = session.flatMap { turns[$0] }
-    let isStored: Bool = kind == .write && !SessionKeys.isLocal(text: body)
+    let isStored: Bool = unsafe kind == .write && !body.withUnsafeBytes(SessionKeys.isLocal)
     let window: SendWindow = isStored ? writeWindow : readWindow
     let turnWaitMaxNs: UInt64? = earlier.flatMap { waitMaxNs(isFilling: $0.isFilled) }
     guard hasRoom(for: kind),

@@ -45,9 +45,9 @@ extension SessionRelay {
   func answer(_ frame: UnsafeRawBufferPointer, of principal: Principal) -> [UInt8]? {
     var reader = unsafe ByteReader(frame)
     guard (try? reader.byte()) == ClientFrameKind.query.rawValue, let number = try? reader.word(),
-      (try? reader.word()) != nil, let text = try? reader.array(SessionKeys.textLength),
+      (try? reader.word()) != nil, let text = try? unsafe reader.raw(SessionKeys.textLength),
       (try? reader.byte()) == ClientQuery.read.rawValue, reader.remaining == 16,
-      let id = String(validating: text, as: UTF8.self).flatMap({ keys?.id(text: $0) })
+      let id = unsafe keys?.id(characters: text)
     else { return nil }
     var answer: [UInt8]?
     _ = readNow(id, principal, .linearizable) { view in

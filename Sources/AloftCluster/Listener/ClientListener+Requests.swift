@@ -45,10 +45,9 @@ extension ClientListener {
       isQuestion: kind == .query || kind == .list)
     if kind == .list { return list(call, sessions, keys, &reader) }
     if kind == .newID { return newID(call, sessions, keys, &reader) }
-    guard let bytes = try? reader.array(SessionKeys.textLength),
-      let text = String(validating: bytes, as: UTF8.self)
-    else { return .malformed }
-    guard let id = keys.id(text: text) else {
+    guard let text = try? unsafe reader.raw(SessionKeys.textLength) else { return .malformed }
+    guard let id = unsafe keys.id(characters: text) else {
+      guard unsafe String(validating: text, as: UTF8.self) != nil else { return .malformed }
       statistics.forged += 1
       answer(call, SessionOutcome(.unknown))
       return nil

@@ -16,7 +16,8 @@ final class PrincipalShare {
   func queue(for frame: UnsafeRawBufferPointer) -> PrincipalQueue? {
     switch unsafe frame.first.flatMap(ClientFrameKind.init) {
     case .write, .repeatedWrite:
-      unsafe SessionKeys.isLocal(text: frame.dropFirst(Self.sessionOffset)) ? others : writes
+      unsafe SessionKeys.isLocal(text: .init(rebasing: frame.dropFirst(Self.sessionOffset)))
+        ? others : writes
     case .newID, .query, .subscribe, .list: others
     default: nil
     }

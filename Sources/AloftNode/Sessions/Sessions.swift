@@ -113,7 +113,7 @@ public struct Sessions: Sendable {
 
   /// The principal with this name: a user's name, or a token's subject.
   public func principal(_ name: String) async throws -> Principal {
-    try await keys().principal(named: Array(name.utf8))
+    try await keys().principal(named: name)
   }
 
   /// The principal's sessions, some at a time, after the last one of the previous call. All owners

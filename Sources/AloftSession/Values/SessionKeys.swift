@@ -49,14 +49,15 @@ package struct SessionKeys: Sendable {
   package func id<Text: StringProtocol>(text: Text) -> SessionID? {
     // A cookie is read in place.
     let exact: SessionID?? = text.utf8.withContiguousStorageIfAvailable {
-      unsafe id(characters: $0)
+      unsafe id(characters: .init($0))
     }
     if case let id?? = exact { return id }
     var text: String = Self.written(String(text))
-    return text.withUTF8 { unsafe id(characters: $0) }
+    return text.withUTF8 { unsafe id(characters: .init($0)) }
   }
 
-  private func id(characters: UnsafeBufferPointer<UInt8>) -> SessionID? {
+  /// The same for exactly the bytes of a text.
+  package func id(characters: UnsafeRawBufferPointer) -> SessionID? {
     guard characters.count == Self.textLength else { return nil }
     // Eight characters make 48 bits. One that is no digit makes them negative.
     @inline(__always)
@@ -77,10 +78,10 @@ package struct SessionKeys: Sendable {
   }
 
   /// Whether bytes begin with the text of a session in one node's memory. It checks nothing else.
-  @inline(__always)
-  package static func isLocal(text: some Collection<UInt8>) -> Bool {
+  /// It isn't generic, because other modules would call it unspecialised.
+  package static func isLocal(text: UnsafeRawBufferPointer) -> Bool {
     // That character has the place's four highest bits.
-    text.dropFirst(21).first.map { values[Int($0)] & 4 != 0 } ?? false
+    unsafe text.count > 21 && values[Int(text[21])] & 4 != 0
   }
 
   /// The ID in a text that a file or a form has kept: without the line end, spaces or quotation
@@ -131,7 +132,12 @@ package struct SessionKeys: Sendable {
   var revocationTag: (UInt64, UInt64) { sip(0x7265_766f).long([]) }
 
   /// The principal with this name: a user's name, for instance, or a token's subject.
-  package func principal(named name: [UInt8]) -> Principal {
+  package func principal(named name: [UInt8]) -> Principal { principal(of: name) }
+
+  /// The same for a text in UTF-8.
+  package func principal(named name: String) -> Principal { principal(of: name.utf8) }
+
+  private func principal(of name: some Collection<UInt8>) -> Principal {
     let (low, high) = sip(0x7072_696e).long(name)
     return Principal(high: high, low: low)
   }

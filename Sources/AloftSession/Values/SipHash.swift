@@ -59,7 +59,7 @@ package struct SipHash {
       c: key.0 ^ 0x6c79_6765_6e65_7261, d: key.1 ^ 0x7465_6462_7974_6573)
   }
 
-  private func absorb(_ bytes: [UInt8], into state: inout State) {
+  private func absorb(_ bytes: some Collection<UInt8>, into state: inout State) {
     var word: UInt64 = 0
     for (position, byte) in bytes.enumerated() {
       word |= UInt64(byte) &<< UInt64(8 * (position & 7))
@@ -87,7 +87,7 @@ package struct SipHash {
   }
 
   /// The lower half first.
-  package func long(_ bytes: [UInt8]) -> (UInt64, UInt64) {
+  package func long(_ bytes: some Collection<UInt8>) -> (UInt64, UInt64) {
     var state = state(isLong: true)
     absorb(bytes, into: &state)
     let low = state.finish(0xee)
