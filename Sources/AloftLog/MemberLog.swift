@@ -154,6 +154,14 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
     awaitTurnEnd()
   }
 
+  package func sendHeartbeatsNow() {
+    guard let timer else { return }
+    loop.cancelTimer(timer)
+    (self.timer, timerAt) = (nil, .max)
+    member?.beatEarly(now: loop.machine.now())
+    carryOut()
+  }
+
   package func receive(from node: NodeID, message: UnsafeRawBufferPointer) {
     guard member?.isOpen != true, endReason == nil else {
       member?.gather(unsafe Array(message), from: node, now: loop.machine.now())

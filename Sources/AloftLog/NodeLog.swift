@@ -18,6 +18,8 @@ package protocol NodeLog: ReplicatedLog {
   func reach(_ node: NodeID)
   /// The process of a node has ended: if it was the leader, a new one is elected at once.
   func isGone(_ node: NodeID)
+  /// The loop is about to sleep: a leader sends the heartbeats that would soon wake it.
+  func sendHeartbeatsNow()
 
   /// Passes the snapshot that the client was asked for and didn't return at once. Entries are
   /// applied meanwhile; a snapshot that isn't needed any more is dropped.
@@ -40,6 +42,8 @@ extension NodeLog {
   package func tolerate(silenceMs: UInt32) {}
   /// For a log that keeps to its own schedule.
   package func stateHasShrunk() {}
+  /// For a log that keeps to its own schedule.
+  package func sendHeartbeatsNow() {}
 }
 
 /// A snapshot that is passed piece by piece, each copied once. So no step takes long, however large

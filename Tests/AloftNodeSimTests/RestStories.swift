@@ -1,8 +1,11 @@
 import AloftCluster
+import AloftEngine
+import AloftLinks
 import AloftMembership
 import AloftNodeSim
 import AloftSession
 import AloftSim
+import Synchronization
 import Testing
 
 /// Simulated nodes at which nothing happens leave out ticks, and nothing comes later for that.
@@ -57,6 +60,22 @@ struct RestStories {
     }
     #expect(!falters)
     #expect(sim.hosts[0].node?.core.state.epoch == epoch)
+  }
+
+  @Test("A resting node sends every heartbeat, and its timers don't wake it for each kind")
+  func wakeUps() throws {
+    let sim: NodeSim = try Self.restingCluster(of: 3)
+    defer { #expect(sim.end().violation == nil) }
+    let nodes: [ClusterNode] = sim.hosts.compactMap(\.node)
+    func counts(of node: ClusterNode) -> (turns: UInt64, heartbeats: UInt64) {
+      (node.loop.statistics.turns.load(ordering: .relaxed), node.linkStatistics.heartbeatsSent)
+    }
+    let before: [(turns: UInt64, heartbeats: UInt64)] = nodes.map(counts)
+    sim.step(ms: 1_000)
+    for (former, present) in zip(before, nodes.map(counts)) {
+      #expect(74...82 ~= present.heartbeats - former.heartbeats)
+      #expect(present.turns - former.turns <= 1)
+    }
   }
 
   @Test("A write ends the rest, and its session ends in time", arguments: 0..<5)

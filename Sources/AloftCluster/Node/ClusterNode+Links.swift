@@ -229,6 +229,7 @@ extension ClusterNode: LinkClient {
       // A leader may get a member's wish to leave before its next tick.
       core.needsTwoVoters = sessions.store.hasReplicated
       handle(.received(from: source, envelope))
+      if case .beat = envelope.message { tickIfDueSoon() }
     case NodeKind.cluster:
       guard message.count == 8 else { return }
       let cluster: UInt64 = unsafe UInt64(littleEndian: message.loadUnaligned(as: UInt64.self))

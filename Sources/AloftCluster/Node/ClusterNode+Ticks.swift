@@ -1,9 +1,14 @@
 import AloftAtomics
 import AloftEngine
+import AloftLinks
+import AloftLog
 import AloftMembership
 
 /// The node's tick. A node at which nothing happens rests: it leaves out the ticks before its next
 /// heartbeat, unless a suspicion, the end of its lease or a session's timer is due sooner.
+///
+/// Waking up is most of what a resting node costs. So its tick also sends the heartbeats of its
+/// links and its log, and a follower ticks when it gets its leader's heartbeat.
 ///
 /// A part that needs ticks says so in its `needsEveryTick`, and calls `SessionScheduler.stir()`
 /// when that need begins.
@@ -11,21 +16,49 @@ extension ClusterNode {
   /// Ticks that follow some work take up what it has left behind.
   private static var restAfterNs: UInt64 { 1_000_000_000 }
   /// `ClientGate` and `ClientListener.ticks` count on several ticks in 100 ms.
-  private static var listenerRestMaxNs: UInt64 { 25_000_000 }
+  private static var listenerRestMaxNs: UInt64 { 30_000_000 }
 
   /// - Parameter end: kept by the timer alone, so that the loop's end releases it.
   func startTicks(afterNs delay: UInt64, _ end: Promise<Void>) {
+    ticksEnd = end
     tickTimer = loop.startTimer(
       afterMilliseconds: Self.milliseconds(delay), period: UInt32(core.options.tick / 1_000_000)
     ) { [self] in
-      guard !isStopped else { return end.complete(()) }
-      let restEnd: UInt64 = tick()
-      guard let usual: UInt64 = core.tickDueAt, restEnd > usual, let tickTimer else { return }
-      (skippedTickAt, core.tickDueAt) = (usual, restEnd)
-      // A timer that is only put off would still wake the loop at its former time.
-      loop.cancelTimer(tickTimer)
-      startTicks(afterNs: restEnd.saturatingMinus(loop.machine.now()), end)
+      if isStopped { end.complete(()) } else { tickAndRest() }
     }
+  }
+
+  /// Called when a leader's heartbeat has arrived.
+  func tickIfDueSoon() {
+    guard skippedTickAt != nil, let dueAt: UInt64 = core.tickDueAt,
+      dueAt <= core.now + core.options.beatInterval / 2
+    else { return }
+    // The links are still handling that message.
+    loop.executeUnrefused { [self] in
+      guard skippedTickAt != nil, !isStopped else { return }
+      restartTicks(afterNs: core.options.tick)
+      tickAndRest()
+    }
+  }
+
+  /// A timer that is only put off would still wake the loop at its former time.
+  private func restartTicks(afterNs delay: UInt64) {
+    guard let tickTimer, let ticksEnd else { return }
+    loop.cancelTimer(tickTimer)
+    startTicks(afterNs: delay, ticksEnd)
+  }
+
+  private func tickAndRest() {
+    let restEnd: UInt64 = tick()
+    guard let usual: UInt64 = core.tickDueAt, restEnd > usual + core.options.tick / 2 else {
+      return
+    }
+    (skippedTickAt, core.tickDueAt) = (usual, restEnd)
+    restartTicks(afterNs: restEnd.saturatingMinus(loop.machine.now()))
+    // After a shorter rest they would come too often.
+    guard restEnd >= core.now + core.options.beatInterval else { return }
+    links.sendHeartbeatsNow()
+    log?.sendHeartbeatsNow()
   }
 
   /// Returns until when the node may rest, or 0.

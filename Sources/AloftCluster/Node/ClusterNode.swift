@@ -81,6 +81,8 @@ package final class ClusterNode: @unchecked Sendable {
   var versions = MemberVersions()
   var probes: [ObjectIdentifier: Probe] = [:]
   var tickTimer: TimerID?
+  /// Kept by that timer.
+  weak var ticksEnd: Promise<Void>?
   /// The last tick before which something had happened.
   var stirredAt: UInt64 = 0
   /// While it rests, when the next tick would have been due otherwise.

@@ -9,7 +9,7 @@ package final class OwnerReader {
   /// Gets a read's outcome and the state, which is valid until the closure returns.
   package typealias StateReceiver = (SessionOutcome, UnsafeRawBufferPointer) -> Void
 
-  /// As of the core's last event. Reading it from the core would copy the core.
+  /// As of the core's last event.
   @safe @exclusivity(unchecked) package internal(set) var acceptsUntil: UInt64 = 0
   private let owner: SessionOwner
   private let store: SessionStore

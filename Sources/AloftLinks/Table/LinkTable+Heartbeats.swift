@@ -4,13 +4,27 @@ import AloftEngine
 extension LinkTable {
   /// Called with the first link.
   func startHeartbeats() {
-    guard heartbeatTimer == nil else { return }
-    heartbeatTimer = startTimer(
-      after: UInt64(options.heartbeatInterval), period: options.heartbeatInterval
-    ) {
-      self.sendHeartbeats()
-      self.updateAccounts()
+    if heartbeatTimer == nil { startHeartbeats(afterMs: options.heartbeatInterval) }
+  }
+
+  /// For a caller that wakes up once in each interval anyway. The table's own timer then waits a
+  /// quarter longer for the next call.
+  package func sendHeartbeatsNow() {
+    guard let heartbeatTimer else { return }
+    loop.cancelTimer(heartbeatTimer)
+    startHeartbeats(afterMs: options.heartbeatInterval * 5 / 4)
+    heartbeatsAreDue()
+  }
+
+  private func startHeartbeats(afterMs delay: UInt32) {
+    heartbeatTimer = startTimer(after: UInt64(delay), period: options.heartbeatInterval) {
+      self.heartbeatsAreDue()
     }
+  }
+
+  private func heartbeatsAreDue() {
+    sendHeartbeats()
+    updateAccounts()
   }
 
   /// Ends the peers' overdue calls, and keeps the number of messages without a receipt small.

@@ -6,7 +6,8 @@ extension ClusterCore {
     guard phase == .member, isAccepting, requests.pending.isEmpty, forecast.isCalm(now: now),
       progress.stalledMs == 0, state.members.allSatisfy({ $0.status == .up || $0.status == .left })
     else { return 0 }
-    let beatAt: UInt64 = isLeader ? lease.beatAt : now + beatInterval
+    // A follower waits a little longer, because its leader's heartbeat may bring it the tick.
+    let beatAt: UInt64 = isLeader ? lease.beatAt : now + beatInterval * 9 / 8
     return min(beatAt, lease.until, detector.dueAt)
   }
 }

@@ -174,6 +174,15 @@ package struct RaftMember: Sendable {
     pump(now: now)
   }
 
+  /// A leader sends its heartbeats, if half of their interval is over.
+  package mutating func beatEarly(now: UInt64) {
+    guard core.role == .leader, !core.peers.isEmpty, core.beatAt <= now + core.pace.beat / 2 else {
+      return
+    }
+    core.beatAt = now
+    tick(now: now)
+  }
+
   /// It is read after every event, and without `mutating` the compiler copies the whole member.
   package var deadline: UInt64 {
     mutating get {
