@@ -4,12 +4,17 @@
 //
 // It says `ready`, or `refused` if it may not have a real-time priority. It ends when its standard
 // input closes, and after five minutes at the latest.
+//
+// Its own share goes to additions, whose rate shows what other guests of the host take of the core.
+// It answers each line with `did core_speed_min_pct` and the rate of the slowest second since the
+// last line, as a share of the fastest second of all.
 #include <dirent.h>
 #include <poll.h>
+#include <unistd.h>
 
 #include "peer.h"
 
-enum { PERIOD_NS = 2000000, PERIODS_MAX = 150000 };
+enum { PERIOD_NS = 2000000, PERIODS_MAX = 150000, PERIODS_A_SECOND = 1000000000 / PERIOD_NS };
 
 // A process or a thread may have ended since it was listed.
 static void move_threads(const char *process, const cpu_set_t *cores) {
@@ -20,6 +25,40 @@ static void move_threads(const char *process, const cpu_set_t *cores) {
   for (struct dirent *entry = readdir(threads); entry; entry = readdir(threads))
     if (entry->d_name[0] != '.') sched_setaffinity(atoi(entry->d_name), sizeof *cores, cores);
   closedir(threads);
+}
+
+static struct {
+  uint64_t rounds, nanoseconds;
+  // Rounds in a nanosecond; 0 before a second is over.
+  double slowest, fastest;
+} speed;
+
+// Independent additions, because one chain of them would leave room for the core's other thread.
+static void add_for(uint64_t nanoseconds) {
+  uint64_t began = peer_now(), now = began, a = 0, b = 0, c = 0, d = 0, e = 0, f = 0;
+  for (; now < began + nanoseconds; now = peer_now(), speed.rounds++)
+    for (uint64_t at = 0; at < 1000; at++) {
+      a += at, b += at, c += at, d += at, e += at, f += at;
+      __asm__ volatile("" : "+r"(a), "+r"(b), "+r"(c), "+r"(d), "+r"(e), "+r"(f));
+    }
+  speed.nanoseconds += now - began;
+}
+
+static void end_second(void) {
+  double rate = (double)speed.rounds / (double)speed.nanoseconds;
+  if (speed.slowest == 0 || rate < speed.slowest) speed.slowest = rate;
+  if (rate > speed.fastest) speed.fastest = rate;
+  speed.rounds = speed.nanoseconds = 0;
+}
+
+// Returns false when the input has closed.
+static bool answer(void) {
+  char line[64];
+  if (read(0, line, sizeof line) <= 0) return false;
+  if (speed.slowest == 0) puts("did");
+  else printf("did core_speed_min_pct %.1f\n", 100 * speed.slowest / speed.fastest);
+  speed.slowest = 0;
+  return fflush(stdout) == 0;
 }
 
 int main(int count, char **words) {
@@ -36,10 +75,10 @@ int main(int count, char **words) {
   fflush(stdout);
   struct timespec pause = {.tv_nsec = PERIOD_NS / 100 * percent};
   struct pollfd input = {.fd = 0, .events = POLLIN};
-  for (int period = 0; is_allowed && period < PERIODS_MAX; period++) {
-    uint64_t until = peer_now() + (uint64_t)(PERIOD_NS - pause.tv_nsec);
-    while (peer_now() < until) {}
-    if (ppoll(&input, 1, &pause, NULL) > 0) break;
+  for (int period = 1; is_allowed && period <= PERIODS_MAX; period++) {
+    add_for((uint64_t)(PERIOD_NS - pause.tv_nsec));
+    if (period % PERIODS_A_SECOND == 0) end_second();
+    if (ppoll(&input, 1, &pause, NULL) > 0 && !answer()) break;
   }
   return 0;
 }

@@ -103,6 +103,10 @@ final class OverloadRig {
       let time: Double = Self.processorTime(of: group.processes) - earlier
       lines.append((group.name, 100 * time / taken, "%"))
     }
+    if let throttle {
+      try throttle.writeLine("speed")
+      lines += try PeerProgram.figures(in: throttle.readLine(within: .seconds(20)), to: "speed")
+    }
     if let nodes { lines.append(("leases_lost", Double(try nodes.takeLeasesLost()), "1")) }
     return lines
   }
