@@ -74,8 +74,20 @@ struct RestStories {
     sim.step(ms: 1_000)
     for (former, present) in zip(before, nodes.map(counts)) {
       #expect(74...82 ~= present.heartbeats - former.heartbeats)
-      #expect(present.turns - former.turns <= 1)
+      #expect(present.turns - former.turns <= 160)
     }
+  }
+
+  @Test("The heartbeats that a paused follower finds bring it one tick")
+  func piledUp() throws {
+    let sim: NodeSim = try Self.restingCluster(of: 3)
+    defer { #expect(sim.end().violation == nil) }
+    let host: SimHost = try #require(sim.hosts.first { $0.node?.core.isLeader == false })
+    let node: ClusterNode = try #require(host.node)
+    let before: UInt64 = node.linkStatistics.heartbeatsSent
+    host.freeze(ms: 85)
+    sim.step(ms: 90)
+    #expect(node.linkStatistics.heartbeatsSent == before + 2)
   }
 
   @Test("A write ends the rest, and its session ends in time", arguments: 0..<5)

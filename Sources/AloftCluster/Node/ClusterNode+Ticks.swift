@@ -28,17 +28,20 @@ extension ClusterNode {
     }
   }
 
-  /// Called when a leader's heartbeat has arrived.
+  /// Called when a leader's heartbeat has arrived. Those that have piled up bring one tick.
   func tickIfDueSoon() {
-    guard skippedTickAt != nil, let dueAt: UInt64 = core.tickDueAt,
-      dueAt <= core.now + core.options.beatInterval / 2
-    else { return }
+    guard isTickDueSoon, !exchange(&isTickQueued, with: true) else { return }
     // The links are still handling that message.
     loop.executeUnrefused { [self] in
-      guard skippedTickAt != nil, !isStopped else { return }
+      isTickQueued = false
+      guard isTickDueSoon, !isStopped else { return }
       restartTicks(afterNs: core.options.tick)
       tickAndRest()
     }
+  }
+
+  private var isTickDueSoon: Bool {
+    skippedTickAt != nil && core.tickDueAt ?? .max <= core.now + core.options.beatInterval / 2
   }
 
   /// A timer that is only put off would still wake the loop at its former time.
@@ -50,9 +53,7 @@ extension ClusterNode {
 
   private func tickAndRest() {
     let restEnd: UInt64 = tick()
-    guard let usual: UInt64 = core.tickDueAt, restEnd > usual + core.options.tick / 2 else {
-      return
-    }
+    guard let usual: UInt64 = core.tickDueAt, restEnd > usual else { return }
     (skippedTickAt, core.tickDueAt) = (usual, restEnd)
     restartTicks(afterNs: restEnd.saturatingMinus(loop.machine.now()))
     // After a shorter rest they would come too often.

@@ -87,6 +87,7 @@ package final class ClusterNode: @unchecked Sendable {
   var stirredAt: UInt64 = 0
   /// While it rests, when the next tick would have been due otherwise.
   var skippedTickAt: UInt64?
+  var isTickQueued: Bool = false
   private var isPerforming = false
   package internal(set) var isStopped = false
   /// The reason why it has ended by itself.

@@ -6,8 +6,10 @@ extension ClusterCore {
     guard phase == .member, isAccepting, requests.pending.isEmpty, forecast.isCalm(now: now),
       progress.stalledMs == 0, state.members.allSatisfy({ $0.status == .up || $0.status == .left })
     else { return 0 }
+    let interval: UInt64 = beatInterval
+    guard interval > options.tick else { return 0 }
     // A follower waits a little longer, because its leader's heartbeat may bring it the tick.
-    let beatAt: UInt64 = isLeader ? lease.beatAt : now + beatInterval * 9 / 8
+    let beatAt: UInt64 = isLeader ? lease.beatAt : now + interval * 9 / 8
     return min(beatAt, lease.until, detector.dueAt)
   }
 }
