@@ -32,7 +32,7 @@ struct AdmissionTests {
     pacer.noteCongestion(now: 4_000 * Self.ms)
     let moments: [(left: Int, journal: Int, ms: UInt64)] =
       [
-        (10, 0, 0), (8, 19, 1), (8, 20, 2), (6, 20, 751), (6, 20, 752), (6, 46, 753), (6, 47, 754),
+        (10, 0, 0), (8, 19, 1), (8, 20, 2), (6, 20, 751), (6, 20, 752), (6, 43, 753), (6, 44, 754),
         (4, 100, 755),
       ]
     let steps: [Int?] = (moments + [(2, 20, 5_000)]).map {

@@ -3,8 +3,8 @@
 /// whose processor is the limit, and writes that were admitted at its former rate would be late.
 ///
 /// The steps are small and frequent, because the statements that renew leases wait behind them. A
-/// lease grows with delays that recur, and a rare large step would outlast it. Unless writes queue
-/// up, each step is twice as large as the last, so a burst has time to show before they are large.
+/// lease grows with delays that recur, and a rare large step would outlast it. Steps that aren't
+/// paced begin small and double, so a burst of writes has time to show before they are large.
 package struct ImagePacer {
   /// A pass also ends when few writes are slow.
   private static var pauseMaxNs: UInt64 { 750_000_000 }
@@ -34,7 +34,8 @@ package struct ImagePacer {
     let lag: Int = slots * journalBytes - (slots - slotsLeft) * spanBytes
     guard lag >= 0 || now >= nextAt else { return nil }
     nextAt = now + Self.pauseMaxNs
-    let isFarBehind: Bool = lag > slots * spanBytes / 16
+    // What is allowed shrinks, so that the pass ends before its span does.
+    let isFarBehind: Bool = lag > slotsLeft * spanBytes / 16
     divisor = isFarBehind ? 4 : 16
     return bytesMax / divisor
   }
