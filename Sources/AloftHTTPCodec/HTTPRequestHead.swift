@@ -53,6 +53,8 @@ extension Array {
   /// the whole former capacity, which the allocator rounds up a little each time.
   @inline(__always)
   fileprivate mutating func clear(for expected: Int) {
+    // Nor does a large request's memory pass to a small one.
+    if capacity > Swift.max(4 * expected, 2_048 / MemoryLayout<Element>.stride) { self = [] }
     reserveCapacity(expected)
     removeAll(keepingCapacity: true)
   }
@@ -75,7 +77,7 @@ extension HTTPRequestHead {
   mutating func read(
     _ bytes: RawSpan, from start: Int, _ limits: HTTPRequestParser.Limits
   ) throws(HTTPError) -> Int? {
-    fields.marks.clear(for: fields.marks.count)
+    fields.marks.clear(for: 16)
     (authorityRange, hostRange) = (0..<0, 0..<0)
     (hasExpectation, framing) = (false, .none)
     guard var at = try readRequestLine(bytes, start, limits.methodBytes) else { return nil }

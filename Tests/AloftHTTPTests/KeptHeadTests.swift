@@ -20,6 +20,7 @@ struct KeptHeadTests {
       kept.append(head)
     }
     #expect(kept[0].fields.count == 91 && kept[0].fields.allocatedBytes > 4_000)
+    #expect(kept[1].fields.allocatedBytes < 2_000)
     #expect(kept.dropFirst(2).allSatisfy { $0.fields.allocatedBytes < 512 })
   }
 }
