@@ -44,17 +44,17 @@ final class ProcessAnswers: AnsweringWork {
 
   func countUnfinished() -> Int {
     let nowMs: UInt64 = loop.nowMs
-    if nowMs >= loop.shutdown.lastWordsMs {
-      hurried += exchange(&marks, with: []).filter {
-        nowMs < $0.unreadMs + ($0.worker.answerSilenceMs ?? MailboxBacklog.stallMs)
-      }
-    }
     for index in marks.indices where !marks[index].hasReadAll {
       let worker: ProcessWorker = marks[index].worker
       if worker.hasUnreadInput {
         marks[index].unreadMs = nowMs
       } else {
         marks[index].hasReadAll = worker.traffic.given >= marks[index].given
+      }
+    }
+    if nowMs >= loop.shutdown.lastWordsMs {
+      hurried += exchange(&marks, with: []).filter {
+        nowMs < $0.unreadMs + ($0.worker.answerSilenceMs ?? MailboxBacklog.stallMs)
       }
     }
     marks.removeAll { nowMs >= deadlineMs(of: $0) }
