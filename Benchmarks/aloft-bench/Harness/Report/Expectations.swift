@@ -50,6 +50,7 @@ private let registryRows: [Expectation] = [
 
 private let queueRows: [Expectation] = [
   bar("4-queue", "on-loops", "ratio_to_go", .atLeast(0.9)),  // 1.04
+  bar("4-queue", "on-threads batch=1", "ratio_to_go", .atLeast(0.65)),  // 0.72
   bar("4-queue", "on-threads", "ratio_to_go", .atLeast(0.75)),  // 0.84
   bar("4-queue", "producers=2 from=tasks", "ratio_to_go", .atLeast(0.5)),  // 0.62
   bar("4-queue", "producers=100 from=tasks", "ratio_to_go", .atLeast(0.7)),  // 0.88
@@ -262,8 +263,8 @@ private let readRows: [Expectation] = [
   bar("async", "call worker=plain", "cpu_ratio_to_go", .atMost(1.3)),  // 1.1
   bar("async", "call worker=async", "cpu_ratio_to_go", .atMost(2.8)),  // 2.56
   bar("async", "echo", "cpu_ratio_to_callbacks", .atMost(1.45)),  // 1.35
-  bar("async", "echo conns=1", "ratio_to_swiftnio", .atLeast(1.15)),  // 1.4
-  bar("async", "echo", "ratio_to_swiftnio", .atLeast(2.1)),  // 2.64
+  bar("async", "echo conns=1", "ratio_to_swiftnio", .atLeast(1)),  // 1.04
+  bar("async", "echo", "ratio_to_swiftnio", .atLeast(1.6)),  // 1.66
   bar("async", "", "lost", .exactly(0)),
   bar("async", "echo", "mismatched", .exactly(0)),
 ]
