@@ -49,8 +49,8 @@ public struct HTTPRequestHead: Sendable {
 }
 
 extension Array {
-  /// Keeps the memory, unless a copy has it. `removeAll(keepingCapacity:)` alone would then allocate
-  /// the whole former capacity, which the allocator rounds up a little each time.
+  /// Keeps the memory, unless a copy has it. `removeAll(keepingCapacity:)` alone would then
+  /// allocate the whole former capacity, which the allocator rounds up a little each time.
   @inline(__always)
   fileprivate mutating func clear(for expected: Int) {
     // Nor does a large request's memory pass to a small one.

@@ -34,7 +34,8 @@ extension ClusterNode {
     // The links are still handling that message.
     loop.executeUnrefused { [self] in
       isTickQueued = false
-      guard isTickDueSoon, !isStopped else { return }
+      // A loop that ends runs its last jobs after it has released its timers.
+      guard isTickDueSoon, !isStopped, ticksEnd != nil else { return }
       restartTicks(afterNs: core.options.tick)
       tickAndRest()
     }
