@@ -31,22 +31,10 @@ struct AdmissionTests {
     var pacer = ImagePacer(slots: 10, spanBytes: 100)
     pacer.noteCongestion(now: 4_000 * Self.ms)
     let moments: [(left: Int, journal: Int, ms: UInt64)] =
-      [
-        (10, 0, 0), (8, 19, 1), (8, 20, 2), (6, 20, 751), (6, 20, 752), (6, 43, 753), (6, 44, 754),
-        (4, 100, 755),
-      ]
+      [(10, 0, 0), (8, 19, 1), (8, 20, 2), (6, 20, 3_001), (6, 20, 3_002), (4, 100, 3_003)]
     let steps: [Int?] = (moments + [(2, 20, 5_000)]).map {
       pacer.beginStep(bytesMax: 800, slotsLeft: $0.0, journalBytes: $0.1, now: $0.2 * Self.ms)
     }
-    #expect(steps == [50, nil, 50, nil, 50, 50, 200, 400, 800])
-  }
-
-  @Test("A pass of images begins with small steps, and doubles them")
-  func firstImages() {
-    var pacer = ImagePacer(slots: 10, spanBytes: 100)
-    let steps: [Int?] = (0..<6).map {
-      pacer.beginStep(bytesMax: 800, slotsLeft: 10 - $0, journalBytes: 0, now: 0)
-    }
-    #expect(steps == [50, 100, 200, 400, 800, 800])
+    #expect(steps == [200, nil, 200, nil, 200, 800, 800])
   }
 }

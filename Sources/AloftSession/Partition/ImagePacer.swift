@@ -1,21 +1,15 @@
 /// Spreads a pass of images over the journal's growth while writes queue up, so that each write
 /// pays the same share. At full speed, the images of small slots take more than half of a database
 /// whose processor is the limit, and writes that were admitted at its former rate would be late.
-///
-/// The steps are small and frequent, because the statements that renew leases wait behind them. A
-/// lease grows with delays that recur, and a rare large step would outlast it. Steps that aren't
-/// paced begin small and double, so a burst of writes has time to show before they are large.
 package struct ImagePacer {
   /// A pass also ends when few writes are slow.
-  private static var pauseMaxNs: UInt64 { 750_000_000 }
+  private static var pauseMaxNs: UInt64 { 3_000_000_000 }
   private static var calmNs: UInt64 { 1_000_000_000 }
 
   private let slots: Int
   private let spanBytes: Int
   private var pacedUntil: UInt64 = 0
   private var nextAt: UInt64 = 0
-  /// By which the last step was smaller than the largest.
-  private var divisor: Int = 32
 
   /// For a pass over so many slots, which is due when the journal has grown by so many bytes.
   package init(slots: Int, spanBytes: Int) { (self.slots, self.spanBytes) = (slots, spanBytes) }
@@ -27,16 +21,11 @@ package struct ImagePacer {
   package mutating func beginStep(bytesMax: Int, slotsLeft: Int, journalBytes: Int, now: UInt64)
     -> Int?
   {
-    guard now < pacedUntil, journalBytes < spanBytes else {
-      divisor = max(1, divisor / 2)
-      return bytesMax / divisor
+    guard now < pacedUntil, journalBytes < spanBytes else { return bytesMax }
+    guard (slots - slotsLeft) * spanBytes <= slots * journalBytes || now >= nextAt else {
+      return nil
     }
-    let lag: Int = slots * journalBytes - (slots - slotsLeft) * spanBytes
-    guard lag >= 0 || now >= nextAt else { return nil }
     nextAt = now + Self.pauseMaxNs
-    // What is allowed shrinks, so that the pass ends before its span does.
-    let isFarBehind: Bool = lag > slotsLeft * spanBytes / 16
-    divisor = isFarBehind ? 4 : 16
-    return bytesMax / divisor
+    return bytesMax / 4
   }
 }
