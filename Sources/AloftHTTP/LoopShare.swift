@@ -10,7 +10,8 @@ final class LoopShare: @unchecked Sendable {
   // time of a request. The codec fills these two, and calls nobody meanwhile: so they aren't
   // checked.
 
-  /// The request that was last read. Nothing is allocated for the next one unless it was kept.
+  /// The request that was last read. The next one of about its size reuses its memory, unless it
+  /// was kept.
   @safe @exclusivity(unchecked) var head = HTTPRequestHead()
   /// What is being written.
   @safe @exclusivity(unchecked) var out: [UInt8] = []

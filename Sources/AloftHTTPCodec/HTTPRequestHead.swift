@@ -1,6 +1,7 @@
 /// What a request begins with: a method, a target, and header fields.
 ///
-/// To keep it is safe. As long as nobody does, the next request is read into the same memory.
+/// To keep it is safe. As long as nobody does, the next request is read into the same memory,
+/// unless it is far smaller.
 public struct HTTPRequestHead: Sendable {
   /// GET, POST …
   public internal(set) var method = HTTPMethod.get
