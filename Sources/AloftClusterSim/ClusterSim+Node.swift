@@ -93,7 +93,7 @@ extension ClusterSim {
       // The others have been upgraded meanwhile.
       node.isUpgraded = true
       later(.restart(node.number), 0...500_000_000)
-    case .left, .notAdmitted, .displaced, .formerClusterLives:
+    case .left, .notAdmitted, .displaced, .formerClusterLives, .formatHeld:
       node.end = end
       violate("n\(node.number) ended though nobody asked it to: \(end)")
     }

@@ -165,10 +165,9 @@ package final class ClusterSim {
     }
     trace("n\(node.number) starts, life \(node.life)")
     if options.versions == .mixed, node.life > 1, random.chance(50) { node.isUpgraded = true }
-    let isNew = options.versions == .new || node.isUpgraded
     node.core = ClusterCore(
       description: node.description, seed: random.word(), start: start,
-      forms: isNew ? Forms.newest : Forms.first)
+      forms: node.isUpgraded ? Forms.newest + 1 : Forms.newest)
     if options.expectsAll { node.core?.expected = UInt8(nodes.count) }
     node.core?.forgetAfter = options.forgetAfter
     handle(node, .started)

@@ -29,7 +29,7 @@ package struct ClusterSimOptions: Sendable {
 package enum Versions: Sendable {
   /// The newest forms.
   case new
-  /// Each begins with the first ones, and reads all of them after some restart.
+  /// Each begins with those, and reads the next release's after some restart.
   case mixed
 }
 

@@ -73,9 +73,11 @@ extension NodeOptions {
       self.weight = weight
     }
     if let value = try values.whole("formatVersionMax") {
-      guard (1...255).contains(value) else {
+      let limits: ClosedRange<Int> = Self.formatVersionLimits
+      guard limits.contains(Int(clamping: value)) else {
         throw ConfigurationFailure(
-          key: "formatVersionMax", reason: "must be between 1 and 255, not \(value)")
+          key: "formatVersionMax",
+          reason: "must be between \(limits.lowerBound) and \(limits.upperBound), not \(value)")
       }
       formatVersionMax = Int(value)
     }

@@ -56,38 +56,6 @@ struct FormStories {
     #expect(own.leaseMs == UInt32(leader.core.options.lease / Self.ms))
   }
 
-  @Test(
-    "While one member has not said what it reads, all write form 1",
-    arguments: [(1, 1), (2, 2), (3, 2), (4, 4)] as [(UInt8, UInt8)])
-  func mixed(read: UInt8, written: UInt8) throws {
-    let isUpgraded: Bool = read > Forms.first
-    var leader = Leader()
-    // It comes back to a log that 5d4be1b wrote.
-    var state = Self.oldCluster()
-    let admission = ClusterProposal(
-      proposer: Incarnation(rawValue: 0), sequence: 1,
-      command: .admit(
-        leader.core.description.plain, birth: leader.core.birth, former: .none))
-    state.members.removeFirst()
-    _ = state.apply(index: 50, entry: admission.bytes)
-    leader.index = 50
-    leader.core.identity.cluster = state.cluster
-    leader.core.handle(.restored(index: 50, snapshot: state.snapshot), now: Self.ms)
-    leader.run()
-    #expect(leader.core.state.forms == Forms.first)
-    #expect(leader.core.state.snapshot[0] == 1)
-    let other = try #require(leader.core.state.member(named: "n2"))
-    if isUpgraded {
-      leader.hear(
-        .introduction(forms: read, leaseMs: 100, isMember: true), from: other.incarnation)
-    }
-    leader.core.handle(.tick, now: leader.core.now + 100 * Self.ms)
-    leader.run()
-    #expect(leader.core.state.forms == written)
-    let lease = leader.core.state.member(named: "n2")?.description.leaseMs
-    #expect(lease == (isUpgraded ? 100 : 0))
-  }
-
   @Test("A rise that has no effect leaves the state as it is with those who can't read it")
   func refusedRise() {
     let entry = ClusterProposal(
@@ -127,7 +95,7 @@ struct FormStories {
 
   @Test(
     "Who reads less than is written isn't let in; one that can asks again and says so",
-    arguments: [1, 2, 3, 4] as [UInt8])
+    arguments: [2, 6, Forms.newest] as [UInt8])
   func newcomer(forms: UInt8) {
     var leader = Leader()
     leader.run()
@@ -155,27 +123,6 @@ struct FormStories {
     actions.compactMap { action in
       if case .reply(_, let envelope) = action { envelope.message } else { nil }
     }
-  }
-
-  @Test("A newcomer asks as all understand, and says what it reads when it's asked to")
-  func asking() throws {
-    var core = ClusterCore(
-      description: MemberDescription(name: "n2", address: "2"), seed: 3, start: .join(seeds: ["1"]))
-    core.handle(.started, now: 0)
-    func asked(_ actions: [ClusterAction]) -> [MemberDescription] {
-      actions.compactMap { action in
-        guard case .sendTo(_, let envelope) = action,
-          case .joinRequest(let description, _, _) = envelope.message
-        else { return nil }
-        return description
-      }
-    }
-    #expect(asked(core.takeActions()).map(\.forms) == [Forms.first])
-    let answer = ClusterEnvelope(
-      sender: .none, epoch: Epoch(rawValue: 0),
-      message: .notAdmitted(.malformed, birth: core.birth))
-    core.handle(.received(from: .stranger(link: 1), answer), now: 1)
-    #expect(asked(core.takeActions()).map(\.forms) == [Forms.newest])
   }
 
   @Test("Snapshots of either form come out as they went in")

@@ -45,8 +45,9 @@ struct FormatLimitStories {
 
   @Test(
     "One member defers the switch under any leader, until it runs without its limit",
-    arguments: [nil, NodeSimOptions.Standby.synchronous], [2, 4, 5])
-  func deferred(store: NodeSimOptions.Standby?, limit: Int) {
+    arguments: [nil, NodeSimOptions.Standby.synchronous])
+  func deferred(store: NodeSimOptions.Standby?) {
+    let limit: Int = Int(Forms.oldestServed)
     let sim: NodeSim = cluster(on: store, limits: [limit, nil, limit])
     restart(0, limit: nil, in: sim)
     restart(2, limit: limit, in: sim)
@@ -66,10 +67,9 @@ struct FormatLimitStories {
     "A node whose limit is passed joins and returns, and keeps the cluster where it is",
     arguments: [nil, NodeSimOptions.Standby.synchronous])
   func passed(store: NodeSimOptions.Standby?) {
-    let sim: NodeSim = cluster(on: store, limits: [4, nil, 1])
-    restart(0, limit: nil, in: sim)
-    restart(2, limit: 2, in: sim)
-    #expect(formats(sim) == [4])
+    let sim: NodeSim = cluster(on: store, limits: [nil, nil, Int(Forms.oldestServed)])
+    restart(2, limit: Int(Forms.oldestServed), in: sim)
+    #expect(formats(sim) == [Forms.newest])
     #expect(sim.end().violation == nil)
   }
 

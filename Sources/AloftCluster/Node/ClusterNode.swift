@@ -313,7 +313,6 @@ package final class ClusterNode: @unchecked Sendable {
   /// The cluster as this node knows it now.
   package var status: ClusterStatus {
     var status: ClusterStatus = addingStore(to: core.status(now: loop.machine.now()))
-    status.forms = core.state.forms
     status.versions = versions.all(in: core)
     return status
   }

@@ -1,15 +1,20 @@
 package import AloftLog
+import AloftMembership
 
 extension NodeOptions {
+  /// The values of ``formatVersionMax``.
+  package static let formatVersionLimits: ClosedRange<Int> = Int(Forms.oldestServed)...255
+
   /// Checks `expectedNodes`, `forgetAfter` and `formatVersionMax`.
   package func checkMembership() throws(NodeError) {
     if let forgetAfter, forgetAfter <= .zero {
       throw NodeError("the time after which members are forgotten must be above 0: \(forgetAfter)")
     }
-    if let formatVersionMax, !(1...255).contains(formatVersionMax) {
+    if let formatVersionMax, !Self.formatVersionLimits.contains(formatVersionMax) {
       throw NodeError(
-        "the limit of the format version must be between 1 and 255, not \(formatVersionMax): use "
-          + "the one in the cluster's status")
+        "the limit of the format version must be between \(Forms.oldestServed) and 255, not "
+          + "\(formatVersionMax), because this release writes no earlier one: use the one in the "
+          + "cluster's status, or remove the limit")
     }
     guard let expectedNodes else { return }
     guard (2...254).contains(expectedNodes) else {

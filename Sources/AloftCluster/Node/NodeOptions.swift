@@ -45,7 +45,7 @@ public struct NodeOptions: Sendable {
   public var forgetAfter: Duration?
   /// While this node is a member, its cluster switches to no format version above this one, so the
   /// nodes can return to the former release. Set it to ``Node/Status/formatVersion`` for an
-  /// upgrade. It never lowers the cluster's format version. 1 to 255; nil for no limit.
+  /// upgrade. It never lowers the cluster's format version. 7 to 255; nil for no limit.
   public var formatVersionMax: Int?
   /// The cluster's keys, of at least 16 bytes. The first one is used for proofs, and all are
   /// accepted. To change a key without downtime, see ``Node/setKeys(_:)``.

@@ -10,6 +10,8 @@ package enum ClusterEnd: Hashable, Sendable {
   case displaced
   /// It was about to found a cluster with the state of another cluster, of which a node still runs.
   case formerClusterLives
+  /// Nodes of an earlier release serve the cluster at this format version, which this one doesn't.
+  case formatHeld(UInt8)
 }
 
 /// What the core asks of its driver, in this order.

@@ -12,7 +12,7 @@ extension ClusterCore {
     guard isMember else {
       return propose(.admit(ownAdmission, birth: birth, former: formerLife))
     }
-    raiseForms(upTo: Forms.newest)
+    raiseForms()
     // Behind a death or the move of its slots, longer leases would have a stale base.
     if forecast.needMs > 0, lease.isBacked { fitLeases() }
     convictTheDead()
@@ -22,45 +22,6 @@ extension ClusterCore {
     spreadSlots()
     changeLog()
     passOnLeadership()
-  }
-
-  /// The part of a description that all members can read.
-  func written(_ description: MemberDescription) -> MemberDescription {
-    state.forms > Forms.first ? description : description.plain
-  }
-
-  var ownAdmission: MemberDescription { written(description.reading(allowedForms)) }
-
-  /// The newest form that this node claims to read. A leader of any release writes no newer one.
-  package var allowedForms: UInt8 { min(description.forms, max(formsMax, state.forms)) }
-
-  /// The same for any member, as far as this node has heard.
-  package func allowedForms(of member: Member) -> UInt8 {
-    duties.readers[member.incarnation]?.forms ?? member.description.forms
-  }
-
-  /// Whether this node would raise the form if it were alone. See ``acceptsUntil`` for `mutating`.
-  package var wantsNewerForms: Bool {
-    mutating get { state.forms < (allowedForms == Forms.paced ? Forms.usual : allowedForms) }
-  }
-
-  /// Newer forms may be written once they are read by all members, including those that may rejoin.
-  mutating func raiseForms(upTo wanted: UInt8) {
-    var lowest: UInt8 = min(allowedForms, wanted)
-    guard state.forms < lowest else { return }
-    let members = state.members.filter { $0.status != .left }
-    var leases: [LeaseTerm] = []
-    for member in members {
-      let isSelf = member.id == identity.id
-      let said =
-        isSelf ? (description.forms, description.leaseMs) : duties.readers[member.incarnation]
-      lowest = min(lowest, said?.0 ?? member.description.forms)
-      let leaseMs = max(said?.1 ?? 0, member.description.leaseMs)
-      leases.append(LeaseTerm(life: member.incarnation, milliseconds: leaseMs))
-    }
-    // That form alone is not worth locking older nodes out, until a lease needs it.
-    if lowest == Forms.paced, wanted != Forms.paced { lowest = Forms.usual }
-    if lowest > state.forms { propose(.raiseForms(lowest, base: state.epoch, leases)) }
   }
 
   /// Proposes that nodes are declared dead, but only after a majority has followed this leader.
@@ -105,7 +66,7 @@ extension ClusterCore {
   // MARK: Slots
 
   private mutating func spreadSlots() {
-    guard !duties.areSlotsUnderWay else { return }
+    guard isFormatServed, !duties.areSlotsUnderWay else { return }
     let counts = state.slots.counts
     let members = state.members.filter { isPlaced($0, holds: counts[Int($0.id.rawValue)] > 0) }
     // Slots without a living owner can't wait until all nodes have joined.

@@ -24,13 +24,6 @@ extension ClusterCore {
       stalled: checkup.stalled)
   }
 
-  /// Whether that incarnation has said that it reads additions to heartbeats.
-  func readsNotes(_ contact: Contact) -> Bool {
-    let forms: UInt8? =
-      duties.readers[contact.incarnation]?.forms ?? state[contact.id]?.description.forms
-    return description.forms >= Forms.paced && max(forms ?? 0, state.forms) >= Forms.paced
-  }
-
   /// On a leader. A lease that is getting too short doesn't wait for the next look.
   mutating func note(_ report: HealthReport, of sender: NodeIdentity) {
     let formerMs: UInt32 = checkup.reports[sender.incarnation]?.leaseNeededMs ?? 0

@@ -28,8 +28,7 @@ extension ClusterCore {
     let former = phase == .joining ? .none : formerLife
     // A founder whose log isn't ready yet isn't a node that rejoins.
     if former.incarnation.rawValue == 0, phase == .returning { return }
-    let isWhole = joining.isWhole || state.forms > Forms.first
-    let description = isWhole ? self.description.reading(joining.forms) : self.description.plain
+    let description = self.description.reading(joining.forms)
     let request = envelope(.joinRequest(description, birth: birth, former: former))
     if let leader, leader != identity.id, links[leader] != nil, !joining.hasHint,
       !joining.hasAskedLeader
@@ -83,13 +82,6 @@ extension ClusterCore {
     case .nameTaken: joining.takenSince = joining.takenSince ?? now
     case .wrongStatus: self.birth = random.next()
     case .notFounded, .repeated, .staleProposer, .staleBase: break
-    // It asked in the form of version 0.1, which all versions read.
-    case .malformed:
-      guard self.description.forms > Forms.first else { return stop(.notAdmitted(.outdated)) }
-      if joining.isWhole { return }
-      joining.isWhole = true
-      joining.askedAt = nil
-      askToJoin()
     // The cluster is beyond `formsMax` already. Refusals that are still under way must not raise
     // the offer further, so it takes a new birth.
     case .outdated where joining.forms < description.forms:
@@ -118,6 +110,11 @@ extension ClusterCore {
     }
     if let same = state.member(named: description.name) {
       if same.birth == birth {
+        // A living member asks again because it gets no lease.
+        let reads: UInt8 = duties.readers[same.incarnation]?.forms ?? description.forms
+        if same.isAlive, !isFormatServed, reads < Forms.oldestServed {
+          return stop(.formatHeld(state.forms))
+        }
         return same.isAlive
           ? welcome(same, at: source) : reply(.notAdmitted(.wrongStatus, birth: birth), to: source)
       }
@@ -125,9 +122,8 @@ extension ClusterCore {
         return reply(.notAdmitted(.nameTaken, birth: birth), to: source)
       }
     }
-    guard description.forms >= state.forms else {
-      // A request in the old form doesn't say which forms its sender reads. A newer node asks
-      // again.
+    guard description.forms >= max(state.forms, Forms.oldestServed) else {
+      // A plain request doesn't say what its sender reads. The previous release then asks again.
       let refusal: CommandRefusal = description.isPlain ? .malformed : .outdated
       return reply(.notAdmitted(refusal, birth: birth), to: source)
     }

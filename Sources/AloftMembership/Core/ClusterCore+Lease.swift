@@ -10,9 +10,8 @@ extension ClusterCore {
       // Nor does one whose death is proposed: that entry says when its last lease began.
       let isCurrent =
         state.isCurrent(id, contact.incarnation) && !duties.isConvicting(contact.incarnation)
-      let echo = isCurrent ? lease.echo(to: id, contact.incarnation) : 0
-      let addition: BeatAddition? = readsNotes(contact) ? .note(note(for: id)) : nil
-      send(.beat(term: term, round: round, echo: echo), to: id, adding: addition)
+      let echo = isCurrent && isFormatServed ? lease.echo(to: id, contact.incarnation) : 0
+      send(.beat(term: term, round: round, echo: echo), to: id, adding: .note(note(for: id)))
     }
   }
 
@@ -24,7 +23,7 @@ extension ClusterCore {
     // Until a majority has followed the leader, no node may accept requests: the others wait for
     // the news. A leader whose own incarnation is over won't accept requests anyway, so that can
     // wait.
-    if isBacked, !isAccepting, isMember { lease.beatAt = now }
+    if isBacked, !isAccepting, isMember, isFormatServed { lease.beatAt = now }
     // The grants would wait for a whole turn otherwise.
     if isBacked, lease.wasLate { lease.beatAt = now }
     // No node is declared dead before that.
@@ -72,7 +71,7 @@ extension ClusterCore {
   }
 
   mutating func updateAccepting() {
-    let accepts = isMember && now < lease.until
+    let accepts = isMember && isFormatServed && now < lease.until
     if accepts { acceptedAt = now }
     guard accepts != isAccepting else { return }
     isAccepting = accepts

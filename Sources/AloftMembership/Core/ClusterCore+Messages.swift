@@ -19,6 +19,9 @@ extension ClusterCore {
     case .redirected(let address): joining.redirect(to: address)
     case .notAdmitted(let refusal, let birth): notAdmitted(refusal, birth)
     case .beat(let term, let round, let echo):
+      if echo != 0, isFormatHeld(whenLeasedIn: envelope.epoch) {
+        return stop(.formatHeld(state.forms))
+      }
       var note: HealthNote?
       if case .note(let added) = envelope.addition { note = added }
       beatReceived(from: sender.id, term: term, round: round, echo: echo, note: note)
@@ -82,6 +85,8 @@ extension ClusterCore {
   mutating func send(_ message: ClusterMessage, to id: NodeID, adding: BeatAddition? = nil) {
     var envelope: ClusterEnvelope = envelope(message)
     envelope.addition = adding
+    // A leader gives slots and votes to members that report an epoch after their admission.
+    if !isFormatServed, case .beatAnswer = message { envelope.epoch = Epoch(rawValue: 0) }
     act(.send(to: id, envelope))
   }
 

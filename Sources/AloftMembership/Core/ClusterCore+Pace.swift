@@ -21,15 +21,15 @@ extension ClusterCore {
     forecast.note(work, membersHeard: heard, now: now)
   }
 
-  /// Proposes other lengths of leases, and before that the form in which they can be written.
+  /// Proposes other lengths of leases.
   mutating func fitLeases() {
-    guard state.forms >= Forms.usual, !duties.areLeasesUnderWay else { return }
+    guard isFormatServed, !duties.areLeasesUnderWay else { return }
     var needs: [Incarnation: HealthReport] = checkup.reports
     // A leader's load delays all renewals. But it may be the return of a dead member's clients,
     // which would have to wait for that member's longer lease.
     for member in state.living where forecast.needMs > 0 && !detector.isSuspected(member.id) {
       // A new leader has no reports yet. Without one, a lease only grows.
-      if needs[member.incarnation] == nil, state.forms >= Forms.paced {
+      if needs[member.incarnation] == nil {
         needs[member.incarnation] = report
         needs[member.incarnation]?.leaseMinMs = member.description.leaseMs
       }
@@ -39,7 +39,6 @@ extension ClusterCore {
     let changes: [LeaseTerm] = leaseLengths.changes(
       of: state.living, needs, epoch: state.epoch, now: now)
     guard !changes.isEmpty else { return }
-    guard state.forms >= Forms.paced else { return raiseForms(upTo: Forms.paced) }
     propose(.setLeases(base: state.epoch, changes))
   }
 

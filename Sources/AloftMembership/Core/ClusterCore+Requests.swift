@@ -28,9 +28,9 @@ extension ClusterCore {
     case .declareDead(let name):
       return state.member(named: name).map { .declareDead($0.incarnation) }
     case .barrier: return .barrier
-    case .served(let report): return state.forms >= Forms.extended ? .served(report) : nil
+    case .served(let report): return isFormatServed ? .served(report) : nil
     case .noteStore(let identity, let hasLost):
-      return state.forms >= Forms.timed ? .noteStore(identity: identity, hasLost: hasLost) : nil
+      return isFormatServed ? .noteStore(identity: identity, hasLost: hasLost) : nil
     }
   }
 

@@ -125,9 +125,7 @@ package struct ClusterCore {
     precondition(description.isValid, "a name, an address or a zone is missing or too long")
     var description = description
     description.forms = forms
-    if forms > Forms.first {
-      description.leaseMs = UInt32(clamping: options.lease / 1_000_000)
-    }
+    description.leaseMs = UInt32(clamping: options.lease / 1_000_000)
     self.description = description
     self.options = options
     self.start = start

@@ -10,7 +10,7 @@ package struct ClusterStatus: Hashable, Sendable {
   package var epoch: Epoch
   package var members: [Member]
   /// The form that the cluster writes.
-  package var forms: UInt8 = Forms.first
+  package var forms: UInt8 = Forms.newest
   /// What each member runs.
   package var versions: [NodeID: MemberVersion] = [:]
   /// Each member's role in the log; empty before the log has reported it.
@@ -57,6 +57,9 @@ package struct ClusterStatus: Hashable, Sendable {
 
   /// Why this node should get no requests; nil if it should.
   package var unreadiness: String? {
+    if isMember, ailment == nil, forms < Forms.oldestServed {
+      return "the cluster has yet to raise its format version from \(forms)"
+    }
     if hasStore, ailment == .disk || ailment == nil && isMember && !isAccepting {
       return storeFailure.map { "the store fails: \($0)" }
         ?? "the store or the leader is out of reach"
@@ -89,12 +92,14 @@ extension ClusterCore {
     var roles: [NodeID: LogRole] = [:]
     for member in logMembers { roles[member.id] = member.role }
     let ailment: Ailment? = ailment(now: now)
-    return ClusterStatus(
+    var status: ClusterStatus = .init(
       identity: identity, isMember: isMember, isAccepting: accepts(now: now),
       needsTwoVoters: needsTwoVoters, leader: leader,
       term: term, epoch: state.epoch, members: state.members, roles: roles,
       suspects: state.members.map(\.id).filter { detector.isSuspected($0) },
       slotCounts: state.slots.counts, ailment: ailment,
       stalled: health.stalled + (ailment == nil ? [] : [identity.id]), hasStore: hasStore)
+    status.forms = state.forms
+    return status
   }
 }

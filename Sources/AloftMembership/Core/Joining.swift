@@ -7,8 +7,6 @@ struct Joining {
   /// the next request goes to another node.
   var hasAskedLeader = false
   var askedAt: UInt64?
-  /// The cluster has no nodes of version 0.1, so a joining node must say which forms it reads.
-  var isWhole = false
   /// The form that its requests name: the same in all requests of one birth.
   var forms = Forms.first
   /// Since when its name has been taken at each request.

@@ -4,9 +4,7 @@ extension ClusterEnvelope {
   private enum Tag: UInt8 {
     case joinRequest = 1
     case admitted, redirected, notAdmitted, forward, beat, beatAnswer, opinionRequest, opinion, over
-    // Nodes of version 0.1 ignore these.
     case introduction, joinRequestWhole
-    // Nodes without the option to expect others ignore this.
     case founding = 32
   }
 

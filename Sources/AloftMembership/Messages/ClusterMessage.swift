@@ -30,7 +30,7 @@ package enum ClusterMessage: Hashable, Sendable {
   case over(Incarnation)
   /// The forms that the sender reads, and the length of its lease: for a leader that has to know
   /// whether newer forms may be written. `isMember`: the sender's cluster has a member with the
-  /// receiver's name. Nodes of version 0.1 ignore this.
+  /// receiver's name.
   case introduction(forms: UInt8, leaseMs: UInt32, isMember: Bool)
 }
 

@@ -4,23 +4,18 @@
 /// `ClusterState.forms`. So nodes of neighbouring versions are one cluster, and a new form is first
 /// written when the last node of the older version has been replaced.
 package enum Forms {
-  /// The form that nodes of version 0.1 read, which don't report it.
+  /// Every log begins in this one, whose members report neither a format version nor a lease.
   package static let first: UInt8 = 1
-  /// Members have leases of their own; snapshots contain their form. Written as soon as possible.
-  package static let usual: UInt8 = 2
-  /// The lengths of leases change. Written only once a member needs a longer one.
-  package static let paced: UInt8 = 3
-  /// The state has a ``ServiceHistory``, and sessions have new operations. Written as soon as
-  /// possible.
+  /// The state has a ``ServiceHistory``, and sessions have new operations.
   package static let extended: UInt8 = 4
-  /// The state knows when its store has lost commits, and sessions' entries have a time. Written as
-  /// soon as possible.
+  /// The state knows when its store has lost commits, and sessions' entries have a time.
   package static let timed: UInt8 = 5
-  /// Sessions forget their quiet writers, and only memory limits their number. Written as soon as
-  /// possible.
+  /// Sessions forget their quiet writers, and only memory limits their number.
   package static let compact: UInt8 = 6
-  /// Entities have outboxes, and keep all keys. Written as soon as possible.
+  /// Entities have outboxes, and keep all keys.
   package static let messaging: UInt8 = 7
+  /// The previous release's newest. Earlier ones are read, and raised before anything is served.
+  package static let oldestServed: UInt8 = messaging
   package static let newest: UInt8 = messaging
 }
 

@@ -47,7 +47,7 @@ struct RunCommand: AsyncParsableCommand {
   @Option(
     help: """
       Defers the cluster's switch to a format version above this one, so that an upgrade can be \
-      undone. Default: no limit.
+      undone. At least 7. Default: no limit.
       """)
   var formatVersionMax: String?
   @Option(
@@ -358,7 +358,8 @@ struct RunCommand: AsyncParsableCommand {
       options.forgetAfter = time
     }
     if let text: String = formatVersionMax ?? settings["format-version-max"] {
-      options.formatVersionMax = try number(text, "format-version-max", 1...255)
+      options.formatVersionMax = try number(
+        text, "format-version-max", NodeOptions.formatVersionLimits)
     }
     guard let text: String = expect ?? settings["expect"] else { return }
     options.expectedNodes = try number(text, "expect", 2...254)
