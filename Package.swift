@@ -49,12 +49,6 @@ let strictC: [CSetting] =
   [.define("_GNU_SOURCE")] + (isOwnBuild ? [.treatAllWarnings(as: .error)] : [])
   + [.enableWarning("all"), .enableWarning("extra")]
 
-// Clusters keep their log with libraft where it is installed. ALOFT_LIBRAFT=0 leaves it out, for
-// programs that aren't to link it.
-let linksLibraft = Context.environment["ALOFT_LIBRAFT"] != "0"
-let libraft: [Dependency] = linksLibraft ? ["CRaft"] : []
-let libraftC = strictC + (linksLibraft ? [] : [.define("ALOFT_WITHOUT_LIBRAFT")])
-
 // A package that depends on this one with `traits: []` fetches none of the packages behind this
 // trait. There is only one, because SwiftPM passes several to the compiler in an order that changes
 // with each run, and then compiles everything again.
@@ -161,9 +155,6 @@ let modules: [Target] = [
   .systemLibrary(
     name: "CUV", path: "CSources/uv", pkgConfig: "libuv", providers: [.apt(["libuv1-dev"])]),
   .systemLibrary(
-    name: "CRaft", path: "CSources/libraft", pkgConfig: "raft",
-    providers: [.apt(["libraft-dev"])]),
-  .systemLibrary(
     name: "COpenSSL", path: "CSources/openssl", pkgConfig: "openssl",
     providers: [.apt(["libssl-dev"])]),
   .systemLibrary(
@@ -175,8 +166,8 @@ let modules: [Target] = [
     exclude: [
       "Benchmarks", "CHANGELOG.md", "CSources/abi/aloft.map", "CSources/abi/aloft_mcp.map",
       "CSources/abi/aloft_node.map", "CSources/abi/aloft_node_mcp.map",
-      "CSources/abi/aloft_tls.map", "CSources/libraft", "CSources/loop", "CSources/openssl",
-      "CSources/raft", "CSources/system", "CSources/uv", "CSources/zlib", "CSources/curl",
+      "CSources/abi/aloft_tls.map", "CSources/loop", "CSources/openssl",
+      "CSources/system", "CSources/uv", "CSources/zlib", "CSources/curl",
       "CSources/version",
       "Adapters", "LICENSE", "README.md", "Sources", "Tests", "docs", "packaging", "script",
     ],
@@ -193,7 +184,6 @@ let modules: [Target] = [
     publicHeadersPath: "include", cSettings: strictC,
     // Also where there is no pkg-config to name it.
     linkerSettings: [.linkedLibrary("uv")]),
-  cModule("CAloftRaft", in: "CSources/raft", ["CAloftSystem", "CUV"] + libraft, libraftC),
 
   // Floor 2: logic, pure and synchronous: events in, actions out.
   module("AloftQueue", ["AloftAtomics"], spans),
@@ -229,12 +219,12 @@ let modules: [Target] = [
       "AloftAtomics", "AloftEngine", "AloftMembership", "AloftQueue",
       "AloftSystem", "AloftTLSSession", "COpenSSL",
     ]),
-  // The replicated log in a data directory, by either engine, and its backups.
+  // The replicated log in a data directory, and its backups.
   module(
     "AloftLog",
     [
       "AloftAtomics", "AloftEngine", "AloftMembership", "AloftRaft", "AloftSession", "AloftSystem",
-      "CAloftRaft", "CAloftSystem",
+      "CAloftSystem",
     ]),
   // A client of sessions, and what nodes share with it: the protocol and the calls. It has no log.
   module(
@@ -393,7 +383,6 @@ let bench: [Target] = [
   // The bench, the plain C servers that it holds itself against, and its load generator.
   cProgram("floor-epoll", in: "Benchmarks/peers/floor-epoll"),
   cProgram("floor-uv", in: "Benchmarks/peers/floor-uv", ["CUV"]),
-  cProgram("floor-raft", in: "Benchmarks/peers/floor-raft", ["CUV"] + libraft, libraftC),
   cProgram("process-worker", in: "Benchmarks/process-worker"),
   .executableTarget(
     name: "login-server", dependencies: ["Aloft", "AloftHTTP", "AloftNode"],
@@ -566,8 +555,8 @@ let suites: [Target] = [
     "AloftEngineTests", of: ["AloftEngine", "AloftSim"],
     ["AloftAtomics", "AloftSimRandom", "TestSupport"] + loopLogic),
   suite(
-    "AloftRaftTests", of: ["AloftLog", "CAloftRaft", "log-writer"],
-    ["AloftEngine", "AloftMembership", "AloftUV", "TestSupport"]),
+    "AloftRaftTests", of: ["AloftLog", "log-writer"],
+    ["AloftEngine", "AloftMembership", "AloftRaft", "AloftUV", "TestSupport"]),
   suite(
     "AloftClusterTests", of: ["AloftClientCore", "AloftCluster", "AloftLinks", "AloftTLSSession"],
     ["AloftAtomics", "AloftEngine", "AloftLog", "AloftQueue", "AloftSystem", "AloftUV"]
@@ -673,7 +662,7 @@ let runtimeTier: Set<String> = [
   "example-chat", "process-worker", "robust-helper",
 ]
 let clusterTier: Set<String> = [
-  "CRaft", "CAloftRaft", "CAloftVersion", "AloftMembership", "AloftSession", "AloftRaft",
+  "CAloftVersion", "AloftMembership", "AloftSession", "AloftRaft",
   "AloftLinks", "AloftLog", "AloftPostgres", "AloftClientCore", "AloftCluster", "AloftNode",
   "AloftNodeC", "AloftNodeHTTP", "AloftTopicStream", "AloftSessionClient", "AloftOperations",
   "NodeCommands", "aloft-node", "AloftClusterSim", "AloftJournalSim", "AloftNodeSim", "aloft-sim",
@@ -707,7 +696,7 @@ let package = Package(
     // The same module without a node, and so without a log engine.
     .library(name: "AloftSessionClientLite", targets: ["AloftSessionClient"]),
     .library(name: "AloftService", targets: ["AloftService"]),
-    // What of it needs no cluster, and so neither libraft nor OpenSSL.
+    // What of it needs no cluster, and so no OpenSSL.
     .library(name: "AloftRuntimeService", targets: ["AloftRuntimeService"]),
     .library(name: "AloftConfiguration", targets: ["AloftConfiguration"]),
     .library(name: "AloftTracing", targets: ["AloftTracing"]),

@@ -7,6 +7,9 @@ import CAloftSystem
 /// their places and terms, and votes are kept: a cluster continues when all its nodes are
 /// converted.
 package enum LogConversion {
+  /// A state is copied in parts of this size, so that it is never whole in memory.
+  private static let partBytes: Int = 1 << 20
+
   /// The place of the former log: `log.libraft` for `log`.
   package static func former(_ directory: String) -> String { directory + ".libraft" }
 
@@ -15,7 +18,7 @@ package enum LogConversion {
     let store = try NodeStore(directory)
     defer { store.close() }
     guard let identity = try store.read() else {
-      throw NodeError("\(directory) has no log yet: start the node with the engine aloft")
+      throw NodeError("\(directory) has no log yet, so there is nothing to convert: start the node")
     }
     do throws(RaftLogError) {
       try convert(RaftLogOptions(node: identity.id, directory: store.logDirectory))
@@ -33,24 +36,24 @@ package enum LogConversion {
     }
     let lock = try lock(options)
     defer { close(lock) }
-    var new = options
-    new.directory = path + ".new"
+    let new: String = path + ".new"
     // The rest of an interrupted attempt.
-    FileBytes.remove(new.directory)
+    FileBytes.remove(new)
     do throws(NodeError) {
-      try copy(path, to: new, isArriving: MemberFile(lock).has("arriving"))
+      try copy(
+        path, to: NewLog(new, of: options.node), isArriving: MemberFile(lock).has("arriving"))
     } catch {
-      FileBytes.remove(new.directory)
+      FileBytes.remove(new)
       throw RaftLogError(errno: EIO, message: error.description)
     }
     var owner = stat()
-    if unsafe fstat(lock, &owner) == 0 { FileBytes.give(new.directory, to: owner) }
-    let status = unsafe aloft__file_exchange(new.directory, path)
-    guard status == 0, unsafe rename(new.directory, former) == 0 else {
+    if unsafe fstat(lock, &owner) == 0 { FileBytes.give(new, to: owner) }
+    let status = unsafe aloft__file_exchange(new, path)
+    guard status == 0, unsafe rename(new, former) == 0 else {
       let reason = unsafe String(cString: strerror(status == 0 ? errno : -status))
       throw RaftLogError(
         errno: -status,
-        message: "\(path) and \(new.directory) can't change places (\(reason)): check the disk.")
+        message: "\(path) and \(new) can't change places (\(reason)): check the disk.")
     }
   }
 
@@ -69,7 +72,7 @@ package enum LogConversion {
     var error: RaftLogError?
     if flock(file, LOCK_EX | LOCK_NB) != 0 {
       error = refusal(EBUSY, "The log in \(path) is in use: stop its node first.")
-    } else if member.engine == .aloft {
+    } else if member.layout == .aloft {
       error = refusal(EINVAL, "The engine aloft keeps the log in \(path) already.")
     } else if member.node != options.node {
       error = refusal(
@@ -85,36 +88,18 @@ package enum LogConversion {
     return file
   }
 
-  private static func copy(
-    _ path: String, to options: RaftLogOptions, isArriving: Bool
-  ) throws(NodeError) {
-    let directory: LogDirectory
-    do throws(RaftLogError) {
-      directory = try LogDirectory(options, isOurs: LogRecovery.isOurs)
-    } catch {
-      throw NodeError(error.message)
-    }
-    defer { directory.close() }
-    let files = LogFiles(directory, LogRoom(directory, options), isPatient: false)
-    func carryOut(_ steps: [DiskStep]) throws(DiskFailure) { _ = try files.carryOut(steps) }
-    func inSentences(_ body: () throws(DiskFailure) -> Void) throws(NodeError) {
-      do throws(DiskFailure) { try body() } catch {
-        throw NodeError("The log can't be written: \(error.text).")
-      }
-    }
-    var copy = LogCopy()
-    copy.pledge = try LibraftFiles.pledge(in: path)
-    copy.pledge.isArriving = isArriving
+  private static func copy(_ path: String, to log: NewLog, isArriving: Bool) throws(NodeError) {
+    var pledge: Pledge = try LibraftFiles.pledge(in: path)
+    pledge.isArriving = isArriving
     let found = unsafe try StoredLog(path).read(
       snapshot: { (snapshot, state) throws(NodeError) in
         guard
           let (changedAt, members) = try LibraftFiles.members(ofSnapshot: snapshot.name, in: path)
         else { return false }
-        let head = SnapshotHead(
-          index: snapshot.index, term: snapshot.term, changedAt: changedAt, members: members,
-          length: UInt64(state.count), pieceBytes: MemberOptions(id: options.node).pieceBytes)
-        try inSentences { () throws(DiskFailure) in
-          unsafe try copy.write(head, state, carryOut: carryOut)
+        log.beginSnapshot(
+          index: snapshot.index, term: snapshot.term, changedAt: changedAt, members: members)
+        for start in stride(from: 0, to: state.count, by: partBytes) {
+          try log.append(state: unsafe Array(state[start...].prefix(partBytes)))
         }
         return true
       },
@@ -126,15 +111,12 @@ package enum LogConversion {
           }
           bytes = members.bytes
         }
-        copy.entries.append(LogEntry(term: entry.term, kind: entry.kind, bytes: bytes))
+        log.append(LogEntry(term: entry.term, kind: entry.kind, bytes: bytes))
       })
     guard found.isWhole, found.end.index > 0 else {
       let fault = found.faults.last.map { " (\($0))" } ?? ""
       throw NodeError("The log in \(path) is empty or damaged\(fault): let the node join again.")
     }
-    try inSentences { () throws(DiskFailure) in try carryOut(copy.steps) }
-    guard directory.write("") else {
-      throw SmallFile.error("\(options.directory) can't be written", "check its disk")
-    }
+    try log.finish(pledge)
   }
 }

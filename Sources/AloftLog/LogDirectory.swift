@@ -1,10 +1,9 @@
 import AloftMembership
 import AloftRaft
 import AloftSystem
-import CAloftRaft
+import CAloftSystem
 
-/// The directory of a log of Aloft's own engine. Its ``MemberFile`` is locked while a process uses
-/// the directory.
+/// The directory of a log. Its ``MemberFile`` is locked while a process uses the directory.
 @safe
 final class LogDirectory: @unchecked Sendable {
   // @unchecked: the home loop makes it; then only one of the disk's threads uses it.
@@ -31,7 +30,7 @@ final class LogDirectory: @unchecked Sendable {
       throw refusal("The data directory \(path) can't be opened", "check its owner and mode")
     }
     let names = DirectoryNames.all(descriptor) ?? []
-    try checkEngine()
+    try refuseLibraft()
     if let foreign = names.first(where: { !isOurs($0) && !Self.isBeside($0) }) {
       throw RaftLogError(
         errno: ENOTEMPTY,
@@ -53,7 +52,7 @@ final class LogDirectory: @unchecked Sendable {
   deinit { close() }
 
   func close() {
-    if lock >= 0 { aloft__raft_close_locked(lock) }
+    if lock >= 0 { aloft__file_close_locked(lock) }
     if descriptor >= 0 { _ = Glibc.close(descriptor) }
     (lock, descriptor) = (-1, -1)
   }
@@ -132,32 +131,31 @@ final class LogDirectory: @unchecked Sendable {
       || name.hasPrefix(".")
   }
 
-  /// The other engine's log can't be read here.
-  private func checkEngine() throws(RaftLogError) {
+  /// Only ``LogConversion`` and a recovery read libraft's files.
+  private func refuseLibraft() throws(RaftLogError) {
     let file = unsafe openat(descriptor, MemberFile.name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW)
     defer { if file >= 0 { _ = Glibc.close(file) } }
-    guard file >= 0, MemberFile(file).engine == .libraft else { return }
-    let others =
-      LogEngine.available.contains(.libraft) ? "choose libraft (--log-engine libraft), or " : ""
+    guard file >= 0, MemberFile(file).layout == .libraft else { return }
     throw RaftLogError(
       errno: EINVAL,
-      message: "\(path) holds a log of the engine libraft, and this node is to keep its log with "
-        + "the engine aloft: \(others)convert the logs of all nodes of its cluster "
-        + "(aloft-node convert-log).")
+      message:
+        "\(path) holds a log of the engine libraft, which this version doesn't run: stop all "
+        + "nodes of its cluster, run `aloft-node convert-log --data DIRECTORY` for each, and start "
+        + "them.")
   }
 
   // MARK: The member
 
   private func takeLock() throws(RaftLogError) {
     repeat {
-      if lock >= 0 { aloft__raft_close_locked(lock) }
+      if lock >= 0 { aloft__file_close_locked(lock) }
       lock = unsafe openat(
         descriptor, MemberFile.name, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)
       guard lock >= 0 else {
         throw refusal(
           "\(path)/\(MemberFile.name) can't be opened", "check its disk and its owner")
       }
-      guard aloft__raft_lock(lock) == 0 else {
+      guard aloft__file_lock(lock) == 0 else {
         throw RaftLogError(
           errno: EBUSY,
           message: "The data directory \(path) is in use by another node: stop that one, or name "
@@ -179,7 +177,7 @@ final class LogDirectory: @unchecked Sendable {
   private func readMember(hasLog: Bool, founds: Bool) throws(RaftLogError) {
     let file = MemberFile(lock)
     if file.isEmpty { return try begin(hasLog: hasLog, founds: founds) }
-    guard file.engine == .aloft, let owner = file.node else {
+    guard file.layout == .aloft, let owner = file.node else {
       throw RaftLogError(
         errno: EINVAL,
         message: "\(path)/\(MemberFile.name) is not of this version: upgrade, or name another "
@@ -238,19 +236,19 @@ final class LogDirectory: @unchecked Sendable {
     let file = unsafe openat(
       descriptor, other, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0o600)
     guard file >= 0 else { return false }
-    let text = MemberFile.text(.aloft, node, born: MemberFile.birth(of: file), state: state)
+    let text = MemberFile.text(node, born: MemberFile.birth(of: file), state: state)
     let bytes = Array((text + MemberFile.lines(mark)).utf8)
     let isWritten =
-      unsafe aloft__raft_lock(file) == 0
+      unsafe aloft__file_lock(file) == 0
       && bytes.withUnsafeBytes { unsafe Glibc.write(file, $0.baseAddress, $0.count) } == bytes.count
       && fsync(file) == 0 && renameat(descriptor, other, descriptor, MemberFile.name) == 0
     guard isWritten, fsync(descriptor) == 0 else {
       let reason = errno
-      aloft__raft_close_locked(file)
+      aloft__file_close_locked(file)
       errno = reason
       return false
     }
-    if lock >= 0 { aloft__raft_close_locked(lock) }
+    if lock >= 0 { aloft__file_close_locked(lock) }
     (lock, markOffset) = (file, text.utf8.count)
     return true
   }

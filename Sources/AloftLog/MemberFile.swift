@@ -35,15 +35,19 @@ package struct MemberFile {
 
   var isEmpty: Bool { lines.isEmpty }
 
-  /// The engine that has written the log; nil for a file of a later version.
-  var engine: LogEngine? {
-    LogEngine.allCases.first { lines.first?.hasPrefix(Self.firstLine($0)) == true }
+  /// The kinds of directory, with the beginning of their first line.
+  enum Layout: String, CaseIterable {
+    case aloft = "aloft own log 1 node "
+    case libraft = "aloft log 1 node "
   }
 
+  /// Nil for a file of a later version.
+  var layout: Layout? { Layout.allCases.first { lines.first?.hasPrefix($0.rawValue) == true } }
+
   var node: NodeID? {
-    guard let engine, let first = lines.first,
-      let number = UInt8(first.dropFirst(Self.firstLine(engine).count))
-    else { return nil }
+    guard let layout, let number = UInt8(lines[0].dropFirst(layout.rawValue.count)) else {
+      return nil
+    }
     return NodeID(rawValue: number)
   }
 
@@ -98,13 +102,9 @@ package struct MemberFile {
     return line.isEmpty ? nil : String(decoding: line, as: UTF8.self)
   }
 
-  static func firstLine(_ engine: LogEngine) -> String {
-    engine == .aloft ? "aloft own log 1 node " : "aloft log 1 node "
-  }
-
   /// The text of a file for this node.
-  static func text(_ engine: LogEngine, _ node: NodeID, born: String?, state: String) -> String {
-    let lines = ["\(firstLine(engine))\(node.rawValue)", born ?? "", state]
+  static func text(_ node: NodeID, born: String?, state: String) -> String {
+    let lines = ["\(Layout.aloft.rawValue)\(node.rawValue)", born ?? "", state]
     return lines.filter { !$0.isEmpty }.joined(separator: "\n") + "\n"
   }
 

@@ -4,7 +4,7 @@ package import AloftMembership
 import AloftRaft
 import AloftSystem
 
-/// A replicated log kept by Aloft's own engine.
+/// The replicated log in a data directory.
 ///
 /// The home loop runs a `RaftMember`, as the simulator does. Threads of the log's own write to the
 /// disk, so the loop never waits for it. Events for the client are reported at the end of the turn,
@@ -91,6 +91,7 @@ package final class MemberLog: NodeLog, @unchecked Sendable {
     }
     if end != nil { return close() }
     statistics.snapshots.bytes = found.snapshotHead?.length ?? 0
+    statistics.snapshots.damaged = UInt64(found.damagedSnapshots)
     let seed: UInt64 = loop.machine.randomWord()
     member = RaftMember(found, options: disk.memberOptions(options), seed: seed)
     carryOut()

@@ -1,7 +1,7 @@
 package import AloftMembership
 
-/// A replicated log of a node, kept by either engine, in a directory of its own. Results are always
-/// reported to the client later, never within the call.
+/// A replicated log of a node, in a data directory or in a store. Results are always reported to the
+/// client later, never within the call.
 package protocol NodeLog: ReplicatedLog {
   /// Called when the directory is free again: after `stop`, or after the log has ended by itself.
   var onStopped: (() -> Void)? { get set }

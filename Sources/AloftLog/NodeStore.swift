@@ -1,6 +1,6 @@
 package import AloftMembership
 import AloftSystem
-import CAloftRaft
+import CAloftSystem
 
 /// A node's data directory: the node's identity and the others' addresses in small files, and the
 /// log in a folder beside them. Only one process uses it at a time.
@@ -49,7 +49,7 @@ package final class NodeStore: @unchecked Sendable {
     }
     lock = unsafe open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
     // Some file systems can't lock directories; the log has a lock of its own.
-    if lock >= 0, aloft__raft_lock(lock) != 0, errno == EWOULDBLOCK {
+    if lock >= 0, aloft__file_lock(lock) != 0, errno == EWOULDBLOCK {
       throw NodeError(
         "the data directory \(directory) is in use by another node: stop that one, or name another"
           + " directory")
@@ -62,7 +62,7 @@ package final class NodeStore: @unchecked Sendable {
   package func close() {
     contacts.finish()
     name.finish()
-    if lock >= 0 { aloft__raft_close_locked(lock) }
+    if lock >= 0 { aloft__file_close_locked(lock) }
     lock = -1
   }
 

@@ -1,6 +1,5 @@
 package import AloftMembership
 package import AloftRaft
-import CAloftRaft
 
 /// The time-out of elections, and the interval of a leader's heartbeats.
 package struct RaftTiming: Hashable, Sendable {
@@ -33,11 +32,10 @@ package struct RaftLogOptions: Sendable {
   /// may not be mounted.
   package var returns = false
   package var timing = RaftTiming.standard
-  /// The size of a file of the log. Three of them are kept ready, so a small disk needs a small
-  /// number. A multiple of 4,096.
+  /// The size of a file of the log. A multiple of 4,096.
   package var segmentBytes: UInt32 = 8 << 20
-  /// A snapshot is made after this number of entries or bytes. With a small state, Aloft's own
-  /// engine stays below this number of bytes and below `trailingBytes`: see `MemberOptions`.
+  /// A snapshot is made after this number of entries or bytes. With a small state, the log stays
+  /// below this number of bytes and below `trailingBytes`: see `MemberOptions`.
   package var snapshotEntries: UInt32 = 16_384
   package var snapshotLogBytes: UInt64 = 64 << 20
   /// Entries that are kept before a snapshot, so that a node which was away for a moment needs no
@@ -50,15 +48,10 @@ package struct RaftLogOptions: Sendable {
   /// Maximum number of proposals, barriers and changes without a result. Further ones get `busy`.
   package var inflightMax: UInt32 = 65_536
   package var inflightBytesMax: UInt64 = 64 << 20
-  /// Maximum number of bytes of messages that wait for the other thread, in each direction; further
-  /// ones are dropped.
+  /// Maximum number of bytes of messages that wait until the directory is read; further ones are
+  /// dropped.
   package var messageBytesMax: UInt64 = 64 << 20
-  /// Maximum number of bytes that are allocated at once for a snapshot from a leader; more are
-  /// allocated as its parts arrive.
-  package var snapshotBytesMax: UInt64 = 1 << 30
-  /// A larger state gets a file of its own. 0: if it is larger than libraft can read, 2 GiB.
-  package var snapshotFileBytes: UInt64 = 0
-  /// How often Aloft's own engine creates the member's file again while the log grows.
+  /// How often the member's file is created again while the log grows.
   package var renewalSeconds: UInt32 = 10
   /// Reserved disk space: with less than that, proposals get `busy`. 0: none.
   package var reserveBytes: UInt64 = 32 << 20
@@ -107,19 +100,6 @@ package struct RaftLogOptions: Sendable {
     options.inflightMax = Int(inflightMax)
     options.inflightBytesMax = Int(clamping: inflightBytesMax)
     return options
-  }
-
-  var forShim: aloft__raft_options {
-    aloft__raft_options(
-      node: node.rawValue, bootstrap: bootstraps ? 1 : 0,
-      election_ms: timing.electionMilliseconds, heartbeat_ms: timing.heartbeatMilliseconds,
-      segment_bytes: segmentBytes, snapshot_entries: snapshotEntries,
-      snapshot_log_bytes: snapshotLogBytes, trailing_entries: trailingEntries,
-      trailing_bytes: trailingBytes,
-      entry_bytes_max: entryBytesMax, inflight_max: inflightMax,
-      inflight_bytes_max: inflightBytesMax, outgoing_bytes_max: messageBytesMax,
-      snapshot_bytes_max: snapshotBytesMax, reserve_bytes: reserveBytes,
-      returns: returns ? 1 : 0, snapshot_file_bytes: snapshotFileBytes)
   }
 }
 

@@ -9,7 +9,5 @@ package struct SnapshotFigures: Hashable, Sendable {
   /// Snapshots that were found damaged, and replaced.
   package var damaged: UInt64 = 0
 
-  package init(made: UInt64 = 0, bytes: UInt64 = 0, putOff: UInt64 = 0, damaged: UInt64 = 0) {
-    (self.made, self.bytes, self.putOff, self.damaged) = (made, bytes, putOff, damaged)
-  }
+  package init() {}
 }

@@ -66,16 +66,8 @@ extension Node {
   ///   the directory isn't empty.
   @discardableResult
   public static func restore(_ path: String, into directory: String) throws -> Backup {
-    try restore(path, into: directory, logEngine: .standard)
-  }
-
-  /// The same for a cluster whose nodes keep their log with this engine.
-  @discardableResult
-  public static func restore(
-    _ path: String, into directory: String, logEngine: NodeOptions.LogEngine
-  ) throws -> Backup {
     do throws(NodeError) {
-      return Backup(try Restoring.restore(path, into: directory, engine: logEngine.inner))
+      return Backup(try Restoring.restore(path, into: directory))
     } catch {
       throw NodeFailure(error.description)
     }
@@ -104,16 +96,8 @@ extension Node {
   /// - Parameter survivors: data directories. Of several the most recent is used.
   @discardableResult
   public static func recover(_ survivors: [String], into directory: String) throws -> Recovery {
-    try recover(survivors, into: directory, logEngine: .standard)
-  }
-
-  /// The same for a cluster whose nodes keep their log with this engine.
-  @discardableResult
-  public static func recover(
-    _ survivors: [String], into directory: String, logEngine: NodeOptions.LogEngine
-  ) throws -> Recovery {
     do throws(NodeError) {
-      let state = try Restoring.recover(survivors, into: directory, engine: logEngine.inner)
+      let state = try Restoring.recover(survivors, into: directory)
       return Recovery(
         backup: Backup(state.restored), directory: state.taken, faults: state.faults)
     } catch {

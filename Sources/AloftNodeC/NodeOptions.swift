@@ -95,9 +95,8 @@ package struct NodeOptionsGiven {
       [
         ALOFT_TIMING_STANDARD: .standard, ALOFT_TIMING_FAST: .fast, ALOFT_TIMING_RELAXED: .relaxed,
       ])
-    let isOwnEngine = unsafe try given.log_engine.choice(
-      "log_engine", [ALOFT_LOG_LIBRAFT: false, ALOFT_LOG_ALOFT: true])
-    if isOwnEngine { cluster.logEngine = .aloft }
+    cluster.logEngine = unsafe try given.log_engine.choice(
+      "log_engine", [ALOFT_LOG_LIBRAFT: .aloft, ALOFT_LOG_ALOFT: .aloft])
     if unsafe given.weight != 0 { cluster.weight = unsafe try readWeight(given.weight) }
     if unsafe given.queue_max != 0 { cluster.queueMax = unsafe given.queue_max }
     let memory: UInt32 = unsafe given.session_memory_mib

@@ -126,7 +126,7 @@ package final class SimHost: CustomStringConvertible {
     // Neither may depend on the real machine.
     (options.sessionMemoryMax, options.diskReserve) = (sim.options.sessionMemoryMax, 0)
     guard sim.database == nil else { return options }
-    (options.data, options.logEngine) = ("\(sim.directory.path)/\(name)", .aloft)
+    options.data = "\(sim.directory.path)/\(name)"
     if sim.options.hasSmallSizes { options.snapshotEntries = snapshotEntries }
     let isFounder: Bool = number == 0 && generation == 1
     if !isFounder { options.seeds = sim.hosts.filter { $0 !== self }.map(\.address) }

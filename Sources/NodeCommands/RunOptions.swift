@@ -84,7 +84,7 @@ struct RunOptions: Sendable {
     rows.append(("weight", String(node.weight)))
     rows.append(("role", "\(node.role)"))
     rows.append(("timing", node.timing.rawValue))
-    if node.store == nil { rows.append(("log-engine", node.logEngineInUse.rawValue)) }
+    if node.store == nil { rows.append(("log-engine", node.logEngine.rawValue)) }
     rows.append(("loops", String(loops)))
     rows.append(("connections", String(node.clientsMax ?? ConnectionBudget.clientsUsual)))
     rows.append(("session-memory", "\(node.sessionMemoryInUse >> 20)MiB"))

@@ -119,9 +119,9 @@ package struct HeaderTests {
   func needs() throws {
     let plain = try Workbench.run("readelf", ["-d", Workbench.library.path])
     let tls = try Workbench.run("readelf", ["-d", Workbench.tlsLibrary.path])
-    for need in ["libraft", "libcrypto", "libssl"] {
+    for need in ["libcrypto", "libssl"] {
       #expect(!plain.contains(need), "\(need)")
-      #expect(tls.contains(need) == (need != "libraft"), "\(need)")
+      #expect(tls.contains(need), "\(need)")
     }
   }
 

@@ -125,15 +125,20 @@ struct BackupFileTests {
     for (number, secret) in secrets.enumerated() {
       let data = folder + "/data-\(number)"
       try Data(Self.backup(secret: secret)).write(to: URL(fileURLWithPath: file))
-      _ = try Restoring.restore(file, into: data, engine: .libraft)
+      _ = try Restoring.restore(file, into: data)
       var found: [UInt8]?
-      _ = try StoredLog(data + "/log").replay(
+      _ = try #require(try OwnLog(data + "/log", writtenAt: 0)).replay(
         restore: { _, bytes in
           guard let parts = SnapshotForm.parts(ofSnapshot: bytes) else { return false }
           found = parts.secret ?? []
           return (try? ClusterState(snapshot: parts.cluster)) == ClusterState()
         }, apply: { _, _ in })
       #expect(found == secret)
+      let files: [String] = try FileManager.default.subpathsOfDirectory(atPath: data)
+      #expect(
+        files.filter { !$0.hasPrefix("log/snapshot-") }.sorted()
+          == ["identity", "log", "log/aloft-member", "log/log-1", "restored"])
+      #expect(files.count == 6)
     }
   }
 

@@ -11,10 +11,10 @@ struct NodeProgramTests {
       of: Workbench.nodeLibrary, beyondRuntime: HeaderTests.tlsHeaders + HeaderTests.nodeHeaders)
   }
 
-  @Test("It needs libraft and OpenSSL")
+  @Test("It needs OpenSSL")
   func needs() throws {
     let needed: String = try Workbench.run("readelf", ["-d", Workbench.nodeLibrary.path])
-    for need in ["libraft", "libcrypto", "libssl"] { #expect(needed.contains(need), "\(need)") }
+    for need in ["libcrypto", "libssl"] { #expect(needed.contains(need), "\(need)") }
   }
 
   @Test(

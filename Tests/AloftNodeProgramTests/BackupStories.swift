@@ -64,16 +64,12 @@ struct BackupStories {
   }
 
   /// The first one has a data directory that was made for it.
-  private func start(
-    _ names: [String], _ data: DataDirectories, _ engine: NodeOptions.LogEngine = .standard
-  ) async throws -> [TestNode] {
+  private func start(_ names: [String], _ data: DataDirectories) async throws -> [TestNode] {
     var nodes: [TestNode] = []
     for name in names {
       var seeds: [SocketAddress] = []
       if let first = nodes.first { seeds = [await first.node.address] }
-      nodes.append(
-        try await TestNode(
-          name, seeds: seeds, data: data[name], timing: .relaxed, logEngine: engine))
+      nodes.append(try await TestNode(name, seeds: seeds, data: data[name], timing: .relaxed))
     }
     for node in nodes {
       try await eventually("all vote, as far as \(node.node.name) knows") {
@@ -83,10 +79,8 @@ struct BackupStories {
     return nodes
   }
 
-  @Test(
-    "A backup of any node has what was acknowledged at another, for three new nodes",
-    arguments: NodeOptions.LogEngine.available)
-  func restores(engine: NodeOptions.LogEngine) async throws {
+  @Test("A backup of any node has what was acknowledged at another, for three new nodes")
+  func restores() async throws {
     let files = try DataDirectories()
     var kept: [Kept] = []
     var backup: Backup?
@@ -101,7 +95,7 @@ struct BackupStories {
     #expect(backup?.sessions == 40)
     #expect(try Node.restore(files["backup"], into: files["x"]) == backup)
     #expect(throws: NodeFailure.self) { try Node.restore(files["backup"], into: files["x"]) }
-    let nodes = try await start(["x", "y", "z"], files, engine)
+    let nodes = try await start(["x", "y", "z"], files)
     #expect(nodes[0].node.isFounder)
     // What its log began with is its last snapshot.
     #expect(try #require(await nodes[0].node.status()).snapshotBytes > 40 * 100)
@@ -109,14 +103,12 @@ struct BackupStories {
     for node in nodes { await node.end() }
   }
 
-  @Test(
-    "What one of three has left is the beginning of another cluster; its directory stays",
-    arguments: NodeOptions.LogEngine.available)
-  func recovers(engine: NodeOptions.LogEngine) async throws {
+  @Test("What one of three has left is the beginning of another cluster; its directory stays")
+  func recovers() async throws {
     let files = try DataDirectories()
     var kept: [Kept] = []
     var survivors: [String] = []
-    try await withVoters(logEngine: engine) { nodes, data in
+    try await withVoters { nodes, data in
       kept = try await write(nodes[0].node, 30)
       for node in nodes {
         try await eventually("all have all") { await node.node.sessions.count() == 30 }
@@ -129,11 +121,11 @@ struct BackupStories {
       }
     }
     let before = try FileManager.default.subpathsOfDirectory(atPath: survivors[0])
-    let recovery = try Node.recover(survivors, into: files["x"], logEngine: engine)
+    let recovery = try Node.recover(survivors, into: files["x"])
     #expect(recovery.backup.sessions == 30 && recovery.faults.isEmpty)
     #expect(survivors.contains(recovery.directory))
     #expect(try FileManager.default.subpathsOfDirectory(atPath: survivors[0]) == before)
-    let nodes = try await start(["x", "y", "z"], files, engine)
+    let nodes = try await start(["x", "y", "z"], files)
     try await check(kept, at: nodes)
     for node in nodes { await node.end() }
   }

@@ -32,7 +32,7 @@ struct PackageTests {
     let path = try #require(made.split(separator: "\n").last.map(String.init))
     let fields = try Self.run("dpkg-deb", "--field", path)
     #expect(fields.contains("Package: aloft-node\n"))
-    for library in ["libuv1", "libraft2", "libssl3"] { #expect(fields.contains(library)) }
+    for library in ["libuv1", "libssl3"] { #expect(fields.contains(library)) }
 
     let tree = place["tree"]
     try Self.run("dpkg-deb", "--extract", path, tree)

@@ -4,18 +4,17 @@ import AloftSessionClient
 import Foundation
 import NodeSupport
 import Testing
+import enum TestSupport.LibraftArchive
 import var TestSupport.productsUnderTest
 
 /// `aloft-node` as an operator uses it: processes that are asked at their control sockets, and
 /// killed for real.
 @Suite(.serialized)
 struct ProcessStories {
-  @Test(
-    "Three processes are a cluster; one is killed, found out, and comes back; one leaves",
-    arguments: NodeOptions.LogEngine.available.map(\.rawValue))
-  func lives(engine: String) async throws {
+  @Test("Three processes are a cluster; one is killed, found out, and comes back; one leaves")
+  func lives() async throws {
     let files = try NodeFiles()
-    let more = ["--log-engine", engine, "--timing", "fast"]
+    let more = ["--timing", "fast"]
     let a = try NodeProgram("a", files, seeds: [], more)
     let b = try NodeProgram("b", files, seeds: [a.address], more)
     // Hosts have names, too.
@@ -76,10 +75,10 @@ struct ProcessStories {
 
   @Test(
     "A client with a token of the command goes on when its node is killed or stopped",
-    arguments: [SIGKILL, SIGSTOP], NodeOptions.LogEngine.available.map(\.rawValue))
-  func clients(signal: Int32, engine: String) async throws {
+    arguments: [SIGKILL, SIGSTOP])
+  func clients(signal: Int32) async throws {
     let files = try NodeFiles()
-    let listen = ["--session-listen", "127.0.0.1:0", "--log-engine", engine, "--timing", "fast"]
+    let listen = ["--session-listen", "127.0.0.1:0", "--timing", "fast"]
     let a = try NodeProgram("a", files, seeds: [], listen)
     let b = try NodeProgram("b", files, seeds: [a.address], listen)
     let c = try NodeProgram("c", files, seeds: [a.address], listen)
@@ -123,47 +122,29 @@ struct ProcessStories {
     await runtime.shutdown(within: .seconds(1))
   }
 
-  @Test(
-    "With another engine than the directory's, or the cluster's, a node says which one to take",
-    .enabled(if: NodeOptions.LogEngine.available.count == 2),
-    arguments: [("libraft", "aloft"), ("aloft", "libraft")])
-  func engines(right: String, wrong: String) async throws {
-    let files = try NodeFiles()
-    var a = try NodeProgram("a", files, seeds: [], ["--log-engine", right])
-    let advice = "--log-engine \(right)"
+  @Test("Asking for libraft fails, and names the command that converts its logs")
+  func libraft() throws {
     let (status, text) = try NodeProgram.failing(
-      "b", files, seeds: [a.address], ["--log-engine", wrong])
-    #expect(status != 0 && text.contains(advice), "\(text)")
-    _ = try a.ask("status")
-    a.kill(SIGKILL)
-    let (other, complaint) = try NodeProgram.failing(
-      "a", files, seeds: [], ["--log-engine", wrong])
-    #expect(other != 0 && complaint.contains(advice), "\(complaint)")
-    a = try NodeProgram("a", files, seeds: [], ["--log-engine", right])
-    _ = try a.ask("status")
-    // Where none is named, the directory decides.
-    a.kill(SIGKILL)
-    a = try NodeProgram("a", files, seeds: [])
-    _ = try a.ask("status")
+      "a", NodeFiles(), seeds: [], ["--log-engine", "libraft"])
+    #expect(status != 0 && text.contains("aloft-node convert-log"), "\(text)")
   }
 
-  @Test(
-    "A node that was stopped has its log converted, and goes on as who it was",
-    .enabled(if: NodeOptions.LogEngine.available.contains(.libraft)))
+  @Test("A node refuses libraft's log until that is converted, and then goes on as who it was")
   func converted() throws {
     let files = try NodeFiles()
-    var a = try NodeProgram("a", files, seeds: [], ["--log-engine", "libraft"])
-    let members = try a.ask("members")
-    a.kill(SIGTERM)
+    try LibraftArchive.one.unpack(into: files.data(""))
+    let cluster: [String] = ["--cluster", "keep"]
+    let (status, text) = try NodeProgram.failing("s", files, seeds: [], cluster)
+    #expect(status != 0 && text.contains("aloft-node convert-log"), "\(text)")
     let process = Process()
     process.executableURL = NodeProgram.program
-    process.arguments = ["convert-log", "--data", files.data("a")]
+    process.arguments = ["convert-log", "--data", files.data("s")]
     process.standardOutput = Pipe()
     try process.run()
     process.waitUntilExit()
     #expect(process.terminationStatus == 0)
-    a = try NodeProgram("a", files, seeds: [], ["--log-engine", "aloft"])
-    #expect(try a.ask("members").split(separator: " ").first == members.split(separator: " ").first)
+    let node = try NodeProgram("s", files, seeds: [], cluster + ["--log-engine", "aloft"])
+    #expect(try node.ask("members").split(whereSeparator: \.isWhitespace).contains("s"))
   }
 
   @Test(

@@ -10,33 +10,12 @@ import Testing
 /// What a node's disk and directory decide.
 @Suite(.serialized, .timeLimit(.minutes(5)))
 struct DiskStories {
-  @Test("A new cluster has Aloft's own engine")
-  func standard() async throws {
-    let data: DataDirectories = try DataDirectories()
-    try await TestNode("a", seeds: [], data: data["a"], timing: .relaxed, logEngine: nil).end()
-    #expect(LogEngine(ofLogIn: data["a"] + "/log") == .aloft)
-    withExtendedLifetime(data) {}
-  }
-
-  @Test("A new node takes the engine of its cluster", arguments: NodeOptions.LogEngine.available)
-  func engine(engine: NodeOptions.LogEngine) async throws {
-    try await withCluster(["a"], logEngine: engine) { nodes, data in
-      let seed: SocketAddress = await nodes[0].node.address
-      let new: TestNode = try await TestNode(
-        "b", seeds: [seed], data: data["b"], timing: .relaxed, logEngine: nil)
-      await new.end()
-      #expect(LogEngine(ofLogIn: data["b"] + "/log") == engine.inner)
-    }
-  }
-
-  @Test(
-    "With low disks a node is admitted, writes are refused, and closing and backups work",
-    arguments: NodeOptions.LogEngine.available)
-  func lowDisk(engine: NodeOptions.LogEngine) async throws {
+  @Test("With low disks a node is admitted, writes are refused, and closing and backups work")
+  func lowDisk() async throws {
     let data: DataDirectories = try DataDirectories()
     let runtime: Runtime = try Runtime(.init(eventLoops: 1, connectionsMax: 256))
     var options = NodeOptions(name: "a", keys: [TestNode.key], data: data["a"])
-    (options.logEngine, options.timing) = (engine, .relaxed)
+    options.timing = .relaxed
     let first: Node = try await runtime.join(options, within: .seconds(20))
     let durable = SessionOptions(durability: .durable)
     let made: Session = try await first.sessions.create(state: [1], options: durable)

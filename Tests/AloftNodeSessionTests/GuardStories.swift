@@ -6,6 +6,7 @@ import AloftNode
 import Foundation
 import NodeSupport
 import Testing
+import enum TestSupport.LibraftArchive
 
 /// What a node refuses, or saves, so that neither a mistake nor a load costs the cluster.
 @Suite(.serialized, .timeLimit(.minutes(3)))
@@ -131,19 +132,17 @@ struct GuardStories {
     try await TestNode("a", seeds: [], data: data[used], timing: .relaxed).end()
   }
 
-  @Test(
-    "Root converts a log, and its files keep their owner",
-    .enabled(if: geteuid() == 0 && NodeOptions.LogEngine.available.contains(.libraft)))
-  func owner() async throws {
+  @Test("Root converts a log, and its files keep their owner", .enabled(if: geteuid() == 0))
+  func owner() throws {
     let data = try DataDirectories()
     defer { withExtendedLifetime(data) {} }
-    try await TestNode("a", seeds: [], data: data["a"], timing: .relaxed, logEngine: .libraft).end()
+    try LibraftArchive.one.unpack(into: data[""])
     func paths() throws -> [String] {
-      try FileManager.default.subpathsOfDirectory(atPath: data["a"]).map { data["a/\($0)"] }
+      try FileManager.default.subpathsOfDirectory(atPath: data["s"]).map { data["s/\($0)"] }
     }
     // A user namespace may have no other user.
     guard try paths().allSatisfy({ chown($0, 1_234, 1_234) == 0 }) else { return }
-    try LogConversion.convert(node: data["a"])
+    try LogConversion.convert(node: data["s"])
     for path in try paths() {
       var status = stat()
       #expect(stat(path, &status) == 0 && status.st_uid == 1_234, "\(path)")

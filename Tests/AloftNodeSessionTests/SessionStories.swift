@@ -15,11 +15,9 @@ struct SessionStories {
     }
   }
 
-  @Test(
-    "What was written at one node is read at each, whichever serves it",
-    arguments: NodeOptions.LogEngine.available)
-  func everywhere(engine: NodeOptions.LogEngine) async throws {
-    try await withVoters(logEngine: engine) { nodes, _ in
+  @Test("What was written at one node is read at each, whichever serves it")
+  func everywhere() async throws {
+    try await withVoters { nodes, _ in
       for (at, node) in nodes.enumerated() {
         let made = try await node.node.sessions.create(state: [UInt8(at)])
         var expected = [UInt8(at)]
@@ -91,11 +89,9 @@ struct SessionStories {
     }
   }
 
-  @Test(
-    "A node that is gone: what was acknowledged is read at the others, and written on",
-    arguments: NodeOptions.LogEngine.available)
-  func failover(engine: NodeOptions.LogEngine) async throws {
-    try await withVoters(logEngine: engine) { nodes, _ in
+  @Test("A node that is gone: what was acknowledged is read at the others, and written on")
+  func failover() async throws {
+    try await withVoters { nodes, _ in
       var made: [Session] = []
       for number in 0..<60 {
         made.append(try await nodes[number % 3].node.sessions.create(state: [UInt8(number)]))
@@ -120,11 +116,10 @@ struct SessionStories {
 
   @Test(
     "On one node sessions are durable and survive its restart; replicated ones it refuses",
-    .enabled(if: testStore == nil),
-    arguments: NodeOptions.LogEngine.available)
-  func alone(engine: NodeOptions.LogEngine) async throws {
+    .enabled(if: testStore == nil))
+  func alone() async throws {
     let data = try DataDirectories()
-    let node = try await TestNode("a", seeds: [], data: data["a"], logEngine: engine)
+    let node = try await TestNode("a", seeds: [], data: data["a"])
     let refused = await Self.failure { _ = try await node.node.sessions.create(state: [1]) }
     #expect(refused == .weaker)
     let options = SessionOptions(durability: .durable)
@@ -133,7 +128,7 @@ struct SessionStories {
     try await made.append([3])
     let text = try await node.node.sessions.text(of: made.id)
     await node.end()
-    let again = try await TestNode("a", seeds: [], data: data["a"], logEngine: engine)
+    let again = try await TestNode("a", seeds: [], data: data["a"])
     let found = try await again.node.sessions.get(named: "basket")
     #expect(try await found?.read().state == [1, 2, 3])
     #expect(try await again.node.sessions.get(text) == found)

@@ -8,9 +8,8 @@ import Testing
 /// The alert rules that are shipped, held against the figures of real nodes.
 @Suite(.timeLimit(.minutes(2)))
 struct AlertRuleTests {
-  @Test(
-    "Every figure in the rules is exposed by a leader", arguments: NodeOptions.LogEngine.available)
-  func exposed(engine: NodeOptions.LogEngine) async throws {
+  @Test("Every figure in the rules is exposed by a leader")
+  func exposed() async throws {
     let file = URL(fileURLWithPath: #filePath + "/../../../packaging/prometheus/alerts.yml")
     let rules = try String(contentsOf: file.standardized, encoding: .utf8)
     var missing = Set(rules.matches(of: /aloft_[a-z_]+/).map { String($0.output) })
@@ -26,7 +25,7 @@ struct AlertRuleTests {
     for name in ["a", "b"] {
       let key: [UInt8] = Array("a key for the tests of alerts".utf8)
       var options = NodeOptions(name: name, keys: [key], data: authority.path("data-\(name)"))
-      (options.timing, options.logEngine) = (.relaxed, engine)
+      options.timing = .relaxed
       options.tls = try NodeOptions.TLS(
         certificate: bytes("node.pem"), privateKey: bytes("node.key"), authorities: bytes("ca.pem"))
       if let first = nodes.first { options.seeds = [await first.node.address] }

@@ -8,7 +8,7 @@ import Testing
   /// ramfs refuses O_DIRECT. Where it can't be mounted, both cases use the same file system.
   @Test("Entries of many sizes are read back from several files", arguments: [false, true])
   func readBack(onRamfs: Bool) throws {
-    let world: RaftWorld = try RaftWorld(engine: .aloft)
+    let world: RaftWorld = try RaftWorld()
     let directory: String = world.directory(1)
     mkdir(directory, 0o700)
     let isMounted: Bool = onRamfs && mount("ramfs", directory, "ramfs", 0, "mode=0700") == 0

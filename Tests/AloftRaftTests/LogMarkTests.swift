@@ -1,10 +1,9 @@
 import AloftLog
 import AloftMembership
-import CAloftRaft
 import Glibc
 import Testing
 
-/// Directories that have less than their member confirmed, and disks that hang or are low.
+/// Directories that have less than their member confirmed, and disks that are low.
 @Suite(.serialized) struct LogMarkTests {
   private func write(_ world: RaftWorld, _ count: UInt8) throws {
     for number in 0..<count { #expect(try world.commits { $0.propose([number], token: $1) }) }
@@ -21,15 +20,15 @@ import Testing
     }
   }
 
-  @Test("A log without its newest file is refused", arguments: LogEngine.available)
-  func newestFile(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
+  @Test("A log without its newest file is refused")
+  func newestFile() throws {
+    let world = try RaftWorld()
     for _ in 0..<2 {
       try world.start(1, bootstraps: true)
       try write(world, 3)
       try world.stop(1)
     }
-    let names = namesIn(world.directory(1)).filter { $0.hasPrefix("log-") || $0.hasPrefix("0") }
+    let names = namesIn(world.directory(1)).filter { $0.hasPrefix("log-") }
     unlink("\(world.directory(1))/\(try #require(names.last))")
     #expect(try refusal(world)?.contains("older files were put back") == true)
     // Nothing but the mark shows it, and directories of earlier releases have none.
@@ -40,9 +39,9 @@ import Testing
 
   @Test(
     "A torn mark counts as none, and one without a checksum as in earlier releases",
-    arguments: LogEngine.available, [true, false])
-  func torn(engine: LogEngine, hasChecksum: Bool) throws {
-    let world: RaftWorld = try RaftWorld(engine: engine)
+    arguments: [true, false])
+  func torn(hasChecksum: Bool) throws {
+    let world: RaftWorld = try RaftWorld()
     try world.start(1, bootstraps: true)
     try write(world, 3)
     try world.stop(1)
@@ -50,7 +49,7 @@ import Testing
     try #require(lines.removeLast().hasPrefix("checksum "))
     // Earlier releases read the mark only with exactly these numbers.
     var words: [Substring] = lines.removeLast().split(separator: " ")
-    #expect(words.map(\.count) == [7, 20, 20] + (engine == .aloft ? [] : [20]))
+    #expect(words.map(\.count) == [7, 20, 20])
     words[1] = words[1].prefix(16) + "1" + words[1].suffix(3)
     lines.append(words.joined(separator: " "))
     if hasChecksum { lines += memberLines(world.directory(1)).suffix(1) }
@@ -65,7 +64,7 @@ import Testing
 
   @Test("A member whose directory is deleted or emptied ends", arguments: [false, true])
   func deleted(isThere: Bool) throws {
-    let world: RaftWorld = try RaftWorld(engine: .aloft)
+    let world: RaftWorld = try RaftWorld()
     let one = try world.start(1, bootstraps: true)
     try write(world, 3)
     removeTree(world.directory(1))
@@ -77,7 +76,7 @@ import Testing
 
   @Test("A copy gets out of date while the member runs, so a crash doesn't hide it")
   func running() throws {
-    let world = try RaftWorld(engine: .aloft)
+    let world = try RaftWorld()
     try world.start(1, bootstraps: true) { $0.renewalSeconds = 0 }
     try write(world, 3)
     func born() -> String? { memberLines(world.directory(1)).first { $0.hasPrefix("born") } }
@@ -92,9 +91,9 @@ import Testing
     try world.finish()
   }
 
-  @Test("A copy from the same run is refused, even in place", arguments: LogEngine.available)
-  func sameRun(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
+  @Test("A copy from the same run is refused, even in place")
+  func sameRun() throws {
+    let world = try RaftWorld()
     try world.start(1, bootstraps: true)
     try write(world, 3)
     let path = "\(world.directory(1))/aloft-member"
@@ -110,11 +109,9 @@ import Testing
     try world.finish()
   }
 
-  @Test(
-    "A member keeps committed entries that the leader lacks, and ends",
-    arguments: LogEngine.available)
-  func keeps(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
+  @Test("A member keeps committed entries that the leader lacks, and ends")
+  func keeps() throws {
+    let world = try RaftWorld()
     try world.form(3)
     try #require(
       world.until {
@@ -143,21 +140,9 @@ import Testing
     try world.finish()
   }
 
-  @Test("A leader whose disk hangs steps down", .libraft)
-  func hung() throws {
-    let world = try RaftWorld(engine: .libraft)
-    try world.form(3)
-    let first = try world.whoLeads()
-    try world.on { aloft__raft_feign_stall(first.shim, true) }
-    try #require(world.until { !first.isSelf && world.leader != nil })
-    #expect(try world.on { first.log?.health.stalledMilliseconds ?? 0 } > 0)
-    try write(world, 1)
-    try world.finish()
-  }
-
-  @Test("Essential entries may use the reserve", arguments: LogEngine.available)
-  func essential(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
+  @Test("Essential entries may use the reserve")
+  func essential() throws {
+    let world = try RaftWorld()
     var disk = statvfs()
     try #require(statvfs(world.root, &disk) == 0)
     // Too large to be made, and twice that is more than there is; half of it is less.

@@ -5,11 +5,9 @@ import Testing
 /// Members that lack much, where no heartbeat helps: one comes a minute.
 @Suite(.serialized)
 struct RaftCatchUpTests {
-  @Test(
-    "Who was away is sent what it lacks once, and no more at a time than a link lets wait",
-    arguments: LogEngine.available)
-  func entries(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
+  @Test("Who was away is sent what it lacks once, and no more at a time than a link lets wait")
+  func entries() throws {
+    let world = try RaftWorld()
     try world.form(3) { $0.timing = .patient }
     let (leader, away) = try world.leaderAndFollower()
     try world.on { world.isolate(away.node) }
@@ -43,9 +41,9 @@ struct RaftCatchUpTests {
     try world.finish()
   }
 
-  @Test("What is lost on the way is sent again at once", arguments: LogEngine.available, [1, 2, 3])
-  func loss(engine: LogEngine, every nth: Int) throws {
-    let world = try RaftWorld(engine: engine)
+  @Test("What is lost on the way is sent again at once", arguments: [1, 2, 3])
+  func loss(every nth: Int) throws {
+    let world = try RaftWorld()
     try world.form(3) { $0.timing = .patient }
     let (leader, away) = try world.leaderAndFollower()
     nonisolated(unsafe) var (large, lost) = (0, 0)
@@ -74,9 +72,9 @@ struct RaftCatchUpTests {
     try world.finish()
   }
 
-  @Test("A part of a snapshot that is lost is sent again at once", arguments: LogEngine.available)
-  func snapshot(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
+  @Test("A part of a snapshot that is lost is sent again at once")
+  func snapshot() throws {
+    let world = try RaftWorld()
     let one = try world.start(1, bootstraps: true) {
       $0.timing = .patient
       $0.snapshotEntries = 100

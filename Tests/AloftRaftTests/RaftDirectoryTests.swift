@@ -20,9 +20,9 @@ import Testing
     close(file)
   }
 
-  @Test("A missing directory is made, for this user alone", arguments: LogEngine.available)
-  func made(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
+  @Test("A missing directory is made, for this user alone")
+  func made() throws {
+    let world = try RaftWorld()
     #expect(try refusal(world) == nil)
     var status = stat()
     stat(world.directory(1), &status)
@@ -30,25 +30,23 @@ import Testing
     try world.finish()
   }
 
-  @Test("What can't hold a log is refused", arguments: LogEngine.available)
-  func refused(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
+  @Test("What can't hold a log is refused")
+  func refused() throws {
+    let world = try RaftWorld()
     write(world.directory(1), [1])
     #expect(try refusal(world)?.contains("is not a directory: name one") == true)
     mkdir(world.directory(3), 0o700)
     write("\(world.directory(3))/notes.txt", [1])
     #expect(try refusal(world, 3)?.contains("notes.txt") == true)
     mkdir(world.directory(4), 0o700)
-    write("\(world.directory(4))/\(engine == .libraft ? "metadata1" : "log-1")", [1])
+    write("\(world.directory(4))/log-1", [1])
     #expect(try refusal(world, 4)?.contains("is not Aloft's, or files were lost") == true)
     try world.finish()
   }
 
-  @Test(
-    "What file systems and who mounts them leave is accepted, and rights are put right",
-    arguments: LogEngine.available)
-  func left(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
+  @Test("What file systems and who mounts them leave is accepted, and rights are put right")
+  func left() throws {
+    let world = try RaftWorld()
     let path = world.directory(2)
     mkdir(path, 0o700)
     mkdir("\(path)/.snapshot", 0o755)
@@ -61,19 +59,18 @@ import Testing
     try world.finish()
   }
 
-  @Test(
-    "Two members can't share a directory, nor one take another's", arguments: LogEngine.available)
-  func shared(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
+  @Test("Two members can't share a directory, nor one take another's")
+  func shared() throws {
+    let world = try RaftWorld()
     let one = try world.start(1, bootstraps: true)
     var options = RaftLogOptions(node: NodeID(rawValue: 1), directory: world.directory(1))
     #expect(throws: RaftLogError.self) {
-      try world.on { _ = try engine.open(options, on: world.loop, client: one) }
+      try world.on { _ = try MemberLog(options, on: world.loop, client: one) }
     }
     try world.stop(1)
     options.node = NodeID(rawValue: 2)
     do {
-      try world.on { _ = try engine.open(options, on: world.loop, client: one) }
+      try world.on { _ = try MemberLog(options, on: world.loop, client: one) }
       Issue.record("taken")
     } catch let error as RaftLogError {
       #expect(error.message.contains("holds the log of node 1, this is node 2"))
@@ -81,11 +78,9 @@ import Testing
     try world.finish()
   }
 
-  @Test(
-    "Options that don't fit together are told before anything is touched",
-    arguments: LogEngine.available)
-  func options(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
+  @Test("Options that don't fit together are told before anything is touched")
+  func options() throws {
+    let world = try RaftWorld()
     let changes: [(inout RaftLogOptions) -> Void] = [
       { $0.node = NodeID(rawValue: 0) }, { $0.timing.heartbeatMilliseconds = 100 },
       { $0.segmentBytes = 1_000 }, { $0.trailingEntries = 0 }, { $0.inflightMax = 0 },
@@ -109,17 +104,13 @@ import Testing
     }
     let before = try world.on { one.applied }
     try world.stop(1)
-    // An open file as a crash leaves it: the last closed one, and behind it a write that tore.
+    // The newest file as a crash leaves it.
     let directory = world.directory(1)
-    let closed = try #require(
-      namesIn(directory).filter { $0.first!.isNumber }
-        .max { Int($0.split(separator: "-")[0])! < Int($1.split(separator: "-")[0])! })
-    let path = "\(directory)/\(closed)"
-    let open1 = "\(directory)/open-1"
-    rename(path, open1)
+    let path = "\(directory)/\(try #require(namesIn(directory).last { $0.hasPrefix("log-") }))"
+    forgetMark(in: directory)
     var status = stat()
-    stat(open1, &status)
-    let file = open(open1, O_RDWR)
+    stat(path, &status)
+    let file = open(path, O_RDWR)
     if isGarbled {
       let torn = (0..<300).map { UInt8(truncatingIfNeeded: $0 &* 41 &+ 1) }
       _ = torn.withUnsafeBytes { pwrite(file, $0.baseAddress, $0.count, status.st_size) }
@@ -153,19 +144,14 @@ import Testing
       #expect(try world.outcome { $0.propose([number], token: $1) }?.isCommitted == true)
     }
     try world.stop(1)
-    // The closed file's first block, which nothing can excuse.
-    let directory = world.directory(1)
-    let first = try #require(
-      namesIn(directory).filter { $0.first!.isNumber }.min {
-        Int($0.split(separator: "-")[0])! < Int($1.split(separator: "-")[0])!
-      })
-    let file = open("\(directory)/\(first)", O_RDWR)
+    // The first block, which nothing can excuse.
+    let file = open("\(world.directory(1))/log-1", O_RDWR)
     let zeros = [UInt8](repeating: 0xff, count: 64)
     _ = zeros.withUnsafeBytes { pwrite(file, $0.baseAddress, $0.count, 0) }
     close(file)
     try world.start(1)
     try #require(world.until { one.ended != nil })
-    #expect(try world.on { one.ended }?.contains("let it join again") == true)
+    #expect(try world.on { one.ended }?.contains("join again") == true)
     try world.finish()
   }
 }

@@ -12,10 +12,10 @@ import var TestSupport.productsUnderTest
   }
 
   /// Runs the writer until it has had so many entries acknowledged, or a few more, and kills it.
-  private func write(_ count: Int, _ directory: String, _ engine: LogEngine) throws -> Set<UInt64> {
+  private func write(_ count: Int, _ directory: String) throws -> Set<UInt64> {
     let (process, output) = (Process(), Pipe())
     process.executableURL = Self.program
-    process.arguments = [directory, engine.rawValue]
+    process.arguments = [directory]
     process.standardOutput = output
     try process.run()
     var said = Data()
@@ -34,26 +34,13 @@ import var TestSupport.productsUnderTest
       })
   }
 
-  @Test("What was acknowledged before a kill is there after it", arguments: LogEngine.available)
-  func killed(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
-    var acknowledged: Set<UInt64> = []
-    for round in 0..<5 {
-      acknowledged.formUnion(try write(300 + 217 * round, world.directory(1), engine))
-    }
-    try check(acknowledged, in: world)
-  }
-
-  @Test("So it is when Aloft's own engine takes the log over from libraft", .libraft)
-  func converted() throws {
+  @Test("What was acknowledged before a kill is there after it")
+  func killed() throws {
     let world = try RaftWorld()
     var acknowledged: Set<UInt64> = []
-    for round in 0..<3 {
-      acknowledged.formUnion(try write(400 + 311 * round, world.directory(1), .libraft))
+    for round in 0..<5 {
+      acknowledged.formUnion(try write(300 + 217 * round, world.directory(1)))
     }
-    try LogConversion.convert(
-      RaftLogOptions(node: NodeID(rawValue: 1), directory: world.directory(1)))
-    world.engine = .aloft
     try check(acknowledged, in: world)
   }
 

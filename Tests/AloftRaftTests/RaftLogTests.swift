@@ -1,18 +1,15 @@
 import AloftEngine
 import AloftLog
 import AloftMembership
-import CAloftRaft
 import Foundation
 import Glibc
 import Testing
 
 /// A log of one member and of three, on real disks, with messages that never leave the process.
 @Suite(.serialized) struct RaftLogTests {
-  @Test(
-    "A node alone commits in order, and has all of it again after a restart",
-    arguments: LogEngine.available)
-  func alone(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
+  @Test("A node alone commits in order, and has all of it again after a restart")
+  func alone() throws {
+    let world = try RaftWorld()
     let one = try world.start(1, bootstraps: true)
     try #require(world.until { one.isSelf })
     try world.on {
@@ -72,11 +69,9 @@ import Testing
     return isFound
   }
 
-  @Test(
-    "Nothing that a member lacks waits for a heartbeat: entries, or that they are committed",
-    arguments: LogEngine.available)
-  func prompt(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
+  @Test("Nothing that a member lacks waits for a heartbeat: entries, or that they are committed")
+  func prompt() throws {
+    let world = try RaftWorld()
     let slow = { (options: inout RaftLogOptions) in
       options.timing = .patient
     }
@@ -104,33 +99,10 @@ import Testing
     try world.finish()
   }
 
-  @Test("Who hears that an entry is committed before its disk has it hears it again")
-  func newsBeforeDisk() throws {
-    let world = try RaftWorld()
-    try world.form(3) { $0.timing = .patient }
-    let (leader, slow) = try world.leaderAndFollower()
-    nonisolated(unsafe) var told = 0
-    try world.on {
-      aloft__raft_hold_appends(slow.shim!, true)
-      world.filter = { [unowned world] from, to, _ in
-        if from == leader.node, to == slow.node { told += 1 }
-        world.noteChange()
-        return true
-      }
-    }
-    #expect(try world.outcome { $0.propose([7], token: $1) }?.isCommitted == true)
-    // The entry, and that the two others have it.
-    try #require(world.until { told >= 2 })
-    try world.on { aloft__raft_hold_appends(slow.shim!, false) }
-    try #require(world.until { slow.applied.values.contains([7]) })
-    try world.finish()
-  }
-
   @Test(
-    "Entries of any length come back as they were", arguments: LogEngine.available,
-    [0, 1, 7, 8, 9, 4_096, 1 << 20])
-  func lengths(engine: LogEngine, length: Int) throws {
-    let world = try RaftWorld(engine: engine)
+    "Entries of any length come back as they were", arguments: [0, 1, 7, 8, 9, 4_096, 1 << 20])
+  func lengths(length: Int) throws {
+    let world = try RaftWorld()
     let one = try world.start(1, bootstraps: true)
     try #require(world.until { one.isSelf })
     let entry = (0..<length).map { UInt8(truncatingIfNeeded: $0 &* 31) }
@@ -139,11 +111,9 @@ import Testing
     try world.finish()
   }
 
-  @Test(
-    "Three members agree; a leader that stops is replaced, and has all when it is back",
-    arguments: LogEngine.available)
-  func three(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
+  @Test("Three members agree; a leader that stops is replaced, and has all when it is back")
+  func three() throws {
+    let world = try RaftWorld()
     try world.form(3)
     var acknowledged: [[UInt8]] = []
     for round in 0..<3 {
@@ -166,9 +136,9 @@ import Testing
 
   @Test(
     "Nothing acknowledged is lost on links that lose, double and delay, as members come and go",
-    arguments: LogEngine.available, [1, 2, 3, 4, 5] as [UInt64])
-  func lossy(engine: LogEngine, seed: UInt64) throws {
-    let world = try RaftWorld(seed: seed, engine: engine)
+    arguments: [1, 2, 3, 4, 5] as [UInt64])
+  func lossy(seed: UInt64) throws {
+    let world = try RaftWorld(seed: seed)
     try world.form(3) {
       $0.timing = .fast
       $0.snapshotEntries = 64
@@ -221,11 +191,9 @@ import Testing
     try #require(world.until { one.snapshots >= 2 })
   }
 
-  @Test(
-    "A member that joins late gets a snapshot, in parts, and what came after it",
-    arguments: LogEngine.available)
-  func snapshot(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
+  @Test("A member that joins late gets a snapshot, in parts, and what came after it")
+  func snapshot() throws {
+    let world = try RaftWorld()
     let one = try world.start(1, bootstraps: true) {
       $0.snapshotEntries = 100
       $0.trailingEntries = 10
@@ -253,23 +221,22 @@ import Testing
     try world.finish()
   }
 
-  @Test("What a snapshot covers isn't read again at a start, but for two files")
+  @Test("The files that snapshots cover are removed, and a start has all without them")
   func covered() throws {
     let world = try RaftWorld()
     func options(_ options: inout RaftLogOptions) {
       options.segmentBytes = 256 << 10
-      options.snapshotEntries = 100
+      (options.snapshotEntries, options.trailingEntries) = (100, 10)
     }
     func files() throws -> [String] {
       try FileManager.default.contentsOfDirectory(atPath: world.directory(1)).filter {
-        $0.first?.isNumber == true
+        $0.hasPrefix("log-")
       }
     }
     let one = try world.start(1, bootstraps: true, options)
     try fill(world, one)
     let before = try world.on { one.applied }
     try world.stop(1)
-    #expect(try files().count > 15)
     for _ in 0..<2 {
       try world.start(1, options)
       try #require(world.until { one.isSelf })
@@ -277,14 +244,13 @@ import Testing
       #expect(try world.outcome { $0.propose([1], token: $1) }?.isCommitted == true)
       try world.stop(1)
     }
-    // 50 entries behind the last snapshot, 12 to a file.
-    #expect(try files().count < 12)
+    #expect(try !files().isEmpty && !files().contains("log-1"))
     try world.finish()
   }
 
-  @Test("Members come, change their roles and go", arguments: LogEngine.available)
-  func members(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
+  @Test("Members come, change their roles and go")
+  func members() throws {
+    let world = try RaftWorld()
     let steady = { (options: inout RaftLogOptions) in options.timing = .steady }
     try world.form(1, steady)
     let two = try world.start(2, steady)
@@ -317,11 +283,9 @@ import Testing
     try world.finish()
   }
 
-  @Test(
-    "A member that goes while it gets its vote holds no other change up",
-    arguments: LogEngine.available)
-  func promotion(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
+  @Test("A member that goes while it gets its vote holds no other change up")
+  func promotion() throws {
+    let world = try RaftWorld()
     try world.form(3) { $0.timing = .fast }
     let four = try world.start(4) { $0.timing = .fast }
     #expect(try world.commits { $0.change(.add(four.id, role: .standby), token: $1) })
@@ -342,19 +306,15 @@ import Testing
     try world.finish()
   }
 
-  @Test("Of two changes at a time the second is told busy", arguments: LogEngine.available)
-  func oneChange(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
+  @Test("Of two changes at a time the second is told busy")
+  func oneChange() throws {
+    let world = try RaftWorld()
     let one = try world.start(1, bootstraps: true)
     try #require(world.until { one.isSelf })
     try world.on {
-      // libraft has a thread, which must not finish the first before it gets the second.
-      if let shim = one.shim { aloft__raft_hold_appends(shim, true) }
       one.log?.change(.add(NodeID(rawValue: 2), role: .spare), token: 100)
       one.log?.change(.add(NodeID(rawValue: 3), role: .spare), token: 101)
     }
-    try #require(world.until { one.outcomes[101] != nil })
-    try world.on { if let shim = one.shim { aloft__raft_hold_appends(shim, false) } }
     try #require(world.until { one.outcomes.count == 2 })
     try world.on {
       #expect(one.outcomes[100]?.isCommitted == true)
@@ -363,11 +323,9 @@ import Testing
     try world.finish()
   }
 
-  @Test(
-    "Leadership goes where it is sent, and a barrier holds for who leads only",
-    arguments: LogEngine.available)
-  func transfer(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
+  @Test("Leadership goes where it is sent, and a barrier holds for who leads only")
+  func transfer() throws {
+    let world = try RaftWorld()
     try world.form(3)
     #expect(try world.commits { log, token in log.barrier(token: token) })
     let old = try world.whoLeads()
@@ -385,19 +343,17 @@ import Testing
     try world.finish()
   }
 
-  @Test(
-    "Where a leader is known to be dead, nobody waits for its silence",
-    arguments: LogEngine.available)
-  func deadLeader(engine: LogEngine) throws {
+  @Test("Where a leader is known to be dead, nobody waits for its silence")
+  func deadLeader() throws {
     // Two that are late may take each other's votes, and would wait for their next try.
     var isReplaced = false
-    for _ in 0..<3 where !isReplaced { isReplaced = try replacesDeadLeader(engine) }
+    for _ in 0..<3 where !isReplaced { isReplaced = try replacesDeadLeader() }
     #expect(isReplaced)
   }
 
-  @Test("A silence that is tolerated starts no election", arguments: LogEngine.available)
-  func tolerated(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
+  @Test("A silence that is tolerated starts no election")
+  func tolerated() throws {
+    let world = try RaftWorld()
     try world.form(3)
     try expectAgreement(world, [])
     try world.on { for member in world.members.values { member.log?.tolerate(silenceMs: 600_000) } }
@@ -412,8 +368,8 @@ import Testing
     try world.finish()
   }
 
-  private func replacesDeadLeader(_ engine: LogEngine) throws -> Bool {
-    let world = try RaftWorld(engine: engine)
+  private func replacesDeadLeader() throws -> Bool {
+    let world = try RaftWorld()
     try world.form(3) { $0.timing = .steady }
     #expect(try world.outcome { $0.propose([1], token: $1) }?.isCommitted == true)
     let old = try #require(try world.on { world.leader }).node
@@ -432,11 +388,9 @@ import Testing
     return isReplaced
   }
 
-  @Test(
-    "A leader cut off stops serving; what it had taken is unknown, and may not be lost twice",
-    arguments: LogEngine.available)
-  func cutOff(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
+  @Test("A leader cut off stops serving; what it had taken is unknown, and may not be lost twice")
+  func cutOff() throws {
+    let world = try RaftWorld()
     try world.form(3)
     _ = try world.strandLeader(with: 10) { $0.propose([1], token: $1) }
     try #require(world.until { world.leader != nil })

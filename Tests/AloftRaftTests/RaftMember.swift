@@ -9,8 +9,6 @@ final class RaftMember: ReplicatedLogClient, @unchecked Sendable {
   let node: UInt8
   let world: RaftWorld
   var log: (any NodeLog)?
-  /// The handle of libraft's log, to have faults put in.
-  var shim: OpaquePointer? { (log as? RaftLog)?.shim }
   var applied: [UInt64: [UInt8]] = [:]
   var lastIndex: UInt64 = 0
   var restores: [UInt64] = []
@@ -38,7 +36,7 @@ final class RaftMember: ReplicatedLogClient, @unchecked Sendable {
     ended = nil
     isSelf = false
     leader = nil
-    let log = try world.engine.open(options, on: world.loop, client: self)
+    let log = try MemberLog(options, on: world.loop, client: self)
     log.onStopped = { [self] in
       self.log = nil
       isSelf = false
@@ -57,7 +55,7 @@ final class RaftMember: ReplicatedLogClient, @unchecked Sendable {
 
   func restore(index: UInt64, snapshot: UnsafeRawBufferPointer) {
     restores.append(index)
-    applied = Self.decode(snapshot)
+    applied = world.hasOpaqueStates ? [index: Array(snapshot)] : Self.decode(snapshot)
     lastIndex = index
     world.noteChange()
   }

@@ -1,12 +1,12 @@
 import AloftEngine
 import AloftLog
 import AloftMembership
-import CAloftRaft
+import AloftRaft
 import Glibc
 import Testing
 
 /// A member comes back, and its directory isn't what it was.
-@Suite(.serialized, .libraft) struct RaftReturnTests {
+@Suite(.serialized) struct RaftReturnTests {
   /// One member alone with so many entries, stopped.
   private func alone(
     _ world: RaftWorld, _ count: UInt8 = 5, _ change: (inout RaftLogOptions) -> Void = { _ in }
@@ -29,11 +29,9 @@ import Testing
     }
   }
 
-  @Test(
-    "A copy of a directory is refused, and opens once its user vouches for it",
-    arguments: LogEngine.available)
-  func copied(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
+  @Test("A copy of a directory is refused, and opens once its user vouches for it")
+  func copied() throws {
+    let world = try RaftWorld()
     let one = try alone(world)
     let before = try world.on { one.applied }
     // The kernel tells a file's birth to its tick, at most 10 ms.
@@ -51,9 +49,9 @@ import Testing
     try world.finish()
   }
 
-  @Test("A directory that was moved whole opens", arguments: LogEngine.available)
-  func moved(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
+  @Test("A directory that was moved whole opens")
+  func moved() throws {
+    let world = try RaftWorld()
     let one = try alone(world)
     let before = try world.on { one.applied }
     let other = "\(world.root)/other"
@@ -64,11 +62,9 @@ import Testing
     try world.finish()
   }
 
-  @Test(
-    "Who had a log doesn't begin with an empty directory, but where none was made yet",
-    arguments: LogEngine.available)
-  func emptied(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
+  @Test("Who had a log doesn't begin with an empty directory, but where none was made yet")
+  func emptied() throws {
+    let world = try RaftWorld()
     mkdir(world.directory(1), 0o700)
     #expect(refusal(world, 1, returns: true)?.contains("mount it") == true)
     #expect(refusal(world, 2, returns: true) == nil)
@@ -89,21 +85,16 @@ import Testing
     nonisolated(unsafe) var grants: [Bool] = []
     try world.on {
       world.filter = { [unowned world] from, to, message in
-        if from == lost.node, message[1] == 4 { grants.append(message[16] != 0) }
+        if from == lost.node, let grant: Bool = Wire.grant(message) { grants.append(grant) }
         world.noteChange()
         return from != lost.node && to != lost.node
       }
     }
     try world.start(lost.node) { $0.timing = .steady }
-    let ask = { (term: UInt64) in
-      Wire.voteRequest(term: term, candidate: third).withUnsafeBytes {
-        lost.log?.receive(from: NodeID(rawValue: third), message: $0)
-      }
-    }
-    try world.on { ask(1) }
+    let request = RaftMessage.ask(last: 0, lastTerm: 0, isTrial: false, isForced: true)
+    try world.on { lost.hear(request, term: 1, from: third) }
     try #require(world.until { grants.count == 1 })
     #expect(try world.on { grants } == [false])
-    #expect(memberLines(world.directory(lost.node)).contains("arriving"))
     try world.on {
       world.filter = nil
       leader.log?.reach(lost.id)
@@ -111,7 +102,17 @@ import Testing
     try #require(world.until { lost.lastIndex == leader.lastIndex })
     #expect(try world.commits { $0.propose([2], token: $1) })
     try #require(world.until { lost.applied.values.contains([2]) })
-    #expect(!memberLines(world.directory(lost.node)).contains("arriving"))
+    try world.on {
+      world.filter = { [unowned world] from, _, message in
+        if from == lost.node, let grant: Bool = Wire.grant(message) { grants.append(grant) }
+        world.noteChange()
+        return from != lost.node
+      }
+      let request = RaftMessage.ask(last: 1_000, lastTerm: 9, isTrial: false, isForced: true)
+      lost.hear(request, term: 10, from: third)
+    }
+    try #require(world.until { grants.count == 2 })
+    #expect(try world.on { grants } == [false, true])
     try world.finish()
   }
 
@@ -135,19 +136,20 @@ import Testing
     nonisolated(unsafe) var (isTold, grants) = (false, [] as [Bool])
     try world.on {
       world.filter = { [unowned world] from, to, message in
-        if to == old.node, message[1] == 8 { isTold = true }
-        if from == old.node, message[1] == 4 { grants.append(message[16] != 0) }
+        if to == old.node, case .append(_, _, [], _, 1...) = Wire.message(message) { isTold = true }
+        if from == old.node, let grant: Bool = Wire.grant(message) { grants.append(grant) }
         world.noteChange()
         // The entries themselves take their time.
-        return to != old.node || Wire.end(message) == nil
+        return to != old.node || !Wire.hasEntries(message)
       }
     }
     try world.start(old.node) { $0.timing = .steady }
     try #require(world.until { isTold })
     try world.on {
-      let request = Wire.voteRequest(
-        term: leader.term + 1, candidate: third, last: 1_000, isTrial: true)
-      request.withUnsafeBytes { old.log?.receive(from: NodeID(rawValue: third), message: $0) }
+      let request = RaftMessage.ask(
+        last: 1_000, lastTerm: leader.term, isTrial: true, isForced: false)
+      old.log?.isGone(leader.id)
+      old.hear(request, term: leader.term + 1, from: third)
     }
     try #require(world.until { !grants.isEmpty })
     #expect(try world.on { grants } == [false])
@@ -156,16 +158,13 @@ import Testing
     try world.finish()
   }
 
-  @Test(
-    "A founder whose first start found no room founds at the next one",
-    arguments: LogEngine.available)
-  func foundsAgain(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
+  @Test("A founder whose first start found no room founds at the next one")
+  func foundsAgain() throws {
+    let world = try RaftWorld()
     let directory = world.directory(1)
     mkdir(directory, 0o700)
-    // Aloft's own engine needs little more than its member's file.
-    let size = engine == .aloft ? "4k" : "64k"
-    guard mount("tmpfs", directory, "tmpfs", 0, "size=\(size),mode=0700") == 0 else {
+    // A log needs little more than its member's file.
+    guard mount("tmpfs", directory, "tmpfs", 0, "size=4k,mode=0700") == 0 else {
       // Only root may mount.
       return try world.finish()
     }
@@ -181,23 +180,6 @@ import Testing
     try world.finish()
   }
 
-  @Test("A cut of the log that was lost is recognised at the start")
-  func lostCut() throws {
-    let world = try RaftWorld()
-    let one = try alone(world)
-    let directory = world.directory(1)
-    let names = namesIn(directory).filter { $0.first!.isNumber }
-    let last = try #require(names.last).split(separator: "-")
-    let end = try #require(Int(last[1]))
-    // What came instead of the entries from the last one on.
-    let other = String(String(10_000_000_000_000_000 + end).dropFirst())
-    let later = String(String(10_000_000_000_000_000 + end + 3).dropFirst())
-    try #require(link("\(directory)/\(names.last!)", "\(directory)/\(other)-\(later)") == 0)
-    try world.start(1)
-    try #require(world.until { one.ended != nil })
-    #expect(try world.on { one.ended }?.contains("two accounts of its entry \(end)") == true)
-    try world.finish()
-  }
 }
 
 /// What an operator does who knows that a copied directory is the newest.

@@ -1,37 +1,37 @@
 import AloftEngine
 import AloftLog
 import AloftMembership
-import CAloftRaft
+import AloftRaft
 import Glibc
 import Testing
 
 /// Snapshots that are damaged, large, or larger than the disk has room for.
-@Suite(.serialized, .libraft) struct RaftSnapshotTests {
+@Suite(.serialized) struct RaftSnapshotTests {
   /// The files with states, the newest last.
   private func states(_ directory: String) -> [String] {
     namesIn(directory).filter { $0.hasPrefix("snapshot-") && !$0.contains(".") }
       .sorted { index($0) < index($1) }
   }
 
-  private func index(_ name: String) -> Int { Int(name.split(separator: "-")[2]) ?? 0 }
+  private func index(_ name: String) -> Int { Int(name.split(separator: "-")[1]) ?? 0 }
 
   private func damage(_ path: String) throws {
     let file = open(path, O_RDWR)
     defer { close(file) }
     var byte: UInt8 = 0
-    try #require(pread(file, &byte, 1, 40) == 1)
+    try #require(pread(file, &byte, 1, off_t(SnapshotHead.bytes + 40)) == 1)
     byte ^= 1
-    try #require(pwrite(file, &byte, 1, 40) == 1)
+    try #require(pwrite(file, &byte, 1, off_t(SnapshotHead.bytes + 40)) == 1)
   }
 
   private func write(_ count: Int, _ world: RaftWorld) throws {
     for number in 0..<count {
-      let entry = [UInt8](repeating: UInt8(number & 255), count: 100)
+      let entry = [UInt8](repeating: UInt8(number & 255), count: 2_000)
       #expect(try world.commits { $0.propose(entry, token: $1) })
     }
   }
 
-  @Test("A damaged snapshot is fetched anew from the others")
+  @Test("A member with a damaged snapshot counts it, and has all again")
   func fetched() throws {
     let world = try RaftWorld()
     let options: (inout RaftLogOptions) -> Void = {
@@ -58,7 +58,8 @@ import Testing
     let world = try RaftWorld()
     let options: (inout RaftLogOptions) -> Void = {
       $0.snapshotEntries = 50
-      $0.trailingEntries = damaged == 1 ? 1_000 : 1
+      $0.trailingEntries = 1
+      $0.segmentBytes = 65_536
     }
     let one = try world.start(1, bootstraps: true, options)
     try #require(world.until { one.isSelf })
@@ -75,13 +76,13 @@ import Testing
         #expect(one.ended == nil)
         #expect(one.applied == before)
       } else {
-        #expect(one.ended?.contains("put a backup of the directory in its place") == true)
+        #expect(one.ended?.contains("is damaged") == true)
       }
     }
     try world.finish()
   }
 
-  @Test("An answer that a snapshot has arrived may be lost, because each later one reports it, too")
+  @Test("An answer that a snapshot has arrived may be lost")
   func answerLost() throws {
     let world = try RaftWorld()
     let options: (inout RaftLogOptions) -> Void = {
@@ -94,36 +95,26 @@ import Testing
     try #require(world.until { one.log!.statistics.snapshots.made > 0 })
     try write(20, world)
     let two = try world.start(2, options)
-    // What the new member says of its log: how far it goes, and whether it refuses an entry.
-    nonisolated(unsafe) var said: [(last: UInt8, refuses: Bool)] = []
+    nonisolated(unsafe) var isLost: Bool = false
     try world.on {
       world.filter = { from, _, message in
-        // The second byte is the kind of libraft's message, here a result of AppendEntries.
-        guard from == 2, message[1] == 2 else { return true }
-        let answer = (message[message.count - 8], message[message.count - 16] != 0)
-        let isFirst = !answer.1 && said.allSatisfy { $0.refuses }
-        said.append(answer)
-        world.noteChange()
-        return !isFirst
+        guard from == 2, !isLost, case .has(1..., _, _) = Wire.message(message) else { return true }
+        isLost = true
+        return false
       }
     }
     #expect(try world.commits { $0.change(.add(two.id, role: .standby), token: $1) })
     #expect(try world.until { two.lastIndex == one.lastIndex })
-    // The lost one, and the next.
-    let answers = try world.on { said.drop { $0.refuses }.prefix(2).map { "\($0)" } }
-    #expect(answers == Array(repeating: "(last: 100, refuses: false)", count: 2))
+    #expect(try world.on { isLost && two.restores.count == 1 && two.applied == one.applied })
     try world.finish()
   }
 
-  @Test("A state that is too large for one read has a file of its own, and reaches a new member")
+  @Test("A state of many pieces is read at a start, and reaches a new member")
   func large() throws {
     let world = try RaftWorld()
     let options: (inout RaftLogOptions) -> Void = {
       $0.snapshotEntries = 50
       $0.trailingEntries = 5
-      $0.snapshotFileBytes = 4_096
-      // The rest is taken as it comes.
-      $0.snapshotBytesMax = 200_000
     }
     let one = try world.start(1, bootstraps: true, options)
     try #require(world.until { one.isSelf })
@@ -134,7 +125,6 @@ import Testing
     try #require(world.until { one.log!.statistics.snapshots.made >= 2 })
     let before = try world.on { one.applied }
     try world.stop(1)
-    #expect(namesIn(world.directory(1)).contains { $0.hasSuffix(".state") })
     try world.start(1, options)
     try #require(world.until { one.isSelf || one.ended != nil })
     #expect(try world.on { one.applied } == before)
@@ -145,11 +135,9 @@ import Testing
     try world.finish()
   }
 
-  @Test(
-    "Where the next snapshot finds no room writes are refused, and go on when there is some",
-    arguments: LogEngine.available)
-  func noRoom(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
+  @Test("Where the next snapshot finds no room writes are refused, and go on when there is some")
+  func noRoom() throws {
+    let world = try RaftWorld()
     let directory = world.directory(1)
     mkdir(directory, 0o700)
     guard mount("tmpfs", directory, "tmpfs", 0, "size=24m,mode=0700") == 0 else {

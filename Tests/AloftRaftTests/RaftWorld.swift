@@ -6,11 +6,6 @@ import Glibc
 @_exported import TestSupport
 import Testing
 
-extension Trait where Self == ConditionTrait {
-  /// For what only libraft does, or what both engines are needed for.
-  static var libraft: Self { .enabled(if: LogEngine.available.contains(.libraft)) }
-}
-
 /// Members of one log in one process, their home one event loop, and what carries their messages.
 ///
 /// All of it is touched on that loop only. The test's thread looks in by `on`, and waits by
@@ -19,8 +14,8 @@ final class RaftWorld: @unchecked Sendable {
   // @unchecked: see above; what the threads share is under `mutex`.
   let group: LoopGroup
   let root: String
-  /// What keeps the logs of members that are started from now on.
-  var engine: LogEngine
+  /// Snapshots are those of real nodes, so members hold each as one entry.
+  var hasOpaqueStates: Bool = false
   var members: [UInt8: RaftMember] = [:]
   var random: SeededRandom
   /// Of a hundred messages, how many are lost, and how many come twice.
@@ -39,12 +34,8 @@ final class RaftWorld: @unchecked Sendable {
 
   var loop: EventLoop { group.loops[0] }
 
-  /// Tests that name no engine are about libraft and its shim, where that is built.
-  static let usual: LogEngine = LogEngine.available.contains(.libraft) ? .libraft : .aloft
-
-  init(seed: UInt64 = 1, engine: LogEngine = RaftWorld.usual) throws {
+  init(seed: UInt64 = 1) throws {
     random = SeededRandom(seed: seed)
-    self.engine = engine
     var options = LoopGroupOptions()
     options.eventLoops = 1
     options.connectionsMax = 16

@@ -36,3 +36,11 @@ def unpack(archive, top, *members):
     for path in Path(top).rglob("aloft-member"):
         lines = path.read_text().splitlines(keepends=True)
         path.write_text("".join(line for line in lines if not line.startswith("born ")))
+
+
+def convert(program, folder):
+    """Converts the nodes' directories in `folder` that libraft has written."""
+    for path in sorted(Path(folder).glob("*/log/aloft-member")):
+        if path.read_text().startswith("aloft log 1 "):
+            words = [program, "convert-log", "--data", path.parents[1]]
+            subprocess.run(words, check=True, stdout=subprocess.DEVNULL)

@@ -41,7 +41,7 @@ WAYS = {
         ("recover", "aloft-three"),
         ("restore", "store-three"),
         ("open", "libraft-three"),
-        ("convert", "libraft-one"),
+        ("open", "libraft-one"),
         ("recover", "libraft-three"),
     ],
     "store": [("load", "store-three"), ("restore into a store", "aloft-three")],
@@ -180,7 +180,7 @@ def check_way(
     with tempfile.TemporaryDirectory() as top:
         archives.unpack(archive, top, name, "list.json")
         listed, here = json.loads(Path(top, "list.json").read_text())[name], Path(top, name)
-        is_new = way not in ("load", "open", "convert")
+        is_new = way not in ("load", "open")
         has_store = way in ("load", "restore into a store")
         ports = {"s": logins.FIRST_NEW_PORT + number} if is_new else CLUSTERS[name]
         nodes = logins.prepare_nodes(programs, here, ports, has_store)

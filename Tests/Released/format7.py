@@ -153,8 +153,6 @@ class Maker:
         nodes.options += ("--weight", "1")
         if here.name == "held-one":
             nodes.options += ("--format-version-max", str(self.format_version))
-        if here.name.startswith("libraft"):
-            nodes.options += ("--log-engine", "libraft")
         first = min(ports)
         for node in ports:
             nodes.start(node, [first] if node != first else [])
@@ -190,12 +188,7 @@ class Maker:
         self.listed["at a node"] = self.promises(member, "first", format5.topics_with_states)
         if self.is_one:
             ballast = must(member("make", "-", 0, 0, 0, "-"))[0]
-            # libraft makes a snapshot after 16,384 entries, whatever their size.
-            is_libraft = self.here.name == "libraft-one"
-            for request in (
-                [f"burst {ballast} 1"] * 16_500 if is_libraft else [f"bulk {ballast} 300"]
-            ):
-                must(member(request))
+            must(member(f"bulk {ballast} 300"))
             must(member("close", ballast))
             until("a snapshot", lambda: any(self.here.glob("s/**/snapshot*")))
         must(member("leave"))
@@ -249,7 +242,8 @@ class Maker:
 
 
 def make(built: str, archive: str) -> None:
-    barrier = threading.Barrier(len(entities.CLUSTERS))
+    names = [name for name in entities.CLUSTERS if not name.startswith("libraft")]
+    barrier = threading.Barrier(len(names))
 
     def make_in_step(name: str) -> dict:
         try:
@@ -262,8 +256,8 @@ def make(built: str, archive: str) -> None:
     with tempfile.TemporaryDirectory() as tools, tempfile.TemporaryDirectory() as top:
         release = entities.RELEASES[Path(archive).parent.name]
         programs = logins.compile_programs(release, built, tools)
-        lists = logins.together(make_in_step, entities.CLUSTERS)
-        archives.pack(top, dict(zip(entities.CLUSTERS, lists, strict=True)), archive)
+        lists = logins.together(make_in_step, names)
+        archives.pack(top, dict(zip(names, lists, strict=True)), archive)
 
 
 if __name__ == "__main__":

@@ -41,7 +41,7 @@ def command(built, cluster, node, seed):
         "timing": "relaxed",
         "join-within": "5m",
         "seeds": seed,
-        # As people start them: a release's default engine needs no option.
+        # The option may be given, and needn't be.
         "log-engine": "aloft" if cluster.engine == "aloft" else None,
     }
     lines = [f"{name} = {value}\n" for name, value in options.items() if value]
@@ -129,7 +129,7 @@ def make(built, archive):
 
 
 def check(built, archive):
-    lists = servers.check(archive, FIRST_PORT, functools.partial(command, built), compare)
+    lists = servers.check(built, archive, FIRST_PORT, functools.partial(command, built), compare)
     print(f"{sum(map(len, lists))} sessions of {len(lists)} clusters of gateways go on as promised")
 
 

@@ -267,10 +267,11 @@ def make(archive, names, first_port, command, fill):
         archives.pack(top, listed, archive)
 
 
-def check(archive, first_port, command, compare):
+def check(built, archive, first_port, command, compare):
     """Calls `compare(cluster, list)` for a running copy of each folder; answers the lists."""
 
     def body(cluster):
+        archives.convert(f"{built}/aloft-node", cluster.folder)
         cluster.start()
         compare(cluster, listed[cluster.folder.name])
 

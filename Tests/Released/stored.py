@@ -24,12 +24,11 @@ import postgres
 
 SIZES = ["three", "one"]
 OWN = ["--log-engine", "aloft"]
-# What is done, to which folder of an archive, and with which flags. Nodes are started as the users
-# of their release started them: its default engine needs no flag.
+# What is done, to which folder of an archive, and with which flags. libraft's directories are
+# converted before they are opened, and recovered as they are.
 WAYS_441FA10 = [
     *[("open", f"libraft-{size}", []) for size in SIZES],
     *[("open", f"aloft-{size}", OWN) for size in SIZES],
-    ("convert", "libraft-one", OWN),
     ("restore", "libraft-three", OWN),
     ("restore", "aloft-three", []),
     ("recover", "libraft-three", []),
@@ -157,9 +156,10 @@ def prepare(nodes, here, way, flags):
     elif way == "restore into a store":
         target = ["--store", nodes.store, "--cluster", "keep"]
         data.command(nodes.program, "restore", here / "backup", *target)
-    elif way != "open":
+    elif way == "open":
+        archives.convert(nodes.program, here)
+    else:
         words = {
-            "convert": ["convert-log", "--data", here / "s"],
             "restore": ["restore", here / "backup", "--data-dir", here / "s", *flags],
             "recover": ["recover", "--data-dir", here / "b", "--into", here / "s", *flags],
         }

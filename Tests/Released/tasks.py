@@ -296,7 +296,7 @@ def make(built, archive):
 
 def check(built, archive):
     with tempfile.TemporaryDirectory() as folder:
-        lists = servers.check(archive, FIRST_PORT, compile_tools(built, folder), compare)
+        lists = servers.check(built, archive, FIRST_PORT, compile_tools(built, folder), compare)
     tasks, sessions = (sum(len(listed[key]) for listed in lists) for key in ("tasks", "sessions"))
     print(f"{tasks} tasks and {sessions} sessions of {len(lists)} clusters go on as promised")
 

@@ -24,8 +24,6 @@ def compile_program(built: Path, program: Path) -> None:
     listed = (built / "example-cart.product/Objects.LinkFileList").read_text()
     objects = [built / part for part in re.findall(r"/(C?Aloft\w*\.build/\S*)", listed)]
     libraries = ["-luv", "-lssl", "-lcrypto"]
-    if subprocess.run([HERE / "../../script/parts/has-libraft"]).returncode == 0:
-        libraries.append("-lraft")
     if error := modules.swiftc(built, HERE / "Typed.swift", *objects, *libraries, "-o", program):
         sys.exit(f"Typed.swift doesn't compile: {error}")
 

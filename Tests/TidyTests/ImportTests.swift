@@ -76,7 +76,7 @@ struct ImportTests {
     case "AloftPostgres": system.union(["AloftMembership", "AloftSession"])
     case "AloftLinks":
       belowWings.union(system).union(["AloftTLSSession", "COpenSSL"])
-    case "AloftLog": belowWings.union(system).union(["CAloftRaft", "CAloftSystem"])
+    case "AloftLog": belowWings.union(system).union(["CAloftSystem"])
     case "AloftClientCore":
       belowWings.union(system).union(["AloftLinks", "AloftTLSSession", "COpenSSL"])
     case "AloftCluster": node.union(["AloftPostgres", "CAloftVersion"])
@@ -102,7 +102,7 @@ struct ImportTests {
         "Aloft", "AloftAtomics", "AloftCluster", "AloftFigures", "AloftHTTPCodec", "AloftNode",
         "AloftHTTP", "AloftSession",
       ])
-    // For those without a cluster: nothing that needs libraft or OpenSSL.
+    // For those without a cluster: nothing that needs OpenSSL.
     case "AloftRuntimeService":
       ["Aloft", "AloftFigures", "Logging", "Metrics", "ServiceLifecycle"]
     // Dispatch for the threads that tools run on.
@@ -214,12 +214,12 @@ struct ImportTests {
     return found
   }
 
-  @Test("Who has no cluster needs neither libraft nor OpenSSL")
+  @Test("Who has no cluster needs no OpenSSL")
   func withoutCluster() throws {
     let files = try Checkout.current.files([".swift"], in: ["Sources"])
     for module in ["Aloft", "AloftHTTP", "AloftJSON", "AloftRuntimeService"] {
       let all = Self.closure(of: module, in: files)
-      #expect(all.contains("CAloftLoop") && all.isDisjoint(with: ["CAloftRaft", "COpenSSL"]))
+      #expect(all.contains("CAloftLoop") && all.isDisjoint(with: ["COpenSSL"]))
     }
     #expect(Self.closure(of: "AloftService", in: files).contains("COpenSSL"))
   }
@@ -227,7 +227,7 @@ struct ImportTests {
   @Test("A client of sessions links no log engine")
   func withoutLog() throws {
     let files = try Checkout.current.files([".swift"], in: ["Sources"])
-    let log: Set = ["AloftLog", "AloftPostgres", "AloftRaft", "CAloftRaft"]
+    let log: Set = ["AloftLog", "AloftPostgres", "AloftRaft"]
     #expect(Self.closure(of: "AloftSessionClient", in: files).isDisjoint(with: log))
     #expect(Self.closure(of: "AloftNode", in: files).isSuperset(of: log))
   }

@@ -48,7 +48,7 @@ struct PublicTests {
     let places =
       (["Modules", system] + ["Loop", "Raft", "System", "Version"].map { "CAloft\($0).build" })
       .map { products.appendingPathComponent($0).path }
-      + ["uv", "libraft", "openssl", "zlib"].map { sources.appendingPathComponent($0).path }
+      + ["uv", "openssl", "zlib"].map { sources.appendingPathComponent($0).path }
     return places.flatMap { ["-I", $0] }
   }
 

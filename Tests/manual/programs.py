@@ -71,8 +71,6 @@ def build_swift(programs: list[Program], products: Path, folder: Path) -> None:
         f"switch CommandLine.arguments[1] {{\n{cases}default: fatalError()\n}} }} }}\n"
     )
     libraries = ["-luv", "-lssl", "-lcrypto"]
-    if not run([ROOT / "script/parts/has-libraft"]):
-        libraries.append("-lraft")
     command = ["swiftc", "-wmo", "-swift-version", "6", "-warnings-as-errors", "-gnone", *flags]
     command += [*sorted(folder.glob("*.swift")), *library_objects(products), *libraries]
     must(run([*command, "-o", folder / "swift"]), "the programs in Swift")

@@ -64,7 +64,7 @@ def follow(cluster: Cluster, new: Path, old: Path | None) -> str:
 
 def main(new: Path, old: Path | None = None) -> None:
     with tempfile.TemporaryDirectory() as folder:
-        cluster = Cluster(Path(folder), "aloft", timing="relaxed")
+        cluster = Cluster(Path(folder), timing="relaxed")
         try:
             print(f"ok  format version {follow(cluster, new, old)} was held through an upgrade")
         except Wrong as wrong:

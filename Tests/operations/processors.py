@@ -1,4 +1,4 @@
-"""processors.py ARM64 X86_64 ENGINE: three nodes lose nothing, on either processor or on both.
+"""processors.py ARM64 X86_64: three nodes lose nothing, on either processor or on both.
 
 ARM64 and X86_64 are folders with aloft-node. The cluster begins on arm64. Each node in turn is
 killed and comes back on x86-64 with the same directory, and then the leader returns to arm64.
@@ -61,27 +61,27 @@ def run(cluster, program, arm64, x86_64):
             replace(name, x86_64)
         replace(cluster.leader(), arm64)
     print(
-        f"ok  {cluster.engine}: {writer.acknowledged} writes to {len(writer.sessions)} sessions "
+        f"ok  {writer.acknowledged} writes to {len(writer.sessions)} sessions "
         f"acknowledged through 4 kills, 0 lost, doubled or stale; {writer.failed} failed"
     )
 
 
-def main(arm64, x86_64, engine):
+def main(arm64, x86_64):
     with tempfile.TemporaryDirectory() as folder:
         # The emulator pauses while it translates code.
-        cluster = Cluster(Path(folder), engine, timing="relaxed")
+        cluster = Cluster(Path(folder), timing="relaxed")
         try:
             require_processor(arm64, "arm64")
             require_processor(x86_64, "x86-64")
             run(cluster, compile_client(x86_64, Path(folder)), arm64, x86_64)
         except Wrong as wrong:
             cluster.show_logs()
-            sys.exit(f"FAILED: {engine}: {wrong}")
+            sys.exit(f"FAILED: {wrong}")
         finally:
             cluster.kill_all()
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 4:
+    if len(sys.argv) != 3:
         sys.exit(__doc__)
-    main(Path(sys.argv[1]), Path(sys.argv[2]), sys.argv[3])
+    main(Path(sys.argv[1]), Path(sys.argv[2]))

@@ -1,4 +1,4 @@
-"""runbooks.py PROGRAMS FOLDER ENGINE: the commands of BACKUP.md and UPGRADING.md, from the pages.
+"""runbooks.py PROGRAMS FOLDER: the commands of BACKUP.md and UPGRADING.md, from the pages.
 
 script/parts/check-runbooks gives this namespaces of its own. A machine is a root directory in
 FOLDER with the files of packaging/deb. A block of commands that no story runs fails the check.
@@ -86,11 +86,11 @@ class Machine:
             raise Wrong(f"on {self.name}, status {done.returncode} of\n{commands}\n{done.stderr}")
         return done.stdout + done.stderr
 
-    def configure(self, key, engine, seeds):
+    def configure(self, key, seeds):
         """Only what differs between machines is changed in the package's options."""
         self.run("install -m 640 -g aloft-node /dev/stdin /etc/aloft-node/key", key)
         own = {"name": self.name, "listen": self.address, "session-listen": self.door}
-        own |= {"log-engine": engine} | ({"seeds": seeds} if seeds else {})
+        own |= {"seeds": seeds} if seeds else {}
         lines = (PACKAGE / "node.conf").read_text().splitlines()
         lines = [line for line in lines if line.partition(" ")[0] not in own]
         lines += [f"{option} = {value}" for option, value in own.items()]
@@ -107,21 +107,15 @@ def mount(*words):
 class Stories:
     """Each begins and ends with three voters that have all of `sessions`."""
 
-    def __init__(self, programs, folder, engine):
+    def __init__(self, programs, folder):
         self.backup, self.upgrading = Page("BACKUP.md"), Page("UPGRADING.md")
-        self.backups, self.engine, self.sessions = folder / "backups", engine, {}
+        self.backups, self.sessions = folder / "backups", {}
         (self.backups / "elsewhere").mkdir(parents=True)
         self.client = compile_client(programs, folder)
         self.machines = [Machine(name, 7001 + i, folder, programs) for i, name in enumerate("abc")]
 
     def tell(self, what):
-        print(f"ok  {self.engine}: {what}: {len(self.sessions)} sessions are there", flush=True)
-
-    def with_engine(self, command):
-        """The page asks for this flag where the nodes' options name an engine."""
-        line = f"^aloft-node {command} .*$"
-        block = self.backup.block(line)
-        return re.sub(line, rf"\g<0> --log-engine {self.engine}", block, flags=re.M)
+        print(f"ok  {what}: {len(self.sessions)} sessions are there", flush=True)
 
     def wait_until_whole(self):
         def is_whole():
@@ -162,10 +156,10 @@ class Stories:
         key, first = secrets.token_hex(32), self.machines[0]
         for machine in self.machines:
             others = ",".join(m.address for m in self.machines if m is not machine)
-            machine.configure(key, self.engine, None if machine is first else others)
+            machine.configure(key, None if machine is first else others)
         self.start(self.machines)
         # From now on the first one joins like the others.
-        first.configure(key, self.engine, ",".join(m.address for m in self.machines[1:]))
+        first.configure(key, ",".join(m.address for m in self.machines[1:]))
         token = "aloft-node token --principal ann --key-file /etc/aloft-node/key"
         self.token = first.run(token).strip()
         self.add_sessions()
@@ -203,7 +197,7 @@ class Stories:
                 each.lose_disk()
             if file != usual:
                 shutil.copyfile(file, usual)
-            machine.run(self.with_engine("restore"))
+            machine.run(self.backup.block("^aloft-node restore .*$"))
             self.start(self.machines)
             self.verify(self.machines)
             self.tell(f"{file.relative_to(self.backups)} restored on {machine.name}")
@@ -217,7 +211,7 @@ class Stories:
         for machine in self.machines:
             if machine is not survivor:
                 machine.lose_disk()
-        survivor.run(self.with_engine("recover"))
+        survivor.run(self.backup.block("^aloft-node recover .*$"))
         self.start(self.machines)
         self.verify(self.machines)
         self.tell(f"recovered on {survivor.name}")
@@ -230,7 +224,7 @@ class Stories:
         machine.lose_disk()
         lost, machine.name = machine.name, "d"
         self.wait_for_state(lost, "down")
-        machine.configure(first.run("cat /etc/aloft-node/key"), self.engine, first.address)
+        machine.configure(first.run("cat /etc/aloft-node/key"), first.address)
         machine.run("cat >> /etc/aloft-node/node.conf", f"{flag.lstrip('-')} = true\n")
         machine.run("systemctl start aloft-node")
         first.run(forget.replace("NAME", lost))
@@ -256,15 +250,15 @@ class Stories:
                     print(f"{machine.name}: {line}", file=sys.stderr)
 
 
-def main(programs, folder, engine):
+def main(programs, folder):
     mount("-t", "tmpfs", "none", folder)
-    stories = Stories(programs, folder, engine)
+    stories = Stories(programs, folder)
     try:
         stories.run()
     except (Wrong, subprocess.TimeoutExpired) as wrong:
         stories.show_logs()
-        sys.exit(f"FAILED {engine}: {wrong}")
+        sys.exit(f"FAILED: {wrong}")
 
 
 if __name__ == "__main__":
-    main(Path(sys.argv[1]), Path(sys.argv[2]), sys.argv[3])
+    main(Path(sys.argv[1]), Path(sys.argv[2]))

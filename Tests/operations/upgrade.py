@@ -1,4 +1,4 @@
-"""upgrade.py NEW OLD ENGINE: three nodes are upgraded under load, as UPGRADING.md says.
+"""upgrade.py NEW OLD: three nodes are upgraded under load, as UPGRADING.md says.
 
 NEW and OLD are folders with aloft-node. script/parts/check-upgrade gives this a network of its own.
 """
@@ -28,9 +28,9 @@ UNDECIDED = (-4016, -9999)
 
 
 class Cluster:
-    def __init__(self, folder, engine, timing="standard"):
+    def __init__(self, folder, timing="standard"):
         self.timing = timing
-        self.folder, self.engine, self.processes, self.programs = folder, engine, {}, {}
+        self.folder, self.processes, self.programs = folder, {}, {}
         (folder / "key").touch(0o600)
         (folder / "key").write_text(secrets.token_hex(32))
 
@@ -44,7 +44,6 @@ class Cluster:
             "control": self.folder / f"{name}.sock",
             "listen": f"127.0.0.1:{PORTS[name]}",
             "session-listen": f"127.0.0.1:{PORTS[name] + 100}",
-            "log-engine": self.engine,
             "timing": self.timing,
         }
         if name != "a":
@@ -262,7 +261,7 @@ def upgrade(cluster, client, holder, new, old):
     cluster.wait_until_whole()
     verify_all()
     print(
-        f"ok  {cluster.engine}: {sum(w.acknowledged for w in writers)} writes acknowledged, "
+        f"ok  {sum(w.acknowledged for w in writers)} writes acknowledged, "
         f"0 lost, doubled or stale; {sum(w.failed for w in writers)} failed, "
         f"the slowest took {max(w.longest_s for w in writers):.2f} s; "
         f"{sum(h.reads for h in holders)} reads at holders, "
@@ -285,19 +284,19 @@ def check_judge():
             sys.exit(f"check-upgrade: the judge is wrong about {found}")
 
 
-def main(new, old, engine):
+def main(new, old):
     check_judge()
     with tempfile.TemporaryDirectory() as folder:
-        cluster = Cluster(Path(folder), engine)
+        cluster = Cluster(Path(folder))
         try:
             holder = compile_client(new, Path(folder), "Tests/operations/holder.c")
             upgrade(cluster, compile_client(new, Path(folder)), holder, new, old)
         except Wrong as wrong:
             cluster.show_logs()
-            sys.exit(f"FAILED {engine}: {wrong}")
+            sys.exit(f"FAILED: {wrong}")
         finally:
             cluster.kill_all()
 
 
 if __name__ == "__main__":
-    main(Path(sys.argv[1]), Path(sys.argv[2]), sys.argv[3])
+    main(Path(sys.argv[1]), Path(sys.argv[2]))

@@ -57,8 +57,6 @@ def build(products: Path) -> Path:
     words = ["swiftc", "-wmo", "-swift-version", "6", "-parse-as-library", "-module-name", "Board"]
     words += [word for path in maps for word in ("-Xcc", f"-fmodule-map-file={path}")]
     words += ["-warnings-as-errors", "-I", products / "Modules", "-luv", "-lssl", "-lcrypto"]
-    if subprocess.call([ROOT / "script/parts/has-libraft"]) == 0:
-        words.append("-lraft")
     if subprocess.call([*words, *sources, *linked, "-o", "board"], cwd=folder, timeout=900):
         raise SystemExit("FAILED: the samples of the guides don't compile with the board")
     return (folder / "board").rename(program)

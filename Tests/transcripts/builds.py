@@ -58,7 +58,5 @@ def compile_swift(build: Build, work: Path) -> None:
     for path in maps:
         command += ["-Xcc", f"-fmodule-map-file={path}"]
     libraries = ["-luv", "-lssl", "-lcrypto", "-lz"]
-    if subprocess.run([HERE.parents[1] / "script/parts/has-libraft"]).returncode == 0:
-        libraries.append("-lraft")
     sources = sorted(HERE.glob("*.swift"))
     subprocess.run([*command, *sources, archive, *libraries, "-o", binary], check=True)

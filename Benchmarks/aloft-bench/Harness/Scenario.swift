@@ -73,8 +73,6 @@ package struct RunContext {
   package var charts: Charts?
   /// Those of `--parts`.
   package var partWords: Set<Substring>?
-  /// `--with-libraft` was given.
-  package var measuresLibraft: Bool = false
   /// That of `--connections`.
   package var connections: Int?
   /// The scenario's `extraParts`, if this run leaves them out.

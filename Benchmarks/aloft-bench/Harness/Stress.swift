@@ -35,8 +35,6 @@ package struct Stress<Catalog: ScenarioCatalog>: ParsableCommand {
   @Flag(
     help: "Also measures 2, 3, 4, 8 and 10 while another program computes on each core.")
   var shared = false
-  @Flag(help: "Scenario 7 also measures libraft by itself.")
-  var withLibraft: Bool = false
   /// Joins the stages of `script/stress`. A program continues from this file if it exists, and
   /// writes it instead of the report if it lacks some of the chosen scenarios.
   @Option(help: .hidden)
@@ -82,7 +80,6 @@ package struct Stress<Catalog: ScenarioCatalog>: ParsableCommand {
     run.areChosen = only != nil
     run.isAbridged = !all && !quick && only == nil && parts == nil && connections == nil
     run.partWords = parts.map { Set($0.split(separator: ",")) }
-    run.measuresLibraft = withLibraft
     run.connections = connections
     try measure(listed.filter { !results.finished.contains($0.id) }, in: run)
     let summary = Summary(run.results, system: server.rawValue, runs: runs)

@@ -8,7 +8,6 @@ final class StressRun {
   var areChosen = false
   var isAbridged: Bool = false
   var partWords: Set<Substring>?
-  var measuresLibraft: Bool = false
   var connections: Int?
   private let server: ServerKind
   private let machine: Machine
@@ -42,7 +41,7 @@ final class StressRun {
     let charts = draws && !isShared ? Charts() : nil
     let context = RunContext(
       quick: quick, isChosen: areChosen, run: run, server: server, machine: machine,
-      progress: progress, charts: charts, partWords: partWords, measuresLibraft: measuresLibraft,
+      progress: progress, charts: charts, partWords: partWords,
       connections: connections, omitted: isAbridged ? extraParts[scenario.id, default: []] : nil)
     let start: ContinuousClock.Instant = .now
     let before = ProcessorTime.now()

@@ -11,4 +11,10 @@ void aloft__file_birth(int fd, char line[ALOFT__FILE_BORN]);
 // value.
 int aloft__file_exchange(const char *path, const char *other);
 
+// Takes an exclusive lock, as flock does without waiting. A forked child doesn't keep it.
+int aloft__file_lock(int descriptor);
+
+// Closes a descriptor that was passed to aloft__file_lock.
+void aloft__file_close_locked(int descriptor);
+
 #endif

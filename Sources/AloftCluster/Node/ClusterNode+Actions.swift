@@ -92,6 +92,16 @@ extension ClusterNode {
     loop.activity.during(LoopCall(.nodeStart)) { openLog(logOptions) }
   }
 
+  private func openLog(_ logOptions: RaftLogOptions) {
+    do throws(RaftLogError) {
+      log = try options.simulation?.openLog(logOptions, on: loop, client: self)
+      if log == nil { log = try MemberLog(logOptions, on: loop, client: self) }
+      watchSpace()
+    } catch {
+      handle(.logEnded(reason: error.message))
+    }
+  }
+
   private func joined(_ identity: NodeIdentity) {
     names.begin()
     loop.activity.during(LoopCall(.nodeStart)) { store?.write(name: options.name) }

@@ -238,7 +238,6 @@ extension ClusterNode: LinkClient {
     case NodeKind.log:
       // A node of a cluster that was founded again under the same name doesn't belong to this one.
       guard isOfThisCluster(peer) else { return }
-      if log == nil { openAwaitedLog(firstByte: unsafe message.first) }
       unsafe log?.receive(from: peer.id, message: message)
     case NodeKind.space:
       guard isOfThisCluster(peer) else { return }

@@ -39,8 +39,6 @@ package final class ClusterNode: @unchecked Sendable {
   weak var storeCopy: StoreCopy?
   package internal(set) var links: LinkTable!
   package var log: (any NodeLog)?
-  /// The options of a log whose engine isn't known yet.
-  var awaitedLog: RaftLogOptions?
   var space = DiskSpace()
   var spaceDueAt: UInt64 = .max
   var pacer = StandbyPacer()

@@ -87,26 +87,14 @@ public struct NodeOptions: Sendable {
   /// How soon a silent node counts as dead. It should be the same for all nodes, and may be changed
   /// node by node.
   public var timing = Timing.standard
-  /// The engine that keeps the log. It must be the same for all nodes of a cluster. Unless it is
-  /// set, a node uses the engine of its data directory, or that of the cluster which it joins; a
-  /// founder uses ``LogEngine/standard``.
-  /// With another engine than the directory's it doesn't start: see `aloft-node convert-log`.
-  public var logEngine: LogEngine {
-    get { chosenLogEngine ?? .standard }
-    set { chosenLogEngine = newValue }
-  }
-  private var chosenLogEngine: LogEngine?
-  var isLogEngineChosen: Bool { chosenLogEngine != nil }
+  /// The engine that keeps the log. There is only one.
+  public var logEngine: LogEngine = .aloft
   /// Called on the node's loop.
   package var onDiskSpace: (@Sendable (DiskSpaceNews) -> Void)?
   package var onLinkNews: (@Sendable (LinkNews) -> Void)?
   /// Gets lines for the log, with their particulars, on the node's loop.
   package var onVersions: (@Sendable (String, [(String, String)]) -> Void)?
   package var onOverload: (@Sendable (OverloadNews) -> Void)?
-  /// The engine that a node with these options runs.
-  package var logEngineInUse: AloftLog.LogEngine {
-    chosenLogEngine?.inner ?? .init(ofLogIn: NodeStore.logDirectory(in: data)) ?? .standard
-  }
   /// Certificates for encrypted links. Without them links are in plain text, and possible on
   /// loopback only, unless `plaintextOffLoopback` is set.
   public var tls: TLS?
@@ -204,25 +192,15 @@ public struct NodeOptions: Sendable {
 
   /// The engine that keeps the replicated log.
   public enum LogEngine: String, Sendable, Hashable, CaseIterable {
-    /// The system's libraft. Refused where Aloft was built without it.
-    case libraft
     /// Aloft's own.
     case aloft
 
-    /// The engine of a new cluster: Aloft's own, on every system.
-    public static let standard: LogEngine = LogEngine(AloftLog.LogEngine.standard)
-
-    /// Those that Aloft was built with, the usual one first.
-    public static let available: [LogEngine] = AloftLog.LogEngine.available.map(Self.init)
-
-    package init(_ engine: AloftLog.LogEngine) { self = engine == .aloft ? .aloft : .libraft }
-
-    package var inner: AloftLog.LogEngine {
-      switch self {
-      case .libraft: .libraft
-      case .aloft: .aloft
-      }
-    }
+    /// A node doesn't run libraft, whose directories have to be converted.
+    @available(
+      *, unavailable,
+      message: "stop all nodes, run `aloft-node convert-log` for each, and remove this option"
+    )
+    public static var libraft: LogEngine { .aloft }
   }
 
   /// Certificates and a key as PEM texts. Both sides of a link present a certificate that one of

@@ -36,7 +36,7 @@ extension NodeOptions {
     }
     let foreign: [(option: String, isGiven: Bool)] = [
       ("data directory", !data.isEmpty), ("seeds", !seeds.isEmpty),
-      ("log engine", isLogEngineChosen), ("number of expected nodes", expectedNodes != nil),
+      ("number of expected nodes", expectedNodes != nil),
       ("option to found or to join only", founding != .withoutSeeds),
     ]
     if let option: String = foreign.first(where: \.isGiven)?.option {

@@ -326,10 +326,7 @@ final class StoreLog: NodeLog, @unchecked Sendable {
     var reader: ByteReader = unsafe ByteReader(message)
     guard let flag: UInt8 = try? reader.byte(), let term: UInt64 = try? reader.long(),
       let last: UInt64 = try? reader.long(), let index: UInt64 = try? reader.long()
-    else {
-      statistics.messagesRefused += 1
-      return
-    }
+    else { return }
     if term >= election.leader.term { compare(leadersServer: try? reader.long()) }
     election.heard(term: term, last: last, isHeir: flag == 1, now: machine.now())
     partition.heard(index: index)

@@ -2,34 +2,12 @@ import AloftMembership
 import AloftRaft
 import AloftSystem
 
-/// The contents of the libraft engine's files, for code that reads or writes them while no node
-/// uses them: see "The data directory" in docs/internals/RAFT.md. Numbers are little-endian.
+/// The contents of the files in libraft's directories, which are converted or recovered. Numbers are
+/// little-endian.
 enum LibraftFiles {
   /// The form of files, and of the file that names the log's member.
   private static let form: UInt64 = 1
   private static let sumForm: UInt64 = 0x316d_7573_666c_6100
-
-  /// Writes the files that make a written state a snapshot: node 1 as the only member, a checksum,
-  /// and the file that names the directory's member.
-  static func seal(
-    snapshot name: String, _ file: Int32, index: UInt64, in folder: String
-  ) throws(NodeError) {
-    let members: [UInt8] = [1] + bytes(1, 1) + [UInt8(ascii: "1"), 0, voter]
-    let padded = members + [UInt8](repeating: 0, count: (8 - members.count % 8) % 8)
-    let account = bytes(index, UInt64(padded.count)) + padded
-    try SmallFile.write(
-      bytes(form, UInt64(crc(account))) + account, to: name + ".meta", in: folder)
-    // Its length and checksum cover the whole file.
-    let words = unsafe try MappedFile(file, "\(folder)/\(name)").withBytes { state in
-      unsafe bytes(sumForm, UInt64(state.count), WordSum.of(state))
-    }
-    try SmallFile.write(
-      words + bytes(WordSum.of(words)), to: "snapshot-1-\(index).sum", in: folder)
-    try SmallFile.write(bytes(form, 1, 1, 0), to: "metadata1", in: folder)
-    try SmallFile.write(
-      Array(MemberFile.text(.libraft, NodeID(rawValue: 1), born: nil, state: "").utf8),
-      to: MemberFile.name, in: folder)
-  }
 
   /// Whether a snapshot's state has its checksum; true without one, because the oldest snapshots
   /// have none.
@@ -39,15 +17,6 @@ enum LibraftFiles {
     else { return true }
     return unsafe sum.long(at: 8) == UInt64(state.count) && sum.long(at: 16) == WordSum.of(state)
   }
-
-  private static func bytes(_ numbers: UInt64...) -> [UInt8] {
-    var bytes: [UInt8] = []
-    for number in numbers { bytes.put(number) }
-    return bytes
-  }
-
-  /// libraft's number for a voter.
-  private static let voter: UInt8 = 1
 
   // MARK: Term and vote
 
@@ -100,7 +69,7 @@ enum LibraftFiles {
     return LogMembers(members)
   }
 
-  private static let roles: [UInt8: LogRole] = [0: .standby, voter: .voter, 2: .spare]
+  private static let roles: [UInt8: LogRole] = [0: .standby, 1: .voter, 2: .spare]
 
   // MARK: The checksum of the log
 

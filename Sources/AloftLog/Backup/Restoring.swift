@@ -12,15 +12,13 @@ package enum Restoring {
   /// - Parameters:
   ///   - file: `-` for standard input.
   ///   - directory: missing, or empty.
-  ///   - engine: the engine that will keep the new cluster's log.
   package static func restore(
-    _ file: String, into directory: String, engine: LogEngine = .standard
+    _ file: String, into directory: String
   ) throws(NodeError) -> RestoredState {
     var reader = try BackupReader(file)
     let head = reader.head
     let target = try FoundingDirectory(
-      directory, index: next(after: head.index, since: head.time), secret: reader.secret,
-      engine: engine)
+      directory, index: next(after: head.index, since: head.time), secret: reader.secret)
     // The state with which the node begins has its own first piece.
     var pieces = 0
     while true {
@@ -42,7 +40,7 @@ package enum Restoring {
   /// Makes a data directory from the data of surviving nodes: the most recent one is used. None of
   /// them is changed.
   package static func recover(
-    _ survivors: [String], into directory: String, engine: LogEngine = .standard
+    _ survivors: [String], into directory: String
   ) throws(NodeError) -> RecoveredState {
     guard !survivors.isEmpty else { throw NodeError("name the data directory of a surviving node") }
     let found = try survivors.map { path throws(NodeError) in try Survivor(path) }
@@ -54,7 +52,7 @@ package enum Restoring {
     let best = found.max { $0.end < $1.end } ?? found[0]
     let (time, index) = (UInt64(best.writtenAt) * 1_000, best.end.index)
     let target = try FoundingDirectory(
-      directory, index: next(after: index, since: time), secret: best.state.secret, engine: engine)
+      directory, index: next(after: index, since: time), secret: best.state.secret)
     let store = best.state.store
     var sessions: UInt64 = 0
     store.beginCopy()

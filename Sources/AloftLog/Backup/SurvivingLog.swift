@@ -1,6 +1,6 @@
 import AloftRaft
 
-/// The log of a stopped node, written by either engine.
+/// The log of a stopped node, in Aloft's files or in libraft's.
 protocol SurvivingLog {
   /// When any of its files was last written, in seconds since 1970.
   var writtenAt: Int { get }
@@ -18,21 +18,21 @@ protocol SurvivingLog {
 }
 
 /// A log that Aloft's own engine has written.
-struct OwnLog: SurvivingLog {
+package struct OwnLog: SurvivingLog {
   private let folder: String
   let writtenAt: Int
 
-  /// Nil when another engine has written it.
-  init?(_ folder: String, writtenAt: Int) throws(NodeError) {
+  /// Nil when libraft has written it.
+  package init?(_ folder: String, writtenAt: Int) throws(NodeError) {
     // The member's file may be the one that is damaged.
     if !FileBytes.names(in: folder).contains(where: { $0.hasPrefix("log-") }) {
       let file = try SmallFile.read(MemberFile.name, in: folder, most: MemberFile.bytesMax) ?? []
-      guard MemberFile(file).engine == .aloft else { return nil }
+      guard MemberFile(file).layout == .aloft else { return nil }
     }
     (self.folder, self.writtenAt) = (folder, writtenAt)
   }
 
-  func replay(
+  package func replay(
     restore: (UInt64, UnsafeRawBufferPointer) -> Bool,
     apply: (UInt64, UnsafeRawBufferPointer) throws(NodeError) -> Void
   ) throws(NodeError) -> (end: StoredLog.End, faults: [String]) {

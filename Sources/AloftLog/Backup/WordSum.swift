@@ -1,4 +1,4 @@
-/// A checksum of 64 bits, that of the log's snapshots: see `CSources/raft/disk/snapshots.c`.
+/// A checksum of 64 bits, that of backups and of the snapshots in libraft's directories.
 /// It detects every change of a single word, and other changes with a probability of 1 - 2^-64.
 enum WordSum {
   private static let odd: UInt64 = 0x9e37_79b9_7f4a_7c15

@@ -3,10 +3,10 @@ internal import AloftMembership
 /// Messages between members as bytes. Received bytes are checked against their own lengths before
 /// memory is allocated, and against everything that the core assumes.
 package enum RaftCodec {
-  /// The first byte. Messages of libraft's members begin with 1: all nodes of a cluster use the
-  /// same engine.
+  /// The first byte.
   package static let mark: UInt8 = 0xA1
-  package static let othersMark: UInt8 = 1
+  /// That of a node whose log hasn't been converted.
+  package static let libraftMark: UInt8 = 1
 
   private enum Kind: UInt8 {
     case ask = 1, trial, forced, vote, trialVote, append, has, lacks, leadNow, piece, took, missed,

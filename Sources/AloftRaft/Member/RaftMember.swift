@@ -144,11 +144,11 @@ package struct RaftMember: Sendable {
     guard isOpen else { return }
     guard let (message, term) = RaftCodec.decode(bytes) else {
       // An invalid message has no other effect.
-      if bytes.first == RaftCodec.othersMark, core.leader == nil {
+      if bytes.first == RaftCodec.libraftMark, core.leader == nil {
         end(
-          "Node \(node.rawValue) keeps its log with the engine libraft, and this node with aloft: "
-            + "all nodes of a cluster have the same. Choose the others' (--log-engine libraft), "
-            + "and move this node's data directory aside, so that it joins again.")
+          "Node \(node.rawValue) keeps its log with the engine libraft, which this version doesn't "
+            + "run: stop all nodes of the cluster, run `aloft-node convert-log --data DIRECTORY` "
+            + "for each that has such a log, and start them with this version.")
       }
       return
     }

@@ -9,6 +9,8 @@ package struct LogRecovery: Sendable {
   var snapshot: StoredSnapshot?
   /// The one before it, if it exists.
   var former: UInt64?
+  /// The number of newer ones that were damaged.
+  package private(set) var damagedSnapshots: Int = 0
   /// To be done first: what was read may be in memory only, and be lost with the machine's power.
   var repairs: [DiskStep] = []
   /// The log continues behind the snapshot.
@@ -83,6 +85,7 @@ package struct LogRecovery: Sendable {
       }
     }
     let what = damaged.isEmpty ? "" : "The snapshot \(damaged[0]) is damaged. "
+    damagedSnapshots = damaged.count
     repairs += damaged.map { .remove($0) }
     log = journal.log
     guard let snapshot else {

@@ -64,8 +64,7 @@ struct RestoreCommand: ParsableCommand {
   @Option(help: "Reads the database's password from this file.") var storePasswordFile: String?
   @Flag(help: "Declares that the provider makes commits durable even with fsync off.")
   var storeReplicated: Bool = false
-  @Option(help: "Selects the new cluster's log engine.")
-  var logEngine = LogEngine.standard
+  @Option(help: LogEngineOption.help) var logEngine: String = LogEngineOption.only
 
   func validate() throws {
     guard (directory == nil) == (store == nil) else { return }
@@ -86,9 +85,10 @@ struct RestoreCommand: ParsableCommand {
   }
 
   func run() throws {
+    try LogEngineOption.check(logEngine)
     guard let directory else { return try restore(into: store ?? "") }
     let state = try telling { () throws(NodeError) in
-      try Restoring.restore(file, into: directory, engine: logEngine)
+      try Restoring.restore(file, into: directory)
     }
     Output.standard.say(
       "\(state.sessions) sessions of \(TimeOfDay.text(state.time)) are in "
@@ -113,12 +113,12 @@ struct RecoverCommand: ParsableCommand {
     help: "Reads this surviving node's data directory (repeatable).")
   var directories: [String]
   @Option(help: "Writes to this data directory, which must be missing or empty.") var into: String
-  @Option(help: "Selects the new cluster's log engine.")
-  var logEngine = LogEngine.standard
+  @Option(help: LogEngineOption.help) var logEngine: String = LogEngineOption.only
 
   func run() throws {
+    try LogEngineOption.check(logEngine)
     let state = try telling { () throws(NodeError) in
-      try Restoring.recover(directories, into: into, engine: logEngine)
+      try Restoring.recover(directories, into: into)
     }
     for survivor in state.survivors where state.survivors.count > 1 {
       Output.standard.say(
@@ -144,8 +144,6 @@ struct RecoverCommand: ParsableCommand {
     }
   }
 }
-
-extension LogEngine: ExpressibleByArgument {}
 
 func telling<Value: ~Copyable>(_ body: () throws(NodeError) -> Value) throws -> Value {
   do throws(NodeError) {

@@ -1,14 +1,14 @@
 import AloftLog
 import ArgumentParser
 
-/// Converts the log of a node for the other engine.
+/// Converts a log that libraft has written.
 struct ConvertLogCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "convert-log",
     abstract: "Converts a stopped node's log from the libraft engine to the aloft engine.",
     discussion: """
-      All nodes of a cluster must use the same engine. Stop them all, convert each, and start them \
-      without --log-engine libraft.
+      A node doesn't open libraft's log. Stop all nodes of the cluster, convert each, and start \
+      them without --log-engine libraft.
       """)
 
   @Option(help: "Converts the log in this data directory.") var data: String
@@ -23,7 +23,7 @@ struct ConvertLogCommand: ParsableCommand {
       throw UserError(error.description)
     }
     Output.standard.say(
-      "done: start the node with --log-engine aloft. The old log is in "
+      "done: start the node. The old log is in "
         + "\(LogConversion.former(data + "/log")); keep it until the cluster works, and has a "
         + "backup.")
   }

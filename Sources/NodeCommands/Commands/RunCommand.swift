@@ -91,11 +91,7 @@ struct RunCommand: AsyncParsableCommand {
       \(RunDefaults.timing).
       """)
   var timing: String?
-  @Option(
-    help: """
-      Selects the replicated log's engine, libraft or aloft, which all nodes must share. Default: \
-      the engine in use, or \(RunDefaults.node.logEngine.rawValue) for a new cluster.
-      """)
+  @Option(help: LogEngineOption.help)
   var logEngine: String?
   @Option(
     help: """
@@ -303,11 +299,7 @@ struct RunCommand: AsyncParsableCommand {
     options.timing = try choice(
       timing ?? settings["timing"] ?? RunDefaults.timing, "timing", NodeOptions.Timing.allCases
     ) { $0.rawValue }
-    if let name = logEngine ?? settings["log-engine"] {
-      options.logEngine = try choice(name, "log-engine", NodeOptions.LogEngine.allCases) {
-        $0.rawValue
-      }
-    }
+    if let name = logEngine ?? settings["log-engine"] { try LogEngineOption.check(name) }
     options.plaintextOffLoopback =
       try plaintextOffLoopback || flag(settings, "plaintext-off-loopback")
     options.tls = try secrets.tls()

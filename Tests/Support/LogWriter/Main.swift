@@ -7,7 +7,7 @@ import Glibc
 // Writes to a log of one member as fast as it goes, until it is killed, and says which entries were
 // acknowledged: eight bytes of standard output for each, the least first.
 //
-// usage: log-writer DIRECTORY ENGINE
+// usage: log-writer DIRECTORY
 
 /// Entries are numbers; touched on the home loop only.
 final class Writer: ReplicatedLogClient, @unchecked Sendable {
@@ -68,8 +68,8 @@ func complain(_ text: String) -> Never {
 @main struct Main {
   static func main() throws {
     let words = CommandLine.arguments
-    guard words.count == 3, let engine = LogEngine(rawValue: words[2]) else {
-      fatalError("usage: log-writer DIRECTORY ENGINE")
+    guard words.count == 2 else {
+      fatalError("usage: log-writer DIRECTORY")
     }
     var options = LoopGroupOptions()
     options.connectionsMax = 16
@@ -81,7 +81,7 @@ func complain(_ text: String) -> Never {
       (options.segmentBytes, options.snapshotEntries, options.reserveBytes) = (1 << 20, 500, 0)
       let writer = Writer()
       do throws(RaftLogError) {
-        writer.log = try engine.open(options, on: loop, client: writer)
+        writer.log = try MemberLog(options, on: loop, client: writer)
       } catch {
         complain(error.message)
       }

@@ -17,7 +17,7 @@ package final class TestNode: Sendable {
   package init(
     _ name: String, seeds: [SocketAddress], data: String, key: [UInt8] = TestNode.key,
     eventLoops: Int = 1, timing: NodeOptions.Timing = .relaxed,
-    logEngine: NodeOptions.LogEngine? = .standard, listen: SocketAddress? = nil,
+    listen: SocketAddress? = nil,
     tls: NodeOptions.TLS? = nil
   ) async throws {
     runtime = try Runtime(.init(eventLoops: eventLoops, connectionsMax: 256))
@@ -27,7 +27,6 @@ package final class TestNode: Sendable {
     options.seeds = seeds
     options.timing = timing
     options.tls = tls
-    if let logEngine, testStore == nil { options.logEngine = logEngine }
     if let listen { options.listen = listen }
     do {
       node = try await runtime.join(options.forThisRun, within: .seconds(60)) { [events] in
@@ -99,7 +98,7 @@ package func eventually(
 /// for dead. `body` runs once, and each of its failures counts.
 package func withCluster(
   _ names: [String], eventLoops: Int = 1, timing: NodeOptions.Timing = .relaxed,
-  logEngine: NodeOptions.LogEngine = .standard, tls: NodeOptions.TLS? = nil,
+  tls: NodeOptions.TLS? = nil,
   _ body: ([TestNode], DataDirectories) async throws -> Void
 ) async throws {
   let data: DataDirectories = try DataDirectories()
@@ -110,8 +109,7 @@ package func withCluster(
       var seeds: [SocketAddress] = []
       if let first: TestNode = nodes.first { seeds = [await first.node.address] }
       let node: TestNode = try await TestNode(
-        name, seeds: seeds, data: data[name], eventLoops: eventLoops, timing: timing,
-        logEngine: logEngine, tls: tls)
+        name, seeds: seeds, data: data[name], eventLoops: eventLoops, timing: timing, tls: tls)
       nodes.append(node)
     }
     for node in nodes {
@@ -129,10 +127,9 @@ package func withCluster(
 
 /// Three nodes, each with a vote and its part of the sessions.
 package func withVoters(
-  logEngine: NodeOptions.LogEngine = .standard,
   _ body: ([TestNode], DataDirectories) async throws -> Void
 ) async throws {
-  try await withCluster(["a", "b", "c"], logEngine: logEngine) { nodes, data in
+  try await withCluster(["a", "b", "c"]) { nodes, data in
     for node in nodes {
       try await eventually("all vote, as far as \(node.node.name) knows") {
         await node.node.status()?.members.filter { $0.isEstablished && $0.slots > 5_000 }.count == 3

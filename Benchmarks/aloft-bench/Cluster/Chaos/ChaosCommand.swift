@@ -33,8 +33,6 @@ package struct ChaosCommand: ParsableCommand {
   var operations = 100_000
   @Option(help: "Of sessions: how many faults.") var faults = 20
   @Option(help: "Of sessions, recovery and upgrade: how many sessions.") var sessions = 10_000
-  @Option(help: "Of sessions and recovery: what keeps the nodes' logs, libraft or aloft.")
-  var logEngine = NodeOptions.LogEngine.standard.rawValue
 
   @Flag(help: "Of sessions: keep the cluster in PostgreSQL, and harm that in place of disks.")
   var store: Bool = false
@@ -60,7 +58,7 @@ package struct ChaosCommand: ParsableCommand {
       case .partitions: try ChaosPartitions(machine).run(count ?? 10, &random)
       case .sessions: try harmSessions(machine, &random)
       case .recovery:
-        try SessionRecovery(machine, engine: logEngine, sessions: sessions)
+        try SessionRecovery(machine, sessions: sessions)
           .run(count ?? 5, &random)
       case .upgrade: try SessionUpgrade(machine, sessions: sessions, former: former).run()
       }
@@ -72,7 +70,7 @@ package struct ChaosCommand: ParsableCommand {
   private func harmSessions(_ machine: Machine, _ random: inout SeededRandom) throws -> [String] {
     print("seed \(seed)")
     var chaos = SessionChaos(
-      machine, engine: logEngine, sessions: sessions, operations: operations, faults: faults)
+      machine, sessions: sessions, operations: operations, faults: faults)
     if !only.isEmpty { chaos.wanted = only }
     chaos.hasStore = store
     chaos.tools = tools

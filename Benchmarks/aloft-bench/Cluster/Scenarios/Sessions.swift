@@ -5,9 +5,8 @@ import BenchSupport
 import Foundation
 
 /// Sessions of 200 bytes in a cluster of four processes, acknowledged when a majority has them on
-/// disk: how many a second are made, changed and read, beside redis and etcd with replicas, and on
-/// request beside libraft with equally large entries; then what is left, and how soon it is served
-/// again, when processes are killed.
+/// disk: how many a second are made, changed and read, beside redis and etcd with replicas; then
+/// what is left, and how soon it is served again, when processes are killed.
 package struct SessionsScenario: Scenario {
   package static let id = "7-sessions"
   package static let title = "Session state persistence"
@@ -112,17 +111,7 @@ package struct SessionsScenario: Scenario {
     func figure(_ name: String, _ value: Double, _ unit: String) -> Figure {
       self.figure(context, system: "aloft", config: config, name, value, unit)
     }
-    var engine: [Figure] = []
-    if context.measuresLibraft, !NodeOptions.LogEngine.available.contains(.libraft) {
-      context.progress.noteOnce("without libraft: this build lacks it")
-    } else if context.measuresLibraft {
-      let rate = try EngineAlone.measure(creates, writers: writers, context)
-      engine = [
-        figure("engine_per_s", rate, "1/s"),
-        figure("of_engine_pct", creates.perSecond / rate * 100, "%"),
-      ]
-    }
-    return inTurn + engine + [
+    return inTurn + [
       figure("updates_per_s", updates.perSecond, "1/s"),
       figure("updates_p50_us", updates.p50, "us"),
       figure("updates_p99_us", updates.p99, "us"),
@@ -206,32 +195,5 @@ final class SessionCluster {
 
   private func entries() throws -> Int {
     try nodes.reduce(0) { $0 + (Int(try $1.order("entries", "entries")[1]) ?? 0) }
-  }
-}
-
-/// libraft by itself, three members, with entries as large as ours were.
-enum EngineAlone {
-  /// Bytes that an operation has beside its state.
-  static let overhead = 48
-  /// Of an entry.
-  private static let head = 40
-
-  /// Operations a second.
-  static func measure(
-    _ written: SessionCluster.Written, writers: Int, _ context: RunContext
-  ) throws -> Double {
-    let operations = max(1, written.operationsPerEntry)
-    let bytes = Int(operations * Double(SessionsScenario.bytes + overhead)) + head
-    let entries = context.size(writers == 1 ? 1_000 : 3_000, quick: 200)
-    let data = try ScratchDirectory()
-    let inFlight = writers == 1 ? 4 : 16
-    let child = try Child(
-      path: context.machine.sibling("floor-raft"),
-      arguments: [data.path, "3", "\(inFlight)", "\(entries)", "\(bytes)"], cpu: nil)
-    let line = try child.readLine(within: .seconds(60))
-    guard let from = line.range(of: "\"per_second\":"),
-      let rate = Double(line[from.upperBound...].prefix { $0 != "," })
-    else { throw BenchError("floor-raft said `\(line)`") }
-    return rate * operations
   }
 }

@@ -30,8 +30,6 @@ package struct RoleNode: ParsableCommand {
   var weight: UInt16 = 100
   @Flag(help: "It never votes.")
   var standby = false
-  @Option(help: "What keeps its log: libraft or aloft.")
-  var logEngine = NodeOptions.LogEngine.standard.rawValue
   @Option(help: "The log makes a snapshot after so many entries, where its size allows it.")
   var snapshotEntries: UInt32?
   @Option(help: "Event loops.")
@@ -78,15 +76,10 @@ package struct RoleNode: ParsableCommand {
       throw BenchError("--timing wants fast, standard or relaxed")
     }
     options.timing = timing
-    guard let engine = NodeOptions.LogEngine(rawValue: logEngine) else {
-      throw BenchError("--log-engine wants libraft or aloft")
-    }
     if let store: String = Self.store {
       (options.store, options.data, options.seeds) = (store, "", [])
       options.cluster = URL(fileURLWithPath: data).deletingLastPathComponent().lastPathComponent
       options.isStoreReplicated = true
-    } else {
-      options.logEngine = engine
     }
     options.snapshotEntries = snapshotEntries
     options.weight = weight

@@ -32,7 +32,6 @@ private let goalRows: KeyValuePairs<String, [GoalRow]> = [
   ],
   "7-sessions": [
     ("", "ratio_to_redis", .atLeast(1)),
-    ("writers=1000", "of_engine_pct", .atLeast(85)),
     ("", "recovery_p99_ms", .atMost(300)),
     ("", "restart_ms", .atMost(1_000)),
   ],

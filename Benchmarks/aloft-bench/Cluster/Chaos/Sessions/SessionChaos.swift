@@ -10,7 +10,6 @@ struct SessionChaos {
   private let sessions: Int
   private let operations: Int
   private let faults: Int
-  private let engine: String
   private var account = Account()
   /// Nil for nodes of another program, which may not know their orders.
   private var readers: ChaosReaders?
@@ -81,9 +80,8 @@ struct SessionChaos {
     }
   }
 
-  init(_ machine: Machine, engine: String, sessions: Int, operations: Int, faults: Int) {
+  init(_ machine: Machine, sessions: Int, operations: Int, faults: Int) {
     self.machine = machine
-    self.engine = engine
     self.sessions = sessions
     self.operations = operations
     self.faults = faults
@@ -108,7 +106,7 @@ struct SessionChaos {
     }
     let cluster = try SessionChaosCluster(
       machine, network: network, disks: isRoot && !hasStore,
-      options: ["--log-engine", engine, "--snapshot-entries", "500", "--loops", "\(loops)"],
+      options: ["--snapshot-entries", "500", "--loops", "\(loops)"],
       program: program,
       tools: tools,
       database: hasStore ? ChaosDatabase(nodes: SessionChaosCluster.sizeMax) : nil)

@@ -8,7 +8,6 @@ import Foundation
 struct SessionRecovery {
   private let machine: Machine
   private let sessions: Int
-  private let engine: String
   private static let kinds: [ChaosFault] = [
     .kill, .killLeader, .stop, .lone, .apart, .disk, .two,
   ]
@@ -38,9 +37,8 @@ struct SessionRecovery {
     }
   }
 
-  init(_ machine: Machine, engine: String, sessions: Int) {
+  init(_ machine: Machine, sessions: Int) {
     self.machine = machine
-    self.engine = engine
     self.sessions = sessions
   }
 
@@ -52,7 +50,7 @@ struct SessionRecovery {
       (network != nil || !$0.needsNetwork) && (isRoot || $0 != .disk)
     }
     let cluster = try SessionChaosCluster(
-      machine, network: network, disks: isRoot, options: ["--log-engine", engine])
+      machine, network: network, disks: isRoot, options: [])
     _ = try cluster.client.order("fill \(sessions) \(SessionsScenario.bytes)", "filled")
     _ = try cluster.client.order("load \(Self.writers)", "loading")
     print("| fault | times | sessions | p50, ms | p99 | max | others' p99, after | its clients |")

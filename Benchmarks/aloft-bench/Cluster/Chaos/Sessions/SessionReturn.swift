@@ -15,7 +15,8 @@ extension SessionRecovery {
     let before = try othersTail(cluster, since: nil)
     cluster.nodes[place].child.signal(SIGKILL)
     _ = try cluster.client.order("settled \(size - 1)", "settled")
-    let writeBytes = SessionsScenario.bytes + EngineAlone.overhead
+    // An operation has 48 bytes beside its state.
+    let writeBytes = SessionsScenario.bytes + 48
     let missed = try write(cluster, Self.missedBytes / writeBytes)
     let began = monotonicNow()
     try cluster.restart(place)

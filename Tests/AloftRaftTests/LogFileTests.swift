@@ -3,49 +3,11 @@ import AloftMembership
 import Glibc
 import Testing
 
-/// What tells the engines' members and directories apart, and what Aloft's own makes of its files.
-/// The suites beside this one run most of their stories on both.
-@Suite(.serialized, .libraft) struct LogEngineTests {
-  private func other(than engine: LogEngine) -> LogEngine { engine == .aloft ? .libraft : .aloft }
-
-  @Test(
-    "A directory stays with its engine: the other one says which to take",
-    arguments: LogEngine.available)
-  func directory(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
-    let one = try world.start(1, bootstraps: true)
-    try #require(world.until { one.isSelf })
-    try world.stop(1)
-    world.engine = other(than: engine)
-    let error = #expect(throws: RaftLogError.self) { try world.start(1) }
-    #expect(error?.message.contains("--log-engine \(engine.rawValue)") == true)
-    world.engine = engine
-    try world.start(1)
-    try #require(world.until { one.isSelf })
-    try world.finish()
-  }
-
-  @Test(
-    "A member with another engine than the cluster's ends, and nobody else does",
-    arguments: LogEngine.available)
-  func members(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
-    try world.form(2) { $0.timing = .calm }
-    world.engine = other(than: engine)
-    let three = try world.start(3)
-    #expect(try world.commits { $0.change(.add(three.id, role: .standby), token: $1) })
-    try #require(world.until { three.ended != nil && three.log == nil })
-    #expect(try world.on { three.ended }?.contains("--log-engine \(engine.rawValue)") == true)
-    #expect(try world.commits { $0.propose([1], token: $1) })
-    try world.on {
-      for node in [1, 2] as [UInt8] { #expect(world.members[node]?.ended == nil) }
-    }
-    try world.finish()
-  }
-
-  @Test("Entries of the greatest size come to all members", arguments: LogEngine.available)
-  func greatest(engine: LogEngine) throws {
-    let world = try RaftWorld(engine: engine)
+/// What a member makes of its files.
+@Suite(.serialized) struct LogFileTests {
+  @Test("Entries of the greatest size come to all members")
+  func greatest() throws {
+    let world = try RaftWorld()
     try world.form(3) {
       $0.entryBytesMax = 4 << 20
       $0.timing = .calm
@@ -58,7 +20,7 @@ import Testing
     try world.finish()
   }
 
-  /// The newest file of the own engine's log, of a member alone that was stopped.
+  /// The newest file of the log, of a member alone that was stopped.
   private func written(_ world: RaftWorld, _ count: UInt8) throws -> (path: String, bytes: Int) {
     let one = try world.start(1, bootstraps: true)
     try #require(world.until { one.isSelf })
@@ -75,7 +37,7 @@ import Testing
 
   @Test("A write that was torn is cut off, and all before it is there", arguments: [1, 40, 90])
   func torn(bytes: Int) throws {
-    let world = try RaftWorld(engine: .aloft)
+    let world = try RaftWorld()
     let (path, size) = try written(world, 9)
     let file = open(path, O_RDWR)
     // Behind the last entry's batch is the empty one of a stop.
@@ -94,7 +56,7 @@ import Testing
 
   @Test("A log that is damaged, or has lost files, isn't read: the sentence says what to do")
   func damaged() throws {
-    let world = try RaftWorld(engine: .aloft)
+    let world = try RaftWorld()
     let (path, size) = try written(world, 9)
     let file = open(path, O_RDWR)
     #expect(pwrite(file, [0xFF, 0xFF], 2, off_t(size / 2)) == 2)
