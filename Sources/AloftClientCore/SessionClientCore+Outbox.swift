@@ -101,9 +101,7 @@ extension SessionClientCore {
     case .done: break
     // The caller is notified of the first attempt's failure; later ones are repeated.
     case _ where isFirst: over(subscription, outcome.code, tells: false)
-    case .closed, .forbidden:
-      guard outcome.offersLastEvents else { return over(subscription, .closed) }
-      fetchLastEvents(subscription)
+    case .closed, .forbidden: fetchLastEvents(subscription)
     case .unknown: over(subscription, .unknown)
     default: attachLater(subscription)
     }

@@ -128,8 +128,7 @@ extension Node {
     public var isSuspected: Bool
     /// How many of the 16,384 slots it owns.
     public var slots: Int
-    /// Its release, such as `0.5.0`. Nil for earlier releases than that, and for a member to which
-    /// this node has had no link.
+    /// Its release, such as `0.6.0`. Nil for a member to which this node has had no link.
     public var version: String?
     /// The newest format version that its release and its ``NodeOptions/formatVersionMax`` allow.
     public var formatVersionMax: Int

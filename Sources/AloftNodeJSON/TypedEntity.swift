@@ -57,7 +57,7 @@ public struct EntityContext: Sendable {
   ///   - name: the receiver's name, which may be this entity's own.
   ///   - delay: counts from when the change is stored.
   /// - Throws: `EncodingError`; `SessionFailure` with `limit` if the outbox is full, and with
-  ///   `invalid` for a name that isn't possible, or until the cluster writes format version 7.
+  ///   `invalid` for a name that isn't possible.
   public mutating func send<Receiver: TypedEntity>(
     _ request: Receiver.Request, to type: Receiver.Type, _ name: String,
     after delay: Duration = .zero

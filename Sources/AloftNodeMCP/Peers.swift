@@ -3,7 +3,7 @@ package import AloftNode
 internal import Synchronization
 
 /// The tool servers of the other nodes. Messages are JSON objects; a server replies `null` to one
-/// that it doesn't know, and a node without a server, or of version 0.1, refuses them.
+/// that it doesn't know, and a node without a server refuses them.
 package final class Peers: Sendable {
   private struct State {
     /// The other members that are up, and those of them that have replied.

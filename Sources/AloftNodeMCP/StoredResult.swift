@@ -7,7 +7,6 @@ enum StoredResult {
 
   static func compact(_ result: JSON) -> JSON {
     let bytes: [UInt8] = result.bytes
-    // What fits stays as version 0.1 reads it.
     guard bytes.count > TaskRecord.bytesMax - 4_096, let all = try? JSONScanner.check(bytes),
       let value: JSONText = all["structuredContent"], let given: String = all["content"]?.text
     else { return result }

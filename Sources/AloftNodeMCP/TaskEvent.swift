@@ -32,7 +32,7 @@ struct TaskEvent: Sendable, Equatable {
   var text: String?
   /// Whether the message was made of the numbers, because the tool gave none.
   var isUnnamed: Bool = false
-  /// Steps and log messages before this one, in a cluster that has members without topics.
+  /// Steps and log messages before this one, as they were stored below format 4.
   var earlier: [TaskEvent] = []
   var time = WallClock.text
 
@@ -68,8 +68,7 @@ struct TaskEvent: Sendable, Equatable {
       ("kind", kind.rawValue.json), ("progress", progress.map(JSON.number)),
       ("total", total.map(JSON.number)), ("question", question?.json),
       ("message", message?.json), ("time", time.json), ("level", level?.json), ("text", text?.json),
-      ("unnamed", isUnnamed ? .boolean(true) : .none),
-      ("earlier", earlier.isEmpty ? .none : .array(earlier.map(\.json))))
+      ("unnamed", isUnnamed ? .boolean(true) : .none))
   }
 }
 
@@ -97,15 +96,7 @@ extension Session {
   }
 
   /// Adds events to the task's history, once for this key.
-  func publish(
-    _ events: [TaskEvent], key: UInt64, expected: UInt64?, isDoubtful: Bool = false
-  ) async throws {
-    func packed() -> [UInt8] {
-      var last: TaskEvent = events[events.count - 1]
-      last.earlier = events.dropLast()
-      return last.bytes
-    }
-    try await publishToHistory(
-      events.map(\.bytes), packed: packed, key: key, expected: expected, isDoubtful: isDoubtful)
+  func publish(_ events: [TaskEvent], key: UInt64, expected: UInt64?) async throws {
+    try await publishToHistory(events.map(\.bytes), key: key, expected: expected)
   }
 }

@@ -4,7 +4,7 @@ internal import AloftMCPCore
 struct TaskQuestions: Sendable {
   /// Questions of earlier runs since the last save that this run hasn't asked again.
   private var inherited: [(name: String, digest: String)]
-  /// The numbers of answers that version 0.1 has stored, without a digest: they count by position.
+  /// The numbers of answers that format 1 has stored, without a digest: they count by position.
   private var unidentified: [Int]
   /// Those of earlier runs that have no answer.
   private var open: Set<String>

@@ -24,7 +24,7 @@ struct TaskRecord: Sendable {
   var pollMs: Int
   var limitMs: Int?
   var runs: RunRecord = RunRecord()
-  /// Milliseconds that earlier runs have taken, by which version 0.1 applies the time limit.
+  /// Milliseconds that earlier runs have taken, which is what counts in records of format 1.
   var spentMs = 0
   /// What the tool has saved, and how many questions it had asked by then.
   var saved: JSONText?
@@ -133,7 +133,7 @@ struct TaskRecord: Sendable {
 
   /// The end of its time limit, in milliseconds since 1970.
   func deadline(_ tool: TaskOptions?) -> Int {
-    // Version 0.1 counts only the time of runs.
+    // A record of format 1 has no limit of its own, and counts only the time of runs.
     let start: Int? = limitMs == nil ? nil : WallClock.milliseconds(created)
     return (start ?? WallClock.milliseconds - spentMs) + timeLimitMs(tool)
   }

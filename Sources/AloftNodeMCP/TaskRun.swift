@@ -361,14 +361,9 @@ final class TaskRun: LastingCall {
   /// run begins by changing it.
   private func publish(_ events: [TaskEvent]) async throws {
     let key: UInt64 = .random(in: 2 ... .max)
-    var isDoubtful: Bool = false
     try await persist {
       do {
-        try await session.publish(
-          events, key: key, expected: state.withLock { $0.version }, isDoubtful: isDoubtful)
-      } catch let failure as SessionFailure where failure.code == .uncertain {
-        isDoubtful = true
-        throw failure
+        try await session.publish(events, key: key, expected: state.withLock { $0.version })
       } catch let failure as SessionFailure where failure.code == .conflict {
         let contents: Session.Contents = try await session.read()
         guard let record = TaskRecord(contents.state) else { throw IsOver() }

@@ -29,10 +29,6 @@ package struct NodeSimOptions: Sendable {
   package var writeWaitMaxMs: Int?
   /// The last node starts with a weight of 0.
   package var hasFrontNode: Bool = false
-  /// Some starts of nodes behave like a release without loans.
-  package var hasMixedReleases: Bool = false
-  /// The first node behaves like a release whose heartbeats report no progress.
-  package var hasUnwatchedLinks: Bool = false
   /// Files, reads and the distance of snapshots are small, so that a short history has many.
   package var hasSmallSizes: Bool = true
   /// For how long faults happen.

@@ -118,8 +118,6 @@ package final class SimHost: CustomStringConvertible {
       address, sessionAddress, "z\(number % 3)"
     )
     (options.simulation, options.faults) = (hardware, sim.options.sessionFaults)
-    if sim.options.hasMixedReleases, sim.chance(40) { options.faults.insert(.loansUnknown) }
-    if sim.options.hasUnwatchedLinks, number == 0 { options.faults.insert(.heartbeatsVouch) }
     if isFront { options.weight = 0 }
     options.formatVersionMax = formatVersionMax
     options.writeWaitMax = sim.options.writeWaitMaxMs.map { .milliseconds($0) }

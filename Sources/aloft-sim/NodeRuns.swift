@@ -46,14 +46,12 @@ extension AloftSimCommand {
     var options = NodeSimOptions()
     options.nodes = nodes ?? Self.sizes[Int(seed % UInt64(Self.sizes.count))]
     if badLink != nil { options.nodes = max(3, options.nodes) }
-    options.hasUnwatchedLinks = badLink == .lostFlow && seed % 4 == 3
     if store { options.store = seed % 2 == 0 ? .synchronous : .asynchronous }
     (options.sessions, options.clients, options.durationMs) = (sessions, clients, events / 2)
     (options.holders, options.hasMoves) = (Int(holders), moves)
     (options.hasKeyedWrites, options.hasTornMarks) = (keys, tornMarks)
     options.writeWaitMaxMs = writeWaitMax
     options.hasFrontNode = options.nodes > 2 && seed % (moves ? 2 : 5) == 0
-    options.hasMixedReleases = seed % 7 == 3
     (options.delay, options.hasHardships) = (checked.delay, hardships)
     (options.faults, options.isTraced) = (checked.faults, checked.isTraced)
     options.sessionFaults = Set([sessionFault].compactMap(\.self))

@@ -17,7 +17,7 @@ struct LinkProgressTests {
       report.sent &+= sent
       progress.own.received &+= arriving
       progress.reported = LinkProgress.Report(word: report.word)
-      progress.heartbeatArrived(expectsBytes: progress.lacksBytes == true, gapNs: 0, now: now)
+      progress.heartbeatArrived(gapNs: 0, now: now)
       longest = max(longest, progress.stalledNs)
     }
     return longest / 1_000_000

@@ -147,9 +147,6 @@ struct SessionEndStories {
   @Test("Who is attached is told of the last event, and of the end, in each mode")
   func toldOfTheEnd() async throws {
     try await Self.withNode { node in
-      try await eventually("last events are kept") {
-        await node.sessions.here { $0.owner.forms >= 2 } == true
-      }
       let made = try await node.sessions.create(options: Self.durable)
       let told = Mutex<[String]>([])
       for (name, from) in [("events", 0), ("quiet", nil)] as [(String, UInt64?)] {

@@ -29,23 +29,10 @@ struct SessionHistoryStories {
     try await withSession { session in
       for number: UInt8 in 1...20 {
         let event = [UInt8](repeating: number, count: 1_000)
-        try await session.publishToHistory(
-          [event], packed: { event }, key: UInt64(number), expected: nil, isDoubtful: false)
+        try await session.publishToHistory([event], key: UInt64(number), expected: nil)
       }
       let contents: Session.Contents = try await session.read()
       #expect(contents.firstEvent > 10 && contents.nextEvent == 21)
-    }
-  }
-
-  @Test("A packed event from before an upgrade counts as a repetition only after a doubt")
-  func doubt() async throws {
-    try await withSession { session in
-      try await session.publish([1, 2])
-      for isDoubtful in [true, false] {
-        try await session.publishToHistory(
-          [[1], [2]], packed: { [1, 2] }, key: 7, expected: nil, isDoubtful: isDoubtful)
-        #expect(try await session.read().nextEvent == (isDoubtful ? 2 : 4))
-      }
     }
   }
 }

@@ -155,19 +155,4 @@ struct EntityMessageStories {
     #expect(try scene.text(of: "b") == "12new" && scene.list() == ["b"])
     scene.end()
   }
-
-  @Test("Sending fails until the format switches, and nothing else needs it")
-  func beforeTheSwitch() throws {
-    let scene = try EntityScene(format: 6)
-    scene.hostNotebooks(sharing: true)
-    #expect(scene.ask("a", "+1", key: "k") == "1" && scene.ask("a", "+2 b<+1") == "invalid")
-    for number in 0..<10 { scene.ask("a", "long", key: "\(number)") }
-    #expect(try scene.list(nil) == ["a"] && scene.storedRecord(of: "a").first == 2)
-    scene.sim.hosts[0].formatVersionMax = nil
-    scene.restart()
-    #expect(scene.ask("a", "+1", key: "k") == "1" && scene.ask("a", "+2 b<+1") == "12")
-    scene.run(ms: 500)
-    #expect(try scene.text(of: "b") == "1")
-    scene.end()
-  }
 }

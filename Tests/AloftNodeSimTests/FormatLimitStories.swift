@@ -44,32 +44,20 @@ struct FormatLimitStories {
   }
 
   @Test(
-    "One member defers the switch under any leader, until it runs without its limit",
-    arguments: [nil, NodeSimOptions.Standby.synchronous], [2, 4, 5])
-  func deferred(store: NodeSimOptions.Standby?, limit: Int) {
+    "Nodes with and without a limit join and return, and each knows the others' versions",
+    arguments: [nil, NodeSimOptions.Standby.synchronous])
+  func limited(store: NodeSimOptions.Standby?) {
+    let limit = Int(Forms.newest)
     let sim: NodeSim = cluster(on: store, limits: [limit, nil, limit])
     restart(0, limit: nil, in: sim)
     restart(2, limit: limit, in: sim)
-    #expect(formats(sim) == [UInt8(limit)])
+    #expect(formats(sim) == [Forms.newest])
     for status in sim.hosts.compactMap(\.node?.status) {
       let living: [Member] = status.members.filter(\.isAlive)
       let versions: [MemberVersion] = living.compactMap { status.versions[$0.id] }
-      #expect(versions.map(\.formsMax).sorted() == [UInt8(limit), Forms.newest, Forms.newest])
+      #expect(versions.map(\.formsMax) == Array(repeating: Forms.newest, count: 3))
       #expect(versions.allSatisfy { $0.release != nil })
     }
-    restart(2, limit: nil, in: sim)
-    #expect(formats(sim) == [Forms.newest])
-    #expect(sim.end().violation == nil)
-  }
-
-  @Test(
-    "A node whose limit is passed joins and returns, and keeps the cluster where it is",
-    arguments: [nil, NodeSimOptions.Standby.synchronous])
-  func passed(store: NodeSimOptions.Standby?) {
-    let sim: NodeSim = cluster(on: store, limits: [4, nil, 1])
-    restart(0, limit: nil, in: sim)
-    restart(2, limit: 2, in: sim)
-    #expect(formats(sim) == [4])
     #expect(sim.end().violation == nil)
   }
 

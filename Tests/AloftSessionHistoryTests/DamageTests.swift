@@ -41,7 +41,8 @@ struct DamageTests {
           origin: node.identity.id, incarnation: node.identity.incarnation,
           sequence: world.nodes[0].store.fence.sequence(of: node.identity.id) + 1,
           epoch: Epoch(rawValue: UInt64(world.log.count)),
-          operations: try entry.withUnsafeBytes { try SessionEntryHeader(entry: $0) }.operations)
+          operations: try entry.withUnsafeBytes { try SessionEntryHeader(entry: $0) }.operations,
+          form: EntryForm.read[random.below(EntryForm.read.count)])
         var writer = ByteWriter()
         header.write(&writer)
         writer.put(raw: Array(entry.dropFirst(writer.count)))

@@ -10,7 +10,7 @@ struct RetiredNameStories {
   private static let create: SessionOperation = .create(SessionOptions(), name: [7], state: [])
 
   private func makeWorld(_ limits: SessionLimits = SessionWorld.limits) -> SessionWorld {
-    SessionWorld(nodes: 2, limits: limits, forms: EntryForm.fourth)
+    SessionWorld(nodes: 2, limits: limits)
   }
 
   private func ownerNode(_ world: SessionWorld) throws -> WorldNode {

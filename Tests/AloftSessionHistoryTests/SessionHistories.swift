@@ -1,6 +1,7 @@
 import AloftMembership
 import AloftSession
 import Glibc
+import SessionSupport
 import TestSupport
 import Testing
 
@@ -31,6 +32,26 @@ struct SessionHistories {
       "answer tooLarge", "answer notReady", "answer uncertain", "answer exists",
     ] {
       #expect((counts[kind] ?? 0) > 20, "\(kind): \(counts[kind] ?? 0)")
+    }
+  }
+
+  @Test(
+    "A history's entries, as earlier formats have them, do what the model says of those",
+    arguments: [EntryForm.first, EntryForm.second, EntryForm.fourth])
+  func earlierFormats(format: UInt8) {
+    for seed in 1...UInt64(Self.seeds) {
+      let story = SessionStory(seed: seed)
+      #expect(story.run(steps: Self.steps) == nil)
+      let world: SessionWorld = story.world
+      world.log = world.log.map { SessionWorld.entry($0, inFormat: format) }
+      let reader = WorldNode(world, .none)
+      var plain = PlainSessions()
+      for entry in world.log {
+        world.step(reader)
+        _ = plain.apply(index: UInt64(reader.applied), entry: entry)
+        guard reader.applied % 50 == 0 || reader.applied == world.log.count else { continue }
+        #expect(reader.store.plain == plain.sessions, "seed \(seed), entry \(reader.applied)")
+      }
     }
   }
 

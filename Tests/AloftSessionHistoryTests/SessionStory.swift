@@ -43,16 +43,11 @@ final class SessionStory {
   /// Copies under way.
   var copies: [Int: (plain: [SessionID: PlainSessions.Session], pieces: [[UInt8]])] = [:]
   let ids: [SessionID]
-  private let isUpgraded: Bool
   static let principals = [Principal(high: 1, low: 1), Principal(high: 2, low: 2), .anyone]
 
   /// - Parameter isOld: whatever counts goes on from its greatest value soon.
   init(seed: UInt64, faults: Set<SessionFault> = [], isOld: Bool = false) {
-    // Some clusters are upgraded on the way.
-    world = SessionWorld(
-      seed: seed, nodes: 4, faults: faults,
-      forms: seed % 3 == 1 ? EntryForm.second : EntryForm.first)
-    isUpgraded = seed % 3 == 2
+    world = SessionWorld(seed: seed, nodes: 4, faults: faults)
     if isOld {
       for node in world.nodes {
         node.store.snapshot.last = .max - 1
@@ -73,10 +68,7 @@ final class SessionStory {
   // MARK: The course of things
 
   func run(steps: Int) -> String? {
-    for number in 0..<steps where violation == nil {
-      if number == steps / 2, isUpgraded {
-        world.forms = EntryForm.second
-      }
+    for _ in 0..<steps where violation == nil {
       step()
       afterStep()
     }

@@ -26,7 +26,7 @@ struct ExpiryStories {
   @Test(
     "A lifetime ends behind a write in flight, unless that renews it", arguments: [false, true])
   func writeInFlight(isRenewal: Bool) {
-    let world = SessionWorld(nodes: 1, forms: EntryForm.fourth)
+    let world = SessionWorld(nodes: 1)
     let owner: SessionOwner = world.nodes[0].owner
     let options = SessionOptions(idleTimeoutMs: 1_800_000, lifetimeMs: 3_000)
     #expect(world.ask(world.id(1), .create(options, name: [], state: [])).isDone)
@@ -45,7 +45,7 @@ struct ExpiryStories {
 
   @Test("A read that overtakes the idle mark removes it, and steady use writes nothing")
   func markInFlight() throws {
-    let world = SessionWorld(nodes: 1, forms: EntryForm.fourth)
+    let world = SessionWorld(nodes: 1)
     let owner: SessionOwner = world.nodes[0].owner
     let id: SessionID = world.id(1)
     owner.clockReceived(nil, now: world.now)
@@ -78,7 +78,7 @@ struct ExpiryStories {
 
   @Test("The longest lifetime of a local session outlasts a step of the cluster's clock")
   func longestLifetime() {
-    let world = SessionWorld(nodes: 1, forms: EntryForm.fourth)
+    let world = SessionWorld(nodes: 1)
     let owner: SessionOwner = world.nodes[0].owner
     let id = SessionID(high: 1, low: 2, localTo: world.nodes[0].identity.id)
     var options = SessionOptions(durability: .local, lifetimeMs: .max)

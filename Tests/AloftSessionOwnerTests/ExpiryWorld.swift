@@ -33,8 +33,7 @@ final class ExpiryWorld {
     var limits: SessionLimits = SessionWorld.limits
     limits.graceMs = SessionLimits().graceMs
     world = SessionWorld(
-      nodes: 1, limits: limits, forms: fault == .noMarks ? EntryForm.second : EntryForm.fourth)
-    world.propose(.raiseForms(Forms.extended, base: world.cluster.epoch, []))
+      nodes: 1, limits: limits, faults: fault == .noMarks ? [.usesUnmarked] : [])
     for name in ["a", "b", "c"] { world.admit(name) }
     for (slot, node) in zip(Self.slots, nodes) {
       world.give(slot, to: node)

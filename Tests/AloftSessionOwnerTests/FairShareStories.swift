@@ -20,7 +20,7 @@ struct FairShareStories {
     init() {
       var limits = SessionLimits()
       (limits.writeWaitMaxNs, limits.entryBytesMax) = (500 * ms, 100_000)
-      world = SessionWorld(nodes: 1, limits: limits, forms: EntryForm.fifth)
+      world = SessionWorld(nodes: 1, limits: limits)
       (owner, now, index) = (world.nodes[0].owner, world.now, world.nodes[0].owner.knownIndex)
       for principal in [Self.heavy, Self.light] {
         submit(.create(SessionOptions(durability: .durable), name: [], state: []), as: principal)

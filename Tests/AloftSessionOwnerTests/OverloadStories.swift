@@ -108,7 +108,7 @@ struct OverloadStories {
 
   @Test("The writes that are pipelined behind a dropped one return without passing the log")
   func behindOverdue() {
-    let world = SessionWorld(nodes: 1, forms: EntryForm.fifth)
+    let world = SessionWorld(nodes: 1)
     let owner: SessionOwner = world.nodes[0].owner
     let id: SessionID = world.id(1)
     #expect(world.ask(id, .create(SessionOptions(), name: [], state: [])).isDone)

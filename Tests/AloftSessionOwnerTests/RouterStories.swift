@@ -9,7 +9,7 @@ import Testing
 struct RouterStories {
   /// The router of a world's first node, and what it has asked for.
   private final class Rig {
-    let world: SessionWorld = .init(forms: EntryForm.fourth)
+    let world: SessionWorld = .init()
     var router: RequestRouter
     var sent: [PendingRequest] = []
     var answers: [(number: UInt64, code: SessionCode)] = []

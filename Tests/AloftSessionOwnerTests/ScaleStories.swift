@@ -13,7 +13,7 @@ struct ScaleStories {
   private var store: SessionStore { owner.store }
 
   init() {
-    world = SessionWorld(nodes: 1, limits: SessionLimits(), forms: EntryForm.sixth)
+    world = SessionWorld(nodes: 1, limits: SessionLimits())
     owner.clockReceived(nil, now: world.now)
   }
 
@@ -168,7 +168,7 @@ struct ScaleStories {
     #expect(restored.count == 2_000)
   }
 
-  @Test("Quiet writers are forgotten from format version 6 on, and a later retry isn't applied")
+  @Test("Quiet writers are forgotten, and a later retry isn't applied")
   func writers() throws {
     let since: UInt64 = owner.knownIndex
     func retry(writer: UInt64, since: UInt64) -> SessionCode? {
@@ -178,9 +178,6 @@ struct ScaleStories {
     }
     write([0]) { creation($0, by: .anyone) }
     for writer: UInt64 in 1...3 { write([0]) { append(to: $0, by: .anyone, writer: writer) } }
-    world.forms = EntryForm.fifth
-    for _ in 0..<3 { world.skip(seconds: 200) }
-    world.forms = EntryForm.sixth
     world.skip(seconds: 1)
     write([0]) { append(to: $0, by: .anyone, writer: 4) }
     world.skip(seconds: 125)

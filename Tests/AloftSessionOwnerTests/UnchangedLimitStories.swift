@@ -3,7 +3,7 @@ import AloftSession
 import SessionSupport
 import Testing
 
-/// A limit of memory that was chosen for 0.3.0 holds the same sessions and events as it did there.
+/// A limit of memory that was chosen for format 4 holds the same sessions and events now.
 struct UnchangedLimitStories {
   private static let limit: Int = 1 << 20
 
@@ -12,20 +12,19 @@ struct UnchangedLimitStories {
     world.id(UInt64(number + 1), slot: UInt16(number % 3 * 8_000))
   }
 
-  /// Fills nine topics as 0.3.0 does, until a publish is refused or they take so many bytes.
+  /// Fills nine topics as format 4 did, until they are at the limit or take so many bytes.
   private static func fillAndUpgrade(_ world: SessionWorld, to bytes: Int) throws -> [SessionID] {
-    world.forms = EntryForm.fourth
     let rooms: [SessionID] = (0..<9).map { id($0, in: world) }
     let create: SessionOperation = .create(
       SessionWorld.topicOptions(), name: TopicName.prefix + [1], state: [])
-    for room in rooms { try #require(world.ask(room, create).isDone) }
-    for key: Int in 1...1_000 where world.nodes[0].store.countedBytes < bytes {
+    for room in rooms { try #require(world.askInFormat4(room, create).isDone) }
+    for key: Int in 1...1_000 where world.nodes[0].store.countedBytes < min(bytes, limit - 4_500) {
       let event = EventPublication(key: UInt64(key), events: [Array(repeating: 1, count: 4_000)])
-      if !world.ask(rooms[key % 9], .publishAll(EventPublication.body([event]))).isDone { break }
+      let publish: SessionOperation = .publishAll(EventPublication.body([event]))
+      try #require(world.askInFormat4(rooms[key % 9], publish).isDone)
     }
     try #require(world.nodes[0].store.countedBytes > min(bytes, limit) - 5_000)
     for node in world.nodes { try world.restart(node) }
-    world.forms = EntryForm.fifth
     world.skip(seconds: 60)
     return rooms
   }

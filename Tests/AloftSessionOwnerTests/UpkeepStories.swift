@@ -125,17 +125,15 @@ struct UpkeepStories {
   }
 
   @Test(
-    "Events are dropped at their age, also after a restart, and those of 0.3.0 only once it is set")
+    "Events are dropped at their age, also after a restart, and those of format 4 once it is set")
   func age() throws {
     let world: SessionWorld = .timed()
     let (old, new): (SessionID, SessionID) = (world.id(1), world.id(2))
-    world.forms = EntryForm.fourth
     let create: SessionOperation = .create(
       SessionWorld.topicOptions(), name: TopicName.prefix + [1], state: [])
-    #expect(world.ask(old, create).isDone)
+    #expect(world.askInFormat4(old, create).isDone)
     let body: [UInt8] = EventPublication.body([EventPublication(key: 1, events: [[1], [2]])])
-    #expect(world.ask(old, .publishAll(body)).isDone)
-    world.forms = EntryForm.fifth
+    #expect(world.askInFormat4(old, .publishAll(body)).isDone)
     #expect(
       world.createTopic(old.twin).code == .exists && world.ask(world.id(3), create).code == .exists)
     world.createTopic(new, ageSeconds: 3_600)

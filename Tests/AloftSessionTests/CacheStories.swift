@@ -5,7 +5,7 @@ import Testing
 
 /// What the read cache shows of an owner's sessions, in virtual time.
 struct CacheStories {
-  private let world = SessionWorld(forms: EntryForm.fourth)
+  private let world = SessionWorld()
   private let home: WorldNode
   private let writer: ReadCacheWriter
   private let id: SessionID

@@ -98,7 +98,7 @@ struct CallerKeyStories {
     #expect(world.ask(id, .put([1]), callersKey: 1 << 40).code == .repeated)
   }
 
-  @Test("One session takes more keys than 0.4.0 allowed, as in 0.3.0", .slowInDebug)
+  @Test("One session takes any number of keys", .slowInDebug)
   func many() {
     let world: SessionWorld = .timed(nodes: 1, memoryBytesMax: 4 << 20)
     #expect(Self.flood(world, Self.session(in: world), 1..<540_001) == 540_000)
@@ -127,15 +127,11 @@ struct CallerKeyStories {
     #expect(world.ask(id, .put([]), callersKey: 1).code == .done)
   }
 
-  @Test(
-    "A key from before the fifth form is known after it, and so is a later one to an old client")
+  @Test("A key of format 4 is known as a caller's, and a caller's key as a plain one")
   func upgrade() {
     let world: SessionWorld = .timed(nodes: 1)
-    world.forms = EntryForm.fourth
     let id: SessionID = Self.session(in: world)
-    #expect(world.ask(id, .append([1]), callersKey: 1).code == .notReady)
-    let first: SessionOutcome = world.ask(id, .append([1]), key: 1)
-    world.forms = EntryForm.fifth
+    let first: SessionOutcome = world.askInFormat4(id, .append([1]), key: 1)
     #expect(world.ask(id, .append([1]), callersKey: 1) == .init(.repeated, version: first.version))
     #expect(world.ask(id, .publish([1]), callersKey: 1).code == .done)
     #expect(world.ask(id, .append([2]), callersKey: 2).code == .done)

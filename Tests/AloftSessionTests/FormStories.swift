@@ -3,9 +3,8 @@ import AloftSession
 import SessionSupport
 import Testing
 
-/// What is remembered of writes and events, for who repeats one or comes back: as the second form
-/// of entries has it. Entries of the first keep their meaning, and what nobody here can read is
-/// told.
+/// What is remembered of writes and events, for who repeats one or comes back. What nobody here
+/// can read is told.
 struct FormStories {
   private let world = SessionWorld()
   private static let slot = Slot(rawValue: 5)
@@ -108,23 +107,6 @@ struct FormStories {
     #expect(world.nodes.allSatisfy { $0.store.bytes(principal: Self.ann) == 0 })
   }
 
-  @Test("Owners write the second form only when all members read it")
-  func written() throws {
-    for form in EntryForm.read {
-      world.forms = form
-      let request = SessionRequest(
-        id: world.id(UInt64(form)), principal: .anyone,
-        operation: .create(SessionOptions(), name: [], state: []))
-      let node = try owner()
-      #expect(node.owner.submit(request, token: 1, now: world.now) == nil)
-      let entry = try #require(node.owner.takeEntry(now: world.now))
-      #expect(entry.bytes[1] == form)
-      world.log.append(entry.bytes)
-      world.settle()
-    }
-    #expect(world.nodes.allSatisfy { $0.store.count == EntryForm.read.count })
-  }
-
   @Test("What only a later version can read is told apart from what is damaged")
   func unreadable() throws {
     let node = try owner()
@@ -175,15 +157,11 @@ struct FormStories {
     #expect(world.ask(world.id(9), .append([1])).code == .tooLarge)
     #expect(world.ask(world.id(9), .put([])).isDone)
     #expect(world.ask(world.id(9), .patch([field])).isDone)
-    // What no entry can hold is refused without one, also while others read the first form alone.
+    // What no entry can hold is refused without one.
     let owner = try #require(world.owner(of: Self.slot)).owner
     let large = [UInt8](repeating: 1, count: limits.logEntryBytesMax)
-    for (forms, state) in [(2, large), (1, full)] as [(UInt8, [UInt8])] {
-      world.forms = forms
-      let request = SessionRequest(
-        id: world.id(9), principal: .anyone, operation: .put(state))
-      #expect(owner.submit(request, token: 1, now: world.now)?.code == .tooLarge)
-    }
+    let request = SessionRequest(id: world.id(9), principal: .anyone, operation: .put(large))
+    #expect(owner.submit(request, token: 1, now: world.now)?.code == .tooLarge)
     #expect(world.ask(world.id(9), .put([1])).isDone)
   }
 }

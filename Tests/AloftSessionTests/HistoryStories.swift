@@ -6,7 +6,7 @@ import Testing
 
 /// Outboxes as histories, and the ring from which their readers pull.
 struct HistoryStories {
-  private let world = SessionWorld(forms: EntryForm.fourth)
+  private let world = SessionWorld()
   private let id: SessionID
 
   init() {
@@ -86,7 +86,7 @@ struct HistoryStories {
     #expect(again(1)?.code == .uncertain)
   }
 
-  @Test("What is cut short, too large or too new for some members changes nothing")
+  @Test("What is cut short or too large changes nothing")
   func refusals() {
     let event = [UInt8](repeating: 0, count: 101)
     let body: [UInt8] = EventPublication.body([EventPublication(key: 1, events: [event])])
@@ -94,8 +94,6 @@ struct HistoryStories {
     for length in 0..<24 {
       #expect(world.ask(id, .publishAll(Array(body.prefix(length)))).code == .malformed)
     }
-    world.forms = EntryForm.second
-    #expect(!world.ask(id, publish(key: 1)).isDone)
     #expect(world.nodes[0].store.find(id).map(world.nodes[0].store.nextEvent) == 1)
   }
 

@@ -5,7 +5,7 @@ import Testing
 
 /// All that a session makes a node keep is in the figure of its memory, as OPERATING.md says.
 struct MemoryStories {
-  private let world: SessionWorld = SessionWorld(nodes: 1, forms: EntryForm.fourth)
+  private let world: SessionWorld = SessionWorld(nodes: 1)
   private var owner: SessionOwner { world.nodes[0].owner }
   private var id: SessionID { world.id(1) }
 

@@ -11,8 +11,6 @@ struct OutcomeFormTests {
     (.tooLarge(limit: 9), 7, 9),
     (.outboxFull(limit: 9), 8, 9),
     (.badNumber(lastEvent: 9), 11, 9),
-    (.needsForm(4), 12, 4),
-    (.needsForm(5), 12, 5),
     (.principalFull(limit: 9), 13, 9),
     (.storeFull(limit: 9), 14, 9),
     (.weaker(voters: 2), 15, 2),
@@ -75,7 +73,6 @@ struct OutcomeFormTests {
   func offerBytes() {
     let closed = SessionOutcome(.closed, version: 5)
     #expect(closed.offeringLastEvents.bytes == Self.bytes(4, 1))
-    #expect(closed.offeringLastEvents.offersLastEvents && !closed.offersLastEvents)
   }
 
   @Test("Any number of another release is kept, and each failure has a sentence")

@@ -5,7 +5,7 @@ import Testing
 
 /// Writes with a sequence are applied in order and once.
 struct SequenceStories {
-  private let world = SessionWorld(nodes: 1, forms: EntryForm.fourth)
+  private let world = SessionWorld(nodes: 1)
   private var owner: SessionOwner { world.nodes[0].owner }
 
   init() {
@@ -57,15 +57,5 @@ struct SequenceStories {
     }
     #expect(write(.append([1]), number: 1, since: 0) == .uncertain)
     #expect(write(.append([1]), number: 2, since: owner.store.appliedIndex) == .done)
-  }
-
-  @Test("Nothing of the fourth form is written before all members read it")
-  func gated() {
-    world.forms = Forms.paced
-    var options = SessionOptions(lifetimeMs: 1)
-    options.isLifetimeFirm = true
-    #expect(write(.put([]), number: 1) == .notReady)
-    #expect(world.ask(world.id(1), .setIdleTimeout(milliseconds: 1)).code == .notReady)
-    #expect(world.ask(world.id(2), .create(options, name: [], state: [])).code == .notReady)
   }
 }

@@ -9,7 +9,7 @@
 
 static sem_t answer;
 
-// Its replies are long, so that a record has more receipts than a later format would write again.
+// Its replies are long, so that the records become journals.
 static int add(aloft_entity *entity, int amount, const char *remark) {
   char text[16] = "", reply[1000] = "";
   aloft_entity_state(entity, text, sizeof text - 1);

@@ -1,5 +1,5 @@
-"""upgrade.py NEW [OLD]: entities through an upgrade, a roll-back and the switch of the format; and
-then an operator's commands for them, and a restore.
+"""upgrade.py NEW [OLD]: entities through an upgrade and a roll-back under load; and then an
+operator's commands for them, and a restore.
 
 NEW has aloft-node and libAloftNodeC.so, and OLD the previous release's library. Without OLD, the
 new library stands in for it. It needs a network of its own.
@@ -9,6 +9,8 @@ import json
 import shutil
 import subprocess
 import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from rig import FOLDER, KEY, PATIENCE_S, Child, require, until
@@ -18,6 +20,9 @@ NEW: Path = Path(sys.argv[1]).resolve()
 OLD: Path = Path(sys.argv[-1]).resolve()
 PORTS: dict[str, int] = {"a": 7001, "b": 7002, "c": 7003}
 NAMES: list[str] = [f"e{number}" for number in range(12)]
+SENDERS: list[str] = [f"s{number}" for number in range(6)]
+# That of the previous release.
+FORMAT_VERSION: int = 7
 
 
 class Cluster:
@@ -28,6 +33,7 @@ class Cluster:
         (FOLDER / "key").write_text(KEY)
         self.nodes: dict[str, Child] = {}
         self.count = 0
+        self.sent = 0
 
     def start(self, name: str, library: Path, limit: int) -> None:
         if former := self.nodes.get(name):
@@ -52,9 +58,26 @@ class Cluster:
                     reply = self.call(node, name, "add", key=f"k{count}")
                     require(reply == str(count), f"{name} has {reply}, and not {count}")
 
+    def send_on(self, node: str, is_over: threading.Event) -> None:
+        """Has entities send messages, until it is told to end, or for 2,000 rounds."""
+        for _ in range(2_000):
+            self.sent += 1
+            for name in SENDERS:
+                self.call(node, name, "send receiver", key=f"m{self.sent}")
+            if is_over.wait(0.02):
+                return
+
     def deploy(self, library: Path, limit: int) -> None:
-        for name in PORTS:
-            self.start(name, library, limit)
+        """Replaces each node while another one takes calls."""
+        for name, other in zip(PORTS, "bca", strict=True):
+            is_over = threading.Event()
+            with ThreadPoolExecutor() as pool:
+                load = pool.submit(self.send_on, other, is_over)
+                try:
+                    self.start(name, library, limit)
+                finally:
+                    is_over.set()
+                load.result()
             self.count_on(name)
 
     def start_operator(self) -> None:
@@ -71,19 +94,17 @@ class Cluster:
 
 def upgrade(cluster: Cluster) -> None:
     for name in PORTS:
-        cluster.start(name, OLD, 6)
+        cluster.start(name, OLD, FORMAT_VERSION)
     cluster.count_on("a")
     cluster.call("a", "clock", "alarm 3000")
-    cluster.deploy(NEW, 6)
-    refusal = cluster.call("b", "sender", "send receiver")
-    require("needs the cluster's format version 7" in refusal, f"an early send has: {refusal}")
-    cluster.deploy(OLD, 6)
+    cluster.deploy(NEW, FORMAT_VERSION)
+    cluster.deploy(OLD, FORMAT_VERSION)
     cluster.deploy(NEW, 0)
-    until(lambda: cluster.call("c", "sender", "send receiver") == "0", "the switch")
     cluster.count_on("c")
-    until(lambda: cluster.call("a", "receiver", "get") == "1", "the message")
+    messages = str(cluster.sent * len(SENDERS))
+    until(lambda: cluster.call("a", "receiver", "get") == messages, "each message once")
     until(lambda: cluster.call("a", "clock", "get") == "1000", "the alarm")
-    print(f"ok  {cluster.count} counts of each entity through an upgrade and a roll-back")
+    print(f"ok  {cluster.count} counts of each entity and {messages} messages through 3 deploys")
 
 
 def operate(cluster: Cluster) -> None:
@@ -93,7 +114,7 @@ def operate(cluster: Cluster) -> None:
     listed = [
         each["name"] for each in json.loads(cluster.command("list", "count", "--json").stdout)
     ]
-    require(listed == sorted([*NAMES, "clock", "receiver", odd]), f"the list is {listed}")
+    require(listed == sorted([*NAMES, *SENDERS, "clock", "receiver", odd]), f"the list is {listed}")
     shown = cluster.command("list").stdout + cluster.command("show", "count", odd).stdout
     require("\x1b" not in shown and "later" in shown, f"an operator sees {shown!r}")
     require("state 1000\n" in cluster.command("show", "count", "clock").stdout, "no state")

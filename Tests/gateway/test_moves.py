@@ -69,7 +69,7 @@ class Moves(Case):
         calls.append(ask_at(second))
         ids = [question["id"] for question in questions]
         self.assertEqual(len(set(ids)), 4, ids)
-        # Above those of earlier releases, which count from 1, and within 32 bits.
+        # Above those without an epoch, which count from 1, and within 32 bits.
         self.assertTrue(all(2**30 <= one < 2**31 for one in ids), ids)
         for question in questions[:-1]:
             client.answer(question, action="accept")

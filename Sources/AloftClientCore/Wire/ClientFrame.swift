@@ -44,8 +44,7 @@ package enum ClientQuery: UInt8 {
   case events
   case readAtLeast
   case peek
-  /// The last events of a session that has ended. Only for nodes that have answered a subscription
-  /// with `offersLastEvents`, because earlier releases would close the connection.
+  /// The last events of a session that has ended.
   case follow
   case describe
 }

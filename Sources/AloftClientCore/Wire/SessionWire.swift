@@ -4,8 +4,7 @@ package import AloftSession
 /// The form of queries and answers between nodes.
 package enum SessionWire {
   static let queryBytes = 55
-  /// The last word of a query: its sender borrows states that are smaller. Earlier releases send 0,
-  /// and ignore it.
+  /// The last word of a query: its sender borrows states that are smaller.
   private static var loanOffset: Int { 51 }
   /// Bytes of an answer before the session's bytes.
   static let answerBytes = SessionOutcome.byteCount + 17
@@ -27,7 +26,7 @@ package enum SessionWire {
       case .events(let from, let countMax, let bytesMax):
         (5, from, UInt64(bytesMax) << 32 | UInt64(countMax))
       case .follow(let from, let version): (6, from, version)
-      case .topic(let part, let proofs): (8, part.rawValue, proofs?.rawValue ?? 0)
+      case .topic(let part, let proofs): (8, part.rawValue, proofs.rawValue)
       case .describe: (9, 0, 0)
       case .proof(let key): (16, key, 0)
       }
@@ -74,8 +73,10 @@ package enum SessionWire {
     case 6: query = .follow(from: a, version: b)
     case 7: query = .peek
     case 8:
-      guard let part = SessionQuery.TopicPart(rawValue: a) else { return nil }
-      query = .topic(part, proofs: CursorProofs.Selection(rawValue: b))
+      guard let part = SessionQuery.TopicPart(rawValue: a),
+        let proofs = CursorProofs.Selection(rawValue: b)
+      else { return nil }
+      query = .topic(part, proofs: proofs)
     case 9: query = .describe
     case 16: query = .proof(key: a)
     default: return nil

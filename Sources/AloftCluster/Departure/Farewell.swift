@@ -9,13 +9,12 @@ import AloftMembership
 /// 1. The gateways drain, so this node's messages for mailboxes are sent first. The monitors of the
 ///    peer's mailboxes fire only at the link's end, behind the peer's last messages.
 /// 2. Each peer gets a call, the farewell. It answers when this node has all that it had accepted
-///    for it (`DepartingPeers`). An earlier version refuses the call at once and goes on sending,
-///    so its calls are refused from then on, and its messages aren't acknowledged.
+///    for it (`DepartingPeers`).
 /// 3. The peers' calls are answered, and their messages reach the mailboxes.
 /// 4. The program's new messages and calls are refused, and each peer confirms the earlier ones.
 @safe
 final class Farewell {
-  /// The kind of the call. All are unknown to the handlers of earlier versions.
+  /// The kind of the call.
   enum Kind: UInt8 {
     /// See `MailboxRefusal`.
     case mailboxes = 252
@@ -33,11 +32,7 @@ final class Farewell {
 
   /// What has happened on the present link to a peer.
   private struct Visit {
-    enum Stage: Equatable {
-      case draining, called, answered
-      /// By an earlier version, at this time.
-      case refused(atMs: UInt64)
-    }
+    enum Stage { case draining, called, answered }
 
     let beganMs: UInt64
     var stage: Stage = .draining
@@ -171,7 +166,7 @@ final class Farewell {
     let awaitsCalls: Bool = nowMs < limits.callsUntilMs
     let hasInput: Bool =
       unfinished > 0 || awaitsCalls && node.links.openCalls.count(nowMs: nowMs) > 0
-      || node.deferredPosts.contains { isAwaited($1, of: $0) }
+      || node.deferredPosts.values.contains(where: isAwaited)
     if hasInput, nowMs < limits.untilMs { return false }
     for account in node.links.knownPeers.map(account) {
       account.restrict(to: .closed)
@@ -187,14 +182,14 @@ final class Farewell {
     let visit: Visit = visits[key] ?? Visit(beganMs: nowMs)
     visits[key] = visit
     switch visit.stage {
-    case .answered, .refused: return true
+    case .answered: return true
     case .draining:
       let isDrained: Bool = node.drainGateway(to: peer)
       if isDrained, !account(peer).hasBacklog(on: NodeStream.messages) { call(peer) }
       return false
     case .called:
       // The peer can't send the rest while a mailbox here holds its messages up.
-      if let posts: DeferredPosts = node.deferredPosts[key], !isAwaited(posts, of: key) {
+      if let posts: DeferredPosts = node.deferredPosts[key], !isAwaited(posts) {
         return true
       }
       return nowMs >= visit.beganMs + Self.quietPatienceMs && account(peer).isQuiet
@@ -214,8 +209,7 @@ final class Farewell {
     let key = ObjectIdentifier(peer)
     guard hasBegun else { return }
     switch outcome {
-    case .reply: visits[key]?.stage = .answered
-    case .failed: visits[key]?.stage = .refused(atMs: nowMs)
+    case .reply, .failed: visits[key]?.stage = .answered
     case .timedOut, .linkDown:
       visits[key]?.stage = .draining
       return
@@ -223,11 +217,8 @@ final class Farewell {
     account(peer).refuseInput()
   }
 
-  private func isAwaited(_ posts: DeferredPosts, of peer: ObjectIdentifier) -> Bool {
-    var sinceMs: UInt64 = max(posts.movedAt / 1_000_000, beganMs ?? 0)
-    // An earlier version may go on sending for ever.
-    if case .refused(let atMs) = visits[peer]?.stage { sinceMs = atMs }
-    return nowMs < sinceMs + Self.patienceMs
+  private func isAwaited(_ posts: DeferredPosts) -> Bool {
+    nowMs < max(posts.movedAt / 1_000_000, beganMs ?? 0) + Self.patienceMs
   }
 
   /// Returns whether the peer has all that it can get.

@@ -6,13 +6,13 @@ import AloftMembership
 /// stop. Calls, channels and this node's own messages go on. Used on the node's home loop only.
 ///
 /// Each peer gets a call, which it answers behind the last message that it had accepted
-/// (`DepartingPeers`). An earlier version refuses the call, and goes on sending.
+/// (`DepartingPeers`).
 @safe
 final class MailboxRefusal: AcceptedWork {
   private enum Answer {
     case complete
-    /// By an earlier version, at this time.
-    case refused(atMs: UInt64)
+    /// The call couldn't be made, or its link has ended, at this time. The peer may go on sending.
+    case failed(atMs: UInt64)
   }
 
   private weak var node: ClusterNode?
@@ -43,18 +43,18 @@ final class MailboxRefusal: AcceptedWork {
       UnsafeRawBufferPointer(start: nil, count: 0), timeout: Farewell.callMs
     ) { [weak self] outcome in
       guard let self else { return }
-      if case .reply = outcome { answers[key] = .complete } else { noteRefused(key) }
+      if case .reply = outcome { answers[key] = .complete } else { noteFailure(key) }
     }
     if case .started = start { return }
-    noteRefused(key)
+    noteFailure(key)
   }
 
-  private func noteRefused(_ key: ObjectIdentifier) { answers[key] = .refused(atMs: nowMs) }
+  private func noteFailure(_ key: ObjectIdentifier) { answers[key] = .failed(atMs: nowMs) }
 
   private func isAwaited(_ peer: LinkPeer, by node: ClusterNode) -> Bool {
     let key = ObjectIdentifier(peer)
     let answer: Answer? = answers[key]
-    if case .refused(let atMs) = answer, nowMs >= atMs + Farewell.patienceMs { return false }
+    if case .failed(let atMs) = answer, nowMs >= atMs + Farewell.patienceMs { return false }
     if let posts: DeferredPosts = node.deferredPosts[key] {
       if nowMs < posts.movedAt / 1_000_000 + Farewell.patienceMs { return true }
       // The peer can't send the rest.

@@ -112,8 +112,7 @@ package final class NodeDeparture: DepartingNode {
     node.farewell.finish(limits, then: next)
   }
 
-  /// A leaving node says farewell as soon as it has no slots, because peers of earlier versions end
-  /// their links when it has left.
+  /// A leaving node says farewell as soon as it has no slots, while it is still a member.
   func tick() {
     guard let node, let own: Member = node.core.state[node.core.identity.id],
       own.status == .leaving, own.incarnation == node.core.identity.incarnation,

@@ -62,20 +62,17 @@ package final class EntityCall: @unchecked Sendable {
 /// Takes this node's calls to the entities' owners. It repeats a call that hasn't run, and one
 /// that may have if that has a key. Used on the node's home loop only.
 package final class EntityCalls {
-  /// The kinds of calls on the program's stream. Releases that lack one refuse it with code 1.
+  /// The kinds of calls on the program's stream.
   static var handlerKind: UInt8 { 3 }
   static var operationKind: UInt8 { 4 }
   /// As many as may be under way on the links.
   private static var waitingMax: Int { 1 << 16 }
   private static var retriesPerTick: Int { 1_024 }
   private static let cancelled = EntityError(.cancelled, "the call was cancelled")
-  private static let outdated = EntityError(
-    .unavailable, "a node runs 0.5.0 or an earlier release: finish the upgrade")
 
   private unowned let host: EntityHost
   private let owner: SessionOwner
   private let secret: ClusterSecret
-  private let releases: ProofSupport
   private let links: LinkTable
   private let scheduler: SessionScheduler
   private var waiting: [EntityCall] = []
@@ -84,10 +81,9 @@ package final class EntityCalls {
   private var failures: [EntityStatistics.Outcome: UInt64] = [:]
   @safe @exclusivity(unchecked) private var buffer: MessageBuffer = .init()
 
-  init(for host: EntityHost, _ secret: ClusterSecret, _ releases: ProofSupport) {
+  init(for host: EntityHost, _ secret: ClusterSecret) {
     self.host = host
     self.secret = secret
-    self.releases = releases
     owner = host.owner
     links = host.links
     scheduler = host.scheduler
@@ -139,8 +135,6 @@ package final class EntityCalls {
     let id: SessionID =
       call.slot.map { SessionID(high: 0, low: 0, slot: $0) } ?? keys.id(named: call.name.bytes)
     guard let server: NodeID = owner.server(of: id) else { return hold(call, .unavailable) }
-    // Such a node would refuse it, but may stop without an answer, which would leave it in doubt.
-    if releases.olderPeers.contains(server) { return hold(call, .unhosted) }
     call.attemptedAt = now
     let doubtNs: UInt64? = call.doubtedSince.map { now.saturatingMinus($0) }
     let key: UInt64? = call.key.map { keys.id(named: Array($0.utf8)).low | 1 }
@@ -205,7 +199,7 @@ package final class EntityCalls {
     guard !scheduler.hasStopped, waiting.count < Self.waitingMax,
       call.operation?.isOfDelivery != true
     else { return fail(call, obstacle) }
-    call.obstacle = call.operation != nil && obstacle.code == .unhosted ? Self.outdated : obstacle
+    call.obstacle = obstacle
     scheduler.stir()
     waiting.append(call)
   }

@@ -4,7 +4,7 @@ import AloftSession
 package struct EntityError: Error, Sendable {
   /// The numbers are the codes by which nodes refuse each other's calls.
   package enum Code: UInt8, Sendable {
-    /// The owner doesn't host the kind. Earlier releases and stopping nodes answer this, too.
+    /// The owner doesn't host the kind. Stopping nodes answer this, too.
     case unhosted = 1
     /// The node that was asked can't serve the entity now. The call hasn't run.
     case unavailable

@@ -7,7 +7,7 @@ import AloftSession
 ///
 /// A new owner serves a slot only when the former one has confirmed the change. Ahead of that
 /// confirmation, on the same stream, the former owner sends a *hold*: until it is lifted or its
-/// time is over, no node starts the entities that it covers. Earlier releases ignore it.
+/// time is over, no node starts the entities that it covers.
 ///
 ///     [ epoch 8 ] [ milliseconds 4 ] [ the low word of each entity's ID; none means all ]
 final class EntityHandovers {

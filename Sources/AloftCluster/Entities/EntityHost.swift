@@ -31,8 +31,6 @@ package final class EntityHost {
   @safe @exclusivity(unchecked) package private(set) var calls: EntityCalls!
   private(set) var operations: EntityOperations!
   private(set) var delivery: MessageDelivery!
-  /// The node is alone, and about to raise the format version, which `send` may need.
-  @safe @exclusivity(unchecked) var awaitsFormat: Bool = false
   package internal(set) var workerCount: Int = 0
   /// Counts the gaps in the node's lease. No worker outlives one.
   @safe @exclusivity(unchecked) private(set) var leasePeriod: UInt64 = 0
@@ -59,8 +57,7 @@ package final class EntityHost {
 
   init(
     _ owner: SessionOwner, _ reader: OwnerReader, _ requests: RequestDispatcher,
-    _ secret: ClusterSecret, _ links: LinkTable, _ scheduler: SessionScheduler,
-    _ releases: ProofSupport
+    _ secret: ClusterSecret, _ links: LinkTable, _ scheduler: SessionScheduler
   ) {
     self.owner = owner
     self.reader = reader
@@ -72,7 +69,7 @@ package final class EntityHost {
     alarms = EntityAlarms(owner)
     writes = EntityWrites(owner, requests, scheduler)
     handovers = EntityHandovers(owner, links, alarms)
-    calls = EntityCalls(for: self, secret, releases)
+    calls = EntityCalls(for: self, secret)
     operations = EntityOperations(host: self)
     delivery = MessageDelivery(for: self)
   }
@@ -163,11 +160,7 @@ package final class EntityHost {
 
   func isServing(now: UInt64) -> Bool {
     reader.isInTime(now) && owner.isServing && owner.isClockSet && !scheduler.hasStopped
-      && !awaitsFormat
   }
-
-  /// Whether all members read outboxes, journals and dropped keys.
-  var hasJournals: Bool { owner.forms >= Forms.messaging }
 
   func isPossible(_ durability: SessionDurability) -> Bool {
     durability != .replicated || owner.voters > 1

@@ -43,14 +43,12 @@ package struct OutboxRoom: Sendable {
   private var stateBytes: Int = 0
   /// The limits of the request that is being handled.
   private var bytesMax: (atOnce: Int, delayed: Int) = (Self.bytesMax, Self.bytesMax)
-  /// The cluster's format version has outboxes.
-  private var exists: Bool = true
 
   /// That of an empty outbox.
   package init() {}
 
-  init(usedBytes: Int, stateBytes: Int, exists: Bool) {
-    (self.usedBytes, self.stateBytes, self.exists) = (usedBytes, stateBytes, exists)
+  init(usedBytes: Int, stateBytes: Int) {
+    (self.usedBytes, self.stateBytes) = (usedBytes, stateBytes)
   }
 
   /// A message that is handled frees room in its sender's outbox. So its answers may use all that
@@ -67,12 +65,6 @@ package struct OutboxRoom: Sendable {
   }
 
   package mutating func take(_ message: OutgoingMessage) throws(EntityError) {
-    guard exists else {
-      throw EntityError(
-        .invalid,
-        "sending needs the cluster's format version \(Forms.messaging): upgrade all nodes, and "
-          + "remove their limit of the format version")
-    }
     let most: Int = message.delayMs == 0 ? bytesMax.atOnce : bytesMax.delayed
     guard usedBytes + message.byteCount <= most else {
       throw EntityError(

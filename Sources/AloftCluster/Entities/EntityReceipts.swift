@@ -18,7 +18,7 @@ struct EntityReceipts {
 
   /// Oldest first.
   var all: [Receipt] = []
-  /// The time of the newest receipt that was forgotten before it was old.
+  /// The time of the newest receipt that was forgotten before it was old, below format 7.
   var forgottenMs: UInt64 = 0
   /// The keys that the next write has to give to the session, because they have no room here.
   var droppedKeys: [UInt64] = []
@@ -40,17 +40,10 @@ struct EntityReceipts {
   }
 
   /// Drops the old ones, and what exceeds the limits.
-  /// - Parameter keepsKeys: whether the session can take the keys of those that aren't old.
-  mutating func trim(nowMs: UInt64, keepsKeys: Bool) {
+  mutating func trim(nowMs: UInt64) {
     if all.isEmpty { return }
     all.removeFirst(all.prefix { $0.atMs + Self.keptMs <= nowMs }.count)
-    for dropped in all.dropLast(Self.countMax) {
-      if keepsKeys {
-        droppedKeys.append(dropped.key)
-      } else {
-        forgottenMs = max(forgottenMs, dropped.atMs)
-      }
-    }
+    droppedKeys += all.dropLast(Self.countMax).map(\.key)
     all.removeFirst(max(0, all.count - Self.countMax))
     var bytes: Int = all.reduce(0) { $0 + ($1.reply?.count ?? 0) }
     for index in all.indices where bytes > Self.allRepliesBytesMax {

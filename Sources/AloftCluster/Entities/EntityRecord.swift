@@ -2,8 +2,8 @@ import AloftMembership
 
 /// The state of an entity's session. Times are milliseconds of the cluster's clock.
 ///
-/// Its plain form is that of 0.5.0, where the ``AlarmRuns`` are a receipt with a key that no call
-/// has:
+/// Its plain form is that of format 6, where the ``AlarmRuns`` are a receipt with a key that no
+/// call has:
 ///
 ///     [ flags 1 ] [ alarm 8, if set ] [ forgotten 8, count 2, receipts, if any ] [ state ]
 ///

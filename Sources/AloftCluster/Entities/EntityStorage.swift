@@ -102,8 +102,7 @@ final class EntityStorage {
   var hasLease: Bool { leasePeriod == host.leasePeriod || host.isUnfenced }
 
   var outboxRoom: OutboxRoom {
-    OutboxRoom(
-      usedBytes: record.outbox.byteCount, stateBytes: record.state.count, exists: host.hasJournals)
+    OutboxRoom(usedBytes: record.outbox.byteCount, stateBytes: record.state.count)
   }
 
   /// Takes part in the node's hand-over, if the slot has moved as planned.
@@ -145,7 +144,7 @@ final class EntityStorage {
   ) {
     let nowMs: UInt64 = host.clockMs(at: host.scheduler.now())
     body(&draft, nowMs)
-    draft.receipts.trim(nowMs: nowMs, keepsKeys: host.hasJournals)
+    draft.receipts.trim(nowMs: nowMs)
     waiting?.others.append(Commit.Waiter(done: done))
     let commit: Commit = waiting ?? Commit(Commit.Waiter(done: done))
     if author == .call { commit.hasCall = true }
@@ -245,7 +244,7 @@ final class EntityStorage {
     }
     let isJournal: Bool =
       commit.record.needsJournal
-      || commit.record.receipts.byteCount > Self.plainReceiptBytesMax && host.hasJournals
+      || commit.record.receipts.byteCount > Self.plainReceiptBytesMax
     let bytes: [UInt8] =
       isJournal ? commit.record.journalBytes(since: nil) : commit.record.plainBytes
     if isJournal { commit.length = bytes.count }

@@ -86,7 +86,6 @@ extension ClientListener {
     frame.put(UInt32(options.frameMax))
     connection.welcomeIndex = sessions?.owner.knownIndex ?? 0
     frame.put(connection.welcomeIndex)
-    // Clients up to 0.5.0 don't read it.
     if let waitMaxNs: UInt64 = sessions?.owner.limits.writeWaitMaxNs {
       frame.put(UInt32(clamping: waitMaxNs / 1_000_000))
     }

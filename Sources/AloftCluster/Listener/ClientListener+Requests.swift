@@ -99,7 +99,6 @@ extension ClientListener {
     }
     request.hasCallersKey =
       request.id.high == ClientWriteMark.callersKey && request.key != 0
-      && sessions.owner.hasFifthForm
     // The client's principal was authenticated; the one in the request is ignored.
     request.id = id
     request.principal = call.connection.principal
@@ -178,7 +177,7 @@ extension ClientListener {
       guard let view else {
         if follower.stage != .over { connection.subscriptions[call.number] = nil }
         var outcome: SessionOutcome = outcome
-        // See `ClientQuery.follow`.
+        // Clients of the previous release ask for the last events only after this offer.
         if outcome.code == .closed || outcome.code == .forbidden {
           outcome = outcome.offeringLastEvents
         }

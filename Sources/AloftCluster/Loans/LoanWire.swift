@@ -2,8 +2,7 @@ import AloftClientCore
 package import AloftMembership
 package import AloftSession
 
-/// The form of loans between nodes. Only a node that has asked for a loan gets one, so nodes of
-/// earlier releases never see any of this.
+/// The form of loans between nodes. Only a node that has asked for a loan gets one.
 package enum LoanWire {
   /// An answer that brings a copy.
   package struct Answer {

@@ -9,7 +9,7 @@ import AloftQueue
 ///
 ///     [ mailbox 8 ] [ tag 8 ] [ priority 1 ] [ message ]
 final class MailboxCall {
-  /// The code of a refusal that carries an error. Earlier releases refuse every call with 1.
+  /// The code of a refusal that carries an error.
   private static var errorCode: UInt8 { 2 }
 
   let mailbox: MailboxID

@@ -3,7 +3,7 @@ import AloftLinks
 import AloftMembership
 import AloftQueue
 
-/// What one node asks of another about a mailbox. Earlier releases ignore it.
+/// What one node asks of another about a mailbox.
 ///
 ///     [ notice 1 ] [ mailbox 8 ]
 enum MailboxNotice: UInt8 {

@@ -28,7 +28,6 @@ extension ClusterNode {
     noteSpace(of: core.identity.id, isLow: space.isLow)
   }
 
-  /// Nodes of earlier releases ignore it.
   func tellSpace(to peer: LinkPeer) {
     unsafe withUnsafeBytes(of: UInt8(space.isLow ? 1 : 0)) { bytes in
       _ = unsafe links.send(to: peer, stream: NodeStream.control, kind: NodeKind.space, bytes)

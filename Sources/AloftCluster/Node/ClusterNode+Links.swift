@@ -49,15 +49,15 @@ enum NodeKind {
   /// On the sessions' stream: a write that gives a loan back, and the IDs of copies to be dropped.
   static let holderWrite: UInt8 = 24
   static let recall: UInt8 = 25
-  /// A `MemberVersion`, at the start of each link. Earlier versions ignore it.
+  /// A `MemberVersion`, at the start of each link.
   static let version: UInt8 = 39
-  /// On the sessions' stream: asks whether the receiver reads cursors with proofs.
+  /// On the sessions' stream: the previous release asks whether the receiver reads proofs.
   static let proofs: UInt8 = 31
   /// One byte: whether the sender is low on disk space.
   static let space: UInt8 = 40
-  /// One byte: the channel of a message that the sender has dropped. Earlier versions ignore it.
+  /// One byte: the channel of a message that the sender has dropped.
   static let dropped: UInt8 = 41
-  /// On the epochs' stream: see ``EntityHandovers``. Earlier versions ignore it.
+  /// On the epochs' stream: see ``EntityHandovers``.
   static let hold: UInt8 = 50
   /// A ``MailboxCall``, and on the names' stream a ``MailboxNotice``.
   static let mailboxCall: UInt8 = 51

@@ -6,7 +6,7 @@ import AloftQueue
 ///
 /// They wait here, in a queue for each mailbox, and later ones for that mailbox behind them. The
 /// first of a queue waits at the mailbox, among its other senders. While too many wait, the peer
-/// is asked to pause their mailboxes. If more come, as from an earlier release, it gets no credit.
+/// is asked to pause their mailboxes. If more come, it gets no credit.
 @safe
 final class DeferredPosts: @unchecked Sendable {
   // @unchecked: used on the home loop only.

@@ -42,12 +42,7 @@ final class OutboxFetcher {
   /// Asks the owner when the turn ends. `done` isn't called after the node's end.
   func fetch(for follower: OutboxFollower, _ done: @escaping (OutboxReading) -> Void) {
     let key: Attachment.Key = follower.key
-    let limit: OutboxBatch.Limit = .oneMessage
-    // Owners of the first releases know only `events`, which counts as use.
-    let query: SessionQuery =
-      key.id.isLocal && !key.isPassive
-      ? .events(from: follower.next, countMax: UInt32(limit.events), bytesMax: UInt32(limit.bytes))
-      : .follow(from: follower.next, version: follower.version)
+    let query: SessionQuery = .follow(from: follower.next, version: follower.version)
     let fetch = Fetch(id: key.id, principal: key.principal, query: query)
     var sharers: [(OutboxReading) -> Void] = waiting.removeValue(forKey: fetch) ?? []
     if sharers.isEmpty { queue.append(fetch) }

@@ -126,9 +126,8 @@ package final class OutboxFollower {
   var stage: Stage = .attaching
   /// It was woken since its last look began, which may have missed something.
   var isWoken: Bool = false
-  /// Whether it is among those that look again at the next tick, and among those that poll.
+  /// Whether it is among those that look again at the next tick.
   var isPaused: Bool = false
-  var isPolling: Bool = false
 
   /// - Parameter from: nil for no events.
   init(_ key: Attachment.Key, from: UInt64?, for target: EventTarget) {

@@ -32,8 +32,6 @@ package final class OutboxFollowers {
   private static let handledPerTick: Int = 1_024
   /// An attachment with so few followers isn't worth a cursor.
   private static let fewFollowers: Int = 4
-  /// Owners of earlier releases wake nobody for their `local` sessions.
-  private static let pollNs: UInt64 = 250_000_000
   /// A node that was declared dead may only be slow, and return with its `local` sessions.
   private static let absenceMaxNs: UInt64 = 4_000_000_000
 
@@ -63,7 +61,6 @@ package final class OutboxFollowers {
   private var areCrowdsScheduled: Bool = false
   private var deliveries: EventDeliveries
   private var paused: ChunkedQueue<OutboxFollower> = .init()
-  private var polling: ChunkedQueue<(follower: OutboxFollower, at: UInt64)> = .init()
   /// Other nodes whose `local` sessions have had followers, and when each was last a member.
   private var keepers: [NodeID: UInt64] = [:]
   /// The first tick since which this node has accepted no request.
@@ -193,17 +190,12 @@ package final class OutboxFollowers {
     if !scheduler.hasStopped { fetcher.turnEnds(backlog: deliveries.fetchedCount) }
   }
 
-  var needsEveryTick: Bool { !paused.isEmpty || !polling.isEmpty || !walks.isEmpty }
+  var needsEveryTick: Bool { !paused.isEmpty || !walks.isEmpty }
 
   func tick(now: UInt64) {
     for _ in 0..<min(paused.count, Self.visitsPerTick) {
       guard let follower: OutboxFollower = paused.popFirst() else { break }
       follower.isPaused = false
-      if follower.stage == .idle { schedule(follower) }
-    }
-    for _ in 0..<min(polling.count, Self.visitsPerTick) {
-      guard polling.first?.at ?? .max <= now, let (follower, _) = polling.popFirst() else { break }
-      follower.isPolling = false
       if follower.stage == .idle { schedule(follower) }
     }
     for (keeper, seenAt) in keepers {
@@ -252,10 +244,8 @@ package final class OutboxFollowers {
     fetcher.dropSome()
     for _ in 0..<Self.handledPerTick where !deliveries.isEmpty { _ = deliveries.popFirst() }
     paused.dropChunk()
-    polling.dropChunk()
     let hasAttachments: Bool = attachments.forgetSome()
     return hasAttachments || !fetcher.isEmpty || !deliveries.isEmpty || !paused.isEmpty
-      || !polling.isEmpty
   }
 
   // MARK: Walks
@@ -403,8 +393,6 @@ package final class OutboxFollowers {
     switch reading {
     case .found(let batch): deliver(batch, to: follower)
     case .refused(let outcome):
-      // Owners of the first releases don't know the query.
-      if outcome.code == .malformed { follower.restoreCount = restoreCount }
       switch outcome.code {
       // Forbidden: another principal has created a new session with this ID.
       case .closed, .forbidden: end(follower, .closed)
@@ -457,8 +445,5 @@ package final class OutboxFollowers {
     if batch.session.phase == .closed { return end(follower, .closed) }
     if follower.isWoken { return postpone(follower) }
     follower.stage = .idle
-    guard keeper(of: follower.key.id) != nil, !follower.isPolling else { return }
-    follower.isPolling = true
-    polling.append((follower, scheduler.now() + Self.pollNs))
   }
 }

@@ -88,7 +88,7 @@ package struct CensusTaker {
       }
       if timer != nil { return }
     }
-    guard !requests.hasAllSessions || question.max > 0 && owner.isAccepting && owner.hasFourthForm
+    guard !requests.hasAllSessions || question.max > 0 && owner.isAccepting
     else { return answer(ownCensus(question, isWholeCopy: true)) }
     askOwners(question, deadline: deadline) { found in
       let isCopyBetter: Bool = !found.isComplete && requests.hasAllSessions && !scheduler.hasStopped
@@ -102,8 +102,6 @@ package struct CensusTaker {
     _ answer: @escaping (SessionOutcome, [SessionID]) -> Void
   ) {
     if scheduler.hasStopped { return answer(SessionOutcome(.notAccepting), []) }
-    let form: UInt8 = principal == .allTopics ? EntryForm.fifth : EntryForm.fourth
-    if requests.router.needsUpgrade, owner.forms < form { return answer(.needsForm(form), []) }
     askOwners(Question(principal: principal, after: after, max: max), deadline: deadline) {
       answer(SessionOutcome($0.isComplete ? .done : .notAccepting), $0.isComplete ? $0.page : [])
     }

@@ -105,9 +105,9 @@ package final class ClusterSessions: @unchecked Sendable {
     attachments = Attachments(owner, requests, scheduler, hasOtherLoops: relay.hasOtherLoops)
     followers = OutboxFollowers(owner, reader, requests, attachments, links, membership, scheduler)
     feeds = SharedFeeds(followers)
-    topics = NodeTopics(owner, requests, followers, secret, waiters, links, membership, scheduler)
+    topics = NodeTopics(owner, requests, followers, secret, waiters, membership, scheduler)
     census = CensusTaker(owner, reader, requests, backend, links, membership, scheduler)
-    entities = EntityHost(owner, reader, requests, secret, links, scheduler, topics.proofSupport)
+    entities = EntityHost(owner, reader, requests, secret, links, scheduler)
     scheduler.begin { [unowned self] in turnEnds() }
     scheduler.onStir = { [unowned self] in stirred() }
     relay.begin(self)
@@ -204,10 +204,15 @@ package final class ClusterSessions: @unchecked Sendable {
   func called(_ peer: LinkPeer, _ call: IncomingCall, _ message: UnsafeRawBufferPointer) {
     scheduler.stir()
     if call.kind == NodeKind.recall { return unsafe requests.forwarder.recalled(call, message) }
-    if call.kind == NodeKind.proofs { return topics.proofSupport.called(call) }
+    if call.kind == NodeKind.proofs { return confirmProofs(call) }
     callCount &+= 1
     if call.kind == NodeKind.census { return unsafe census.called(call, message) }
     unsafe requests.service.called(peer, call, message)
+  }
+
+  /// The previous release asks each peer whether it reads cursors with proofs.
+  private func confirmProofs(_ call: IncomingCall) {
+    _ = unsafe SessionOutcome(.done).bytes.withUnsafeBytes { unsafe node.links.reply(to: call, $0) }
   }
 
   /// A call on the entries' stream.
@@ -223,13 +228,8 @@ package final class ClusterSessions: @unchecked Sendable {
     let node: ClusterNode = node
     let isAccepting: Bool = node.core.isAccepting
     reader.acceptsUntil = node.core.acceptsUntil
-    owner.forms = node.core.state.forms
+    owner.formatVersion = node.core.state.forms
     let wasAccepting: Bool = exchange(&owner.isAccepting, with: isAccepting)
-    // A founder accepts requests a moment before it has raised the version, and those must wait.
-    requests.router.needsUpgrade =
-      isAccepting && !owner.hasFifthForm
-      && (node.core.state.members.count > 1 || !node.core.wantsNewerForms)
-    entities.awaitsFormat = node.core.wantsNewerForms && node.core.state.members.count == 1
     publishLease()
     leaderIs(Leadership(id: node.core.leader, term: node.core.term, isSelf: node.core.isLeader))
     guard wasAccepting != isAccepting else { return }
@@ -296,7 +296,6 @@ package final class ClusterSessions: @unchecked Sendable {
 
   /// There is a new link to that node.
   func linkUp(to id: NodeID) {
-    topics.proofSupport.ask(id)
     writable(id)
     followers.linkUp(to: id)
     usageReports?.linkUp(to: id)

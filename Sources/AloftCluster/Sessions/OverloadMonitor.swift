@@ -14,8 +14,6 @@ package struct OverloadNews: Hashable, Sendable {
 struct OverloadMonitor {
   private static let periodNs: UInt64 = 1_000_000_000
   private static let calmNs: UInt64 = 10_000_000_000
-  /// Clients up to 0.5.0 don't report their refusals. The node sees only that writes wait so long.
-  private static let waitMaxNs: UInt64 = 1_000_000_000
 
   private var lookAt: UInt64 = 0
   private var seen: ShedRequests = .init()
@@ -27,7 +25,7 @@ struct OverloadMonitor {
     for queue in RequestQueue.allCases {
       let refused: UInt64 = owner.shed[queue]
       let last: UInt64? = overloadedAt[queue]
-      if refused > seen[queue] || queue == .storage && owner.backlog.waitNs > Self.waitMaxNs {
+      if refused > seen[queue] {
         overloadedAt[queue] = now
       } else if let last, now >= last + Self.calmNs {
         overloadedAt[queue] = nil

@@ -188,7 +188,7 @@ package final class OwnerReader {
 
   @inline(never)
   private func answer(
-    _ part: SessionQuery.TopicPart, _ proofs: CursorProofs.Selection?, ofTopic given: SessionID,
+    _ part: SessionQuery.TopicPart, _ proofs: CursorProofs.Selection, ofTopic given: SessionID,
     now: UInt64, _ body: PendingRequest.Answer
   ) {
     let id: SessionID = store.topicID(near: given)
@@ -200,15 +200,14 @@ package final class OwnerReader {
       return pass(reading, result: { _ in .empty }, body)
     }
     let last: UInt64 = store.nextEvent(ref) - 1
-    let latest: CursorProof? =
-      proofs == nil ? nil : CursorProofs(last..<last + 1, of: ref, in: store)[last]
+    let latest: CursorProof? = CursorProofs(last..<last + 1, of: ref, in: store)[last]
     let result: SessionResult = .topic(isAtTwin: id != given, latestProof: latest)
     switch part {
     case .state: pass(reading, result: { _ in result }, body)
     case .description: pass(store.topicDescription(ref), of: ref, result: result, body)
     case .nothing:
       var writer = ByteWriter()
-      if let proofs { CursorProofs(proofs.numbers, of: ref, in: store).write(to: &writer) }
+      CursorProofs(proofs.numbers, of: ref, in: store).write(to: &writer)
       pass(writer.take(), of: ref, result: result, body)
     }
   }

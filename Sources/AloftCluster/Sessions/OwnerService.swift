@@ -116,7 +116,7 @@ final class OwnerService {
     switch call.kind {
     case NodeKind.write, NodeKind.repeatedWrite:
       return unsafe write(message, kind: call.kind, returning: nil, for: call, from: sender)
-    case NodeKind.holderWrite where !owner.store.has(.loansUnknown):
+    case NodeKind.holderWrite:
       guard let (loan, kind, inner) = unsafe LoanWire.write(message) else { break }
       return unsafe write(inner, kind: kind, returning: loan, for: call, from: sender)
     case NodeKind.query:

@@ -78,10 +78,10 @@ final class RequestDispatcher {
     _ answer: @escaping (SessionOutcome) -> Void
   ) {
     scheduler.stir()
-    var hasSequence: Bool = owner.hasFourthForm
+    var hasSequence: Bool = true
     // Nobody else knows its ID yet, so a key will do, which takes less memory.
     if case .create(_, let name, _) = request.operation, name.isEmpty { hasSequence = false }
-    request.hasCallersKey = request.key != 0 && owner.hasFifthForm
+    request.hasCallersKey = request.key != 0
     if !hasSequence, request.key == 0 { request.key = newKey() }
     let id: SessionID = request.id
     let ownerTerm: UInt64 = request.ownerTerm

@@ -1,7 +1,6 @@
 import AloftAtomics
 import AloftClientCore
 import AloftEngine
-import AloftLinks
 import AloftMembership
 package import AloftSession
 
@@ -9,10 +8,8 @@ package import AloftSession
 struct TopicAddress {
   /// The ID of its session's name, from which its epoch is made.
   let named: SessionID
-  /// Whether requests go to the twin of that.
-  let isTwin: Bool
 
-  var id: SessionID { isTwin ? named.twin : named }
+  var id: SessionID { named.twin }
 }
 
 /// A node's use of topics. Used on its home loop only.
@@ -43,7 +40,6 @@ package final class NodeTopics {
 
   let backlog: TopicBacklog
   let feeds: TopicFeeds
-  let proofSupport: ProofSupport
   /// By the name of the session, while a publish waits.
   var publishers: [[UInt8]: TopicPublisher] = [:]
   /// What all waiting publishes count for.
@@ -63,7 +59,7 @@ package final class NodeTopics {
 
   init(
     _ owner: SessionOwner, _ requests: RequestDispatcher, _ followers: OutboxFollowers,
-    _ secret: ClusterSecret, _ waiters: ReadinessWaiters, _ links: LinkTable,
+    _ secret: ClusterSecret, _ waiters: ReadinessWaiters,
     _ membership: MembershipView, _ scheduler: SessionScheduler
   ) {
     self.owner = owner
@@ -73,17 +69,13 @@ package final class NodeTopics {
     self.membership = membership
     self.scheduler = scheduler
     backlog = TopicBacklog(scheduler)
-    proofSupport = ProofSupport(owner, links, membership, scheduler)
-    feeds = TopicFeeds(followers, scheduler, proofSupport, limits: owner.limits)
+    feeds = TopicFeeds(followers, scheduler, limits: owner.limits)
   }
-
-  /// Whether all members can read `publishAll`.
-  package var areAvailable: Bool { owner.hasFourthForm }
 
   /// The cluster's keys once it can have topics. Epochs need the cluster's ID, which a node that
   /// reads a store's log learns only when it is admitted.
   private var keys: SessionKeys? {
-    areAvailable && owner.identity.cluster != 0 ? secret.keys : nil
+    owner.identity.cluster != 0 ? secret.keys : nil
   }
 
   /// Stores a write behind all that this node was given before. `answer` gets the cursor behind its
@@ -154,13 +146,12 @@ package final class NodeTopics {
   }
 
   var needsEveryTick: Bool {
-    deadline != .max || backlog.count > 0 || feeds.needsEveryTick || proofSupport.needsEveryTick
+    deadline != .max || backlog.count > 0 || feeds.needsEveryTick
   }
 
   func tick(now: UInt64) {
     let index: UInt64 = membership.lossIndex
     if exchange(&lossIndex, with: index) != index { feeds.dropAll() }
-    proofSupport.tick()
     feeds.tick(now: now)
     backlog.tick(now: now)
     if now >= deadline { endOverdue(now: now) }
@@ -187,10 +178,7 @@ package final class NodeTopics {
   // MARK: The topic's session
 
   /// Why nothing can be sent.
-  var unavailable: SessionOutcome {
-    let isUpgrading: Bool = !scheduler.hasStopped && secret.keys != nil && !areAvailable
-    return isUpgrading ? .needsForm(EntryForm.fourth) : SessionOutcome(.notAccepting)
-  }
+  var unavailable: SessionOutcome { SessionOutcome(.notAccepting) }
 
   /// Passes the cluster's keys once it can have topics; nil at the deadline.
   func whenAvailable(deadline: UInt64, _ answer: @escaping (SessionKeys?) -> Void) {
@@ -204,7 +192,7 @@ package final class NodeTopics {
   }
 
   func address(named sessionName: [UInt8], _ keys: SessionKeys) -> TopicAddress {
-    TopicAddress(named: keys.id(named: sessionName), isTwin: owner.hasFifthForm)
+    TopicAddress(named: keys.id(named: sessionName))
   }
 
   /// What all epochs are made with. It changes with a restore, and when the store loses commits.
@@ -215,10 +203,6 @@ package final class NodeTopics {
 
   func epoch(of address: TopicAddress, version: UInt64) -> UInt64 {
     TopicCursor.epoch(of: address.named, version: version, cluster: salt)
-  }
-
-  func query(_ part: SessionQuery.TopicPart, proofs: CursorProofs.Selection) -> SessionQuery {
-    .topic(part, proofs: proofSupport.isEnabled ? proofs : nil)
   }
 
   /// What the answer to a query says.
@@ -240,12 +224,9 @@ package final class NodeTopics {
     _ answer: @escaping (SessionOutcome?) -> Void
   ) {
     guard scheduler.now() < deadline else { return answer(SessionOutcome(.notAccepting)) }
-    guard address.isTwin || spec.ageSeconds == 0 else { return answer(.needsForm(EntryForm.fifth)) }
     let request = SessionRequest(
       id: address.id, principal: .anyone, key: requests.newKey(),
-      operation: address.isTwin
-        ? TopicName.creation(spec.sessionName, spec.options, ageSeconds: spec.ageSeconds)
-        : .create(spec.options, name: spec.sessionName, state: []))
+      operation: TopicName.creation(spec.sessionName, spec.options, ageSeconds: spec.ageSeconds))
     requests.write(request, deadline: deadline) { outcome in
       // After a doubt, the caller's next request finds out.
       let mayExist: Bool = outcome.isDone || outcome.code == .exists || outcome.code == .uncertain
@@ -261,8 +242,7 @@ package final class NodeTopics {
     whenAvailable(deadline: deadline) { [self] keys in
       guard let keys else { return answer(unavailable, nil) }
       let address: TopicAddress = address(of: spec, keys)
-      let query: SessionQuery =
-        address.isTwin || part == .description ? query(part, proofs: proofs) : .read
+      let query: SessionQuery = .topic(part, proofs: proofs)
       requests.query(query, address.id, .anyone, deadline: deadline) { [self] outcome, view in
         guard !scheduler.hasStopped else { return answer(unavailable, nil) }
         if let view {

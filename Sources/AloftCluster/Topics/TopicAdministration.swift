@@ -70,7 +70,7 @@ package struct TopicAdministration {
   ) {
     var (missing, result): (Int, SessionOutcome) = (ids.count, SessionOutcome(.done))
     var found: [Described] = []
-    let query: SessionQuery = topics.query(.description, proofs: .latest)
+    let query: SessionQuery = .topic(.description, proofs: .latest)
     for id in ids {
       requests.query(query, id, .anyone, deadline: deadline) { outcome, view in
         if let view, let description = TopicDescription(view) {
@@ -127,7 +127,6 @@ package struct TopicAdministration {
   ) {
     topics.whenAvailable(deadline: deadline) { keys in
       guard let keys else { return refuse(topics.unavailable) }
-      guard owner.hasFifthForm else { return refuse(.needsForm(EntryForm.fifth)) }
       body(keys)
     }
   }

@@ -77,9 +77,7 @@ final class TopicFeeds {
         end(.closed)
         return batch.end
       }
-      var events: SessionEvents = batch.events
-      if !feeds.proofSupport.isEnabled { events.proofs = CursorProofs() }
-      source.feed?.append(OutboxBatch(events, of: batch.session), generation: generation)
+      source.feed?.append(batch, generation: generation)
       feeds.recount(source)
       return max(number, batch.end)
     }
@@ -107,7 +105,6 @@ final class TopicFeeds {
   private(set) var byteCount: Int = 0
   private let followers: OutboxFollowers
   private let scheduler: SessionScheduler
-  private let proofSupport: ProofSupport
   private let bytesMax: Int
   private var sources: ShardedDictionary<SessionID, Source> = .init()
   /// Oldest first.
@@ -116,11 +113,7 @@ final class TopicFeeds {
   private var stale: [Source] = []
   private var staleShards: [[SessionID: Source]] = []
 
-  init(
-    _ followers: OutboxFollowers, _ scheduler: SessionScheduler, _ proofSupport: ProofSupport,
-    limits: SessionLimits
-  ) {
-    self.proofSupport = proofSupport
+  init(_ followers: OutboxFollowers, _ scheduler: SessionScheduler, limits: SessionLimits) {
     self.followers = followers
     self.scheduler = scheduler
     bytesMax = limits.memoryBytesMax / Self.limitDivisor

@@ -97,7 +97,6 @@ final class TopicPublisher {
   }
 
   private func send(_ keys: SessionKeys) {
-    let hasFifthForm: Bool = owner.hasFifthForm
     var batch: [EventPublication] = []
     var bytes: Int = 0
     var events: Int = 0
@@ -109,10 +108,6 @@ final class TopicPublisher {
       events += waiting.write.events.count
       let fits: Bool = bytes <= bytesMax && events <= spec.options.outboxEventsMax / 8
       guard waiting.answer != nil, fits || batch.isEmpty else { break }
-      if !hasFifthForm, waiting.write.needsFifthForm {
-        if batch.isEmpty { return finish(failing: 1, .needsForm(EntryForm.fifth)) }
-        break
-      }
       batch.append(waiting.write.publication(keys, salt: topics.salt, ownKey: requests.newKey))
       deadline = max(deadline, waiting.deadline)
     }
@@ -121,8 +116,7 @@ final class TopicPublisher {
     let address: TopicAddress = topics.address(of: spec, keys)
     let request = SessionRequest(
       id: address.id, principal: .anyone, key: requests.newKey(),
-      operation: hasFifthForm
-        ? EventPublication.topicWrite(batch) : .publishAll(EventPublication.body(batch)))
+      operation: EventPublication.topicWrite(batch))
     requests.write(request, deadline: deadline) { [self, batch] in
       answered($0, to: batch, address, deadline: deadline)
     }
@@ -168,14 +162,13 @@ final class TopicPublisher {
     _ stored: ArraySlice<EventPublication>, _ outcome: SessionOutcome, _ address: TopicAddress
   ) {
     let epoch: UInt64 = topics.epoch(of: address, version: outcome.version)
-    let hasProofs: Bool = address.isTwin && topics.proofSupport.isEnabled
     var number: UInt64 = stored.reduce(outcome.result.receipt.lastEvent) {
       $0 &- UInt64($1.events.count)
     }
     var cursors: [TopicCursor] = stored.map { one in
       number &+= UInt64(one.events.count)
       let proof = CursorProof(key: one.key, fingerprint: one.fingerprint, lastEvent: number)
-      return TopicCursor(epoch: epoch, number: number, proof: hasProofs ? proof : nil)
+      return TopicCursor(epoch: epoch, number: number, proof: proof)
     }
     let done: [Waiting] = stored.map { _ in removeFirst(outcome) }
     let deadline: UInt64 = done.reduce(.max) { min($0, $1.deadline) }

@@ -25,7 +25,7 @@ package struct TopicWrite: Sendable {
   ) {
     (self.events, self.key, self.change, self.after) = (events, key, change, after)
     let kind: KeyFingerprint.Kind = isUpdate ? .update : change == nil ? .events : .change
-    // Programs of 0.3.0 may repeat a plain publish with other bytes, such as a later time.
+    // A program may repeat a plain publish with other bytes, such as a later time.
     isStrict = key != nil && (kind == .change || kind == .events && hasStrictKeys)
     fingerprint = key == nil ? 0 : KeyFingerprint.make(kind, events, change)
   }
@@ -38,8 +38,6 @@ package struct TopicWrite: Sendable {
   var byteCount: Int {
     eventBytes + (key?.count ?? 0) + changeBytes + (events.count + 1) * Self.overheadBytes
   }
-
-  var needsFifthForm: Bool { change != nil || after != nil || isStrict }
 
   /// - Parameter ownKey: makes the key of a write whose caller has given none.
   func publication(_ keys: SessionKeys, salt: UInt64, ownKey: () -> UInt64) -> EventPublication {

@@ -4,8 +4,8 @@ import AloftEngine
 /// What the program has sent to a peer, and how much of it the peer is known to have.
 ///
 /// The proof is a *receipt*: the answer to a call on `receiptsStream`. A link is one ordered
-/// connection, so the peer has handled every record before that call. Earlier versions refuse the
-/// call, which proves the same. Used on the table's loop only.
+/// connection, so the peer has handled every record before that call. Used on the table's loop
+/// only.
 @safe
 package struct LinkAccount {
   /// What happens to the program's new messages and calls for a peer.
@@ -46,7 +46,7 @@ package struct LinkAccount {
 
   /// The number of a request for a receipt, which no other call has.
   static let receiptNumber: UInt64 = 0
-  /// A kind of call that no handler of an earlier version takes.
+  /// A kind of call that no handler takes.
   private static let receiptKind: UInt8 = 255
   private static let quietNs: UInt64 = 1_000_000_000
 

@@ -70,7 +70,7 @@ package final class LinkPeer: @unchecked Sendable {
   package var isImpaired: Bool { standing == .impaired }
   /// When it last showed that it runs, by the loop's clock.
   package var heardAt: UInt64 { unsafe state.pointee.lastHeard }
-  /// Much data is on its way to it. Never true for a peer of an earlier release.
+  /// Much data is on its way to it.
   package var isBacklogged: Bool { progress.isBacklogged && !isImpaired }
 
   var progress: LinkProgress {

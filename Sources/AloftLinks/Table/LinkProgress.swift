@@ -14,7 +14,7 @@ package struct LinkProgress {
     package var sent: UInt32 = 0
     package var received: UInt32 = 0
 
-    /// The kind of a heartbeat whose word is a report. Earlier releases send 0, and ignore both.
+    /// The kind of a heartbeat whose word is a report.
     static let kind: UInt8 = 1
 
     package init(word: UInt64 = 0) {
@@ -26,11 +26,10 @@ package struct LinkProgress {
   }
 
   package var own: Report = .init()
-  /// Nil until the first one, and for a peer of an earlier release.
+  /// Nil until the first one.
   package var reported: Report?
   /// How long nothing has arrived although something should have.
   package private(set) var stalledNs: UInt64 = 0
-  private var quietNs: UInt64 = 0
   private var unprobedNs: UInt64 = 0
   private var heartbeatAt: UInt64?
   private var receivedAtHeartbeat: UInt32 = 0
@@ -39,15 +38,15 @@ package struct LinkProgress {
   private static let stepMaxNs: UInt64 = 100_000_000
   /// A path that loses large packets is found and given up within ten seconds.
   private static let probeIntervalNs: UInt64 = 3_000_000_000
-  /// A peer without reports is made to send something after this time.
-  package static let quietMaxNs: UInt64 = 250_000_000
   /// A slow loop reads this much of a connection in one turn.
   private static let backlogMax: Int32 = 4 << 10
 
   package init() {}
 
-  /// Whether the peer has written bytes that haven't arrived; nil if it doesn't report.
-  package var lacksBytes: Bool? { reported.map { Int32(bitPattern: $0.sent &- own.received) > 0 } }
+  /// Whether the peer has written bytes that haven't arrived.
+  private var lacksBytes: Bool {
+    reported.map { Int32(bitPattern: $0.sent &- own.received) > 0 } ?? false
+  }
 
   /// Whether a new record may have to wait behind others for some of the peer's turns.
   package var isBacklogged: Bool {
@@ -55,17 +54,15 @@ package struct LinkProgress {
   }
 
   package var isProbeDue: Bool { unprobedNs >= Self.probeIntervalNs }
-  package var isPingDue: Bool { reported == nil && quietNs >= Self.quietMaxNs }
 
   package mutating func probed() { unprobedNs = 0 }
 
   /// - Parameter gapNs: the interval of heartbeats that this node has asked for, or 0.
-  package mutating func heartbeatArrived(expectsBytes: Bool, gapNs: UInt64, now: UInt64) {
+  package mutating func heartbeatArrived(gapNs: UInt64, now: UInt64) {
     let passedNs: UInt64 = now.saturatingMinus(heartbeatAt ?? now)
     let stepNs: UInt64 = min(passedNs, max(gapNs, Self.stepMaxNs))
     let isQuiet: Bool = own.received == receivedAtHeartbeat
-    quietNs = isQuiet ? quietNs + stepNs : 0
-    stalledNs = isQuiet && expectsBytes ? stalledNs + stepNs : 0
+    stalledNs = isQuiet && lacksBytes ? stalledNs + stepNs : 0
     // A node that wants few heartbeats has many links, and probes each less often.
     unprobedNs += min(passedNs, Self.stepMaxNs)
     heartbeatAt = now

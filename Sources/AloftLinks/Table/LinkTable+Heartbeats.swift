@@ -34,7 +34,7 @@ extension LinkTable {
   }
 
   /// Tells the peers, with the next heartbeat, that one of theirs in this time is enough; 0 asks
-  /// for all. Peers of earlier versions send all in any case.
+  /// for all.
   package func wantHeartbeats(everyMilliseconds gap: UInt16) {
     heartbeatGapMax = gap
     for case let peer? in peers {

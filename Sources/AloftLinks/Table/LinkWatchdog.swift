@@ -52,23 +52,13 @@ struct LinkWatchdog {
     var progress: LinkProgress = peer.progress
     if header.kind == LinkProgress.Report.kind { progress.reported = .init(word: header.word) }
     progress.heartbeatArrived(
-      expectsBytes: progress.lacksBytes ?? isAnswerDue(on: carrier),
       gapNs: UInt64(table.heartbeatGapMax) * 1_000_000, now: table.loop.turnTime)
     peer.progress = progress
     if progress.stalledNs >= UInt64(table.options.stallTimeout) * 1_000_000 {
       table.end(carrier, .stalled)
     } else if progress.isProbeDue {
       probe()
-    } else if progress.isPingDue {
-      account.requestEmptyReceipt(paddingBytes: 0)
     }
-  }
-
-  /// While the system sees the peer take bytes, the request may still be behind those.
-  private func isAnswerDue(on carrier: LinkConnection) -> Bool {
-    guard account.awaitsReceipt else { return false }
-    let sinceMs: UInt32 = table.loop.driver.sinceTaken(by: carrier.id.slot) ?? .max
-    return UInt64(sinceMs) * 1_000_000 >= LinkProgress.quietMaxNs
   }
 
   private func probe() {

@@ -87,8 +87,7 @@ public struct Entity: Sendable {
   ///   - message: up to 64 KiB.
   ///   - receiver: any entity of the cluster, also this one.
   ///   - delay: counts from when the change is stored.
-  /// - Throws: as `save` does; also `limit` if the outbox is full, and `invalid` until the cluster
-  ///   writes format version 7.
+  /// - Throws: as `save` does; also `limit` if the outbox is full.
   public func send(
     _ message: [UInt8], to receiver: EntityReference, after delay: Duration = .zero
   ) throws {

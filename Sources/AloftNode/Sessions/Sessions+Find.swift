@@ -26,7 +26,7 @@ extension Sessions {
     let bytes: [UInt8] = Array(name.utf8)
     let id: SessionID = try await keys().id(named: bytes)
     if let found = try await session(id, principal: principal).find() { return found }
-    // Programs of 0.3.0 find a topic by the name of its session, to delete it.
+    // A program may find a topic by the name of its session, to delete it.
     guard principal == .anyone, bytes.starts(with: TopicName.prefix) else { return nil }
     return try await session(id.twin).find()
   }

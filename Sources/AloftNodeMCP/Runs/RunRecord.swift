@@ -6,7 +6,7 @@ package struct RunRecord: Sendable, Equatable {
   package var name: String = ""
   /// The node whose lease covers that run. Before the first run, the node that is to begin it.
   var runner: NodeIncarnation = NodeIncarnation()
-  /// As the runner's tool declares it. Nil in records of version 0.1.
+  /// As the runner's tool declares it. Nil in records of format 1.
   var isResumable: Bool?
   /// Runs that were lost with their node since the tool last saved something new.
   var losses: Int = 0

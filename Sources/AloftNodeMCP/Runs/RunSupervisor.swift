@@ -137,7 +137,7 @@ final class RunSupervisor: Sendable {
           entry.shared = generation
           unshared.append(summary.json)
         }
-        // Messages about changes may be lost, and older versions send none.
+        // Messages about changes may be lost.
         let isOld: Bool = now > entry.readAt + (entry.run == nil ? 5_000 : 1_000)
         if !entry.isAttended,
           isOld && state.served[entry.session.id] == nil

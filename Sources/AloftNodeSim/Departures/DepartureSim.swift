@@ -53,7 +53,6 @@ package final class DepartureSim {
     options.nodes = ending == .death ? 3 : 2 + Int(seed % 2)
     options.loops = 1 + Int(seed % 3)
     options.hasFrontNode = false
-    options.hasMixedReleases = false
     sim = NodeSim(seed: seed, options: options)
     self.fault = fault
     leaver = sim.hosts[sim.world.random.in(options.nodes == 2 ? 1...1 : 0...2)]

@@ -10,17 +10,14 @@
 /// The fourth form only adds operations and fields. Forms are numbered as the cluster's are, whose
 /// third changed nothing here. The fifth adds operations and fields, too, and gives each entry the
 /// time at which its owner began it. The sixth adds a field to `upkeep`, and its entries have the
-/// header of the fifth.
+/// header of the fifth. Owners write only that header.
 package enum EntryForm {
   package static let first: UInt8 = 1
   package static let second: UInt8 = 2
   package static let fourth: UInt8 = 4
   package static let fifth: UInt8 = 5
-  package static let sixth: UInt8 = 6
   /// The forms that this version reads.
   package static let read: [UInt8] = [first, second, fourth, fifth]
-  /// The longest entry that nodes accept which write the first form only.
-  static let firstBytesMax = 1 << 20
 }
 
 extension SessionEntryHeader {

@@ -16,7 +16,7 @@ package struct SessionEntryHeader: Hashable, Sendable {
 
   package init(
     origin: NodeID, incarnation: Incarnation, sequence: UInt64, epoch: Epoch, operations: UInt32,
-    form: UInt8 = EntryForm.first, timeMs: UInt64 = 0
+    form: UInt8 = EntryForm.fifth, timeMs: UInt64 = 0
   ) {
     self.origin = origin
     self.incarnation = incarnation

@@ -10,8 +10,7 @@ extension SessionStore {
     _ head: OperationHead, _ body: UnsafeRawBufferPointer, on number: UInt32
   ) -> SessionOutcome? {
     if has(.retryNotDeduplicated) { return nil }
-    // Earlier releases have kept callers' keys among the others, and their clients still do. Only
-    // a publish has a result.
+    // Below format 5 callers' keys were stored among the others. Only a publish has a result.
     if let answer: SessionOutcome = answer(number, to: head.key),
       !head.hasCallersKey || answer.result.isEmpty != (head.kind == .publish)
     {

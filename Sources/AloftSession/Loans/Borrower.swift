@@ -106,7 +106,7 @@ package final class Borrower {
   /// Takes the clock and the right to borrow from the owner.
   private func follow(_ owner: SessionOwner) {
     copies.core.setClock(wallOffsetMs: owner.wallOffsetMs)
-    mayBorrow = hasOwnedSlots && owner.isClockSet && !store.has(.loansUnknown)
+    mayBorrow = hasOwnedSlots && owner.isClockSet
   }
 
   private var bytesMax: Int? {

@@ -86,8 +86,7 @@ package final class Lender {
       store.histories[number] == nil,
       Self.users(of: number, in: store) == .only(holder),
       store.fence.isCurrent(holder.node, holder.incarnation), !isOver(holder, at: owner),
-      !paused.new.contains(LoanKey(id)), !paused.old.contains(LoanKey(id)),
-      !store.has(.loansUnknown)
+      !paused.new.contains(LoanKey(id)), !paused.old.contains(LoanKey(id))
     else { return nil }
     if let former: Loan = self[id] {
       if former.stage == .awaited { return nil }

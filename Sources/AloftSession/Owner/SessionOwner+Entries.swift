@@ -9,9 +9,7 @@ extension SessionOwner {
     // The sequence and the count are set when the entry is closed.
     SessionEntryHeader(
       origin: identity.id, incarnation: identity.incarnation, sequence: 0, epoch: epoch,
-      operations: 0,
-      form: hasFourthForm ? min(forms, EntryForm.fifth) : min(forms, EntryForm.second),
-      timeMs: hasFifthForm ? clusterNowMs : 0
+      operations: 0, form: EntryForm.fifth, timeMs: clusterNowMs
     ).write(&building)
   }
 

@@ -56,7 +56,7 @@ extension SessionOwner {
     return missingMs >= min(max((1 << exponent) / 64, 500), 60_000) ? report : nil
   }
 
-  private var canMark: Bool { forms >= EntryForm.fourth && isClockSet }
+  private var canMark: Bool { isClockSet && !store.has(.usesUnmarked) }
 
   private func inClusterTime(_ range: Range<UInt64>) -> Range<UInt64> {
     wallOffsetMs &+ range.lowerBound..<wallOffsetMs &+ range.upperBound
@@ -124,7 +124,7 @@ extension SessionOwner {
       return arm(number, at: min(nowMs + pauseMs, end(number) ?? .max))
     }
     idle.marks[store.records[number].id] = IdleTracking.Mark()
-    if hasFifthForm { upkeep.storeUse(of: number, at: self) }
+    upkeep.storeUse(of: number, at: self)
     propose(.markIdle, number, time: lastUse(number))
   }
 

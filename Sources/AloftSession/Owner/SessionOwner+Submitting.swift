@@ -78,8 +78,6 @@ extension SessionOwner {
     } else if head.id.localNode != identity.id {
       return SessionOutcome(because: .moved(to: head.id.localNode ?? NodeID(rawValue: 0)))
     }
-    // The node that asks has heard of the new form first.
-    if !hasFifthForm, unsafe head.formNeeded(body) > forms { return SessionOutcome(.notReady) }
     // Before any check, whose result may depend on the writes that wait already.
     if lender.isOut(head.id, at: self) { return SessionOutcome(because: .lent) }
     var number = store.number(of: head.id)
@@ -138,7 +136,7 @@ extension SessionOwner {
     var twin: OperationHead = head
     switch head.kind {
     case .writeTopic, .configureTopic: twin.id = store.topicID(near: head.id)
-    // Programs of 0.3.0 delete a topic by closing the session with its name.
+    // A program may delete a topic by closing the session with its name.
     case .close where store.histories.isTopic(store.number(of: head.id.twin)):
       twin.id = head.id.twin
     default: return nil
@@ -235,9 +233,9 @@ extension SessionOwner {
     if head.kind == .create, (try? unsafe CreateBody(body))?.topicAgeSeconds != nil {
       need = .topic
     }
-    if hasFifthForm, store.histories.topicCount > 0 { upkeep.noteShortage() }
-    let verdict: HistoryBudget.Verdict =
-      hasFifthForm ? HistoryBudget(store).admit(need, growth: growth, inFlight: inFlight) : .refuse
+    if store.histories.topicCount > 0 { upkeep.noteShortage() }
+    let verdict: HistoryBudget.Verdict = HistoryBudget(store).admit(
+      need, growth: growth, inFlight: inFlight)
     if verdict == .accept { return nil }
     if verdict == .wait, !upkeep.isStalled { return SessionOutcome(.notReady) }
     return refuseForMemory()
@@ -272,10 +270,7 @@ extension SessionOwner {
 
   /// The longest body that fits into an entry with the longest head.
   private var bodyMax: Int {
-    let entryMax =
-      forms == EntryForm.first
-      ? min(limits.logEntryBytesMax, EntryForm.firstBytesMax) : limits.logEntryBytesMax
-    return entryMax - SessionEntryHeader.byteCount - OperationLayout.headMax
+    limits.logEntryBytesMax - SessionEntryHeader.byteCount - OperationLayout.headMax
   }
 
   /// The number of bytes by which its principal's total may grow: a new state replaces the old one.
@@ -312,8 +307,7 @@ extension SessionOwner {
       return SessionOutcome(because: .tooLarge(limit: UInt64(options.stateMax)))
     }
     if options.durability == .replicated, voters < 2 { return weaker }
-    var sessionsMax: Int = limits.sessionsMax
-    if forms < EntryForm.sixth { sessionsMax = min(sessionsMax, SessionLimits.formerSessionsMax) }
+    let sessionsMax: Int = limits.sessionsMax
     if store.countedSessions + pendingCreates >= sessionsMax {
       return SessionOutcome(because: .storeFull(limit: UInt64(sessionsMax)))
     }

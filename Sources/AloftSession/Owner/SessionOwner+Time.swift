@@ -81,7 +81,7 @@ extension SessionOwner {
       compactor.tick(store, nowMs: nowMs)
     }
     sweepCache()
-    if hasFifthForm { upkeep.tick(at: self) }
+    upkeep.tick(at: self)
     let (due, isNever) = store.timers.earliest.multipliedReportingOverflow(by: 1_000_000)
     var next: UInt64? = isNever ? nil : max(due, now + 1_000_000)
     if !unarmed.isEmpty || slots.isWaiting || store.isInheriting {
@@ -173,7 +173,7 @@ extension SessionOwner {
       endLocal(OperationHead(kind: kind, id: record.id, key: 0, expected: nil, principal: nil))
     } else if mayPropose, record.inFlight == 0 {
       if !retireName(number) { propose(kind, number, expected: record.version) }
-    } else if mayPropose, forms >= EntryForm.fourth, isLifetimeOver(number) {
+    } else if mayPropose, isLifetimeOver(number) {
       guard record.inFlight < .max else { return false }
       // It ends behind the writes in flight, of which there may always be some.
       propose(kind, number, time: record.deadline)

@@ -26,10 +26,8 @@ package final class SessionOwner {
   @safe @exclusivity(unchecked) package internal(set) var isClockSet = false
   let lease: UInt64
 
-  /// The newest form of entries that all members read: owners write that one.
-  @safe @exclusivity(unchecked) package var forms = EntryForm.first {
-    didSet { if forms != oldValue { closeEntry() } }
-  }
+  /// The format version that the cluster writes. Below 7 no session has a server for this node.
+  @safe @exclusivity(unchecked) package var formatVersion: UInt8 = Forms.newest
 
   /// Whether this node may accept requests: it is a member, and its lease runs.
   @safe @exclusivity(unchecked) package var isAccepting = false
@@ -156,12 +154,6 @@ package final class SessionOwner {
       journalIndex = max(journalIndex, version >> SessionStore.versionShift)
     }
   }
-
-  /// Whether all members read format version 4.
-  package var hasFourthForm: Bool { forms >= EntryForm.fourth }
-
-  /// Whether all members read format version 5.
-  package var hasFifthForm: Bool { forms >= EntryForm.fifth }
 
   var nowMs: UInt64 { now / 1_000_000 }
 }

@@ -83,13 +83,6 @@ package final class PendingRequest {
   /// Whether it was last sent behind an unanswered write.
   var isPipelined: Bool { sequence.unanswered != 0 }
 
-  var formNeeded: UInt8 {
-    switch body {
-    case .write(let request): request.operation.formNeeded
-    case .query(let query): query.formNeeded
-    }
-  }
-
   /// Whether it can be sent again when it may have been done.
   var isRepeatable: Bool {
     guard case .write(let request) = body else { return true }

@@ -20,8 +20,6 @@ package struct RequestRouter: ~Copyable {
     case advance(WriteQueue)
   }
 
-  /// Whether an older member keeps the cluster from the newest format version.
-  package var needsUpgrade: Bool = false
   /// Whether members are about to get the votes that replicated sessions need.
   package var expectsVoters: Bool = false
   /// How often a request has had to wait.
@@ -73,10 +71,6 @@ package struct RequestRouter: ~Copyable {
   /// A new request.
   package mutating func route(_ request: PendingRequest, at owner: SessionOwner) -> Action? {
     if hasStopped { return finish(request, SessionOutcome(.notAccepting)) }
-    if !owner.hasFifthForm, case let form:UInt8 = request.formNeeded, form > owner.forms {
-      request.server = nil
-      return returned(request, needsUpgrade ? .needsForm(form) : SessionOutcome(.notAccepting))
-    }
     if request.ownerTerm != 0, request.ownerTerm != owner.term(of: request.id) {
       return finish(request, SessionOutcome(because: .fenced))
     }

@@ -70,8 +70,8 @@ extension SessionOwner {
     let record: SessionRecord = store.records[number]
     let inFlight: Int = room.taken(by: RetiredNames.principal).operations
     guard record.phase == .closed, record.nameLength > 0, record.nextEvent > 1,
-      !store.histories.isTopic(number),
-      forms >= EntryForm.fourth, !isDiskLow, store.countedBytes < limits.memoryBytesMax,
+      !store.histories.isTopic(number), !isDiskLow,
+      store.countedBytes < limits.memoryBytesMax,
       store.retired.hasRoom(inFlight: inFlight, limits: limits)
     else { return false }
     // Its limits must not refuse the writes behind a creation that is in flight.

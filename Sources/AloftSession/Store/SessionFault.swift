@@ -62,7 +62,7 @@ package enum SessionFault: String, Hashable, CaseIterable, Sendable {
   case connectionsUnsecured
   /// A starting node keeps the connections that it has got while it waits for the others.
   case partialSetKept
-  /// Heartbeats vouch for a link's data connection, as in earlier releases.
+  /// Heartbeats vouch for a link's data connection.
   case heartbeatsVouch
   /// A link that replaces a stalled one counts as sound at once.
   case replacementUnproven
@@ -74,6 +74,6 @@ package enum SessionFault: String, Hashable, CaseIterable, Sendable {
   case entitiesUnfenced
   /// An entity forgets which messages it has handled, although their sender hasn't answered.
   case messagesRepeated
-  /// No fault: the node neither lends nor borrows, like those of earlier releases.
-  case loansUnknown
+  /// An owner doesn't log the last use of a dormant session.
+  case usesUnmarked
 }

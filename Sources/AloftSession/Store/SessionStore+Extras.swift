@@ -17,7 +17,7 @@ extension SessionStore {
   func hasExtras(_ number: UInt32) -> Bool {
     records[number].isFirm || records[number].isDormant || records[number].writers != 0
       || times[number] != SessionTimes() || records[number].hasStrictKeys
-      || callerKeys[number] != nil || histories[number]?.hasFifthForm == true
+      || callerKeys[number] != nil || histories[number]?.needsExtras == true
       || writers.forgotten[number] != 0
   }
 
@@ -50,7 +50,7 @@ extension SessionStore {
       writer.put(known.usedAtMs)
     }
     if records[number].hasStrictKeys { writer.put(ExtraTag.strictKeys.rawValue) }
-    if let history: EventHistory = histories[number], history.hasFifthForm {
+    if let history: EventHistory = histories[number], history.needsExtras {
       writer.put(ExtraTag.topic.rawValue)
       history.writeTopic(to: &writer)
     }

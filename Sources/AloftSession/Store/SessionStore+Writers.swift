@@ -85,8 +85,8 @@ extension SessionStore {
     guard records[number].phase != .closed, let last: UInt64 = lastWriteInSequence(number),
       last <= index
     else { return }
-    // An unnamed session is created with a random key. Later keys may be callers' own, if they come
-    // from clients of 0.3.0, so they stay.
+    // An unnamed session is created with a random key. Later keys may be callers' own, if they were
+    // stored below format 5, so they stay.
     if writers.forgotten[number] == 0, records[number].nameLength == 0,
       records[number].keyCount == 1, records[number].keysMax > 1
     {

@@ -13,7 +13,7 @@ package struct CursorProofs: Hashable, Sendable {
     /// The first number in 48 bits. Above it the count of further ones, whose maximum means all.
     package let rawValue: UInt64
 
-    /// Nil for 0, which earlier releases send.
+    /// Nil for 0, which selects nothing.
     package init?(rawValue: UInt64) {
       guard rawValue != 0 else { return nil }
       self.rawValue = rawValue
@@ -53,7 +53,7 @@ package struct CursorProofs: Hashable, Sendable {
     }
   }
 
-  /// Reads the rest of a message, which is empty from an earlier release.
+  /// Reads the rest of a message, which may be empty.
   package init(_ reader: inout ByteReader) {
     first = (try? reader.long()) ?? 0
     while let rawValue: UInt32 = try? reader.word() { rawValues.append(rawValue) }

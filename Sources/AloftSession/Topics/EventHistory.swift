@@ -23,7 +23,7 @@ final class EventHistory {
   /// Whether it is among ``HistoryTable/spareCount``.
   var isSpare: Bool = false
 
-  /// Nil while it has had no publication, as earlier releases write it.
+  /// Nil while it has had no publication.
   var storedKeys: EventKeys? { keys.entries.isEmpty && keys.droppedVersion == 0 ? nil : keys }
 
   /// Whether its oldest event is to be dropped for its age at this time.
@@ -39,7 +39,7 @@ final class EventHistory {
   }
 
   /// Whether a snapshot needs ``writeTopic(to:)``.
-  var hasFifthForm: Bool {
+  var needsExtras: Bool {
     guard let topic else { return false }
     return topic != Topic() || keys.entries.reversed().contains { $0.seconds != 0 }
   }

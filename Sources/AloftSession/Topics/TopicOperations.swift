@@ -88,7 +88,7 @@ extension SessionStore {
       history.topic?.hasChosenHistory = true
       trim(number, toCount: Int(limits.events), bytes: Int(limits.bytes))
       dropEventKeys(number, seconds: view.seconds)
-      // The events of earlier releases have no time, so their age begins now.
+      // Events from below format 5 have no time, so their age begins now.
       history.keys.stamp { seconds, _ in if seconds == 0 { seconds = view.seconds } }
     }
     if let idleMs: UInt32 = wanted.idleTimeoutMs {

@@ -97,7 +97,7 @@ package final class Upkeep {
     }
     ageEvents(at: owner)
     ageKeys(at: owner)
-    if owner.forms >= EntryForm.sixth { ageWriters(at: owner) }
+    ageWriters(at: owner)
     sweepUses(at: owner)
   }
 

@@ -32,7 +32,7 @@ extension SessionStore {
     capture(number)
     if wanted == UpkeepOperation() { histories.isShort = true }
     if wanted.lastEvent != 0, histories.isTopic(number) {
-      // Owners of 0.4.0 announce no shortage, and count on the others to drop their part.
+      // Logs of format 5 may announce a shortage only by dropping events before their age.
       if histories[number]?.hasAged(by: view.seconds) == false { histories.isShort = true }
       trim(number, through: wanted.lastEvent)
       dropEventKeys(number, seconds: view.seconds)

@@ -17,8 +17,7 @@ package struct OutboxBatch: Equatable {
 
   /// Consecutive events; there may be none.
   package let events: SessionEvents
-  /// The session at that moment. Its `firstEvent` is 0 if an owner of an earlier release hasn't
-  /// said.
+  /// The session at that moment.
   package let session: SessionSummary
 
   /// The batch with these parts.

@@ -77,13 +77,15 @@ public struct SessionOptions: Hashable, Sendable {
   }
 }
 
+extension SessionOptions {
+  var hasFirmLifetime: Bool { isLifetimeFirm && lifetimeMs != 0 }
+}
+
 /// Limits for a node's sessions.
 package struct SessionLimits: Hashable, Sendable {
   /// Maximum number of sessions in the cluster, including closed ones that are still remembered,
   /// and those in this node's memory only: what records' numbers allow, or 256 GiB of empty ones.
   package var sessionsMax = 1 << 30
-  /// The same while a member may be of a release before format version 6, whose tables are fixed.
-  static let formerSessionsMax: Int = 4 << 20
   /// A store is compacted when it has shrunk, and its pages exceed its contents by this much.
   package var wastedBytesMax: Int = 1 << 20
   /// A power of two. Tests lower it, so that a few sessions have several pages and are moved.

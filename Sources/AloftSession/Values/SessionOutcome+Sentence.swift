@@ -42,9 +42,6 @@ extension SessionReason {
     case .principalFull(let limit): "the principal has reached its limit of \(limit)"
     case .storeFull(let limit): "the cluster has \(limit) sessions, the maximum"
     case .attachmentsFull(let limit): "the session has \(limit) attachments, the maximum"
-    case .needsForm(let form):
-      "the request needs format version \(form), which not all members of the cluster read: "
-        + "upgrade them, lift their format version limits, and forget those that won't return"
     case .weaker(voters: 0):
       "a replicated session needs a database with a synchronous standby: add one, declare that "
         + "the provider replicates its disk (the node's option store-replicated), or ask for "

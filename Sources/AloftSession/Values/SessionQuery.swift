@@ -9,20 +9,20 @@ package enum SessionQuery: Hashable, Sendable {
   /// A connection of the requesting node uses the session, or no longer does; with that node's
   /// number for it. `since`: the entry since which the requesting node knows the session's owner.
   /// An owner that hasn't applied that yet would forget the attachment. The result is
-  /// ``SessionStore/creation(_:)``, or 0 from an owner of an earlier release.
+  /// ``SessionStore/creation(_:)``.
   case attach(number: UInt64, since: UInt64)
   case detach(number: UInt64)
   /// Events from that number on, up to the limits.
   case events(from: UInt64, countMax: UInt32, bytesMax: UInt32)
   /// The next events for a subscriber, also the last ones of a closed session. `version` is one
-  /// that the subscriber's session has had; owners of earlier releases ignore it, and send 0.
+  /// that the subscriber's session has had.
   case follow(from: UInt64, version: UInt64)
   /// The bytes are a ``SessionDescription``. This is no use.
   case describe
   /// A topic, which may have the twin of the ID: see ``SessionResult/isAtTwin``.
-  /// With `proofs` the result has that of the latest cursor, and the part `nothing` has the
-  /// selected ones as its bytes. Owners of earlier releases send none.
-  case topic(TopicPart, proofs: CursorProofs.Selection?)
+  /// The result has the proof of the latest cursor, and the part `nothing` has the
+  /// selected ones as its bytes.
+  case topic(TopicPart, proofs: CursorProofs.Selection)
   /// The result is the ``CursorProof`` of a topic's publication with this key. This is no use.
   case proof(key: UInt64)
 
@@ -31,15 +31,6 @@ package enum SessionQuery: Hashable, Sendable {
     case nothing, state
     /// A ``TopicDescription``. This is no use.
     case description
-  }
-
-  /// It can be sent only once all members read this ``EntryForm``.
-  var formNeeded: UInt8 {
-    switch self {
-    case .describe, .topic, .proof: EntryForm.fifth
-    case .peek: EntryForm.fourth
-    default: EntryForm.first
-    }
   }
 
   /// Whether the session's idle time begins again.

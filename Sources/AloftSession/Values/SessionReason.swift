@@ -4,6 +4,7 @@ package import AloftMembership
 ///
 /// Snapshots and messages hold a reason as a code and one number, and so do `SessionFailure` and
 /// the C API. This file alone maps between the two forms, and the numbers must never change.
+/// Those of `malformed` were format versions that a request needed, and aren't used again.
 package enum SessionReason: Hashable, Sendable {
   /// An earlier write with other contents has the caller's key. For a publication to a topic,
   /// `lastEvent` is that write's; a reader can't tell event 1 from none.
@@ -15,8 +16,6 @@ package enum SessionReason: Hashable, Sendable {
   case attachmentsFull(limit: UInt64)
   /// The request names an event after the session's last one.
   case badNumber(lastEvent: UInt64)
-  /// Not all members of the cluster read this ``EntryForm``.
-  case needsForm(UInt8)
   /// The durability isn't possible with so few voters, or with a database that has no standby: 0.
   case weaker(voters: UInt64)
   /// Another node serves the session. Its number is 0 if this node knows none.
@@ -70,7 +69,6 @@ extension SessionOutcome {
       case .storeFull(let limit): outcome(.storeFull, limit)
       case .attachmentsFull(let limit): outcome(.attachmentsFull, limit)
       case .badNumber(let lastEvent): outcome(.badNumber, lastEvent)
-      case .needsForm(let form): outcome(.malformed, UInt64(form))
       case .weaker(let voters): outcome(.weaker, voters)
       case .moved(let node): outcome(.moved, UInt64(node.rawValue))
       case .notReady(let waitMs): outcome(.notReady, waitMs)
@@ -86,9 +84,6 @@ extension SessionOutcome {
       }
   }
 
-  /// The answer to a request that some members of the cluster are too old for.
-  package static func needsForm(_ form: UInt8) -> Self { Self(because: .needsForm(form)) }
-
   /// Nil if the request was done, or the code says all. A number that only a later release knows
   /// reads as the nearest reason, and stays in the outcome as it is.
   package var reason: SessionReason? {
@@ -101,7 +96,6 @@ extension SessionOutcome {
     case .storeFull: .storeFull(limit: number)
     case .attachmentsFull: .attachmentsFull(limit: number)
     case .badNumber: .badNumber(lastEvent: number)
-    case .malformed where number >= EntryForm.fourth: .needsForm(UInt8(clamping: number))
     case .weaker: .weaker(voters: number)
     case .moved: .moved(to: NodeID(rawValue: UInt8(exactly: number) ?? 0))
     case .notAccepting where number == Sentinel.fenced: .fenced
@@ -122,11 +116,8 @@ extension SessionOutcome {
   /// Whether the reason is `lent`. Writes ask this, so it decodes nothing else.
   package var isLent: Bool { code == .notReady && rawNumber == Sentinel.lent }
 
-  /// For a client's subscription that is refused as `closed` or `forbidden`: whether the node has
-  /// the query for a session's last events. Earlier releases would close the connection at it.
-  package var offersLastEvents: Bool { rawNumber != 0 }
-
-  /// The same refusal with ``offersLastEvents``.
+  /// The same refusal of a client's subscription as `closed` or `forbidden`, which says that the
+  /// node has the query for a session's last events.
   package var offeringLastEvents: SessionOutcome {
     assert(code == .closed || code == .forbidden)
     return SessionOutcome(code, version: version, rawNumber: Sentinel.offersLastEvents)

@@ -39,12 +39,11 @@ package struct SessionResult: Hashable, Sendable {
   package static func remainingLifetime(ms: UInt64) -> Self { Self(rawValue: ms) }
   package var remainingLifetimeMs: UInt64 { rawValue }
 
-  /// Of an attach or a subscription: ``SessionStore/creation(_:)``, or 0 from an earlier release.
+  /// Of an attach or a subscription: ``SessionStore/creation(_:)``.
   package static func creation(_ version: UInt64) -> Self { Self(rawValue: version) }
   package var creation: UInt64 { rawValue }
 
   /// Of a query of a topic: whether the topic has the twin of the ID that was asked for.
-  /// Earlier releases take any other result than 0 for a yes, and ask for no proof.
   package static func topic(isAtTwin: Bool, latestProof: CursorProof?) -> Self {
     Self(rawValue: UInt64(latestProof?.rawValue ?? 0) << 32 | (isAtTwin ? 1 : 0))
   }

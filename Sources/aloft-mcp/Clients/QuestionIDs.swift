@@ -1,7 +1,7 @@
 /// The ids under which a client gets its servers' requests. No id occurs twice in a session, even
 /// if it moves: the client may answer a question long after the gateway that asked it has gone.
 package struct QuestionIDs {
-  /// Gateways up to 0.5.0 count from 1 at each home of a session, and so stay below this.
+  /// The same at all gateways. Stored sessions may have used the ids below it without an epoch.
   private static let clusterBase: Int = 1 << 30
   /// With an epoch and a count below this, an id is below 2^53, which JavaScript holds exactly.
   package static let countMax: Int = 90_000_000

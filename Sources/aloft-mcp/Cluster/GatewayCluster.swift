@@ -209,7 +209,7 @@ extension GatewayCluster {
   enum Spread {
     /// It has only follow-ups, and the session's home has them.
     case delivered
-    /// It has only follow-ups, but the home is out of reach, or of an earlier version.
+    /// It has only follow-ups, but the home is out of reach.
     case missedHome
     /// It has something else, or its session has ended.
     case needsHome

@@ -15,12 +15,12 @@ final class TunnelExit: Sendable {
     case close
     /// The reply is a JSON array of the status page's cells.
     case status
-    /// With a ``RelayedCall`` behind the id. Earlier versions reply `broken`.
+    /// With a ``RelayedCall`` behind the id.
     case call
     /// The sender is being shut down. Its node and its incarnation follow, as a JSON array.
     case leaving
     /// With a ``RelayedCall`` that has ``FollowUps``, for any incarnation. A gateway takes them
-    /// also while it is being shut down, and replies `end`. Earlier versions reply `broken`.
+    /// also while it is being shut down, and replies `end`.
     case followUps
   }
 

@@ -30,21 +30,17 @@ package final class SessionWorld {
   package var nodes: [WorldNode] = []
   package var proposals: UInt64 = 0
   package var births: UInt64 = 0
-  /// The newest form of entries that all nodes read.
-  package var forms: UInt8 {
-    didSet { for node in nodes { node.owner.forms = forms } }
-  }
   package static let lease: UInt64 = 250_000_000
 
   package init(
     seed: UInt64 = 1, nodes count: Int = 3, limits: SessionLimits = SessionWorld.limits,
-    faults: Set<SessionFault> = [], forms: UInt8 = EntryForm.second
+    faults: Set<SessionFault> = []
   ) {
     random = SimRandom(seed: seed)
-    self.forms = forms
     self.limits = limits
     self.faults = faults
     for number in 0..<count { admit("n\(number)") }
+    if count > 0 { propose(.raiseForms(Forms.newest, base: cluster.epoch, [])) }
     spread()
     for node in nodes {
       catchUp(node)
@@ -69,11 +65,9 @@ package final class SessionWorld {
   }
 
   package func makeOwner() -> SessionOwner {
-    let owner = SessionOwner(
+    SessionOwner(
       store: SessionStore(limits: limits, faults: faults), limits: limits,
       wallOffsetMs: 1_000_000_000_000, lease: Self.lease)
-    owner.forms = forms
-    return owner
   }
 
   // MARK: The cluster

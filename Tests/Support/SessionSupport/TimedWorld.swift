@@ -2,7 +2,7 @@ import AloftMembership
 import AloftSession
 import Testing
 
-/// What stories of the fifth form need of a world: clocks, topics, and restarts from snapshots.
+/// What some stories need of a world: clocks, topics, and restarts from snapshots.
 extension SessionWorld {
   package static func timed(
     seed: UInt64 = 1, nodes: Int = 3, memoryBytesMax: Int = .max, spareBytesMin: Int? = nil,
@@ -13,9 +13,36 @@ extension SessionWorld {
     if let spareBytesMin { limits.spareBytesMin = spareBytesMin }
     (limits.memoryBytesMax, limits.queuedBytesMax) = (memoryBytesMax, 8 << 20)
     (limits.entryOperationsMax, limits.entryBytesMax) = (4_096, 256 << 10)
-    let world = SessionWorld(seed: seed, nodes: nodes, limits: limits, forms: EntryForm.fifth)
+    let world = SessionWorld(seed: seed, nodes: nodes, limits: limits)
     for node in world.nodes { node.owner.clockReceived(nil, now: world.now) }
     return world
+  }
+
+  /// Stores a write as an owner of format 4 did: its entry has that header, and no time.
+  package func askInFormat4(_ id: SessionID, _ operation: SessionOperation, key: UInt64 = 0)
+    -> SessionOutcome
+  {
+    guard let owner: SessionOwner = id.slot.flatMap(owner(of:))?.owner else {
+      return SessionOutcome(.moved)
+    }
+    let request = SessionRequest(id: id, principal: .anyone, key: key, operation: operation)
+    if let outcome = owner.submit(request, token: 0, now: now) { return outcome }
+    while let entry: SessionEntry = owner.takeEntry(now: now) {
+      log.append(Self.entry(entry.bytes, inFormat: EntryForm.fourth))
+    }
+    settle()
+    return owner.nextAnswer()?.outcome ?? SessionOutcome(.uncertain)
+  }
+
+  /// The same operations behind the header of a format below 5. Other entries stay as they are.
+  package static func entry(_ bytes: [UInt8], inFormat format: UInt8) -> [UInt8] {
+    guard var header = bytes.withUnsafeBytes({ try? SessionEntryHeader(entry: $0) }) else {
+      return bytes
+    }
+    (header.form, header.timeMs) = (format, 0)
+    var writer = ByteWriter()
+    header.write(&writer)
+    return writer.take() + bytes.dropFirst(SessionEntryHeader.byteCount)
   }
 
   /// Lets time pass in one step, and gives the owners some ticks.
