@@ -6,9 +6,7 @@ public protocol Turn {
 /// Elements in the order of their turns. Those that have ended are skipped, and are removed
 /// together once they are many, because thousands may end at once.
 public struct TurnQueue<Element: Turn> {
-  /// From `head` on.
-  @usableFromInline var elements: [Element] = []
-  @usableFromInline var head = 0
+  @usableFromInline var elements = FIFO<Element>()
   /// The number of elements that have ended.
   @usableFromInline var overCount = 0
 
@@ -16,7 +14,7 @@ public struct TurnQueue<Element: Turn> {
   public init() {}
 
   /// Those that have ended may be among them.
-  public var all: ArraySlice<Element> { elements[head...] }
+  public var all: FIFO<Element> { elements }
 
   @inlinable
   public mutating func append(_ element: Element) { elements.append(element) }
@@ -25,8 +23,7 @@ public struct TurnQueue<Element: Turn> {
   @inlinable
   public var first: Element? {
     mutating get {
-      while head < elements.count {
-        let element = elements[head]
+      while let element = elements.first {
         if !element.isOver { return element }
         removeFirst()
         overCount = Swift.max(0, overCount - 1)
@@ -38,14 +35,9 @@ public struct TurnQueue<Element: Turn> {
   /// Removes what `first` has returned.
   @inlinable
   public mutating func removeFirst() {
-    head += 1
-    if head == elements.count {
-      elements = []
-      head = 0
-    } else if head > 64, head > elements.count / 2 {
-      elements.removeFirst(head)
-      head = 0
-    }
+    elements.next()
+    // Most of these queues belong to a connection, and are idle.
+    if elements.isEmpty { elements = FIFO() } else { elements.compact(above: 64) }
   }
 
   /// Takes the next one that hasn't ended.
@@ -59,8 +51,8 @@ public struct TurnQueue<Element: Turn> {
   /// One element has ended.
   public mutating func noteOver() {
     overCount += 1
-    guard overCount > 16, overCount > (elements.count - head) / 2 else { return }
-    elements = elements[head...].filter { !$0.isOver }
-    (head, overCount) = (0, 0)
+    guard overCount > 16, overCount > elements.count / 2 else { return }
+    elements = FIFO(elements.filter { !$0.isOver })
+    overCount = 0
   }
 }

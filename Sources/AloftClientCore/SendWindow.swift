@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftSession
 
 /// Limits the requests that a client has under way, and queues the others. Writes that wait for the
@@ -15,9 +16,7 @@ final class SendWindow {
   var onTheirWay: Int = 0
   private var size: Int = sizeMax
   private var successes: Int = 0
-  /// In order, from `unsentFirst` on.
-  private var unsent: [UInt32] = []
-  private var unsentFirst: Int = 0
+  private var unsent = FIFO<UInt32>()
 
   var isFull: Bool { onTheirWay >= size }
 
@@ -29,17 +28,12 @@ final class SendWindow {
 
   /// The next request to send, if there is room for it.
   func next() -> UInt32? {
-    if unsentFirst > 256, unsentFirst > unsent.count / 2 {
-      unsent.removeFirst(unsentFirst)
-      unsentFirst = 0
-    }
-    guard !isFull, unsentFirst < unsent.count else { return nil }
-    unsentFirst += 1
-    return unsent[unsentFirst - 1]
+    unsent.compact(above: 256)
+    return isFull ? nil : unsent.next()
   }
 
   /// The connection has ended.
-  func reset() { (unsent, unsentFirst, onTheirWay, size) = ([], 0, 0, Self.sizeMax) }
+  func reset() { (unsent, onTheirWay, size) = (FIFO(), 0, Self.sizeMax) }
 
   /// Follows the answers of a node that limits the wait of writes. A refusal costs that node almost
   /// as much as a write, so the client makes most of them itself.

@@ -1,3 +1,4 @@
+internal import AloftAtomics
 internal import AloftMCPCore
 internal import AloftSystem
 internal import Synchronization
@@ -18,24 +19,10 @@ final class CallThreads: Sendable {
     var threads: Set<UInt> = []
     /// Of these threads, and of functions that run on others.
     var running = 0
-    /// Calls without a thread, from `next` on.
-    var waiting: [any BlockingCall] = []
-    var next = 0
+    /// Calls without a thread.
+    var waiting = FIFO<any BlockingCall>()
     /// Set once the server ends.
     var idle: Future<Void>?
-
-    mutating func takeNext() -> (any BlockingCall)? {
-      guard next < waiting.count else {
-        (waiting, next) = ([], 0)
-        return nil
-      }
-      defer { next += 1 }
-      if next > 1_000, next > waiting.count / 2 {
-        waiting.removeFirst(next)
-        next = 0
-      }
-      return waiting[next]
-    }
   }
 
   private let max: Int
@@ -58,7 +45,7 @@ final class CallThreads: Sendable {
     let refused = state.withLock { state in
       state.threadCount -= 1
       // Otherwise another thread comes to it.
-      return state.threadCount == 0 ? state.takeNext() : nil
+      return state.threadCount == 0 ? state.waiting.popFirst() : nil
     }
     refused?.fail("the system starts no further thread (error \(status))")
     leave()
@@ -69,7 +56,7 @@ final class CallThreads: Sendable {
     state.withLock { _ = $0.threads.insert(thread) }
     while true {
       let call = state.withLock { state in
-        let call = state.takeNext()
+        let call = state.waiting.popFirst()
         if call == nil {
           state.threads.remove(thread)
           state.threadCount -= 1

@@ -11,8 +11,7 @@ struct RestartWindow {
     var count: UInt64
   }
 
-  private var entries: [Entry] = []
-  private var head = 0
+  private var entries = FIFO<Entry>()
   private let length: UInt64
   private(set) var count: UInt64 = 0
 
@@ -22,8 +21,8 @@ struct RestartWindow {
   /// that ends now: those at `now - length` are included, as in Erlang.
   mutating func add(at now: UInt64) -> UInt64 {
     drop(before: now)
-    if head < entries.count, entries[entries.count - 1].tick == now {
-      entries[entries.count - 1].count += 1
+    if entries.last?.tick == now {
+      entries[entries.endIndex - 1].count += 1
     } else {
       entries.append(Entry(tick: now, count: 1))
     }
@@ -32,20 +31,15 @@ struct RestartWindow {
   }
 
   mutating func clear() {
-    entries.removeAll(keepingCapacity: true)
-    head = 0
+    entries = FIFO()
     count = 0
   }
 
   private mutating func drop(before now: UInt64) {
-    while head < entries.count, now.saturatingMinus(entries[head].tick) > length {
-      count -= entries[head].count
-      head += 1
+    while let first = entries.first, now.saturatingMinus(first.tick) > length {
+      count -= first.count
+      entries.next()
     }
-    // The entries are moved to the front when half of them are dropped, so each is moved once.
-    if head > 32, head * 2 >= entries.count {
-      entries.removeFirst(head)
-      head = 0
-    }
+    entries.compact(above: 32)
   }
 }

@@ -68,7 +68,7 @@ package struct SupervisorCore: ~Copyable {
   var heap = BinaryHeap<ChildDeadline>()
   var armed = 0
   var random: SplitMix64
-  private var actions = ActionQueue<SupervisorAction>()
+  private var actions = FIFO<SupervisorAction>()
 
   package init(_ options: SupervisorLimits, seed: UInt64) {
     self.options = options
@@ -77,7 +77,10 @@ package struct SupervisorCore: ~Copyable {
   }
 
   /// The next action; nil when none is left.
-  package mutating func nextAction() -> SupervisorAction? { actions.next() }
+  package mutating func nextAction() -> SupervisorAction? {
+    actions.compact(above: 1_024)
+    return actions.next()
+  }
 
   /// Whether `nextAction` has another one. Mutating, so that the state isn't copied for the call.
   package var hasActions: Bool { mutating get { !actions.isEmpty } }

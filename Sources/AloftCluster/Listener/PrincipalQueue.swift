@@ -89,7 +89,7 @@ struct ParkedWrites {
   /// connection isn't read until its write can begin.
   static let bytesMax: Int = 48 << 20
 
-  private(set) var writes: ArraySlice<Write> = []
+  private(set) var writes = FIFO<Write>()
   /// Only the first one has a place in the queue.
   var ticket: QueueTicket?
 
@@ -97,10 +97,9 @@ struct ParkedWrites {
 
   mutating func removeFirst() -> Write {
     let first: Write = writes[writes.startIndex]
-    // A slice keeps what it has dropped.
+    // The queue keeps what was taken for a while.
     writes[writes.startIndex] = Write(frame: [], wait: first.wait)
-    writes.removeFirst()
-    if writes.startIndex > writes.count { writes = ArraySlice(writes.map { $0 }) }
+    writes.popFirst()
     return first
   }
 }

@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftClientCore
 package import AloftEngine
 package import AloftSession
@@ -93,7 +94,7 @@ final class ReaderGroup: @unchecked Sendable {
   fileprivate let feed: TopicFeed
   /// Readers that have had all events.
   fileprivate var waiting: [TopicReader] = []
-  private var due: ArraySlice<TopicReader> = []
+  private var due = FIFO<TopicReader>()
   private var lastBatch: TopicBatch?
   private var sliceEnd: UInt64 = 0
   private var isScheduled: Bool = false
@@ -113,7 +114,7 @@ final class ReaderGroup: @unchecked Sendable {
     loop.executeUnrefused { [self] in
       _ = isWoken.exchange(false, ordering: .acquiringAndReleasing)
       lastBatch = nil
-      due += exchange(&waiting, with: [])
+      due.append(contentsOf: exchange(&waiting, with: []))
       if !isScheduled { serveSome() }
     }
   }
@@ -134,11 +135,11 @@ final class ReaderGroup: @unchecked Sendable {
     isScheduled = true
     sliceEnd = loop.machine.now() + Self.sliceNs
     for _ in 0..<Self.readersPerSlice {
-      guard let reader = due.popFirst() else { break }
+      guard let reader = due.next() else { break }
       serve(reader)
       if isTimeUp { break }
     }
-    if due.startIndex > due.count { due = Array(due)[...] }
+    due.compact()
     isScheduled = false
     if due.isEmpty {
       lastBatch = nil

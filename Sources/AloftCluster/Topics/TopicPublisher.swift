@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftSession
 
 /// A node's publishes to one topic. One batch is in flight while the next gathers, so they keep
@@ -25,7 +26,7 @@ final class TopicPublisher {
   private let owner: SessionOwner
   private let requests: RequestDispatcher
   private let ticket: TopicBacklog.Ticket
-  private var queue: ArraySlice<Waiting> = []
+  private var queue = FIFO<Waiting>()
   private var backlog: Backlog = .init()
   /// So many at the front of the queue may be stored already.
   private var sent: Int = 0
@@ -211,8 +212,7 @@ final class TopicPublisher {
   }
 
   private func removeFirst(_ outcome: SessionOutcome) -> Waiting {
-    let first: Waiting = queue.removeFirst()
-    if queue.startIndex > queue.count { queue = Array(queue)[...] }
+    guard let first: Waiting = queue.popFirst() else { preconditionFailure("nothing waits") }
     topics.queuedBytes -= first.byteCount
     backlog.leave(first.ticket, with: outcome, deadline: first.deadline, now: owner.now)
     return first

@@ -301,7 +301,7 @@ extension EventLoop {
 }
 
 extension MailboxExtras {
-  var waitersCount: Int { waiters.count - firstWaiter }
+  var waitersCount: Int { waiters.count }
 
   func append(_ waiting: WaitingSend) {
     waiters.append(waiting)
@@ -309,18 +309,11 @@ extension MailboxExtras {
   }
 
   func popFirst() -> WaitingSend? {
-    guard firstWaiter < waiters.count else { return nil }
-    let first = waiters[firstWaiter]
-    waiters[firstWaiter] = nil
-    firstWaiter += 1
-    if firstWaiter == waiters.count {
-      waiters.removeAll(keepingCapacity: true)
-      firstWaiter = 0
-      nextDeadline = .max
-    } else if firstWaiter >= 64, firstWaiter * 2 >= waiters.count {
-      waiters.removeFirst(firstWaiter)
-      firstWaiter = 0
-    }
+    guard !waiters.isEmpty else { return nil }
+    let first: WaitingSend? = waiters[waiters.startIndex].take()
+    waiters.next()
+    waiters.compact(above: 64)
+    if waiters.isEmpty { nextDeadline = .max }
     return first
   }
 
@@ -330,7 +323,7 @@ extension MailboxExtras {
     var late: [WaitingSend] = []
     var kept: [WaitingSend?] = []
     nextDeadline = .max
-    for case let waiting? in waiters[firstWaiter...] {
+    for case let waiting? in waiters {
       if waiting.deadline <= tick {
         late.append(waiting)
       } else {
@@ -338,8 +331,7 @@ extension MailboxExtras {
         nextDeadline = min(nextDeadline, waiting.deadline)
       }
     }
-    waiters = kept
-    firstWaiter = 0
+    waiters = FIFO(kept)
     return late
   }
 }

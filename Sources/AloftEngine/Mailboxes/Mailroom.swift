@@ -200,8 +200,7 @@ final class MailboxExtras {
   /// Connections whose reads pause while the mailbox is above its high-water mark, each with the
   /// watch for its end.
   var feeders: [ConnectionID: EndWatch] = [:]
-  var waiters: [WaitingSend?] = []
-  var firstWaiter = 0
+  var waiters = FIFO<WaitingSend?>()
   /// No later than the first of the waiters' deadlines.
   var nextDeadline = UInt64.max
   /// Fires at that tick.

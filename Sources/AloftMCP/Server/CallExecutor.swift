@@ -1,4 +1,5 @@
 internal import Aloft
+internal import AloftAtomics
 internal import AloftSystem
 internal import Dispatch
 internal import Synchronization
@@ -22,9 +23,7 @@ final class CallExecutor: TaskExecutor {
   static let shared = CallExecutor()
 
   private struct State {
-    var jobs: [UnownedJob] = []
-    /// The first one that no thread has taken.
-    var next = 0
+    var jobs = FIFO<UnownedJob>()
     var takenCount: Int = 0
     /// Threads that take jobs.
     var runningCount: Int = 0
@@ -67,7 +66,7 @@ final class CallExecutor: TaskExecutor {
     // Behind the other requests that the loop has read.
     loop.executeSurely {
       let batch: Batch = shard.value.withLock { exchange(&$0, with: Batch()) }
-      self.state.withLock { $0.jobs += batch.jobs }
+      self.state.withLock { $0.jobs.append(contentsOf: batch.jobs) }
       self.wake()
     }
   }
@@ -108,7 +107,7 @@ final class CallExecutor: TaskExecutor {
     while true {
       let decision: Bool? = state.withLock { state in
         if seen == nil { state.isAwaited = false } else { state.hasSpare = false }
-        guard state.next < state.jobs.count,
+        guard !state.jobs.isEmpty,
           state.runningCount < threadsMax.load(ordering: .relaxed)
         else { return false }
         if state.runningCount < coreCount || seen == state.takenCount {
@@ -128,21 +127,14 @@ final class CallExecutor: TaskExecutor {
     guard join() else { return }
     while true {
       let (job, hasMore) = state.withLock { state -> (UnownedJob?, Bool) in
-        guard state.next < state.jobs.count else {
-          state.jobs.removeAll(keepingCapacity: state.jobs.count < 1_024)
-          state.next = 0
+        guard let job = state.jobs.next() else {
           state.runningCount -= 1
           return (nil, false)
         }
-        let job = state.jobs[state.next]
-        state.next += 1
         state.takenCount &+= 1
         // So that the list stays short under a load that never ends.
-        if state.next >= 256, state.next > state.jobs.count / 2 {
-          state.jobs.removeFirst(state.next)
-          state.next = 0
-        }
-        return (job, state.next < state.jobs.count)
+        state.jobs.compact(above: 256)
+        return (job, !state.jobs.isEmpty)
       }
       guard let job else { return }
       if hasMore { wake() }

@@ -115,7 +115,7 @@ package struct ClusterCore {
 
   package let start: ClusterStart
   var random: SplitMix64
-  private var actions = ActionQueue<ClusterAction>()
+  private var actions = FIFO<ClusterAction>()
 
   /// - Parameter forms: the newest form that it reads, for simulated clusters of several versions.
   package init(
@@ -140,7 +140,10 @@ package struct ClusterCore {
   }
 
   /// The next action; nil when none is left.
-  package mutating func nextAction() -> ClusterAction? { actions.next() }
+  package mutating func nextAction() -> ClusterAction? {
+    actions.compact(above: 1_024)
+    return actions.next()
+  }
 
   mutating func act(_ action: ClusterAction) {
     if phase != .stopped { actions.append(action) }

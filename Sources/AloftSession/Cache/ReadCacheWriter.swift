@@ -5,7 +5,7 @@ package final class ReadCacheWriter {
   package let cache: ReadCache
   @safe @exclusivity(unchecked) package var core: ReadCacheWriterCore<HardwareMemory>
   /// Copies that were removed for a change, and are to be made again.
-  @safe @exclusivity(unchecked) var withdrawn = Drain<(id: SessionID, usedAtMs: UInt64)>()
+  @safe @exclusivity(unchecked) var withdrawn = FIFO<(id: SessionID, usedAtMs: UInt64)>()
   /// The number of revoked copies whose records a snapshot has replaced.
   @safe @exclusivity(unchecked) var orphans: Int = 0
 

@@ -109,7 +109,7 @@ extension SessionStore {
     let usedAtMs: UInt64 = readCache.core.remove(id)
     records[number].flags &= ~SessionRecord.cached
     records[number].activeAt = max(records[number].activeAt, usedAtMs)
-    if isRefreshed { readCache.withdrawn.add((id, usedAtMs)) }
+    if isRefreshed { readCache.withdrawn.append((id, usedAtMs)) }
   }
 
   /// The records are about to be replaced. All copies are revoked now, and removed over some ticks.

@@ -1,3 +1,4 @@
+import AloftAtomics
 package import AloftMembership
 
 /// An owner's loans: which sessions another node reads from a copy, and which it has to give back.
@@ -47,7 +48,7 @@ package final class Lender {
   @safe @exclusivity(unchecked) private var lastNumber: UInt64 = 0
   @safe @exclusivity(unchecked) private var unsent: [NodeInstance: [Recall]] = [:]
   private var awaited: Set<LoanKey> = []
-  @safe @exclusivity(unchecked) private var ended: Drain<SessionID> = .init()
+  @safe @exclusivity(unchecked) private var ended: FIFO<SessionID> = .init()
   @safe @exclusivity(unchecked) private var paused: (new: Set<LoanKey>, old: Set<LoanKey>) =
     ([], [])
   private var pausesAgeAtMs: UInt64 = 0
@@ -220,7 +221,7 @@ package final class Lender {
     self[id] = nil
     guard loan.stage == .awaited else { return }
     awaited.remove(LoanKey(id))
-    ended.add(id)
+    ended.append(id)
   }
 
   /// For the seeded fault alone: ends all loans of that node.

@@ -1,3 +1,4 @@
+import AloftAtomics
 package import AloftMembership
 
 /// A change of a slot for this node.
@@ -23,7 +24,7 @@ package struct OwnedSlots {
   }
 
   private(set) var standings = Array(repeating: Standing.foreign, count: Slot.count)
-  var events = Drain<SlotEvent>()
+  var events = FIFO<SlotEvent>()
   /// Slots that this node got by a change, and may not serve yet.
   private var waiting: [Gain] = []
   /// The change by which each slot came last, because it may have been lost and regained meanwhile.
@@ -64,7 +65,7 @@ package struct OwnedSlots {
 
   mutating func lose(_ slot: Slot) {
     readCache?.core.revoke(slot)
-    if standings[Int(slot.rawValue)] == .ready { events.add(.lost(slot)) }
+    if standings[Int(slot.rawValue)] == .ready { events.append(.lost(slot)) }
     standings[Int(slot.rawValue)] = .foreign
     if loaded.remove(slot) { released.insert(slot) }
     haveChanged = true

@@ -265,7 +265,7 @@ extension SessionOwner {
     if !operation.retiresName { stateChanged(evaluation, id) }
     if operation.isAwaited {
       let outcome: SessionOutcome = store.visible(evaluation.outcome, of: id)
-      answers.add(SessionAnswer(token: operation.token, outcome: outcome))
+      answers.append(SessionAnswer(token: operation.token, outcome: outcome))
     } else if evaluation.effect == .none || operation.retiresName {
       ownOperationReturned(id, evaluation.outcome)
     }
@@ -279,7 +279,7 @@ extension SessionOwner {
     switch evaluation.effect {
     case .removed: return
     case .evicted:
-      if reportsNews { news.add(.closed(id, isExpired: true)) }
+      if reportsNews { news.append(.closed(id, isExpired: true)) }
       return
     case .none:
       // It has removed the idle mark.
@@ -302,12 +302,12 @@ extension SessionOwner {
       // If the slot was lost while this was in flight, its next owner starts the session.
       if let slot: Slot = id.slot, slots[slot] != .ready { return }
       let ref = SessionRef(number: evaluation.number)
-      news.add(
+      news.append(
         .created(id, store.principal(of: ref.number), store.summary(ref), state: store.state(ref)))
-    case .changed: news.add(.changed(id))
-    case .published: news.add(.published(id, evaluation.outcome.result.receipt.lastEvent))
-    case .closed: news.add(.closed(id, isExpired: false))
-    case .expired: news.add(.closed(id, isExpired: true))
+    case .changed: news.append(.changed(id))
+    case .published: news.append(.published(id, evaluation.outcome.result.receipt.lastEvent))
+    case .closed: news.append(.closed(id, isExpired: false))
+    case .expired: news.append(.closed(id, isExpired: true))
     case .none, .trimmed, .removed, .evicted: break
     }
   }

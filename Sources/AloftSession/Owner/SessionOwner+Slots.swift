@@ -88,7 +88,7 @@ extension SessionOwner {
     slots.endLives(now: now, lease: lease, current: store.fence.lives)
     let isHasty = store.has(.servedTooEarly)
     for slot in slots.settle(own: identity.incarnation, isHasty: isHasty) {
-      slots.events.add(.ready(slot))
+      slots.events.append(.ready(slot))
       guard store.count(slot: slot) > 0 else { continue }
       let gainedAtMs: UInt64 = idle.handovers[Int(slot.rawValue)].lowerBound
       idle.handovers[Int(slot.rawValue)] = min(gainedAtMs, nowMs)..<nowMs

@@ -122,7 +122,7 @@ extension SessionOwner {
     store.unreportedReads.reset(number)
     // Another node owns it, and has its own timer for it.
     if let slot = record.id.slot, slots[slot] != .ready {
-      if isUnreported { dueTouches.add((record.id, store.principal(of: number))) }
+      if isUnreported { dueTouches.append((record.id, store.principal(of: number))) }
       return
     }
     // The timer is set again when that operation has come back.

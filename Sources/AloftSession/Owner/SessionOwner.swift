@@ -1,3 +1,4 @@
+import AloftAtomics
 package import AloftMembership
 
 /// A node's part as the owner of sessions: accepts operations on them, puts these into entries,
@@ -37,7 +38,7 @@ package final class SessionOwner {
   @safe @exclusivity(unchecked) package var voters = 1
   /// Events for ``nextNews()`` are kept.
   @safe @exclusivity(unchecked) package var reportsNews = false {
-    didSet { if !reportsNews { news = Drain() } }
+    didSet { if !reportsNews { news = FIFO() } }
   }
 
   /// This node and its incarnation.
@@ -49,7 +50,7 @@ package final class SessionOwner {
   @safe @exclusivity(unchecked) var takenOverAt = Array(repeating: UInt64(0), count: Slot.count)
   @safe @exclusivity(unchecked) var outages = Outages()
   @safe @exclusivity(unchecked) var idle = IdleTracking()
-  @safe @exclusivity(unchecked) var dueTouches = Drain<(id: SessionID, principal: Principal)>()
+  @safe @exclusivity(unchecked) var dueTouches = FIFO<(id: SessionID, principal: Principal)>()
   /// By node: its last known incarnation, and when one was seen to be over.
   @safe @exclusivity(unchecked) var lives = Array(repeating: UInt64(0), count: 256)
   @safe @exclusivity(unchecked) var lifeEnds = Array(repeating: UInt64(0), count: 256)
@@ -91,8 +92,8 @@ package final class SessionOwner {
   /// Spares each write the counting of that reference.
   let hasFairShares: Bool
 
-  @safe @exclusivity(unchecked) var answers = Drain<SessionAnswer>()
-  @safe @exclusivity(unchecked) var news = Drain<SessionNews>()
+  @safe @exclusivity(unchecked) var answers = FIFO<SessionAnswer>()
+  @safe @exclusivity(unchecked) var news = FIFO<SessionNews>()
   /// Sessions that only this node has, with news for subscribers at other nodes.
   @safe @exclusivity(unchecked) var wakes: [NodeID: Set<SessionID>] = [:]
   @safe @exclusivity(unchecked) var scratch = ByteWriter()
@@ -175,35 +176,4 @@ package enum SessionNews: Hashable, Sendable {
   /// This event was added to its outbox.
   case published(SessionID, UInt64)
   case closed(SessionID, isExpired: Bool)
-}
-
-/// Returns its elements in order, until it is empty.
-struct Drain<Element> {
-  private var elements: [Element] = []
-  private var first = 0
-
-  var isEmpty: Bool { first == elements.count }
-  var count: Int { elements.count &- first }
-
-  /// Frees the elements that were returned, once they are the greater part.
-  mutating func compact() {
-    guard first > count else { return }
-    elements.removeFirst(first)
-    first = 0
-  }
-
-  @inline(__always)
-  mutating func add(_ element: Element) { elements.append(element) }
-
-  @inline(__always)
-  mutating func next() -> Element? {
-    guard first < elements.count else { return nil }
-    first &+= 1
-    let element = elements[first &- 1]
-    if first == elements.count {
-      elements.removeAll(keepingCapacity: elements.count < 1 << 16)
-      first = 0
-    }
-    return element
-  }
 }

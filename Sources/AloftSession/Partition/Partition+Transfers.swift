@@ -1,3 +1,4 @@
+internal import AloftAtomics
 internal import AloftMembership
 
 /// Slots on their way into memory and out of it.
@@ -101,7 +102,7 @@ extension Partition {
       // This stream has nothing of those slots yet, and later ones aren't this owner's business.
       if row.index < stream.openedAt { try loader?.take(row, into: owner.store) }
     } catch {
-      troubles.add(.unreadable(index: row.index))
+      troubles.append(.unreadable(index: row.index))
       return postponeLoad(until: .max)
     }
     // Without snapshots, the memory for which the limit is made has room for three times as much.
@@ -111,7 +112,7 @@ extension Partition {
       return true
     }
     loadSlotsMax = max(1, count / 2)
-    if count == 1 { troubles.add(.full(slots: absentSlots)) }
+    if count == 1 { troubles.append(.full(slots: absentSlots)) }
     return postponeLoad(until: count == 1 ? now + Self.memoryPause : now)
   }
 

@@ -51,7 +51,7 @@ package final class Partition {
   private var refusedEpoch: Epoch?
   private var random: SplitMix64
   var isLost: Bool = false { didSet { suspendOrResume() } }
-  var troubles: Drain<Trouble> = Drain()
+  var troubles: FIFO<Trouble> = FIFO()
 
   var transfer: JournalCall?
   var transferAt: UInt64 = 0
@@ -183,6 +183,6 @@ package final class Partition {
     precondition(owner.slots.loaded.isEmpty, "a slot outlives the loss of its entries")
     garbage += handovers.flatMap(\.slots.slots)
     (handovers, stream, needsStream, isLost) = ([], nil, false, false)
-    troubles.add(.lost)
+    troubles.append(.lost)
   }
 }

@@ -1,3 +1,4 @@
+import AloftAtomics
 package import AloftMembership
 
 /// Decides where a node's requests go, and when they are repeated, wait or end. Events in, actions
@@ -43,7 +44,7 @@ package struct RequestRouter: ~Copyable {
   private var queuedBytes: Int = 0
   /// No queued write has a deadline before this time.
   private var queuedDeadline: UInt64 = .max
-  private var steps: Drain<Step> = .init()
+  private var steps: FIFO<Step> = .init()
   /// The time of the last review.
   private var now: UInt64 = 0
   private var hasStopped: Bool = false
@@ -160,7 +161,7 @@ package struct RequestRouter: ~Copyable {
   package mutating func review(at owner: SessionOwner, now: UInt64) {
     self.now = now
     endOverdue(now: now, shed: &owner.shed)
-    for request in waiting.takeDue(at: owner, now: now) { steps.add(.route(request)) }
+    for request in waiting.takeDue(at: owner, now: now) { steps.append(.route(request)) }
   }
 
   /// The node has ended: no request waits any more.
@@ -203,7 +204,7 @@ package struct RequestRouter: ~Copyable {
     for request in waiting.takeOverdue(now: now) {
       guard case .answer(_, let outcome) = finish(request, request.lastOutcome) else { continue }
       if outcome.code == .busy { shed.count(at: .owner) }
-      steps.add(.answer(request, outcome))
+      steps.append(.answer(request, outcome))
     }
     // Each queue has a write in flight, whose end moves it on.
     guard now >= queuedDeadline else { return }
@@ -211,7 +212,7 @@ package struct RequestRouter: ~Copyable {
     for queue in ordered.queues.values {
       for (write, outcome) in queue.takeOverdue(now: now, next: &queuedDeadline, shed: &shed) {
         release(write, outcome, from: queue)
-        steps.add(.answer(write, outcome))
+        steps.append(.answer(write, outcome))
       }
     }
   }
@@ -294,7 +295,7 @@ package struct RequestRouter: ~Copyable {
   }
 
   private mutating func schedule(_ queue: WriteQueue) {
-    if !exchange(&queue.isScheduled, with: true) { steps.add(.advance(queue)) }
+    if !exchange(&queue.isScheduled, with: true) { steps.append(.advance(queue)) }
   }
 
   /// One action at a time, because its result decides on the next.

@@ -1,3 +1,5 @@
+internal import AloftAtomics
+
 /// This node's unanswered writes to one session, in the order in which they were requested.
 ///
 /// It works by go-back-N. The first write is repeated until it has an outcome, like any request.
@@ -18,7 +20,7 @@ final class WriteQueue {
     var isAnswered: Bool = false
   }
 
-  private var items: ArraySlice<Item> = []
+  private var items: FIFO<Item>
   private var nextNumber: UInt64
   /// How many of the first items this round has passed.
   private var sent: Int = 0
@@ -44,7 +46,7 @@ final class WriteQueue {
   init(_ first: PendingRequest) {
     (id, principal) = (first.id, first.principal)
     first.isQueued = true
-    items = [Item(request: first, bytes: 0, isInFlight: true)]
+    items = FIFO([Item(request: first, bytes: 0, isInFlight: true)])
     nextNumber = first.sequence.number + 1
     sent = 1
     inFlight = 1
@@ -94,9 +96,7 @@ final class WriteQueue {
   /// - Parameter queuedBytes: reduced by the size of each write that leaves the queue.
   func nextAction(queuedBytes: inout Int) -> Action? {
     while let first: Item = items.first, let outcome: SessionOutcome = first.outcome {
-      items.removeFirst()
-      // A slice keeps what it has dropped.
-      if items.startIndex > items.count { items = ArraySlice(items.map { $0 }) }
+      items.popFirst()
       queuedBytes -= first.bytes
       sent = max(0, sent - 1)
       window = min(window + 1, WriteSequence.windowMax)

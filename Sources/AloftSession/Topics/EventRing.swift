@@ -1,3 +1,5 @@
+internal import AloftAtomics
+
 /// An event of an outbox, and its number there.
 package struct NumberedEvent: Hashable, Sendable {
   package let number: UInt64
@@ -19,7 +21,7 @@ package struct EventRing: Sendable {
 
   private let capacity: Int
   /// Numbers rise. Those are missing that were deleted before they got here.
-  private var events: ArraySlice<NumberedEvent> = []
+  private var events = FIFO<NumberedEvent>()
   /// The number of readers at each held position.
   private var held: [UInt64: Int] = [:]
   private var historyStart: UInt64 = .max
@@ -78,10 +80,9 @@ package struct EventRing: Sendable {
 
   private mutating func dropFirst() {
     let dropped: NumberedEvent = events[events.startIndex]
-    // A slice keeps the elements before its start.
+    // The queue keeps what was taken for a while.
     events[events.startIndex] = NumberedEvent(number: 0, bytes: [])
-    events.removeFirst()
-    if events.startIndex > events.count { events = Array(events)[...] }
+    events.popFirst()
     byteCount -= dropped.bytes.count + Self.overheadBytes
     start = dropped.number + 1
   }
