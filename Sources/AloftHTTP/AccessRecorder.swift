@@ -1,5 +1,6 @@
 import Aloft
 import AloftHTTPCodec
+import AloftSystem
 
 /// Gathers what is to be said of a connection's present request, and reports it once. Only servers
 /// with `onAccess` have any.
@@ -42,18 +43,13 @@ final class AccessRecorder {
     let words: [ArraySlice<UInt8>] = line.split(separator: UInt8(ascii: " "))
     let method: String = String(decoding: words.first ?? [], as: UTF8.self)
     guard words.count >= 3, HTTPFields.isName(method) else { return begin(nil, nil) }
-    begin(HTTPMethod(method), words[1].map(Self.escaped).joined())
+    begin(HTTPMethod(method), words[1].percentEncoded { 0x21...0x7E ~= $0 })
   }
 
   private func begin(_ method: HTTPMethod?, _ target: String?) {
     access = HTTPAccess(method: method, target: target, peer: peer)
     if start == nil { start = .now }
     line = []
-  }
-
-  private static func escaped(_ byte: UInt8) -> String {
-    if 0x21...0x7E ~= byte { return String(Unicode.Scalar(byte)) }
-    return (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
   }
 
   func refused(_ reason: String) { access?.refusal = reason }

@@ -45,7 +45,7 @@ final class LoopShare: @unchecked Sendable {
     unsafe clock_gettime(CLOCK_REALTIME_COARSE, &time)
     if time.tv_sec != dateSecond {
       dateSecond = time.tv_sec
-      date = HTTPDate.line(time.tv_sec)
+      date = Array("date: \(TimeOfDay.httpDate(seconds: time.tv_sec))\r\n".utf8)
     }
     return date
   }

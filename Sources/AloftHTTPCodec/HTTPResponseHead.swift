@@ -29,7 +29,7 @@ package struct HTTPResponseHead {
 
   /// Appends the head to `out`. Fields that frame an answer are the codec's: those of the program
   /// that say otherwise are left out.
-  /// - Parameter date: the line that `HTTPDate` has written.
+  /// - Parameter date: the whole line of the field `date`.
   package func write(_ fields: HTTPFields, date: [UInt8], into out: inout [UInt8]) {
     if status == .ok {
       out.append("HTTP/1.1 200 OK\r\n")
@@ -129,34 +129,4 @@ extension HTTPFields {
     default: false
     }
   }
-}
-
-/// Days and times as HTTP writes them (RFC 9110, 5.6.7).
-package enum HTTPDate {
-  private static let days = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"]
-  private static let months = [
-    "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
-  ]
-
-  /// - Parameter seconds: since the beginning of 1970.
-  package static func text(_ seconds: Int) -> String {
-    let (day, time) = (seconds / 86_400, seconds % 86_400)
-    // Years that begin in March have their odd day at the end (Hinnant, "chrono-Compatible
-    // Low-Level Date Algorithms").
-    let shifted = day + 719_468
-    let (era, ofEra) = (shifted / 146_097, shifted % 146_097)
-    let yearOfEra = (ofEra - ofEra / 1_460 + ofEra / 36_524 - ofEra / 146_096) / 365
-    let ofYear = ofEra - (365 * yearOfEra + yearOfEra / 4 - yearOfEra / 100)
-    let month = (5 * ofYear + 2) / 153
-    let date = ofYear - (153 * month + 2) / 5 + 1
-    let year = yearOfEra + era * 400 + (month >= 10 ? 1 : 0)
-    func two(_ value: Int) -> String { value < 10 ? "0\(value)" : "\(value)" }
-    return """
-      \(days[day % 7]), \(two(date)) \(months[(month + 2) % 12]) \(year) \
-      \(two(time / 3_600)):\(two(time / 60 % 60)):\(two(time % 60)) GMT
-      """
-  }
-
-  /// The field, as answers have it.
-  package static func line(_ seconds: Int) -> [UInt8] { Array("date: \(text(seconds))\r\n".utf8) }
 }

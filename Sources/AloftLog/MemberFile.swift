@@ -70,8 +70,7 @@ package struct MemberFile {
   }
 
   private static func checksum(of line: String) -> String {
-    let digits = String(Checksum.of(Array(line.utf8)), radix: 16)
-    return "checksum " + String(repeating: "0", count: 8 - digits.count) + digits
+    "checksum " + Checksum.of(Array(line.utf8)).hexadecimal
   }
 
   private static func line(_ mark: LogMark) -> String {

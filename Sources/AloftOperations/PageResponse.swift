@@ -1,5 +1,6 @@
 internal import AloftHTTP
 internal import AloftHTTPCodec
+internal import AloftSystem
 
 extension HTTPResponse {
   /// A line of text from the operators' server.
@@ -12,7 +13,7 @@ extension HTTPFields {
   /// Those of a response from the operators' server.
   static func page(_ status: HTTPStatus, type: String = "text/plain; charset=utf-8") -> HTTPFields {
     var fields: HTTPFields = [
-      "Date": HTTPDate.text(Int(Journal.wallClock() / 1_000)),
+      "Date": TimeOfDay.httpDate(seconds: Int(Journal.wallClock() / 1_000)),
       "Content-Type": type, "Cache-Control": "no-store", "X-Content-Type-Options": "nosniff",
     ]
     if status == .methodNotAllowed || status == .noContent {

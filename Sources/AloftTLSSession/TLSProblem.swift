@@ -50,18 +50,11 @@ enum TLSProblem {
         "; to trust it, add it to the authorities"
       case X509_V_ERR_INVALID_PURPOSE: "; \(peer.purpose)"
       case X509_V_ERR_CERT_HAS_EXPIRED, X509_V_ERR_CERT_NOT_YET_VALID:
-        "; by this machine's clock it is \(today)"
+        // A clock that is off is a frequent reason.
+        "; by this machine's clock it is \(TimeOfDay.today)"
       default: ""
       }
     return "the \(peer.word)'s certificate was refused: \(unsafe String(cString: text))\(hint)"
-  }
-
-  /// A clock that is off is a frequent reason.
-  private static var today: String {
-    var (now, parts) = unsafe (time(nil), tm())
-    unsafe gmtime_r(&now, &parts)
-    func two(_ number: Int32) -> String { number < 10 ? "0\(number)" : "\(number)" }
-    return unsafe "\(parts.tm_year + 1_900)-\(two(parts.tm_mon + 1))-\(two(parts.tm_mday))"
   }
 
   /// What OpenSSL says of its last call.

@@ -64,7 +64,10 @@ struct Log: Sendable {
     _ level: Level, _ message: String, _ particulars: [(String, String)], at time: timespec
   ) -> String {
     let fields =
-      [("time", Self.stamp(time)), ("level", level.name), ("message", message), ("node", node)]
+      [
+        ("time", TimeOfDay.timestamp(time)), ("level", level.name), ("message", message),
+        ("node", node),
+      ]
       + particulars
     switch format {
     case .json: return JSONOutput.object(fields.map { ($0.0, .text($0.1)) }).description
@@ -76,22 +79,6 @@ struct Log: Sendable {
 
   private static func isPlain(_ text: String) -> Bool {
     !text.isEmpty && text.utf8.allSatisfy { $0 > 0x20 && $0 < 0x7F && $0 != 0x22 && $0 != 0x3D }
-  }
-
-  /// RFC 3339, in UTC, to the millisecond.
-  private static func stamp(_ time: timespec) -> String {
-    var parts = unsafe tm()
-    var seconds = time.tv_sec
-    unsafe gmtime_r(&seconds, &parts)
-    func digits(_ value: Int32, _ count: Int) -> String {
-      let text = String(value)
-      return String(repeating: "0", count: max(0, count - text.utf8.count)) + text
-    }
-    let date = unsafe [parts.tm_year + 1_900, parts.tm_mon + 1, parts.tm_mday]
-    let clock = unsafe [parts.tm_hour, parts.tm_min, parts.tm_sec]
-    return date.map { digits($0, 2) }.joined(separator: "-") + "T"
-      + clock.map { digits($0, 2) }.joined(separator: ":")
-      + ".\(digits(Int32(time.tv_nsec / 1_000_000), 3))Z"
   }
 }
 

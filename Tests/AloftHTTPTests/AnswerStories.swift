@@ -1,6 +1,8 @@
 import AloftHTTPCodec
 import Testing
 
+import enum AloftSystem.TimeOfDay
+
 /// What an answer's head looks like, and what can't get into one.
 struct AnswerStories {
   static func head(
@@ -9,7 +11,7 @@ struct AnswerStories {
   ) -> String {
     var out: [UInt8] = []
     HTTPResponseHead(status, framing, closes: closes, isVersion10: old)
-      .write(fields, date: HTTPDate.line(784_111_777), into: &out)
+      .write(fields, date: Array("date: Sun, 06 Nov 1994 08:49:37 GMT\r\n".utf8), into: &out)
     return String(decoding: out, as: UTF8.self).replacing("\r\n", with: "|")
       .replacing("date: Sun, 06 Nov 1994 08:49:37 GMT|", with: "")
   }
@@ -55,5 +57,5 @@ struct AnswerStories {
     (1_798_761_599, "Thu, 31 Dec 2026 23:59:59 GMT"),
     (4_107_542_400, "Mon, 01 Mar 2100 00:00:00 GMT"),
   ])
-  func dates(seconds: Int, text: String) { #expect(HTTPDate.text(seconds) == text) }
+  func dates(seconds: Int, text: String) { #expect(TimeOfDay.httpDate(seconds: seconds) == text) }
 }

@@ -48,12 +48,10 @@ package struct ClientToken: Hashable, Sendable, CustomStringConvertible {
   // MARK: The token as a text
 
   package var description: String {
-    let parts = [
-      Self.hex((0..<4).map { UInt8(truncatingIfNeeded: keyTag >> UInt32(24 - 8 * $0)) }),
-      Self.hex((0..<8).map { UInt8(truncatingIfNeeded: expiry >> UInt64(56 - 8 * $0)) }),
-      Self.hex(secret), Self.hex(Array(principal.utf8)),
-    ]
-    return ([Self.head] + parts).joined(separator: "-")
+    [
+      Self.head, keyTag.hexadecimal, expiry.hexadecimal, secret.hexadecimal,
+      principal.utf8.hexadecimal,
+    ].joined(separator: "-")
   }
 
   /// Nil for a text that isn't a token. Whether it is valid is decided by the cluster. The text may
@@ -75,10 +73,6 @@ package struct ClientToken: Hashable, Sendable, CustomStringConvertible {
   }
 
   private static let digits = Array("0123456789abcdef".utf8)
-
-  private static func hex(_ bytes: [UInt8]) -> String {
-    String(decoding: bytes.flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] }, as: UTF8.self)
-  }
 
   private static func bytes(_ text: Substring) -> [UInt8]? {
     let digits = text.utf8.compactMap { digit in Self.digits.firstIndex(of: digit) }

@@ -1,9 +1,10 @@
+internal import AloftSystem
+
 extension JSONText {
   /// 32 digits that are the same for the same value, however its members are ordered, and its
   /// strings and numbers spelled.
   package var digest: String {
-    SHA256.hash(canonical.bytes).prefix(16).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }
-      .joined()
+    SHA256.hash(canonical.bytes).prefix(16).hexadecimal
   }
 
   private var canonical: JSON {

@@ -1,3 +1,5 @@
+internal import AloftSystem
+
 /// What a client hands back with the answer to a question: the answers to earlier ones.
 ///
 /// With a key it is signed, with its principal, the request that it belongs to, and its age. The
@@ -47,9 +49,7 @@ package struct RequestState {
   private func signature(_ key: [UInt8], _ end: String, _ text: String) -> String {
     // As JSON, because no part can then run into the next one.
     let parts = JSON.array((context + [end, text]).map(JSON.string))
-    return SHA256.authenticate(parts.bytes, with: key).map { byte in
-      (byte < 16 ? "0" : "") + String(byte, radix: 16)
-    }.joined()
+    return SHA256.authenticate(parts.bytes, with: key).hexadecimal
   }
 
   /// In a time that doesn't tell how much is right.

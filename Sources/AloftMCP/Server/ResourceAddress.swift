@@ -1,3 +1,5 @@
+internal import AloftSystem
+
 /// A resource's URI without the differences that a template's closure may ignore: percent encoding,
 /// dot segments, empty segments, the order of the query, and the fragment.
 struct ResourceAddress: Sendable {
@@ -47,9 +49,6 @@ struct ResourceAddress: Sendable {
   }
 
   private static func encode(_ segment: ArraySlice<UInt8>) -> String {
-    segment.map { (byte: UInt8) -> String in
-      if 0x21..<0x7F ~= byte, byte != UInt8(ascii: "%") { return String(Unicode.Scalar(byte)) }
-      return (byte < 0x10 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
-    }.joined()
+    segment.percentEncoded { 0x21..<0x7F ~= $0 && $0 != UInt8(ascii: "%") }
   }
 }

@@ -1,4 +1,5 @@
 internal import AloftHTTP
+internal import AloftSystem
 
 /// A call whose stream was in a process that is gone. The ids of its events end with its request's
 /// id, as "~37", so that the process at which the client resumes can still respond.
@@ -11,10 +12,9 @@ package enum LostCall {
   /// The tag goes into a header.
   private static let idBytesMax: Int = 128
 
-  /// The JSON of an id has no control characters, so each byte makes two hexadecimal digits.
   static func tag(for request: String) -> String {
     guard request.utf8.count <= idBytesMax else { return "" }
-    return request.utf8.reduce(into: String(separator)) { $0 += String($1, radix: 16) }
+    return String(separator) + request.utf8.hexadecimal
   }
 
   /// The error for the request of an event; nil if its id names none.

@@ -1,4 +1,5 @@
 internal import AloftAtomics
+internal import AloftSystem
 internal import Synchronization
 
 /// A call that goes on without its client, which asks for its state by the task's id.
@@ -118,7 +119,8 @@ final class ToolTask: LastingCall {
   func log(_ level: LogLevel, _ message: String) {}
 
   var summary: ToolServer.RunningTask {
-    .init(id: id, tool: tool, principal: principal, createdAt: WallClock.text(created), runs: 1)
+    .init(
+      id: id, tool: tool, principal: principal, createdAt: TimeOfDay.timestamp(created), runs: 1)
   }
 
   // MARK: Listeners
@@ -186,7 +188,7 @@ final class ToolTask: LastingCall {
   var view: TaskView {
     state.withLock { state in
       var view = TaskView(
-        id: id, created: WallClock.text(created), updated: WallClock.text(state.updated),
+        id: id, created: TimeOfDay.timestamp(created), updated: TimeOfDay.timestamp(state.updated),
         lifetime: state.lifetime, pollInterval: options.pollInterval)
       view.message = state.message
       view.questions = state.questions.map { (name: $0.name, value: $0.form) }

@@ -1,6 +1,7 @@
 import AloftCluster
 import AloftNode
 import AloftOperations
+import AloftSystem
 
 /// The control socket's requests about entities: `[json] entities VERB WORD...`. A name may have
 /// any characters, so the words are hexadecimal.
@@ -37,11 +38,7 @@ struct EntityAnswers {
     } catch {
       throw UserError(error.text)
     }
-    return (["entities", verb] + words.map { hex(Array($0.utf8)) }).joined(separator: " ")
-  }
-
-  private static func hex(_ bytes: [UInt8]) -> String {
-    bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+    return (["entities", verb] + words.map { $0.utf8.hexadecimal }).joined(separator: " ")
   }
 
   func text(at node: Node?) async -> String {
@@ -85,7 +82,9 @@ struct EntityAnswers {
 
   /// Bytes are a text if they are UTF-8, and otherwise hexadecimal under another name.
   private static func field(_ name: String, _ bytes: [UInt8]) -> (name: String, text: String) {
-    String(validating: bytes, as: UTF8.self).map { (name, $0) } ?? (name + "_hex", hex(bytes))
+    String(validating: bytes, as: UTF8.self).map { (name, $0) } ?? (
+      name + "_hex", bytes.hexadecimal
+    )
   }
 
   private static func json(of found: EntityDescription) -> JSONOutput {
@@ -107,7 +106,7 @@ struct EntityAnswers {
 
   private static func lines(of found: EntityDescription) -> String {
     func shown(_ bytes: [UInt8]) -> String {
-      String(validating: bytes, as: UTF8.self).map(Terminal.word) ?? "0x" + hex(bytes)
+      String(validating: bytes, as: UTF8.self).map(Terminal.word) ?? "0x" + bytes.hexadecimal
     }
     let rows: [[String]] = found.outbox.map {
       [

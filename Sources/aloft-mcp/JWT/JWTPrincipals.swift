@@ -1,5 +1,6 @@
 import AloftJWT
 import AloftMCP
+import AloftSystem
 import Synchronization
 
 /// Finds the principal of a JWT (RFC 7519), on any thread. A reload makes a new one, so its cache
@@ -171,17 +172,13 @@ final class JWTPrincipals: Sendable {
     return bytes
   }
 
-  private static func isPlain(_ byte: UInt8) -> Bool {
+  static func isPlain(_ byte: UInt8) -> Bool {
     byte >= 0x20 && byte <= 0x7E && byte != UInt8(ascii: "%")
   }
 
   /// As ASCII, because Swift takes different spellings of one character for equal.
   static func escaped(_ name: some Sequence<UInt8>) -> String {
-    name.map { byte in
-      isPlain(byte)
-        ? String(UnicodeScalar(byte))
-        : (byte < 0x10 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
-    }.joined()
+    name.percentEncoded(keeping: isPlain)
   }
 
   private func keep(_ grant: Grant, for token: String) -> Grant {

@@ -1,4 +1,5 @@
 import AloftJWT
+import AloftSystem
 
 /// The claims that a policy puts into a principal's headers.
 ///
@@ -39,12 +40,10 @@ enum CarriedClaims {
 
   /// As in URLs: what could end the field, a quoted string or an element, or would be trimmed.
   private static func escaped(_ text: String) -> String {
-    let letters = Array(JWTPrincipals.escaped(text.utf8).utf8)
-    return letters.indices.map { index in
-      let byte: UInt8 = letters[index]
-      let isTrimmed: Bool = byte == 0x20 && (index == 0 || index == letters.count - 1)
-      guard isTrimmed || "\"\\,;".utf8.contains(byte) else { return String(UnicodeScalar(byte)) }
-      return "%" + String(byte, radix: 16, uppercase: true)
-    }.joined()
+    var plain: String = text.utf8.percentEncoded {
+      JWTPrincipals.isPlain($0) && !"\"\\,;".utf8.contains($0)
+    }
+    if plain.hasPrefix(" ") { plain = "%20" + plain.dropFirst() }
+    return plain.hasSuffix(" ") ? plain.dropLast() + "%20" : plain
   }
 }
