@@ -340,7 +340,7 @@ let modules: [Target] = [
     swiftSettings: strict),
   module("AloftJWT", ["COpenSSL"]),
   module("AloftMCPHTTPTypes", ["AloftHTTP", "AloftMCP", httpTypes]),
-  module("AloftMCPTelemetry", ["AloftMCP", logging, metrics, tracing]),
+  module("AloftMCPTelemetry", ["AloftMCP", "AloftSystem", logging, metrics, tracing]),
   // The same server on a cluster, whose nodes take each other's tasks over.
   module("AloftNodeMCP", ["AloftAtomics", "AloftMCPCore", "AloftNode", "AloftSession"]),
   module(
@@ -472,7 +472,7 @@ let probes: [Target] = [
   probe("log-writer", in: "LogWriter", ["AloftEngine", "AloftLog", "AloftMembership", "AloftUV"]),
   probe("robust-helper", in: "RobustHelper", ["Aloft"]),
   // Threads, locked state, seeded random numbers and free ports, for tests of all modules.
-  support("TestSupport", [], tested),
+  support("TestSupport", ["AloftAtomics"], tested),
   // Records operations of many threads and judges whether their history is linearizable.
   support("Histories", [], tested),
   // Runs threads through every execution that the memory model allows.

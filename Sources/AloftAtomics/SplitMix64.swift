@@ -1,10 +1,11 @@
 /// Random numbers that are the same for the same seed: SplitMix64 (Steele, Lea and Flood, 2014).
 /// Not for secrets.
 public struct SplitMix64: RandomNumberGenerator, Sendable {
-  private var state: UInt64
+  @usableFromInline var state: UInt64
 
   public init(seed: UInt64) { state = seed }
 
+  @inlinable
   public mutating func next() -> UInt64 {
     state &+= 0x9E37_79B9_7F4A_7C15
     var z = state

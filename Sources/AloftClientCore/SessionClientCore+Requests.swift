@@ -256,13 +256,11 @@ extension SessionClientCore {
     return SessionOutcome(because: .queueFull(count: UInt64(requests.count + heldCount)))
   }
 
-  /// What a request costs a node beside its bytes.
-  private static let overheadBytes = 128
-
   private func begin(_ request: ClientRequest, now: UInt64) {
     let window: SendWindow = window(of: request)
     if isInBacklog(request.kind, of: window) {
-      request.ticket = window.backlog.enter(cost: request.body.count + Self.overheadBytes, now: now)
+      request.ticket = window.backlog.enter(
+        cost: request.body.count + Backlog.overheadBytes, now: now)
     }
     window.count += 1
     requests[request.number] = request

@@ -1,4 +1,5 @@
 public import AloftMCP
+internal import AloftSystem
 public import Logging
 
 extension ToolServer {
@@ -31,4 +32,7 @@ extension ToolCall {
   }
 }
 
-private func oneLine(_ text: String) -> Logger.MetadataValue { .string(escapedForLog(text)) }
+/// A client's text can neither begin a line of the log nor flood it.
+private func oneLine(_ text: String) -> Logger.MetadataValue {
+  .string(text.escapedForLog(bytesMax: 1_000))
+}

@@ -16,7 +16,10 @@ package enum ErrorOutput {
 extension String {
   /// The text on one line. What could end that line, command a terminal or reverse the direction of
   /// writing is escaped as in a Swift literal. An ellipsis replaces what is beyond `bytesMax`.
-  package func escapedForLog(bytesMax: Int = 2_000) -> String {
+  /// - Parameter isPlain: false for what else is to be escaped.
+  package func escapedForLog(
+    bytesMax: Int = 2_000, keeping isPlain: (Unicode.Scalar) -> Bool = { _ in true }
+  ) -> String {
     var line: String = ""
     for scalar in unicodeScalars {
       guard line.utf8.count < bytesMax else { return line + "..." }
@@ -24,7 +27,8 @@ extension String {
       case 0x09: line += "\\t"
       case 0x0A: line += "\\n"
       case 0x0D: line += "\\r"
-      case 0..<0x20, 0x7F...0x9F, 0x061C, 0x200E...0x200F, 0x2028...0x202E, 0x2066...0x2069:
+      case 0..<0x20, 0x7F...0x9F, 0x061C, 0x200E...0x200F, 0x2028...0x202E, 0x2066...0x2069,
+        _ where !isPlain(scalar):
         line += "\\u{\(String(scalar.value, radix: 16, uppercase: true))}"
       default: line.unicodeScalars.append(scalar)
       }

@@ -1,20 +1,12 @@
 import AloftOperations
+import AloftSystem
 
 /// Prepares names from elsewhere for a terminal, so that they can't move the cursor, or use more
 /// than one column of a table.
 enum Terminal {
   /// One word: spaces and invisible characters are shown as `\u{20}`. A dash for an empty text.
   static func word(_ text: String) -> String {
-    if text.isEmpty { return "-" }
-    var shown = ""
-    for scalar in text.unicodeScalars {
-      if isPlain(scalar) {
-        shown.unicodeScalars.append(scalar)
-      } else {
-        shown += "\\u{\(String(scalar.value, radix: 16))}"
-      }
-    }
-    return shown
+    text.isEmpty ? "-" : text.escapedForLog(bytesMax: .max, keeping: isPlain)
   }
 
   static func isPlain(_ scalar: Unicode.Scalar) -> Bool {

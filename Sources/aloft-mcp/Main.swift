@@ -202,8 +202,7 @@ struct AloftMCPCommand: AsyncParsableCommand {
 
   /// Why anybody on the network could call the tools; nil if that is meant, or isn't so.
   private func exposure(at address: SocketAddress) -> String? {
-    guard !hasPrincipals, !anonymous, case .ip(let host, _) = address,
-      RemoteURL("http://\(host.contains(":") ? "[\(host)]" : host)")?.isLoopback != true
+    guard !hasPrincipals, !anonymous, case .ip(let host, _) = address, !Loopback.isHost(host)
     else { return nil }
     return "anybody who reaches \(listen) could call the tools: give --token-file or --jwks, "
       + "or --anonymous if that is meant"

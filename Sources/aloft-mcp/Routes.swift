@@ -4,6 +4,7 @@ import AloftHTTP
 import AloftJWT
 import AloftMCP
 import AloftOperations
+import AloftSystem
 
 /// What the gateway's listener answers at which path, on any loop.
 struct Routes: Sendable {
@@ -111,7 +112,7 @@ struct Routes: Sendable {
   /// A web page can point its own name at loopback, but can't choose the field `Host`.
   private func isAddressedLocally(_ request: HTTPRequest) -> Bool {
     guard !gateway.options.isAnonymous, let host = request.fields["host"] else { return true }
-    return RemoteURL("http://\(host)")?.isLoopback == true
+    return Loopback.isAuthority(host)
   }
 
   /// Without tokens everybody on this machine is.

@@ -1,6 +1,8 @@
 import AloftHTTPCodec
 import Testing
 
+import struct AloftAtomics.SplitMix64
+
 /// Requests as RFC 9112 has them, section by section: what each is read as, and which status
 /// refuses it. Each comes in one piece, in two that are cut at any byte, and byte by byte.
 struct RequestStories {
@@ -198,7 +200,7 @@ struct RequestStories {
   /// not be able to have it see another request by the way in which bytes arrive.
   @Test(arguments: 0..<5)
   func damaged(seed: Int) {
-    var dice = Dice(seed: seed)
+    var dice = SplitMix64(seed: UInt64(seed))
     let seeds = (Self.accepted.map(\.text) + Self.refused.map(\.1)).map(Self.bytes)
     let odd = Array("\r\n\r\n \t:;,0A/\0\u{7F}".utf8)
     for _ in 0..<200 {

@@ -1,19 +1,6 @@
 import AloftHTTPCodec
 
-/// SplitMix64: the same numbers for the same seed.
-struct Dice: RandomNumberGenerator {
-  var state: UInt64
-
-  init(seed: Int) { state = UInt64(seed) }
-
-  mutating func next() -> UInt64 {
-    state &+= 0x9E37_79B9_7F4A_7C15
-    var word = state
-    word = (word ^ (word >> 30)) &* 0xBF58_476D_1CE4_E5B9
-    word = (word ^ (word >> 27)) &* 0x94D0_49BB_1331_11EB
-    return word ^ (word >> 31)
-  }
-}
+import struct AloftAtomics.SplitMix64
 
 extension [UInt8] {
   /// The bytes in pieces that end at `cuts`, which rise.
@@ -22,7 +9,7 @@ extension [UInt8] {
   }
 
   /// In pieces of random lengths, some of them empty.
-  func cut(_ dice: inout Dice) -> [[UInt8]] {
+  func cut(_ dice: inout SplitMix64) -> [[UInt8]] {
     let cuts = (0..<Int.random(in: 0...4, using: &dice))
       .map { _ in Int.random(in: 0...count, using: &dice) }
     return cut(at: cuts.sorted())

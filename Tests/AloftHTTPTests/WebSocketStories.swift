@@ -1,6 +1,8 @@
 import AloftHTTPCodec
 import Testing
 
+import struct AloftAtomics.SplitMix64
+
 /// Frames as RFC 6455 has them, and what a peer must not send.
 struct WebSocketStories {
   /// What a parser has made of frames, as text.
@@ -109,7 +111,7 @@ struct WebSocketStories {
   /// Messages of all lengths, in random fragments with pings in between, cut at random.
   @Test(arguments: 0..<5)
   func random(seed: Int) {
-    var dice = Dice(seed: seed)
+    var dice = SplitMix64(seed: UInt64(seed))
     var (bytes, wanted): ([UInt8], [String]) = ([], [])
     for _ in 0..<10 {
       let length = [0, 1, 125, 126, 300, 66_000].randomElement(using: &dice)!

@@ -3,6 +3,8 @@ import AloftHTTPCodec
 import AloftOperations
 import Testing
 
+import struct AloftAtomics.SplitMix64
+
 /// The server's parser and rules without a socket, which would join the pieces of a request.
 private struct PageRequests {
   private static let rules: PageRules = PageRules(patience: .seconds(10))
@@ -114,7 +116,7 @@ struct RequestTests {
 
   @Test("Random bytes and damaged requests are answered, and nothing else happens")
   func random() throws {
-    var random = Random(state: 7)
+    var random = SplitMix64(seed: 7)
     let model = Array("GET /events HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n".utf8)
     var (requests, refusals, unfinished) = (0, 0, 0)
     for _ in 0..<20_000 {
@@ -131,19 +133,6 @@ struct RequestTests {
       }
     }
     #expect(requests > 100 && refusals > 1_000 && unfinished > 0)
-  }
-}
-
-/// Splitmix64 (Steele and others, 2014).
-private struct Random {
-  var state: UInt64
-
-  mutating func next() -> UInt64 {
-    state &+= 0x9E37_79B9_7F4A_7C15
-    var z = state
-    z = (z ^ (z >> 30)) &* 0xBF58_476D_1CE4_E5B9
-    z = (z ^ (z >> 27)) &* 0x94D0_49BB_1331_11EB
-    return z ^ (z >> 31)
   }
 }
 

@@ -40,7 +40,7 @@ struct ImportTests {
     ],
     "AloftJWT": ["COpenSSL", "FoundationEssentials"],
     "AloftMCPHTTPTypes": ["AloftHTTP", "AloftMCP", "HTTPTypes"],
-    "AloftMCPTelemetry": ["AloftMCP", "Logging", "Metrics", "Tracing"],
+    "AloftMCPTelemetry": ["AloftMCP", "AloftSystem", "Logging", "Metrics", "Tracing"],
   ]
 
   /// Tools on a cluster, for C.

@@ -143,23 +143,7 @@ extension LinkTable {
   package static func isLoopback(_ address: SocketAddress) -> Bool {
     switch address {
     case .unix: return true
-    case .ip(let host, _):
-      var four = in_addr()
-      if unsafe inet_pton(AF_INET, host, &four) == 1 {
-        return UInt32(bigEndian: four.s_addr) >> 24 == 127
-      }
-      var six = in6_addr()
-      // The network interface follows the sign.
-      let literal = String(host.prefix { $0 != "%" })
-      guard unsafe inet_pton(AF_INET6, literal, &six) == 1 else { return false }
-      return unsafe withUnsafeBytes(of: &six) { bytes in
-        let isOne = unsafe bytes.dropLast().allSatisfy { $0 == 0 } && bytes[15] == 1
-        // ::ffff:127.0.0.0/104, as a listener for both families shows IPv4.
-        let isMapped =
-          unsafe bytes.prefix(10).allSatisfy { $0 == 0 } && bytes[10] == 0xFF
-          && bytes[11] == 0xFF && bytes[12] == 127
-        return isOne || isMapped
-      }
+    case .ip(let host, _): return Loopback.isAddress(host)
     }
   }
 

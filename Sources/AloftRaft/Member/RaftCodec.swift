@@ -55,27 +55,28 @@ package enum RaftCodec {
 
   /// Nil for malformed bytes.
   package static func decode(_ bytes: [UInt8]) -> (message: RaftMessage, term: UInt64)? {
-    var cursor = ByteCursor(bytes)
-    guard cursor.next(UInt8.self) == mark, let kind = cursor.next(UInt8.self).flatMap(Kind.init),
-      let term = cursor.next(UInt64.self), term > 0, term < greatest,
-      let message = message(kind, &cursor, term), cursor.isAtEnd
-    else { return nil }
-    return (message, term)
+    try? ByteReader.read(bytes) { reader throws(MalformedBytes) in
+      guard try reader.byte() == mark, let kind = Kind(rawValue: try reader.byte()),
+        let term = try? reader.long(), term > 0, term < greatest,
+        let message = message(kind, &reader, term), reader.remaining == 0
+      else { throw MalformedBytes() }
+      return (message: message, term: term)
+    }
   }
 
   private static func message(
-    _ kind: Kind, _ cursor: inout ByteCursor, _ term: UInt64
+    _ kind: Kind, _ reader: inout ByteReader, _ term: UInt64
   ) -> RaftMessage? {
     func number() -> UInt64? {
-      cursor.next(UInt64.self).flatMap { $0 < greatest ? $0 : nil }
+      (try? reader.long()).flatMap { $0 < greatest ? $0 : nil }
     }
     switch kind {
     case .leadNow: return .leadNow
     case .vote, .trialVote:
       guard let isGranted = number(), isGranted < 2 else { return nil }
       return .vote(isGranted: isGranted == 1, isTrial: kind == .trialVote)
-    case .piece: return piece(&cursor, term)
-    case .append: return append(&cursor, term)
+    case .piece: return piece(&reader, term)
+    case .append: return append(&reader, term)
     default: break
     }
     guard let first = number(), let second = number() else { return nil }
@@ -93,17 +94,17 @@ package enum RaftCodec {
     }
   }
 
-  private static func append(_ cursor: inout ByteCursor, _ term: UInt64) -> RaftMessage? {
-    guard let previous = cursor.next(UInt64.self), let previousTerm = cursor.next(UInt64.self),
-      let committed = cursor.next(UInt64.self), let confirmed = cursor.next(UInt64.self),
+  private static func append(_ reader: inout ByteReader, _ term: UInt64) -> RaftMessage? {
+    guard let previous = try? reader.long(), let previousTerm = try? reader.long(),
+      let committed = try? reader.long(), let confirmed = try? reader.long(),
       max(previous, committed, confirmed) < greatest, previousTerm <= term
     else { return nil }
     var entries: [LogEntry] = []
     var least = max(previousTerm, 1)
-    while !cursor.isAtEnd {
-      guard let entryTerm = cursor.next(UInt64.self), entryTerm >= least, entryTerm <= term,
-        let kind = cursor.next(UInt8.self).flatMap(LogEntry.Kind.init),
-        let length = cursor.next(UInt32.self), let bytes = cursor.next(count: Int(length)),
+    while reader.remaining > 0 {
+      guard let entryTerm = try? reader.long(), entryTerm >= least, entryTerm <= term,
+        let kind = (try? reader.byte()).flatMap(LogEntry.Kind.init),
+        let length = try? reader.word(), let bytes = try? reader.array(Int(length)),
         kind != .members || LogMembers(bytes: bytes) != nil
       else { return nil }
       entries.append(LogEntry(term: entryTerm, kind: kind, bytes: bytes))
@@ -114,11 +115,11 @@ package enum RaftCodec {
       confirmed: confirmed)
   }
 
-  private static func piece(_ cursor: inout ByteCursor, _ term: UInt64) -> RaftMessage? {
-    guard let number = cursor.next(UInt64.self), let sum = cursor.next(UInt64.self),
-      let head = SnapshotHead(&cursor), number < max(head.pieces, 1), sum <= UInt32.max,
+  private static func piece(_ reader: inout ByteReader, _ term: UInt64) -> RaftMessage? {
+    guard let number = try? reader.long(), let sum = try? reader.long(),
+      let head = SnapshotHead(&reader), number < max(head.pieces, 1), sum <= UInt32.max,
       head.term <= term,
-      let bytes = cursor.next(count: head.pieces == 0 ? 0 : head.bytes(ofPiece: number))
+      let bytes = try? reader.array(head.pieces == 0 ? 0 : head.bytes(ofPiece: number))
     else { return nil }
     return .piece(
       SnapshotPiece(

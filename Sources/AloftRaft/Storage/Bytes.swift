@@ -18,31 +18,3 @@ extension [UInt8] {
     }
   }
 }
-
-/// Reads numbers and bytes one after the other. Returns nil at the end, and from then on.
-struct ByteCursor {
-  let bytes: [UInt8]
-  private(set) var at = 0
-
-  init(_ bytes: [UInt8], from start: Int = 0) { (self.bytes, at) = (bytes, start) }
-
-  mutating func next<Number: FixedWidthInteger>(_ type: Number.Type) -> Number? {
-    guard let number = bytes.number(type, at: at) else {
-      at = bytes.count
-      return nil
-    }
-    at += Number.bitWidth / 8
-    return number
-  }
-
-  mutating func next(count: Int) -> [UInt8]? {
-    guard count >= 0, count <= bytes.count - at else {
-      at = bytes.count
-      return nil
-    }
-    defer { at += count }
-    return Array(bytes[at..<at + count])
-  }
-
-  var isAtEnd: Bool { at == bytes.count }
-}

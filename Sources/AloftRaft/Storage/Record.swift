@@ -99,9 +99,9 @@ package enum Record: Hashable, Sendable {
     }
     switch Kind(rawValue: kind) {
     case .start:
-      var cursor = ByteCursor(bytes)
-      guard cursor.next(UInt32.self) == Self.form, let word = cursor.next(UInt32.self),
-        let file = cursor.next(UInt64.self), let lastTerm = cursor.next(UInt64.self)
+      guard bytes.number(UInt32.self, at: 0) == Self.form,
+        let word = bytes.number(UInt32.self, at: 4), let file = bytes.number(UInt64.self, at: 8),
+        let lastTerm = bytes.number(UInt64.self, at: 16)
       else { return nil }
       self = .start(
         file: file, last: index, lastTerm: lastTerm, Pledge(term: term, word: UInt64(word)))

@@ -53,19 +53,18 @@ package struct SnapshotHead: Hashable, Sendable {
     (self.length, self.pieceBytes) = (length, pieceBytes)
   }
 
-  init?(_ cursor: inout ByteCursor) {
-    let start = cursor.at
-    guard cursor.next(UInt64.self) == Self.mark, let index = cursor.next(UInt64.self),
-      let term = cursor.next(UInt64.self), let changedAt = cursor.next(UInt64.self),
-      let length = cursor.next(UInt64.self), let pieceBytes = cursor.next(UInt32.self),
-      pieceBytes > 0, length < 1 << 62, let sum = cursor.next(UInt32.self),
-      let count = cursor.next(UInt16.self), let pairs = cursor.next(count: Int(count)),
+  init?(_ reader: inout ByteReader) {
+    var start: ByteReader = reader
+    guard (try? reader.long()) == Self.mark, let index = try? reader.long(),
+      let term = try? reader.long(), let changedAt = try? reader.long(),
+      let length = try? reader.long(), let pieceBytes = try? reader.word(),
+      pieceBytes > 0, length < 1 << 62, let sum = try? reader.word(),
+      let count = try? reader.short(), let pairs = try? reader.array(Int(count)),
       let members = LogMembers(bytes: pairs), index < 1 << 62, term < 1 << 56
     else { return nil }
-    let end = cursor.at
-    guard cursor.next(UInt32.self) == Checksum.of(cursor.bytes, from: start, to: end) else {
-      return nil
-    }
+    guard let read = try? start.array(reader.position - start.position),
+      (try? reader.word()) == Checksum.of(read)
+    else { return nil }
     self.init(
       index: index, term: term, changedAt: changedAt, members: members, length: length,
       pieceBytes: pieceBytes)
@@ -88,10 +87,9 @@ package struct StoredSnapshot: Hashable, Sendable {
 
   /// Nil when any byte of it has changed.
   init?(_ disk: some DiskReader, _ name: String, faults: RaftFaults) throws(DiskFailure) {
-    var cursor = ByteCursor(try disk.read(name, at: 0, count: SnapshotHead.bytes))
-    guard let head = SnapshotHead(&cursor), SnapshotHead.name(head.index) == name else {
-      return nil
-    }
+    let page: [UInt8] = try disk.read(name, at: 0, count: SnapshotHead.bytes)
+    let found: SnapshotHead? = try? ByteReader.read(page) { SnapshotHead(&$0) }
+    guard let head = found, SnapshotHead.name(head.index) == name else { return nil }
     self.init(head: head, sums: [])
     let count = 4 * Int(head.pieces)
     let table = try disk.read(name, at: UInt64(SnapshotHead.bytes) + head.length, count: count)

@@ -21,6 +21,8 @@ package struct Backlog {
     var served: Int = 0
   }
 
+  /// What a request costs beside its bytes.
+  package static var overheadBytes: Int { 128 }
   /// Work that takes less hasn't waited, and answers that are closer together are one batch.
   package static var quickNs: UInt64 { 50_000_000 }
   /// The rate is that of the last one or two such periods.

@@ -10,8 +10,6 @@ final class FairShares {
     let ticket: Backlog.Ticket
   }
 
-  /// What a write costs beside its bytes.
-  private static let overheadBytes: Int = 128
   /// So few writes say nothing of the storage's rate.
   private static let roomMin: Int = 64 << 10
   private static let sharePeriodNs: UInt64 = 10_000_000
@@ -49,7 +47,7 @@ final class FairShares {
     guard !refusesAll else { return false }
     let own: Int = costs[principal] ?? 0
     // One large write doesn't fill a queue, unless it is full with one write of each principal.
-    return own + bytes + Self.overheadBytes <= share(now: now)
+    return own + bytes + Backlog.overheadBytes <= share(now: now)
       || own == 0 && costs.count * (total / backlog.count) < room
   }
 
@@ -67,7 +65,7 @@ final class FairShares {
   /// Adds a write, and returns its place.
   @inline(never)
   func enter(_ principal: Principal, bytes: Int, now: UInt64) -> UInt32 {
-    let cost: Int = bytes + Self.overheadBytes
+    let cost: Int = bytes + Backlog.overheadBytes
     if total == 0 { relax(now: now) }
     total += cost
     costs[principal, default: 0] += cost

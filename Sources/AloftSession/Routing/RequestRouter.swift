@@ -28,8 +28,6 @@ package struct RequestRouter: ~Copyable {
   /// How often a request has had to wait.
   package private(set) var waits: UInt64 = 0
 
-  /// What a queued write costs beside its bytes.
-  private static let overheadBytes: Int = 128
   /// A session may keep this number of outcomes until the writer's next write.
   private static let idleOutcomesMax: Int = 8
   private static let releasePatienceNs: UInt64 = 1_000_000_000
@@ -87,7 +85,8 @@ package struct RequestRouter: ~Copyable {
     guard let server else { return hold(request, SessionOutcome(.notAccepting)) }
     if server == owner.identity.id { return .serve(request) }
     if case .write(let write) = request.body, request.admission == nil, request.waits == 0,
-      let refusal = admit(request, bytes: write.byteCount + Self.overheadBytes, to: server, owner)
+      let refusal = admit(
+        request, bytes: write.byteCount + Backlog.overheadBytes, to: server, owner)
     {
       return finish(request, refusal)
     }
@@ -260,7 +259,7 @@ package struct RequestRouter: ~Copyable {
   ) -> Action? {
     guard case .write(let request) = write.body else { preconditionFailure("a queued query") }
     if hasStopped { return .answer(write, SessionOutcome(.notAccepting)) }
-    let bytes: Int = request.byteCount + Self.overheadBytes
+    let bytes: Int = request.byteCount + Backlog.overheadBytes
     guard queuedBytes + bytes <= 2 * heldBytesMax,
       admitsAll
         || queue.backlog.admits(

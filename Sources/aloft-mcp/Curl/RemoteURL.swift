@@ -1,3 +1,5 @@
+import AloftSystem
+
 /// An HTTP URL that the gateway may fetch: a configured one, or another path of the same origin.
 struct RemoteURL: Equatable, Sendable {
   let isSecure: Bool
@@ -26,11 +28,7 @@ struct RemoteURL: Equatable, Sendable {
     return scheme + hostAndPort.dropLast(hostAndPort.hasSuffix(usual) ? usual.count : 0)
   }
 
-  var isLoopback: Bool {
-    let bytes: [UInt8?] = host.split(separator: ".").map { UInt8($0) }
-    if bytes.count == 4, !bytes.contains(nil) { return host.hasPrefix("127.") }
-    return host == "localhost" || host == "[::1]"
-  }
+  var isLoopback: Bool { Loopback.isAuthority(hostAndPort) }
 
   /// Resolves a reference (RFC 3986, section 5.2); libcurl removes dot segments. The result keeps
   /// this URL's authority, so no spelling leads elsewhere. Nil for another origin.

@@ -3,6 +3,8 @@ import AloftSession
 import Glibc
 import InstructionMarks
 
+import struct AloftAtomics.SplitMix64
+
 /// What sessions cost on one core, without a network or a disk: each step of a write through the
 /// owner, look-ups, a snapshot while writes go on, memory. One line a figure.
 ///
@@ -72,7 +74,7 @@ struct World {
   var index: UInt64 = 1
   var ids: [SessionID] = []
   let state = [UInt8](repeating: 7, count: Probe.stateBytes)
-  var random: UInt64 = 1
+  var random = SplitMix64(seed: 1)
 
   init() {
     owner = SessionOwner(store: store, wallOffsetMs: 1_700_000_000_000, lease: 250_000_000)
@@ -90,13 +92,7 @@ struct World {
     while owner.nextSlotEvent() != nil {}
   }
 
-  mutating func word() -> UInt64 {
-    random &+= 0x9E37_79B9_7F4A_7C15
-    var z = random
-    z = (z ^ (z >> 30)) &* 0xBF58_476D_1CE4_E5B9
-    z = (z ^ (z >> 27)) &* 0x94D0_49BB_1331_11EB
-    return z ^ (z >> 31)
-  }
+  mutating func word() -> UInt64 { random.next() }
 
   /// What is waiting goes into the log and comes back; how many were answered.
   mutating func turn() -> Int {

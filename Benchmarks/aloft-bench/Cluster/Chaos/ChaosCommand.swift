@@ -5,6 +5,8 @@ import BenchHarness
 import CBenchLoad
 import Foundation
 
+import struct AloftAtomics.SplitMix64
+
 /// Harm done to a cluster of real processes, and what comes of it.
 package struct ChaosCommand: ParsableCommand {
   package static let configuration = CommandConfiguration(
@@ -51,7 +53,7 @@ package struct ChaosCommand: ParsableCommand {
   package func run() throws {
     bench_children_guard()
     let machine = Machine.read()
-    var random = SeededRandom(seed)
+    var random = SplitMix64(seed: seed)
     let broken =
       switch kind {
       case .kills: try ChaosDeaths(machine, SIGKILL).run(count ?? 200, &random)
@@ -69,7 +71,7 @@ package struct ChaosCommand: ParsableCommand {
     print("all kept")
   }
 
-  private func harmSessions(_ machine: Machine, _ random: inout SeededRandom) throws -> [String] {
+  private func harmSessions(_ machine: Machine, _ random: inout SplitMix64) throws -> [String] {
     print("seed \(seed)")
     var chaos = SessionChaos(
       machine, engine: logEngine, sessions: sessions, operations: operations, faults: faults)

@@ -3,6 +3,8 @@ import BenchHarness
 import BenchSupport
 import Foundation
 
+import struct AloftAtomics.SplitMix64
+
 /// Nodes that are killed, or stopped for a while, under message load.
 struct ChaosDeaths {
   private let machine: Machine
@@ -14,7 +16,7 @@ struct ChaosDeaths {
   }
 
   /// What was promised and not kept.
-  func run(_ count: Int, _ random: inout SeededRandom) throws -> [String] {
+  func run(_ count: Int, _ random: inout SplitMix64) throws -> [String] {
     let cluster = try ChaosCluster(machine)
     try cluster.order("load")
     Thread.sleep(forTimeInterval: 0.3)

@@ -3,6 +3,8 @@ import BenchHarness
 import BenchSupport
 import Foundation
 
+import struct AloftAtomics.SplitMix64
+
 /// Networks that are cut: who is cut off stops accepting in time, nobody owns what another owns,
 /// and all is well again soon after.
 struct ChaosPartitions {
@@ -23,7 +25,7 @@ struct ChaosPartitions {
 
   init(_ machine: Machine) { self.machine = machine }
 
-  func run(_ count: Int, _ random: inout SeededRandom) throws -> [String] {
+  func run(_ count: Int, _ random: inout SplitMix64) throws -> [String] {
     let network = try ChaosNetwork(ChaosCluster.size)
     let cluster = try ChaosCluster(
       machine, prefix: network.prefix,

@@ -4,6 +4,8 @@ import AloftSessionClient
 import BenchSupport
 import Foundation
 
+import struct AloftAtomics.SplitMix64
+
 /// Clients of sessions, many at a time, whose every operation is judged as it ends. On the loop of
 /// a node that serves none of the sessions.
 final class SessionHistory: NodePart, @unchecked Sendable {
@@ -16,7 +18,7 @@ final class SessionHistory: NodePart, @unchecked Sendable {
   /// Registers that are also read directly at the node that owned them, and who does that.
   private var exposed: [Int] = []
   private var direct: (clients: [SessionClient], readers: [Task<Void, Never>])?
-  private var random: SeededRandom
+  private var random: SplitMix64
   /// Some have a state that is replaced, the others one that is appended to.
   private var registers: [Register] = []
   private var sets: [ElementSet] = []
@@ -63,7 +65,7 @@ final class SessionHistory: NodePart, @unchecked Sendable {
     self.node = node
     sessions = node.sessions
     sessions.patience = .seconds(5)
-    random = SeededRandom(seed)
+    random = SplitMix64(seed: seed)
   }
 
   func order(_ words: [String]) async throws -> String? {

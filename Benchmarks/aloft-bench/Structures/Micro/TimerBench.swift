@@ -42,7 +42,7 @@ private struct TimerBench: ~Copyable {
   let extra: Int
   /// Ticks over which the timers of an expiry are spread.
   let span: UInt32
-  var random = BenchRandom(state: 1987)
+  var random = SplitMix64(seed: 1987)
   let uv: OpaquePointer
   var aloft: WheelSide
   var nanoseconds: [Operation: (uv: [Double], aloft: [Double])] = [:]
@@ -223,18 +223,6 @@ private struct WheelSide: ~Copyable {
     while wheel.popDue() != nil { count &+= 1 }
     fired = count
     return threadNanoseconds() - begin
-  }
-}
-
-/// SplitMix64 (Steele, Lea, Flood 2014).
-private struct BenchRandom: RandomNumberGenerator {
-  var state: UInt64
-  mutating func next() -> UInt64 {
-    state &+= 0x9e37_79b9_7f4a_7c15
-    var z = state
-    z = (z ^ (z >> 30)) &* 0xbf58_476d_1ce4_e5b9
-    z = (z ^ (z >> 27)) &* 0x94d0_49bb_1331_11eb
-    return z ^ (z >> 31)
   }
 }
 

@@ -1,6 +1,8 @@
 import ArgumentParser
 import BenchClusterWorkloads
 
+import struct AloftAtomics.SplitMix64
+
 /// What can befall the nodes of sessions.
 package enum ChaosFault: String, CaseIterable {
   case kill = "kill -9"
@@ -80,7 +82,7 @@ package enum ChaosFault: String, CaseIterable {
 
   /// The faults to come: each kind once, in a drawn order, before any comes again.
   package static func draw(
-    _ count: Int, of kinds: [ChaosFault], _ random: inout SeededRandom
+    _ count: Int, of kinds: [ChaosFault], _ random: inout SplitMix64
   ) -> [ChaosFault] {
     var drawn: [ChaosFault] = []
     while drawn.count < count, !kinds.isEmpty { drawn += kinds.shuffled(using: &random) }

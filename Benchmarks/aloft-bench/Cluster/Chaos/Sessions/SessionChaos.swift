@@ -3,6 +3,8 @@ import BenchHarness
 import BenchSupport
 import Foundation
 
+import struct AloftAtomics.SplitMix64
+
 /// Faults of every kind, drawn from a seed, while clients read and change sessions; every operation
 /// is judged. In the end every session is read once more.
 struct SessionChaos {
@@ -91,7 +93,7 @@ struct SessionChaos {
   }
 
   /// What was promised and not kept.
-  mutating func run(_ random: inout SeededRandom) throws -> [String] {
+  mutating func run(_ random: inout SplitMix64) throws -> [String] {
     let isRoot = geteuid() == 0
     let network = isRoot ? try? ChaosNetwork(SessionChaosCluster.size + 1) : nil
     wanted = wanted.filter { [hasStore] in hasStore ? !$0.needsDisk : !$0.needsStore }
@@ -228,7 +230,7 @@ struct SessionChaos {
   }
 
   private mutating func harm(
-    _ cluster: SessionChaosCluster, _ kind: ChaosFault, _ random: inout SeededRandom
+    _ cluster: SessionChaosCluster, _ kind: ChaosFault, _ random: inout SplitMix64
   ) throws {
     if kind == .pointInTime { return try restore(cluster) }
     let nodes = Array((0..<SessionChaosCluster.size).shuffled(using: &random))

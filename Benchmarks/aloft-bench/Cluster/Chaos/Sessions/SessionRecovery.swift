@@ -3,6 +3,8 @@ import BenchHarness
 import BenchSupport
 import Foundation
 
+import struct AloftAtomics.SplitMix64
+
 /// How soon the sessions of a node that is harmed are served again, by kind of fault, and what the
 /// clients of the others' sessions notice of it.
 struct SessionRecovery {
@@ -45,7 +47,7 @@ struct SessionRecovery {
   }
 
   /// What was promised and not kept.
-  func run(_ rounds: Int, _ random: inout SeededRandom) throws -> [String] {
+  func run(_ rounds: Int, _ random: inout SplitMix64) throws -> [String] {
     let isRoot = geteuid() == 0
     let network = isRoot ? try? ChaosNetwork(SessionChaosCluster.size + 1) : nil
     let kinds = Self.kinds.filter {
