@@ -20,6 +20,9 @@ struct Values {
       }
       return nil
     }
+    guard !Written.isTypographic(value) else {
+      throw ConfigurationFailure(key: key, reason: Written.typographicAdvice)
+    }
     // Containers pass values as they are in a file of variables, with quotation marks.
     let text = Written.unquoted(value) ?? String(PlainText.Line.trimmed(value))
     guard !text.isEmpty else {
@@ -62,13 +65,14 @@ struct Values {
   /// these marks are accepted as well, because earlier versions use them in such a configuration.
   func keys() throws(ConfigurationFailure) -> [String]? {
     guard let written = try list("keys", isSecret: true) else { return nil }
-    let marks = Set(Written.quotes.keys)
+    guard !written.contains(where: Written.isTypographic) else {
+      throw ConfigurationFailure(key: "keys", reason: "has one that " + Written.typographicAdvice)
+    }
     var plain = written.map { Written.unquoted($0) ?? $0 }
     // One pair of marks around several keys.
     if written.count > 1, let first = written.first, let last = written.last,
       Written.unquoted(first) == nil, Written.unquoted(last) == nil,
-      let opening = first.first, let closing = last.last,
-      marks.contains(opening), Written.quotes[opening]?.contains(closing) == true
+      let opening = first.first, Written.isQuote(opening), last.last == opening
     {
       plain[0].removeFirst()
       plain[plain.count - 1].removeLast()

@@ -35,16 +35,19 @@ struct Secrets: Sendable {
   func keys() throws -> [[UInt8]] {
     let bytes = try bytes(keyFile)
     guard !bytes.isEmpty else { throw UserError("the key file \(keyFile) is empty") }
-    guard let file = PlainText(bytes) else { return [bytes] }
-    // Random bytes are rarely letters; text in another code page consists mostly of them.
-    let hasStrangeLines = file.lines.contains { $0.text == nil }
-    if hasStrangeLines, bytes.count(where: { $0 < 0x80 }) * 5 <= bytes.count * 4 { return [bytes] }
-    let keys = try file.lines.filter { !$0.isComment }.map { line in
-      guard let text = line.text else {
+    func lines(_ text: PlainText) -> [String] {
+      text.lines.filter { !$0.isEmpty && !$0.isComment }.map(\.text)
+    }
+    let keys: [String]
+    switch KeyFileFormat(bytes) {
+    case .binary: return [bytes]
+    case .text(let text): keys = lines(text)
+    case .otherCodePage(let text):
+      keys = lines(text)
+      guard !keys.joined().unicodeScalars.contains("\u{FFFD}") else {
         throw UserError("the key file \(keyFile) is in another code page: save it as UTF-8")
       }
-      return text
-    }.filter { !$0.isEmpty }
+    }
     guard !keys.isEmpty else { throw UserError("there is no key in \(keyFile)") }
     for (index, key) in keys.enumerated() { try check(key, "key \(index + 1) of \(keyFile)") }
     return keys.map { Array($0.utf8) }
@@ -89,7 +92,8 @@ struct Secrets: Sendable {
   var doubts: [String] {
     let keys = (try? keys()) ?? []
     return keys.indices.filter {
-      Written.unquoted(String(decoding: keys[$0], as: UTF8.self)) != nil
+      let key: String = String(validating: keys[$0], as: UTF8.self) ?? ""
+      return [key.first, key.last].allSatisfy { $0.map(Written.isQuotationMark) == true }
     }.map {
       "key \($0 + 1) of \(keyFile) has quotation marks around it, which count as a part of the "
         + "key: write it without them, on all nodes"

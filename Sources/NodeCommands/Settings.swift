@@ -2,9 +2,9 @@ import AloftSystem
 
 /// Options that were not given on the command line: from the environment, then from a file.
 ///
-/// Any notation with only one possible meaning is accepted, whichever editor has saved the file;
-/// the rest is refused with its line number and its name. Errors never show a whole line, because
-/// the file may be another one by mistake, and contain secrets.
+/// Any notation with only one possible meaning is accepted; the rest is refused with its line
+/// number and its name. Errors never show a whole line, because the file may be another one by
+/// mistake, and contain secrets.
 struct Settings {
   private var file: [String: String] = [:]
   private var path: String?
@@ -69,6 +69,7 @@ struct Settings {
         notices.append("\(variable) is empty, and counts as not set")
         empty.insert(name)
       } else {
+        try Self.refuseTypographic(value[...], name, variable)
         variables[name] = try Self.checked(Written.unquoted(value) ?? value, variable)
       }
     }
@@ -87,21 +88,18 @@ struct Settings {
 
   private mutating func read(_ path: String) throws {
     self.path = path
-    guard let text = PlainText(try OperatorFile.bytes(path)) else {
-      throw UserError("\(path) isn't a text file: a file of options has lines of `name = value`")
-    }
-    for line in text.lines where !line.isEmpty && !line.isComment {
-      let place = "\(path), line \(line.number)"
-      guard let text = line.text else {
-        throw UserError("\(place) is in another code page: save the file as UTF-8")
-      }
-      if text.isEmpty { continue }
+    let lines: [PlainText.Line]
+    do { lines = try OperatorFile.text(path).lines } catch { throw UserError(error.description) }
+    for line in lines where !line.isEmpty && !line.isComment {
+      let (place, text) = ("\(path), line \(line.number)", line.text)
       guard let equals = text.firstIndex(of: "=") else {
         throw UserError("\(place): expected `name = value`. The options are \(OptionNames.list)")
       }
       let written = String(PlainText.Line.trimmed(text[..<equals]))
       let name = try Self.option(written, place)
-      let value = try Self.value(text[text.index(after: equals)...], "\(place), \(name)")
+      let rest: Substring = text[text.index(after: equals)...]
+      try Self.refuseTypographic(rest, name, "\(place), \(name)")
+      let value = try Self.value(rest, "\(place), \(name)")
       if value.isEmpty {
         notices.append("\(place): \(name) is empty, and counts as not set")
         empty.insert(name)
@@ -125,11 +123,18 @@ struct Settings {
       "\(place): the text before `=` is no option. The options are \(OptionNames.list)")
   }
 
+  /// A list of seeds is read without any quotation marks.
+  private static func refuseTypographic(_ value: Substring, _ name: String, _ place: String) throws
+  {
+    guard Written.isTypographic(value), name != "seeds" else { return }
+    throw UserError("\(place): the value \(Written.typographicAdvice)")
+  }
+
   /// The text behind the `=`, without quotation marks around it, and without a comment behind it.
   private static func value(_ text: Substring, _ place: String) throws -> String {
     let text = PlainText.Line.trimmed(text)
-    if let first = text.first, let closing = Written.quotes[first] {
-      guard let end = text.dropFirst().lastIndex(where: { closing.contains($0) }) else {
+    if let first = text.first, Written.isQuote(first) {
+      guard let end = text.dropFirst().lastIndex(of: first) else {
         throw UserError("\(place): the quotation mark is not closed")
       }
       let rest = PlainText.Line.trimmed(text[text.index(after: end)...])

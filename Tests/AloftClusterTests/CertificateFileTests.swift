@@ -26,7 +26,7 @@ struct CertificateFileTests {
     let good = try Authority().issue("one")
     let forms: [(String) -> [UInt8]] = [
       { [0xEF, 0xBB, 0xBF] + Array($0.utf8) }, { Array($0.replacing("\n", with: "\r\n").utf8) },
-      { Array(($0.data(using: .utf16))!) },
+      { [0x66, 0xFC, 0x72, 0x0A] + Array($0.utf8) },
       { Array($0.split(separator: "\n").map { "    \($0)  \n" }.joined().utf8) },
       { Array("subject=CN = one\n# a note\n---\n\($0)\n\n".utf8) },
       { text in
@@ -61,6 +61,7 @@ struct CertificateFileTests {
       (authorities(String(whole.dropLast(marker.count))), "has no end"),
       (authorities(whole.replacing("-----BEGIN", with: "----BEGIN")), "damaged at line 1"),
       (authorities(whole.replacing("MII", with: "M#I")), "can't be read"),
+      (authorities(whole.map { "\($0)\0" }.joined()), "If it is UTF-16, save it as UTF-8"),
       (authorities(text(good.privateKey)), "the authorities' file contains no certificate"),
       (
         TLSOptions(

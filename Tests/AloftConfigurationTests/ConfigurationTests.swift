@@ -126,6 +126,13 @@ struct ConfigurationTests {
     #expect(options.keys == keys.map { Array($0.utf8) })
   }
 
+  @Test("Typographic quotes are refused, and never give another key", arguments: ["KEYS", "ZONE"])
+  func typographic(name: String) {
+    let values = Self.least.merging([name: "\u{201C}a key of enough bytes\u{201D}"]) { $1 }
+    let failure = #expect(throws: ConfigurationFailure.self) { try NodeOptions(reader(values)) }
+    #expect(failure?.key == name.lowercased() && failure?.reason.contains("typographic") == true)
+  }
+
   @Test("Values that a provider keeps as numbers and lists are read, and a list is no single value")
   func provided() throws {
     let values: [AbsoluteConfigKey: ConfigValue] = [

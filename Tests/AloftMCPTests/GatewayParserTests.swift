@@ -19,7 +19,7 @@ import aloft_mcp
     let variables = Variables(environment: ["a": "${a}"], workspace: "/project")
     var random = SplitMix64(seed: 1)
     func read(_ bytes: [UInt8]) throws -> ServerFile? {
-      try PlainText(bytes).map {
+      try PlainText(String(decoding: bytes, as: UTF8.self)).map {
         try ServerFile(CommentedJSON.read($0, from: ""), from: "", variables)
       }
     }
@@ -33,7 +33,7 @@ import aloft_mcp
       bytes.insert(contentsOf: noise.utf8, at: Int(random.next() >> 8) % bytes.count)
       _ = try? read(bytes)
       _ = try? variables.text(JSONScanner.check(noise.json.bytes), "")
-      _ = try? PlainText(Array("a=\(noise)".utf8)).map { try EnvironmentFile.read($0, from: "") }
+      _ = try? PlainText("a=\(noise)").map { try EnvironmentFile.read($0, from: "") }
       _ = (MendedLine.request(head: bytes, tail: bytes), RelayedCall(bytes[...]), RateLimit(noise))
     }
   }

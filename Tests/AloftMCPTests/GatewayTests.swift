@@ -57,12 +57,13 @@ import var TestSupport.productsUnderTest
             send(id=id, result=text(f"pid {os.getpid()}."))
         elif method == "tools/call" and params["name"] == "level":
             send(id=id, result=text(f"level {level}"))
-        elif method == "tools/call" and params["name"] == "odd":
-            # A number that JSON doesn't have, a text in the encoding of Windows, and another id.
+        elif method == "tools/call" and params["name"] in ("odd", "windows"):
+            # A number that JSON doesn't have, another id, and maybe the encoding of Windows.
             result = text("caf\u00e9 \u2013 NaN", n=float("nan"))
             answer = {"jsonrpc": "2.0", "id": str(id), "result": result}
             line = json.dumps(answer, ensure_ascii=False)
-            sys.stdout.buffer.write(line.encode("cp1252") + b"\r\n")
+            encoding = "cp1252" if params["name"] == "windows" else "utf-8"
+            sys.stdout.buffer.write(line.encode(encoding) + b"\r\n")
             sys.stdout.flush()
         elif method == "tools/call" and params["name"] == "dots":
             print("...", end="")
@@ -264,6 +265,8 @@ import var TestSupport.productsUnderTest
     try await serving { web, _ in
       let odd = try await call(web, "odd")
       #expect(odd.contains("café – NaN") && odd.contains(#""n": null"#), "\(odd)")
+      let windows = try await call(web, "windows")
+      #expect(windows.contains("the text is not UTF-8"), "\(windows)")
       let dots = try await call(web, "dots")
       #expect(dots.contains("all dots"), "\(dots)")
       let cut = try await call(web, "cut")

@@ -25,7 +25,7 @@ struct OptionStories {
     "What can be meant in one way only is taken so",
     arguments: [
       ("\u{FEFF}zone = east\r\nweight = 50\r\n", "zone east"), ("zone = \"east\"", "zone east"),
-      ("zone = \u{201C}east\u{201D}", "zone east"), ("zone = 'a # b'", "zone a\\u{20}#\\u{20}b"),
+      ("zone = 'a # b'", "zone a\\u{20}#\\u{20}b"),
       ("  zone=east # rack 4", "zone east"), ("zone = \"east\" # the \"old\" one", "zone east"),
       ("write-wait-max = 500 ms", "write-wait-max 500ms"),
       ("write-wait-max = 2", "write-wait-max 2000ms"),

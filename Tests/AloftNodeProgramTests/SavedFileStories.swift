@@ -1,6 +1,8 @@
 import Foundation
 import Testing
 
+import struct AloftClientCore.ClientToken
+
 /// Files as people, Windows and editors save them: each kind that `aloft-node` reads, in each form,
 /// says the same as the plain one, or is refused with what is wrong with it.
 @Suite(.serialized, .timeLimit(.minutes(5)))
@@ -103,9 +105,19 @@ struct SavedFileStories {
     }
   }
 
-  enum Kind: CaseIterable { case options, key, certificate, privateKey, authorities }
+  enum Kind: CaseIterable {
+    case options, key, certificate, privateKey, authorities
 
-  @Test("Who has saved a file, and how, makes no difference", arguments: Kind.allCases)
+    func refuses(_ form: Form) -> Bool {
+      switch self {
+      case .options: ["UTF-16 without", "Latin-1"].contains { form.testDescription.hasPrefix($0) }
+      case .key: false
+      default: form.testDescription.hasPrefix("UTF-16")
+      }
+    }
+  }
+
+  @Test("How a file was saved makes no difference, or is named", arguments: Kind.allCases)
   func saved(kind: Kind) throws {
     let place = try Place()
     let plain = try place.said(kind, nil)
@@ -113,7 +125,9 @@ struct SavedFileStories {
     for form in Self.forms {
       let said = try place.said(kind, form)
       #expect(
-        said.status == 0 && said.output == plain.output,
+        kind.refuses(form)
+          ? said.status != 0 && said.errors.contains("save it as UTF-8")
+          : said.status == 0 && said.output == plain.output,
         "\(form.testDescription): \(said.errors)\(said.output)")
     }
   }
@@ -121,11 +135,9 @@ struct SavedFileStories {
   @Test(
     "A value is the same in each way to write it",
     arguments: [
-      "zone = \"east\"", "zone = 'east'", "zone = \u{201C}east\u{201D}",
-      "zone = \u{201E}east\u{201C}",
-      "zone = \u{AB}east\u{BB}", "zone = \u{2018}east\u{2019}", "ZONE = east", "Zone=east",
+      "zone = \"east\"", "zone = 'east'", "ZONE = east", "Zone=east",
       "zone\u{A0}=\u{A0}east", "zone\t=\teast", "zone = east  # rack",
-      "zone = \u{201C}east\u{201D} # x",
+      "zone = \"east\" # x",
       "zone = east\nzone = east", "ALOFT_NODE_ZONE = east", "--zone = east",
     ])
   func written(line: String) throws {
@@ -134,6 +146,57 @@ struct SavedFileStories {
     place.options = place.options.replacing("zone = east", with: line)
     let said = try place.said(nil, nil)
     #expect(said.output == plain, "\(said.errors)")
+  }
+
+  @Test(
+    "Typographic quotes are refused, unless straight ones make them a part of the value",
+    arguments: [
+      "\u{201C}east\u{201D}", "\u{201E}east\u{201C}", "\u{AB}east\u{BB}", "\u{2018}east\u{2019}",
+    ])
+  func typographic(value: String) throws {
+    let files = try NodeFiles()
+    let path = files.data("conf")
+    let words = [
+      "check-config", "--name", "a", "--data", files.data("a"), "--key-file", files.keyPath,
+    ]
+    for (written, isRefused) in [(value, true), ("\"\(value)\"", false)] {
+      try Data("zone = \(written) # x\n".utf8).write(to: URL(fileURLWithPath: path))
+      for said in [
+        try Program.run(words + ["--config", path]),
+        try Program.run(words, ["ALOFT_NODE_ZONE": written]),
+      ] {
+        #expect(
+          isRefused
+            ? said.status != 0 && said.errors.contains("typographic quotation mark")
+            : said.output.contains(" \(value)\n"), "\(said.errors)")
+      }
+    }
+  }
+
+  @Test("A key file's bytes give the key that they have always given")
+  func keys() throws {
+    let files = try NodeFiles()
+    let letters = "6f2a17c3d05e4b9088aa1c27e9d3b641"
+    let high = Array(UInt8(0xA0)..<0xC0)
+    // Random bytes that happen to be UTF-16 without a mark.
+    let wide = "a" + String(repeating: "\u{4E2D}", count: 15)
+    let quoted = "\u{201C}\(letters)\u{201D}"
+    let cases: [(file: [UInt8], key: [UInt8])] = [
+      (high, high), ([1] + letters.utf8, [1] + letters.utf8),
+      ([0x23] + high + [0x0A] + high, [0x23] + high + [0x0A] + high),
+      ([0xFF, 0xFE, 0, 0xD8] + high, [0xFF, 0xFE, 0, 0xD8] + high),
+      ([0x61, 0, 1, 0] + high, [0x61, 0, 1, 0] + high),
+      (Array(Self.wide(wide, isBig: false)), Array(wide.utf8)),
+      (Array(Self.wide(wide, isBig: true)), Array(wide.utf8)),
+      ([0x23, 0xFC, 0x0A] + letters.utf8, Array(letters.utf8)),
+      (Array("\(quoted)\r\n".utf8), Array(quoted.utf8)),
+    ]
+    for (file, key) in cases {
+      try Data(file).write(to: URL(fileURLWithPath: files.keyPath))
+      let said = try Program.run(["token", "--principal", "ann", "--key-file", files.keyPath])
+      let token = try #require(ClientToken(text: said.output), "\(file): \(said.errors)")
+      #expect(token == ClientToken(principal: "ann", expiry: token.expiry, key: key), "\(file)")
+    }
   }
 
   @Test(
@@ -165,7 +228,7 @@ struct SavedFileStories {
     let latin = try #require(Self.forms.first { $0.testDescription == "Latin-1" })
     place.options = "zone = öst\n"
     let zone = try place.said(.options, latin)
-    #expect(zone.status != 0 && zone.errors.contains("line 1 is in another code page: save"))
+    #expect(zone.status != 0 && zone.errors.contains("such as Windows-1252"))
     place = try Place()
     place.key = "ein Schlüssel für alle Knoten\n"
     let key = try place.said(.key, latin)

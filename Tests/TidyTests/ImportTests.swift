@@ -26,7 +26,7 @@ struct ImportTests {
   ])
   private static let nodeProgram: Set<String> = system.union(nodeParts).union([
     "Aloft", "AloftAtomics", "AloftCluster", "AloftMembership", "AloftNode", "AloftOperations",
-    "AloftPostgres", "ArgumentParser", "CAloft",
+    "AloftPostgres", "ArgumentParser", "CAloft", "FoundationEssentials",
   ])
 
   private static let toolsForC: Set<String> = system.union([

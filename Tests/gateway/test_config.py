@@ -13,7 +13,7 @@ class Files(Case):
         server = entry("legacy", *words, "${workspaceFolder}", "${UNSET_HERE:-low}", PORT=5)
         text = json.dumps(server | {"envFile": "my.env"}, ensure_ascii=False)
         text = '{ // "a comment\n"servers": {"com.example/a b": ' + text + ", /* , */ },\n}"
-        for encoding, end in [("utf-8-sig", "\r\n"), ("utf-16", "\r\n"), ("utf-16-be", "\r")]:
+        for encoding, end in [("utf-8-sig", "\r\n"), ("utf-16", "\r\n"), ("utf-8", "\r")]:
             self.write("my.env", f'# c{end}export A="x{end}y" # d{end}B=a=b # e', encoding)
             path = self.write(".vscode/mcp.json", text.replace("\n", end), encoding)
             seen = (
@@ -21,6 +21,25 @@ class Files(Case):
             )
             self.assertEqual(seen["argv"], ["legacy", *words, str(self.folder), "low"])
             self.assertEqual([seen["env"][n] for n in ["A", "B", "PORT"]], ["x\ny", "a=b", "5"])
+
+    def test_what_would_be_misread_is_named(self) -> None:
+        config = json.dumps({"servers": {"a": entry("legacy") | {"envFile": "my.env"}}})
+        clean = {"mcp.json": config, "my.env": "A=b", "tokens": "ada 0123456789abcdef"}
+        for name, text, encoding, cause in [
+            ("mcp.json", config, "utf-16-be", "save it as UTF-8"),
+            ("mcp.json", "// Büro\n" + config, "cp1252", "save it as UTF-8"),
+            ("mcp.json", config.replace('"a"', "“a”"), "utf-8", "typographic"),
+            ("my.env", "A=Büro", "cp1252", "save it as UTF-8"),
+            ("my.env", "A=“b”", "utf-8", "typographic"),
+            ("tokens", "jörg 0123456789abcdef", "cp1252", "save it as UTF-8"),
+            ("tokens", "“ada” 0123456789abcdef", "utf-8", "typographic"),
+        ]:
+            paths = {other: self.write(other, plain) for other, plain in clean.items()}
+            self.write(name, text, encoding)
+            words = ["--check", "--config", paths["mcp.json"], "--token-file", paths["tokens"]]
+            done = subprocess.run([PROGRAM, *words], capture_output=True, text=True, check=False)
+            self.assertNotEqual(done.returncode, 0, text)
+            self.assertIn(cause, done.stdout + done.stderr)
 
     def test_a_repeated_page_ends_a_merged_list(self):
         gateway = self.gateway(*self.config(a=entry("legacy", "endless")))

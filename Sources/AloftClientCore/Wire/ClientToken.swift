@@ -57,7 +57,7 @@ package struct ClientToken: Hashable, Sendable, CustomStringConvertible {
   /// Nil for a text that isn't a token. Whether it is valid is decided by the cluster. The text may
   /// come from a file, with spaces or quotation marks around it.
   package init?(text: String) {
-    let written = (Written.unquoted(text) ?? String(PlainText.Line.trimmed(text))).lowercased()
+    let written = Written.bare(text).lowercased()
     let parts = written.split(separator: "-", omittingEmptySubsequences: false)
     guard parts.count == 5, parts[0] == Self.head,
       let tag = Self.bytes(parts[1]), tag.count == 4,

@@ -35,6 +35,7 @@ package final class ConnectionSource: Sendable {
         "store-password-file: \(passwordFile) must have the password alone, as one line of UTF-8, "
           + "and is read for each connection", isLasting: true)
     }
-    return password
+    // Windows begins a file with a byte-order mark.
+    return String(password.trimmingPrefix("\u{FEFF}"))
   }
 }

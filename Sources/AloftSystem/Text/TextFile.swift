@@ -3,6 +3,8 @@
 package enum TextFile {
   package struct Problem: Error, Hashable, CustomStringConvertible {
     package let description: String
+
+    package init(_ description: String) { self.description = description }
   }
 
   /// A thousand certificates.
@@ -15,7 +17,7 @@ package enum TextFile {
     var status = stat()
     guard unsafe fstat(file, &status) == 0 else { throw unreadable(path, errno) }
     guard status.st_mode & S_IFMT != S_IFDIR else {
-      throw Problem(description: "\(path) is a directory: name a file in it")
+      throw Problem("\(path) is a directory: name a file in it")
     }
     var all: [UInt8] = []
     var chunk = [UInt8](repeating: 0, count: 4_096)
@@ -28,13 +30,12 @@ package enum TextFile {
       guard count > 0 else { throw unreadable(path, errno) }
       all += chunk[..<count]
       guard all.count <= bytesMax else {
-        throw Problem(
-          description: "\(path) has more than 1 MiB, so it is probably the wrong file")
+        throw Problem("\(path) has more than 1 MiB, so it is probably the wrong file")
       }
     }
   }
 
   private static func unreadable(_ path: String, _ code: Int32) -> Problem {
-    Problem(description: "\(path) can't be read: \(unsafe String(cString: strerror(code)))")
+    Problem("\(path) can't be read: \(unsafe String(cString: strerror(code)))")
   }
 }

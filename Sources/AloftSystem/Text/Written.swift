@@ -47,25 +47,38 @@ package enum Written {
   /// not.
   package static func list(_ text: some StringProtocol) -> [String] {
     text.split { $0 == "," || $0 == ";" || $0.isWhitespace }
-      .map { item in PlainText.Line.trimmed(item).filter { !marks.contains($0) } }
+      .map { bare($0) }
       .filter { !$0.isEmpty }
   }
 
-  /// What closes a quotation, by what opens it: as keyboards have them, and as word processors make
-  /// of these.
-  package static let quotes: [Character: String] = [
-    "\"": "\"", "'": "'", "\u{201C}": "\u{201D}", "\u{201E}": "\u{201C}\u{201D}",
-    "\u{201D}": "\u{201D}", "\u{2018}": "\u{2019}", "\u{201A}": "\u{2018}\u{2019}",
-    "\u{00AB}": "\u{00BB}", "\u{00BB}": "\u{00AB}",
-  ]
-  private static let marks = Set(quotes.flatMap { [$0.key] + Array($0.value) })
+  /// Without any quotation mark and the spaces around it, for a value that can't contain one.
+  package static func bare(_ text: some StringProtocol) -> String {
+    PlainText.Line.trimmed(text).filter { !isQuotationMark($0) }
+  }
 
-  /// Without the quotation marks around it; nil for a text without.
+  /// Any of Unicode's.
+  package static func isQuotationMark(_ letter: Character) -> Bool {
+    letter.unicodeScalars.allSatisfy(\.properties.isQuotationMark)
+  }
+
+  /// One of the two that can stand around a value.
+  package static func isQuote(_ letter: Character) -> Bool { letter == "\"" || letter == "'" }
+
+  /// Whether a value begins with another quotation mark. A word processor may have made it of a
+  /// quote, or it may be a part of the value, so it is refused with ``typographicAdvice``.
+  package static func isTypographic(_ text: some StringProtocol) -> Bool {
+    PlainText.Line.trimmed(text).first.map { isQuotationMark($0) && !isQuote($0) } ?? false
+  }
+
+  package static let typographicAdvice: String =
+    "begins with a typographic quotation mark: put straight quotes (\") around it"
+
+  /// Without the quotes around it; nil for a text without.
   package static func unquoted(_ text: some StringProtocol) -> String? {
     let text = PlainText.Line.trimmed(text)
-    guard text.count >= 2, let first = text.first, let last = text.last,
-      quotes[first]?.contains(last) == true
-    else { return nil }
+    guard text.count >= 2, let first = text.first, isQuote(first), text.last == first else {
+      return nil
+    }
     return String(text.dropFirst().dropLast())
   }
 

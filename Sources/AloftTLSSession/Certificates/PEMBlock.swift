@@ -27,13 +27,15 @@ package struct PEMBlock: Hashable {
       throw CertificateError(
         "\(what) has DER format, not PEM: convert it with `openssl ... -inform DER`")
     }
-    guard let file = PlainText(bytes) else {
-      throw CertificateError("\(what) is no PEM file: it contains bytes that aren't text")
+    guard let file = PlainText(String(decoding: bytes, as: UTF8.self)) else {
+      throw CertificateError(
+        "\(what) is no PEM file: it contains bytes that aren't text. If it is UTF-16, save it as "
+          + "UTF-8")
     }
     var blocks: [PEMBlock] = []
     var open: (label: String, line: Int, body: [String])?
     for line in file.lines {
-      let text = line.text ?? ""
+      let text = line.text
       if let label = marked(text, "BEGIN"), open == nil {
         open = (label, line.number, [])
       } else if let label = marked(text, "END"), let block = open, block.label == label {

@@ -1,21 +1,22 @@
 package import AloftMCP
 package import AloftSystem
+import NodeCommands
 
 /// JSON as editors allow it: with comments and trailing commas, in UTF-8 or UTF-16.
 package enum CommentedJSON {
   static func text(at path: String) throws(Complaint) -> PlainText {
-    let bytes: [UInt8]
-    do { bytes = try TextFile.bytes(path) } catch { throw Complaint(error.description) }
-    guard let text = PlainText(bytes) else { throw Complaint("\(path) is no text") }
-    return text
+    do { return try OperatorFile.text(path) } catch { throw Complaint(error.description) }
   }
 
   /// Errors name the file and the line, and never what stands there.
   package static func read(_ text: PlainText, from path: String) throws(Complaint) -> JSONText {
-    let bytes: [UInt8] = blanked(Array(text.lines.map(\.bytes).joined(separator: [0x0A])))
+    let bytes: [UInt8] = blanked(Array(text.lines.map(\.written).joined(separator: "\n").utf8))
     do { return try JSONScanner.check(bytes) } catch {
       let line: Int = bytes.prefix(error.position).count { $0 == 0x0A } + 1
-      throw Complaint("\(path), line \(line): \(error.reason)")
+      let rest = String(decoding: bytes.dropFirst(error.position).prefix(4), as: UTF8.self)
+      let reason: String =
+        Written.isTypographic(rest) ? "a text \(Written.typographicAdvice)" : "\(error.reason)"
+      throw Complaint("\(path), line \(line): \(reason)")
     }
   }
 

@@ -1,6 +1,7 @@
 package import AloftSystem
 
-/// A `.env` file, read as python-dotenv reads it. What that skips or leaves empty is an error here.
+/// A `.env` file, read as python-dotenv reads it. What that skips or leaves empty is an error here,
+/// and so are typographic quotes, which it takes for a part of the value.
 package struct EnvironmentFile {
   private typealias Scalars = Substring.UnicodeScalarView
 
@@ -24,9 +25,9 @@ package struct EnvironmentFile {
     var all: [String: String] = [:]
     var file = Self(lines: text.lines[...])
     while let line = file.lines.popFirst() {
-      if line.text == "" || line.isComment { continue }
+      if line.isEmpty || line.isComment { continue }
       do throws(Complaint) {
-        try file.begin(line)
+        file.rest = line.written.unicodeScalars
         let name: String = try file.name()
         let value: String = try expanded(file.value()) { (other: String) throws(Complaint) in
           if let earlier = all[other] { return earlier }
@@ -41,13 +42,6 @@ package struct EnvironmentFile {
     return all
   }
 
-  private mutating func begin(_ line: PlainText.Line) throws(Complaint) {
-    guard let text = String(validating: line.bytes, as: UTF8.self) else {
-      throw Complaint("NAME=value in UTF-8 is expected")
-    }
-    rest = text[...].unicodeScalars
-  }
-
   /// Reads up to the equals sign.
   private mutating func name() throws(Complaint) -> String {
     let head: Scalars = rest.prefix { $0 != "=" }
@@ -56,7 +50,7 @@ package struct EnvironmentFile {
     if words.count == 2, Substring(words[0]) == "export" { words.removeFirst() }
     guard head.endIndex < rest.endIndex, words.count == 1,
       !words[0].contains(where: { $0 == "#" || $0 == "'" })
-    else { throw Complaint("NAME=value in UTF-8 is expected") }
+    else { throw Complaint("NAME=value is expected") }
     rest = rest[head.endIndex...].dropFirst()
     return String(words[0])
   }
@@ -64,6 +58,9 @@ package struct EnvironmentFile {
   private mutating func value() throws(Complaint) -> String {
     let start: Scalars = rest.drop(while: Self.isSpace)
     guard let quote = start.first, quote == "\"" || quote == "'" else {
+      guard !Written.isTypographic(Substring(start)) else {
+        throw Complaint("the value \(Written.typographicAdvice)")
+      }
       let comment = zip(rest.indices, rest.dropFirst()).first {
         Self.isSpace(rest[$0]) && $1 == "#"
       }
@@ -91,7 +88,7 @@ package struct EnvironmentFile {
         value.append(escaped ?? scalar)
       }
       guard let next = lines.popFirst() else { throw Complaint("the closing quote is missing") }
-      try begin(next)
+      rest = next.written.unicodeScalars
       value.append("\n")
     }
   }

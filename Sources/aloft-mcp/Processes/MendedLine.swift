@@ -1,16 +1,15 @@
 import AloftMCP
 
 /// Lines that are nearly JSON. Python writes numbers that JSON doesn't have, and some programs
-/// write texts in their system's encoding, or print something without a line end before an answer.
-/// A client would wait for such an answer in vain.
+/// print something without a line end before an answer. A client would wait for it in vain.
 package enum MendedLine {
-  /// Reads a message, with null in place of numbers that are infinite or none, and bytes that are
-  /// no UTF-8 as Windows-1252. What stands before it on the line is left out.
+  /// Reads a message, with null in place of numbers that are infinite or none. What stands before
+  /// it on the line is left out.
   static func read(_ line: [UInt8]) throws(JSONFault) -> JSONText {
     do { return try check(line) } catch {
-      if let mended = try? check(finite(encoded(line))) { return mended }
+      if let mended = try? check(finite(line)) { return mended }
       guard let last = Envelope.lastObject(in: line),
-        let message = (try? check(last)) ?? (try? check(finite(encoded(last)))),
+        let message = (try? check(last)) ?? (try? check(finite(last))),
         message["jsonrpc"] != nil
       else { throw error }
       return message
@@ -51,30 +50,5 @@ package enum MendedLine {
       at += 1
     }
     return out
-  }
-
-  private static func encoded(_ line: [UInt8]) -> [UInt8] {
-    var out: [UInt8] = []
-    out.reserveCapacity(line.count)
-    var (parser, bytes, at) = (Unicode.UTF8.ForwardParser(), line.makeIterator(), 0)
-    while true {
-      switch parser.parseScalar(from: &bytes) {
-      case .valid(let scalar):
-        out += scalar
-        at += scalar.count
-      case .error(let length):
-        for byte in line[at..<(at + length)] { out += String(character(byte)).utf8 }
-        at += length
-      case .emptyInput: return out
-      }
-    }
-  }
-
-  /// What Windows-1252 has where Latin-1 has control characters.
-  private static let others = Array(
-    "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8D}Ž\u{8F}\u{90}‘’“”•–—˜™š›œ\u{9D}žŸ".unicodeScalars)
-
-  private static func character(_ byte: UInt8) -> Unicode.Scalar {
-    0x80..<0xA0 ~= byte ? others[Int(byte) - 0x80] : Unicode.Scalar(byte)
   }
 }

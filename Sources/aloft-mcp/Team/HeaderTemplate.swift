@@ -62,7 +62,7 @@ struct HeaderTemplate: Equatable, Sendable {
   /// The one line of a file, without the space around it.
   private static func secret(at path: String) throws(Complaint) -> String {
     let lines: [PlainText.Line] = try CommentedJSON.text(at: path).lines.filter { !$0.isEmpty }
-    guard lines.count == 1, let secret = lines[0].text else {
+    guard lines.count == 1, let secret = lines.first?.text else {
       throw Complaint("\(path) must have one line of text, the secret")
     }
     Redaction.add(secret)

@@ -1,5 +1,6 @@
 import AloftSystem
 import ArgumentParser
+import NodeCommands
 
 /// The tokens of a file, each with the name of its client.
 enum Tokens {
@@ -8,20 +9,20 @@ enum Tokens {
 
   /// - Returns: names by their tokens.
   static func read(_ path: String, besideJWTs: Bool) throws -> [String: String] {
-    let bytes: [UInt8]
-    do { bytes = try TextFile.bytes(path) } catch {
+    let text: PlainText
+    do { text = try OperatorFile.text(path) } catch {
       throw ValidationError("--token-file: \(error)")
-    }
-    guard let text = PlainText(bytes) else {
-      throw ValidationError("--token-file: \(path) is no text")
     }
     var names: [String: String] = [:]
     for line in text.lines where !line.isEmpty && !line.isComment {
       func fault(_ what: String) -> ValidationError {
         ValidationError("--token-file: line \(line.number) of \(path) \(what)")
       }
-      let words = (line.text ?? "").split(whereSeparator: \.isWhitespace).map(String.init)
+      let words = line.text.split(whereSeparator: \.isWhitespace).map(String.init)
       guard words.count == 2 else { throw fault("must be a client's name, a space and its token") }
+      guard !words.contains(where: Written.isTypographic) else {
+        throw fault("has typographic quotation marks: write the name and the token without any")
+      }
       guard !besideJWTs || !words[0].hasPrefix(JWTPrincipals.prefix) else {
         throw fault(
           "has a name that begins with '\(JWTPrincipals.prefix)', as only those of JWTs may")
