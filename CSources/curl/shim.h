@@ -12,7 +12,13 @@ typedef struct {
   };
 } aloft__curl_message;
 
-// curl_easy_setopt and curl_multi_setopt are variadic.
+// struct curl_slist.
+typedef struct aloft__curl_list {
+  const char *text;
+  struct aloft__curl_list *next;
+} aloft__curl_list;
+
+// The functions that set options are variadic, and so is curl_easy_getinfo.
 typedef int (*aloft__curl_setopt)(void *handle, int option, ...);
 
 static inline int aloft__curl_set_number(void *setopt, void *handle, int option, long value) {

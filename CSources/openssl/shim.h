@@ -1,9 +1,11 @@
 #include <openssl/bio.h>
 #include <openssl/core_names.h>
 #include <openssl/crypto.h>
+#include <openssl/ec.h>
 #include <openssl/err.h>
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
+#include <openssl/param_build.h>
 #include <openssl/params.h>
 #include <openssl/pem.h>
 #include <openssl/rand.h>
@@ -123,4 +125,66 @@ static inline int aloft__ssl_forward_secrecy(SSL_CTX *context) {
   }
   BIO_free(names);
   return is_good;
+}
+
+/* A public key of a type, from the parameters in a builder; NULL if they are no key's. */
+static inline EVP_PKEY *aloft__public_key(const char *type, OSSL_PARAM_BLD *builder) {
+  EVP_PKEY *key = NULL;
+  OSSL_PARAM *parameters = OSSL_PARAM_BLD_to_param(builder);
+  EVP_PKEY_CTX *context = EVP_PKEY_CTX_new_from_name(NULL, type, NULL);
+  if (parameters != NULL && context != NULL && EVP_PKEY_fromdata_init(context) == 1 &&
+      EVP_PKEY_fromdata(context, &key, EVP_PKEY_PUBLIC_KEY, parameters) != 1) {
+    EVP_PKEY_free(key);
+    key = NULL;
+  }
+  EVP_PKEY_CTX_free(context);
+  OSSL_PARAM_free(parameters);
+  return key;
+}
+
+/* An RSA key from its modulus and exponent, which have their most significant bytes first. */
+static inline EVP_PKEY *aloft__rsa_key(const unsigned char *modulus, int modulus_bytes,
+                                       const unsigned char *exponent, int exponent_bytes) {
+  BIGNUM *n = BN_bin2bn(modulus, modulus_bytes, NULL);
+  BIGNUM *e = BN_bin2bn(exponent, exponent_bytes, NULL);
+  OSSL_PARAM_BLD *builder = OSSL_PARAM_BLD_new();
+  int is_good = n != NULL && e != NULL && builder != NULL &&
+                OSSL_PARAM_BLD_push_BN(builder, OSSL_PKEY_PARAM_RSA_N, n) == 1 &&
+                OSSL_PARAM_BLD_push_BN(builder, OSSL_PKEY_PARAM_RSA_E, e) == 1;
+  EVP_PKEY *key = is_good ? aloft__public_key("RSA", builder) : NULL;
+  OSSL_PARAM_BLD_free(builder);
+  BN_free(n);
+  BN_free(e);
+  return key;
+}
+
+/* An EC key from an encoded point, which must be on the curve. */
+static inline EVP_PKEY *aloft__ec_key(const char *curve, const unsigned char *point, size_t bytes) {
+  OSSL_PARAM_BLD *builder = OSSL_PARAM_BLD_new();
+  int is_good =
+      builder != NULL &&
+      OSSL_PARAM_BLD_push_utf8_string(builder, OSSL_PKEY_PARAM_GROUP_NAME, curve, 0) == 1 &&
+      OSSL_PARAM_BLD_push_octet_string(builder, OSSL_PKEY_PARAM_PUB_KEY, point, bytes) == 1;
+  EVP_PKEY *key = is_good ? aloft__public_key("EC", builder) : NULL;
+  OSSL_PARAM_BLD_free(builder);
+  return key;
+}
+
+/* EVP_DigestVerify for an ECDSA signature that has R and S side by side, of `half` bytes each. */
+static inline int aloft__ecdsa_verify(EVP_MD_CTX *context, const unsigned char *signature, int half,
+                                      const unsigned char *message, size_t bytes) {
+  ECDSA_SIG *pair = ECDSA_SIG_new();
+  BIGNUM *r = BN_bin2bn(signature, half, NULL), *s = BN_bin2bn(signature + half, half, NULL);
+  unsigned char *der = NULL;
+  int count = 0;
+  if (pair != NULL && r != NULL && s != NULL && ECDSA_SIG_set0(pair, r, s) == 1) {
+    r = s = NULL; /* They belong to the pair. */
+    count = i2d_ECDSA_SIG(pair, &der);
+  }
+  int result = count > 0 ? EVP_DigestVerify(context, der, (size_t)count, message, bytes) : 0;
+  OPENSSL_free(der);
+  BN_free(r);
+  BN_free(s);
+  ECDSA_SIG_free(pair);
+  return result;
 }

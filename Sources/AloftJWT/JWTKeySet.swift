@@ -96,8 +96,8 @@ public struct JWTKeySet: Sendable {
       }
       if let number = Base64URL.decode(text.utf8) { numbers.append(number) }
     }
-    guard numbers.count == members.count, let info = PublicKeyInfo.make(type, numbers: numbers),
-      let key = VerificationKey(id: entry.string("kid"), algorithm: algorithm, info: info)
+    guard numbers.count == members.count,
+      let key = VerificationKey(id: entry.string("kid"), algorithm: algorithm, numbers: numbers)
     else {
       let size: String = type == .rsa ? " of 2048 bits or more" : ""
       throw JWTError(.keySet, "it is no valid public key\(size) for \(algorithm.rawValue)")

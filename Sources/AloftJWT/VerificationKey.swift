@@ -11,35 +11,73 @@ import COpenSSL
     _ = OPENSSL_init_crypto(UInt64(OPENSSL_INIT_NO_ATEXIT), nil)
   }()
 
+  /// From the minimum of RFC 7518 to the maximum of OpenSSL.
+  private static let modulusBits: ClosedRange<Int> = 2_048...16_384
+  /// OpenSSL's limit beside a large modulus.
+  private static let exponentBytesMax: Int = 8
+
   let id: String?
   let algorithm: SignatureAlgorithm
-  private let info: PublicKeyInfo
   private let key: OpaquePointer
+  /// The length of each of its signatures in a token.
+  private let signatureBytes: Int
 
-  /// Nil if OpenSSL refuses the key, as it does a point that is not on its curve.
-  init?(id: String?, algorithm: SignatureAlgorithm, info: PublicKeyInfo) {
+  /// Nil if the numbers can't be a key's, such as a point that is not on its curve.
+  /// - Parameter numbers: `n` and `e`, or `x` and `y`, or `x` alone.
+  init?(id: String?, algorithm: SignatureAlgorithm, numbers: [[UInt8]]) {
     Self.initialization
     ERR_set_mark()
     defer { ERR_pop_to_mark() }
-    let decoded: OpaquePointer? = unsafe info.der.withUnsafeBufferPointer { der in
-      var start: UnsafePointer<UInt8>? = der.baseAddress
-      return unsafe d2i_PUBKEY(nil, &start, der.count)
+    let made: OpaquePointer?
+    let bytes: Int
+    switch algorithm.keyType {
+    case .rsa:
+      let digits: [[UInt8]] = numbers.map { Array($0.drop { $0 == 0 }) }
+      unsafe (made, bytes) = (Self.rsa(modulus: digits[0], exponent: digits[1]), digits[0].count)
+    case .p256: unsafe (made, bytes) = (Self.ec("P-256", numbers, bytes: 32), 64)
+    case .p384: unsafe (made, bytes) = (Self.ec("P-384", numbers, bytes: 48), 96)
+    case .p521: unsafe (made, bytes) = (Self.ec("P-521", numbers, bytes: 66), 132)
+    case .ed25519:
+      unsafe made = EVP_PKEY_new_raw_public_key(EVP_PKEY_ED25519, nil, numbers[0], numbers[0].count)
+      bytes = 64
     }
-    guard let key = unsafe decoded else { return nil }
+    guard let key = unsafe made else { return nil }
     self.id = id
     self.algorithm = algorithm
-    self.info = info
+    signatureBytes = bytes
     unsafe self.key = key
+  }
+
+  private static func rsa(modulus: [UInt8], exponent: [UInt8]) -> OpaquePointer? {
+    let bits: Int = modulus.count * 8 - (modulus.first?.leadingZeroBitCount ?? 0)
+    // OpenSSL takes the exponent 1, with which anybody can sign.
+    guard modulusBits.contains(bits), exponent.count <= exponentBytesMax, exponent != [1],
+      modulus.last?.isMultiple(of: 2) == false, exponent.last?.isMultiple(of: 2) == false
+    else { return nil }
+    return unsafe aloft__rsa_key(modulus, Int32(modulus.count), exponent, Int32(exponent.count))
+  }
+
+  private static func ec(_ curve: String, _ coordinates: [[UInt8]], bytes: Int) -> OpaquePointer? {
+    var point: [UInt8] = [UInt8(POINT_CONVERSION_UNCOMPRESSED.rawValue)]
+    for coordinate in coordinates {
+      guard coordinate.count <= bytes else { return nil }
+      // Some issuers leave out the leading zeros that RFC 7518 demands.
+      point += [UInt8](repeating: 0, count: bytes - coordinate.count) + coordinate
+    }
+    return unsafe aloft__ec_key(curve, point, point.count)
   }
 
   deinit { unsafe EVP_PKEY_free(key) }
 
   static func == (left: VerificationKey, right: VerificationKey) -> Bool {
-    left.id == right.id && left.algorithm == right.algorithm && left.info == right.info
+    guard left.id == right.id, left.algorithm == right.algorithm else { return false }
+    ERR_set_mark()
+    defer { ERR_pop_to_mark() }
+    return unsafe EVP_PKEY_eq(left.key, right.key) == 1
   }
 
   func isValid(_ signature: [UInt8], for message: [UInt8]) -> Bool {
-    guard signature.count == info.signatureBytes else { return false }
+    guard signature.count == signatureBytes else { return false }
     ERR_set_mark()
     defer { ERR_pop_to_mark() }
     guard let context = unsafe EVP_MD_CTX_new() else { return false }
@@ -54,8 +92,12 @@ import COpenSSL
         unsafe EVP_PKEY_CTX_set_rsa_pss_saltlen(options, RSA_PSS_SALTLEN_DIGEST) > 0
       else { return false }
     }
-    let encoded: [UInt8] = algorithm.isECDSA ? Self.der(ecdsa: signature) : signature
-    return unsafe EVP_DigestVerify(context, encoded, encoded.count, message, message.count) == 1
+    if algorithm.isECDSA {
+      // A token has R and S side by side (RFC 7518, section 3.4).
+      let half = Int32(signature.count / 2)
+      return unsafe aloft__ecdsa_verify(context, signature, half, message, message.count) == 1
+    }
+    return unsafe EVP_DigestVerify(context, signature, signature.count, message, message.count) == 1
   }
 
   private var digest: OpaquePointer? {
@@ -65,11 +107,5 @@ import COpenSSL
     case .rs512, .ps512, .es512: unsafe EVP_sha512()
     case .edDSA: nil
     }
-  }
-
-  /// A token has R and S side by side (RFC 7518, section 3.4).
-  private static func der(ecdsa signature: [UInt8]) -> [UInt8] {
-    let half: Int = signature.count / 2
-    return DER.sequence(DER.integer(signature[..<half]), DER.integer(signature[half...]))
   }
 }

@@ -333,6 +333,27 @@ class Deploys(Case):
         for cookie in cookies:
             self.assertRegex(cookie, r"^route=\d+; own=1$")
 
+    def test_the_newest_cookies_are_kept_and_replace_configured_ones(self) -> None:
+        stub = Stub(self)
+
+        def mint(request: Request) -> None:
+            cookie = request.headers["cookie"]
+            if "own=2" in cookie:
+                return stub.serve(request)
+            first = 30 if "c0=" in cookie else 0
+            cookies = [f"c{number}=1" for number in range(first, first + 30)]
+            cookies += ["own=2"] if first else []
+            return request.reply(307, "", {"Location": "/mcp", "Set-Cookie": cookies})
+
+        stub.respond = mint
+        gateway = self.start(stub, headers={"Cookie": "own=1; other=1"})
+        self.assertEqual(gateway.client().call("far__write"), "done")
+        sent = {fields["cookie"] for _, _, fields, _ in stub.seen if fields["mcp-session-id"]}
+        wanted = [f"c{number}=1" for number in range(11, 60)] + ["own=2", "other=1"]
+        self.assertTrue(sent)
+        for cookie in sent:
+            self.assertCountEqual(cookie.split("; "), wanted)
+
     def test_a_new_client_gets_what_a_deploy_has_changed(self) -> None:
         def deployed(request: Request) -> None:
             reply = response(message_of(request))

@@ -289,6 +289,7 @@ class Remote(Case):
         stub = Stub(self)
         for change, words in [
             ({"url": stub.url.replace("http", "ws")}, "https://HOST"),
+            ({"url": "http:///localhost/mcp"}, "https://HOST"),
             ({"headers": {"a": "b\r\nc: d"}}, "line ends"),
             ({"headers": {"a": "${UNSET_HERE}"}}, "UNSET_HERE"),
             ({"headers": ["a"]}, "must be an object"),

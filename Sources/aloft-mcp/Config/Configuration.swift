@@ -51,7 +51,6 @@ struct Configuration: Sendable {
     for (file, path) in sources.files { try read(file, at: path, isReload: false) }
     servers.refuseSignIns(without: policy)
     findWarnings()
-    if sources.jwt?.keyURL != nil { try CurlClient.checkLibrary() }
     // At a reload, an empty file revokes the last token.
     if let path = sources.tokens, tokens.isEmpty, sources.jwt == nil {
       throw ValidationError("--token-file: \(path) has no token")
@@ -122,12 +121,10 @@ struct Configuration: Sendable {
     }
   }
 
-  /// Loads libcurl and the authorities, if requests need them. That is too slow for a loop.
+  /// Loads the authorities, if requests need them. That is too slow for a loop.
   func prepareRequests(_ trust: TrustStore) {
     let urls: [RemoteURL] = ([sources.jwt?.keyURL] + servers.servers.map(\.remote?.url))
       .compactMap { $0 }
-    // Each server reports a missing library.
-    if !urls.isEmpty { try? CurlClient.checkLibrary() }
     if urls.contains(where: \.isSecure) { trust.read() }
   }
 

@@ -26,10 +26,7 @@ struct RemoteServer: Equatable, Sendable {
     guard let written = member("httpUrl", "url", "serverUrl") else {
       throw Complaint("it must be an object with a \"command\" or a \"url\"")
     }
-    guard let url = RemoteURL(try variables.text(written, "\"url\"")) else {
-      throw Complaint("a remote \"url\" must be http://HOST or https://HOST, in printable ASCII")
-    }
-    self.url = url
+    url = try RemoteURL(variables.text(written, "\"url\""), name: "a remote \"url\"")
     usesSSE = member("type", "transport")?.string?.lowercased() == "sse"
     guard member("headersHelper") == nil else {
       throw Complaint("\"headersHelper\" is not supported: give the fields in \"headers\"")

@@ -1,67 +1,49 @@
 import AloftMCP
 import AloftSystem
 
-/// The cookies of one remote session (RFC 6265). All its requests have one origin, so `Domain` and
-/// `Secure` select nothing.
+/// The cookies of one remote session, which libcurl stores and sends (RFC 6265). Each jar has a
+/// share handle of its own, so no session gets another's cookies.
+@safe
 final class CookieJar {
-  private struct Cookie {
-    let name: Substring
-    let value: Substring
-    var path: Substring
-    /// In seconds since 1970.
-    var expiry: Int = .max
-  }
-
-  /// What section 6.1 demands. Beyond the count the oldest cookie gives way.
+  /// What section 6.1 demands. libcurl has no limit for a jar.
   private static let countMax: Int = 50
-  private static let bytesMax: Int = 4 << 10
 
-  private var cookies: [Cookie] = []
+  private var share: LibCurl.Handle = nil
 
-  /// Takes the value of a `Set-Cookie` in the response for a URL.
-  func store(_ field: String, from url: RemoteURL) {
-    let parts: [(name: Substring, value: Substring)] =
-      field.split(separator: ";", omittingEmptySubsequences: false).map(Self.pair)
-    guard field.utf8.count <= Self.bytesMax, OutboundRequest.isField(name: "cookie", value: field),
-      field.prefix(while: { $0 != ";" }).contains("="), let first = parts.first, !first.name.isEmpty
-    else { return }
-    let folder: Substring = url.path[..<(url.path.lastIndex(of: "/") ?? url.path.startIndex)]
-    var cookie = Cookie(name: first.name, value: first.value, path: folder.isEmpty ? "/" : folder)
-    var age: Int32?
-    for (name, value) in parts.dropFirst() {
-      switch name.lowercased() {
-      case "path" where value.hasPrefix("/"): cookie.path = value
-      case "expires": cookie.expiry = OutboundRequest.Head.date(String(value)) ?? cookie.expiry
-      case "max-age": age = Int(value).map { Int32(clamping: $0) } ?? age
-      default: break
-      }
+  /// A transfer retains its request, and that its jar, so no transfer uses the handle any more.
+  deinit {
+    if let share = unsafe share { _ = try? unsafe LibCurl.shared.get().shareCleanup(share) }
+  }
+
+  /// Lets a transfer send and store these cookies. Returns false if libcurl refuses.
+  /// - Parameter configured: `Cookie` of the entry's headers. The server's cookies replace its own.
+  func attach(to easy: LibCurl.Handle, _ library: LibCurl, path: String, configured: String?)
+    -> Bool
+  {
+    if unsafe share == nil { unsafe share = library.makeCookieShare() }
+    guard unsafe share != nil, unsafe library.set(easy, .share, pointer: share),
+      unsafe library.set(easy, .cookieFile, pointer: "")
+    else { return false }
+    var lines: [String] = unsafe library.cookies(of: easy)
+    if lines.count > Self.countMax {
+      // The oldest give way.
+      lines = lines.suffix(Self.countMax)
+      for line in ["ALL"] + lines { unsafe library.set(easy, .cookieList, pointer: line) }
     }
-    let now: Int = WallClock.milliseconds / 1_000
-    if let age { cookie.expiry = now + Int(age) }
-    cookies.removeAll { $0.name == cookie.name && $0.path == cookie.path || $0.expiry <= now }
-    if cookie.expiry > now { cookies = cookies.suffix(Self.countMax - 1) + [cookie] }
+    let replaced: [Substring] = lines.compactMap { Self.name(of: $0, dueAt: path) }
+    let kept: [Substring] = (configured ?? "").split(separator: ";").map(PlainText.Line.trimmed)
+      .filter { !replaced.contains($0.prefix { $0 != "=" }) }
+    if kept.isEmpty { return true }
+    return unsafe library.set(easy, .cookie, pointer: kept.joined(separator: "; "))
   }
 
-  /// The value of `Cookie` for a URL; nil if there is none.
-  /// - Parameter configured: that of the entry's headers. The server's cookies replace its own.
-  func field(for url: RemoteURL, configured: String?) -> String? {
-    guard !cookies.isEmpty else { return configured }
-    let now: Int = WallClock.milliseconds / 1_000
-    let due: [Cookie] = cookies.filter { cookie in
-      let folder: Substring = cookie.path.hasSuffix("/") ? cookie.path : cookie.path + "/"
-      return cookie.expiry > now && (url.path == cookie.path || url.path.hasPrefix(folder))
-    }.sorted { $0.path.count > $1.path.count }
-    let kept: [String] = (configured ?? "").split(separator: ";")
-      .filter { part in !due.contains { $0.name == Self.pair(part).name } }
-      .map { String(PlainText.Line.trimmed($0)) }
-    let all: [String] = due.map { "\($0.name)=\($0.value)" } + kept
-    return all.isEmpty ? nil : all.joined(separator: "; ")
-  }
-
-  private static func pair(_ text: Substring) -> (name: Substring, value: Substring) {
-    let name: Substring = text.prefix { $0 != "=" }
-    return (
-      PlainText.Line.trimmed(name), PlainText.Line.trimmed(text[name.endIndex...].dropFirst())
-    )
+  /// - Parameter line: domain, subdomains, path, secure, expiry, name and value, between tabs.
+  private static func name(of line: String, dueAt path: String) -> Substring? {
+    let fields: [Substring] = line.split(separator: "\t", omittingEmptySubsequences: false)
+    guard fields.count == 7, let expiry = Int(fields[4]),
+      expiry == 0 || expiry >= WallClock.milliseconds / 1_000,
+      (path + "/").hasPrefix(fields[2].hasSuffix("/") ? fields[2] : fields[2] + "/")
+    else { return nil }
+    return fields[5]
   }
 }

@@ -39,9 +39,6 @@ final class CurlClient: LoopBound, @unchecked Sendable {
     self.trust = trust
   }
 
-  /// Loads libcurl, on any thread.
-  static func checkLibrary() throws(Complaint) { _ = try unsafe LibCurl.shared.get() }
-
   /// `onEvent` is never called before this returns.
   func send(_ request: OutboundRequest, onEvent: @escaping (OutboundRequest.Event) -> Void) {
     precondition(request.onEvent == nil, "a request is sent twice")
@@ -192,7 +189,6 @@ final class CurlClient: LoopBound, @unchecked Sendable {
     let request: OutboundRequest = handle.request
     switch event {
     case .head(let head):
-      for cookie in head.cookies { request.cookies?.store(cookie, from: request.url) }
       if 300..<400 ~= head.status { redirect(request, by: head) } else { request.onEvent?(event) }
     case .body: request.onEvent?(event)
     case .end where handle.hasMetStaleConnection: sendOnNewConnection(request)

@@ -101,11 +101,15 @@ final class CurlHandle {
   private func setMessage() -> Bool {
     // In libcurl's notation `name:` removes a field of its own, and `name;` is an empty one.
     var lines: [String] = ["Expect:"]
-    var fields: [String: String] = request.fields
-    if let jar = request.cookies {
-      fields["cookie"] = jar.field(for: request.url, configured: fields["cookie"])
+    var fields: [String: String] = request.fields.filter {
+      OutboundRequest.isField(name: $0.key, value: $0.value)
     }
-    for (name, value) in fields where OutboundRequest.isField(name: name, value: value) {
+    if let jar = request.cookies {
+      let configured: String? = fields.removeValue(forKey: "cookie")
+      guard unsafe jar.attach(to: easy, library, path: request.url.path, configured: configured)
+      else { return false }
+    }
+    for (name, value) in fields {
       lines.append(value.isEmpty ? "\(name);" : "\(name): \(value)")
     }
     for line in lines {
@@ -253,9 +257,7 @@ final class CurlHandle {
       head = OutboundRequest.Head(status: status ?? 0)
     } else if let colon = line.firstIndex(of: ":") {
       let value: Substring = PlainText.Line.trimmed(line[colon...].dropFirst())
-      let name: String = line[..<colon].lowercased()
-      if name == "set-cookie" { head.cookies.append(String(value)) }
-      head.fields[name] = String(value)
+      head.fields[line[..<colon].lowercased()] = String(value)
     } else if line.isEmpty, head.status >= 200 {
       hasHead = true
       if let socket { client.connections.received(head, on: socket) }

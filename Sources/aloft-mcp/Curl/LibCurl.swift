@@ -36,13 +36,17 @@ struct LibCurl: @unchecked Sendable {
     case url = 10_002
     case errorBuffer = 10_010
     case userAgent = 10_018
+    case cookie = 10_022
     case httpHeader = 10_023
     case headerData = 10_029
+    case cookieFile = 10_031
     case customRequest = 10_036
     case caInfo = 10_065
     case caPath = 10_097
+    case share = 10_100
     case acceptEncoding = 10_102
     case contextData = 10_109
+    case cookieList = 10_135
     case socketOptionData = 10_149
     case copyPostFields = 10_165
     case noProxy = 10_177
@@ -65,6 +69,11 @@ struct LibCurl: @unchecked Sendable {
     case timerFunction = 20_004
   }
 
+  /// The values of `CURLUPART_*`.
+  enum URLPart: Int32 {
+    case whole, scheme, user, password, options, host, port, path, query, fragment, zone
+  }
+
   let easyInit: @convention(c) () -> Handle
   let easyCleanup: @convention(c) (Handle) -> Void
   let easyError: @convention(c) (Int32) -> UnsafePointer<CChar>
@@ -77,6 +86,9 @@ struct LibCurl: @unchecked Sendable {
   let socketAction: @convention(c) (Handle, Int32, Int32, Count) -> Int32
   let infoRead: @convention(c) (Handle, Count) -> UnsafePointer<aloft__curl_message>?
   let parseDate: @convention(c) (Text, UnsafeRawPointer?) -> Int
+  let urlInit: @convention(c) () -> Handle
+  let urlCleanup: @convention(c) (Handle) -> Void
+  let shareCleanup: @convention(c) (Handle) -> Int32
   /// Such as "libcurl/7.88.1 OpenSSL/3.0.11 zlib/1.2.13".
   let version: String
   /// From `dlopen`. It also finds the functions of the libraries that libcurl links.
@@ -85,6 +97,12 @@ struct LibCurl: @unchecked Sendable {
   private(set) var leavesLookups: Bool = false
   private let easySetOption: Handle
   private let multiSetOption: Handle
+  private let easyGetInfo: Handle
+  private let shareInit: @convention(c) () -> Handle
+  private let shareSetOption: Handle
+  private let urlSet: @convention(c) (Handle, Int32, Text, UInt32) -> Int32
+  private let urlGet: @convention(c) (Handle, Int32, UnsafeMutablePointer<Text>, UInt32) -> Int32
+  private let free: @convention(c) (Text) -> Void
 
   static let shared: Result<LibCurl, Complaint> = unsafe Result { () throws(Complaint) in
     try unsafe LibCurl()
@@ -118,6 +136,15 @@ struct LibCurl: @unchecked Sendable {
     unsafe socketAction = try find("multi_socket_action")
     unsafe infoRead = try find("multi_info_read")
     unsafe parseDate = try find("getdate")
+    unsafe easyGetInfo = try find("easy_getinfo")
+    unsafe shareInit = try find("share_init")
+    unsafe shareCleanup = try find("share_cleanup")
+    unsafe shareSetOption = try find("share_setopt")
+    unsafe urlInit = try find("url")
+    unsafe urlCleanup = try find("url_cleanup")
+    unsafe urlSet = try find("url_set")
+    unsafe urlGet = try find("url_get")
+    unsafe free = try find("free")
     let describe: @convention(c) () -> UnsafePointer<CChar> = try unsafe find("version")
     unsafe version = String(cString: describe())
     unsafe image = library
@@ -144,6 +171,45 @@ struct LibCurl: @unchecked Sendable {
 
   func set(multi: Handle, _ option: MultiOption, number: Int) {
     _ = unsafe aloft__curl_set_number(multiSetOption, multi, option.rawValue, number)
+  }
+
+  /// Nil removes the part. Returns false if libcurl refuses the text.
+  func set(url: Handle, _ part: URLPart, _ text: String?) -> Bool {
+    unsafe urlSet(url, part.rawValue, text, 0) == 0
+  }
+
+  /// Nil for a part that is missing, and for the scheme's usual port.
+  func get(url: Handle, _ part: URLPart) -> String? {
+    var text: Text = nil
+    // CURLU_NO_DEFAULT_PORT.
+    guard unsafe urlGet(url, part.rawValue, &text, part == .port ? 2 : 0) == 0 else { return nil }
+    defer { unsafe free(text) }
+    return unsafe text.map { unsafe String(cString: $0) }
+  }
+
+  /// A share handle for cookies alone.
+  func makeCookieShare() -> Handle {
+    guard let share = unsafe shareInit() else { return nil }
+    // CURLSHOPT_SHARE, CURL_LOCK_DATA_COOKIE.
+    _ = unsafe aloft__curl_set_number(shareSetOption, share, 1, 2)
+    return unsafe share
+  }
+
+  /// All that a handle knows, as lines of a Netscape cookie file. Expired ones are among them.
+  func cookies(of easy: Handle) -> [String] {
+    var first: UnsafeMutablePointer<aloft__curl_list>?
+    // CURLINFO_COOKIELIST.
+    _ = unsafe withUnsafeMutablePointer(to: &first) {
+      unsafe aloft__curl_set_pointer(easyGetInfo, easy, 0x40_001C, $0)
+    }
+    defer { unsafe listFree(first) }
+    var lines: [String] = []
+    var next: UnsafeMutablePointer<aloft__curl_list>? = unsafe first
+    while let item = unsafe next?.pointee {
+      lines.append(unsafe String(cString: item.text))
+      unsafe next = item.next
+    }
+    return lines
   }
 
   static func address<Function>(of callback: Function) -> UnsafeRawPointer {

@@ -15,8 +15,6 @@ final class OutboundRequest {
     var status: Int = 0
     /// By their names in lower case.
     var fields: [String: String] = [:]
-    /// The values of `Set-Cookie`.
-    var cookies: [String] = []
 
     var isSuccess: Bool { 200..<300 ~= status }
     var isEventStream: Bool {

@@ -92,7 +92,10 @@ struct JWTOptions: ParsableArguments {
   }
 
   private func validateKeySource() throws {
-    let url: RemoteURL? = jwks.flatMap(RemoteURL.init)
+    var url: RemoteURL?
+    if let jwks, RemoteURL.isMeant(jwks) {
+      do { url = try RemoteURL(jwks, name: "--jwks") } catch { throw ValidationError("\(error)") }
+    }
     if let url, !url.isSecure, !url.isLoopback {
       throw ValidationError(
         "--jwks must be an https URL, or others could replace the keys: not \(url.origin)")

@@ -20,8 +20,8 @@ final class JWTPrincipals: Sendable {
     /// Each stands in for the scopes in an application's own token, which has none.
     let appRoles: [String]
 
-    var keyURL: RemoteURL? { RemoteURL(keySet) }
-    var keyFile: String? { keyURL == nil ? keySet : nil }
+    var keyURL: RemoteURL? { try? RemoteURL(keySet, name: "--jwks") }
+    var keyFile: String? { RemoteURL.isMeant(keySet) ? nil : keySet }
   }
 
   private struct Grant {

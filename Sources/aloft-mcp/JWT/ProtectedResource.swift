@@ -21,7 +21,7 @@ struct ProtectedResource: Sendable {
   func audiences(at server: String?) -> [String] {
     let common: [String] = audiences + [url].compactMap { $0 }.filter { !audiences.contains($0) }
     guard server != nil else { return common }
-    return common + common.filter { RemoteURL($0) != nil }.map { resource($0, of: server) }
+    return common + common.filter(RemoteURL.isMeant).map { resource($0, of: server) }
   }
 
   func authorization(at server: String?, _ tokens: BearerTokens) -> ToolServer.Authorization {
