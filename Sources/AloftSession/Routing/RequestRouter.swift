@@ -1,3 +1,4 @@
+import AloftAtomics
 package import AloftMembership
 
 /// Decides where a node's requests go, and when they are repeated, wait or end. Events in, actions
@@ -25,8 +26,6 @@ package struct RequestRouter: ~Copyable {
   /// How often a request has had to wait.
   package private(set) var waits: UInt64 = 0
 
-  /// What a queued write costs beside its bytes.
-  private static let overheadBytes: Int = 128
   /// A session may keep this number of outcomes until the writer's next write.
   private static let idleOutcomesMax: Int = 8
   private static let releasePatienceNs: UInt64 = 1_000_000_000
@@ -41,7 +40,7 @@ package struct RequestRouter: ~Copyable {
   private var queuedBytes: Int = 0
   /// No queued write has a deadline before this time.
   private var queuedDeadline: UInt64 = .max
-  private var steps: Drain<Step> = .init()
+  private var steps: FIFO<Step> = .init()
   /// The time of the last review.
   private var now: UInt64 = 0
   private var hasStopped: Bool = false
@@ -80,7 +79,8 @@ package struct RequestRouter: ~Copyable {
     guard let server else { return hold(request, SessionOutcome(.notAccepting)) }
     if server == owner.identity.id { return .serve(request) }
     if case .write(let write) = request.body, request.admission == nil, request.waits == 0,
-      let refusal = admit(request, bytes: write.byteCount + Self.overheadBytes, to: server, owner)
+      let refusal = admit(
+        request, bytes: write.byteCount + Backlog.overheadBytes, to: server, owner)
     {
       return finish(request, refusal)
     }
@@ -154,7 +154,7 @@ package struct RequestRouter: ~Copyable {
   package mutating func review(at owner: SessionOwner, now: UInt64) {
     self.now = now
     endOverdue(now: now, shed: &owner.shed)
-    for request in waiting.takeDue(at: owner, now: now) { steps.add(.route(request)) }
+    for request in waiting.takeDue(at: owner, now: now) { steps.append(.route(request)) }
   }
 
   /// The node has ended: no request waits any more.
@@ -197,7 +197,7 @@ package struct RequestRouter: ~Copyable {
     for request in waiting.takeOverdue(now: now) {
       guard case .answer(_, let outcome) = finish(request, request.lastOutcome) else { continue }
       if outcome.code == .busy { shed.count(at: .owner) }
-      steps.add(.answer(request, outcome))
+      steps.append(.answer(request, outcome))
     }
     // Each queue has a write in flight, whose end moves it on.
     guard now >= queuedDeadline else { return }
@@ -205,7 +205,7 @@ package struct RequestRouter: ~Copyable {
     for queue in ordered.queues.values {
       for (write, outcome) in queue.takeOverdue(now: now, next: &queuedDeadline, shed: &shed) {
         release(write, outcome, from: queue)
-        steps.add(.answer(write, outcome))
+        steps.append(.answer(write, outcome))
       }
     }
   }
@@ -253,7 +253,7 @@ package struct RequestRouter: ~Copyable {
   ) -> Action? {
     guard case .write(let request) = write.body else { preconditionFailure("a queued query") }
     if hasStopped { return .answer(write, SessionOutcome(.notAccepting)) }
-    let bytes: Int = request.byteCount + Self.overheadBytes
+    let bytes: Int = request.byteCount + Backlog.overheadBytes
     guard queuedBytes + bytes <= 2 * heldBytesMax,
       admitsAll
         || queue.backlog.admits(
@@ -288,7 +288,7 @@ package struct RequestRouter: ~Copyable {
   }
 
   private mutating func schedule(_ queue: WriteQueue) {
-    if !exchange(&queue.isScheduled, with: true) { steps.add(.advance(queue)) }
+    if !exchange(&queue.isScheduled, with: true) { steps.append(.advance(queue)) }
   }
 
   /// One action at a time, because its result decides on the next.
