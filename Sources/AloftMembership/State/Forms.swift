@@ -14,9 +14,11 @@ package enum Forms {
   package static let compact: UInt8 = 6
   /// Entities have outboxes, and keep all keys.
   package static let messaging: UInt8 = 7
+  /// Every key has a fingerprint of its write, and typed values may have a version.
+  package static let exact: UInt8 = 8
   /// The previous release's newest. Earlier ones are read, and raised before anything is served.
   package static let oldestServed: UInt8 = messaging
-  package static let newest: UInt8 = messaging
+  package static let newest: UInt8 = exact
 }
 
 /// How long an incarnation of a node goes on accepting requests without a majority, in
