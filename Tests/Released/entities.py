@@ -24,7 +24,7 @@ import format5
 import logins
 import stored
 from member import YEAR_MS, Fact, must, now_ms
-from servers import PATIENCE_S
+from servers import PATIENCE_S, until
 
 # By the folders of their archives.
 RELEASES = {"a745d10": logins.Release(22701, 6), "784d9d7": logins.Release(21701, 7)}
@@ -46,6 +46,7 @@ WAYS = {
     ],
     "store": [("load", "store-three"), ("restore into a store", "aloft-three")],
 }
+OLDEST_SERVED: int = 7
 KINDS = ["early", "late-" + "k" * 43]
 # Keys last for two minutes, of which the last seconds are left to the request.
 KEYS_MS = 115_000
@@ -54,25 +55,20 @@ KEYS_MS = 115_000
 outdated: list[list[str]] = []
 
 
-def start(nodes: data.Nodes) -> None:
-    for node in nodes.ports:
-        nodes.start(node)
-    for node in nodes.ports:
-        nodes.wait(node)
-
-
 def format_version(nodes: data.Nodes) -> int:
     control = f"{nodes.directory}/{min(nodes.ports)}.sock"
     status = logins.command(nodes, "status", "--control", control)
     return int(re.search(r"(?m)^format-version\W+(\d+)", status)[1])
 
 
-def compare_held(nodes: data.Nodes, limit: int) -> Iterator[Fact]:
-    """It stays at its format version as long as it has the option."""
+def compare_held(nodes: data.Nodes) -> Iterator[Fact]:
+    """With a limit it rises to the oldest format version that is served, and no further."""
     options = nodes.options
-    nodes.options += ("--format-version-max", str(limit))
-    start(nodes)
-    yield format_version(nodes) != limit and "the limit doesn't hold the format version"
+    nodes.options += ("--format-version-max", str(OLDEST_SERVED))
+    nodes.start_all()
+    # It says that it's a member a moment before it has raised the format version.
+    until("the format version is raised", lambda: format_version(nodes) >= OLDEST_SERVED)
+    yield format_version(nodes) != OLDEST_SERVED and "the limit doesn't hold the format version"
     nodes.stop("s")
     nodes.options = options
 
@@ -168,7 +164,7 @@ def compare(
     ask = data.Sessions(programs.sessions, nodes.doors())
     ask("as", listed["token"])
     yield from (stored.difference(ask, session, is_new) for session in listed["sessions"])
-    newest = programs.release.format_version
+    newest = max(programs.release.format_version, OLDEST_SERVED)
     yield format_version(nodes) < newest and f"the cluster is below format version {newest}"
     for program in client, ask, member:
         program.process.kill()
@@ -187,10 +183,9 @@ def check_way(
         nodes.options += ("--weight", "0")
         try:
             stored.prepare(nodes, here, way, [])
-            limit = programs.release.format_version - 1
-            facts = list(compare_held(nodes, limit)) if name == "held-one" else []
-            start(nodes)
-            facts += compare(nodes, programs, listed, is_new)
+            facts = list(compare_held(nodes)) if name == "held-one" else []
+            with nodes.without_one():
+                facts += compare(nodes, programs, listed, is_new)
         except SystemExit as reason:
             facts = [str(reason)]
         for node in list(nodes.processes):

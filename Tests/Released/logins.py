@@ -385,11 +385,8 @@ def check_way(programs: Programs, archive: str, number: int, way: str, name: str
         nodes = prepare_nodes(programs, here, ports, has_store)
         try:
             stored.prepare(nodes, here, way, [])
-            for node in ports:
-                nodes.start(node)
-            for node in ports:
-                nodes.wait(node)
-            facts = list(compare(nodes, programs, listed, is_new))
+            with nodes.without_one():
+                facts = list(compare(nodes, programs, listed, is_new))
         except SystemExit as reason:
             facts = [str(reason)]
         for node in list(nodes.processes):

@@ -129,10 +129,6 @@ def difference(ask, session, is_new_cluster):
 
 
 def compare(nodes, program, principals, is_new_cluster):
-    for node in nodes.ports:
-        nodes.start(node)
-    for node in nodes.ports:
-        nodes.wait(node)
     ask, wrong = data.Sessions(program, nodes.doors()), []
     for principal in principals:
         ask("as", principal["token"])
@@ -144,8 +140,6 @@ def compare(nodes, program, principals, is_new_cluster):
         if status != "0" or int(version) <= first["expected"]["version"]:
             wrong.append(f"a write afterwards was answered {status}")
     ask.close()
-    for node in list(nodes.processes):
-        nodes.stop(node, signal.SIGKILL)
     return wrong
 
 
@@ -174,7 +168,11 @@ def check_way(built, program, here, way, flags, principals):
     else:
         nodes = data.Nodes(built, here, size, *flags)
     prepare(nodes, here, way, flags)
-    return compare(nodes, program, principals, is_new)
+    with nodes.without_one():
+        wrong = compare(nodes, program, principals, is_new)
+    for node in list(nodes.processes):
+        nodes.stop(node, signal.SIGKILL)
+    return wrong
 
 
 def check(built, archive, ways):

@@ -1,23 +1,28 @@
 """format_limit.py NEW [OLD]: an upgrade is seen, held, undone and finished, as UPGRADING.md says.
 
-NEW and OLD are folders with aloft-node. The cluster begins with nodes of OLD, or else of NEW, that
-are limited to format version 6. It needs a network of its own.
+NEW and OLD are folders with aloft-node. The cluster begins with nodes of OLD, or else with those of
+NEW under a limit. With OLD, a cluster that it holds at format version 6 is upgraded, too. It needs
+a network of its own.
 """
 
 import sys
 import tempfile
 from pathlib import Path
 
-from harness import Wrong, until
+from harness import PATIENCE_S, Wrong, until
 from upgrade import PORTS, Cluster
 
-NEWEST = "7"
+FORMER, NEWEST = "7", "8"
 
 
 def restart(cluster: Cluster, name: str, programs: Path, *more: str) -> None:
     cluster.stop(name)
     cluster.start(name, programs, *more)
     cluster.wait_until_whole()
+
+
+def expect_status(cluster: Cluster, status: dict[str, str]) -> None:
+    until(f"the status has {status}", lambda: status.items() <= cluster.status("a").items())
 
 
 def expect_shown(cluster: Cluster, versions: dict[str, str], written: str, holders: str) -> None:
@@ -27,7 +32,7 @@ def expect_shown(cluster: Cluster, versions: dict[str, str], written: str, holde
         "format-version": written,
         "format-held-by": "none" if written == NEWEST else holders,
     }
-    until(f"the status has {status}", lambda: status.items() <= cluster.status("a").items())
+    expect_status(cluster, status)
     metrics = [f'name="{name}",version="{version}"' for name, version in versions.items()]
     metrics.append(f"aloft_cluster_format_version {written}")
     until(f"the metrics {metrics}", lambda: has_all(cluster.ask("a", "metrics"), metrics))
@@ -41,7 +46,7 @@ def has_all(text: str, parts: list[str]) -> bool:
 
 
 def follow(cluster: Cluster, new: Path, old: Path | None) -> str:
-    former = [old or new, "--format-version-max=6"]
+    former = [old] if old else [new, f"--format-version-max={FORMER}"]
     for name in PORTS:
         cluster.start(name, *former)
     cluster.wait_until_whole()
@@ -59,19 +64,53 @@ def follow(cluster: Cluster, new: Path, old: Path | None) -> str:
     expect_shown(cluster, upgraded, written, "c")
     restart(cluster, "c", new)
     expect_shown(cluster, upgraded, NEWEST, "none")
-    return written
+    if old:
+        cluster.stop("b")
+        expect_refused(cluster, "b", old, "written by a later version")
+    return f"format version {written} was held through an upgrade"
+
+
+def expect_refused(cluster: Cluster, name: str, programs: Path, words: str) -> None:
+    log = cluster.folder / f"{name}.log"
+    known = log.stat().st_size if log.exists() else 0
+    cluster.launch(name, programs)
+    status = cluster.processes[name].wait(PATIENCE_S)
+    del cluster.processes[name]
+    if status == 0 or words.encode() not in log.read_bytes()[known:]:
+        raise Wrong(f"{name} has ended with status {status}, and should have said '{words}'")
+
+
+def leave_old_format(cluster: Cluster, new: Path, old: Path) -> str:
+    """Node by node it is refused, and harms nothing. All at once needs only a majority."""
+    held = [old, "--format-version-max=6"]
+    for name in PORTS:
+        cluster.start(name, *held)
+    cluster.wait_until_whole()
+    cluster.stop("c")
+    expect_refused(cluster, "c", new, "stop all nodes, upgrade them")
+    cluster.start("c", *held)
+    cluster.wait_until_whole()
+    expect_status(cluster, {"format-version": "6", "accepting": "yes"})
+    cluster.kill_all()
+    for name in "ab":
+        cluster.launch(name, new)
+    expect_status(cluster, {"format-version": NEWEST, "accepting": "yes"})
+    cluster.start("c", new)
+    cluster.wait_until_whole()
+    return "format version 6 was refused node by node, and raised while a member was down"
 
 
 def main(new: Path, old: Path | None = None) -> None:
-    with tempfile.TemporaryDirectory() as folder:
-        cluster = Cluster(Path(folder), timing="relaxed")
-        try:
-            print(f"ok  format version {follow(cluster, new, old)} was held through an upgrade")
-        except Wrong as wrong:
-            cluster.show_logs()
-            sys.exit(f"FAILED: {wrong}")
-        finally:
-            cluster.kill_all()
+    for story in [follow, leave_old_format] if old else [follow]:
+        with tempfile.TemporaryDirectory() as folder:
+            cluster = Cluster(Path(folder), timing="relaxed")
+            try:
+                print(f"ok  {story(cluster, new, old)}")
+            except Wrong as wrong:
+                cluster.show_logs()
+                sys.exit(f"FAILED: {wrong}")
+            finally:
+                cluster.kill_all()
 
 
 if __name__ == "__main__":
