@@ -29,10 +29,7 @@ let strict: [SwiftSetting] =
     .enableUpcomingFeature("MemberImportVisibility"),
   ]
 // Tests reach into raw memory all the time; marking each use would hide what they show.
-// What is deprecated is still promised, and so tested.
-let tested: [SwiftSetting] =
-  [.swiftLanguageMode(.v6)] + checked + taskAPI
-  + (isOwnBuild ? [.treatWarning("DeprecatedDeclaration", as: .warning)] : [])
+let tested: [SwiftSetting] = [.swiftLanguageMode(.v6)] + checked + taskAPI
 // For what is neither a library nor measured: optimising takes two thirds of the compiler's time.
 // Describing variables to debuggers, and LLVM's check of itself, take a tenth of the rest.
 let unoptimised: [SwiftSetting] = [
@@ -702,7 +699,7 @@ let package = Package(
     // A cluster's topics for browsers.
     .library(name: "AloftNodeHTTP", targets: ["AloftNodeHTTP"]),
     .library(name: "AloftOperations", targets: ["AloftOperations"]),
-    // Released manifests rely on this product to bring AloftNode along.
+    // A client of sessions, for a program that also runs a node.
     .library(name: "AloftSessionClient", targets: ["AloftSessionClient", "AloftNode"]),
     // The same module without a node, and so without a log engine.
     .library(name: "AloftSessionClientLite", targets: ["AloftSessionClient"]),
@@ -744,8 +741,7 @@ let package = Package(
     .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", from: "0.2.0"),
     .package(url: "https://github.com/apple/swift-configuration", from: "1.4.0", traits: []),
     .package(url: "https://github.com/apple/swift-distributed-tracing", from: "1.7.0"),
-    // Any version: dependents of 0.1.0, which didn't have this package, were free to choose.
-    .package(url: "https://github.com/apple/swift-http-types", "0.1.0"..<"2.0.0"),
+    .package(url: "https://github.com/apple/swift-http-types", from: "1.0.0"),
     .package(url: "https://github.com/apple/swift-log", from: "1.6.0"),
     .package(url: "https://github.com/apple/swift-metrics", from: "2.5.0"),
     .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.6.0"),

@@ -17,7 +17,7 @@ public final class BlockingWork {
   /// Nil for work that can't be abandoned.
   private let job: PendingJob?
   fileprivate var id: BlockingJobs.ID = 0
-  fileprivate var timer: Timer?
+  fileprivate var timer: LoopTimer?
   /// Nil once the completion has been called, and for work that can't be abandoned.
   fileprivate var fail: ((any Error) -> Void)?
 

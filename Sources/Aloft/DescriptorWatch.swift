@@ -87,7 +87,7 @@ extension EventLoop {
 /// What a suspended task has on the loop. Used on the loop's thread only.
 private final class ReadinessWait {
   var watch: DescriptorWatch?
-  var timer: Timer?
+  var timer: LoopTimer?
 
   func end() {
     watch?.cancel()

@@ -65,18 +65,20 @@ public struct EventLoop: Sendable, Hashable {
   @discardableResult
   public func schedule(
     after delay: Duration, repeating period: Duration? = nil, _ body: @escaping () -> Void
-  ) throws(AloftError) -> Timer {
+  ) throws(AloftError) -> LoopTimer {
     let every: UInt32 = period == nil ? 0 : try period.milliseconds("a timer's period")
     if core.hasEnded { throw .runtimeClosed }
     if !isCurrent { LoopCheck.trap("EventLoop.schedule") }
     let wait = UInt64(max(0, delay.milliseconds))
-    return Timer(
+    return LoopTimer(
       id: try core.startUserTimer(afterMilliseconds: wait, period: every, calling: .closure(body)))
   }
 
   /// A timer of Aloft's own, for which `timersMax` doesn't count; nil when a million of these run.
-  package func scheduleOwn(afterMilliseconds delay: Int, _ body: @escaping () -> Void) -> Timer? {
-    core.startTimer(afterMilliseconds: UInt64(max(0, delay)), body).map { Timer(id: $0) }
+  package func scheduleOwn(
+    afterMilliseconds delay: Int, _ body: @escaping () -> Void
+  ) -> LoopTimer? {
+    core.startTimer(afterMilliseconds: UInt64(max(0, delay)), body).map { LoopTimer(id: $0) }
   }
 
   /// Lets the loop's waiting work run before the calling task continues.
@@ -90,12 +92,9 @@ public struct EventLoop: Sendable, Hashable {
   public func hash(into hasher: inout Hasher) { hasher.combine(ObjectIdentifier(core)) }
 }
 
-/// ``Timer`` under a name that Foundation doesn't have, too.
-public typealias LoopTimer = Timer
-
 /// A timer of an event loop: a value of eight bytes, which doesn't keep the timer alive. All calls
 /// must be made on that loop's thread.
-public struct Timer: Hashable, Sendable {
+public struct LoopTimer: Hashable, Sendable {
   let id: TimerID
 
   /// Makes the timer fire `delay` from now. Returns false if it has fired for the last time or was

@@ -180,7 +180,7 @@ final class WebSocketInbox: WebSocketHandler, LoopStream, @unchecked Sendable {
   /// The task that serves the socket, until it returns.
   var task: Task<Void, Never>?
   private let grace: Duration
-  private var graceTimer: Timer?
+  private var graceTimer: LoopTimer?
   private var isRead = false
   private(set) var hasCancelled = false
 

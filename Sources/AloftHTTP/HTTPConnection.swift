@@ -80,7 +80,7 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
   private var deadline = 0
   /// The client's silence meant nothing when its time was up.
   private var isHeldUp = false
-  private var timer: (timer: Timer, at: Int)?
+  private var timer: (timer: LoopTimer, at: Int)?
   private var madePeer: ConnectionPeer?
   private let log: AccessRecorder?
 

@@ -21,7 +21,7 @@ final class WebSocketCore: ConnectionHandler, @unchecked Sendable {
   private var peerCode: UInt16?
   /// Nothing has come since the last look.
   private var isQuiet = false
-  private var timer: Timer?
+  private var timer: LoopTimer?
   private var isPaused = false
   /// Messages wait in `unread` until the output has room.
   private var isBehind: Bool = false

@@ -98,12 +98,6 @@ public struct ClientSession: ClusterSession {
     try await caller.subscribe(from: number, countsAsUse: countsAsUse, Event.init)
   }
 
-  /// An older name of ``subscribe(from:)``. At a node's own `Session`, `events` returns only
-  /// present events.
-  @available(*, deprecated, renamed: "subscribe(from:)")
-  public func events(from number: UInt64 = 0) async throws -> AsyncThrowingStream<Event, any Error>
-  { try await subscribe(from: number) }
-
   /// Attaches the client to the session, which doesn't expire until ``ClientAttachment/detach()``.
   /// The attachment is renewed after each reconnection.
   public func attach() async throws -> ClientAttachment {

@@ -245,13 +245,6 @@ public final class SessionClient: Sendable {
   /// The session with this ID, without checking that it exists.
   public func session(_ id: String) -> ClientSession { ClientSession(id: id, client: self) }
 
-  /// The session that was created with this name, for callers that expect it to exist.
-  /// - Throws: as ``resume(_:)``.
-  @available(*, deprecated, message: "use get(named:), the same name as at a node's own sessions")
-  public func named(_ name: String) async throws -> ClientSession {
-    try await resume(route.newID(named: name, milliseconds: patience))
-  }
-
   // MARK: Implementation
 
   /// In milliseconds, from the checked options.

@@ -7,15 +7,15 @@ import Testing
 enum Order: String, CaseIterable, ArgumentValue { case newest, oldest }
 
 struct Place: ToolArguments {
-  @Argument("The city") var city: String
+  @ToolArgument("The city") var city: String
 }
 
 struct Search: ToolArguments {
-  @Argument("The customer's name") var customer: String
-  @Argument("How many at most") var limit = 20
-  @Argument("Since this day") var since: String?
-  @Argument("Which first") var order = Order.newest
-  @Argument("Where") var places: [Place] = []
+  @ToolArgument("The customer's name") var customer: String
+  @ToolArgument("How many at most") var limit = 20
+  @ToolArgument("Since this day") var since: String?
+  @ToolArgument("Which first") var order = Order.newest
+  @ToolArgument("Where") var places: [Place] = []
 }
 
 /// Reads its arguments by itself, to look at them together.
@@ -24,15 +24,15 @@ struct Period: ToolArguments {
 
   private enum CodingKeys: String, CodingKey { case until, since }
 
-  @Argument("The first day") var since: Int
-  @Argument("The last day") var until = 31
+  @ToolArgument("The first day") var since: Int
+  @ToolArgument("The last day") var until = 31
 
   init() {}
 
   init(from decoder: any Decoder) throws {
     let values = try decoder.container(keyedBy: CodingKeys.self)
-    _until = try values.decode(Argument<Int>.self, forKey: .until)
-    _since = try values.decode(Argument<Int>.self, forKey: .since)
+    _until = try values.decode(ToolArgument<Int>.self, forKey: .until)
+    _since = try values.decode(ToolArgument<Int>.self, forKey: .since)
     if until < since { throw Backwards() }
   }
 }

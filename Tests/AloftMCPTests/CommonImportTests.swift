@@ -11,9 +11,13 @@ struct CommonImportTests {
     @ToolArgument("Another one") var b: Double = 2
   }
 
-  @Test("The second names are the released types")
-  func names() {
-    #expect(ToolArgument<Int>.self == AloftMCP.Argument<Int>.self)
-    #expect(LoopTimer.self == Aloft.Timer.self)
+  private struct Command: ParsableArguments {
+    @Argument var path: String
+  }
+
+  @Test("Aloft hides no name of Foundation or ArgumentParser")
+  func names() throws {
+    #expect(try Command.parse(["notes"]).path == "notes")
+    #expect(Timer.self == Foundation.Timer.self)
   }
 }

@@ -7,7 +7,7 @@ import Testing
 import ToolWeb
 
 struct City: ToolArguments {
-  @Argument("A city") var city: String
+  @ToolArgument("A city") var city: String
 }
 
 @Suite(.serialized, .timeLimit(.minutes(5))) struct TaskStories {

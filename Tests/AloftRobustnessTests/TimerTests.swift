@@ -73,7 +73,7 @@ extension Robustness {
       try await Runtime.with(options) { runtime in
         let loop = runtime.eventLoops[0]
         let (refusal, cancelled) = try await loop.run {
-          var timers: [Aloft.Timer] = []
+          var timers: [LoopTimer] = []
           timers.reserveCapacity(1_000_000)
           for index in 0..<1_000_000 {
             timers.append(try loop.schedule(after: .milliseconds(60_000 + index)) {})
@@ -95,7 +95,7 @@ extension Robustness {
     /// A timer left over from a runtime that has ended means none of the next one's.
     @Test(.timeLimit(.minutes(1))) func leftOver() async throws {
       let fired = Locked(false)
-      var old: Aloft.Timer?
+      var old: LoopTimer?
       try await Runtime.with { runtime in
         let loop = runtime.eventLoops[0]
         old = try await loop.run { try loop.schedule(after: .seconds(60)) {} }

@@ -2,19 +2,19 @@ import AloftMCP
 import Foundation
 import Testing
 
-extension Argument {
+extension ToolArgument where Value: ArgumentValue {
   fileprivate init(numbered number: Int) { self.init("Argument \(number)") }
   fileprivate static var valueSchema: JSON { Value.schema }
 }
 
-private func schema<Value>(of _: Argument<Value>.Type) -> JSON { Value.schema }
+private func schema<Value: ArgumentValue>(of _: ToolArgument<Value>.Type) -> JSON { Value.schema }
 
-/// What programs of earlier releases rely on.
+/// Generic code over arguments, and saved values.
 struct ReleasedUseTests {
   struct Given: ToolArguments {
-    @Argument(numbered: 1) var first: Int
-    @Argument("With a default") var second = 20
-    @Argument("Optional") var third: Int?
+    @ToolArgument(numbered: 1) var first: Int
+    @ToolArgument("With a default") var second = 20
+    @ToolArgument("Optional") var third: Int?
   }
 
   struct Checkpoint: Codable, Equatable {
@@ -23,9 +23,9 @@ struct ReleasedUseTests {
     var bytes: Data = Data([1, 2])
   }
 
-  @Test("Generic code over Argument knows that its value is an ArgumentValue")
+  @Test("A program can extend ToolArgument, and be generic over it")
   func bound() async throws {
-    #expect(schema(of: Argument<Int>.self).text == Argument<Int>.valueSchema.text)
+    #expect(schema(of: ToolArgument<Int>.self).text == ToolArgument<Int>.valueSchema.text)
     let server: ToolServer = ToolServer("sums", version: "1")
     server.addTool("add", "Adds.") { (given: Given, _) in
       "\(given.first + given.second + (given.third ?? 0))"

@@ -6,7 +6,7 @@ final class LoopWatch: @unchecked Sendable {
   // @unchecked: used on the loop alone.
   private var pauses = Pauses()
   private var last = monotonicNow()
-  private var timer: Timer?
+  private var timer: LoopTimer?
   private static let period: UInt64 = 1_000_000
 
   /// On the loop.

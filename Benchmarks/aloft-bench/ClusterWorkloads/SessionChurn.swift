@@ -11,7 +11,7 @@ final class SessionChurn: NodePart, @unchecked Sendable {
   private var made = 0
   private var closed = 0
   private var failed = 0
-  private var timer: Timer?
+  private var timer: LoopTimer?
 
   /// All at once, so that what they cost doesn't hide in what waking up for each costs.
   private static let tick = Duration.seconds(1)

@@ -18,7 +18,7 @@ final class SessionLoad: @unchecked Sendable {
   private var answered = 0
   private var failed = 0
   private var whenDone: (() -> Void)?
-  private var pacer: Timer?
+  private var pacer: LoopTimer?
   private var marked: [Int] = []
   private var isMarked: Set<Int> = []
   /// Microseconds that writes of sessions which aren't marked took; nil while nobody asks.

@@ -9,12 +9,12 @@ extension Connection {
   @discardableResult
   public func schedule(
     after delay: Duration, repeating period: Duration? = nil, _ body: @escaping () -> Void
-  ) throws(AloftError) -> Timer {
+  ) throws(AloftError) -> LoopTimer {
     let every: UInt32 = period == nil ? 0 : try period.milliseconds("a timer's period")
     let timer: TimerID? = try AloftEngine.EventLoop.owner(of: id)?.connectionTimers.start(
       for: id, afterMilliseconds: UInt64(max(0, delay.milliseconds)), period: every, body)
     guard let timer else { throw AloftError(.closed, "the timer's connection has ended") }
-    return Timer(id: timer)
+    return LoopTimer(id: timer)
   }
 
   /// Whether its input is left unread: because of ``pauseReading()``, queued output, a mailbox's

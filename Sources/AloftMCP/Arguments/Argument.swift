@@ -87,9 +87,6 @@ public struct ToolArgument<Value: Sendable>: Decodable, Sendable {
   }
 }
 
-/// ``ToolArgument`` for ``ArgumentValue``s, under a name that ArgumentParser has, too.
-public typealias Argument<Value: ArgumentValue> = ToolArgument<Value>
-
 /// What is said of an argument, of whatever type.
 protocol DeclaredArgument: AnyObject, Sendable {
   var about: String { get }

@@ -2,7 +2,7 @@
 @safe final class ArgumentDecoder: Decoder {
   struct NotAnArgument: ClientFacingError {
     let name: String
-    var description: String { "property '\(name)' must be declared with @Argument" }
+    var description: String { "property '\(name)' must be declared with @ToolArgument" }
   }
 
   private let signature: Signature

@@ -49,7 +49,7 @@ final class Signature: Sendable {
       children.enumerated().map { index, child in
         let property = child.value as? any ArgumentProperty
         guard let argument = property?.declaration(like: earlier?.all[index].argument) else {
-          fatalError("\(Arguments.self): declare '\(child.label ?? "")' with @Argument")
+          fatalError("\(Arguments.self): declare '\(child.label ?? "")' with @ToolArgument")
         }
         return (names[index], argument)
       })

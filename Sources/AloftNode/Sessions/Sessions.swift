@@ -84,12 +84,6 @@ public struct Sessions: Sendable {
     try await find(named: name, principal: principal)?.session
   }
 
-  /// An older name of ``get(named:principal:)``.
-  @available(*, deprecated, renamed: "get(named:principal:)")
-  public func named(_ name: String, principal: Principal = .anyone) async throws -> Session? {
-    try await get(named: name, principal: principal)
-  }
-
   /// The session whose ID has this text, for callers that expect it to exist.
   /// - Throws: ``SessionFailure``: `unknown` when there is none, or this cluster never made the
   ///   text; `closed`; `forbidden` when it belongs to another principal.

@@ -75,7 +75,7 @@ struct Notes: ~Copyable {
   var before = call_counts()
   var after = call_counts()
   let isDone = Atomic<Bool>(false)
-  var timer: Timer?
+  var timer: LoopTimer?
   var kept: AnyObject?
   var boxed: (() -> Int)?
   var mailbox: Mailbox?
