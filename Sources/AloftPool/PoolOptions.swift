@@ -1,6 +1,6 @@
 import AloftAtomics
 
-/// Sizes, limits and times of a pool. A time of nil means never.
+/// Sizes, limits and times of a pool. A time of nil means never, unless its comment differs.
 public struct PoolOptions: Sendable {
   /// Resources that are opened as they are needed, and stay open.
   public var size = 10
@@ -59,22 +59,21 @@ public struct PoolOptions: Sendable {
   public var upstreams = 1
   /// Consecutive failures to open after which attempts on an upstream are suspended; 0 for never.
   /// Even then there is a pause between attempts from the fifth failure on, which grows up to
-  /// `pause`.
+  /// `pause`. With nil they are 5.
   ///
-  /// Setting this, `pause` or `pauseMax`, even to its default, makes the pool fail fast: while all
-  /// upstreams are suspended and nothing is open, requests are refused at once. If none of the
-  /// three is set, an upstream is suspended only while another one works. Otherwise attempts go on,
-  /// 10 to 250 ms apart, and each request waits for as long as it may.
-  public var failuresMax = 5 { didSet { isBreakerSet = true } }
-  /// The first suspension. After it one attempt is made; if that fails, the next suspension is
-  /// twice as long.
-  public var pause = Duration.seconds(1) { didSet { isBreakerSet = true } }
-  /// The longest suspension.
-  public var pauseMax = Duration.seconds(30) { didSet { isBreakerSet = true } }
+  /// While this, `pause` and `pauseMax` are nil, an upstream is suspended only while another one
+  /// works. Otherwise attempts go on, 10 to 250 ms apart, and each request waits for as long as it
+  /// may. A value in any of them makes the pool fail fast: while all upstreams are suspended and
+  /// nothing is open, requests are refused at once.
+  public var failuresMax: Int?
+  /// The first suspension, which with nil is a second. After it one attempt is made; if that fails,
+  /// the next suspension is twice as long.
+  public var pause: Duration?
+  /// The longest suspension, which with nil is 30 seconds.
+  public var pauseMax: Duration?
   /// Idle resources that each event loop reserves for itself, which makes its leases cheapest. Nil:
   /// half of `size` stays available to all threads, and the loops share the rest.
   public var keptPerLoop: Int?
-  private var isBreakerSet: Bool = false
   private var isCheckMaxSet: Bool = false
   private var isOpenRetrySet: Bool = false
 
@@ -107,7 +106,7 @@ extension PoolOptions {
     try Self.check("waitersMax", waitersMax, 1...(1 << 20))
     try Self.check("upstreams", upstreams, 1...255)
     try Self.check("lifetimeJitter", lifetimeJitter, 0...1)
-    try Self.check("failuresMax", failuresMax, 0...Int.max)
+    try Self.check("failuresMax", failuresMax ?? 0, 0...Int.max)
     try Self.check("keptPerLoop", keptPerLoop ?? 0, 0...Int.max)
     var limits = PoolLimits()
     limits.sizeMin = sizeMin
@@ -127,10 +126,10 @@ extension PoolOptions {
     limits.checkAfterIdle = try Self.nanoseconds(checkAfterIdle, "checkAfterIdle")
     limits.idleCheckMax = isCheckMaxSet ? limits.checkMax : Self.idleCheckMax
     limits.upstreams = upstreams
-    limits.breaker.keepsTrying = !isBreakerSet
-    limits.breaker.failuresMax = failuresMax
-    limits.breaker.pause = try Self.nanoseconds(pause, "pause")
-    limits.breaker.pauseMax = try Self.nanoseconds(pauseMax, "pauseMax")
+    limits.breaker.keepsTrying = failuresMax == nil && pause == nil && pauseMax == nil
+    if let failuresMax { limits.breaker.failuresMax = failuresMax }
+    if let pause { limits.breaker.pause = try Self.nanoseconds(pause, "pause") }
+    if let pauseMax { limits.breaker.pauseMax = try Self.nanoseconds(pauseMax, "pauseMax") }
     _ = try Self.nanoseconds(waitMax, "waitMax")
     return limits
   }

@@ -92,7 +92,7 @@ import Testing
     #expect(world.complaints.isEmpty, "\(world.complaints)")
   }
 
-  @Test("A breaker's option that is set to its default makes the pool fail fast", arguments: 0..<3)
+  @Test("A value in any option of the breaker makes the pool fail fast", arguments: 0..<3)
   func explicit(option: Int) throws {
     var world: PoolWorld = try Self.world {
       if option == 0 { $0.failuresMax = 5 }

@@ -22,11 +22,9 @@ func readConnectionOptions(
   let (high, low, most) = unsafe (
     Int(given.high_water_bytes), Int(given.low_water_bytes), Int(given.queued_bytes_max)
   )
-  options.writeHighWater =
-    high != 0 ? high : min(options.writeHighWater, most == 0 ? .max : most)
-  options.isHighWaterSet = high != 0
-  options.writeLowWater = low != 0 ? low : min(options.writeLowWater, options.writeHighWater)
-  options.writeQueueMax = most != 0 ? most : max(options.writeQueueMax, options.writeHighWater)
+  options.writeHighWater = high != 0 ? high : nil
+  options.writeQueueMax = most != 0 ? most : max(options.writeQueueMax, high)
+  options.writeLowWater = low != 0 ? low : min(options.writeLowWater, options.highWaterBytes)
   options.idleTimeout = unsafe given.idle_timeout_ms.limit(or: options.idleTimeout)
   options.connectTimeout = unsafe given.connect_timeout_ms.limit(or: options.connectTimeout)
   options.writeStallTimeout = unsafe given.stall_timeout_ms.limit(or: options.writeStallTimeout)

@@ -29,12 +29,10 @@ public struct ConnectionOptions: Sendable {
   /// a system call at each end, and no memory before it.
   public var keepsPeerAddress: Bool = false
   /// Queued output above which the connection's own reads pause, and frames that were read already
-  /// wait, in bytes. For a connection that `connect` has opened this holds only if it is set: two
-  /// peers that both pause would wait for each other until the stall time-out.
-  public var writeHighWater: Int = 64 << 10 {
-    didSet { isHighWaterSet = true }
-  }
-  package var isHighWaterSet: Bool = false
+  /// wait, in bytes. With nil it is 64 KiB, or `writeQueueMax` if that is less, and a connection
+  /// that `connect` has opened is read all the same: two peers that both pause would wait for each
+  /// other until the stall time-out.
+  public var writeHighWater: Int?
   /// Queued output, in bytes, at which reads resume and `writable` is called.
   public var writeLowWater = 16 << 10
   /// Maximum queued output, in bytes. A write beyond it returns `wouldBlock` if the handler has
@@ -72,6 +70,9 @@ public struct ConnectionOptions: Sendable {
 
   public init() {}
 
+  /// What `writeHighWater` amounts to, in bytes.
+  package var highWaterBytes: Int { writeHighWater ?? min(64 << 10, writeQueueMax) }
+
   /// The same in the engine's form.
   /// - Throws: `invalidOption`.
   package func validated() throws(AloftError) -> ConnectionSettings {
@@ -94,18 +95,18 @@ public struct ConnectionOptions: Sendable {
     }
     if allowsUnterminatedLine { settings.atEnd.insert(.allowsUnterminatedLine) }
     if keepsPeerAddress { settings.atEnd.insert(.keepsPeerAddress) }
-    guard 0 <= writeLowWater, writeLowWater <= writeHighWater, writeHighWater <= writeQueueMax,
+    guard 0 <= writeLowWater, writeLowWater <= highWaterBytes, highWaterBytes <= writeQueueMax,
       writeQueueMax <= 1 << 30
     else {
       throw AloftError(
         .invalidOption,
         """
-        writeLowWater (\(writeLowWater)), writeHighWater (\(writeHighWater)) and writeQueueMax \
+        writeLowWater (\(writeLowWater)), writeHighWater (\(highWaterBytes)) and writeQueueMax \
         (\(writeQueueMax)) must not decrease in this order, and be between 0 and \(1 << 30)
         """)
     }
     settings.lowWater = UInt32(writeLowWater)
-    settings.highWater = UInt32(writeHighWater)
+    settings.highWater = UInt32(highWaterBytes)
     settings.queuedMax = UInt32(writeQueueMax)
     settings.skipsWhenFull = skipsWhenFull
     settings.idleTimeout = try idleTimeout.milliseconds("idleTimeout")
@@ -115,7 +116,7 @@ public struct ConnectionOptions: Sendable {
       try AloftError.check(tcpKeepAlive, .seconds(1) ... .seconds(32_767), "tcpKeepAlive")
       settings.keepAliveSeconds = UInt16((tcpKeepAlive.milliseconds + 999) / 1_000)
     }
-    settings.readsOnIfOutgoing = !isHighWaterSet
+    settings.readsOnIfOutgoing = writeHighWater == nil
     if !trustedProxies.isEmpty {
       settings.trustedProxies = try TrustedProxies(trustedProxies).register()
     }
