@@ -123,6 +123,8 @@ AT(aloft_pool_options, open_ms_max, 72);
 AT(aloft_pool_options, answer_ms_max, 76);
 AT(aloft_pool_options, check_after_idle_ms, 80);
 AT(aloft_pool_options, open_retry_ms, 88);
+AT(aloft_pool_options, idle_check_ms_max, 92);
+AT(aloft_pool_options, allows_overlap, 100);
 SIZE(aloft_pool_callbacks, 48);
 AT(aloft_pool_callbacks, on_open, 8);
 AT(aloft_pool_callbacks, on_drained, 32);

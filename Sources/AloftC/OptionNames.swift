@@ -14,7 +14,7 @@ private let namesOfC: [Substring: String] = [
   "lifetimeJitter": "lifetime_jitter_percent", "leaseMax": "lease_ms_max",
   "checkEvery": "check_ms", "openMax": "open_ms_max", "checkMax": "answer_ms_max",
   "checkAfterIdle": "check_after_idle_ms", "openRetry": "open_retry_ms",
-  "pause": "pause_ms", "pauseMax": "pause_ms_max",
+  "pause": "pause_ms", "pauseMax": "pause_ms_max", "idleCheckMax": "idle_check_ms_max",
 ]
 
 /// An error message about options, with their names as in C: `connectionsMax` is `connections_max`.

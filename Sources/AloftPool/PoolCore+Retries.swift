@@ -87,7 +87,7 @@ extension PoolCore {
     // an upstream that has become slow is reached, too, with few attempts at a time.
     let rank = UInt8(slots[slot].retries.trailingZeroBitCount)
     let isRequired: Bool =
-      limits.expectsRetries || retries.isOutage(interval: limits.openRetry, now: now)
+      limits.allowsOverlap || retries.isOutage(interval: limits.openRetry, now: now)
     actions.append(.retry(slot: slot, upstream: upstream, rank: rank, isRequired: isRequired))
   }
 

@@ -17,8 +17,8 @@ package struct PoolLimits: Sendable, Equatable {
   package var checksReturns = false
   package var openMax: UInt64 = 0
   package var openRetry: UInt64 = 0
-  /// The program has asked for retries, and so expects several attempts in a slot.
-  package var expectsRetries: Bool = false
+  /// The program has said that it expects several calls in a slot.
+  package var allowsOverlap: Bool = false
   package var checkMax: UInt64 = 0
   package var upstreams = 1
   package var breaker = BreakerLimits()

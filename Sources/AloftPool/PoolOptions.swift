@@ -46,14 +46,16 @@ public struct PoolOptions: Sendable {
   /// success, each fresh attempt needs a new request. The first attempts go on.
   ///
   /// In a pool without a vacant slot such attempts exceed `size`, and surplus resources are closed.
-  /// Unless this is set, that happens only after two intervals, and once a request has timed out.
-  /// If this or `openMax` is nil, it never does.
-  public var openRetry: Duration? = .seconds(1) { didSet { isOpenRetrySet = true } }
+  /// That happens only after two intervals, and once a request has timed out. If this or `openMax`
+  /// is nil, it never does.
+  public var openRetry: Duration? = .seconds(1)
   /// A resource whose check or reset takes longer is considered broken. After the same time the
-  /// pool no longer waits for one that is being closed. Unless this is set, the check of
-  /// `checkAfterIdle` has one second, so that its request has time left for another resource. So
-  /// has closing a broken resource if a request needs its slot, and a reset's wait for jobs.
-  public var checkMax: Duration? = .seconds(10) { didSet { isCheckMaxSet = true } }
+  /// pool no longer waits for one that is being closed.
+  public var checkMax: Duration? = .seconds(10)
+  /// A shorter `checkMax` for calls that hold up a request, so that it has time left for another
+  /// resource: the check of `checkAfterIdle`, closing a broken resource whose slot is needed, and a
+  /// reset's wait for jobs. With nil, or if it is longer, `checkMax` applies.
+  public var idleCheckMax: Duration? = .seconds(1)
   /// Number of upstreams to which resources are opened. The one with the fewest open resources gets
   /// the next.
   public var upstreams = 1
@@ -74,8 +76,8 @@ public struct PoolOptions: Sendable {
   /// Idle resources that each event loop reserves for itself, which makes its leases cheapest. Nil:
   /// half of `size` stays available to all threads, and the loops share the rest.
   public var keptPerLoop: Int?
-  private var isCheckMaxSet: Bool = false
-  private var isOpenRetrySet: Bool = false
+  /// C's `allows_overlap`.
+  package var allowsOverlap: Bool = false
 
   public init() {}
 
@@ -87,9 +89,6 @@ public struct PoolOptions: Sendable {
 }
 
 extension PoolOptions {
-  /// In nanoseconds: a fifth of the default `waitMax`.
-  private static var idleCheckMax: UInt64 { 1_000_000_000 }
-
   /// Slots of a pool: one for each resource that `resize` may ask for.
   package var slots: Int { max(sizeLimit ?? 0, size + overflow) }
 
@@ -121,10 +120,11 @@ extension PoolOptions {
     limits.checksReturns = checksReturns
     limits.openMax = try Self.nanoseconds(openMax, "openMax")
     limits.openRetry = openMax == nil ? 0 : try Self.nanoseconds(openRetry, "openRetry")
-    limits.expectsRetries = isOpenRetrySet && openRetry != nil
+    limits.allowsOverlap = allowsOverlap
     limits.checkMax = try Self.nanoseconds(checkMax, "checkMax")
     limits.checkAfterIdle = try Self.nanoseconds(checkAfterIdle, "checkAfterIdle")
-    limits.idleCheckMax = isCheckMaxSet ? limits.checkMax : Self.idleCheckMax
+    let idleLimit: UInt64 = try Self.nanoseconds(idleCheckMax, "idleCheckMax")
+    limits.idleCheckMax = [idleLimit, limits.checkMax].filter { $0 > 0 }.min() ?? 0
     limits.upstreams = upstreams
     limits.breaker.keepsTrying = failuresMax == nil && pause == nil && pauseMax == nil
     if let failuresMax { limits.breaker.failuresMax = failuresMax }

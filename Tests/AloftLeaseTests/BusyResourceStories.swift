@@ -38,6 +38,7 @@ import Testing
     ) throws -> Pool<Int> {
       var options = PoolOptions(size: 1)
       (options.checkMax, options.waitMax, options.openRetry) = (nil, nil, nil)
+      options.idleCheckMax = nil
       change(&options)
       let check: @Sendable (Int) async -> Bool = { [self] in
         touch($0, "checks or resets")
@@ -303,6 +304,7 @@ import Testing
     try await Library.with { library, runtime in
       var options = PoolOptions(size: 1)
       (options.checkMax, options.waitMax, options.checkAfterIdle) = (nil, nil, nil)
+      options.idleCheckMax = nil
       let hasChecked = Guarded(false)
       options.checksReturns = true
       let opened = PoolPatienceStories.Count()

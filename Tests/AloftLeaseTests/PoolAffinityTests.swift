@@ -100,7 +100,7 @@ import Testing
       var options = PoolOptions(size: 2)
       options.checkAfterIdle = .milliseconds(100)
       options.openRetry = nil
-      options.checkMax = .seconds(60)
+      (options.checkMax, options.idleCheckMax) = (.seconds(60), nil)
       let checks: Atomic<Int> = .init(0)
       let pool: Pool<AsyncConnection> = try Pool(
         runtime, options, open: { try await runtime.connect(to: upstream.address) },

@@ -40,7 +40,7 @@ import Testing
     }
     try await Runtime.with(.init(eventLoops: 1)) { runtime in
       var options = PoolOptions(size: 1)
-      (options.waitMax, options.checkMax) = (nil, nil)
+      (options.waitMax, options.checkMax, options.idleCheckMax) = (nil, nil, nil)
       let pool: Pool<Database> = try Pool(
         runtime, options, open: { Database() }, check: { _ in true },
         reset: reset == .absent ? nil : rollBack)

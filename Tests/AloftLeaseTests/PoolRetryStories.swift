@@ -1,4 +1,5 @@
 import Aloft
+import AloftPool
 import RuntimeSupport
 import TestSupport
 import Testing
@@ -17,6 +18,7 @@ import Testing
     let calls = Guarded(Calls())
     var options = PoolOptions(size: 1)
     options.openRetry = .milliseconds(5)
+    options.allowsOverlap = true
     options.openMax = .seconds(3_600)
     options.waitMax = nil
     try await Runtime.with { runtime in

@@ -16,6 +16,28 @@ import Testing
     #expect(options.kept(loops: 2) == 0)
   }
 
+  @Test("Assigning each default changes nothing")
+  func assignedDefaults() throws {
+    let usual = PoolOptions()
+    var options = PoolOptions()
+    options.failuresMax = usual.failuresMax
+    (options.pause, options.pauseMax) = (usual.pause, usual.pauseMax)
+    (options.checkMax, options.idleCheckMax) = (usual.checkMax, usual.idleCheckMax)
+    options.openRetry = usual.openRetry
+    #expect(try options.limits() == usual.limits())
+  }
+
+  @Test(
+    "An idle resource's check has the shorter of two limits",
+    arguments: [(60, 1, 1), (nil, 1, 1), (2, 5, 2), (2, nil, 2), (nil, nil, 0)]
+      as [(Int?, Int?, UInt64)])
+  func idleCheck(general: Int?, idle: Int?, seconds: UInt64) throws {
+    var options = PoolOptions()
+    options.checkMax = general.map { .seconds($0) }
+    options.idleCheckMax = idle.map { .seconds($0) }
+    #expect(try options.limits().idleCheckMax == seconds * PoolCoreTests.second)
+  }
+
   @Test("An option outside its range is refused with its name, its range and its value")
   func ranges() {
     let cases: [((inout PoolOptions) -> Void, String)] = [

@@ -54,7 +54,7 @@ import Testing
     "Attempts share a slot once a request has timed out, or if asked", arguments: [false, true])
   func overlap(isAsked: Bool) throws {
     var world: PoolWorld = try Self.world(size: 1, openTime: 1_000) {
-      if isAsked { $0.openRetry = .seconds(1) }
+      ($0.openRetry, $0.allowsOverlap) = (.seconds(1), isAsked)
     }
     world.ask(0, timeout: 9 * Self.second / 2)
     world.ask(1)

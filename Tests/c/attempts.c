@@ -81,7 +81,9 @@ static void ask(story *s) { OK(aloft_pool_lease(s->pool, ALOFT_NEVER, on_leased,
 static void begin(story *s, uint32_t retry_ms, uint32_t answer_ms) {
   aloft_pool_options options = {.struct_size = sizeof options, .size = 1, .open_ms_max = HOUR_MS,
                                 .answer_ms_max = answer_ms, .check_after_idle_ms = ALOFT_NEVER,
-                                .open_retry_ms = retry_ms};
+                                .open_retry_ms = retry_ms != 0 ? retry_ms : 1000,
+                                .allows_overlap = retry_ms != 0 && retry_ms != ALOFT_NEVER,
+                                .idle_check_ms_max = answer_ms};
   aloft_pool_callbacks callbacks = {sizeof callbacks, on_open, on_close, on_check, NULL, on_check};
   OK(aloft_pool_create(runtime, 0, &options, &callbacks, s, &s->pool));
   ask(s);
@@ -168,7 +170,8 @@ static void time_out_for(story *s, int ms) {
   }
 }
 
-// A program that neither sets open_retry_ms nor asks for attempts may keep its state by slot.
+// A program that neither allows overlap nor asks for attempts may keep its state by slot, although
+// it has assigned the default of open_retry_ms.
 static void test_one_call_at_a_time(story *s) {
   begin(s, 0, 0);
   time_out_for(s, 3250);

@@ -108,6 +108,7 @@ static void begin(aloft_pool_options options, bool resets, int jobs) {
   options.size = 1;
   options.check_after_idle_ms = ALOFT_NEVER;
   if (options.answer_ms_max == 0) options.answer_ms_max = ALOFT_NEVER;
+  options.idle_check_ms_max = ALOFT_NEVER;
   if (resets) callbacks.on_reset = on_reset;
   OK(aloft_runtime_create(NULL, &runtime));
   OK(aloft_pool_create(runtime, 0, &options, &callbacks, &s, &s.pool));
@@ -154,7 +155,7 @@ static void test_reset_behind_job(void) {
 // A program that keeps its state by slot gets no on_open before the former resource's on_close.
 static void test_bound(bool overlaps) {
   aloft_mailbox_callbacks callbacks = {.struct_size = sizeof callbacks};
-  begin((aloft_pool_options){.answer_ms_max = 1, .open_retry_ms = overlaps ? 1000 : 0}, false, 3);
+  begin((aloft_pool_options){.answer_ms_max = 1, .allows_overlap = overlaps}, false, 3);
   OK(aloft_mailbox_open(runtime, 0, NULL, &callbacks, NULL, &s.borrower));
   OK(aloft_pool_bind_mailbox(s.pool, s.lease, s.borrower));
   on_loop(runtime, 0, begin_job, NULL);

@@ -674,6 +674,7 @@ static void test_bad_input(void) {
   EXPECT(ALOFT_EINVAL, create((aloft_pool_options){.upstreams = 256}));
   EXPECT(ALOFT_EINVAL, create((aloft_pool_options){.lifetime_jitter_percent = 101}));
   EXPECT(ALOFT_EINVAL, create((aloft_pool_options){.checks_returns = 2}));
+  EXPECT(ALOFT_EINVAL, create((aloft_pool_options){.allows_overlap = 2}));
   EXPECT(ALOFT_EINVAL, create((aloft_pool_options){.reserved = 1}));
   EXPECT(ALOFT_EINVAL, create((aloft_pool_options){.struct_size = 5}));
   shop_open(&s, options_of(1), false);

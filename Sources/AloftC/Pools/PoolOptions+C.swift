@@ -8,12 +8,11 @@ extension PoolOptions {
   init(_ source: UnsafePointer<aloft_pool_options>?) throws(AloftError) {
     self.init()
     let given = unsafe try read(source, or: aloft_pool_options())
-    // These two have ranges of their own, because Swift has other types for them.
+    // These have ranges of their own, because Swift has other types for them.
     try AloftError.check(given.lifetime_jitter_percent, 0...100, "lifetime_jitter_percent")
     try AloftError.check(given.checks_returns, 0...1, "checks_returns")
+    try AloftError.check(given.allows_overlap, 0...1, "allows_overlap")
     try AloftError.check(given.reserved, 0...0, "reserved")
-    try AloftError.check(given.reserved2, 0...0, "reserved2")
-    try AloftError.check(given.reserved3, 0...0, "reserved3")
     size = given.size.or(size)
     sizeMin = Int(given.size_min)
     overflow = Int(given.overflow)
@@ -32,16 +31,12 @@ extension PoolOptions {
     checkEvery = given.check_ms.limit(or: checkEvery)
     openMax = given.open_ms_max.limit(or: openMax)
     checkAfterIdle = given.check_after_idle_ms.limit(or: checkAfterIdle)
-    setExplicit(given)
-  }
-
-  /// The options that differ in being set from being left at their defaults. An initialiser would
-  /// bypass the observers that note that.
-  private mutating func setExplicit(_ given: aloft_pool_options) {
+    checkMax = given.answer_ms_max.limit(or: checkMax)
+    idleCheckMax = given.idle_check_ms_max.limit(or: idleCheckMax)
+    openRetry = given.open_retry_ms.limit(or: openRetry)
+    allowsOverlap = given.allows_overlap == 1
     let failures: UInt32 = given.failures_max
     if failures != 0 { failuresMax = failures == .max ? 0 : Int(failures) }
-    if given.answer_ms_max != 0 { checkMax = given.answer_ms_max.limit() }
-    if given.open_retry_ms != 0 { openRetry = given.open_retry_ms.limit() }
     // A suspension ends at some time: ALOFT_NEVER is a number like others here.
     if given.pause_ms != 0 { pause = .milliseconds(given.pause_ms) }
     if given.pause_ms_max != 0 { pauseMax = .milliseconds(given.pause_ms_max) }

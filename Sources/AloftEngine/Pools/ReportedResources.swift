@@ -11,7 +11,7 @@ open class ReportedResources<Resource: Sendable>: ResourceHandler<Resource>, @un
   // @unchecked: the ledger and what is counted are guarded by the lock, all else that is `var` is
   // the home's, and set before that starts; subclasses prove their own.
   private var ledger = AttemptLedger(slots: 0)
-  /// The program has asked for retries or for an attempt's number. Any other one may keep its
+  /// The program has allowed it, or asked for an attempt's number. Any other one may keep its
   /// state by slot.
   private let expectsOverlap: Atomic<Bool> = .init(false)
 
@@ -21,7 +21,7 @@ open class ReportedResources<Resource: Sendable>: ResourceHandler<Resource>, @un
   override open func attach(_ pool: PoolStore<Resource>) {
     super.attach(pool)
     ledger = AttemptLedger(slots: pool.slots)
-    expectsOverlap.store(pool.home.core.limits.expectsRetries, ordering: .relaxed)
+    expectsOverlap.store(pool.home.core.limits.allowsOverlap, ordering: .relaxed)
   }
 
   override public final func attempt(
