@@ -9,14 +9,8 @@ extension Runtime {
     public var eventLoops = 1
     /// Connections of all loops together; one that arrives beyond it is refused. The process's
     /// descriptor limit is raised to what they need, as far as the system allows. Where that isn't
-    /// enough the default of 16,384 gives way, and a number that was set is refused at the start.
-    public var connectionsMax: Int {
-      get { connectionsAsked ?? Self.connectionsUsual }
-      // Whoever writes back what was read has asked for nothing.
-      set { if newValue != connectionsMax { connectionsAsked = newValue } }
-    }
-    private var connectionsAsked: Int?
-    private static let connectionsUsual = 16_384
+    /// enough the default of 16,384 gives way, and any other number is refused at the start.
+    public var connectionsMax: Int = LoopGroupOptions.connectionsUsual
     /// Timers that may run at a time on one loop, beside those of connections.
     public var timersMax = 1 << 20
     /// Jobs that may wait for a loop from all foreign threads together.
@@ -62,7 +56,7 @@ extension Runtime {
     /// Options that differ in how many loops and connections there may be.
     public init(eventLoops: Int, connectionsMax: Int) {
       self.eventLoops = eventLoops
-      connectionsAsked = connectionsMax
+      self.connectionsMax = connectionsMax
     }
 
     func groupOptions() throws(AloftError) -> LoopGroupOptions {
@@ -70,7 +64,6 @@ extension Runtime {
       var options = LoopGroupOptions()
       options.eventLoops = eventLoops
       options.connectionsMax = connectionsMax
-      options.connectionsFollowLimit = connectionsAsked == nil
       options.privateDescriptors = privateDescriptors
       options.processors = processors
       options.loop.timersMax = timersMax

@@ -9,8 +9,7 @@ func readRuntimeOptions(
   let given = unsafe try read(source, or: aloft_runtime_options())
   var options = LoopGroupOptions()
   options.eventLoops = unsafe given.event_loops.or(1)
-  options.connectionsMax = unsafe given.connections_max.or(16_384)
-  options.connectionsFollowLimit = unsafe given.connections_max == 0
+  options.connectionsMax = unsafe given.connections_max.or(LoopGroupOptions.connectionsUsual)
   let timersMax = unsafe given.timers_max
   guard timersMax < 1 << 24 else {
     throw AloftError(ALOFT_EINVAL, "timers_max must be below \(1 << 24), not \(timersMax)")

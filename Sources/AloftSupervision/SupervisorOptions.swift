@@ -30,15 +30,12 @@ public struct SupervisorOptions: Sendable {
     /// Nil for no limit.
     public var consecutiveMax: Int?
 
-    /// 16 restarts for each child within five seconds, which is more than a child can reach with
-    /// the default back-off. So an upstream may be gone for a minute without ending the supervisor,
-    /// unless `consecutiveMax` is set.
-    public init() { self.init(minimum: 16, fraction: 16) }
-
-    /// The given values. The defaults for the others are three restarts within five seconds, or one
-    /// for every four children if that is more.
+    /// By default 16 restarts for each child within five seconds, which is more than a child can
+    /// reach with the default back-off. So an upstream may be gone for a minute without ending the
+    /// supervisor, unless `consecutiveMax` is set. A lower limit needs both `minimum` and
+    /// `fraction`, because the larger counts.
     public init(
-      minimum: Int = 3, fraction: Double = 0.25, window: Duration = .seconds(5),
+      minimum: Int = 16, fraction: Double = 16, window: Duration = .seconds(5),
       consecutiveMax: Int? = nil
     ) {
       self.minimum = minimum

@@ -10,8 +10,8 @@ package struct LoopGroupOptions: Sendable {
   package var eventLoops = 1
   /// Connections of all loops together.
   package var connectionsMax = 65_536
-  /// Nobody has asked for that many: it's to be as much less as the descriptor limit wants.
-  package var connectionsFollowLimit = false
+  /// A runtime's default for them, which alone gives way to the descriptor limit.
+  package static var connectionsUsual: Int { 16_384 }
   /// A descriptor table of its own for each loop's thread: the limit then counts per loop.
   package var privateDescriptors = false
   /// Pins loop i to the i-th of these processors.
@@ -168,7 +168,7 @@ package final class LoopGroup: @unchecked Sendable {
     let (limit, _) = try descriptorLimit(raisedTo: each + beside)
     if each + beside <= limit { return options }
     let room = max(0, limit - beside) * tables
-    if options.connectionsFollowLimit, room > 0 {
+    if options.connectionsMax == LoopGroupOptions.connectionsUsual, room > 0 {
       var options = options
       options.connectionsMax = room
       return options

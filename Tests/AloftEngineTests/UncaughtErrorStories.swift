@@ -101,7 +101,8 @@ struct UncaughtErrorStories {
   @Test("A supervisor that gives up is reported, and so is its children's backlog")
   func supervisorGivesUp() throws {
     let story: Story = try Story()
-    let limits: SupervisorLimits = try SupervisorOptions(intensity: .init(minimum: 1)).validated()
+    let options = SupervisorOptions(intensity: .init(minimum: 1, fraction: 0))
+    let limits: SupervisorLimits = try options.validated()
     story.post([0, 0, 2, 2], to: try story.supervise(.init(), limits).2)
     #expect(story.kinds == [.worker, .worker, .supervisor, .delivery])
     #expect(story.drops.map(\.count) == [2])

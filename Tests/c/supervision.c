@@ -287,6 +287,7 @@ static void test_too_many(void) {
   memset(&options, 0, sizeof options);
   options.struct_size = sizeof options;
   options.restarts_min = 2;
+  options.restarts_percent = 25;
   options.backoff_ms = 1;
   options.backoff_ms_max = 1;
   log_init(&l);
@@ -522,7 +523,7 @@ static void test_bad_input(void) {
   EXPECT(ALOFT_EINVAL, aloft_supervisor_create(runtime, 0, NULL, NULL, NULL, NULL));
   EXPECT(ALOFT_ENOENT, aloft_supervisor_create(runtime, 2, NULL, NULL, NULL, &made));
   EXPECT(ALOFT_EINVAL, create((aloft_supervisor_options){.strategy = 3}));
-  EXPECT(ALOFT_EINVAL, create((aloft_supervisor_options){.restarts_percent = 101}));
+  EXPECT(ALOFT_EINVAL, create((aloft_supervisor_options){.restarts_percent = 100001}));
   EXPECT(ALOFT_EINVAL, create((aloft_supervisor_options){.in_a_row_max = 256}));
   EXPECT(ALOFT_EINVAL, create((aloft_supervisor_options){.children_max = (1 << 24) + 1}));
   EXPECT(ALOFT_EINVAL, create((aloft_supervisor_options){.struct_size = 3}));

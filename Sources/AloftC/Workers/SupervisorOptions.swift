@@ -13,15 +13,14 @@ func readSupervisorOptions(
   options.strategy = try given.strategy.choice(
     "strategy",
     [ALOFT_ONE_FOR_ONE: .oneForOne, ALOFT_ONE_FOR_ALL: .oneForAll, ALOFT_REST_FOR_ONE: .restForOne])
-  try AloftError.check(given.restarts_percent, 0...100, "restarts_percent")
+  try AloftError.check(given.restarts_percent, 0...100_000, "restarts_percent")
   func time(_ given: UInt32, _ usual: Duration) -> Duration {
     // Times that are longer than a limit may be are the same as none.
     given == 0 ? usual : .milliseconds(min(given, UInt32(Int32.max)))
   }
-  if given.restarts_min != 0 || given.restarts_percent != 0 {
-    options.intensity = .init(
-      minimum: min(given.restarts_min.or(3), Int(Int32.max)),
-      fraction: Double(given.restarts_percent.or(25)) / 100)
+  options.intensity.minimum = min(given.restarts_min.or(options.intensity.minimum), Int(Int32.max))
+  if given.restarts_percent != 0 {
+    options.intensity.fraction = Double(given.restarts_percent) / 100
   }
   options.intensity.window = time(given.window_ms, options.intensity.window)
   if given.in_a_row_max != 0 { options.intensity.consecutiveMax = Int(given.in_a_row_max) }
