@@ -8,3 +8,6 @@ package struct Secret<Value: Sendable>: Sendable, CustomStringConvertible, Custo
   package var description: String { "<hidden>" }
   package var customMirror: Mirror { Mirror(self, children: []) }
 }
+
+extension Secret: Equatable where Value: Equatable {}
+extension Secret: Hashable where Value: Hashable {}

@@ -35,8 +35,12 @@ public struct ProcessProgram: Sendable, Hashable {
   public var path: String
   /// The arguments, without the program's own name.
   public var arguments: [String]
-  /// Variables as `NAME=value`. Nothing else is passed on.
-  public var environment: [String] = []
+  /// Variables as `NAME=value`. Nothing else is passed on. Printing the program doesn't show them.
+  public var environment: [String] {
+    get { hiddenEnvironment }
+    set { hiddenEnvironment = newValue }
+  }
+  @Secret private var hiddenEnvironment: [String] = []
   /// The working directory; nil for this process's own.
   public var directory: String?
   /// Its descriptor 0, unless that is the channel.
