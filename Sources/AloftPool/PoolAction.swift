@@ -46,6 +46,8 @@ package enum LeaseEnding: Equatable, Sendable {
   case broken
   /// Its borrower hasn't vouched for it: reset it if the pool can, otherwise close it.
   case doubtful
+  /// It is doubtful, and can't be reset.
+  case lost
   /// The pool took it from its borrower.
   case reclaimed
 }

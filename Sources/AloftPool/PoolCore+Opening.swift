@@ -1,6 +1,6 @@
 // Opening resources, draining, resizing, and calls that take too long.
 extension PoolCore {
-  /// Opens one for each waiter that has none under way, within the limits, and up to `sizeMin`.
+  /// Opens one for each waiter that has none under way, within the limits, and up to `keptCount`.
   mutating func openWhatIsMissing(_ now: UInt64, _ actions: inout [PoolAction]) {
     if isSomethingMissing { openMissing(now, &actions) }
     if openingCount + closingCount > 0 { relieveWaiters(now, &actions) }
@@ -69,7 +69,7 @@ extension PoolCore {
     let forWaiters =
       open < limits.sizeMax + limits.overflowMax
       && queue.count > openingCount - slowCount + unparkingCount
-    let toKeep = openCount + openingCount < limits.sizeMin && open < limits.sizeMax
+    let toKeep = openCount + openingCount < keptCount && open < limits.sizeMax
     return phase == .open && (forWaiters || toKeep)
   }
 
@@ -95,7 +95,7 @@ extension PoolCore {
 
   /// Whether another attempt would only make up for a slow one.
   var isOnlyForSlow: Bool {
-    queue.count <= openingCount + unparkingCount && openCount + openingCount >= limits.sizeMin
+    queue.count <= openingCount + unparkingCount && openCount + openingCount >= keptCount
   }
 
   /// Whether suspended upstreams are tried all the same, because no other one works.
@@ -120,6 +120,7 @@ extension PoolCore {
     timeOpening(slot, now)
     openingCount -= 1
     openCount += 1
+    if openCount >= keptCount { keptCount = limits.sizeMin }
     statistics.opened += 1
     breakers[slots[slot].upstream].succeeded()
     slots[slot].checkedAt = now
@@ -231,6 +232,8 @@ extension PoolCore {
     sizeMin: Int, sizeMax: Int, overflowMax: Int, now: UInt64, into actions: inout [PoolAction]
   ) {
     precondition(sizeMax + overflowMax <= slots.count && sizeMin <= sizeMax)
+    let isReplacing: Bool = keptCount > limits.sizeMin && openCount < sizeMax
+    keptCount = max(sizeMin, isReplacing ? min(keptCount, sizeMax) : 0)
     limits.sizeMin = sizeMin
     limits.sizeMax = sizeMax
     limits.overflowMax = overflowMax

@@ -152,6 +152,8 @@ extension PoolCore {
     } else if found.isIdle, limits.idleMax > 0, unchanged >= limits.idleMax,
       openCount - leaving > limits.sizeMin
     {
+      // A pool that has too many needs no replacement.
+      keptCount = limits.sizeMin
       want(slot, .close, &actions)
     } else if found.isIdle, isCheckDue(slot, idleFor: unchanged, spare: &spare, now) {
       want(slot, .check, &actions)

@@ -47,11 +47,15 @@ package struct PoolCore: ~Copyable {
   var unparkingCount: Int = 0
   /// Requests that can't wait for a check have taken parked resources.
   package var lendsParked: Bool = false
+  /// Resources that are opened without a request: `sizeMin`, or more until those that were closed
+  /// on a doubt have been replaced. A request that can't wait opens none, so it would find none.
+  var keptCount: Int
 
   /// `slots`: the most that there can be, after resizing.
   package init(limits: PoolLimits, slots: Int, now: UInt64) {
     precondition(limits.slots <= slots)
     self.limits = limits
+    keptCount = limits.sizeMin
     self.slots = Array(repeating: PoolSlot(), count: slots)
     vacant = SlotSet(all: slots)
     queue = WaiterQueue(max: limits.waitersMax, now: now)
@@ -182,10 +186,12 @@ package struct PoolCore: ~Copyable {
     case .reclaimed:
       statistics.reclaimed += 1
       closeBroken(slot, now, &actions)
-    case .broken:
+    case .broken, .lost:
+      slots[slot].isDoubted = why == .lost
       doubtOthers(slot, now, &actions)
       closeBroken(slot, now, &actions)
     case .doubtful:
+      slots[slot].isDoubted = true
       doubtOthers(slot, now, &actions)
       settle(slot, checks: true, now, &actions)
     case .sound where slots[slot].errand == .park:
@@ -284,6 +290,7 @@ package struct PoolCore: ~Copyable {
   ) {
     slots[slot].checked()
     slots[slot].checkedAt = now
+    if isSound { slots[slot].isDoubted = false }
     let purpose: PoolSlot.IdleCheck? = slots[slot].idleCheck.take()
     if purpose == .forWaiter { unparkingCount -= 1 }
     if isSound, purpose == .inBackground, queue.count == 0 {
@@ -352,6 +359,9 @@ package struct PoolCore: ~Copyable {
 
   /// What has broken a resource may well make its close hang, too.
   private mutating func closeBroken(_ slot: Int, _ now: UInt64, _ actions: inout [PoolAction]) {
+    if slots[slot].isDoubted {
+      keptCount = max(keptCount, min(openCount + openingCount, limits.sizeMax))
+    }
     close(slot, now, &actions)
     yieldSoon(slot, now)
   }

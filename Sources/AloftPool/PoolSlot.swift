@@ -24,6 +24,8 @@ struct PoolSlot {
   /// It comes home with each return.
   var isRecalled = false
   var isReclaiming = false
+  /// Its borrower hasn't vouched for it, and no reset has succeeded since.
+  var isDoubted: Bool = false
   /// The deadline for opening, checking or closing it.
   var dueAt = UInt64.max
   /// From when on opening it counts as slow, and whether it does.

@@ -55,6 +55,27 @@ import Testing
     }
   }
 
+  @Test(
+    "A program that only tries finds a resource again", arguments: [false, true], [false, true])
+  func replaced(isLocal: Bool, isCancelled: Bool) async throws {
+    try await Runtime.with(.init(eventLoops: 1)) { runtime in
+      let pool: Pool<Database> = try Pool(runtime, PoolOptions(size: 1), open: { Database() })
+      try await pool.lease(waitMax: ample).end()
+      let drop: @Sendable () -> Bool = {
+        if isCancelled { withUnsafeCurrentTask { $0?.cancel() } }
+        return isLocal
+          ? pool.local.tryLease()?.resource.run("debit") != nil
+          : pool.tryLease()?.resource.run("debit") != nil
+      }
+      for _ in 0..<3 {
+        try await until("one is idle") {
+          await Task(executorPreference: runtime.eventLoops[0].executor) { drop() }.value
+        }
+      }
+      try await until("the last is replaced") { try await pool.statistics.opened == 4 }
+    }
+  }
+
   @Test("A connection is reset only if no answer is outstanding", arguments: [false, true])
   func outstanding(isRead: Bool) async throws {
     try await LineUpstream.with { upstream, runtime in

@@ -58,7 +58,7 @@ import struct TestSupport.SeededRandom
         world.ask(caller, timeout: timeout)
       case 4, 5: world.giveBack(slot)
       case 6:
-        let why: [LeaseEnding] = [.sound, .broken, .doubtful]
+        let why: [LeaseEnding] = [.sound, .broken, .doubtful, .lost]
         world.giveBack(slot, why.randomElement(using: &random)!)
       case 7:
         let succeeds = Int.random(in: 0..<3, using: &random) > 0

@@ -91,7 +91,8 @@ import Testing
     world.ask(4)
     #expect(world.granted[4] == nil)
     world.settle(checksSucceed: false)
-    #expect(world.granted[4] != nil && world.state.statistics.opened == 4)
+    // After a doubt the pool gets back to its three; otherwise it opens one for the waiter.
+    #expect(world.granted[4] != nil && world.state.statistics.opened == (told == .broken ? 4 : 6))
     #expect(world.complaints.isEmpty, "\(world.complaints)")
   }
 

@@ -127,7 +127,7 @@ struct PoolWorld: ~Copyable {
     granted[caller] = nil
     changes[slot] += 1
     unprovenSince[slot] = now
-    if why == .broken { dead.insert(slot) }
+    if why == .broken || why == .lost { dead.insert(slot) }
     if why == .doubtful { doubted.insert(slot) }
     if waiting.isEmpty, !recalled[slot], state.isOpen, why == .sound {
       places[slot] = .idle

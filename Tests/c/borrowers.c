@@ -142,6 +142,17 @@ static void test_doubt(bool resets) {
   end();
 }
 
+// A program that only tries finds a resource again, also after a reset that has failed.
+static void test_replaced(bool resets) {
+  begin((aloft_pool_options){0}, resets, 0);
+  for (int i = 0; i < 3; i++) {
+    end_lease(ALOFT_LEASE_DOUBTFUL);
+    AWAIT(aloft_pool_try_lease(s.pool, &s.lease, NULL) == 0);
+  }
+  CHECK(now(&s.opened) == 4 - resets);
+  end();
+}
+
 static void test_reset_behind_job(void) {
   begin((aloft_pool_options){0}, true, 1);
   on_loop(runtime, 0, begin_job, NULL);
@@ -235,7 +246,7 @@ static void test_destroyed(void) {
 }
 
 int main(void) {
-  for (int i = 0; i < 2; i++) test_doubt(i), test_bound(i);
+  for (int i = 0; i < 2; i++) test_doubt(i), test_replaced(i), test_bound(i);
   test_reset_behind_job();
   test_bound_late();
   test_unrelated_chain();

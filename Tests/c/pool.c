@@ -508,6 +508,8 @@ static void obey(aloft_connection connection, const void *data, size_t length, v
 
 static void tell_peer(void *order) { OK(aloft_write(wired.connection, order, 1)); }
 
+static void do_nothing(void *context) { (void)context; }
+
 static void test_connections(void) {
   static asker a;
   static char orders[] = "rc";
@@ -526,10 +528,12 @@ static void test_connections(void) {
   for (uint64_t i = 0; i < 3; i++) {
     ask(&a, wired.shop.pool, ALOFT_NEVER);
     OK(answer(&a));
+    on_loop(runtime, 0, do_nothing, NULL); // or on_connected's second report could meet a new call
     OK(aloft_pool_return(wired.shop.pool, a.lease, i < 2 ? 0 : ALOFT_LEASE_DOUBTFUL));
     if (i < 2) on_loop(runtime, 0, tell_peer, &orders[i]);
     while (statistics_of(wired.shop.pool).closed != i + 1) sched_yield();
   }
+  while (statistics_of(wired.shop.pool).opened != 4) sched_yield(); // the last one is replaced
   CHECK(statistics_of(wired.shop.pool).checks_failed == 0);
   shop_close(&wired.shop);
   OK(aloft_listener_close(runtime, listener));

@@ -48,9 +48,9 @@ extension PoolCoordinator {
       let result =
         position < 0 ? table.core.giveBack(lease) : table.core.giveBack(lease, on: position)
       return complete(result, lease)
-    case .broken, .doubtful, .reclaimed:
+    case .broken, .doubtful, .lost, .reclaimed:
       // Until home knows of it, no other one is lent without home: they may all be dead.
-      let holdsBack = (ending == .broken || ending == .doubtful) && handler.hasCheck
+      let holdsBack = ending != .reclaimed && handler.hasCheck
       if holdsBack { table.core.beginWaiting() }
       let result =
         position < 0 ? table.core.sendHome(lease) : table.core.sendHome(lease, on: position)

@@ -317,9 +317,9 @@ package final class PoolCoordinator: @unchecked Sendable {
     case .returned(let ending):
       if ending == .sound, let id = core.handOver(slot, now: now) { return lend(slot, to: id) }
       if ending == .reclaimed { noteReclaimed(slot) }
-      let isUnsure = ending == .broken || ending == .doubtful
+      let isUnsure = ending != .sound && ending != .reclaimed
       if isUnsure, handler.hasCheck { state.heldBack += 1 }
-      let known = ending == .doubtful && !handler.hasReset ? .broken : ending
+      let known = ending == .doubtful && !handler.hasReset ? .lost : ending
       if known == .doubtful { state.doubted.insert(slot) }
       core.cameBack(slot, known, now: now, into: &state.actions)
     case .opened:

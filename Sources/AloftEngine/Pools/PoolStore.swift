@@ -172,14 +172,14 @@ public final class PoolStore<Resource>: @unchecked Sendable {
     let handle = LeaseHandle(rawValue: lease)
     // A reset would take the outstanding answer for its own.
     let isLost: Bool = ending == .doubtful && home.watches.isOutstanding(handle)
-    return home.giveBack(handle, isLost ? .broken : ending) || endStale(lease)
+    return home.giveBack(handle, isLost ? .lost : ending) || endStale(lease)
   }
 
   /// Ends a lease that nobody vouches for, such as one that was released without a word. False
   /// when there is no such lease.
   @usableFromInline @inline(never)
   package func drop(_ lease: UInt64) -> Bool {
-    giveBack(lease, Task.isCancelled ? .broken : .doubtful)
+    giveBack(lease, Task.isCancelled ? .lost : .doubtful)
   }
 
   /// The holder of a lease that was taken back has let go. Returns false.
