@@ -26,9 +26,7 @@ extension SessionStore {
     }
     let keys: [UInt64] = (0..<count).compactMap { _ in try? reader.long() }
     let kept: Int = view.head.kind == .appendWithKeys ? Int(records[number].stateLength) : 0
-    guard kept + reader.remaining <= Int(records[number].stateMax) else { return tooLarge(number) }
-    capture(number)
-    unsafe setState(number, keeping: kept, reader.rest())
+    guard unsafe writeState(number, keeping: kept, reader.rest()) else { return tooLarge(number) }
     for key in keys {
       let entry = CallerKeys.Entry(
         key: key, version: version, number: 0, fingerprint: 0, seconds: view.seconds)

@@ -210,12 +210,17 @@ extension SessionStore {
   private func put(
     _ view: OperationView, _ number: UInt32, keeping kept: Int, _ version: UInt64
   ) -> Evaluation {
-    guard unsafe kept + view.body.count <= Int(records[number].stateMax) else {
-      return tooLarge(number)
-    }
-    capture(number)
-    unsafe setState(number, keeping: kept, view.body)
+    guard unsafe writeState(number, keeping: kept, view.body) else { return tooLarge(number) }
     return changed(number, view, version)
+  }
+
+  /// Returns false, and changes nothing, if the state would be too large.
+  @inline(__always)
+  func writeState(_ number: UInt32, keeping kept: Int, _ bytes: UnsafeRawBufferPointer) -> Bool {
+    guard kept + bytes.count <= Int(records[number].stateMax) else { return false }
+    capture(number)
+    unsafe setState(number, keeping: kept, bytes)
+    return true
   }
 
   func tooLarge(_ number: UInt32) -> Evaluation {
