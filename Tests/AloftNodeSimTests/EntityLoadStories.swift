@@ -102,6 +102,37 @@ struct EntityLoadStories {
     scene.end()
   }
 
+  @Test("A pause between last saves loses none, and a stop that hangs isn't waited for long")
+  func pausedSaves() throws {
+    let scene = try EntityScene()
+    var stopping: [EntityWorker] = []
+    var isHolding: Bool = true
+    scene.host { step, worker, _ in
+      if isHolding, case .stop(.handOver) = step { return stopping.append(worker) }
+      worker.finish(.success(Array(worker.state.prefix(1))))
+    }
+    scene.callAll(30)
+    let host: SimHost = scene.sim.hosts[0]
+    var report: ShutdownReport?
+    host.perform { _ in host.shutDown(withinMs: 60_000) { report = $0 } }
+    for (index, pauseMs) in [2_000, 4_000].enumerated() {
+      scene.run(ms: pauseMs)
+      try #require(stopping.count > 2)
+      host.perform { _ in
+        try? stopping[index].save([1])
+        stopping[index].finish(.success([]))
+      }
+    }
+    scene.sim.run(ms: 15_000) { report != nil }
+    #expect(report != nil)
+    (isHolding, stopping) = (false, [])
+    host.start(afterMs: 0...0)
+    scene.run(ms: 3_000)
+    scene.callAll(30)
+    #expect(scene.replies.count { $0 == [1] } == 2)
+    scene.end()
+  }
+
   @Test("Few alarms wait for their loop, and no more are under way than the kind allows")
   func boundedAlarms() throws {
     let scene = try EntityScene()

@@ -6,8 +6,6 @@ struct EntityDrain {
   /// Of each phase.
   private static var phaseNs: UInt64 { EntityHandovers.limitMs * 1_000_000 }
   static var limitMs: UInt64 { 2 * EntityHandovers.limitMs }
-  /// Saves that haven't moved on for so long aren't waited for beyond its own limit.
-  private static var stallNs: UInt64 { 2_000_000_000 }
 
   /// Called when it is over.
   var waiting: [() -> Void] = []
@@ -32,9 +30,10 @@ struct EntityDrain {
     savesEnd = min(savesEnd, limit == .max ? end : now + limit * 1_000_000)
   }
 
-  /// Whether the workers that are left have to be cut off.
+  /// Whether the workers that are left have to be cut off. The wait for storage isn't their fault,
+  /// and a stop may begin only when a save makes room. So their phase counts from the last save.
   func isOver(_ writes: EntityWrites, now: UInt64) -> Bool {
-    now >= end && (now >= savesEnd || now >= writes.progressAt + Self.stallNs)
+    now >= end && (now >= savesEnd || writes.isEmpty && now >= writes.progressAt + Self.phaseNs)
   }
 
   /// Nil while the first phase goes on; otherwise the entities whose steps have to be cut off.

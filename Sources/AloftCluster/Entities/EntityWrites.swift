@@ -50,6 +50,8 @@ final class EntityWrites {
     self.scheduler = scheduler
   }
 
+  /// Whether every write has its outcome.
+  var isEmpty: Bool { backlog.count == 0 }
   var hasRoomForStops: Bool { backlog.count < Self.countMax }
   /// The saves of calls must not wait behind too many of theirs.
   var hasRoomForAlarms: Bool { backlog.count < Self.alarmsMax && bytes < 2 * Self.bytesMax }
