@@ -63,6 +63,7 @@ import Testing
     world.giveBack(1)
     for _ in 0..<30 {
       for slot in 0..<2 {
+        world.finishCheck(slot, isSound: true)
         world.finishClosing(slot)
         world.finishOpening(slot, succeeds: false)
       }
