@@ -21,6 +21,7 @@ extension EntityError: ErrorOfC {
       case .limit: ALOFT_ELIMIT
       case .weaker: ALOFT_EREFUSED
       case .invalid: ALOFT_EINVAL
+      case .exists: ALOFT_EEXIST
       case .cancelled: ALOFT_ECANCELED
       }
     return AloftError(number, text)

@@ -99,10 +99,10 @@ public func aloft_session_set_idle_timeout(
 @c @implementation
 public func aloft_session_set_lifetime(
   _ sessions: OpaquePointer!, _ id: UnsafePointer<CChar>!, _ milliseconds: UInt64,
-  _ isFirm: Int32, _ done: aloft_session_done!, _ context: UnsafeMutableRawPointer!
+  _ reserved: Int32, _ done: aloft_session_done!, _ context: UnsafeMutableRawPointer!
 ) -> Int32 {
   unsafe write(sessions, id, done, context) {
-    .setLifetime(milliseconds: milliseconds, isFirm: isFirm != 0)
+    .setLifetime(milliseconds: milliseconds, isFirm: true)
   }
 }
 

@@ -119,8 +119,6 @@ private func readOptions(
   options.phase = given.is_negotiating == 0 ? .active : .negotiating
   options.idleTimeoutMs = given.idle_timeout_ms == .max ? 0 : given.idle_timeout_ms
   options.lifetimeMs = given.lifetime_ms
-  options.isLifetimeFirm = given.is_lifetime_firm != 0
-  options.hasStrictKeys = given.has_strict_keys != 0
   if given.state_max != 0 { options.stateMax = given.state_max }
   if given.outbox_bytes_max != 0 { options.outboxBytesMax = given.outbox_bytes_max }
   try AloftError.check(given.outbox_events_max, 0...65_535, "outbox_events_max")

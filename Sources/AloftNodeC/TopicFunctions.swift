@@ -64,9 +64,7 @@ public func aloft_topic_publish(
 ) -> Int32 {
   completing {
     let spec: TopicSpec = unsafe try readTopic(topic, options)
-    let isStrict: Bool = unsafe try read(options, or: aloft_topic_options()).has_strict_keys != 0
-    let write = unsafe try TopicWrite(
-      [bytes(data, length)], key: topicKey(key), hasStrictKeys: isStrict)
+    let write = unsafe try TopicWrite([bytes(data, length)], key: topicKey(key))
     unsafe try TopicRequest(done, context).send(sessions) { sessions, milliseconds, answer in
       sessions.topics.publish(write, to: spec, milliseconds: milliseconds, answer)
     }
@@ -127,24 +125,6 @@ public func aloft_http_respond_topics(
   _ stream: UnsafePointer<aloft_topic_stream>!, _ lastEventID: UnsafePointer<CChar>!,
   _ query: UnsafePointer<CChar>!
 ) -> Int32 {
-  unsafe respond(exchange, sessions, stream, lastEventID, query, hasProofs: false)
-}
-
-// swift-format-ignore: AlwaysUseLowerCamelCase
-@c @implementation
-public func aloft_http_respond_topics_with_proofs(
-  _ exchange: aloft_exchange, _ sessions: OpaquePointer!,
-  _ stream: UnsafePointer<aloft_topic_stream>!, _ lastEventID: UnsafePointer<CChar>!,
-  _ query: UnsafePointer<CChar>!
-) -> Int32 {
-  unsafe respond(exchange, sessions, stream, lastEventID, query, hasProofs: true)
-}
-
-private func respond(
-  _ exchange: aloft_exchange, _ sessions: OpaquePointer?,
-  _ stream: UnsafePointer<aloft_topic_stream>?, _ lastEventID: UnsafePointer<CChar>?,
-  _ query: UnsafePointer<CChar>?, hasProofs: Bool
-) -> Int32 {
   withExchange(exchange) { exchange in
     let handle: SessionsHandle = unsafe try SessionsHandle.of(sessions)
     let route: TopicRoute = try handle.topicRoute()
@@ -158,8 +138,7 @@ private func respond(
       lastEventID: lastEventID.map { unsafe String(cString: $0) },
       query: query.map { unsafe String(cString: $0) },
       start: given.from_oldest == 0 ? .latest : .oldest,
-      login: text(given.login, "login").map { (route, handle.finder(of: $0)) },
-      hasProofs: hasProofs)
+      login: text(given.login, "login").map { (route, handle.finder(of: $0)) })
     var response: HTTPResponse = .events(deferred: topics)
     let fields: HTTPFields = unsafe try readFields(given.fields, given.fields_count)
     for field in fields { response.fields.add(field.name, field.value) }

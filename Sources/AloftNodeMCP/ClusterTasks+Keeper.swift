@@ -27,10 +27,12 @@ extension ClusterTasks: TaskKeeper {
           + "less, or a reference to the data")
     }
     // The limits are the largest that there are: what isn't used costs nothing.
-    let options = SessionOptions(
+    var options = SessionOptions(
       durability: durability, lifetimeMs: UInt64(record.lifetimeMs),
       stateMax: UInt32(TaskRecord.bytesMax),
       outboxEventsMax: 16_384, outboxBytesMax: 1 << 20, keysMax: 16)
+    // A client that waits for the call gets its end, however briefly results are kept.
+    options.isLifetimeSoft = true
     let session: Session = try await node.sessions.create(
       state: state, name: name, principal: owner(record.principal), options: options)
     runs.attend(to: session)

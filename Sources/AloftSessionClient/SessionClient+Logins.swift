@@ -5,11 +5,13 @@ extension SessionClient {
   /// The IDs of all open sessions of the client's principal: each one whose creation was
   /// acknowledged before the call, and that hasn't ended. Listing doesn't count as use.
   /// - Throws: `SessionFailure`, unless all nodes answer in time.
-  public func listAll() async throws -> [String] {
-    try await route.listAll(milliseconds: patience)
-  }
+  public func list() async throws -> [String] { try await route.list(milliseconds: patience) }
 
-  /// Closes the sessions that ``listAll()`` finds, and returns their number.
+  /// Removed.
+  @available(*, unavailable, renamed: "list()")
+  public func listAll() async throws -> [String] { [] }
+
+  /// Closes the sessions that ``list()`` finds, and returns their number.
   /// - Throws: `SessionFailure`. Some may be open then; the call can be repeated.
   @discardableResult
   public func closeAll(except kept: String? = nil) async throws -> Int {

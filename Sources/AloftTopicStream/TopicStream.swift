@@ -46,11 +46,9 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
   private var login: SessionEndWatch?
   /// That of the login.
   private var principal: Principal?
-  private let hasProofs: Bool
 
   init(_ response: TopicResponse, _ fields: HTTPFields, to output: Output) {
     self.output = output
-    hasProofs = response.hasProofs
     state = .opening(Opening(response, fields))
   }
 
@@ -96,8 +94,7 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
         cursors.first { $0.epoch == feed.epoch }
           ?? (isPartial ? nil : TopicCursor(epoch: 0, number: 0))
       }
-      var first: TopicCursor = topic.bounds.resolve(given, else: opening.response.start)
-      if !hasProofs { first = TopicCursor(epoch: first.epoch, number: first.number) }
+      let first: TopicCursor = topic.bounds.resolve(given, else: opening.response.start)
       if topic.bounds.hasGap(after: given) { gaps.append(feed.name) }
       readers.append(TopicReader(feed, after: first, on: loop, self))
     }
@@ -121,19 +118,15 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
     let bytes: [UInt8]
     switch state {
     case .one where last == nil:
-      if let framed = batch.framed, framed.hasProofs == hasProofs {
-        bytes = framed.bytes
-      } else {
-        bytes = frame(batch, through: .max, of: reader, among: [])
-        batch.framed = (bytes, hasProofs)
-      }
+      bytes = batch.framed ?? frame(batch, through: .max, of: reader, among: [])
+      batch.framed = bytes
     case .one, .several:
       bytes = frame(batch, through: last ?? .max, of: reader, among: state.readers)
     case .opening, .over: return false
     }
     guard output.send(bytes) else { return false }
     if last == nil, let event: NumberedEvent = batch.events.last {
-      reader.move(behind: event.number, proof: hasProofs ? event.proof : nil)
+      reader.move(behind: event.number, proof: event.proof)
     } else {
       draining()
     }
@@ -177,7 +170,7 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
         Self.appendGap([reader.name], to: &out)
       }
       if event.number > last { break }
-      appendID(event.number, proof: hasProofs ? event.proof : nil)
+      appendID(event.number, proof: event.proof)
       // An ID without data moves the browser's cursor, and is no message.
       if batch.revocations[event.number] == nil {
         EventFraming.appendData(event.bytes, to: &out)

@@ -76,10 +76,10 @@ struct NodeStories {
     }
   }
 
-  @Test("A topic's events and its state are values, and equal values repeat a strict write")
+  @Test("A topic's events and its state are values, and equal values repeat a write")
   func topics() async throws {
     try await withNodes(["a"]) { _, nodes in
-      let room: Topic = nodes[0].sessions.topic("room", durability: .durable, hasStrictKeys: true)
+      let room: Topic = nodes[0].sessions.topic("room", durability: .durable)
       let value: [String: Int] = ["e": 5, "d": 4, "c": 3, "b": 2, "a": 1]
       for _ in 0..<2 { #expect(try await room.publish(json: value, key: "k").number == 1) }
       let cursor: TopicCursor = try await room.update(else: Cart()) { cart in

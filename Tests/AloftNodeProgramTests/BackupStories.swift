@@ -111,7 +111,7 @@ struct BackupStories {
     try await withVoters { nodes, data in
       kept = try await write(nodes[0].node, 30)
       for node in nodes {
-        try await eventually("all have all") { await node.node.sessions.count() == 30 }
+        try await eventually("all have all") { try await node.node.sessions.count() == 30 }
       }
       #expect(throws: NodeFailure.self) { try Node.recover([data["b"]], into: files["no"]) }
       for node in nodes { await node.end() }

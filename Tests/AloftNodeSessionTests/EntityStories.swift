@@ -102,7 +102,8 @@ struct EntityStories {
       }
       let x: EntityReference = tallies[0]["x"]
       await #expect(throws: EntityFailure.self) { try await x.call("add save flush no", key: "f") }
-      #expect(await code { try await x.call("add save", key: "f") } == .uncertain)
+      #expect(await code { try await x.call("add save flush no", key: "f") } == .uncertain)
+      for key in ["k", "f"] { #expect(await code { try await x.call("add", key: key) } == .exists) }
       #expect(try await x.call("") == "22")
       #expect(notes.count("session") == 0)
       #expect(await code { try await tallies[0][""].call("") } == .invalid)
@@ -138,11 +139,11 @@ struct EntityStories {
       try await tallies[0]["x"].call("add save add")
       try await notes.wait(for: "idle")
       #expect(try await tallies[0]["x"].call("arm") == "1")
-      try await eventually("the alarm deletes it") { await nodes[0].node.sessions.count() == 0 }
+      try await eventually("the alarm deletes it") { try await nodes[0].node.sessions.count() == 0 }
       #expect(notes.count("alarm") == 2)
       try await notes.wait(for: "cancelled")
       try await tallies[0]["x"].call("save")
-      #expect(await nodes[0].node.sessions.count() == 1)
+      #expect(try await nodes[0].node.sessions.count() == 1)
     }
   }
 
@@ -180,7 +181,7 @@ struct EntityStories {
       #expect(await code { try await tallies[0]["x"].call("outstay") } == .uncertain)
       try await notes.wait(for: "cancelled")
       #expect(notes.count("refused") == 1)
-      #expect(await nodes[0].node.sessions.count() == 0)
+      #expect(try await nodes[0].node.sessions.count() == 0)
     }
   }
 

@@ -45,7 +45,7 @@ struct LoginStories {
     }
   }
 
-  @Test("A lifetime ends a session that is being written, and a firm one an attached one")
+  @Test("A lifetime ends a session that is being written, and an attached one")
   func lifetimes() async throws {
     try await withVoters { nodes, _ in
       let sessions: Sessions = nodes[1].node.sessions
@@ -54,7 +54,7 @@ struct LoginStories {
       #expect(try await login(of: cookie + "m", sessions) == nil)
 
       let written: Session = try await sessions.create(idleTimeout: .seconds(1_800))
-      try await written.setLifetime(.milliseconds(200), isFirm: false)
+      try await written.setLifetime(.milliseconds(200))
       try await eventually("a write is refused") { (try? await written.put([1])) == nil }
       #expect(await Self.hasEnded(written))
 
@@ -70,6 +70,14 @@ struct LoginStories {
       try await attached.setLifetime(.milliseconds(50), expected: version)
       let failure = await #expect(throws: SessionFailure.self) { for try await _ in events {} }
       #expect(failure?.code == .closed)
+
+      var options = SessionOptions()
+      options.lifetimeMs = 2_000
+      let login: Session = try await sessions.create(options: options)
+      await #expect(throws: SessionFailure.self) {
+        for try await _ in try await login.subscribe() {}
+      }
+      #expect(await Self.hasEnded(login))
 
       let watched: Session = try await sessions.create()
       try await watched.patch(["user": [1], "empty": []])
@@ -91,20 +99,19 @@ struct LoginStories {
         ids.insert(
           try await nodes[turn % 3].node.sessions.create(principal: user, options: options).id)
         let next: Sessions = nodes[(turn + 1) % 3].node.sessions
-        #expect(await Set(next.list(principal: user)) == ids)
-        #expect(try await Set(next.listAll(principal: user)) == ids)
+        #expect(try await Set(next.list(principal: user)) == ids)
       }
       try await withThrowingTaskGroup(of: Session.self) { [sessions] tasks in
         for _ in 0..<1_100 { tasks.addTask { try await sessions.create(principal: user) } }
         try await tasks.waitForAll()
       }
       #expect(try await sessions.closeAll(principal: user, except: ids.first) == 1_129)
-      #expect(try await sessions.listAll(principal: user) == Array(ids.prefix(1)))
+      #expect(try await sessions.list(principal: user) == Array(ids.prefix(1)))
       // With a store, the last node would take all slots over.
       guard testStore == nil else { return }
       for node in nodes.dropFirst() { await node.end() }
       sessions.patience = .milliseconds(100)
-      await #expect(throws: SessionFailure.self) { try await sessions.listAll(principal: user) }
+      await #expect(throws: SessionFailure.self) { try await sessions.list(principal: user) }
     }
   }
 }

@@ -43,9 +43,9 @@ struct SessionEndStories {
     let sessions = node.node.sessions
     let made = try await sessions.create(state: [1], options: Self.durable)
     await node.end()
-    #expect(await sessions.count() == 0)
-    #expect(await sessions.count(principal: .anyone) == 0)
-    #expect(await sessions.list(principal: .anyone) == [])
+    await #expect(throws: SessionFailure.self) { try await sessions.count() }
+    await #expect(throws: SessionFailure.self) { try await sessions.count(principal: .anyone) }
+    await #expect(throws: SessionFailure.self) { try await sessions.list(principal: .anyone) }
     #expect(await sessions.statistics() == nil)
     await sessions.serve(nil)
     for call in [

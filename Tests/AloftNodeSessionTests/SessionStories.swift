@@ -30,7 +30,7 @@ struct SessionStories {
         #expect(try await made.read().state == expected)
       }
       for node in nodes {
-        try await eventually("all know of three") { await node.node.sessions.count() == 3 }
+        try await eventually("all know of three") { try await node.node.sessions.count() == 3 }
       }
     }
   }
@@ -147,9 +147,9 @@ struct SessionStories {
       #expect(taken == .forbidden)
       #expect(try await nodes[1].node.sessions.get(made.id, principal: one) != nil)
       try await eventually("this node knows of it") {
-        await sessions.list(principal: one) == [made.id]
+        try await sessions.list(principal: one) == [made.id]
       }
-      #expect(await sessions.count(principal: two) == 0)
+      #expect(try await sessions.count(principal: two) == 0)
       var text = Array(try await sessions.text(of: made.id).utf8)
       text[3] = text[3] == 65 ? 66 : 65
       let forged = String(decoding: text, as: UTF8.self)
@@ -180,17 +180,17 @@ struct SessionStories {
       let (left, brief) = try await attached([2])
       // Reading it would be to use it: the store of the other node tells.
       try await eventually("both are known") {
-        await nodes[1].node.sessions.list(principal: user).count == 2
+        try await nodes[1].node.sessions.list(principal: user).count == 2
       }
       brief.handle.detach()
       try await eventually("one is over") {
-        await nodes[1].node.sessions.list(principal: user) == [kept.id]
+        try await nodes[1].node.sessions.list(principal: user) == [kept.id]
       }
       #expect(try await sessions.get(left.id, principal: user) == nil)
       #expect(try await sessions.get(kept.id, principal: user) != nil)
       attachment.detach()
       try await eventually("both are over") {
-        await nodes[1].node.sessions.list(principal: user).isEmpty
+        try await nodes[1].node.sessions.list(principal: user).isEmpty
       }
     }
   }

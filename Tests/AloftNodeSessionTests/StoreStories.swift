@@ -76,11 +76,11 @@ struct StoreStories {
         }
         var listed: [SessionID] = []
         for _ in 0..<7 {
-          listed += await second.sessions.list(principal: user, after: listed.last, max: 7)
+          listed += try await second.sessions.list(principal: user, after: listed.last, max: 7)
         }
         #expect(listed.count == 39 && Set(listed) == ids)
         _ = try await second.sessions.create(principal: user)
-        #expect(await first.sessions.count(principal: user) == 40)
+        #expect(try await first.sessions.count(principal: user) == 40)
         for node in [first, second] {
           try await eventually("it has a report") { await node.sessions.reportedCount() == 40 }
         }

@@ -65,12 +65,8 @@ struct TopicStateStories {
       #expect(await code { try await room.publish([1], patch: ["a": [9]], key: "k") } == .exists)
       #expect(await code { try await room.publish([1], key: "k") } == .exists)
       let plain: TopicCursor = try await room.publish([2], key: "plain")
-      let strict: Topic = sessions.topic("room", hasStrictKeys: true)
-      #expect(
-        try await [room.publish([9], key: "plain"), strict.publish([2], key: "plain")] == [
-          plain, plain,
-        ])
-      #expect(await code { try await strict.publish([9], key: "plain") } == .exists)
+      #expect(try await room.publish([2], key: "plain") == plain)
+      #expect(await code { try await room.publish([9], key: "plain") } == .exists)
       try await room.publish([3], patch: ["b": nil], ifUnchangedSince: first)
       #expect(
         await code { try await room.publish([4], state: [], ifUnchangedSince: plain) } == .conflict)
@@ -140,9 +136,8 @@ struct TopicStateStories {
   @Test("An update with a key takes effect once, at whichever node it is repeated")
   func updates() async throws {
     try await withVoters { nodes, _ in
-      for isStrict in [false, true] {
-        var options = SessionOptions(keysMax: 1)
-        options.hasStrictKeys = isStrict
+      for durability in [SessionDurability.replicated, .local] {
+        let options = SessionOptions(durability: durability, keysMax: 1)
         let first: Session = try await nodes[0].node.sessions.create(state: [2], options: options)
         let second: Session = nodes[1].node.sessions.session(first.id)
         func withdraw(_ session: Session, _ key: String) async throws -> (UInt8?, UInt64) {
@@ -158,7 +153,7 @@ struct TopicStateStories {
         #expect(try await withdraw(first, "a") == (nil, version))
         await #expect(throws: Refusal.self) { try await withdraw(first, "c") }
         try await first.put([5], key: "a")
-        #expect(await code { try await second.put([6], key: "a") } == (isStrict ? .exists : nil))
+        #expect(await code { try await second.put([6], key: "a") } == .exists)
         #expect(try await second.read().state == [5])
       }
     }
@@ -179,7 +174,7 @@ struct TopicStateStories {
         }
         return await tasks.reduce(into: []) { $0 += $1.map { [$0] } ?? [] }
       }
-      #expect(try await sessions.listAll(principal: ada) == made.map(\.id) && made.count == 1)
+      #expect(try await sessions.list(principal: ada) == made.map(\.id) && made.count == 1)
       #expect(try await sessions.get(guest.id) == nil)
       let before: SessionDetails = try await made[0].details()
       #expect(before.state == [1] && before.idleTimeout == .seconds(3_600))

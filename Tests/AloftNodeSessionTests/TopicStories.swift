@@ -88,7 +88,7 @@ struct TopicStories {
       let topic: Topic = nodes[0].node.sessions.topic("t", durability: .durable)
       let own: TopicCursor = try await topic.publish([1], key: "k")
       var found: [TopicCursor?] = try await [
-        topic.publish([2], key: "k"), topic.cursor, topic.read().cursor, topic.info()?.cursor,
+        topic.publish([1], key: "k"), topic.cursor, topic.read().cursor, topic.info()?.cursor,
       ]
       for try await case .event(_, let cursor) in topic.events(from: .oldest).prefix(1) {
         found.append(cursor)
@@ -198,16 +198,3 @@ struct TopicStories {
     }
   }
 }
-
-/// A program's own protocol, which only the signatures of 0.3.0 and 0.4.0 together satisfy.
-private protocol TopicSource {
-  func topic(
-    _ name: String, history: Topic.History, durability: SessionDurability, idleTimeout: Duration?
-  ) -> Topic
-  func topic(
-    _ name: String, history: Topic.History, durability: SessionDurability, idleTimeout: Duration?,
-    hasStrictKeys: Bool
-  ) -> Topic
-}
-
-extension Sessions: TopicSource {}

@@ -72,7 +72,7 @@ struct CrowdStories {
     var listed: [SessionID] = []
     sim.hosts[0].perform {
       $0.sessions.census.census(of: .anyone, after: nil, max: .max, deadline: .max) {
-        listed = $0.page
+        listed = $0?.page ?? []
       }
     }
     sim.run(ms: stepMs) { !listed.isEmpty }

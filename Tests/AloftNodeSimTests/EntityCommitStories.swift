@@ -44,7 +44,8 @@ struct EntityCommitStories {
     for key in ["first", "\(count - 257)"] {
       #expect(scene.ask("a", "+2", key: key) == "uncertain")
     }
-    #expect(scene.ask("a", "+2", key: "\(count - 256)") == "1")
+    #expect(scene.ask("a", "", key: "\(count - 256)") == "1")
+    #expect(scene.ask("a", "+2", key: "\(count - 256)") == "exists")
     scene.run(ms: 200_000)
     #expect(scene.ask("a", "+3", key: "first") == "13")
     scene.end()
@@ -82,7 +83,7 @@ struct EntityCommitStories {
     }
     #expect(written / 800 < 3_000 && former.count < 600_000)
     scene.restart()
-    #expect(scene.ask("a", "", key: "600").hasPrefix("600."))
+    #expect(scene.ask("a", "clear +600 long", key: "600").hasPrefix("600."))
     scene.end()
   }
 

@@ -37,12 +37,18 @@ final class EntityScene {
   /// By host: the node that has the kind.
   private var hosting: [Int: ClusterNode] = [:]
 
-  init(nodes: Int = 1, store: NodeSimOptions.Standby? = nil, memory: Int = 256 << 20) throws {
+  init(
+    nodes: Int = 1, store: NodeSimOptions.Standby? = nil, memory: Int = 256 << 20,
+    formatVersionMax: Int? = nil
+  ) throws {
     var options = NodeSimOptions()
     (options.nodes, options.store, options.sessionMemoryMax) = (nodes, store, memory)
     options.hasSmallSizes = false
     sim = NodeSim(seed: 1, options: options)
-    for host in sim.hosts { host.start(afterMs: 0...0) }
+    for host in sim.hosts {
+      host.formatVersionMax = formatVersionMax
+      host.start(afterMs: 0...0)
+    }
     try #require(sim.run(ms: 20_000) { sim.unrest() == nil })
     sim.run(ms: 3_000)
   }

@@ -116,13 +116,12 @@ final class LateClusterCalls: Sendable {
     await fails { try await sessions.session(named: "n") }
     await fails { try await sessions.text(of: id) }
     await fails { try await sessions.principal("ann") }
-    await fails { try await sessions.listAll(principal: ann) }
+    await fails { try await sessions.list(principal: ann) }
     await fails { try await sessions.closeAll(principal: ann) }
     await fails { try await sessions.listTopics() }
     await fails { try await sessions.cursor(of: [old.topic]) }
-    #expect(await sessions.list(principal: ann).isEmpty)
-    #expect(await sessions.count() == 0)
-    #expect(await sessions.count(principal: ann) == 0)
+    await fails { try await sessions.count() }
+    await fails { try await sessions.count(principal: ann) }
     #expect(await sessions.statistics() == nil)
     await sessions.serve(nil)
   }
@@ -224,7 +223,7 @@ final class LateClusterCalls: Sendable {
     await fails { try await client.find(id) }
     await fails { try await client.find(named: "n") }
     await fails { try await client.session(named: "n") }
-    await fails { try await client.listAll() }
+    await fails { try await client.list() }
     await fails { try await client.closeAll() }
   }
 

@@ -124,7 +124,7 @@ struct LoanStories {
       let attachment: SessionAttachment = try await session.attach()
       try await pair.atOwner(session).put([2])
       try await pair.expect(trips: 0, "it is lent again") { _ = try await session.read() }
-      try await session.setLifetime(.milliseconds(300), isFirm: true)
+      try await session.setLifetime(.milliseconds(300))
       func time(at node: Node) async -> UInt64 {
         await node.sessions.here { $0.owner.clock(now: ClusterNode.monotonicNow()) ?? 0 } ?? 0
       }

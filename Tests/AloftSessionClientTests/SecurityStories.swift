@@ -49,7 +49,7 @@ struct SecurityStories {
       #expect(await failure { _ = try await sessions.get(id, principal: user) } == .forbidden)
       #expect(try await made.read().state == [1])
       try await eventually("of the other one's there is one") {
-        await sessions.list(principal: user).count == 1
+        try await sessions.list(principal: user).count == 1
       }
     }
   }

@@ -95,7 +95,7 @@ struct PlainSessions: Equatable {
         if old.phase != .closed { return SessionOutcome(.exists, version: old.version) }
       }
       var kept = options
-      (kept.phase, kept.lifetimeMs) = (.active, 0)
+      (kept.phase, kept.lifetimeMs, kept.isLifetimeSoft) = (.active, 0, false)
       var session = Session(
         principal: principal, options: kept, deadline: view.deadline, name: name, state: state,
         version: version, phase: options.phase)

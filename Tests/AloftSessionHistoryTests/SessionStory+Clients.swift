@@ -21,7 +21,7 @@ extension SessionStory {
   private func operation() -> SessionOperation {
     switch world.random.below(20) {
     case 0...5:
-      let options = SessionOptions(
+      var options = SessionOptions(
         phase: world.random.chance(80) ? .active : .negotiating,
         durability: world.random.chance(50) ? .replicated : .durable,
         idleTimeoutMs: world.random.chance(60) ? UInt32(world.random.in(500...4_000)) : 0,
@@ -30,6 +30,8 @@ extension SessionStory {
         outboxEventsMax: world.random.chance(50) ? 3 : 256,
         outboxBytesMax: world.random.chance(30) ? 60 : 64 << 10,
         keysMax: UInt8(world.random.in(0...9)))
+      // The first forms have no firm lifetimes. ExpiryWorld is the model of those.
+      options.isLifetimeSoft = options.lifetimeMs != 0
       let state = world.random.chance(50) ? SessionField.state(fields(false)) : bytes(80)
       return .create(options, name: bytes(6), state: state)
     case 6...8: return .put(world.random.chance(50) ? SessionField.state(fields(false)) : bytes(90))

@@ -28,7 +28,8 @@ struct ExpiryStories {
   func writeInFlight(isRenewal: Bool) {
     let world = SessionWorld(nodes: 1)
     let owner: SessionOwner = world.nodes[0].owner
-    let options = SessionOptions(idleTimeoutMs: 1_800_000, lifetimeMs: 3_000)
+    var options = SessionOptions(idleTimeoutMs: 1_800_000, lifetimeMs: 3_000)
+    options.isLifetimeSoft = true
     #expect(world.ask(world.id(1), .create(options, name: [], state: [])).isDone)
     let request = SessionRequest(
       id: world.id(1), principal: .anyone,
@@ -81,8 +82,7 @@ struct ExpiryStories {
     let world = SessionWorld(nodes: 1)
     let owner: SessionOwner = world.nodes[0].owner
     let id = SessionID(high: 1, low: 2, localTo: world.nodes[0].identity.id)
-    var options = SessionOptions(durability: .local, lifetimeMs: .max)
-    options.isLifetimeFirm = true
+    let options = SessionOptions(durability: .local, lifetimeMs: .max)
     let request = SessionRequest(
       id: id, principal: .anyone, operation: .create(options, name: [], state: []))
     #expect(owner.submit(request, token: 1, now: world.now)?.code == .done)

@@ -77,7 +77,6 @@ final class ExpiryWorld {
     var options = SessionOptions(idleTimeoutMs: UInt32(model.timeoutMs))
     if fault != .noMarks, random.chance(25) {
       options.lifetimeMs = randomTimeoutMs()
-      options.isLifetimeFirm = true
       model.deadlineMs = clockMs + options.lifetimeMs
     }
     logins.append((id, model))

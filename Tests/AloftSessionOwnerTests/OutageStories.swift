@@ -50,6 +50,7 @@ struct OutageStories {
 
   @Test("Neither a lifetime nor a later idle time is extended", arguments: [false, true])
   func unchanged(isLifetime: Bool) {
+    if isLifetime { owner.clockReceived(nil, now: world.now) }
     create(isLifetime ? SessionOptions(lifetimeMs: 17_000) : SessionOptions(idleTimeoutMs: 5_000))
     run(seconds: 1)
     run(seconds: 10, isServing: false)

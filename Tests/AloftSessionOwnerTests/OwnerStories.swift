@@ -51,6 +51,7 @@ struct OwnerStories {
   func lifetime() throws {
     let world = SessionWorld()
     let owner = try #require(world.owner(of: Self.slot)).owner
+    owner.clockReceived(nil, now: world.now)
     let id = Self.make(world, 1, SessionOptions(lifetimeMs: 3_000))
     let info = try #require(owner.store.find(id).map { owner.store.info($0) })
     #expect(info.deadlineMs == 1_000_000_000_000 + world.now / 1_000_000 + 3_000)
@@ -66,7 +67,9 @@ struct OwnerStories {
   func endsWhileAttached() throws {
     let world = SessionWorld(faults: [.expiredWhileAttached])
     let owner = try #require(world.owner(of: Self.slot)).owner
-    let id = Self.make(world, 1, SessionOptions(idleTimeoutMs: 1_000, lifetimeMs: 5_000))
+    var options = SessionOptions(idleTimeoutMs: 1_000, lifetimeMs: 5_000)
+    options.isLifetimeSoft = true
+    let id = Self.make(world, 1, options)
     let connection = SessionConnection(
       node: owner.identity.id, incarnation: owner.identity.incarnation, number: 1)
     #expect(owner.attach(id, by: .anyone, connection, now: world.now).ref != nil)
@@ -79,7 +82,9 @@ struct OwnerStories {
     let world = SessionWorld()
     let node = try #require(world.owner(of: Self.slot))
     let owner = node.owner
-    let id = Self.make(world, 1, SessionOptions(idleTimeoutMs: 1_000, lifetimeMs: 5_000))
+    var options = SessionOptions(idleTimeoutMs: 1_000, lifetimeMs: 5_000)
+    options.isLifetimeSoft = true
+    let id = Self.make(world, 1, options)
     let other = world.nodes[0] === node ? world.nodes[1] : world.nodes[0]
     func connection(_ number: UInt64, _ node: WorldNode) -> SessionConnection {
       SessionConnection(

@@ -30,11 +30,18 @@ struct TimeStories {
     return (owner, try #require(world.nodes.first { $0 !== owner }))
   }
 
-  @Test("A client whose node has died has time to come back, also past the session's lifetime")
+  /// A session with a lifetime that waits for attached clients, as stored ones may have.
+  private func makeSoft(lifetimeMs: UInt64) -> SessionID {
+    var options = SessionOptions(lifetimeMs: lifetimeMs)
+    options.isLifetimeSoft = true
+    return make(options)
+  }
+
+  @Test("A client whose node has died has time to come back, also past a soft lifetime")
   func lostNode() throws {
     let (owner, door) = try twoNodes()
     let third = try #require(world.nodes.first { $0 !== owner && $0 !== door })
-    let id = make(SessionOptions(lifetimeMs: 1_000))
+    let id = makeSoft(lifetimeMs: 1_000)
     #expect(owner.owner.attach(id, by: .anyone, connection(door), now: world.now).ref != nil)
     world.sleep(ms: 3_000)
     world.propose(.declareDead(door.identity.incarnation))
@@ -99,7 +106,7 @@ struct TimeStories {
     heir.owner.wallOffsetMs += 7_200_000
     #expect(heir.owner.clock(now: world.now) == nil)
     if isTold { heir.owner.clockReceived(owner.owner.clock(now: world.now), now: world.now) }
-    let id = make(SessionOptions(lifetimeMs: 3_600_000))
+    let id = makeSoft(lifetimeMs: 3_600_000)
     world.give(Self.slot, to: heir)
     world.settle()
     world.sleep(ms: 3_000)

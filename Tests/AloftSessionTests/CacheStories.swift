@@ -68,8 +68,7 @@ struct CacheStories {
 
   @Test("A firm lifetime ends the reads without the owner's help")
   func lifetime() {
-    var options = SessionOptions(lifetimeMs: 1_000)
-    options.isLifetimeFirm = true
+    let options = SessionOptions(lifetimeMs: 1_000)
     create(options)
     world.now += 999_000_000
     #expect(read() != nil)

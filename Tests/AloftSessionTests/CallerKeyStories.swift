@@ -13,7 +13,7 @@ struct CallerKeyStories {
 
   private static func session(in world: SessionWorld, isStrict: Bool = false) -> SessionID {
     var options = SessionOptions(outboxEventsMax: .max, keysMax: 2)
-    options.hasStrictKeys = isStrict
+    options.isStrict = isStrict
     #expect(world.ask(world.id(1), .create(options, name: [], state: [])).isDone)
     return world.id(1)
   }
@@ -34,17 +34,19 @@ struct CallerKeyStories {
   }
 
   @Test(
-    "With all kinds of writes, repetitions, restarts and time, none is dropped or done twice",
+    "With all kinds of writes, restarts, time and formats, none is dropped or done twice",
     .slowInDebug,
-    arguments: 1...4, [false, true])
-  func model(seed: UInt64, isStrict: Bool) throws {
+    arguments: 1...4, [(false, 400), (true, 400), (false, 200), (true, 200), (false, 0)])
+  func model(seed: UInt64, way: (isStrict: Bool, switchingAt: Int)) throws {
     let world: SessionWorld = .timed(seed: seed)
-    let id: SessionID = Self.session(in: world, isStrict: isStrict)
-    var known: [Write: (value: UInt8, outcome: SessionOutcome, at: UInt64)] = [:]
+    let id: SessionID = Self.session(in: world, isStrict: way.isStrict)
+    var known: [Write: (value: UInt8, outcome: SessionOutcome, at: UInt64, isExact: Bool)] = [:]
     var forgotten: Int = 0
-    for _ in 0..<400 {
+    for step in 0..<400 {
       if world.random.chance(2) { try world.restart(world.nodes[world.random.below(3)]) }
       if world.random.chance(3) { world.skip(seconds: UInt64(world.random.below(300))) }
+      let isExact: Bool = step >= way.switchingAt
+      for node in world.nodes { node.owner.formatVersion = isExact ? Forms.exact : Forms.messaging }
       let write = Write(kind: world.random.below(4), key: UInt64(1 + world.random.below(20)))
       let value = UInt8(1 + world.random.below(2))
       // A list of fields stays one whatever is written.
@@ -59,11 +61,12 @@ struct CallerKeyStories {
         let age: UInt64? = known[write].map { (world.now - $0.at) / 1_000_000_000 }
         #expect(age ?? .max >= Upkeep.keySecondsMax)
         forgotten += age == nil ? 0 : 1
-        known[write] = (value, outcome, world.now)
+        known[write] = (value, outcome, world.now, isExact)
         continue
       }
       let first = try #require(known[write])
-      #expect(outcome.code == (isStrict && first.value != value ? .exists : .repeated))
+      let isCompared: Bool = way.isStrict || first.isExact
+      #expect(outcome.code == (isCompared && first.value != value ? .exists : .repeated))
       if write.kind < 3 { #expect(outcome.version == first.outcome.version) }
       if write.kind == 3, outcome.isDone { #expect(outcome.result == first.outcome.result) }
     }
@@ -87,7 +90,7 @@ struct CallerKeyStories {
         #expect(world.ask(id, .put([1]), callersKey: key).reason == .outcomeForgotten)
       }
     }
-    #expect(world.ask(id, .put([1]), callersKey: UInt64(done)).code == .repeated)
+    #expect(world.ask(id, .put([]), callersKey: UInt64(done)).code == .repeated)
     world.skip(seconds: Upkeep.keySecondsMin - 10)
     #expect(world.ask(id, .put([1]), callersKey: 1 << 40).reason == .keysFull)
     #expect(world.ask(id, .put([1])).code == .done)
@@ -136,6 +139,36 @@ struct CallerKeyStories {
     #expect(world.ask(id, .publish([1]), callersKey: 1).code == .done)
     #expect(world.ask(id, .append([2]), callersKey: 2).code == .done)
     #expect(world.ask(id, .append([2]), key: 2).code == .repeated)
+  }
+
+  @Test(
+    "A strict session's key from format 7 accepts a set in another order, and a new one doesn't")
+  func formerCoder() {
+    let world: SessionWorld = .timed(nodes: 1)
+    let id: SessionID = Self.session(in: world, isStrict: true)
+    func publish(_ json: String, key: UInt64) -> SessionOutcome {
+      world.ask(id, .publish(Array(json.utf8)), callersKey: key)
+    }
+    world.nodes[0].owner.formatVersion = Forms.messaging
+    #expect(publish(#"{"a":[2,1]}"#, key: 1).isDone && publish(#"{"a":1}"#, key: 2).isDone)
+    world.nodes[0].owner.formatVersion = Forms.exact
+    let repetition: SessionOutcome = publish(#"{"a":[1,2]}"#, key: 1)
+    #expect(repetition.code == .repeated && repetition.result.event == 1)
+    #expect(publish(#"{"a":2}"#, key: 2).code == .exists)
+    #expect(publish("[2,1]", key: 3).isDone && publish("[1,2]", key: 3).code == .exists)
+  }
+
+  @Test("The stored fingerprints of format 8 never change")
+  func storedFingerprints() throws {
+    let world: SessionWorld = .timed(nodes: 1)
+    let id: SessionID = Self.session(in: world)
+    #expect(world.ask(id, .append([1, 2, 3]), callersKey: 1).isDone)
+    #expect(world.log.last?[1] == 8)
+    let image: SlotImage = world.nodes[0].store.image(of: try #require(id.slot))[0]
+    let fingerprint: [UInt8] = [0xFC, 0x77, 0x40, 0x45]
+    #expect(image.bytes.indices.contains { image.bytes[$0...].starts(with: fingerprint) })
+    let events: UInt32 = KeyFingerprint.make(.events, [[1, 2, 3]], nil)
+    #expect(KeyFingerprint.exact(events) == 0xD6AD_1FF8)
   }
 
   @Test("A topic keeps a key as long as its event, and for its time when the event is gone")

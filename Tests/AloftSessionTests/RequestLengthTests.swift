@@ -9,7 +9,7 @@ struct RequestLengthTests {
     all[1].idleTimeoutMs = 77
     all[2].lifetimeMs = 77
     all[3].stateMax = 77
-    all[4].hasStrictKeys = true
+    all[4].isStrict = true
     return all.map { .create($0, name: [1, 2], state: [3]) }
   }
 

@@ -35,20 +35,22 @@ struct StoredLogStories {
     }
   }
 
-  @Test("Expiry drops the events, except at the end of a firm lifetime", arguments: EntryForm.read)
+  @Test(
+    "Expiry drops the events, except at the end of a firm lifetime", arguments: StoredLogs.formats)
   func expiry(format: UInt8) throws {
     try replay(format)
     #expect(session(1) == "closed 2 []")
     #expect(session(2) == (format < 4 ? nil : "closed 1 [[1]]"))
   }
 
-  @Test("A close drops the events in format 1 alone", arguments: EntryForm.read)
+  @Test("A close drops the events in format 1 alone", arguments: StoredLogs.formats)
   func close(format: UInt8) throws {
     try replay(format)
     #expect(session(3) == (format == 1 ? "closed 2 []" : "closed 1 [[1]]"))
   }
 
-  @Test("A name's next session inherits keys and numbers after format 1", arguments: EntryForm.read)
+  @Test(
+    "A name's next session inherits keys and numbers after format 1", arguments: StoredLogs.formats)
   func reuse(format: UInt8) throws {
     try replay(format)
     #expect(session(4) == (format == 1 ? "active 1 [[2]]" : "active 2 [[2]]"))
@@ -56,13 +58,13 @@ struct StoredLogStories {
     #expect(repetition.code == (format == 1 ? .done : .repeated))
   }
 
-  @Test("Format 1 counts the events' lengths against the outbox", arguments: EntryForm.read)
+  @Test("Format 1 counts the events' lengths against the outbox", arguments: StoredLogs.formats)
   func outbox(format: UInt8) throws {
     try replay(format)
     #expect(session(5) == "active 1 [[1, 1, 1, 1]\(format == 1 ? "" : ", [2, 2, 2, 2]")]")
   }
 
-  @Test("Keys of events have their own versions after format 1", arguments: EntryForm.read)
+  @Test("Keys of events have their own versions after format 1", arguments: StoredLogs.formats)
   func keys(format: UInt8) throws {
     try replay(format)
     let (id, owner): (SessionID, SessionOwner) = (world.id(6), world.nodes[0].owner)

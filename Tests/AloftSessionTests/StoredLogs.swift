@@ -16,6 +16,9 @@
 ///
 /// In format 5, number 9 is created and written as a topic.
 enum StoredLogs {
+  /// The formats of those logs.
+  static let formats: [UInt8] = [1, 2, 4, 5]
+
   /// By the format. Empty lines separate the entries.
   private static let texts: [UInt8: String] = [
     1: """

@@ -1,7 +1,7 @@
 // The part of member.c with the calls that are new in 5ab896f. All that they make is durable.
 //
 // These answer "status id version number state":
-//   make NAME IDLE-MS LIFETIME-MS STRICT STATE | close ID | renew ID PRINCIPAL
+//   make NAME IDLE-MS LIFETIME-MS IGNORED STATE | close ID | renew ID PRINCIPAL
 //   key (put | append | patch | publish | update | updated) ID KEY BYTES [EXPECTED]
 //   keys ID COUNT                      appends the byte 1 that often, with the keys 0, 1, 2...
 //   bulk ID COUNT                      puts 65,000 bytes that often
@@ -16,7 +16,7 @@
 //                                      bytes state-bytes
 //   topics PREFIX                      their names
 //   history TOPIC | timeout TOPIC MS | delete TOPIC | revoke TOPIC PRINCIPAL
-//   options EVENTS-MAX AGE-MS STRICT   sets those of the topics in the following requests
+//   options EVENTS-MAX AGE-MS IGNORED   sets those of the topics in the following requests
 
 static NEW(aloft_topic_options, topic_options, .durability = ALOFT_DURABILITY_DURABLE);
 
@@ -98,8 +98,7 @@ static void send_many(uint64_t count, uint64_t in_flight_max) {
 static int perform_for_session(void) {
   if (is("make")) {
     NEW(aloft_session_options, options, .durability = ALOFT_DURABILITY_DURABLE,
-        .idle_timeout_ms = number(2), .lifetime_ms = number(3), .is_lifetime_firm = number(3) > 0,
-        .has_strict_keys = number(4));
+        .idle_timeout_ms = number(2), .lifetime_ms = number(3));
     await(aloft_session_create(sessions, optional(1), data, decode(5), &options, done, NULL));
   } else if (is("close")) {
     await(aloft_session_close(sessions, word[1], done, NULL));
@@ -147,7 +146,6 @@ static int perform_for_topic(void) {
   if (is("options")) {
     topic_options.events_max = number(1);
     topic_options.age_ms = number(2);
-    topic_options.has_strict_keys = number(3);
   } else if (is("tell")) {
     await(
         aloft_topic_publish(sessions, topic, options, optional(2), data, decode(3), placed, NULL));

@@ -25,6 +25,8 @@ MANY_KEYS = 8_300
 # A topic's default limits of events and bytes.
 LIMITS = "4096 1048576"
 SOON_S = 20
+# What archives promise for an option that is gone, and what holds without it.
+CHANGED = {"a strict publish with other bytes": "0 * 3"}
 
 Promises = Iterator[tuple]
 Maker = Callable[[data.Sessions, random.Random, str], Promises]
@@ -35,23 +37,22 @@ Maker = Callable[[data.Sessions, random.Random, str], Promises]
 
 def keys_of_each_kind(ask: data.Sessions, draw: random.Random, _: str) -> Promises:
     kinds = ("patch", "put", "append", "publish")
-    for is_strict, what in enumerate(["a key", "a strict key"]):
-        id = must(ask("make", "-", 0, 0, is_strict, "-"))[0]
-        values = {kind: draw.randbytes(6).hex() for kind in (*kinds, "update")}
-        results = {kind: must(ask("key", kind, id, "same", values[kind])) for kind in kinds}
-        state = values["put"] + values["append"] + values["update"]
-        updated = must(ask("key", "update", id, "own", state, results["append"][1]))[1]
-        must(ask("keys", id, 40))  # More than `keys_max` later keys.
-        for kind in kinds:
-            _, version, number, _ = results[kind]
-            first = f"0 * * {number}" if kind == "publish" else f"0 * ~{version}"
-            other, write = EEXIST if is_strict else first, f"key {kind} {id} same"
-            yield f"{what} of {kind} gives its first result", f"{write} {values[kind]}", first
-            yield f"{what} of {kind} with other bytes", f"{write} ff", other
-        yield "an update's key is found", f"key updated {id} own -", f"0 * ~{updated} 1"
-        yield "an unused key isn't found", f"key updated {id} unused -", "0 * 0 0"
-        yield "no repetition has changed the state", f"peek {id}", f"0 * * 0 {state}{'01' * 40}"
-        yield "no repetition has added an event", f"key publish {id} new 2a", "0 * * 2"
+    id = must(ask("make", "-", 0, 0, 0, "-"))[0]
+    values = {kind: draw.randbytes(6).hex() for kind in (*kinds, "update")}
+    results = {kind: must(ask("key", kind, id, "same", values[kind])) for kind in kinds}
+    state = values["put"] + values["append"] + values["update"]
+    updated = must(ask("key", "update", id, "own", state, results["append"][1]))[1]
+    must(ask("keys", id, 40))  # More than `keys_max` later keys.
+    for kind in kinds:
+        _, version, number, _ = results[kind]
+        first = f"0 * * {number}" if kind == "publish" else f"0 * ~{version}"
+        write = f"key {kind} {id} same"
+        yield f"a key of {kind} gives its first result", f"{write} {values[kind]}", first
+        yield f"a key of {kind} with other bytes", f"{write} ff", EEXIST
+    yield "an update's key is found", f"key updated {id} own -", f"0 * ~{updated} 1"
+    yield "an unused key isn't found", f"key updated {id} unused -", "0 * 0 0"
+    yield "no repetition has changed the state", f"peek {id}", f"0 * * 0 {state}{'01' * 40}"
+    yield "no repetition has added an event", f"key publish {id} new 2a", "0 * * 2"
 
 
 def thousands_of_keys(ask: data.Sessions, _: random.Random, principal: str) -> Promises:
@@ -152,10 +153,8 @@ def topics_with_ages(ask: data.Sessions, draw: random.Random, principal: str) ->
     epoch, events = fill(ask, draw, name, 6, YEAR_MS)
     yield "events below their topic's age", f"read {name} 0 0 6", f"0 {items(epoch, events)}"
     yield "a topic's age", f"info {name}", f"0 ~{epoch} 6 {LIMITS} {YEAR_MS} 1 {DAY_MS} 6 48 0"
-    yield "strict keys are asked for", "options 0 0 1", 0
-    yield "a strict publish with the same bytes", f"tell {name} key-2 {events[2]}", f"0 ~{epoch} 3"
-    yield "a strict publish with other bytes", f"tell {name} key-2 ff", EEXIST
-    yield "keys are lenient again", "options 0 0 0", 0
+    yield "a publish with the same bytes", f"tell {name} key-2 {events[2]}", f"0 ~{epoch} 3"
+    yield "a publish with other bytes", f"tell {name} key-2 ff", EEXIST
 
     name = f"{principal}/aged"
     epoch, _ = fill(ask, draw, name, 6, 60_000)
@@ -252,6 +251,7 @@ def compare(ask: data.Sessions, promises: list[list[str]], is_new: bool) -> Iter
     for what, request, promised, *marks in promises:
         if "same" in marks and is_new:
             continue
+        promised = CHANGED.get(what, promised)
         end = time.monotonic() + (SOON_S if "soon" in marks else 0)
         answer = ask(*request.split())
         while not is_kept(request, answer, promised, is_new) and time.monotonic() < end:

@@ -65,7 +65,7 @@ static void on_request(aloft_exchange exchange, const aloft_http_request *reques
   const char *topic = request->path + 1, *cursor = aloft_http_value(request, "last-event-id");
   NEW(aloft_topic_stream, stream, .topics = &topic, .topics_count = 1, .from_oldest = 1,
       .options = &topic_options);
-  if (aloft_http_respond_topics_with_proofs(exchange, sessions, &stream, cursor, NULL) != 0) {
+  if (aloft_http_respond_topics(exchange, sessions, &stream, cursor, NULL) != 0) {
     aloft_http_abort(exchange);
   }
 }

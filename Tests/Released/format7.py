@@ -68,12 +68,13 @@ def states_and_alarms(ask: data.Sessions, draw: random.Random, kind: str) -> Pro
 
 def keys(ask: data.Sessions, kind: str, has_messages: bool) -> Promises:
     must(ask("entity", kind, "keys", "first", "append", "04"))
-    yield "a key gives its first reply", f"entity {kind} keys first append ff", "0 04"
+    yield "a key gives its first reply", f"entity {kind} keys first append 04", "0 04"
+    yield "a key with another message", f"entity {kind} keys first append ff", format5.EEXIST
     yield "a repeated key has changed nothing", *holds(kind, "keys", b"\4")
     for key in range(260):
         must(ask("entity", kind, "many", key, "echo", key))
     for key in 4, 259:
-        yield "one of the last 256 keys", f"entity {kind} many {key} echo again", f"0 {key}"
+        yield "one of the last 256 keys", f"entity {kind} many {key} echo {key}", f"0 {key}"
     if has_messages:
         yield "a key from before the last 256", f"entity {kind} many 0 echo again", EUNDECIDED
 

@@ -49,6 +49,8 @@ CLUSTERS = {
 FIRST_NEW_PORT = 9
 WAYS = {"data": stored.WAYS, "store": stored.STORE_WAYS}
 LONG_IDLE_MS, SHORT_IDLE_MS, SHORT_LIFE_MS = 600_000, 20_000, 60_000
+# Keys that are stored from format version 8 on refuse other bytes.
+EXACT = {"compares_contents": True}
 # A node reports no more of a lifetime: 139 years.
 LEFT_MAX_MS = 1 << 42
 SMALL_SESSIONS = 2_400
@@ -149,7 +151,7 @@ def make_login(ask: data.Sessions, draw: random.Random, durability: int, kind: s
             version = keys[key] = must(ask("once", session, key, more.hex()))[1]
             events[f"e-{key}"] = must(ask("event", session, f"e-{key}", more.hex()))[2]
     login = {"kind": kind, "id": session, "version": int(version), "state": state.hex()}
-    return login | {"ends_ms": life and now_ms() + life, "keys": keys, "events": events}
+    return login | {"ends_ms": life and now_ms() + life, "keys": keys, "events": events} | EXACT
 
 
 def make_topics(ask: data.Sessions, draw: random.Random, durability: int, owner: str) -> list[dict]:
@@ -161,7 +163,7 @@ def make_topics(ask: data.Sessions, draw: random.Random, durability: int, owner:
             event = draw.randbytes(draw.randrange(1, 40)).hex()
             epoch, number = must(ask("publish", name, room, durability, idle, key, event))
             events.append({"key": key, "number": int(number), "bytes": event})
-        topics.append({"name": name, "epoch": epoch, "events": events[-room:]})
+        topics.append({"name": name, "epoch": epoch, "events": events[-room:]} | EXACT)
     return topics
 
 
@@ -265,6 +267,12 @@ def make(built: str, archive: str) -> None:
 def compare_keys(ask: data.Sessions, login: dict, is_new: bool) -> Iterator[Fact]:
     """A repeated write gets its first result."""
     what = f"{login['kind']} {login['id']}"
+    if login.get("compares_contents"):
+        for verb, keys in ("once", login["keys"]), ("event", login["events"]):
+            for key in keys:
+                answer = ask(verb, login["id"], key, "ff")
+                yield answer[0] != str(format5.EEXIST) and f"{what}: other bytes got {answer}"
+        return
     for key, version in login["keys"].items():
         answer = ask("once", login["id"], key, "ff")
         is_same = answer[0] == "0" and (is_new or answer[2] == version)
@@ -301,9 +309,12 @@ def compare_topic(ask: data.Sessions, topic: dict, is_new: bool, writes: bool) -
     for cursor, expected in cursors.items():
         found = ask("read", name, *cursor, last)[1:]
         yield found != expected and f"{name}: after {cursor} come {len(found)}, from {found[:1]}"
-    keys = {event["key"]: event["number"] for event in events if event["key"] != "-"}
-    for key, place in (keys | {"a-new-key": last + 1}).items() if writes else ():
-        found = ask("publish", name, 0, 0, 0, key, "ff")
+    keyed = [event for event in events if event["key"] != "-"]
+    for event in [*keyed, {"key": "a-new-key", "number": last + 1}] if writes else ():
+        key, place = event["key"], event["number"]
+        # A key from below format version 8 accepts any bytes.
+        other = event.get("bytes", "ff") if topic.get("compares_contents") else "ff"
+        found = ask("publish", name, 0, 0, 0, key, other)
         yield found != ["0", epoch, str(place)] and f"{name}: {key} got {found}, not {place}"
 
 

@@ -6,8 +6,8 @@
 //   node NAME KEY DIRECTORY SEED STORE WEIGHT     `as`, `leave` and topics need a node
 //   as PRINCIPAL | leave
 // These answer "status id version number state":
-//   create DURABILITY IDLE-MS LIFETIME-MS FIRM STATE
-//   peek ID | once ID KEY BYTES | event ID KEY BYTES | idle ID MS | life ID MS FIRM
+//   create DURABILITY IDLE-MS LIFETIME-MS IGNORED STATE
+//   peek ID | once ID KEY BYTES | event ID KEY BYTES | idle ID MS | life ID MS IGNORED
 //   burst ID COUNT                         appends 0, 1, 2... without waiting for the answers
 // These answer "status epoch number":
 //   publish TOPIC EVENTS-MAX DURABILITY IDLE-MS KEY BYTES | cursor TOPIC
@@ -140,7 +140,7 @@ static void join(void) {
 static void use_sessions(void) {
   if (is("create")) {
     NEW(aloft_session_options, options, .durability = number(1), .idle_timeout_ms = number(2),
-        .lifetime_ms = number(3), .is_lifetime_firm = number(4));
+        .lifetime_ms = number(3));
     await(aloft_session_create(sessions, NULL, data, decode(5), &options, done, NULL));
   } else if (is("peek")) {
     await(aloft_session_peek(sessions, word[1], done, NULL));

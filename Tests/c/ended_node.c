@@ -341,8 +341,6 @@ static void use_topics(aloft_sessions *s) {
   EXPECT(ALOFT_EWRONGTHREAD, aloft_topic_read(s, "t", NULL, NULL, &reader_calls, NULL, &reader));
   if (old.entity == NULL) return;
   EXPECT(ALOFT_ECLOSED, aloft_http_respond_topics(old.exchange, s, &stream, NULL, NULL));
-  EXPECT(ALOFT_ECLOSED,
-         aloft_http_respond_topics_with_proofs(old.exchange, s, &stream, NULL, NULL));
 }
 
 // Its step is still pending.

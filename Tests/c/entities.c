@@ -249,6 +249,7 @@ int main(void) {
   CHECK(stops[ALOFT_ENTITY_HAND_OVER] == 1 && stops[ALOFT_ENTITY_CANCELLED] == 3);
   start();
   EXPECT(115, call("+", NULL));
+  EXPECT(ALOFT_EEXIST, call("a", "first"));
   EXPECT(1, call("+", "first"));
   EXPECT(ALOFT_EFAILED, call("F", NULL));
   EXPECT(117, call("+", NULL));

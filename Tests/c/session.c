@@ -561,7 +561,6 @@ static int count_field(const aloft_session_field *field, void *count) {
 
 // Each kind of write has keys of its own, which no number of other keys displaces.
 static void test_keys(aloft_sessions *s) {
-  const aloft_session_options strict = {.struct_size = sizeof strict, .has_strict_keys = 1};
   const uint64_t any = ALOFT_SESSION_ANY_VERSION;
   answer made, first, a;
   const char *id = made.id;
@@ -571,28 +570,20 @@ static void test_keys(aloft_sessions *s) {
   for (char other[] = "0"; other[0] <= '9'; other[0]++) {
     EXPECT(0, ASK(&a, aloft_session_append_once(s, id, other, other, 1, answered, &a)));
   }
-  EXPECT(0, ASK(&a, aloft_session_append_once(s, id, "k", "b", 1, answered, &a)));
-  EXPECT(0, ASK(&a, aloft_session_put_once(s, id, "k", any, "q", 1, answered, &a)));
+  EXPECT(ALOFT_EEXIST, ASK(&a, aloft_session_append_once(s, id, "k", "b", 1, answered, &a)));
+  EXPECT(ALOFT_EEXIST, ASK(&a, aloft_session_put_once(s, id, "k", any, "q", 1, answered, &a)));
+  EXPECT(0, ASK(&a, aloft_session_append_once(s, id, "k", "a", 1, answered, &a)));
+  EXPECT(0, ASK(&a, aloft_session_put_once(s, id, "k", any, "p", 1, answered, &a)));
   CHECK(a.version == first.version);
   EXPECT(0, ASK(&a, aloft_session_get(s, id, ALOFT_SESSION_LATEST, answered, &a)));
   CHECK(strcmp(a.state, "pa0123456789") == 0);
   EXPECT(0, ASK(&a, aloft_session_close(s, id, answered, &a)));
-
-  EXPECT(0, ASK(&made, aloft_session_create(s, NULL, NULL, 0, &strict, answered, &made)));
-  EXPECT(0, ASK(&a, aloft_session_append_once(s, id, "k", "a", 1, answered, &a)));
-  EXPECT(0, ASK(&a, aloft_session_append_once(s, id, "k", "a", 1, answered, &a)));
-  EXPECT(ALOFT_EEXIST, ASK(&a, aloft_session_append_once(s, id, "k", "b", 1, answered, &a)));
-  EXPECT(0, ASK(&a, aloft_session_get(s, id, ALOFT_SESSION_LATEST, answered, &a)));
-  CHECK(strcmp(a.state, "a") == 0);
-  EXPECT(0, ASK(&a, aloft_session_close(s, id, answered, &a)));
 }
 
-static void test_update(aloft_sessions *s, uint32_t is_strict) {
-  const aloft_session_options options = {.struct_size = sizeof options,
-                                         .has_strict_keys = is_strict};
+static void test_update(aloft_sessions *s) {
   answer made, put, first, a;
   const char *id = made.id;
-  EXPECT(0, ASK(&made, aloft_session_create(s, NULL, "0", 1, &options, answered, &made)));
+  EXPECT(0, ASK(&made, aloft_session_create(s, NULL, "0", 1, NULL, answered, &made)));
   EXPECT(0, ASK(&put, aloft_session_put_once(s, id, "k", made.version, "1", 1, answered, &put)));
   EXPECT(0, ASK(&a, aloft_session_find_update(s, id, "k", answered, &a)));
   CHECK(a.number == 0 && a.version == 0);
@@ -692,7 +683,6 @@ static void test_logins(aloft_sessions *s) {
   memset(&options, 0, sizeof options);
   options.struct_size = sizeof options;
   options.lifetime_ms = 3600000;
-  options.is_lifetime_firm = 1;
   EXPECT(0, ASK(&made, aloft_session_create(s, NULL, NULL, 0, &options, answered, &made)));
   EXPECT(0, ASK(&a, aloft_session_list(s, NULL, answered, &a)));
   CHECK(a.number == 1 && a.length == ALOFT_SESSION_ID_SIZE && !*a.id && !strcmp(a.state, id));
@@ -726,8 +716,7 @@ static void test_logins(aloft_sessions *s) {
   EVENTUALLY(ASK(&a, aloft_session_peek(s, id, answered, &a)) == ALOFT_ECLOSED);
   EXPECT(ALOFT_ECLOSED, ASK(&a, aloft_session_get_confirmed(s, id, answered, &a)));
   test_keys(s);
-  test_update(s, 0);
-  test_update(s, 1);
+  test_update(s);
   test_regenerate(s);
 }
 

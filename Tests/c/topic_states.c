@@ -168,16 +168,14 @@ static void test_fields(void) {
   OK(delete("board"));
 }
 
-static void test_strict_keys(void) {
-  aloft_topic_options strict = usual;
-  strict.has_strict_keys = 1;
-  OK(publish("keys", &strict, "k", "one"));
+static void test_keys(void) {
+  OK(publish("keys", &usual, "k", "one"));
   const aloft_cursor first = got.cursor;
-  OK(publish("keys", &strict, "k", "one"));
-  EXPECT(ALOFT_EEXIST, publish("keys", &strict, "k", "two"));
-  // A program from before that field has a shorter struct.
-  strict.struct_size = offsetof(aloft_topic_options, age_ms);
-  OK(publish("keys", &strict, "k", "two"));
+  EXPECT(ALOFT_EEXIST, publish("keys", &usual, "k", "two"));
+  // A program from before the later fields has a shorter struct.
+  aloft_topic_options shorter = usual;
+  shorter.struct_size = offsetof(aloft_topic_options, age_ms);
+  OK(publish("keys", &shorter, "k", "one"));
   CHECK(is_at(got.cursor, first, 0));
   OK(delete("keys"));
 }
@@ -358,7 +356,7 @@ int main(void) {
     OK(aloft_node_sessions_on(node, (uint32_t)loop, NULL, 60000, &s));
     test_state();
     test_fields();
-    test_strict_keys();
+    test_keys();
     test_options();
     test_arguments();
     if (loop == 0) make_many();

@@ -117,11 +117,7 @@ static void on_request(aloft_exchange exchange, const aloft_http_request *reques
     return;
   }
   stream.topics_count = 1;
-  if (strcmp(request->path, "/proven") == 0) {
-    OK(aloft_http_respond_topics_with_proofs(exchange, sessions, &stream, NULL, request->query));
-  } else {
-    OK(aloft_http_respond_topics(exchange, sessions, &stream, NULL, request->query));
-  }
+  OK(aloft_http_respond_topics(exchange, sessions, &stream, NULL, request->query));
   EXPECT(ALOFT_ECLOSED, aloft_http_respond_topics(exchange, sessions, &stream, NULL, NULL));
 }
 
@@ -199,8 +195,8 @@ static void test_ended_stream(void) {
   EXPECT(ALOFT_EINVAL, aloft_topic_end_streams(sessions, NULL, NULL, "bob", NULL, NULL));
 }
 
-// An ID is the text of the event's cursor, which has a proof only if the program has asked for one.
-static void test_id(const char *topic, size_t proof_length) {
+// An ID is the text of the event's cursor, with its proof.
+static void test_id(const char *topic) {
   char line[32 + ALOFT_CURSORS_TEXT_SIZE], text[ALOFT_CURSORS_TEXT_SIZE];
   aloft_cursor parsed;
   publish(topic, NULL, "one");
@@ -211,7 +207,7 @@ static void test_id(const char *topic, size_t proof_length) {
   char *id = strstr(answer, text);
   CHECK(strstr(answer, "event: gap") != NULL && id != NULL);
   id[strcspn(id, "\n")] = 0;
-  CHECK(strlen(id) == strlen(text) + proof_length && aloft_cursors_parse(id, &parsed, 1) == 1);
+  CHECK(strlen(id) == strlen(text) + 7 && aloft_cursors_parse(id, &parsed, 1) == 1);
   CHECK(parsed.epoch == last.epoch && parsed.number == last.number);
   close(connection);
 }
@@ -231,15 +227,15 @@ static void test_streams(void) {
   use_server(address);
   test_stalled();
   test_ended_stream();
-  test_id("/plain", 0);
-  test_id("/proven", 7);
+  test_id("/proven");
   receive(send_body("GET /many", ""));
   expect("HTTP/1.1 400");
   expect("a stream must have between 1 and 16 topics, not 17");
 
-  CHECK(publish("/room", "key", "hello") == 1 && publish("/room", "key", "again") == 1);
+  CHECK(publish("/room", "key", "hello") == 1 && publish("/room", "key", "hello") == 1);
   const int connection = send_body("GET /room", "");
-  receive_until(connection, "-1\ndata: hello\n\n");
+  receive_until(connection, "\ndata: hello\n\n");
+  expect("-1-");
   expect("text/event-stream");
   expect("x-own: yes");
   receive(send_body("HEAD /room", ""));
@@ -255,8 +251,7 @@ static void test_streams(void) {
 // A founder accepts requests just before it writes the format version that this one needs.
 static void test_first_request(void) {
   const aloft_session_options firm = {
-      .struct_size = sizeof firm, .durability = ALOFT_DURABILITY_DURABLE, .lifetime_ms = 600000,
-      .is_lifetime_firm = 1};
+      .struct_size = sizeof firm, .durability = ALOFT_DURABILITY_DURABLE, .lifetime_ms = 600000};
   latch in = LATCH_INIT(1);
   OK(aloft_session_create(sessions, NULL, "", 0, &firm, logged_in, &in));
   latch_wait(&in);

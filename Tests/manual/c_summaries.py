@@ -200,5 +200,4 @@ SUMMARIES: dict[str, str] = {
     "aloft_reader_resume": "Resumes a paused reader",
     "aloft_reader_close": "Frees a reader",
     "aloft_http_respond_topics": "Answers with topics as server-sent events",
-    "aloft_http_respond_topics_with_proofs": "Streams topics with cursors that detect any restore",
 }

@@ -30,8 +30,7 @@ struct SingleCalls: Sendable {
 
   private func askTopic(_ verb: Substring, _ call: Call) async throws -> any Encodable {
     let history = Topic.History(events: call["history", else: 4_096])
-    let topic: Topic = sessions.topic(
-      call["name"], history: history, hasStrictKeys: call["keys"] == "strict")
+    let topic: Topic = sessions.topic(call["name"], history: history)
     switch verb {
     case "publish":
       let events: [[UInt8]] = Array(repeating: call.body, count: call["count", else: 1])

@@ -29,9 +29,9 @@ def a_topics_key_names_one_write(a: Node, b: Node, c: Node) -> None:
     room, cookie = {"name": "room:keys", "history": 2}, a.call("node/log-in", user="kim")
     first = a.call("topic/publish", "first", key="k", **room)
     last = [b.call("topic/publish", "other", **room) for _ in range(40)][-1]
-    same(c.call("topic/publish", "changed", key="k", **room), first, "a repetition's cursor")
-    strict = c.ask("/calls/topic/publish", "changed", key="k", keys="strict", **room)
-    same(strict.failure, "exists", "other bytes under a strict key")
+    same(c.call("topic/publish", "first", key="k", **room), first, "a repetition's cursor")
+    changed = c.ask("/calls/topic/publish", "changed", key="k", **room)
+    same(changed.failure, "exists", "other bytes under a used key")
     card = c.ask("/card", "text", cookie=cookie, key="k", room="keys", card="one")
     same(card.failure, "exists", "a change of the state under the key of a publish")
     same(a.call("topic/cursor", **room), last, "the cursor after writes without effect")

@@ -37,7 +37,7 @@ final class SessionChurn: NodePart, @unchecked Sendable {
       }
       return "churning"
     case ("churned", 0):
-      let count = await sessions.count()
+      let count = try await sessions.count()
       return try await node.eventLoop.run { [self] in "churned \(made) \(closed) \(failed) \(count)"
       }
     case ("still", 0):

@@ -7,8 +7,8 @@ extension ClusterSession {
   ///
   /// Each kind of write has keys of its own, and a session keeps them for at least two minutes.
   /// - Throws: ``SessionFailure``; `invalid` unless the key has 1 to 255 bytes; `exists` if the
-  ///   session has strict keys, and the earlier write had other bytes; `uncertain` if thousands of
-  ///   later writes have displaced the earlier one's result.
+  ///   earlier write, which is stored, had other bytes; `uncertain` if thousands of later writes
+  ///   have displaced the earlier one's result.
   @discardableResult
   public func put(_ state: [UInt8], expected: UInt64? = nil, key: String) async throws -> UInt64 {
     try await write(.put(state), expected: expected, key: key).version

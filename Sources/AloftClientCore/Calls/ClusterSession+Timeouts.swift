@@ -21,15 +21,13 @@ extension ClusterSession {
 
   /// Makes the session end after this time from now; nil removes its lifetime. This is a write.
   ///
-  /// A lifetime that is firm ends the session even while clients are attached.
+  /// The session ends even while clients are attached.
   /// - Returns: the new version.
   /// - Throws: ``SessionFailure``; `conflict` if the session has another version than `expected`.
   @discardableResult
-  public func setLifetime(
-    _ lifetime: Duration?, isFirm: Bool = true, expected: UInt64? = nil
-  ) async throws -> UInt64 {
+  public func setLifetime(_ lifetime: Duration?, expected: UInt64? = nil) async throws -> UInt64 {
     let operation = SessionOperation.setLifetime(
-      milliseconds: lifetime?.limitMilliseconds ?? 0, isFirm: isFirm)
+      milliseconds: lifetime?.limitMilliseconds ?? 0, isFirm: true)
     return try await calls.caller.write(operation, expected: expected).version
   }
 }

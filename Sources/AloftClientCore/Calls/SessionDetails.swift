@@ -42,11 +42,9 @@ extension ClusterSession {
 }
 
 extension SessionOptions {
-  /// The options of a session that ends this long after its creation. A lifetime that is firm ends
-  /// it even while clients are attached, as a login's should.
-  public init(lifetime: Duration, isFirm: Bool = true, durability: SessionDurability = .replicated)
-  {
+  /// The options of a session that ends this long after its creation, even while clients are
+  /// attached.
+  public init(lifetime: Duration, durability: SessionDurability = .replicated) {
     self.init(durability: durability, lifetimeMs: lifetime.limitMilliseconds)
-    isLifetimeFirm = isFirm
   }
 }

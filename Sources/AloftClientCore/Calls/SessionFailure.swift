@@ -5,7 +5,8 @@ public import AloftSession
 public struct SessionFailure: Error, Hashable, Sendable, CustomStringConvertible {
   /// The kind of a failure. Later versions may add some.
   public enum Code: Hashable, Sendable {
-    /// A session with that name exists already.
+    /// A session with that name exists already, or a write with that key and other contents is
+    /// stored.
     case exists
     /// There is no such session.
     case unknown

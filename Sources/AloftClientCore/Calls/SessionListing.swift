@@ -31,7 +31,7 @@ extension SessionClientCore {
 
 extension SessionRoute {
   /// All of the principal's open sessions. Each page may take `milliseconds`.
-  package func listAll(milliseconds: UInt32) async throws -> [Access.ID] {
+  package func list(milliseconds: UInt32) async throws -> [Access.ID] {
     var ids: [Access.ID] = []
     while true {
       try Task.checkCancellation()
@@ -45,7 +45,7 @@ extension SessionRoute {
 
   /// Closes them, some at a time, and returns how many had not ended meanwhile.
   package func closeAll(except kept: Access.ID?, milliseconds: UInt32) async throws -> Int {
-    let ids: [Access.ID] = try await listAll(milliseconds: milliseconds).filter { $0 != kept }
+    let ids: [Access.ID] = try await list(milliseconds: milliseconds).filter { $0 != kept }
     return try await withThrowingTaskGroup(of: Int.self) { tasks in
       var closed: Int = 0
       for (index, id) in ids.enumerated() {

@@ -481,9 +481,12 @@ final class Activation {
     guard let storage else { preconditionFailure("a write of no worker") }
     afterWrite = []
     var (author, key, isInAlarm): (EntityStorage.Author, UInt64, Bool) = (.step, 0, false)
+    var fingerprint: UInt32 = 0
     var batch: EntityBatch?
     switch work {
-    case .call(let request): (author, key) = (.call, request.key)
+    case .call(let request):
+      (author, key) = (.call, request.key)
+      if key != 0 { fingerprint = storage.fingerprint(of: request) }
     case .batch(let own): (author, batch) = (own.hasMessages ? .step : .call, own)
     case .alarm: isInAlarm = true
     case .stop, nil: break
@@ -491,8 +494,10 @@ final class Activation {
     let replacesAlarm: Bool = changes.alarm != nil && !isInAlarm
     storage.change(by: author) { record, nowMs in
       apply(changes, isFlush: reply == nil, isInAlarm: isInAlarm, to: &record, nowMs: nowMs)
-      if key != 0 { record.receipts.add(key: key, reply: reply, nowMs: nowMs) }
-      batch?.store(in: &record, nowMs: nowMs)
+      if key != 0 {
+        record.receipts.add(key: key, fingerprint: fingerprint, reply: reply, nowMs: nowMs)
+      }
+      batch?.store(in: &record, of: storage, nowMs: nowMs)
     } done: { [self, asking = worker] error in
       guard worker === asking else {
         flushed?(error ?? .lost)

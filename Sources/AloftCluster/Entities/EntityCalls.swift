@@ -206,7 +206,9 @@ package final class EntityCalls {
 
   private func fail(_ call: EntityCall, _ error: EntityError) {
     if error.code == .thrown || call.slot != nil { return finish(call, .failure(error)) }
-    let code: EntityError.Code = call.doubtedSince == nil ? error.code : .uncertain
+    // A key that another call has shows that no attempt of this one is stored.
+    let isCertain: Bool = call.doubtedSince == nil || error.code == .exists
+    let code: EntityError.Code = isCertain ? error.code : .uncertain
     finish(call, .failure(EntityError(code, "\(call.name): \(error.text)")))
   }
 

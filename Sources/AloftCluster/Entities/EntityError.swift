@@ -20,6 +20,8 @@ package struct EntityError: Error, Sendable {
     case weaker
     case invalid
     case cancelled
+    /// A call with its key and another message has run, and this one hasn't.
+    case exists
   }
 
   static let unavailable = EntityError(
@@ -30,6 +32,10 @@ package struct EntityError: Error, Sendable {
     .unhosted,
     "its owner doesn't host this kind: every node with slots must, so finish the deploy, or give "
       + "the other nodes a weight of 0")
+  static let keyTaken = EntityError(
+    .exists,
+    "the first call with this key is stored, and this one has another message: don't repeat that "
+      + "call under a new key, but give each different call a key of its own")
   static let malformed = EntityError(.invalid, "the call is malformed")
   static let late = EntityError(.uncertain, "there was no answer in time: the call may have run")
   static let lost = EntityError(
@@ -53,7 +59,7 @@ package struct EntityError: Error, Sendable {
     case .interrupted, .uncertain: .uncertain
     case .thrown: .thrown
     case .limit, .weaker: .unsaved
-    case .invalid: .invalid
+    case .invalid, .exists: .invalid
     case .cancelled: .cancelled
     }
   }

@@ -3,16 +3,21 @@ import AloftMembership
 /// The keys of an entity's latest calls, with their replies.
 struct EntityReceipts {
   /// Says that a call with this key has run. It is stored by the same write as the call's changes.
+  ///
+  ///     [ key 8 ] [ time 8 ] [ fingerprint 4, if the time's highest bit is set ] [ reply ]
   struct Receipt: Hashable {
     let key: UInt64
     let atMs: UInt64
     /// Nil if the call has only flushed so far, or there is no room for its reply.
     var reply: [UInt8]?
+    /// That of the call's message; 0 below format version 8.
+    var fingerprint: UInt32 = 0
   }
 
   /// As long as a session keeps its callers' keys.
   static var keptMs: UInt64 { 120_000 }
   static var countMax: Int { 256 }
+  private static var hasFingerprint: UInt64 { 1 << 63 }
   private static var replyBytesMax: Int { 64 << 10 }
   private static var allRepliesBytesMax: Int { 256 << 10 }
 
@@ -25,11 +30,13 @@ struct EntityReceipts {
   /// How many were added since it was read.
   private var addedCount: Int = 0
 
-  var byteCount: Int { all.reduce(0) { $0 + 20 + ($1.reply?.count ?? 0) } }
+  var byteCount: Int {
+    all.reduce(0) { $0 + ($1.fingerprint == 0 ? 20 : 24) + ($1.reply?.count ?? 0) }
+  }
 
-  mutating func add(key: UInt64, reply: [UInt8]?, nowMs: UInt64) {
+  mutating func add(key: UInt64, fingerprint: UInt32, reply: [UInt8]?, nowMs: UInt64) {
     let kept: [UInt8]? = reply.flatMap { $0.count <= Self.replyBytesMax ? $0 : nil }
-    append(Receipt(key: key, atMs: nowMs, reply: kept))
+    append(Receipt(key: key, atMs: nowMs, reply: kept, fingerprint: fingerprint))
     addedCount += 1
   }
 
@@ -73,13 +80,23 @@ struct EntityReceipts {
     writer.put(UInt16(receipts.count))
     for receipt in receipts {
       writer.put(receipt.key)
-      writer.put(receipt.atMs)
+      writer.put(receipt.atMs | (receipt.fingerprint == 0 ? 0 : hasFingerprint))
+      if receipt.fingerprint != 0 { writer.put(receipt.fingerprint) }
       writer.put(counted: receipt.reply)
     }
   }
 
   static func read(_ reader: inout ByteReader) throws(MalformedBytes) -> Receipt {
-    try Receipt(key: reader.long(), atMs: reader.long(), reply: reader.counted())
+    var receipt: Receipt = try readHead(&reader)
+    receipt.reply = try reader.counted()
+    return receipt
+  }
+
+  /// Reads all but the reply.
+  static func readHead(_ reader: inout ByteReader) throws(MalformedBytes) -> Receipt {
+    let (key, time): (UInt64, UInt64) = try (reader.long(), reader.long())
+    let fingerprint: UInt32 = time & hasFingerprint == 0 ? 0 : try reader.word()
+    return Receipt(key: key, atMs: time & ~hasFingerprint, fingerprint: fingerprint)
   }
 }
 

@@ -27,6 +27,11 @@ struct EntityRequest {
   /// Its place in the ``EntityPace``, if it has to wait.
   var ticket: Backlog.Ticket?
 
+  /// A hash of its message, never 0. It is stored, so it must never change.
+  var fingerprint: UInt32 {
+    max(1, UInt32(truncatingIfNeeded: SipHash(key: (0, 0)).short(message)))
+  }
+
   func write(_ name: EntityName, to writer: inout ByteWriter) {
     writer.put(id.high)
     writer.put(id.low)

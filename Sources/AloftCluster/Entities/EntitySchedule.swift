@@ -35,8 +35,7 @@ struct EntitySchedule: Hashable {
     } else if flags == EntityRecord.hasReceipts {
       var lastMs: UInt64 = try reader.long()
       for _ in 0..<(try reader.short()) {
-        try reader.skip(8)
-        lastMs = try reader.long()
+        lastMs = try EntityReceipts.readHead(&reader).atMs
         let length: UInt32 = try reader.word()
         if length != .max { try reader.skip(Int(length)) }
       }

@@ -1,4 +1,5 @@
 import AloftAtomics
+import AloftMembership
 import AloftSession
 
 /// An activation's copy of its entity's record, and its right to write it.
@@ -118,11 +119,21 @@ final class EntityStorage {
     if !isWriting, handoverEnd != nil { host.handovers.remove(id) }
   }
 
+  /// What the receipt of a call with a key keeps of its message.
+  func fingerprint(of request: EntityRequest) -> UInt32 {
+    host.owner.formatVersion >= Forms.exact ? request.fingerprint : 0
+  }
+
   /// The answer to a call whose key may have been used; nil if the call is to run.
   func formerAnswer(to request: EntityRequest) -> EntityAnswer? {
     let agedMs: UInt64 =
       host.clockMs(at: host.scheduler.now()).saturatingMinus(EntityReceipts.keptMs)
     let receipt: EntityReceipts.Receipt? = record.receipts.all.last { $0.key == request.key }
+    if let receipt, receipt.atMs > agedMs, receipt.fingerprint != 0,
+      receipt.fingerprint != request.fingerprint
+    {
+      return .failure(.keyTaken)
+    }
     if let reply: [UInt8] = receipt?.reply, receipt?.atMs ?? 0 > agedMs { return .success(reply) }
     if receipt?.atMs ?? 0 > agedMs || host.owner.store.hasKey(request.key, of: id, sinceMs: agedMs)
     {

@@ -11,8 +11,6 @@ package struct SessionCensus: Sendable {
   /// With those that were closed a moment ago.
   package var ofPrincipal: Int = 0
   package var page: [SessionID] = []
-  /// Whether every slot's owner has answered.
-  var isComplete: Bool = false
 
   package init() {}
 }
@@ -51,25 +49,21 @@ package struct CensusTaker {
     self.scheduler = scheduler
   }
 
-  /// Asks again while slots move. After the deadline, it answers with what it has got.
+  /// Asks again while slots move. The answer is nil unless it is complete by the deadline.
   package func census(
     of principal: Principal, after: SessionID?, max: Int, deadline: UInt64,
-    _ answer: @escaping (SessionCensus) -> Void
+    _ answer: @escaping (SessionCensus?) -> Void
   ) {
     var all: SessionCensus?
     func ask(after last: SessionID?, left: Int) {
       let question = Question(principal: principal, after: last, max: min(left, Self.pageMax))
-      census(question, deadline: deadline) { found in
+      askOwners(question, deadline: deadline) { found in
+        guard let found else { return answer(nil) }
         if all == nil { all = found } else { all?.page += found.page }
-        guard left > Self.pageMax, found.page.count == Self.pageMax, !scheduler.hasStopped else {
-          return answer(all ?? found)
-        }
+        guard left > Self.pageMax, found.page.count == Self.pageMax else { return answer(all) }
         all?.page.reserveCapacity(min(max, found.ofPrincipal))
         // Each page has a turn of its own.
-        let goOn: () -> Void = {
-          guard !scheduler.hasStopped else { return answer(all ?? found) }
-          ask(after: found.page.last, left: left - Self.pageMax)
-        }
+        let goOn: () -> Void = { ask(after: found.page.last, left: left - Self.pageMax) }
         let timer: TimerID? = scheduler.loop.startTimer(afterMilliseconds: 1, goOn)
         if timer == nil { goOn() }
       }
@@ -77,37 +71,17 @@ package struct CensusTaker {
     ask(after: after, left: Swift.max(0, max))
   }
 
-  private func census(
-    _ question: Question, deadline: UInt64, _ answer: @escaping (SessionCensus) -> Void
-  ) {
-    // Until then the store's counts lack `local` sessions.
-    if owner.store.isInheriting, !scheduler.hasStopped, scheduler.now() < deadline {
-      let timer: TimerID? = scheduler.loop.startTimer(afterMilliseconds: Self.censusPauseMs) {
-        if scheduler.hasStopped { return answer(ownCensus(question, isWholeCopy: true)) }
-        census(question, deadline: deadline, answer)
-      }
-      if timer != nil { return }
-    }
-    guard !requests.hasAllSessions || question.max > 0 && owner.isAccepting
-    else { return answer(ownCensus(question, isWholeCopy: true)) }
-    askOwners(question, deadline: deadline) { found in
-      let isCopyBetter: Bool = !found.isComplete && requests.hasAllSessions && !scheduler.hasStopped
-      answer(isCopyBetter ? ownCensus(question, isWholeCopy: true) : found)
-    }
-  }
-
   /// A page of the principal's sessions in which none is missing, or a failure.
   func list(
     _ principal: Principal, after: SessionID?, max: Int, deadline: UInt64,
     _ answer: @escaping (SessionOutcome, [SessionID]) -> Void
   ) {
-    if scheduler.hasStopped { return answer(SessionOutcome(.notAccepting), []) }
     askOwners(Question(principal: principal, after: after, max: max), deadline: deadline) {
-      answer(SessionOutcome($0.isComplete ? .done : .notAccepting), $0.isComplete ? $0.page : [])
+      answer(SessionOutcome($0 == nil ? .notAccepting : .done), $0?.page ?? [])
     }
   }
 
-  private func ownCensus(_ question: Question, isWholeCopy: Bool = false) -> SessionCensus {
+  private func ownCensus(_ question: Question) -> SessionCensus {
     var census: SessionCensus = SessionCensus()
     census.open = owner.store.openCount
     census.ofPrincipal = owner.store.count(principal: question.principal)
@@ -115,23 +89,24 @@ package struct CensusTaker {
     census.page = owner.store.sortedList(
       principal: question.principal, after: question.after, max: question.max
     ) { [owner] place in
-      isWholeCopy
-        || SessionID(high: 0, low: 0, place: place).flatMap(owner.server) == owner.identity.id
+      SessionID(high: 0, low: 0, place: place).flatMap(owner.server) == owner.identity.id
     }
     return census
   }
 
   private func askOwners(
-    _ question: Question, deadline: UInt64, _ answer: @escaping (SessionCensus) -> Void
+    _ question: Question, deadline: UInt64, _ answer: @escaping (SessionCensus?) -> Void
   ) {
+    if scheduler.hasStopped { return answer(nil) }
     let state: ClusterState = membership.state
+    let isCopyEnough: Bool = question.max == 0 && requests.hasAllSessions
     let others: [NodeID] = state.members.map(\.id).filter {
-      $0 != owner.identity.id
-        && (state.slots.owns($0) || question.max > 0 && state[$0]?.isAlive == true)
+      !isCopyEnough && $0 != owner.identity.id
+        && (state.slots.owns($0) || state[$0]?.isAlive == true)
     }
     var sum: SessionCensus = SessionCensus()
-    var (missing, isComplete): (Int, Bool) = (others.count + 1, true)
-    if question.max > 0, state.slots.owns(NodeID(rawValue: 0)) { isComplete = false }
+    var missing: Int = others.count + 1
+    var isComplete: Bool = isCopyEnough || !state.slots.owns(NodeID(rawValue: 0))
     func add(_ part: SessionCensus?) {
       (missing, isComplete) = (missing - 1, isComplete && part != nil)
       sum.open += part?.open ?? 0
@@ -139,16 +114,12 @@ package struct CensusTaker {
       sum.page += part?.page ?? []
       guard missing == 0 else { return }
       sum.page = Array(sum.page.sorted { $0.precedes($1) }.prefix(question.max))
-      sum.isComplete = isComplete
-      if isComplete || scheduler.hasStopped || scheduler.now() >= deadline { return answer(sum) }
+      if isComplete { return answer(sum) }
+      if scheduler.hasStopped || scheduler.now() >= deadline { return answer(nil) }
       let timer: TimerID? = scheduler.loop.startTimer(afterMilliseconds: Self.censusPauseMs) {
-        if scheduler.hasStopped {
-          answer(sum)
-        } else {
-          askOwners(question, deadline: deadline, answer)
-        }
+        askOwners(question, deadline: deadline, answer)
       }
-      if timer == nil { answer(sum) }
+      if timer == nil { answer(nil) }
     }
     add(isSettled(in: owner.epoch.rawValue, isList: question.max > 0) ? ownCensus(question) : nil)
     for id in others { ask(id, question, add) }
@@ -157,9 +128,9 @@ package struct CensusTaker {
   /// Whether this node's memory has exactly its slots of that epoch.
   private func isSettled(in epoch: UInt64, isList: Bool) -> Bool {
     // Without a lease, others may have taken them over.
-    if isList, !owner.isServing || !reader.isInTime(scheduler.now()) {
-      return false
-    }
+    guard owner.isServing, reader.isInTime(scheduler.now()) else { return false }
+    // Until then the store's counts lack `local` sessions.
+    if !isList, owner.store.isInheriting { return false }
     return owner.epoch.rawValue == epoch && membership.isMember && backend.isSettled
   }
 

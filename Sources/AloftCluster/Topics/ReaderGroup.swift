@@ -8,7 +8,7 @@ import Synchronization
 package final class TopicBatch {
   package let events: [NumberedEvent]
   /// The events as they are sent, left here by the first reader for the others.
-  package var framed: (bytes: [UInt8], hasProofs: Bool)?
+  package var framed: [UInt8]?
   /// By number, the events that no reader gets, and the principals whose streams they end.
   package let revocations: [UInt64: Principal]
   fileprivate let position: UInt64

@@ -1,4 +1,5 @@
 import AloftAtomics
+import AloftMembership
 import AloftSession
 
 /// A node's publishes to one topic. One batch is in flight while the next gathers, so they keep
@@ -104,12 +105,16 @@ final class TopicPublisher {
     var deadline: UInt64 = 0
     // A batch that overran the history would be a gap even for the quickest reader.
     let bytesMax: Int = min(Self.batchBytesMax, Int(spec.options.outboxBytesMax) / 8)
+    let isExact: Bool = owner.formatVersion >= Forms.exact
     for waiting in queue.prefix(batchCountMax) {
       bytes += waiting.byteCount
       events += waiting.write.events.count
       let fits: Bool = bytes <= bytesMax && events <= spec.options.outboxEventsMax / 8
       guard waiting.answer != nil, fits || batch.isEmpty else { break }
-      batch.append(waiting.write.publication(keys, salt: topics.salt, ownKey: requests.newKey))
+      batch.append(
+        waiting.write.publication(
+          keys, salt: topics.salt, isExact: isExact, ownKey: requests.newKey)
+      )
       deadline = max(deadline, waiting.deadline)
     }
     guard !batch.isEmpty else { return finish() }
@@ -180,9 +185,9 @@ final class TopicPublisher {
       for (waiting, cursor) in zip(done, cursors) { waiting.answer?(outcome, cursor) }
       finish()
     }
-    // The first publish with a caller's key may have had other contents, and so another proof.
+    // The first publish with a caller's key may have had another fingerprint, and so another proof.
     for (index, one) in stored.enumerated()
-    where hasProofs && outcome.code == .repeated && done[index].write.hasCallersKey {
+    where outcome.code == .repeated && done[index].write.hasCallersKey {
       missing += 1
       requests.query(.proof(key: one.key), address.id, .anyone, deadline: deadline) { found, _ in
         let proof: CursorProof? = found.isDone ? found.result.proof : nil

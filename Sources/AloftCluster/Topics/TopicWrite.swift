@@ -17,16 +17,15 @@ package struct TopicWrite: Sendable {
   ///   - events: 1 to 65,535.
   ///   - key: the caller's idempotency key.
   ///   - after: it fails with `conflict` if the state has changed since this cursor.
-  ///   - hasStrictKeys: a publish with a known key must have the earlier one's contents.
   ///   - isUpdate: the caller has computed the change, so a repetition may have other contents.
   package init(
     _ events: [[UInt8]], key: [UInt8]? = nil, change: TopicChange? = nil,
-    after: TopicCursor? = nil, hasStrictKeys: Bool = false, isUpdate: Bool = false
+    after: TopicCursor? = nil, isUpdate: Bool = false
   ) {
     (self.events, self.key, self.change, self.after) = (events, key, change, after)
     let kind: KeyFingerprint.Kind = isUpdate ? .update : change == nil ? .events : .change
-    // A program may repeat a plain publish with other bytes, such as a later time.
-    isStrict = key != nil && (kind == .change || kind == .events && hasStrictKeys)
+    // Events that were stored below format version 8 may be repeated with any bytes.
+    isStrict = key != nil && kind == .change
     fingerprint = key == nil ? 0 : KeyFingerprint.make(kind, events, change)
   }
 
@@ -39,10 +38,14 @@ package struct TopicWrite: Sendable {
     eventBytes + (key?.count ?? 0) + changeBytes + (events.count + 1) * Self.overheadBytes
   }
 
-  /// - Parameter ownKey: makes the key of a write whose caller has given none.
-  func publication(_ keys: SessionKeys, salt: UInt64, ownKey: () -> UInt64) -> EventPublication {
+  /// - Parameters:
+  ///   - isExact: whether the cluster writes format version 8.
+  ///   - ownKey: makes the key of a write whose caller has given none.
+  func publication(
+    _ keys: SessionKeys, salt: UInt64, isExact: Bool, ownKey: () -> UInt64
+  ) -> EventPublication {
     var made = EventPublication(key: key.map { keys.id(named: $0).low } ?? ownKey(), events: events)
-    made.fingerprint = fingerprint
+    made.fingerprint = isExact ? KeyFingerprint.exact(fingerprint) : fingerprint
     made.isStrict = isStrict
     made.change = change
     made.condition = after.map { TopicCondition(salt: salt, $0) }

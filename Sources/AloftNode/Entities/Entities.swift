@@ -104,8 +104,9 @@ public struct EntityReference: Sendable {
   ///     replies of the last 256.
   ///   - limit: for all attempts together.
   /// - Throws: ``EntityFailure`` if the handler has thrown; `CancellationError`;
-  ///   ``SessionFailure``, where `busy` and `notAccepting` say that the call hasn't run, and
-  ///   `uncertain` that it may have.
+  ///   ``SessionFailure``, where `busy` and `notAccepting` say that the call hasn't run,
+  ///   `uncertain` that it may have, and `exists` that a call with this key and another message is
+  ///   stored.
   @discardableResult
   nonisolated(nonsending) public func call(
     _ message: [UInt8], key: String? = nil, within limit: Duration = .seconds(10)

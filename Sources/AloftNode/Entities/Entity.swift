@@ -136,6 +136,7 @@ extension EntityError {
     case .limit: SessionFailure(.limit, text)
     case .weaker: SessionFailure(.weaker, text)
     case .invalid: SessionFailure(.invalid, text)
+    case .exists: SessionFailure(.exists, text)
     case .thrown: EntityFailure(text)
     case .cancelled: CancellationError()
     }

@@ -4,14 +4,11 @@ internal import AloftCluster
 public import AloftSession
 
 extension Sessions {
-  /// All of the principal's open sessions: each one whose creation was acknowledged before the
-  /// call, at any node, and that hasn't ended. Listing doesn't count as use.
-  /// - Throws: ``SessionFailure``; `notAccepting` unless all nodes answer within ``patience``.
-  public func listAll(principal: Principal) async throws -> [SessionID] {
-    try await route(principal).listAll(milliseconds: milliseconds)
-  }
+  /// Removed.
+  @available(*, unavailable, renamed: "list(principal:)")
+  public func listAll(principal: Principal) async throws -> [SessionID] { [] }
 
-  /// Closes the sessions that ``listAll(principal:)`` finds, and returns their number.
+  /// Closes the sessions that ``list(principal:after:max:)`` finds, and returns their number.
   /// - Throws: ``SessionFailure``. Some may be open then; the call can be repeated.
   @discardableResult
   public func closeAll(principal: Principal, except kept: SessionID? = nil) async throws -> Int {

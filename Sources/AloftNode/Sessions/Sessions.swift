@@ -110,24 +110,30 @@ public struct Sessions: Sendable {
     try await keys().principal(named: name)
   }
 
-  /// The principal's sessions, some at a time, after the last one of the previous call. All owners
-  /// are asked. If one doesn't answer within ``patience``, sessions may be missing without notice:
-  /// ``listAll(principal:)`` fails instead.
+  /// The principal's open sessions: each one whose creation was acknowledged before the call, at
+  /// any node, and that hasn't ended. Listing doesn't count as use.
+  /// - Parameters:
+  ///   - after: the last one of the previous call, to get them some at a time.
+  ///   - max: how many it returns at most. By default it returns all.
+  /// - Throws: ``SessionFailure``; `notAccepting` unless all nodes answer within ``patience``.
   public func list(
-    principal: Principal, after: SessionID? = nil, max: Int = 1_000
-  ) async -> [SessionID] {
-    await census(of: principal, after: after, max: max).page
+    principal: Principal, after: SessionID? = nil, max: Int = .max
+  ) async throws -> [SessionID] {
+    try await census(of: principal, after: after, max: max).page
   }
 
-  /// The number of the cluster's sessions, as known to this node.
-  public func count() async -> Int {
-    await census(of: .anyone).open
+  /// The number of the cluster's sessions. With a store, all nodes are asked. With the embedded log
+  /// it is that of this node's copy, which may be a moment behind, and lacks the `local` sessions
+  /// of other nodes.
+  /// - Throws: ``SessionFailure``; `notAccepting` unless those nodes serve within ``patience``.
+  public func count() async throws -> Int {
+    try await census(of: .anyone).open
   }
 
   /// The number of the principal's sessions, including those that were closed less than half a
-  /// minute ago.
-  public func count(principal: Principal) async -> Int {
-    await census(of: principal).ofPrincipal
+  /// minute ago. It counts and throws as ``count()`` does.
+  public func count(principal: Principal) async throws -> Int {
+    try await census(of: principal).ofPrincipal
   }
 
   /// The same as ``count()`` without a wait: with a store, by the owners' last reports.
@@ -137,14 +143,11 @@ public struct Sessions: Sendable {
 
   private func census(
     of principal: Principal, after: SessionID? = nil, max: Int = 0
-  ) async -> SessionCensus {
+  ) async throws -> SessionCensus {
     let deadline: UInt64 = ClusterNode.monotonicNow() + UInt64(milliseconds) * 1_000_000
-    return await Promise.value(ended: SessionCensus()) { [node] promise in
-      node.eventLoop.engineLoop.executeUnrefused {
-        guard let inner: ClusterSessions = node.sessionsHere else { return }
-        inner.census.census(of: principal, after: after, max: max, deadline: deadline) {
-          promise.complete($0)
-        }
+    return try await route(principal).ask { [node] _, promise in
+      node.sessionsHere?.census.census(of: principal, after: after, max: max, deadline: deadline) {
+        promise.complete((SessionOutcome($0 == nil ? .notAccepting : .done), $0))
       }
     }
   }

@@ -14,13 +14,9 @@ extension Sessions {
   ///   - durability: what its events survive. A cluster of fewer than three nodes needs `durable`.
   ///   - idleTimeout: it ends after this long without a publish or a reader, up to 49 days; nil for
   ///     never. A topic that gets a state loses the default of a day, and then never ends.
-  ///   - hasStrictKeys: whether a publish fails with `exists` if an earlier one had the same key
-  ///     and other bytes. Otherwise it counts as a repetition. This belongs to the handle, not the
-  ///     topic.
   public func topic(
     _ name: String, history: Topic.History = Topic.History(),
-    durability: SessionDurability = .replicated, idleTimeout: Duration? = .seconds(86_400),
-    hasStrictKeys: Bool = false
+    durability: SessionDurability = .replicated, idleTimeout: Duration? = .seconds(86_400)
   ) -> Topic {
     let spec = Result<TopicSpec, any Error> {
       var options = SessionOptions()
@@ -29,18 +25,15 @@ extension Sessions {
         name, events: history.events, bytes: history.bytes, ageMs: history.ageMs,
         durability: durability, idleTimeoutMs: options.idleTimeoutMs)
     }
-    return Topic(name: name, spec: spec, sessions: self, hasStrictKeys: hasStrictKeys)
+    return Topic(name: name, spec: spec, sessions: self)
   }
 
-  /// The topic with this name, without strict keys.
+  /// Removed.
+  @available(*, unavailable, message: "delete `hasStrictKeys:`: a key always compares contents")
   public func topic(
     _ name: String, history: Topic.History = Topic.History(),
-    durability: SessionDurability = .replicated, idleTimeout: Duration? = .seconds(86_400)
-  ) -> Topic {
-    topic(
-      name, history: history, durability: durability, idleTimeout: idleTimeout, hasStrictKeys: false
-    )
-  }
+    durability: SessionDurability = .replicated, idleTimeout: Duration? = nil, hasStrictKeys: Bool
+  ) -> Topic { topic(name) }
 
   package var topicRoute: TopicRoute {
     TopicRoute(
@@ -92,16 +85,15 @@ public struct Topic: Sendable {
   public let name: String
   package let spec: Result<TopicSpec, any Error>
   package let sessions: Sessions
-  let hasStrictKeys: Bool
 
   /// Stores an event, and returns the cursor behind it.
   /// - Parameters:
   ///   - event: its bytes.
-  ///   - key: 1 to 255 bytes. If an event had this key, nothing is stored, and its cursor is
-  ///     returned. A key is kept while its event is in the history, and for at least two minutes.
+  ///   - key: 1 to 255 bytes. If this event had this key before, nothing is stored, and its cursor
+  ///     is returned. A key is kept while its event is in the history, and at least two minutes.
   /// - Throws: ``SessionFailure``: `limit` if it is larger than the history, `busy` if too many
-  ///   wait, `exists` if the key is that of another write. After `uncertain`, repeat it with the
-  ///   same key.
+  ///   wait, `exists` if a write with this key and other contents is stored. After `uncertain`,
+  ///   repeat it with the same key and bytes.
   @discardableResult
   public func publish(_ event: [UInt8], key: String? = nil) async throws -> Cursor {
     try await publish(contentsOf: [event], key: key)
@@ -113,8 +105,7 @@ public struct Topic: Sendable {
   public func publish(contentsOf events: [[UInt8]], key: String? = nil) async throws -> Cursor {
     if events.isEmpty { return try await cursor }
     try spec.get().check(eventCount: events.count)
-    return try await store(
-      TopicWrite(events, key: Self.bytes(of: key), hasStrictKeys: hasStrictKeys))
+    return try await store(TopicWrite(events, key: Self.bytes(of: key)))
   }
 
   static func bytes(of key: String?) throws -> [UInt8]? {

@@ -134,9 +134,8 @@ package final class SimBoard {
 
   private func logIn(locallyAt given: SimCaller? = nil) {
     let isLocal: Bool = given != nil
-    var options = SessionOptions(
+    let options = SessionOptions(
       durability: isLocal ? .local : .durable, lifetimeMs: 30 * Self.dayMs)
-    options.isLifetimeFirm = true
     let create: SessionOperation = .create(
       options, name: [], state: Array(repeating: 1, count: 4_000))
     atNode(given) { [self] caller, _, done in

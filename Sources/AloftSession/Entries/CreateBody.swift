@@ -27,7 +27,7 @@ package struct CreateBody {
     (options.phase, options.durability) = (phase, durability)
     options.idleTimeoutMs = shape & CreateShape.idle != 0 ? try reader.word() : 0
     deadline = shape & CreateShape.deadline != 0 ? try reader.long() : 0
-    options.lifetimeMs = deadline
+    (options.lifetimeMs, options.isLifetimeSoft) = (deadline, deadline != 0)
     if shape & CreateShape.limits != 0 {
       options.stateMax = try reader.word()
       options.outboxBytesMax = try reader.word()
@@ -37,8 +37,8 @@ package struct CreateBody {
     if shape & CreateShape.traits != 0 {
       let traits: UInt8 = try reader.byte()
       guard traits & ~CreateTraits.all == 0 else { throw MalformedBytes() }
-      options.isLifetimeFirm = traits & CreateTraits.firm != 0
-      options.hasStrictKeys = traits & CreateTraits.strictKeys != 0
+      if traits & CreateTraits.firm != 0 { options.isLifetimeSoft = false }
+      options.isStrict = traits & CreateTraits.strictKeys != 0
       if traits & CreateTraits.topic != 0 { topicAgeSeconds = try reader.word() }
     }
     self.options = options
@@ -64,7 +64,7 @@ package struct CreateBody {
     if options.idleTimeoutMs != 0 { count += 4 }
     if options.lifetimeMs != 0 { count += 8 }
     if hasOwnLimits(options) { count += 11 }
-    if options.hasFirmLifetime || options.hasStrictKeys { count += 1 }
+    if options.hasFirmLifetime || options.isStrict { count += 1 }
     return count
   }
 
@@ -79,7 +79,7 @@ package struct CreateBody {
     let hasLimits: Bool = hasOwnLimits(options)
     if hasLimits { shape |= CreateShape.limits }
     var traits: UInt8 = options.hasFirmLifetime ? CreateTraits.firm : 0
-    if options.hasStrictKeys { traits |= CreateTraits.strictKeys }
+    if options.isStrict { traits |= CreateTraits.strictKeys }
     if topicAgeSeconds != nil { traits |= CreateTraits.topic }
     if traits != 0 { shape |= CreateShape.traits }
     writer.put(shape)

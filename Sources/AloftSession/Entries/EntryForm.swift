@@ -10,14 +10,16 @@
 /// The fourth form only adds operations and fields. Forms are numbered as the cluster's are, whose
 /// third changed nothing here. The fifth adds operations and fields, too, and gives each entry the
 /// time at which its owner began it. The sixth adds a field to `upkeep`, and its entries have the
-/// header of the fifth. Owners write only that header.
+/// header of the fifth. In the eighth, a caller's key is stored with a fingerprint of its write.
+/// Owners write it from format version 8 on, and the fifth until then.
 package enum EntryForm {
   package static let first: UInt8 = 1
   package static let second: UInt8 = 2
   package static let fourth: UInt8 = 4
   package static let fifth: UInt8 = 5
+  package static let eighth: UInt8 = 8
   /// The forms that this version reads.
-  package static let read: [UInt8] = [first, second, fourth, fifth]
+  package static let read: [UInt8] = [first, second, fourth, fifth, eighth]
 }
 
 extension SessionEntryHeader {

@@ -10,7 +10,7 @@ final class CallerKeys {
     let key: UInt64
     let version: UInt64
     let number: UInt64
-    /// A hash of its contents; 0 if none was made.
+    /// A ``WriteFingerprint``, or in a topic a ``KeyFingerprint``; 0 if none was made.
     let fingerprint: UInt32
     /// When it was written, by the cluster's clock.
     let seconds: UInt32

@@ -1,3 +1,5 @@
+internal import AloftMembership
+
 /// Writes that were done before.
 extension SessionStore {
   /// The keys that go with time may take this fraction of the limit of memory in addition to it,
@@ -30,12 +32,13 @@ extension SessionStore {
     case .entry(let entry):
       // The version of an event's answer is above the session's, which the event didn't change.
       let version: UInt64 = min(entry.version, records[number].version)
-      let own: UInt32 = unsafe fingerprint(head, body, on: number)
+      let isExact: Bool = entry.fingerprint != 0 && !WriteFingerprint.isFormer(entry.fingerprint)
+      let own: UInt32 = unsafe fingerprint(head, body, on: number, isExact: isExact)
       let result = SessionResult(rawValue: entry.number)
       guard own != entry.fingerprint, own != 0, entry.fingerprint != 0 else {
         return SessionOutcome(.repeated, version: version, result: result)
       }
-      if records[number].hasStrictKeys {
+      if isExact || records[number].hasStrictKeys {
         return SessionOutcome(because: .keyTaken(lastEvent: nil), version: version)
       }
       // A caller that has computed the state learns that it isn't the one that was stored.
@@ -56,9 +59,13 @@ extension SessionStore {
   private func rememberCallersKey(
     _ view: OperationView, _ number: UInt32, version: UInt64, _ value: UInt64
   ) {
+    // No other node has a local session.
+    let isExact: Bool =
+      view.head.kind.hasContents && (view.form >= EntryForm.eighth || view.head.id.isLocal)
     let entry = unsafe CallerKeys.Entry(
       key: storedKey(view.head), version: version, number: value,
-      fingerprint: fingerprint(view.head, view.body, on: number), seconds: view.seconds)
+      fingerprint: fingerprint(view.head, view.body, on: number, isExact: isExact),
+      seconds: view.seconds)
     callerKeys.add(entry, to: number, keeping: max(1, Int(records[number].keysMax)))
   }
 
@@ -69,10 +76,20 @@ extension SessionStore {
 
   /// 0 where no answer depends on the contents.
   private func fingerprint(
-    _ head: OperationHead, _ body: UnsafeRawBufferPointer, on number: UInt32
+    _ head: OperationHead, _ body: UnsafeRawBufferPointer, on number: UInt32, isExact: Bool
   ) -> UInt32 {
+    if isExact { return unsafe WriteFingerprint.exact(body) }
     guard records[number].hasStrictKeys || head.expected != nil else { return 0 }
-    return UInt32(truncatingIfNeeded: SipHash(key: (0, 0)).short(unsafe Array(body))) | 1
+    return unsafe WriteFingerprint.former(body)
+  }
+
+  /// The first answer to a publish whose key was stored with a fingerprint below format version 8.
+  fileprivate func formerEvent(_ head: OperationHead, on number: UInt32) -> SessionOutcome? {
+    guard head.kind == .publish, case .entry(let entry) = callerKeys[number]?.find(storedKey(head)),
+      WriteFingerprint.isFormer(entry.fingerprint)
+    else { return nil }
+    let version: UInt64 = min(entry.version, records[number].version)
+    return SessionOutcome(.repeated, version: version, result: .event(entry.number))
   }
 
   /// Whether an owner may accept a further key of a caller for this session.
@@ -83,6 +100,28 @@ extension SessionStore {
     let own: Int = max(limits.spareBytesMin, limits.memoryBytesMax / Self.keyShareDivisor)
     let free: Int = max(0, limits.memoryBytesMax - countedBytes)
     return !isPassing || callerKeys.passingBytes - own < free
+  }
+}
+
+extension SessionOwner {
+  /// The answer to a write that `exists` refuses, if it may be the value that was stored with its
+  /// key, in another order: see ``WriteFingerprint/mayHaveHadOtherOrder(_:)``.
+  @inline(never)
+  func reorderedRepetition(
+    _ head: OperationHead, _ body: UnsafeRawBufferPointer, _ number: UInt32
+  ) -> SessionOutcome? {
+    guard number != 0, formatVersion >= Forms.exact,
+      let first: SessionOutcome = store.formerEvent(head, on: number),
+      WriteFingerprint.mayHaveHadOtherOrder(unsafe Array(body))
+    else { return nil }
+    return repeated(first, of: number)
+  }
+}
+
+extension SessionOperationKind {
+  /// Whether its body is the caller's bytes, which are the same in a request and in its entry.
+  fileprivate var hasContents: Bool {
+    self == .put || self == .append || self == .patch || self == .publish
   }
 }
 

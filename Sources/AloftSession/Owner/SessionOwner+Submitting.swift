@@ -86,6 +86,9 @@ extension SessionOwner {
     }
     if let outcome = unsafe check(head, body, number) {
       if outcome.isDone { touched(number) }
+      if outcome.code == .exists, let first = unsafe reorderedRepetition(head, body, number) {
+        return first
+      }
       guard outcome.code.isAbsent, unsafe head.isBarrier(body) else {
         return store.visible(outcome, of: head.id)
       }

@@ -176,7 +176,7 @@ extension SessionStore {
     records[number].outboxBytesMax = body.options.outboxBytesMax
     records[number].outboxEventsMax = body.options.outboxEventsMax
     records[number].keysMax = body.options.keysMax
-    records[number].hasStrictKeys = body.options.hasStrictKeys
+    records[number].hasStrictKeys = body.options.isStrict
     if view.timeMs != 0 { times[number] = SessionTimes(createdAtMs: view.timeMs) }
     keepKeys(number, Int(body.options.keysMax))
     joinPrincipal(number, view.head.principal ?? .anyone)

@@ -10,7 +10,8 @@ package struct EventPublication: Sendable {
   package let events: [[UInt8]]
   /// A ``KeyFingerprint`` if the key is a caller's; otherwise 0.
   package var fingerprint: UInt32 = 0
-  /// Whether an earlier publication with the key must have had the same contents.
+  /// Whether an earlier publication with the key must have had the same contents, even if its
+  /// fingerprint is from below format version 8.
   package var isStrict: Bool = false
   package var change: TopicChange?
   package var condition: TopicCondition?

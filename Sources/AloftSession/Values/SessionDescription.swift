@@ -40,7 +40,7 @@ extension SessionOwner {
       lifetimeMs: remainingLifetimeMs(ref), stateMax: record.stateMax,
       outboxEventsMax: record.outboxEventsMax, outboxBytesMax: record.outboxBytesMax,
       keysMax: record.keysMax)
-    (options.isLifetimeFirm, options.hasStrictKeys) = (record.isFirm, record.hasStrictKeys)
+    (options.isLifetimeSoft, options.isStrict) = (!record.isFirm, record.hasStrictKeys)
     let usedAtMs: UInt64 = max(times.latestMs, knownUse(ref.number) ?? 0)
     var writer = ByteWriter()
     writer.put(times.createdAtMs)

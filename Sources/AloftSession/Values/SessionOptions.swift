@@ -43,13 +43,14 @@ public struct SessionOptions: Hashable, Sendable {
   public var durability: SessionDurability
   /// It ends when it wasn't used for this many milliseconds; 0 for never.
   public var idleTimeoutMs: UInt32
-  /// It ends this many milliseconds after its creation, once no client is attached; 0 for never.
+  /// It ends this many milliseconds after its creation, even while clients are attached; 0 for
+  /// never.
   public var lifetimeMs: UInt64
-  /// Whether the lifetime ends it even while clients are attached, as a login's should.
-  public var isLifetimeFirm: Bool = false
-  /// Whether a write fails with `exists` if an earlier one of its kind had the same key and other
-  /// bytes. Otherwise it counts as a repetition of that write.
-  public var hasStrictKeys: Bool = false
+  /// The lifetime waits until no client is attached. Stored sessions, and clients of the previous
+  /// release, may have this.
+  package var isLifetimeSoft: Bool = false
+  /// Its keys compare contents below format version 8, too. The same ones may have this.
+  package var isStrict: Bool = false
   /// Maximum number of bytes of its state.
   public var stateMax: UInt32
   /// Maximum number of unacknowledged events in its outbox.
@@ -78,7 +79,21 @@ public struct SessionOptions: Hashable, Sendable {
 }
 
 extension SessionOptions {
-  var hasFirmLifetime: Bool { isLifetimeFirm && lifetimeMs != 0 }
+  var hasFirmLifetime: Bool { lifetimeMs != 0 && !isLifetimeSoft }
+
+  /// Removed.
+  @available(*, unavailable, message: "delete it: every lifetime is firm")
+  public var isLifetimeFirm: Bool {
+    get { true }
+    set {}
+  }
+
+  /// Removed.
+  @available(*, unavailable, message: "delete it: a key always compares contents")
+  public var hasStrictKeys: Bool {
+    get { true }
+    set {}
+  }
 }
 
 /// Limits for a node's sessions.

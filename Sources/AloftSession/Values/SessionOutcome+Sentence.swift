@@ -35,7 +35,8 @@ extension SessionReason {
   fileprivate func sentence(durable: String) -> String? {
     switch self {
     case .keyTaken:
-      "an earlier write with other contents has this key: give each write a key of its own"
+      "the first write with this key is stored, and this one has other contents: don't repeat that "
+        + "write under a new key, but give each different write a key of its own"
     case .tooLarge(let limit): "that is larger than the session's limit of \(limit) bytes"
     case .outboxFull(let limit):
       "the outbox has \(limit) events or bytes, its maximum: acknowledge some first"

@@ -84,7 +84,9 @@ extension SessionWorld {
   package func publish(to id: SessionID, bytes: Int = 1, key: UInt64? = nil) -> SessionOutcome {
     let events: [[UInt8]] = [Array(repeating: 7, count: bytes)]
     var publication = EventPublication(key: key ?? UInt64(random.below(.max)), events: events)
-    if key != nil { publication.fingerprint = KeyFingerprint.make(.events, events, nil) }
+    if key != nil {
+      publication.fingerprint = KeyFingerprint.exact(KeyFingerprint.make(.events, events, nil))
+    }
     return ask(id, EventPublication.topicWrite([publication]))
   }
 

@@ -12,7 +12,7 @@ import Foundation
 /// ```swift
 /// let persist = AloftPersistDriver(node.sessions)
 /// ```
-/// Each key is a named session with the value as JSON, and its expiry is a firm lifetime. Calls
+/// Each key is a named session with the value as JSON, and its expiry is a lifetime. Calls
 /// throw `PersistError`, or `SessionFailure` when the cluster can't answer or a limit is reached.
 public struct AloftPersistDriver: PersistDriver {
   private let sessions: Sessions
@@ -87,7 +87,6 @@ public struct AloftPersistDriver: PersistDriver {
 
   private func options(_ expires: Duration?) -> SessionOptions {
     var options: SessionOptions = options
-    options.isLifetimeFirm = true
     options.lifetimeMs = expires.map { UInt64(min(max($0 / .milliseconds(1), 1), 1e15)) } ?? 0
     return options
   }
