@@ -28,6 +28,8 @@ final class ClusterHandle: OpaqueObject, @unchecked Sendable {
   /// Calls that may be given up, by the number that the application has.
   var calls: [UInt64: (call: CallID, answer: AnswerPromise)] = [:]
   let callsNamed = Atomic<UInt64>(0)
+  /// Limits only the first admission. Later a node waits for its cluster as long as that takes.
+  private var joinTimer: TimerID?
   private var leaving: [StatusPromise] = []
   /// Why it ends, unless it was asked to.
   private var end: AloftError?
@@ -89,9 +91,8 @@ final class ClusterHandle: OpaqueObject, @unchecked Sendable {
     // What happened before anybody could be told.
     if let reason = node.endReason { return handle(.stopped(reason)) }
     if node.core.isMember { return handle(.joined(node.core.identity)) }
-    _ = loop.startTimer(
-      afterMilliseconds: options.joinLimit
-    ) { [self] in
+    joinTimer = loop.startTimer(afterMilliseconds: options.joinLimit) { [self] in
+      joinTimer = nil
       guard let node = self.node, !node.core.isMember else { return }
       end = AloftError(ALOFT_ETIMEDOUT, "it could not join in time: \(node.joiningTrouble)")
       stop()
@@ -99,6 +100,7 @@ final class ClusterHandle: OpaqueObject, @unchecked Sendable {
   }
 
   private func handle(_ event: NodeEvent) {
+    if case .joined = event { cancelJoinTimer() }
     switch event {
     case .slotsChanged, .joined:
       if let node { owners.set(node.core.state.slots) }
@@ -113,6 +115,10 @@ final class ClusterHandle: OpaqueObject, @unchecked Sendable {
     default: break
     }
     unsafe callbacks.event(pointer, event)
+  }
+
+  private func cancelJoinTimer() {
+    if let timer: TimerID = joinTimer.take() { _ = loop.cancelTimer(timer) }
   }
 
   // MARK: The end
@@ -138,6 +144,7 @@ final class ClusterHandle: OpaqueObject, @unchecked Sendable {
 
   private func didStop() {
     guard node != nil else { return }
+    cancelJoinTimer()
     node?.channelTaker = nil
     node = nil
     let (left, called) = (leaving, calls)

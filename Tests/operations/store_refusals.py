@@ -1,11 +1,12 @@
 """Scenarios of store.py in which the database is up, and refuses locks, space or connections."""
 
 import shutil
+import signal
 import subprocess
 import time
 
 from harness import PATIENCE_S, until
-from store_cluster import RELAXED, expect
+from store_cluster import HUB, RELAXED, expect
 from store_maintenance import open_transaction
 from store_servers import FOLDER, Bouncer, Server, run, url
 from store_sessions import Sessions, are_done
@@ -106,4 +107,31 @@ def join_without_connections(cluster):
     Sessions(cluster, [front]).verify(ids, b"a")
 
 
-ALL = [refused_writes, lock_without_connections, join_without_connections]
+def join_limit_after_joining(cluster):
+    """A node in C is between two incarnations when the limit of its first join passes."""
+    server, limit_s = Server(), 20
+    cluster.start(url(server), count=2)
+    program = cluster.compile("Tests/operations/store-joined.c", "-Wall", "-Werror")
+    words = [(FOLDER / "key").read_text(), url(server), f"{HUB}:7000", str(limit_s * 1000)]
+    node = subprocess.Popen([program, *words], stdin=subprocess.PIPE)
+    limit = time.monotonic() + limit_s
+
+    def has_slots():
+        expect(node.poll() is None, "the node in C has stopped")
+        rows = cluster.nodes[0].members()
+        return any(row["name"] == "joined" and row["slots"] != "0" for row in rows)
+
+    until("it joins", has_slots)
+    node.send_signal(signal.SIGSTOP)
+    until("it is declared down", lambda: not has_slots())
+    time.sleep(max(0, limit - 5 - time.monotonic()))
+    # It can read of its death, but nobody can admit it.
+    psql = open_transaction(server, "begin; lock table aloft.log in share mode")
+    node.send_signal(signal.SIGCONT)
+    time.sleep(max(0, limit + 3 - time.monotonic()))
+    psql.communicate(timeout=PATIENCE_S)
+    until("it serves again", has_slots)
+    node.communicate(timeout=PATIENCE_S)
+
+
+ALL = [refused_writes, lock_without_connections, join_without_connections, join_limit_after_joining]
