@@ -12,14 +12,30 @@ package enum Descriptors {
   /// If one of the first three is closed, the next socket would get its number, and the log would
   /// be written to a client. Also makes writing to a closed pipe an error instead of the end.
   package static func prepare() {
-    while true {
-      let file = unsafe open("/dev/null", O_RDWR)
-      guard (0...2).contains(file) else {
-        if file > 2 { close(file) }
-        break
-      }
+    for file in STDIN_FILENO...STDERR_FILENO where fcntl(file, F_GETFD) < 0 {
+      // It gets the lowest free number. An answer to a closed standard output must still fail.
+      _ = unsafe open("/dev/null", file == STDOUT_FILENO ? O_RDONLY : O_RDWR)
     }
     signal(SIGPIPE, SIG_IGN)
+  }
+
+  /// Writes in one call, if the file accepts it, so that lines of several processes don't mix, and
+  /// waits for a slow reader. False, with the reason in `errno`, if not all bytes were written.
+  static func write(_ bytes: [UInt8], to file: Int32) -> Bool {
+    var rest: ArraySlice<UInt8> = bytes[...]
+    while !rest.isEmpty {
+      let count = unsafe rest.withUnsafeBytes { unsafe Glibc.write(file, $0.baseAddress, $0.count) }
+      if count > 0 {
+        rest = rest.dropFirst(count)
+      } else if errno == EAGAIN {
+        // Another process that shares the file may have made it non-blocking.
+        var waiting = pollfd(fd: file, events: Int16(POLLOUT), revents: 0)
+        unsafe poll(&waiting, 1, -1)
+      } else if errno != EINTR {
+        return false
+      }
+    }
+    return true
   }
 
   /// Raises the limit as far as the system allows, up to `wanted`: a shell begins with 1,024.

@@ -3,7 +3,8 @@ import Synchronization
 
 /// Lines for standard output or standard error. Writing one never waits, because a separate thread
 /// writes them. While the reader is stuck, lines wait up to a limit; further ones are dropped and
-/// counted, and the count is logged as soon as lines can be written again.
+/// counted, and the count is logged as soon as lines can be written again. A command's answer goes
+/// to ``CommandOutput`` instead.
 package final class Output: Sendable {
   package static let standard = Output(1)
   package static let error = Output(2)
@@ -89,21 +90,8 @@ package final class Output: Sendable {
     }
   }
 
-  /// Writes in one call, if the file accepts it, so that lines of several processes don't mix.
   private func write(_ line: [UInt8]) {
-    var rest = line[...]
-    while !rest.isEmpty {
-      let count = unsafe rest.withUnsafeBytes { unsafe Glibc.write(file, $0.baseAddress, $0.count) }
-      if count > 0 {
-        rest = rest.dropFirst(count)
-      } else if errno == EAGAIN {
-        // Another process that shares the file may have made it non-blocking.
-        var waiting = pollfd(fd: file, events: Int16(POLLOUT), revents: 0)
-        unsafe poll(&waiting, 1, -1)
-      } else if errno != EINTR {
-        return state.withLock { $0.lost += 1 }
-      }
-    }
+    if !Descriptors.write(line, to: file) { state.withLock { $0.lost += 1 } }
   }
 }
 

@@ -11,10 +11,46 @@ enum Terminal {
       if isPlain(scalar) {
         shown.unicodeScalars.append(scalar)
       } else {
-        shown += "\\u{\(String(scalar.value, radix: 16))}"
+        shown += escaped(scalar)
       }
     }
     return shown
+  }
+
+  /// A name as a word that commands take: it is neither an option, nor the beginning of an error
+  /// on the control socket.
+  static func argument(_ name: String) -> String {
+    let scalars: String.UnicodeScalarView = name.unicodeScalars
+    guard let first: Unicode.Scalar = scalars.first,
+      first == "-" || name + " " == ControlRequest.errorMark
+    else { return word(name) }
+    let rest: String = String(scalars.dropFirst())
+    return escaped(first) + (rest.isEmpty ? "" : word(rest))
+  }
+
+  /// The reverse of ``argument(_:)``. All but its escapes stays as it is, so a name may also be
+  /// given in plain.
+  static func name(ofArgument text: String) -> String {
+    guard text.utf8.contains(UInt8(ascii: "\\")) else { return text }
+    var name: String = ""
+    var rest: Substring.UnicodeScalarView = text[...].unicodeScalars
+    while let first: Unicode.Scalar = rest.first {
+      let digits: String = String(rest.dropFirst(3).prefix(6).prefix { $0 != "}" })
+      if let scalar: Unicode.Scalar = UInt32(digits, radix: 16).flatMap(Unicode.Scalar.init),
+        rest.starts(with: escaped(scalar).unicodeScalars)
+      {
+        name.unicodeScalars.append(scalar)
+        rest = rest.dropFirst(escaped(scalar).utf8.count)
+      } else {
+        name.unicodeScalars.append(first)
+        rest = rest.dropFirst()
+      }
+    }
+    return name
+  }
+
+  private static func escaped(_ scalar: Unicode.Scalar) -> String {
+    "\\u{\(String(scalar.value, radix: 16))}"
   }
 
   static func isPlain(_ scalar: Unicode.Scalar) -> Bool {

@@ -76,22 +76,37 @@ package struct EntityAdministration {
   package func list(
     kind: String?, _ page: @escaping ([EntityName]) -> Void, _ done: @escaping Done<Void>
   ) {
-    do {
-      if let kind { try EntityName.check(kind: kind) }
-    } catch {
-      return done(.failure(error))
-    }
-    list(Array((kind ?? "").utf8), in: Array(0..<UInt16(Slot.count)), page, done)
+    list(from: EntityListCursor(kind: kind), page, done)
   }
 
   private func list(
-    _ kind: [UInt8], in slots: [UInt16], _ page: @escaping ([EntityName]) -> Void,
+    from cursor: EntityListCursor, _ page: @escaping ([EntityName]) -> Void,
     _ done: @escaping Done<Void>
   ) {
+    readPage(at: cursor) { result in
+      guard case .success(let (names, rest)) = result else { return done(result.map { _ in }) }
+      page(names)
+      guard let rest else { return done(.success(())) }
+      // This also runs after the node's end, which then is the answer.
+      nonisolated(unsafe) let next: () -> Void = { list(from: rest, page, done) }
+      host.scheduler.loop.endTurnEarly()
+      host.scheduler.loop.executeSurely { unsafe next() }
+    }
+  }
+
+  /// The next entities of a list, of one owner.
+  package func readPage(at cursor: EntityListCursor, _ done: @escaping Done<EntityListCursor.Page>)
+  {
+    do {
+      if let kind: String = cursor.kind { try EntityName.check(kind: kind) }
+    } catch {
+      return done(.failure(error))
+    }
+    let (kind, slots): ([UInt8], [UInt16]) = (Array((cursor.kind ?? "").utf8), cursor.slots)
     func server(_ slot: UInt16) -> NodeID? {
       host.owner.server(of: SessionID(high: 0, low: 0, slot: Slot(rawValue: slot)))
     }
-    guard let first: UInt16 = slots.first else { return done(.success(())) }
+    let first: UInt16 = slots[0]
     let owner: NodeID? = server(first)
     let asked: [UInt16] = Array(slots.lazy.filter { server($0) == owner }.prefix(1_024))
     let bytes: [UInt8] = ByteWriter.array(capacity: 64 + 2 * asked.count) { writer in
@@ -100,14 +115,7 @@ package struct EntityAdministration {
       for slot in asked { writer.put(slot) }
     }
     let goOn: Done<(count: Int, names: [EntityName])> = { result in
-      guard case .success(let (count, names)) = result else { return done(result.map { _ in }) }
-      page(names)
-      var read: ArraySlice<UInt16> = asked.prefix(count)
-      let left: [UInt16] = slots.filter { $0 != read.first || read.popFirst() == nil }
-      // This also runs after the node's end, which then is the answer.
-      nonisolated(unsafe) let next: () -> Void = { list(kind, in: left, page, done) }
-      host.scheduler.loop.endTurnEarly()
-      host.scheduler.loop.executeSurely { unsafe next() }
+      done(result.map { ($0.names, cursor.after(asked.prefix($0.count))) })
     }
     ask(.list, EntityName(bytes: []), at: Slot(rawValue: first), bytes, goOn) {
       reader throws(MalformedBytes) in

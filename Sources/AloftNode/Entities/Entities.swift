@@ -46,11 +46,16 @@ extension Node {
   /// The entities of a kind, only to call them.
   public func entities(_ kind: String) -> Entities { Entities(node: self, kind: kind) }
 
-  /// Those of a kind, or for nil of all kinds.
-  package func entityNames(kind: String?) async throws -> [EntityName] {
-    try await administerEntities { administration, done in
-      var names: [EntityName] = []
-      administration.list(kind: kind, { names += $0 }, { done($0.map { names }) })
+  /// Passes those of a kind, or for nil of all kinds, some at a time. The next ones are read only
+  /// when `take` has returned.
+  package func listEntities(
+    kind: String?, _ take: ([EntityName]) async throws -> Void
+  ) async throws {
+    var next: EntityListCursor? = EntityListCursor(kind: kind)
+    while let cursor: EntityListCursor = next {
+      let page: EntityListCursor.Page = try await administerEntities { $0.readPage(at: cursor, $1) }
+      try await take(page.names)
+      next = page.rest
     }
   }
 
@@ -86,7 +91,9 @@ public struct Entities: Sendable {
   /// runs for this, and the kind needn't be hosted.
   /// - Throws: ``SessionFailure`` with `notAccepting` if an owner doesn't answer for ten seconds.
   public func list() async throws -> [String] {
-    try await node.entityNames(kind: kind).map(\.name)
+    var names: [String] = []
+    try await node.listEntities(kind: kind) { names += $0.map(\.name) }
+    return names
   }
 }
 

@@ -1,4 +1,3 @@
-import AloftSystem
 import ArgumentParser
 
 /// The options that all questions share: the control socket of a running node.
@@ -13,13 +12,13 @@ struct ControlOption: ParsableArguments {
   func ask(_ line: String) throws {
     let answer = try exchange(json ? "json " + line : line)
     // A list may be empty.
-    if !answer.isEmpty { Output.standard.say(answer) }
+    if !answer.isEmpty { try CommandOutput.say(answer) }
   }
 
   /// Sends a request for a change, and prints that it was done.
   func order(_ line: String) throws {
     let answer = try exchange(line)
-    Output.standard.say(json ? "{\"done\":true}" : answer)
+    try CommandOutput.say(json ? "{\"done\":true}" : answer)
   }
 
   /// The same for a request that concerns a member.
@@ -29,13 +28,17 @@ struct ControlOption: ParsableArguments {
   }
 
   func exchange(_ line: String) throws -> String {
-    let answer = try Self.exchange(try path(), line + "\n")
-    if answer.hasPrefix("error: ") { throw UserError(String(answer.dropFirst(7))) }
-    return answer
+    var lines: [String] = []
+    try request(line).readLines { lines.append(String(decoding: $0, as: UTF8.self)) }
+    return lines.joined(separator: "\n")
+  }
+
+  func request(_ line: String) throws -> ControlRequest {
+    ControlRequest(path: try path(), line: line)
   }
 
   /// The given path, that of the variable or the service's options, or the only one that answers.
-  func path() throws -> String {
+  private func path() throws -> String {
     // Mistakes in options of other names are for `run` to report.
     let settings = Result {
       try Settings(file: nil, environment: Settings.environment(of: "control"))
@@ -61,39 +64,6 @@ struct ControlOption: ParsableArguments {
 
   private static func plain(_ path: String) -> String {
     path.hasPrefix("unix:") ? String(path.dropFirst(5)) : path
-  }
-
-  private static func exchange(_ path: String, _ line: String) throws -> String {
-    let file = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
-    guard file >= 0 else {
-      throw UserError(
-        "no socket can be created: the descriptor limit is reached")
-    }
-    defer { close(file) }
-    var limit = timeval(tv_sec: 60, tv_usec: 0)
-    let size = socklen_t(MemoryLayout<timeval>.size)
-    unsafe setsockopt(file, SOL_SOCKET, SO_RCVTIMEO, &limit, size)
-    guard unsafe try SocketFile.withAddress(path, { unsafe connect(file, $0, $1) }) == 0 else {
-      throw UserError("no node listens at \(path): \(unsafe String(cString: strerror(errno)))")
-    }
-    let bytes = Array(line.utf8)
-    _ = unsafe bytes.withUnsafeBytes { unsafe write(file, $0.baseAddress, $0.count) }
-    var answer: [UInt8] = []
-    var chunk = [UInt8](repeating: 0, count: 4_096)
-    while true {
-      let count = unsafe chunk.withUnsafeMutableBytes {
-        unsafe read(file, $0.baseAddress, $0.count)
-      }
-      if count < 0, errno == EINTR { continue }
-      guard count >= 0 else {
-        throw UserError("the node at \(path) didn't answer within a minute")
-      }
-      if count == 0 { break }
-      answer += chunk[..<count]
-    }
-    guard !answer.isEmpty else { throw UserError("the node at \(path) gave no answer") }
-    while answer.last == UInt8(ascii: "\n") { answer.removeLast() }
-    return String(decoding: answer, as: UTF8.self)
   }
 }
 

@@ -80,7 +80,7 @@ struct RestoreCommand: ParsableCommand {
     let state = try telling { () throws(NodeError) in
       try Restoring.restore(file, intoStoreOf: options)
     }
-    Output.standard.say(
+    try CommandOutput.say(
       "\(state.sessions) sessions of \(TimeOfDay.text(state.time)) are in the schema "
         + "\(Terminal.word(cluster)): start the nodes with that store")
   }
@@ -90,7 +90,7 @@ struct RestoreCommand: ParsableCommand {
     let state = try telling { () throws(NodeError) in
       try Restoring.restore(file, into: directory, engine: logEngine)
     }
-    Output.standard.say(
+    try CommandOutput.say(
       "\(state.sessions) sessions of \(TimeOfDay.text(state.time)) are in "
         + "\(Terminal.word(directory)): start a node with it, and let the others join with empty "
         + "directories")
@@ -121,13 +121,13 @@ struct RecoverCommand: ParsableCommand {
       try Restoring.recover(directories, into: into, engine: logEngine)
     }
     for survivor in state.survivors where state.survivors.count > 1 {
-      Output.standard.say(
+      try CommandOutput.say(
         "\(Terminal.word(survivor.path)) has entries up to \(survivor.index), the last of term "
           + "\(survivor.term)" + (survivor.path == state.taken ? ": it is taken" : ""))
     }
     for fault in state.faults { Output.error.say("Warning: \(fault)") }
     let restored = state.restored
-    Output.standard.say(
+    try CommandOutput.say(
       "\(restored.sessions) sessions are in \(Terminal.word(into)), as of entry \(restored.index). "
         + "The log was written last at \(TimeOfDay.text(restored.time)), "
         + "\(Self.age(restored.time)) ago: writes acknowledged later, or by the lost nodes only, "
@@ -159,25 +159,11 @@ extension ControlOption {
   /// Requests a backup from the node, and writes it to `target`. An error's text becomes this
   /// command's.
   fileprivate func backup(to target: inout BackupTarget) throws -> UInt64 {
-    let path = try path()
-    let file = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
-    guard file >= 0 else { throw UserError("no socket is left") }
-    do {
-      // The node sends something every few milliseconds, except while the leader changes.
-      var limit = timeval(tv_sec: 60, tv_usec: 0)
-      let size = socklen_t(MemoryLayout<timeval>.size)
-      unsafe setsockopt(file, SOL_SOCKET, SO_RCVTIMEO, &limit, size)
-      guard unsafe try SocketFile.withAddress(path, { unsafe connect(file, $0, $1) }) == 0 else {
-        throw UserError("no node listens at \(path): \(unsafe String(cString: strerror(errno)))")
-      }
-      let question = Array("backup\n".utf8)
-      guard unsafe write(file, question, question.count) == question.count else {
-        throw UserError("the node at \(path) accepts no requests")
-      }
-      if let refusal = Self.refusal(file) { throw UserError(refusal) }
-    } catch {
+    let request: ControlRequest = try request("backup")
+    let (path, file): (String, Int32) = (request.path, try request.send())
+    if let refusal = Self.refusal(file) {
       close(file)
-      throw error
+      throw UserError(refusal)
     }
     do throws(NodeError) {
       return try BackupReader.pass(file, "what the node at \(path) has sent", to: &target)
@@ -188,7 +174,7 @@ extension ControlOption {
 
   /// The error that the node sends instead of a backup.
   private static func refusal(_ file: Int32) -> String? {
-    let beginning = Array("error: ".utf8)
+    let beginning = Array(ControlRequest.errorMark.utf8)
     var bytes = [UInt8](repeating: 0, count: 1_024)
     let flags = Int32(MSG_PEEK | MSG_WAITALL)
     guard unsafe recv(file, &bytes, beginning.count, flags) == beginning.count,

@@ -22,7 +22,7 @@ struct ConvertLogCommand: ParsableCommand {
     } catch {
       throw UserError(error.description)
     }
-    Output.standard.say(
+    try CommandOutput.say(
       "done: start the node with --log-engine aloft. The old log is in "
         + "\(LogConversion.former(data + "/log")); keep it until the cluster works, and has a "
         + "backup.")

@@ -13,7 +13,11 @@ struct EntitiesCommand: ParsableCommand {
     @OptionGroup var node: ControlOption
     @Argument(help: "Names their kind. Default: all kinds.") var kind: String?
 
-    func run() throws { try node.ask(EntityAnswers.line("list", kind.map { [$0] } ?? [])) }
+    func run() throws {
+      let line: String = try EntityAnswers.line("list", kind.map { [$0] } ?? [])
+      let list: EntityList = try EntityList(node.request(line))
+      if node.json { try list.printJSON() } else { try list.printLines() }
+    }
   }
 
   struct Show: ParsableCommand {

@@ -14,6 +14,6 @@ struct StoreSchemaCommand: ParsableCommand {
 
   func run() throws {
     let schema = try StoreSchema(cluster)
-    Output.standard.say(upgrade ? schema.upgradeScript : schema.script)
+    try CommandOutput.say(upgrade ? schema.upgradeScript : schema.script)
   }
 }

@@ -27,7 +27,7 @@ struct TokenCommand: ParsableCommand {
     let key = try secrets.keys()[0]
     for doubt in secrets.doubts { Output.error.say("Note: \(doubt)") }
     do {
-      Output.standard.say(try Node.clientToken(for: principal, validFor: limit, key: key))
+      try CommandOutput.say(Node.clientToken(for: principal, validFor: limit, key: key))
     } catch {
       throw UserError("\(error)")
     }

@@ -30,11 +30,10 @@ struct TopCommand: ParsableCommand {
         status: try node.exchange("status"), members: try node.exchange("members"))
       // Moves the cursor to the top, clears each line to its end, and then the rest: so nothing
       // flickers.
-      print(
+      try CommandOutput.write(
         clears
           ? "\u{1B}[H" + picture.lines.map { $0 + "\u{1B}[K\n" }.joined() + "\u{1B}[J"
-          : picture.lines.joined(separator: "\n"), terminator: clears ? "" : "\n")
-      fflush(nil)
+          : picture.lines.map { $0 + "\n" }.joined())
       before = figures
       shown += 1
     }

@@ -80,8 +80,8 @@ struct Answers {
   private static func cells(of member: Node.Member) -> [String] {
     func yes(_ value: Bool) -> String { value ? "yes" : "no" }
     return [
-      Terminal.word(member.name), String(member.node), member.state.rawValue, yes(member.isVoter),
-      yes(member.isDraining), yes(member.isSuspected), String(member.weight),
+      Terminal.argument(member.name), String(member.node), member.state.rawValue,
+      yes(member.isVoter), yes(member.isDraining), yes(member.isSuspected), String(member.weight),
       Terminal.word(member.zone), String(member.slots), Terminal.word(member.address),
     ]
   }
@@ -103,7 +103,7 @@ struct Answers {
   }
 
   var slotLines: String {
-    Terminal.table((status?.members ?? []).map { [Terminal.word($0.name), "\($0.slots)"] })
+    Terminal.table((status?.members ?? []).map { [Terminal.argument($0.name), "\($0.slots)"] })
       .joined(separator: "\n")
   }
 
@@ -120,12 +120,5 @@ struct Answers {
       fields.append((String(line[..<space]), .number(value)))
     }
     return JSONOutput.object(fields).description
-  }
-
-  /// The name of the member that an operator has written, also in the form that tables show.
-  func member(_ written: String) -> String {
-    let names = (status?.members ?? []).map(\.name)
-    return names.contains(written)
-      ? written : names.first { Terminal.word($0) == written } ?? written
   }
 }

@@ -5,9 +5,6 @@ import AloftOperations
 /// The control socket's requests about entities: `[json] entities VERB WORD...`. A name may have
 /// any characters, so the words are hexadecimal.
 struct EntityAnswers {
-  /// The longest kind and name, and a message's ID.
-  static var lineMax: Int { 640 }
-
   private let isJSON: Bool
   private let verb: Substring
   private let words: [String]
@@ -29,7 +26,8 @@ struct EntityAnswers {
   }
 
   /// The request with these arguments, of which the first two are a kind and a name.
-  static func line(_ verb: String, _ words: [String]) throws -> String {
+  static func line(_ verb: String, _ arguments: [String]) throws -> String {
+    let words: [String] = arguments.map(Terminal.name(ofArgument:))
     do throws(EntityError) {
       if let kind: String = words.first {
         _ = try EntityName(kind: kind, name: words.dropFirst().first ?? "any")
@@ -44,11 +42,17 @@ struct EntityAnswers {
     bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
   }
 
-  func text(at node: Node?) async -> String {
+  /// The answer's last lines. A list writes all of its own to `reply` before, as it gets them.
+  func text(at node: Node?, _ reply: ControlReply) async -> String {
     guard let node else { return "error: the node isn't a member of a cluster yet, or no longer" }
     do {
       switch (verb, words.count) {
-      case ("list", 0...1): return list(try await node.entityNames(kind: words.first))
+      case ("list", 0...1) where !isJSON:
+        try await node.listEntities(kind: words.first) { names in
+          let lines: [String] = names.map { EntityList.line(kind: $0.kindName, name: $0.name) }
+          try await reply.write(Array(lines.joined().utf8))
+        }
+        return ""
       case ("show", 2):
         guard let found: EntityDescription = try await entity(at: node).describe() else { break }
         return isJSON ? Self.json(of: found).description : Self.lines(of: found)
@@ -69,15 +73,6 @@ struct EntityAnswers {
   }
 
   private func entity(at node: Node) -> EntityReference { node.entities(words[0])[words[1]] }
-
-  private func list(_ names: [EntityName]) -> String {
-    let pairs: [(String, String)] = names.map { ($0.kindName, $0.name) }.sorted(by: <)
-    guard isJSON else {
-      return pairs.map { "\(Terminal.word($0)) \(Terminal.word($1))" }.joined(separator: "\n")
-    }
-    return JSONOutput.list(pairs.map { .object([("kind", .text($0)), ("name", .text($1))]) })
-      .description
-  }
 
   private static func milliseconds(_ time: Duration) -> Int64 {
     Int64((time / .milliseconds(1)).rounded())
@@ -111,8 +106,8 @@ struct EntityAnswers {
     }
     let rows: [[String]] = found.outbox.map {
       [
-        "\($0.id)", Terminal.word($0.kind), Terminal.word($0.name), "\(milliseconds($0.dueIn))",
-        shown($0.bytes),
+        "\($0.id)", Terminal.argument($0.kind), Terminal.argument($0.name),
+        "\(milliseconds($0.dueIn))", shown($0.bytes),
       ]
     }
     let head: [[String]] = rows.isEmpty ? [] : [["id", "kind", "name", "due-in-ms", "message"]]
