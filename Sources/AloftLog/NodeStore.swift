@@ -16,8 +16,8 @@ package final class NodeStore: @unchecked Sendable {
   private let name: LateFile
   private var lock: Int32 = -1
 
-  private static let identityFile = "identity"
-  private static let contactsFile = "contacts"
+  static let identityFile = "identity"
+  static let contactsFile = "contacts"
   private static let nameFile = "name"
   private static let displacedFile = "displaced"
   private static let departedFile = "departed"

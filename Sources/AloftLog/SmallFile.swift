@@ -9,7 +9,9 @@ import Synchronization
 package enum SmallFile {
   static func write(_ bytes: [UInt8], to name: String, in directory: String) throws(NodeError) {
     let path = "\(directory)/\(name)"
-    let file = unsafe open(path + ".new", O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
+    // Root may write into another user's directory.
+    let flags: Int32 = O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW
+    let file = unsafe open(path + ".new", flags, 0o600)
     guard file >= 0 else { throw error("\(path) can't be written", "check its directory") }
     let isWritten = writeAll(bytes, to: file) && fsync(file) == 0
     let reason = errno

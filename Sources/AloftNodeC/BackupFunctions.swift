@@ -26,6 +26,15 @@ public func aloft_node_backup(
 }
 
 @c @implementation
+public func aloft_node_init_cluster(_ directory: UnsafePointer<CChar>!) -> Int32 {
+  completing {
+    let directory: String = unsafe try givenText(directory, "directory")
+    try EventLoop.checkMayBlock()
+    try NodeStore.initializeCluster(in: directory)
+  }
+}
+
+@c @implementation
 public func aloft_node_restore(
   _ path: UnsafePointer<CChar>!, _ directory: UnsafePointer<CChar>!,
   _ backup: UnsafeMutablePointer<aloft_backup>!

@@ -15,11 +15,11 @@ struct AloftNodeCommand: AsyncParsableCommand {
       """,
     version: "aloft-node \(aloftVersion)",
     subcommands: [
-      RunCommand.self, CheckConfigCommand.self, StatusCommand.self, MembersCommand.self,
-      SlotsCommand.self, MetricsCommand.self, TopCommand.self, EntitiesCommand.self,
-      DrainCommand.self, UndrainCommand.self, ForgetCommand.self, ReloadCommand.self,
-      LeaveCommand.self, TokenCommand.self, BackupCommand.self, RestoreCommand.self,
-      RecoverCommand.self, ConvertLogCommand.self, StoreSchemaCommand.self,
+      RunCommand.self, InitCommand.self, CheckConfigCommand.self, StatusCommand.self,
+      MembersCommand.self, SlotsCommand.self, MetricsCommand.self, TopCommand.self,
+      EntitiesCommand.self, DrainCommand.self, UndrainCommand.self, ForgetCommand.self,
+      ReloadCommand.self, LeaveCommand.self, TokenCommand.self, BackupCommand.self,
+      RestoreCommand.self, RecoverCommand.self, ConvertLogCommand.self, StoreSchemaCommand.self,
     ])
 
   static func main() async {
@@ -42,7 +42,11 @@ struct AloftNodeCommand: AsyncParsableCommand {
     let code = exitCode(for: error)
     if code.isSuccess {
       let text = fullMessage(for: error)
-      if !text.isEmpty { Output.standard.say(text) }
+      do {
+        if !text.isEmpty { try CommandOutput.say(text) }
+      } catch {
+        end(error)
+      }
     } else if !(error is ExitCode) {
       let text: String = message(for: error)
       Output.error.say("Error: \(withoutPassword(text) ?? text)")

@@ -2,7 +2,13 @@ import AloftSystem
 
 /// A node's data directory, before the node opens it.
 enum DataDirectory {
-  /// Whether the directory belongs to a former incarnation.
+  static func checkPath(_ path: String) throws {
+    guard !path.hasPrefix("~") else {
+      throw UserError("data: only a shell expands ~: write `\(path)` in full")
+    }
+  }
+
+  /// Whether the directory belongs to a former incarnation, or was prepared for a founder.
   static func isKnown(_ path: String) -> Bool {
     var status = stat()
     return unsafe stat(path + "/identity", &status) == 0

@@ -77,6 +77,7 @@ final class NodeProcess: Sendable {
 
   private func live(_ joined: @Sendable (Node) -> Void) async throws {
     manager.reportJoining(within: options.joinLimit)
+    let isPrepared: Bool = DataDirectory.isKnown(options.node.data)
     let joining = Task {
       var node: NodeOptions = options.node
       node.onOverload = { [log] in log.write($0) }
@@ -104,6 +105,8 @@ final class NodeProcess: Sendable {
     joined(node)
     if node.isFounder, options.node.store != nil {
       log.write(.notice, "founded a new cluster in the store")
+    } else if node.isFounder, isPrepared {
+      log.write(.notice, "founded a new cluster, for which its data directory was prepared")
     } else if node.isFounder, options.node.founding != .asked, options.node.expectedNodes == nil {
       log.write(
         .notice,

@@ -111,6 +111,11 @@ int main(void) {
   begins_with("a");
   begins_with("b");
   begins_with("c");
+  OK(aloft_node_init_cluster(in_root("e")));
+  EXPECT(ALOFT_ENODE, aloft_node_init_cluster(in_root("e")));
+  EXPECT(ALOFT_ENODE, aloft_node_init_cluster(in_root("a")));
+  EXPECT(ALOFT_EINVAL, aloft_node_init_cluster(NULL));
+  begins_with("e");
   CHECK(nftw(root, remove_entry, 16, FTW_DEPTH | FTW_PHYS) == 0);
   puts("backup: ok");
   return 0;

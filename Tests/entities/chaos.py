@@ -51,7 +51,8 @@ class Machine:
 
     def start(self, call_limit_s: int = 10) -> None:
         command = [*self.enter, self.options.probe]
-        self.node = Child(command, HISTORY, LOOPS=str(self.number), **self.settings())
+        founding = {"INIT": "yes"} if (self.number, self.starts) == (1, 0) and not STORE else {}
+        self.node = Child(command, HISTORY, LOOPS=str(self.number), **founding, **self.settings())
         self.node.answer()
         self.node.ask("load", call_limit_s)
 

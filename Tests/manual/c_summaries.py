@@ -150,6 +150,7 @@ SUMMARIES: dict[str, str] = {
     "aloft_tool_answer_bytes": "Answers with a resource's bytes",
     "aloft_tool_not_found": "Reports a missing resource",
     "aloft_tool_fail": "Fails the call",
+    "aloft_node_init_cluster": "Prepares the data directory of a new cluster's first node",
     "aloft_node_join": "Joins or founds a cluster",
     "aloft_node_status_get": "Reads the cluster's state",
     "aloft_node_for_each_member": "Visits each member",

@@ -23,11 +23,15 @@ class Scaling:
         self.store = None if options.embedded else url(Server())
 
     def add(self, count):
-        seeds = [f"--seeds={node.host}:7000" for node in self.cluster.nodes[:1]]
         for _ in range(count):
-            directory = f"--data=data{next(self.cluster.numbers)}"
-            words = [f"--store={self.store}"] if self.store else [directory, *seeds]
-            self.cluster.launch(RELAXED, "--loops=1", "--session-memory=1GiB", *words)
+            directory = f"data{next(self.cluster.numbers)}"
+            words = [RELAXED, "--loops=1", "--session-memory=1GiB"]
+            if self.store:
+                self.cluster.launch(f"--store={self.store}", *words)
+            elif first := self.cluster.nodes[:1]:
+                self.cluster.launch(f"--data={directory}", f"--seeds={first[0].host}:7000", *words)
+            else:
+                self.cluster.found(directory, *words)
         self.wait_for_slots()
 
     def wait_for_slots(self):

@@ -89,7 +89,9 @@ class Machine:
     def configure(self, key, engine, seeds):
         """Only what differs between machines is changed in the package's options."""
         self.run("install -m 640 -g aloft-node /dev/stdin /etc/aloft-node/key", key)
-        own = {"name": self.name, "listen": self.address, "session-listen": self.door}
+        # As on real machines it isn't on loopback, although only loopback is in this network.
+        listen = self.address.replace("127.0.0.1", "0.0.0.0")
+        own = {"name": self.name, "listen": listen, "session-listen": self.door}
         own |= {"log-engine": engine} | ({"seeds": seeds} if seeds else {})
         lines = (PACKAGE / "node.conf").read_text().splitlines()
         lines = [line for line in lines if line.partition(" ")[0] not in own]
@@ -162,10 +164,9 @@ class Stories:
         key, first = secrets.token_hex(32), self.machines[0]
         for machine in self.machines:
             others = ",".join(m.address for m in self.machines if m is not machine)
-            machine.configure(key, self.engine, None if machine is first else others)
+            machine.configure(key, self.engine, others)
+        first.run(Page("OPERATING.md").block("^aloft-node init"))
         self.start(self.machines)
-        # From now on the first one joins like the others.
-        first.configure(key, self.engine, ",".join(m.address for m in self.machines[1:]))
         token = "aloft-node token --principal ann --key-file /etc/aloft-node/key"
         self.token = first.run(token).strip()
         self.add_sessions()

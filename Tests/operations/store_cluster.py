@@ -137,6 +137,11 @@ class Cluster:
         self.nodes.append(node)
         return node
 
+    def found(self, directory, *words):
+        """The first node on the embedded log."""
+        run(self.program, "init", f"--data={directory}")
+        return self.launch(f"--data={directory}", *words)
+
     def start(self, store, *words, count=3):
         self.words = [f"--store={store}", *words]
         for _ in range(count):

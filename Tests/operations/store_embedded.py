@@ -96,6 +96,8 @@ class EmbeddedNode(Sessions):
             store_replicated=bool(store),
         )
         expect(self.library.aloft_runtime_create(None, byref(self.runtime)) == 0, "no runtime")
+        if not store and not seed:
+            self.check("node_init_cluster", options.data_directory)
         self.node, self.handle = pointer(), pointer()
         self.answers, self.done = queue.Queue(), function(DONE, self.receive)
         told = callbacks(function(ON_NODE_EVENT, self.note), count=1)

@@ -81,8 +81,12 @@ def launch_far(cluster, seed=None):
     """A node on the embedded log, which the others reach by a slow link."""
     place = len(cluster.nodes) + 1
     relay = Relay(f"10.78.0.{place}", 7000, at=(HUB, 8000 + place), round_trip_s=ROUND_TRIP_S)
-    words = [f"--data=data{place}", f"--advertise={HUB}:{relay.port}", RELAXED, "--loops=1"]
-    return cluster.launch(*words, *[f"--seeds={seed}"] if seed else []).says("joined the cluster")
+    words = [f"--advertise={HUB}:{relay.port}", RELAXED, "--loops=1"]
+    if seed:
+        node = cluster.launch(f"--data=data{place}", f"--seeds={seed}", *words)
+    else:
+        node = cluster.found(f"data{place}", *words)
+    return node.says("joined the cluster")
 
 
 def wait_for_three_owners(node):

@@ -88,7 +88,8 @@ def on_both_stores(count):
         if store == "postgres":
             cluster.start(url(Server()), count=count)
         else:
-            for number in range(count):
+            cluster.found("data0").says("joined")
+            for number in range(1, count):
                 cluster.launch(f"--data=data{number}", "--seeds=10.78.0.1:7000").says("joined")
             cluster.wait_for_owners()
         until("all are ready", lambda: all(n.page("/ready")[0] == 200 for n in cluster.nodes))
@@ -195,7 +196,7 @@ def cut_off_follower(cluster):
 
 def unheard_client(cluster):
     """A client's large packets are lost, while it goes on getting events."""
-    node = cluster.launch("--data=data").says("joined")
+    node = cluster.found("data").says("joined")
     client = Sessions(cluster, [node])
     watched, *ids = client.create(2)
     client.subscribe(watched)

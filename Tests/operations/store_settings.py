@@ -74,7 +74,7 @@ def refusals(cluster):
     (FOLDER / "libpq.so.5").touch()
     os.environ["LD_LIBRARY_PATH"] = str(FOLDER)
     refuses(cluster, "libpq5", good, PLAIN)
-    cluster.launch("--data=embedded", "--found").says("joined the cluster")
+    cluster.found("embedded").says("joined the cluster")
 
 
 def rights(cluster):

@@ -46,7 +46,8 @@ extension ClusterNode {
 
   /// Notes in the directory an end after which it must not be used again.
   func mark(_ reason: ClusterEnd?) {
-    let isDisplaced: Bool = reason == .displaced && core.identity.cluster != 0
+    // A prepared directory would found its cluster at a later start, when the others are away.
+    let isDisplaced: Bool = reason == .displaced && (core.identity.cluster != 0 || isReturning)
     guard isDisplaced || reason == .left else { return }
     offLoop { [store] in
       if isDisplaced { try? store?.markDisplaced() } else { try? store?.markDeparted() }

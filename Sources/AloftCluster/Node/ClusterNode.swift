@@ -136,7 +136,9 @@ package final class ClusterNode: @unchecked Sendable {
     try store?.check(name: options.name)
     isReturning = former != nil
     // The log accepts nothing new with less than twice the reserve.
-    if former == nil { try store?.checkRoom(2 * options.diskReserve) }
+    if let store, former == nil || NodeStore.isUnused(options.data) {
+      try store.checkRoom(2 * options.diskReserve)
+    }
     address = options.listen
     self.names = try RemoteNames(names, loop)
     // After everything that may throw: `deinit` frees it, and isn't called for a partly initialised
@@ -220,7 +222,9 @@ package final class ClusterNode: @unchecked Sendable {
         "\(options.data) belongs to no cluster, and the node has both seeds and the option to "
           + "found one: if its disk was lost, remove that option; if it is the first node, remove "
           + "the seeds")
-    case (.withoutSeeds, true), (.asked, true): return .found
+    case (.withoutSeeds, true), (.asked, true):
+      try options.checkFoundingUnprepared(bound: address)
+      return .found
     case (.withoutSeeds, false), (.never, false): return .join(seeds: seeds)
     }
   }

@@ -1,3 +1,5 @@
+import AloftEngine
+import AloftLinks
 package import AloftLog
 
 extension NodeOptions {
@@ -15,7 +17,7 @@ extension NodeOptions {
     guard (2...254).contains(expectedNodes) else {
       throw NodeError(
         "a node can expect 2 to 254 nodes, not \(expectedNodes): a single node founds its cluster "
-          + "without seeds")
+          + "after `aloft-node init`")
     }
     guard founding == .withoutSeeds else {
       throw NodeError(
@@ -27,6 +29,22 @@ extension NodeOptions {
         "a node that expects \(expectedNodes) nodes needs seeds: give the addresses of all, or a "
           + "name for them")
     }
+  }
+
+  /// Checks that this node may found a cluster in a directory that wasn't prepared for that. Its
+  /// options outlast its disk, so they can't tell the first start from one after that disk's loss.
+  /// Only a node that no other machine reaches can't have left a cluster behind there.
+  func checkFoundingUnprepared(bound: SocketAddress) throws(NodeError) {
+    let addresses: [SocketAddress] = [bound, advertise ?? bound]
+    guard let open: SocketAddress = addresses.first(where: { !LinkTable.isLoopback($0) }) else {
+      return
+    }
+    throw NodeError(
+      "\(data) belongs to no cluster, and a node at \(open.host), which isn't on loopback, founds "
+        + "none by itself. If its cluster exists, mount its disk, or name a node of that cluster "
+        + "as a seed. For a new cluster, run `aloft-node init --data \(data)` once (in Swift "
+        + "Node.initializeCluster, in C aloft_node_init_cluster), or let all nodes expect each "
+        + "other (--expect)")
   }
 
   /// `forgetAfter` in nanoseconds, up to some 30 years.

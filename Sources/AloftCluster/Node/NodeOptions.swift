@@ -17,8 +17,8 @@ public struct NodeOptions: Sendable {
   public var sessionListen: SocketAddress?
   /// The address that other nodes dial, if it is a different one.
   public var advertise: SocketAddress?
-  /// Addresses of nodes to join through. Without any, a new cluster is founded, unless the data
-  /// directory belongs to a former incarnation, or ``founding`` forbids it.
+  /// Addresses of nodes to join through. Without any, a node on loopback founds a new cluster,
+  /// unless the data directory belongs to a former incarnation, or ``founding`` forbids it.
   ///
   /// A host may be a name, `SocketAddress("nodes.example", 7000)`: all addresses that it resolves
   /// to are asked, and it is resolved again, not on an event loop, until the node has joined. A
@@ -27,9 +27,11 @@ public struct NodeOptions: Sendable {
   public var seeds: [SocketAddress] = []
   /// Resolves the names of hosts.
   package var hosts = HostNames.shared
-  /// Whether a new cluster is founded when the data directory belongs to none. Use
-  /// ``Founding/asked`` for the first node of a cluster and ``Founding/never`` for all others, so
-  /// that a missing list of seeds never creates a second cluster.
+  /// Whether a node on loopback founds a new cluster when the data directory belongs to none.
+  ///
+  /// If ``listen`` or ``advertise`` isn't on loopback, no value lets it: it may have lost its disk.
+  /// Prepare the first node's directory with `Node.initializeCluster(in:)`, or set
+  /// ``expectedNodes``.
   public var founding = Founding.withoutSeeds
   /// Lets all nodes have the same options: a cluster is founded when this number of nodes with
   /// empty data directories, 2 to 254, have found each other through their ``seeds``, and no
@@ -182,7 +184,7 @@ public struct NodeOptions: Sendable {
     case witness
   }
 
-  /// Whether a node whose data directory belongs to no cluster founds one.
+  /// Whether a node on loopback whose data directory belongs to no cluster founds one.
   public enum Founding: Sendable, Hashable {
     /// It founds one. It must not have ``NodeOptions/seeds`` then.
     case asked

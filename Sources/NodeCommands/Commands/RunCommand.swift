@@ -27,13 +27,17 @@ struct RunCommand: AsyncParsableCommand {
   var advertise: String?
   @Option(
     help: """
-      Joins through these comma-separated HOST:PORT addresses. By default a new node without seeds \
-      founds a cluster.
+      Joins through these comma-separated HOST:PORT addresses. By default a new node on loopback \
+      without seeds founds a cluster.
       """)
   var seeds: String?
-  @Flag(help: "Founds a cluster unless the data directory has one. Use it for the first node.")
+  @Flag(
+    help: """
+      Founds a cluster on loopback unless the data directory has one. At other addresses, use \
+      `init` or --expect.
+      """)
   var found = false
-  @Flag(help: "Never founds a cluster. Use it for all nodes but the first.") var joinOnly = false
+  @Flag(help: "Never founds a cluster in an empty data directory.") var joinOnly = false
   @Option(help: "Founds a cluster when this many new nodes see each other and find no cluster.")
   var expect: String?
   @Flag(help: "Leaves the cluster permanently on SIGTERM or SIGINT.")
@@ -265,10 +269,8 @@ struct RunCommand: AsyncParsableCommand {
     }
     let name = try wanted(name ?? settings["name"], "name")
     let data = try wanted(data ?? settings["data"], "data")
-    guard !data.hasPrefix("~") else {
-      throw UserError("data: only a shell expands ~: write `\(data)` in full")
-    }
-    try NodeName.check(name, isKnown: DataDirectory.isKnown(data))
+    try DataDirectory.checkPath(data)
+    try NodeName.check(name, isKnown: DataDirectory.isKnown(data) && !NodeStore.isUnused(data))
     return NodeOptions(name: name, keys: try secrets.keys(), data: data)
   }
 
@@ -400,7 +402,7 @@ struct RunCommand: AsyncParsableCommand {
       !DataDirectory.isKnown(data)
     {
       throw UserError(
-        "seeds is empty: name a node to join through, or use --found to found a cluster")
+        "seeds is empty: name a node to join through, or found a cluster with `aloft-node init`")
     }
     return all
   }
@@ -426,7 +428,7 @@ struct CheckConfigCommand: ParsableCommand {
   func run() throws {
     let checked = try options.checked()
     for notice in checked.notices + checked.secrets.warnings { Output.error.say("Note: \(notice)") }
-    for line in checked.lines { Output.standard.say(line) }
+    for line in checked.lines { try CommandOutput.say(line) }
   }
 }
 

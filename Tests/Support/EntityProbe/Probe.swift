@@ -6,7 +6,7 @@ import Glibc
 func say(_ line: String) { _ = (line + "\n").withCString { write(1, $0, strlen($0)) } }
 
 /// A node for the scripts in Tests/entities. Its variables are NAME, KEY, LISTEN, LOOPS, TIMING,
-/// DUE, and STORE or else DATA and SEEDS. It answers each line with one that begins `=`.
+/// DUE, and STORE or else DATA, SEEDS and INIT. It answers each line with one that begins `=`.
 @main
 struct Probe: AsyncProgram {
   static func setting(_ name: String) -> String? { getenv(name).map { String(cString: $0) } }
@@ -19,6 +19,7 @@ struct Probe: AsyncProgram {
     options.seeds = setting("SEEDS").flatMap { SocketAddress(text: $0) }.map { [$0] } ?? []
     options.timing = setting("TIMING").flatMap { .init(rawValue: $0) } ?? .standard
     options.plaintextOffLoopback = true
+    if setting("INIT") != nil { try Node.initializeCluster(in: options.data) }
     let runtime = try Runtime(.init(eventLoops: setting("LOOPS").flatMap { Int($0) } ?? 1))
     let node = try await runtime.join(options, within: .seconds(120)) { [name = options.name] in
       say("event \(name) \($0)")

@@ -88,6 +88,9 @@ package struct RoleNode: ParsableCommand {
     } else {
       options.logEngine = engine
     }
+    // Off loopback it has to be prepared. A node that restarts without its disk has seeds.
+    let isFirst: Bool = seed == nil && !FileManager.default.fileExists(atPath: data + "/identity")
+    if plaintext, isFirst, Self.store == nil { try Node.initializeCluster(in: data) }
     options.snapshotEntries = snapshotEntries
     options.weight = weight
     options.writeWaitMax = writeWaitMax.map { .milliseconds($0) }
