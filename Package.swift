@@ -29,10 +29,7 @@ let strict: [SwiftSetting] =
     .enableUpcomingFeature("MemberImportVisibility"),
   ]
 // Tests reach into raw memory all the time; marking each use would hide what they show.
-// What is deprecated is still promised, and so tested.
-let tested: [SwiftSetting] =
-  [.swiftLanguageMode(.v6)] + checked + taskAPI
-  + (isOwnBuild ? [.treatWarning("DeprecatedDeclaration", as: .warning)] : [])
+let tested: [SwiftSetting] = [.swiftLanguageMode(.v6)] + checked + taskAPI
 // For what is neither a library nor measured: optimising takes two thirds of the compiler's time.
 // Describing variables to debuggers, and LLVM's check of itself, take a tenth of the rest.
 let unoptimised: [SwiftSetting] = [
@@ -48,12 +45,6 @@ let spans: [SwiftSetting] = strict + [.enableExperimentalFeature("Lifetimes")]
 let strictC: [CSetting] =
   [.define("_GNU_SOURCE")] + (isOwnBuild ? [.treatAllWarnings(as: .error)] : [])
   + [.enableWarning("all"), .enableWarning("extra")]
-
-// Clusters keep their log with libraft where it is installed. ALOFT_LIBRAFT=0 leaves it out, for
-// programs that aren't to link it.
-let linksLibraft = Context.environment["ALOFT_LIBRAFT"] != "0"
-let libraft: [Dependency] = linksLibraft ? ["CRaft"] : []
-let libraftC = strictC + (linksLibraft ? [] : [.define("ALOFT_WITHOUT_LIBRAFT")])
 
 // A package that depends on this one with `traits: []` fetches none of the packages behind this
 // trait. There is only one, because SwiftPM passes several to the compiler in an order that changes
@@ -161,9 +152,6 @@ let modules: [Target] = [
   .systemLibrary(
     name: "CUV", path: "CSources/uv", pkgConfig: "libuv", providers: [.apt(["libuv1-dev"])]),
   .systemLibrary(
-    name: "CRaft", path: "CSources/libraft", pkgConfig: "raft",
-    providers: [.apt(["libraft-dev"])]),
-  .systemLibrary(
     name: "COpenSSL", path: "CSources/openssl", pkgConfig: "openssl",
     providers: [.apt(["libssl-dev"])]),
   .systemLibrary(
@@ -175,8 +163,8 @@ let modules: [Target] = [
     exclude: [
       "Benchmarks", "CHANGELOG.md", "CSources/abi/aloft.map", "CSources/abi/aloft_mcp.map",
       "CSources/abi/aloft_node.map", "CSources/abi/aloft_node_mcp.map",
-      "CSources/abi/aloft_tls.map", "CSources/libraft", "CSources/loop", "CSources/openssl",
-      "CSources/raft", "CSources/system", "CSources/uv", "CSources/zlib", "CSources/curl",
+      "CSources/abi/aloft_tls.map", "CSources/loop", "CSources/openssl",
+      "CSources/system", "CSources/uv", "CSources/zlib", "CSources/curl",
       "CSources/version",
       "Adapters", "LICENSE", "README.md", "Sources", "Tests", "docs", "packaging", "script",
     ],
@@ -193,7 +181,6 @@ let modules: [Target] = [
     publicHeadersPath: "include", cSettings: strictC,
     // Also where there is no pkg-config to name it.
     linkerSettings: [.linkedLibrary("uv")]),
-  cModule("CAloftRaft", in: "CSources/raft", ["CAloftSystem", "CUV"] + libraft, libraftC),
 
   // Floor 2: logic, pure and synchronous: events in, actions out.
   module("AloftQueue", ["AloftAtomics"], spans),
@@ -229,12 +216,12 @@ let modules: [Target] = [
       "AloftAtomics", "AloftEngine", "AloftMembership", "AloftQueue",
       "AloftSystem", "AloftTLSSession", "COpenSSL",
     ]),
-  // The replicated log in a data directory, by either engine, and its backups.
+  // The replicated log in a data directory, and its backups.
   module(
     "AloftLog",
     [
       "AloftAtomics", "AloftEngine", "AloftMembership", "AloftRaft", "AloftSession", "AloftSystem",
-      "CAloftRaft", "CAloftSystem",
+      "CAloftSystem",
     ]),
   // A client of sessions, and what nodes share with it: the protocol and the calls. It has no log.
   module(
@@ -340,7 +327,7 @@ let modules: [Target] = [
     swiftSettings: strict),
   module("AloftJWT", ["COpenSSL"]),
   module("AloftMCPHTTPTypes", ["AloftHTTP", "AloftMCP", httpTypes]),
-  module("AloftMCPTelemetry", ["AloftMCP", logging, metrics, tracing]),
+  module("AloftMCPTelemetry", ["AloftMCP", "AloftSystem", logging, metrics, tracing]),
   // The same server on a cluster, whose nodes take each other's tasks over.
   module("AloftNodeMCP", ["AloftAtomics", "AloftMCPCore", "AloftNode", "AloftSession"]),
   module(
@@ -393,7 +380,6 @@ let bench: [Target] = [
   // The bench, the plain C servers that it holds itself against, and its load generator.
   cProgram("floor-epoll", in: "Benchmarks/peers/floor-epoll"),
   cProgram("floor-uv", in: "Benchmarks/peers/floor-uv", ["CUV"]),
-  cProgram("floor-raft", in: "Benchmarks/peers/floor-raft", ["CUV"] + libraft, libraftC),
   cProgram("process-worker", in: "Benchmarks/process-worker"),
   .executableTarget(
     name: "login-server", dependencies: ["Aloft", "AloftHTTP", "AloftNode"],
@@ -472,7 +458,7 @@ let probes: [Target] = [
   probe("log-writer", in: "LogWriter", ["AloftEngine", "AloftLog", "AloftMembership", "AloftUV"]),
   probe("robust-helper", in: "RobustHelper", ["Aloft"]),
   // Threads, locked state, seeded random numbers and free ports, for tests of all modules.
-  support("TestSupport", [], tested),
+  support("TestSupport", ["AloftAtomics"], tested),
   // Records operations of many threads and judges whether their history is linearizable.
   support("Histories", [], tested),
   // Runs threads through every execution that the memory model allows.
@@ -566,8 +552,8 @@ let suites: [Target] = [
     "AloftEngineTests", of: ["AloftEngine", "AloftSim"],
     ["AloftAtomics", "AloftSimRandom", "TestSupport"] + loopLogic),
   suite(
-    "AloftRaftTests", of: ["AloftLog", "CAloftRaft", "log-writer"],
-    ["AloftEngine", "AloftMembership", "AloftUV", "TestSupport"]),
+    "AloftRaftTests", of: ["AloftLog", "log-writer"],
+    ["AloftEngine", "AloftMembership", "AloftRaft", "AloftUV", "TestSupport"]),
   suite(
     "AloftClusterTests", of: ["AloftClientCore", "AloftCluster", "AloftLinks", "AloftTLSSession"],
     ["AloftAtomics", "AloftEngine", "AloftLog", "AloftQueue", "AloftSystem", "AloftUV"]
@@ -673,7 +659,7 @@ let runtimeTier: Set<String> = [
   "example-chat", "process-worker", "robust-helper",
 ]
 let clusterTier: Set<String> = [
-  "CRaft", "CAloftRaft", "CAloftVersion", "AloftMembership", "AloftSession", "AloftRaft",
+  "CAloftVersion", "AloftMembership", "AloftSession", "AloftRaft",
   "AloftLinks", "AloftLog", "AloftPostgres", "AloftClientCore", "AloftCluster", "AloftNode",
   "AloftNodeC", "AloftNodeHTTP", "AloftTopicStream", "AloftSessionClient", "AloftOperations",
   "NodeCommands", "aloft-node", "AloftClusterSim", "AloftJournalSim", "AloftNodeSim", "aloft-sim",
@@ -702,12 +688,12 @@ let package = Package(
     // A cluster's topics for browsers.
     .library(name: "AloftNodeHTTP", targets: ["AloftNodeHTTP"]),
     .library(name: "AloftOperations", targets: ["AloftOperations"]),
-    // Released manifests rely on this product to bring AloftNode along.
+    // A client of sessions, for a program that also runs a node.
     .library(name: "AloftSessionClient", targets: ["AloftSessionClient", "AloftNode"]),
     // The same module without a node, and so without a log engine.
     .library(name: "AloftSessionClientLite", targets: ["AloftSessionClient"]),
     .library(name: "AloftService", targets: ["AloftService"]),
-    // What of it needs no cluster, and so neither libraft nor OpenSSL.
+    // What of it needs no cluster, and so no OpenSSL.
     .library(name: "AloftRuntimeService", targets: ["AloftRuntimeService"]),
     .library(name: "AloftConfiguration", targets: ["AloftConfiguration"]),
     .library(name: "AloftTracing", targets: ["AloftTracing"]),
@@ -744,8 +730,7 @@ let package = Package(
     .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", from: "0.2.0"),
     .package(url: "https://github.com/apple/swift-configuration", from: "1.4.0", traits: []),
     .package(url: "https://github.com/apple/swift-distributed-tracing", from: "1.7.0"),
-    // Any version: dependents of 0.1.0, which didn't have this package, were free to choose.
-    .package(url: "https://github.com/apple/swift-http-types", "0.1.0"..<"2.0.0"),
+    .package(url: "https://github.com/apple/swift-http-types", from: "1.0.0"),
     .package(url: "https://github.com/apple/swift-log", from: "1.6.0"),
     .package(url: "https://github.com/apple/swift-metrics", from: "2.5.0"),
     .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.6.0"),

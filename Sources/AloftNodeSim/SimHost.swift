@@ -118,15 +118,13 @@ package final class SimHost: CustomStringConvertible {
       address, sessionAddress, "z\(number % 3)"
     )
     (options.simulation, options.faults) = (hardware, sim.options.sessionFaults)
-    if sim.options.hasMixedReleases, sim.chance(40) { options.faults.insert(.loansUnknown) }
-    if sim.options.hasUnwatchedLinks, number == 0 { options.faults.insert(.heartbeatsVouch) }
     if isFront { options.weight = 0 }
     options.formatVersionMax = formatVersionMax
     options.writeWaitMax = sim.options.writeWaitMaxMs.map { .milliseconds($0) }
     // Neither may depend on the real machine.
     (options.sessionMemoryMax, options.diskReserve) = (sim.options.sessionMemoryMax, 0)
     guard sim.database == nil else { return options }
-    (options.data, options.logEngine) = ("\(sim.directory.path)/\(name)", .aloft)
+    options.data = "\(sim.directory.path)/\(name)"
     if sim.options.hasSmallSizes { options.snapshotEntries = snapshotEntries }
     let isFounder: Bool = number == 0 && generation == 1
     if !isFounder { options.seeds = sim.hosts.filter { $0 !== self }.map(\.address) }

@@ -1,6 +1,6 @@
 import AloftAtomics
 
-/// Sizes, limits and times of a pool. A time of nil means never.
+/// Sizes, limits and times of a pool. A time of nil means never, unless its comment differs.
 public struct PoolOptions: Sendable {
   /// Resources that are opened as they are needed, and stay open.
   public var size = 10
@@ -46,37 +46,38 @@ public struct PoolOptions: Sendable {
   /// success, each fresh attempt needs a new request. The first attempts go on.
   ///
   /// In a pool without a vacant slot such attempts exceed `size`, and surplus resources are closed.
-  /// Unless this is set, that happens only after two intervals, and once a request has timed out.
-  /// If this or `openMax` is nil, it never does.
-  public var openRetry: Duration? = .seconds(1) { didSet { isOpenRetrySet = true } }
+  /// That happens only after two intervals, and once a request has timed out. If this or `openMax`
+  /// is nil, it never does.
+  public var openRetry: Duration? = .seconds(1)
   /// A resource whose check or reset takes longer is considered broken. After the same time the
-  /// pool no longer waits for one that is being closed. Unless this is set, the check of
-  /// `checkAfterIdle` has one second, so that its request has time left for another resource. So
-  /// has closing a broken resource if a request needs its slot, and a reset's wait for jobs.
-  public var checkMax: Duration? = .seconds(10) { didSet { isCheckMaxSet = true } }
+  /// pool no longer waits for one that is being closed.
+  public var checkMax: Duration? = .seconds(10)
+  /// A shorter `checkMax` for calls that hold up a request, so that it has time left for another
+  /// resource: the check of `checkAfterIdle`, closing a broken resource whose slot is needed, and a
+  /// reset's wait for jobs. With nil, or if it is longer, `checkMax` applies.
+  public var idleCheckMax: Duration? = .seconds(1)
   /// Number of upstreams to which resources are opened. The one with the fewest open resources gets
   /// the next.
   public var upstreams = 1
   /// Consecutive failures to open after which attempts on an upstream are suspended; 0 for never.
   /// Even then there is a pause between attempts from the fifth failure on, which grows up to
-  /// `pause`.
+  /// `pause`. With nil they are 5.
   ///
-  /// Setting this, `pause` or `pauseMax`, even to its default, makes the pool fail fast: while all
-  /// upstreams are suspended and nothing is open, requests are refused at once. If none of the
-  /// three is set, an upstream is suspended only while another one works. Otherwise attempts go on,
-  /// 10 to 250 ms apart, and each request waits for as long as it may.
-  public var failuresMax = 5 { didSet { isBreakerSet = true } }
-  /// The first suspension. After it one attempt is made; if that fails, the next suspension is
-  /// twice as long.
-  public var pause = Duration.seconds(1) { didSet { isBreakerSet = true } }
-  /// The longest suspension.
-  public var pauseMax = Duration.seconds(30) { didSet { isBreakerSet = true } }
+  /// While this, `pause` and `pauseMax` are nil, an upstream is suspended only while another one
+  /// works. Otherwise attempts go on, 10 to 250 ms apart, and each request waits for as long as it
+  /// may. A value in any of them makes the pool fail fast: while all upstreams are suspended and
+  /// nothing is open, requests are refused at once.
+  public var failuresMax: Int?
+  /// The first suspension, which with nil is a second. After it one attempt is made; if that fails,
+  /// the next suspension is twice as long.
+  public var pause: Duration?
+  /// The longest suspension, which with nil is 30 seconds.
+  public var pauseMax: Duration?
   /// Idle resources that each event loop reserves for itself, which makes its leases cheapest. Nil:
   /// half of `size` stays available to all threads, and the loops share the rest.
   public var keptPerLoop: Int?
-  private var isBreakerSet: Bool = false
-  private var isCheckMaxSet: Bool = false
-  private var isOpenRetrySet: Bool = false
+  /// C's `allows_overlap`.
+  package var allowsOverlap: Bool = false
 
   public init() {}
 
@@ -88,9 +89,6 @@ public struct PoolOptions: Sendable {
 }
 
 extension PoolOptions {
-  /// In nanoseconds: a fifth of the default `waitMax`.
-  private static var idleCheckMax: UInt64 { 1_000_000_000 }
-
   /// Slots of a pool: one for each resource that `resize` may ask for.
   package var slots: Int { max(sizeLimit ?? 0, size + overflow) }
 
@@ -107,7 +105,7 @@ extension PoolOptions {
     try Self.check("waitersMax", waitersMax, 1...(1 << 20))
     try Self.check("upstreams", upstreams, 1...255)
     try Self.check("lifetimeJitter", lifetimeJitter, 0...1)
-    try Self.check("failuresMax", failuresMax, 0...Int.max)
+    try Self.check("failuresMax", failuresMax ?? 0, 0...Int.max)
     try Self.check("keptPerLoop", keptPerLoop ?? 0, 0...Int.max)
     var limits = PoolLimits()
     limits.sizeMin = sizeMin
@@ -122,15 +120,16 @@ extension PoolOptions {
     limits.checksReturns = checksReturns
     limits.openMax = try Self.nanoseconds(openMax, "openMax")
     limits.openRetry = openMax == nil ? 0 : try Self.nanoseconds(openRetry, "openRetry")
-    limits.expectsRetries = isOpenRetrySet && openRetry != nil
+    limits.allowsOverlap = allowsOverlap
     limits.checkMax = try Self.nanoseconds(checkMax, "checkMax")
     limits.checkAfterIdle = try Self.nanoseconds(checkAfterIdle, "checkAfterIdle")
-    limits.idleCheckMax = isCheckMaxSet ? limits.checkMax : Self.idleCheckMax
+    let idleLimit: UInt64 = try Self.nanoseconds(idleCheckMax, "idleCheckMax")
+    limits.idleCheckMax = [idleLimit, limits.checkMax].filter { $0 > 0 }.min() ?? 0
     limits.upstreams = upstreams
-    limits.breaker.keepsTrying = !isBreakerSet
-    limits.breaker.failuresMax = failuresMax
-    limits.breaker.pause = try Self.nanoseconds(pause, "pause")
-    limits.breaker.pauseMax = try Self.nanoseconds(pauseMax, "pauseMax")
+    limits.breaker.keepsTrying = failuresMax == nil && pause == nil && pauseMax == nil
+    if let failuresMax { limits.breaker.failuresMax = failuresMax }
+    if let pause { limits.breaker.pause = try Self.nanoseconds(pause, "pause") }
+    if let pauseMax { limits.breaker.pauseMax = try Self.nanoseconds(pauseMax, "pauseMax") }
     _ = try Self.nanoseconds(waitMax, "waitMax")
     return limits
   }

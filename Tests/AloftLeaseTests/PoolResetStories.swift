@@ -40,7 +40,7 @@ import Testing
     }
     try await Runtime.with(.init(eventLoops: 1)) { runtime in
       var options = PoolOptions(size: 1)
-      (options.waitMax, options.checkMax) = (nil, nil)
+      (options.waitMax, options.checkMax, options.idleCheckMax) = (nil, nil, nil)
       let pool: Pool<Database> = try Pool(
         runtime, options, open: { Database() }, check: { _ in true },
         reset: reset == .absent ? nil : rollBack)
@@ -52,6 +52,27 @@ import Testing
         #expect(next.uncommitted.now.isEmpty)
         #expect((next === first) == (reset == .succeeds))
       }
+    }
+  }
+
+  @Test(
+    "A program that only tries finds a resource again", arguments: [false, true], [false, true])
+  func replaced(isLocal: Bool, isCancelled: Bool) async throws {
+    try await Runtime.with(.init(eventLoops: 1)) { runtime in
+      let pool: Pool<Database> = try Pool(runtime, PoolOptions(size: 1), open: { Database() })
+      try await pool.lease(waitMax: ample).end()
+      let drop: @Sendable () -> Bool = {
+        if isCancelled { withUnsafeCurrentTask { $0?.cancel() } }
+        return isLocal
+          ? pool.local.tryLease()?.resource.run("debit") != nil
+          : pool.tryLease()?.resource.run("debit") != nil
+      }
+      for _ in 0..<3 {
+        try await until("one is idle") {
+          await Task(executorPreference: runtime.eventLoops[0].executor) { drop() }.value
+        }
+      }
+      try await until("the last is replaced") { try await pool.statistics.opened == 4 }
     }
   }
 

@@ -24,12 +24,11 @@ import postgres
 
 SIZES = ["three", "one"]
 OWN = ["--log-engine", "aloft"]
-# What is done, to which folder of an archive, and with which flags. Nodes are started as the users
-# of their release started them: its default engine needs no flag.
+# What is done, to which folder of an archive, and with which flags. libraft's directories are
+# converted before they are opened, and recovered as they are.
 WAYS_441FA10 = [
     *[("open", f"libraft-{size}", []) for size in SIZES],
     *[("open", f"aloft-{size}", OWN) for size in SIZES],
-    ("convert", "libraft-one", OWN),
     ("restore", "libraft-three", OWN),
     ("restore", "aloft-three", []),
     ("recover", "libraft-three", []),
@@ -130,10 +129,6 @@ def difference(ask, session, is_new_cluster):
 
 
 def compare(nodes, program, principals, is_new_cluster):
-    for node in nodes.ports:
-        nodes.start(node)
-    for node in nodes.ports:
-        nodes.wait(node)
     ask, wrong = data.Sessions(program, nodes.doors()), []
     for principal in principals:
         ask("as", principal["token"])
@@ -145,8 +140,6 @@ def compare(nodes, program, principals, is_new_cluster):
         if status != "0" or int(version) <= first["expected"]["version"]:
             wrong.append(f"a write afterwards was answered {status}")
     ask.close()
-    for node in list(nodes.processes):
-        nodes.stop(node, signal.SIGKILL)
     return wrong
 
 
@@ -157,9 +150,10 @@ def prepare(nodes, here, way, flags):
     elif way == "restore into a store":
         target = ["--store", nodes.store, "--cluster", "keep"]
         data.command(nodes.program, "restore", here / "backup", *target)
-    elif way != "open":
+    elif way == "open":
+        archives.convert(nodes.program, here)
+    else:
         words = {
-            "convert": ["convert-log", "--data", here / "s"],
             "restore": ["restore", here / "backup", "--data-dir", here / "s", *flags],
             "recover": ["recover", "--data-dir", here / "b", "--into", here / "s", *flags],
         }
@@ -174,7 +168,11 @@ def check_way(built, program, here, way, flags, principals):
     else:
         nodes = data.Nodes(built, here, size, *flags)
     prepare(nodes, here, way, flags)
-    return compare(nodes, program, principals, is_new)
+    with nodes.without_one():
+        wrong = compare(nodes, program, principals, is_new)
+    for node in list(nodes.processes):
+        nodes.stop(node, signal.SIGKILL)
+    return wrong
 
 
 def check(built, archive, ways):

@@ -108,6 +108,7 @@ static void begin(aloft_pool_options options, bool resets, int jobs) {
   options.size = 1;
   options.check_after_idle_ms = ALOFT_NEVER;
   if (options.answer_ms_max == 0) options.answer_ms_max = ALOFT_NEVER;
+  options.idle_check_ms_max = ALOFT_NEVER;
   if (resets) callbacks.on_reset = on_reset;
   OK(aloft_runtime_create(NULL, &runtime));
   OK(aloft_pool_create(runtime, 0, &options, &callbacks, &s, &s.pool));
@@ -141,6 +142,17 @@ static void test_doubt(bool resets) {
   end();
 }
 
+// A program that only tries finds a resource again, also after a reset that has failed.
+static void test_replaced(bool resets) {
+  begin((aloft_pool_options){0}, resets, 0);
+  for (int i = 0; i < 3; i++) {
+    end_lease(ALOFT_LEASE_DOUBTFUL);
+    AWAIT(aloft_pool_try_lease(s.pool, &s.lease, NULL) == 0);
+  }
+  CHECK(now(&s.opened) == 4 - resets);
+  end();
+}
+
 static void test_reset_behind_job(void) {
   begin((aloft_pool_options){0}, true, 1);
   on_loop(runtime, 0, begin_job, NULL);
@@ -154,7 +166,7 @@ static void test_reset_behind_job(void) {
 // A program that keeps its state by slot gets no on_open before the former resource's on_close.
 static void test_bound(bool overlaps) {
   aloft_mailbox_callbacks callbacks = {.struct_size = sizeof callbacks};
-  begin((aloft_pool_options){.answer_ms_max = 1, .open_retry_ms = overlaps ? 1000 : 0}, false, 3);
+  begin((aloft_pool_options){.answer_ms_max = 1, .allows_overlap = overlaps}, false, 3);
   OK(aloft_mailbox_open(runtime, 0, NULL, &callbacks, NULL, &s.borrower));
   OK(aloft_pool_bind_mailbox(s.pool, s.lease, s.borrower));
   on_loop(runtime, 0, begin_job, NULL);
@@ -234,7 +246,7 @@ static void test_destroyed(void) {
 }
 
 int main(void) {
-  for (int i = 0; i < 2; i++) test_doubt(i), test_bound(i);
+  for (int i = 0; i < 2; i++) test_doubt(i), test_replaced(i), test_bound(i);
   test_reset_behind_job();
   test_bound_late();
   test_unrelated_chain();

@@ -39,8 +39,6 @@ package final class ClusterNode: @unchecked Sendable {
   weak var storeCopy: StoreCopy?
   package internal(set) var links: LinkTable!
   package var log: (any NodeLog)?
-  /// The options of a log whose engine isn't known yet.
-  var awaitedLog: RaftLogOptions?
   var space = DiskSpace()
   var spaceDueAt: UInt64 = .max
   var pacer = StandbyPacer()
@@ -317,7 +315,6 @@ package final class ClusterNode: @unchecked Sendable {
   /// The cluster as this node knows it now.
   package var status: ClusterStatus {
     var status: ClusterStatus = addingStore(to: core.status(now: loop.machine.now()))
-    status.forms = core.state.forms
     status.versions = versions.all(in: core)
     return status
   }

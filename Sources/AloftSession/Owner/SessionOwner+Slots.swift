@@ -88,7 +88,7 @@ extension SessionOwner {
     slots.endLives(now: now, lease: lease, current: store.fence.lives)
     let isHasty = store.has(.servedTooEarly)
     for slot in slots.settle(own: identity.incarnation, isHasty: isHasty) {
-      slots.events.add(.ready(slot))
+      slots.events.append(.ready(slot))
       guard store.count(slot: slot) > 0 else { continue }
       let gainedAtMs: UInt64 = idle.handovers[Int(slot.rawValue)].lowerBound
       idle.handovers[Int(slot.rawValue)] = min(gainedAtMs, nowMs)..<nowMs
@@ -124,6 +124,8 @@ extension SessionOwner {
 
   /// The node that serves the session; nil while there is none.
   package func server(of id: SessionID) -> NodeID? {
+    // An owner of an earlier release would accept requests, and give them another meaning.
+    guard formatVersion >= Forms.messaging else { return nil }
     guard let slot: Slot = id.slot else { return id.localNode }
     let owner: NodeID = server(of: slot)
     return owner.rawValue == 0 ? nil : owner

@@ -51,7 +51,7 @@ struct RunCommand: AsyncParsableCommand {
   @Option(
     help: """
       Defers the cluster's switch to a format version above this one, so that an upgrade can be \
-      undone. Default: no limit.
+      undone. At least 7. Default: no limit.
       """)
   var formatVersionMax: String?
   @Option(
@@ -95,11 +95,7 @@ struct RunCommand: AsyncParsableCommand {
       \(RunDefaults.timing).
       """)
   var timing: String?
-  @Option(
-    help: """
-      Selects the replicated log's engine, libraft or aloft, which all nodes must share. Default: \
-      the engine in use, or \(RunDefaults.node.logEngine.rawValue) for a new cluster.
-      """)
+  @Option(help: LogEngineOption.help)
   var logEngine: String?
   @Option(
     help: """
@@ -305,11 +301,7 @@ struct RunCommand: AsyncParsableCommand {
     options.timing = try choice(
       timing ?? settings["timing"] ?? RunDefaults.timing, "timing", NodeOptions.Timing.allCases
     ) { $0.rawValue }
-    if let name = logEngine ?? settings["log-engine"] {
-      options.logEngine = try choice(name, "log-engine", NodeOptions.LogEngine.allCases) {
-        $0.rawValue
-      }
-    }
+    if let name = logEngine ?? settings["log-engine"] { try LogEngineOption.check(name) }
     options.plaintextOffLoopback =
       try plaintextOffLoopback || flag(settings, "plaintext-off-loopback")
     options.tls = try secrets.tls()
@@ -360,7 +352,8 @@ struct RunCommand: AsyncParsableCommand {
       options.forgetAfter = time
     }
     if let text: String = formatVersionMax ?? settings["format-version-max"] {
-      options.formatVersionMax = try number(text, "format-version-max", 1...255)
+      options.formatVersionMax = try number(
+        text, "format-version-max", NodeOptions.formatVersionLimits)
     }
     guard let text: String = expect ?? settings["expect"] else { return }
     options.expectedNodes = try number(text, "expect", 2...254)

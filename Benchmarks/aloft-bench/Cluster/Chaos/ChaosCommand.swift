@@ -5,6 +5,8 @@ import BenchHarness
 import CBenchLoad
 import Foundation
 
+import struct AloftAtomics.SplitMix64
+
 /// Harm done to a cluster of real processes, and what comes of it.
 package struct ChaosCommand: ParsableCommand {
   package static let configuration = CommandConfiguration(
@@ -33,8 +35,6 @@ package struct ChaosCommand: ParsableCommand {
   var operations = 100_000
   @Option(help: "Of sessions: how many faults.") var faults = 20
   @Option(help: "Of sessions, recovery and upgrade: how many sessions.") var sessions = 10_000
-  @Option(help: "Of sessions and recovery: what keeps the nodes' logs, libraft or aloft.")
-  var logEngine = NodeOptions.LogEngine.standard.rawValue
 
   @Flag(help: "Of sessions: keep the cluster in PostgreSQL, and harm that in place of disks.")
   var store: Bool = false
@@ -51,7 +51,7 @@ package struct ChaosCommand: ParsableCommand {
   package func run() throws {
     bench_children_guard()
     let machine = Machine.read()
-    var random = SeededRandom(seed)
+    var random = SplitMix64(seed: seed)
     let broken =
       switch kind {
       case .kills: try ChaosDeaths(machine, SIGKILL).run(count ?? 200, &random)
@@ -60,7 +60,7 @@ package struct ChaosCommand: ParsableCommand {
       case .partitions: try ChaosPartitions(machine).run(count ?? 10, &random)
       case .sessions: try harmSessions(machine, &random)
       case .recovery:
-        try SessionRecovery(machine, engine: logEngine, sessions: sessions)
+        try SessionRecovery(machine, sessions: sessions)
           .run(count ?? 5, &random)
       case .upgrade: try SessionUpgrade(machine, sessions: sessions, former: former).run()
       }
@@ -69,10 +69,10 @@ package struct ChaosCommand: ParsableCommand {
     print("all kept")
   }
 
-  private func harmSessions(_ machine: Machine, _ random: inout SeededRandom) throws -> [String] {
+  private func harmSessions(_ machine: Machine, _ random: inout SplitMix64) throws -> [String] {
     print("seed \(seed)")
     var chaos = SessionChaos(
-      machine, engine: logEngine, sessions: sessions, operations: operations, faults: faults)
+      machine, sessions: sessions, operations: operations, faults: faults)
     if !only.isEmpty { chaos.wanted = only }
     chaos.hasStore = store
     chaos.tools = tools

@@ -3,6 +3,8 @@ import BenchHarness
 import BenchSupport
 import Foundation
 
+import struct AloftAtomics.SplitMix64
+
 /// Faults of every kind, drawn from a seed, while clients read and change sessions; every operation
 /// is judged. In the end every session is read once more.
 struct SessionChaos {
@@ -10,7 +12,6 @@ struct SessionChaos {
   private let sessions: Int
   private let operations: Int
   private let faults: Int
-  private let engine: String
   private var account = Account()
   /// Nil for nodes of another program, which may not know their orders.
   private var readers: ChaosReaders?
@@ -81,9 +82,8 @@ struct SessionChaos {
     }
   }
 
-  init(_ machine: Machine, engine: String, sessions: Int, operations: Int, faults: Int) {
+  init(_ machine: Machine, sessions: Int, operations: Int, faults: Int) {
     self.machine = machine
-    self.engine = engine
     self.sessions = sessions
     self.operations = operations
     self.faults = faults
@@ -91,7 +91,7 @@ struct SessionChaos {
   }
 
   /// What was promised and not kept.
-  mutating func run(_ random: inout SeededRandom) throws -> [String] {
+  mutating func run(_ random: inout SplitMix64) throws -> [String] {
     let isRoot = geteuid() == 0
     let network = isRoot ? try? ChaosNetwork(SessionChaosCluster.size + 1) : nil
     wanted = wanted.filter { [hasStore] in hasStore ? !$0.needsDisk : !$0.needsStore }
@@ -108,7 +108,7 @@ struct SessionChaos {
     }
     let cluster = try SessionChaosCluster(
       machine, network: network, disks: isRoot && !hasStore,
-      options: ["--log-engine", engine, "--snapshot-entries", "500", "--loops", "\(loops)"],
+      options: ["--snapshot-entries", "500", "--loops", "\(loops)"],
       program: program,
       tools: tools,
       database: hasStore ? ChaosDatabase(nodes: SessionChaosCluster.sizeMax) : nil)
@@ -228,7 +228,7 @@ struct SessionChaos {
   }
 
   private mutating func harm(
-    _ cluster: SessionChaosCluster, _ kind: ChaosFault, _ random: inout SeededRandom
+    _ cluster: SessionChaosCluster, _ kind: ChaosFault, _ random: inout SplitMix64
   ) throws {
     if kind == .pointInTime { return try restore(cluster) }
     let nodes = Array((0..<SessionChaosCluster.size).shuffled(using: &random))

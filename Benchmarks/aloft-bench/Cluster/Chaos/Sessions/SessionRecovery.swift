@@ -3,12 +3,13 @@ import BenchHarness
 import BenchSupport
 import Foundation
 
+import struct AloftAtomics.SplitMix64
+
 /// How soon the sessions of a node that is harmed are served again, by kind of fault, and what the
 /// clients of the others' sessions notice of it.
 struct SessionRecovery {
   private let machine: Machine
   private let sessions: Int
-  private let engine: String
   private static let kinds: [ChaosFault] = [
     .kill, .killLeader, .stop, .lone, .apart, .disk, .two,
   ]
@@ -38,21 +39,20 @@ struct SessionRecovery {
     }
   }
 
-  init(_ machine: Machine, engine: String, sessions: Int) {
+  init(_ machine: Machine, sessions: Int) {
     self.machine = machine
-    self.engine = engine
     self.sessions = sessions
   }
 
   /// What was promised and not kept.
-  func run(_ rounds: Int, _ random: inout SeededRandom) throws -> [String] {
+  func run(_ rounds: Int, _ random: inout SplitMix64) throws -> [String] {
     let isRoot = geteuid() == 0
     let network = isRoot ? try? ChaosNetwork(SessionChaosCluster.size + 1) : nil
     let kinds = Self.kinds.filter {
       (network != nil || !$0.needsNetwork) && (isRoot || $0 != .disk)
     }
     let cluster = try SessionChaosCluster(
-      machine, network: network, disks: isRoot, options: ["--log-engine", engine])
+      machine, network: network, disks: isRoot, options: [])
     _ = try cluster.client.order("fill \(sessions) \(SessionsScenario.bytes)", "filled")
     _ = try cluster.client.order("load \(Self.writers)", "loading")
     print("| fault | times | sessions | p50, ms | p99 | max | others' p99, after | its clients |")
