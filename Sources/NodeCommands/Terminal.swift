@@ -10,14 +10,19 @@ enum Terminal {
   }
 
   /// A name as a word that commands take: it is neither an option, nor the beginning of an error
-  /// on the control socket.
+  /// on the control socket. It has no short escapes, because `CORP\tom` may be given in plain.
   static func argument(_ name: String) -> String {
-    let scalars: String.UnicodeScalarView = name.unicodeScalars
-    guard let first: Unicode.Scalar = scalars.first,
-      first == "-" || name + " " == ControlRequest.errorMark
-    else { return word(name) }
-    let rest: String = String(scalars.dropFirst())
-    return escaped(first) + (rest.isEmpty ? "" : word(rest))
+    let isMistakable: Bool =
+      name.utf8.first == UInt8(ascii: "-") || name + " " == ControlRequest.errorMark
+    var shown: String = ""
+    for scalar in name.unicodeScalars {
+      if isPlain(scalar), !(isMistakable && shown.isEmpty) {
+        shown.unicodeScalars.append(scalar)
+      } else {
+        shown += escaped(scalar)
+      }
+    }
+    return shown
   }
 
   /// The reverse of ``argument(_:)``. All but its escapes stays as it is, so a name may also be
@@ -28,11 +33,11 @@ enum Terminal {
     var rest: Substring.UnicodeScalarView = text[...].unicodeScalars
     while let first: Unicode.Scalar = rest.first {
       let digits: String = String(rest.dropFirst(3).prefix(6).prefix { $0 != "}" })
-      if let scalar: Unicode.Scalar = UInt32(digits, radix: 16).flatMap(Unicode.Scalar.init),
-        rest.starts(with: escaped(scalar).unicodeScalars)
+      if let scalar: Unicode.Scalar = UInt32(digits, radix: 16).flatMap({ Unicode.Scalar($0) }),
+        rest.starts(with: "\\u{\(digits)}".unicodeScalars)
       {
         name.unicodeScalars.append(scalar)
-        rest = rest.dropFirst(escaped(scalar).utf8.count)
+        rest = rest.dropFirst(digits.utf8.count + 4)
       } else {
         name.unicodeScalars.append(first)
         rest = rest.dropFirst()

@@ -17,7 +17,7 @@ struct ListedNameStories {
 
   private static let names: [String] = [
     "Ann Lee", #"Ann\u{20}Lee"#, #"\"#, #"\u{"#, "-5", "--json", "-", "error:", "two\nlines", "\0",
-    "\u{1B}[2J", "\u{301}x", "\u{10FFFF}", String(repeating: " ", count: 200),
+    #"CORP\tom"#, "\u{1B}[2J", "\u{301}x", "\u{10FFFF}", String(repeating: " ", count: 200),
   ]
 
   @Test("Entities and members are shown and changed by their listed names, whatever those are")
@@ -36,6 +36,7 @@ struct ListedNameStories {
     #expect(try node.ask("entities", "show", "error:", "large").utf8.count > 6 * large.count)
     try node.ask("entities", "remove", "error:", "large")
     #expect(try node.ask("entities", "show", "error:", "Ann Lee").hasPrefix("state 0\n"))
+    try node.ask("entities", "show", "error:", #"CORP\tom"#)
 
     let json: Data = Data(try node.ask("entities", "list", "--json").utf8)
     let sorted: [String] = Self.names.sorted()
