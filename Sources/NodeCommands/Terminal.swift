@@ -9,6 +9,47 @@ enum Terminal {
     text.isEmpty ? "-" : text.escapedForLog(bytesMax: .max, keeping: isPlain)
   }
 
+  /// A name as a word that commands take: it is neither an option, nor the beginning of an error
+  /// on the control socket. It has no short escapes, because `CORP\tom` may be given in plain.
+  static func argument(_ name: String) -> String {
+    let isMistakable: Bool =
+      name.utf8.first == UInt8(ascii: "-") || name + " " == ControlRequest.errorMark
+    var shown: String = ""
+    for scalar in name.unicodeScalars {
+      if isPlain(scalar), !(isMistakable && shown.isEmpty) {
+        shown.unicodeScalars.append(scalar)
+      } else {
+        shown += escaped(scalar)
+      }
+    }
+    return shown
+  }
+
+  /// The reverse of ``argument(_:)``. All but its escapes stays as it is, so a name may also be
+  /// given in plain.
+  static func name(ofArgument text: String) -> String {
+    guard text.utf8.contains(UInt8(ascii: "\\")) else { return text }
+    var name: String = ""
+    var rest: Substring.UnicodeScalarView = text[...].unicodeScalars
+    while let first: Unicode.Scalar = rest.first {
+      let digits: String = String(rest.dropFirst(3).prefix(6).prefix { $0 != "}" })
+      if let scalar: Unicode.Scalar = UInt32(digits, radix: 16).flatMap({ Unicode.Scalar($0) }),
+        rest.starts(with: "\\u{\(digits)}".unicodeScalars)
+      {
+        name.unicodeScalars.append(scalar)
+        rest = rest.dropFirst(digits.utf8.count + 4)
+      } else {
+        name.unicodeScalars.append(first)
+        rest = rest.dropFirst()
+      }
+    }
+    return name
+  }
+
+  private static func escaped(_ scalar: Unicode.Scalar) -> String {
+    "\\u{\(String(scalar.value, radix: 16))}"
+  }
+
   static func isPlain(_ scalar: Unicode.Scalar) -> Bool {
     switch scalar.properties.generalCategory {
     case .control, .format, .lineSeparator, .paragraphSeparator, .spaceSeparator, .surrogate,
