@@ -40,7 +40,8 @@ import Testing
       for member in world.members.values {
         #expect(stored.allSatisfy { member.applied[$0] == $1 })
         #expect(member.restores == (archive == .one ? [16_384] : []))
-        #expect(member.configuration.map(\.role) == nodes.map { _ in .voter })
+        // The program that made the archive's data has stayed as a standby.
+        #expect(member.configuration.map(\.role) == nodes.map { _ in .voter } + [.standby])
       }
     }
     try world.finish()

@@ -22,8 +22,7 @@ import Testing
     }
     try #require(world.until { follower.ended != nil && leader.ended != nil })
     for member in [leader, follower] {
-      #expect(
-        try world.on { member.ended }?.contains("term \(term)") == true)
+      #expect(try world.on { member.ended }?.contains("Term \(term) has two leaders") == true)
     }
     try world.finish()
   }

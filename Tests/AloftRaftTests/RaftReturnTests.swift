@@ -77,11 +77,15 @@ import Testing
   func lostLog() throws {
     let world = try RaftWorld()
     try world.form(3) { $0.timing = .steady }
-    let (leader, lost) = try world.leaderAndFollower()
-    let third = 6 - leader.node - lost.node
+    let (former, lost) = try world.leaderAndFollower()
+    let third: UInt8 = former.node
+    let leader = try #require(try world.on { world.members[6 - third - lost.node] })
     #expect(try world.outcome { $0.propose([1], token: $1) }?.isCommitted == true)
     try world.stop(lost.node)
     removeTree(world.directory(lost.node))
+    // A leader that knows what it had confirmed would end it.
+    try world.on { former.log?.transferLeadership(to: leader.id) }
+    try #require(world.until { leader.isSelf })
     nonisolated(unsafe) var grants: [Bool] = []
     try world.on {
       world.filter = { [unowned world] from, to, message in
@@ -117,44 +121,27 @@ import Testing
   }
 
   /// As with a snapshot of a virtual machine, which puts the times of files back as well.
-  @Test("A leader tells who lacks what it had confirmed, and that one votes for nobody until then")
+  @Test("A leader tells who lacks what it had confirmed, and that one ends")
   func olderDisk() throws {
     let world = try RaftWorld()
     try world.form(3) { $0.timing = .steady }
-    let (leader, old) = try world.leaderAndFollower()
-    let third = 6 - leader.node - old.node
+    let (_, old) = try world.leaderAndFollower()
     try world.stop(old.node)
     let (directory, backup) = (world.directory(old.node), "\(world.root)/backup")
     copyTree(directory, to: backup)
     try world.start(old.node) { $0.timing = .steady }
     #expect(try world.outcome { $0.propose([1], token: $1) }?.isCommitted == true)
     try #require(world.until { old.applied.values.contains([1]) })
+    // Without the third member, an entry is committed only once this one has confirmed it.
+    try world.stop(6 - world.whoLeads().node - old.node)
+    #expect(try world.outcome { $0.propose([2], token: $1) }?.isCommitted == true)
     try world.stop(old.node)
     removeTree(directory)
     try #require(rename(backup, directory) == 0)
     vouch(for: directory)
-    nonisolated(unsafe) var (isTold, grants) = (false, [] as [Bool])
-    try world.on {
-      world.filter = { [unowned world] from, to, message in
-        if to == old.node, case .append(_, _, [], _, 1...) = Wire.message(message) { isTold = true }
-        if from == old.node, let grant: Bool = Wire.grant(message) { grants.append(grant) }
-        world.noteChange()
-        // The entries themselves take their time.
-        return to != old.node || !Wire.hasEntries(message)
-      }
-    }
     try world.start(old.node) { $0.timing = .steady }
-    try #require(world.until { isTold })
-    try world.on {
-      let request = RaftMessage.ask(
-        last: 1_000, lastTerm: leader.term, isTrial: true, isForced: false)
-      old.log?.isGone(leader.id)
-      old.hear(request, term: leader.term + 1, from: third)
-    }
-    try #require(world.until { !grants.isEmpty })
-    #expect(try world.on { grants } == [false])
-    try world.on { world.filter = nil }
-    try #require(world.until { old.applied.values.contains([1]) })
+    try #require(world.until { old.ended != nil })
+    #expect(try world.on { old.ended }?.contains("put back to an earlier day") == true)
     try world.finish()
   }
 

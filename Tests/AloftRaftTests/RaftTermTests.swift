@@ -17,11 +17,11 @@ import Testing
     let third = 6 - old.node - other
     try world.stop(third)
     nonisolated(unsafe) var trials = 0
+    let term: UInt64 = try world.on { old.term }
     try world.on {
       let request = RaftMessage.ask(last: 0, lastTerm: 0, isTrial: false, isForced: true)
-      world.members[other]?.hear(request, term: old.term + 50, from: third)
+      world.members[other]?.hear(request, term: term + 50, from: third)
     }
-    try #require(world.until { world.members[other]!.term > old.term })
     try world.on {
       world.filter = { [unowned world] from, _, message in
         if from == old.node, Wire.isCandidacy(message) { trials += 1 }
@@ -32,6 +32,7 @@ import Testing
     }
     try #require(world.until { world.leader != nil || trials >= 10 })
     #expect(try world.commits { $0.propose([1], token: $1) })
+    #expect(try world.on { old.term } > term + 50)
     try world.finish()
   }
 
