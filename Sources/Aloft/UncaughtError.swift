@@ -8,14 +8,15 @@ public struct UncaughtError: Sendable, CustomStringConvertible {
     /// The task that serves this connection, which is reset.
     case connection(Connection)
     /// This mailbox's handler, worker or process, or the messages that were sent to it. For a
-    /// supervisor that has given up, and a worker without a mailbox, its `rawValue` is 0.
+    /// supervisor that has given up, a worker without a mailbox, and an entity, its `rawValue` is
+    /// 0.
     case mailbox(Mailbox)
   }
 
   let failure: UncaughtFailure
 
   /// What was thrown. The runtime's own errors are ``WorkerFailure``, ``DroppedMessages``, and an
-  /// ``AloftError`` with the code `tooManyRestarts`.
+  /// ``AloftError`` with the code `tooManyRestarts`. That of an entity only has a description.
   public var error: any Error { failure.error }
 
   /// Where it has happened.
@@ -25,7 +26,7 @@ public struct UncaughtError: Sendable, CustomStringConvertible {
       : .mailbox(Mailbox(rawValue: failure.subject))
   }
 
-  /// The name of the worker or the supervisor, if it has one.
+  /// The name of the worker or the supervisor, if it has one, or an entity's kind and name.
   public var name: String? { failure.name }
 
   /// One line for a log. Control characters are escaped, because an error may quote a client.

@@ -6,6 +6,7 @@
 @_exported public import struct AloftClientCore.SessionFailure
 @_exported public import struct AloftCluster.EntityDescription
 @_exported public import struct AloftCluster.EntityOptions
+@_exported public import enum AloftCluster.EntityFlush
 @_exported public import enum AloftCluster.EntityStopReason
 @_exported public import struct AloftCluster.NodeOptions
 @_exported public import struct AloftSession.ClientListenerStatistics

@@ -52,7 +52,9 @@ public func aloft_node_host_entities(
     let idle: Duration = .milliseconds(given.idle_after_ms == 0 ? 60_000 : given.idle_after_ms)
     let app = unsafe try Callbacks(callbacks, aloft_entity_callbacks(), context)
     guard unsafe app.functions.on_call != nil else { throw AloftError.null("on_call") }
-    limits.onFailure = { unsafe app.functions.on_failure?($0, $1, app.context) }
+    if unsafe app.functions.on_failure != nil {
+      limits.onFailure = { unsafe app.functions.on_failure?($0, $1, app.context) }
+    }
     try handle.ask { [limits] node in
       try node.sessions.entities.add(
         EntityKind(name, idleAfter: idle, limits) { EntityHandle($0, app) })
@@ -154,12 +156,31 @@ public func aloft_entity_reply(
 }
 
 @c @implementation
-public func aloft_entity_flush(
+public func aloft_entity_flush_ending(
   _ entity: OpaquePointer!, _ done: aloft_task!, _ context: UnsafeMutableRawPointer!
+) -> Int32 {
+  unsafe flush(.ending, entity, done, context)
+}
+
+@c @implementation
+public func aloft_entity_flush_resumable(
+  _ entity: OpaquePointer!, _ done: aloft_task!, _ context: UnsafeMutableRawPointer!
+) -> Int32 {
+  unsafe flush(.resumable, entity, done, context)
+}
+
+@c @implementation
+public func aloft_entity_is_resuming(_ entity: OpaquePointer!) -> Int32 {
+  unsafe EntityHandle.ask(entity) { $0.worker.isResuming ? 1 : 0 }
+}
+
+private func flush(
+  _ form: EntityFlush, _ entity: OpaquePointer?, _ done: aloft_task?,
+  _ context: UnsafeMutableRawPointer?
 ) -> Int32 {
   unsafe EntityHandle.with(entity) { handle in
     try unsafe StatusPromise(done, context).begin { promise in
-      try handle.worker.flush { promise.complete($0?.asAloftError) }
+      try handle.worker.flush(form) { promise.complete($0?.asAloftError) }
     }
   }
 }

@@ -32,7 +32,8 @@ struct EntityStories {
         switch word {
         case "add": count += 1
         case "save": try entity.save("\(count)")
-        case "flush": try await entity.flush()
+        case "flush": try await entity.flush(.ending)
+        case "begin": if entity.isResuming { return [] } else { try await entity.flush(.resumable) }
         case "delete": try entity.save([])
         case "arm": try entity.setAlarm(after: .milliseconds(200))
         case "ask": try await entity.siblings["other"].call("add save")
@@ -104,6 +105,8 @@ struct EntityStories {
       await #expect(throws: EntityFailure.self) { try await x.call("add save flush no", key: "f") }
       #expect(await code { try await x.call("add save", key: "f") } == .uncertain)
       #expect(try await x.call("") == "22")
+      await #expect(throws: EntityFailure.self) { try await x.call("begin no", key: "r") }
+      #expect(try await x.call("begin no", key: "r") == "")
       #expect(notes.count("session") == 0)
       #expect(await code { try await tallies[0][""].call("") } == .invalid)
       #expect(await code { try await x.call(Array(repeating: 32, count: 1 << 20 + 1)) } == .limit)

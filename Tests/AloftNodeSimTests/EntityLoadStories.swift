@@ -216,7 +216,7 @@ struct EntityLoadStories {
     Self.arm(scene, dueMs: 0) { _, worker, _ in
       isDoomed = true
       try? worker.setAlarm(afterMs: 2_000)
-      try? worker.flush { _ in }
+      try? worker.flush(.ending) { _ in }
     }
     scene.callAll(1)
     scene.run(ms: 60_000) {

@@ -28,6 +28,8 @@ final class EntityScene {
   private(set) var replies: [[UInt8]] = []
   private(set) var failures: [EntityError.Code] = []
   var options: EntityOptions = .init(durability: .durable)
+  /// The kind that nodes host from now on.
+  var kind: String = "k"
   var queuesSteps: Bool = false
   var isHosting: Bool = true
   /// Set for a kind that shares commits, instead of a script.
@@ -73,13 +75,13 @@ final class EntityScene {
 
   private func addKind(to node: ClusterNode, at host: SimHost) {
     #expect(throws: Never.self) {
-      let kind = try EntityKind(
-        "k", idleAfter: .seconds(600), options, sharesCommits: makeBehavior != nil
+      let hosted = try EntityKind(
+        kind, idleAfter: .seconds(600), options, sharesCommits: makeBehavior != nil
       ) { [self] worker in
         makeBehavior?(worker)
           ?? Behavior(queuesSteps: queuesSteps) { [self] in script($0, worker, host) }
       }
-      try node.sessions.entities.add(kind)
+      try node.sessions.entities.add(hosted)
     }
   }
 
@@ -114,6 +116,9 @@ final class EntityScene {
   }
 
   func awaitAnswers() { #expect(run(ms: 20_000) { open == 0 }) }
+
+  /// Their node has died, so they get no answer.
+  func forgetOpenCalls() { open = 0 }
 
   /// Calls, and returns the reply, or the code of the failure.
   @discardableResult
@@ -159,6 +164,13 @@ final class EntityScene {
     }
     run(ms: 100)
     #expect(run(ms: 20_000) { sim.unrest() == nil })
+  }
+
+  /// Shuts a node down as a deploy does, and starts it again.
+  func restartInOrder(_ host: SimHost) {
+    host.perform { _ in host.shutDown(withinMs: 30_000) { _ in } }
+    #expect(run(ms: 40_000) { host.node == nil })
+    host.start(afterMs: 0...0)
   }
 
   func end() {

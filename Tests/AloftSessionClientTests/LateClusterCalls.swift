@@ -202,11 +202,11 @@ final class LateClusterCalls: Sendable {
       try await old.node.entities("late") { _ in EndedCluster.Keeper(kept: .init(nil)) }
     }
     await fails { try await entity.siblings["e"].call([1], within: long) }
-    #expect(entity.name == "e" && entity.state.isEmpty && !entity.hasAlarm)
+    #expect(entity.name == "e" && entity.state.isEmpty && !entity.hasAlarm && !entity.isResuming)
     await fails { try entity.save([1]) }
     await fails { try entity.setAlarm(after: long) }
     await fails { try entity.cancelAlarm() }
-    await fails { try await entity.flush() }
+    await fails { try await entity.flush(.ending) }
   }
 
   private func useClient(_ client: SessionClient, _ id: String) async {

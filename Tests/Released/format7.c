@@ -60,7 +60,7 @@ static int on_box_call(aloft_entity *entity, const void *message, size_t length,
   if (strcmp(step, "lose") == 0 && is_hanging) return hang();
   int code = note(entity, value);
   if (code != 0 || strcmp(step, "hold") != 0 || !is_hanging) return code;
-  return aloft_entity_flush(entity, count_hung, NULL) == 0 ? ALOFT_ENTITY_PENDING : -1;
+  return aloft_entity_flush_ending(entity, count_hung, NULL) == 0 ? ALOFT_ENTITY_PENDING : -1;
 }
 
 static int on_box_alarm(aloft_entity *entity, void *context) {

@@ -356,7 +356,9 @@ static void use_entity(aloft_entity *e) {
   EXPECT(ALOFT_ENODE, aloft_entity_set_alarm(e, 1));
   EXPECT(ALOFT_ENODE, aloft_entity_cancel_alarm(e));
   EXPECT(ALOFT_ENODE, aloft_entity_send(e, "k", "e", "m", 1, 0));
-  EXPECT(ALOFT_ENODE, aloft_entity_flush(e, failed, NULL));
+  EXPECT(ALOFT_ENODE, aloft_entity_flush_ending(e, failed, NULL));
+  EXPECT(ALOFT_ENODE, aloft_entity_flush_resumable(e, failed, NULL));
+  EXPECT(0, aloft_entity_is_resuming(e));
   OK(aloft_entity_reply(e, "r", 1));
   OK(aloft_entity_complete(e, 0));
 }

@@ -43,7 +43,7 @@ static int on_call(aloft_entity *entity, const void *data, size_t length, void *
     CHECK(aloft_entity_has_alarm(entity) == 1);
   }
   if (command == 'F') {
-    OK(aloft_entity_flush(entity, on_flushed, &flushed));
+    OK(aloft_entity_flush_ending(entity, on_flushed, &flushed));
     OK(add(entity, 1000));
     return ALOFT_EINVAL;
   }
@@ -162,8 +162,12 @@ static void pending_steps(void) {
   EXPECT(ALOFT_EFULL, call("+", NULL));
   EXPECT(ALOFT_ELIMIT, aloft_entity_save(pending, large, sizeof large));
   EXPECT(ALOFT_EMSGSIZE, aloft_entity_reply(pending, large, sizeof large));
-  OK(aloft_entity_flush(pending, on_flushed, &flushed));
+  OK(aloft_entity_flush_resumable(pending, on_flushed, &flushed));
   sem_wait(&flushed);
+  EXPECT(0, aloft_entity_is_resuming(pending));
+  OK(aloft_entity_flush_ending(pending, on_flushed, &flushed));
+  sem_wait(&flushed);
+  EXPECT(ALOFT_EINVAL, aloft_entity_flush_resumable(pending, on_flushed, &flushed));
   EXPECT(ALOFT_EINVAL, aloft_entity_complete(pending, 1));
   OK(aloft_entity_complete(pending, 0));
   sem_wait(&answer);

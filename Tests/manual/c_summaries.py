@@ -197,6 +197,8 @@ SUMMARIES: dict[str, str] = {
     "aloft_topic_set_idle_timeout": "Changes a topic's idle time-out",
     "aloft_topic_end_streams": "Ends one principal's streams of a topic",
     "aloft_topic_cursor": "Finds the latest cursor",
+    "aloft_entity_flush_ending": "Stores the step's changes so far, and ends its message",
+    "aloft_entity_flush_resumable": "Stores them, and leaves the message to be resumed",
     "aloft_reader_resume": "Resumes a paused reader",
     "aloft_reader_close": "Frees a reader",
     "aloft_http_respond_topics": "Answers with topics as server-sent events",

@@ -10,7 +10,7 @@ struct Device: EntityHandler {
     if message.first == UInt8(ascii: "@") {  // The device has spoken on this connection.
       try entity.save(message)
       try entity.setAlarm(after: .seconds(5))
-      try await entity.flush()  // Whoever is counted has an alarm that ends it.
+      try await entity.flush(.resumable)  // Whoever is counted has an alarm that ends it.
       return try await census.call(Array("+\(entity.name)".utf8))
     }
     if entity.state.isEmpty { return Array("offline".utf8) }

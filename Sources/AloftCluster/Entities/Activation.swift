@@ -20,6 +20,8 @@ final class Activation {
   /// The pause after an alarm's failure doubles from a second to about a minute.
   private static var alarmPauseNs: UInt64 { 1_000_000_000 }
   private static var doublingsMax: Int { 6 }
+  /// So long before a hand-over's end, the write that clears the counts of runs has to begin.
+  private static var lastWriteNs: UInt64 { 1_000_000_000 }
   private static let overloaded = EntityError(
     .busy, "it has more work than it can finish and save in the call's time: try again later")
 
@@ -199,8 +201,10 @@ final class Activation {
     isAdvancing = wasAdvancing
     change(
       storage, by: .step,
-      { ($0.state, $0.alarmMs, $0.alarmRuns, $0.outbox) = ([], nil, nil, EntityOutbox()) },
-      done: done)
+      {
+        ($0.state, $0.alarmMs, $0.alarmRuns, $0.outbox) = ([], nil, nil, EntityOutbox())
+        $0.forgetFlushOfAlarm()
+      }, done: done)
   }
 
   // MARK: Beginning steps
@@ -241,7 +245,8 @@ final class Activation {
     if storage.isGivenUp { return discardStorage() }
     if storage.hasMoved {
       if worker != nil { storage.noteMove() }
-      if now >= storage.handoverEnd ?? 0 { return discardStorage() }
+      guard let end: UInt64 = storage.handoverEnd, now < end else { return discardStorage() }
+      if now + Self.lastWriteNs >= end { storage.forgetOwnRuns() }
     }
     if storage.hasLease { return }
     if work == nil { discardStorage() } else { worker?.cancel() }
@@ -252,6 +257,7 @@ final class Activation {
     let isDraining: Bool = host.drainingSince != nil
     if isDraining {
       isAlarmDue = false
+      storage?.forgetOwnRuns()
       inbox?.dropReady(of: self)
     }
     if worker != nil, storage?.handoverEnd != nil || isDraining && queue.isEmpty {
@@ -277,7 +283,8 @@ final class Activation {
       if hasMessages { prefersMessages = true }
       guard mayBegin(request, now: now) else { return true }
       pace?.remove(request, beginsAt: now)
-      perform(.call(request), .call(request.message), now: now)
+      let isResuming: Bool = request.key != 0 && storage?.hasFlushed(callWith: request.key) == true
+      perform(.call(request), .call(request.message), isResuming: isResuming, now: now)
     }
     return true
   }
@@ -312,9 +319,11 @@ final class Activation {
     guard let first: BatchInput.Item = inputs.first else { return }
     if batch.hasMessages { noteStepQueued() }
     guard kind.sharesCommits else {
-      // A flush counts as the message's effect, so it stores the cursor, too.
+      // An ending flush counts as the message's effect, so it stores the cursor, too.
       _ = batch.note([.success([])]) { _ in }
-      return perform(.batch(batch), .call(first.bytes), room: outboxRoom.left(for: first), now: now)
+      return perform(
+        .batch(batch), .call(first.bytes), room: outboxRoom.left(for: first),
+        isResuming: batch.solePull?.isResuming(in: storage.record) == true, now: now)
     }
     perform(.batch(batch), .batch(BatchInput(items: inputs, room: outboxRoom)), now: now)
   }
@@ -346,10 +355,14 @@ final class Activation {
     var count: Int = min(stored, 1)
     if !hasAlarmFailed, stored > 0 || host.alarms.mayHaveRun(dueMs: alarmMs, of: id) {
       count = stored + 1
-      if stored > 0 { host.alarms.failureCount += 1 }
+      if stored > 0 {
+        host.alarms.failureCount += 1
+        host.failures.report("its alarm: \(EntityFailures.lostRun)", of: name, kind)
+      }
     }
     guard count != stored else { return performAlarm() }
     writer.change(by: .step) { record, nowMs in
+      writer.noteCount(nowMs: nowMs)
       record.alarmRuns = AlarmRuns(count: count, beganMs: nowMs)
     } done: { [self, asking = worker] error in
       guard worker === asking else { return advance(now: host.scheduler.now()) }
@@ -365,7 +378,7 @@ final class Activation {
   private func performAlarm() {
     hasAlarmRun = true
     noteStepQueued()
-    worker?.perform(.alarm, room: outboxRoom)
+    worker?.perform(.alarm, room: outboxRoom, isResuming: storage?.record.hasFlushedAlarm == true)
   }
 
   private func noteStepQueued() {
@@ -412,12 +425,14 @@ final class Activation {
     return nil
   }
 
-  private func perform(_ next: Work, _ step: EntityStep, room: OutboxRoom? = nil, now: UInt64) {
+  private func perform(
+    _ next: Work, _ step: EntityStep, room: OutboxRoom? = nil, isResuming: Bool = false, now: UInt64
+  ) {
     assert(work == nil && worker != nil)
     work = next
     usedAt = now
     if case .stop = next { kind.workerCount -= 1 }
-    worker?.perform(step, room: room ?? outboxRoom)
+    worker?.perform(step, room: room ?? outboxRoom, isResuming: isResuming)
   }
 
   private var outboxRoom: OutboxRoom {
@@ -427,16 +442,20 @@ final class Activation {
   // MARK: Ending steps
 
   func flush(
-    _ changes: EntityWorker.Changes, of asking: EntityWorker,
+    _ form: EntityFlush, _ changes: EntityWorker.Changes, of asking: EntityWorker,
     _ done: @escaping (EntityError?) -> Void
   ) {
     guard worker === asking else { return done(.lost) }
     guard afterWrite == nil else {
-      return afterWrite?.append { [self] in flush(changes, of: asking, done) } ?? ()
+      return afterWrite?.append { [self] in flush(form, changes, of: asking, done) } ?? ()
     }
-    if changes.isEmpty { return done(nil) }
-    if case .alarm = work, changes.alarm != nil { work = .alarm(isReplaced: true) }
-    write(changes, reply: nil, flushed: done)
+    var all: EntityWorker.Changes = changes
+    if case .alarm(isReplaced: false) = work {
+      if form == .ending { (work, all.alarm) = (.alarm(isReplaced: true), all.alarm ?? .cancel) }
+    } else if all.isEmpty, !needsWrite {
+      return done(nil)
+    }
+    write(all, reply: nil, isResumable: form == .resumable, flushed: done)
   }
 
   func finish(_ answer: EntityAnswer, _ changes: EntityWorker.Changes, of asking: EntityWorker) {
@@ -476,7 +495,8 @@ final class Activation {
 
   /// A write with a reply ends the step.
   private func write(
-    _ changes: EntityWorker.Changes, reply: [UInt8]?, flushed: ((EntityError?) -> Void)?
+    _ changes: EntityWorker.Changes, reply: [UInt8]?, isResumable: Bool = false,
+    flushed: ((EntityError?) -> Void)?
   ) {
     guard let storage else { preconditionFailure("a write of no worker") }
     afterWrite = []
@@ -491,8 +511,13 @@ final class Activation {
     let replacesAlarm: Bool = changes.alarm != nil && !isInAlarm
     storage.change(by: author) { record, nowMs in
       apply(changes, isFlush: reply == nil, isInAlarm: isInAlarm, to: &record, nowMs: nowMs)
-      if key != 0 { record.receipts.add(key: key, reply: reply, nowMs: nowMs) }
-      batch?.store(in: &record, nowMs: nowMs)
+      if key != 0 {
+        let stored: UInt64 = isResumable ? EntityRecord.flushKey(of: key) : key
+        record.receipts.add(key: stored, reply: reply, nowMs: nowMs)
+      }
+      guard isResumable else { return batch?.store(in: &record, nowMs: nowMs) ?? () }
+      batch?.solePull?.noteFlush(in: &record)
+      if isInAlarm { record.noteFlushOfAlarm() }
     } done: { [self, asking = worker] error in
       guard worker === asking else {
         flushed?(error ?? .lost)
@@ -503,6 +528,9 @@ final class Activation {
         fail(error)
       } else if replacesAlarm {
         (alarmFailures, alarmRetryAt, hasAlarmRun) = (0, 0, false)
+      }
+      if reply == nil, !isResumable, error == nil, case .batch(let own) = work {
+        own.solePull?.isEndedByFlush = true
       }
       // Before `flushed`, which may ask for a later write.
       for next in waiting { next() }
@@ -521,9 +549,11 @@ final class Activation {
     case .cancel: record.alarmMs = nil
     case nil: break
     }
+    if changes.alarm != nil { record.forgetFlushOfAlarm() }
     if isInAlarm, isFlush, record.alarmMs != nil {
       // The run may still be lost, and the alarm that it has set won't be overdue then.
       if changes.alarm != nil, record.alarmRuns == nil {
+        storage?.noteCount(nowMs: nowMs)
         record.alarmRuns = AlarmRuns(count: 1, beganMs: nowMs)
       }
     } else if isInAlarm || changes.alarm != nil {
@@ -582,6 +612,7 @@ final class Activation {
   private func discardWorker(_ error: EntityError, isCounted: Bool = false) {
     noteStepBegun()
     guard let former: EntityWorker = worker.take() else { return }
+    if storage?.handoverEnd != nil || host.drainingSince != nil { storage?.forgetOwnRuns() }
     if storage?.handoverEnd != nil || storage?.isGivenUp == true { discardStorage() }
     host.workerCount -= 1
     if !former.isStopping { kind.workerCount -= 1 }
@@ -603,7 +634,7 @@ final class Activation {
     switch unfinished {
     case .call(let request): host.answer(request, .failure(error))
     case .batch(let batch): end(batch, error)
-    case .alarm, .stop: kind.options.onFailure?(former.name, error.text)
+    case .alarm, .stop: host.failures.report(error.text, of: name, kind)
     case nil: break
     }
   }

@@ -1,7 +1,8 @@
 /// The runs of an alarm or a message that have begun and never ended, as when it ends its process.
 ///
 /// An alarm's first run costs no write. An owner that finds it overdue can't know whether a former
-/// one has lost a run, so it stores that it begins one. The alarm's end removes that count.
+/// one has lost a run, so it stores that it begins one. The alarm's end removes that count, and so
+/// does an owner that hands the entity over.
 struct AlarmRuns: Hashable {
   /// The pause grows fourfold from four seconds to about an hour.
   private static let countMax: UInt8 = 6

@@ -36,7 +36,7 @@ public struct EntityDescription: Hashable, Sendable {
         * (isAhead ? 1 : -1)
     }
     let record = unsafe try EntityRecord(reader.rest())
-    (state, alarmIn, senderCount) = (record.state, record.alarmMs.map(left), record.cursors.count)
+    (state, alarmIn, senderCount) = (record.state, record.alarmMs.map(left), record.senders.count)
     outbox = record.outbox.messages.map {
       Message(
         id: $0.number, kind: $0.sent.receiver.kindName, name: $0.sent.receiver.name,

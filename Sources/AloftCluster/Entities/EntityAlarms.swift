@@ -182,10 +182,13 @@ final class EntityAlarms {
     let info: SessionInfo = store.info(ref)
     let name = EntityName(bytes: info.name)
     // Its handler would run again and again, because its end couldn't be stored.
-    // Full disks still take a deletion.
-    guard host.isPossible(info.durability), !owner.isDiskLow || active?.hasAlarmFailed != true,
-      let kind: EntityKind = host.kind(of: name)
-    else { return }
+    guard host.isPossible(info.durability), let kind: EntityKind = host.kind(of: name) else {
+      return host.failures.noteWait(
+        "its alarm", of: name, sinceMs: max(dueMs, host.clockMs(at: servedSince[Int(id.place)])),
+        for: host.kind(of: name) == nil ? .unhosted : .unreplicated)
+    }
+    // The same holds after a failure on full disks, which still take a deletion.
+    if owner.isDiskLow, active?.hasAlarmFailed == true { return }
     if kind.alarmCount < kind.alarmsMax {
       host.activate(id, name).noteAlarm(now: now)
     } else if nowMs < scanBeganMs + Self.blockedMsMax {
@@ -207,7 +210,7 @@ final class EntityAlarms {
       )
     }
     host.delivery.announce(record.outbox.messages, of: name, nowMs: nowMs)
-    for cursor in record.cursors { host.delivery.add(from: cursor.sender, to: name, id) }
+    for sender in record.senders { host.delivery.add(from: sender, to: name, id) }
   }
 
   /// Deletes an entity that has nothing but old receipts.

@@ -113,6 +113,9 @@ final class EntityBatch {
     }
   }
 
+  /// The pull of the one message that a kind without shared commits handles.
+  var solePull: MessagePull? { pulls.first }
+
   /// Its changes are stored, or with an error they may not be.
   func finish(
     _ error: EntityError?, call: (EntityRequest, EntityAnswer) -> Void,

@@ -30,6 +30,10 @@ package struct EntityError: Error, Sendable {
     .unhosted,
     "its owner doesn't host this kind: every node with slots must, so finish the deploy, or give "
       + "the other nodes a weight of 0")
+  static let unreplicated = EntityError(
+    .weaker,
+    "its durability `replicated` isn't possible now: add nodes or a standby, or host the kind as "
+      + "`durable`")
   static let malformed = EntityError(.invalid, "the call is malformed")
   static let late = EntityError(.uncertain, "there was no answer in time: the call may have run")
   static let lost = EntityError(

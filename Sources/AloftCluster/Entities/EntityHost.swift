@@ -31,6 +31,9 @@ package final class EntityHost {
   @safe @exclusivity(unchecked) package private(set) var calls: EntityCalls!
   private(set) var operations: EntityOperations!
   private(set) var delivery: MessageDelivery!
+  private(set) var failures: EntityFailures!
+  /// The writes of ``EntityStorage/forgetOwnRuns()`` that are under way. A drain waits for them.
+  var forgettingCount: Int = 0
   package internal(set) var workerCount: Int = 0
   /// Counts the gaps in the node's lease. No worker outlives one.
   @safe @exclusivity(unchecked) private(set) var leasePeriod: UInt64 = 0
@@ -72,6 +75,7 @@ package final class EntityHost {
     calls = EntityCalls(for: self, secret)
     operations = EntityOperations(host: self)
     delivery = MessageDelivery(for: self)
+    failures = EntityFailures(for: self)
   }
 
   /// Hosts a kind from now on.
@@ -341,7 +345,8 @@ package final class EntityHost {
       for activation in stuck { activation.abort() }
       if workerCount > 0 { reviewAll() }
     }
-    guard let over: EntityDrain = draining, workerCount == 0 || over.isOver(writes, now: now)
+    guard let over: EntityDrain = draining,
+      workerCount + forgettingCount == 0 || over.isOver(writes, now: now)
     else { return }
     draining = nil
     // A crowd of idle ones, which get no more calls, is left to the visits and the node's end.

@@ -15,6 +15,8 @@ final class MessagePull {
   fileprivate var isReady: Bool = false
   /// A notice has come since the fetch began.
   fileprivate var isOutdated: Bool = false
+  /// A flush has ended its first message, whose handler still runs.
+  var isEndedByFlush: Bool = false
 
   fileprivate init(from sender: EntityName, _ storage: EntityStorage) {
     self.sender = sender
@@ -28,6 +30,17 @@ final class MessagePull {
     let cursor: EntityRecord.Cursor? = storage.draft[sender]
     return storage.term == term && cursor?.position == position
       && (cursor != nil || storage.draft.cursors.count < EntityRecord.cursorsMax)
+  }
+
+  /// Whether an earlier run of its first message has made a resumable flush.
+  func isResuming(in record: EntityRecord) -> Bool {
+    record.hasFlushed(message: messages.first?.position.number, of: sender)
+  }
+
+  func noteFlush(in record: inout EntityRecord) {
+    if let first: FetchedMessage = messages.first {
+      record.noteFlush(ofMessage: first.position.number, of: sender)
+    }
   }
 
   /// What is to be stored when it has handled so many of its messages.
@@ -129,8 +142,8 @@ final class EntityInbox {
     if let lost {
       let seed: UInt64 = first.life &* 0x9E37_79B9_7F4A_7C15
       guard nowMs >= lost.resumptionMs(seed: seed) else { return end(pull, of: entity) }
-      host.delivery.failureCount += 1
-    } else if cursor != nil, !waiting.isEmpty {
+      report(EntityFailures.lostRun, ofFirstOf: pull, at: entity)
+    } else if cursor != nil, !waiting.isEmpty, !pull.isResuming(in: storage.draft) {
       // It has had its turn.
       enqueue(pull.sender)
       return forget(pull, of: entity, storage)
@@ -138,19 +151,25 @@ final class EntityInbox {
       return offer(pull, to: entity)
     }
     pull.runs = AlarmRuns(count: Int(lost?.count ?? 0) + 1, beganMs: nowMs)
-    entity.change(storage, by: .delivery) {
-      $0[pull.sender] = pull.cursor(after: 0)
+    storage.noteCount(nowMs: nowMs)
+    entity.change(storage, by: .delivery) { record in
+      var counted: EntityRecord.Cursor = pull.cursor(after: 0)
+      counted.isFlushed = pull.isResuming(in: record)
+      record[pull.sender] = counted
     } done: { [self] error in
       // Without memory for the count they still run, because they may free some.
       if let error, error.code != .limit { end(pull, of: entity) } else { offer(pull, to: entity) }
     }
   }
 
-  /// Removes the cursor, which the sender has seen.
+  /// Removes the cursor, which the sender has seen. That of a message that is to be resumed stays.
   private func forget(_ pull: MessagePull, of entity: Activation, _ storage: EntityStorage) {
-    guard storage.record[pull.sender] != nil else { return end(pull, of: entity) }
+    var kept: EntityRecord.Cursor? =
+      pull.isResuming(in: storage.draft) ? storage.draft[pull.sender] : nil
+    kept?.runs = nil
+    guard storage.record[pull.sender] != kept else { return end(pull, of: entity) }
     entity.change(storage, by: .delivery) {
-      $0[pull.sender] = nil
+      $0[pull.sender] = kept
     } done: { [self] _ in
       end(pull, of: entity)
     }
@@ -196,6 +215,10 @@ final class EntityInbox {
   /// A step is over, which has stored so many of the pull's messages, and may have failed at the
   /// next one.
   func finish(_ pull: MessagePull, handled: Int, _ error: EntityError?, of entity: Activation) {
+    if exchange(&pull.isEndedByFlush, with: false), let error {
+      report("\(error.text) (a flush has ended it)", ofFirstOf: pull, at: entity)
+      return finish(pull, handled: 1, nil, of: entity)
+    }
     pull.position = pull.cursor(after: handled).position
     pull.messages = pull.messages.dropFirst(handled)
     host.delivery.handledCount += UInt64(handled)
@@ -217,10 +240,15 @@ final class EntityInbox {
     failures[pull.sender] = Failure(
       number: next.position.number, count: count + 1, retryAt: retryAt)
     failuresEnd = max(failuresEnd, retryAt + 10 * Self.pauseNs)
-    host.delivery.failureCount += 1
     end(pull, of: entity)
-    entity.kind.options.onFailure?(
-      entity.name.name, "the message \(next.position.number) of \(pull.sender): \(error.text)")
+    report(error.text, ofFirstOf: pull, at: entity)
+  }
+
+  private func report(_ reason: String, ofFirstOf pull: MessagePull, at entity: Activation) {
+    let number: UInt64 = pull.messages.first?.position.number ?? 0
+    host.delivery.failureCount += 1
+    host.failures.report(
+      "the message \(number) of \(pull.sender): \(reason)", of: entity.name, entity.kind)
   }
 
   /// No step can begin here. The messages stay with their senders.

@@ -14,7 +14,8 @@ public struct EntityOptions: Sendable {
   /// limits the alarms under way, but to no fewer than 256.
   public var activeMax: Int
   /// Gets the failures that have no caller: those of an alarm, of a message, of `stopping`, and of
-  /// their saves. It runs on the node's loop, and must not block.
+  /// their saves. It runs on the node's loop, and must not block. Without it, they are the
+  /// runtime's uncaught errors, which go to standard error by default.
   public var onFailure: (@Sendable (_ name: String, _ reason: String) -> Void)?
 
   /// By default saves are replicated, a handler has 30 s, and 1,024 calls may wait.

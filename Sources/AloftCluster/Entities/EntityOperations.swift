@@ -57,7 +57,8 @@ struct EntityOperations {
     case nil: throw MalformedBytes()
     case .notify:
       let sender = try EntityName(&reader)
-      guard host.kind(of: name) != nil else { return answer(.failure(.unhosted)) }
+      guard let kind: EntityKind = host.kind(of: name) else { return answer(.failure(.unhosted)) }
+      guard host.isPossible(kind.options.durability) else { return answer(.failure(.unreplicated)) }
       let isAdded: Bool = host.delivery.add(from: sender, to: name, request.id)
       answer(isAdded ? .success([]) : .failure(Self.crowded))
     case .fetch:

@@ -20,6 +20,11 @@ struct EntityRecord {
     /// Of the message with the number `next`.
     var runs: AlarmRuns?
     var next: UInt64 = 0
+    /// That message has made a resumable flush.
+    var isFlushed: Bool = false
+
+    /// No message's number has this bit, which stores `isFlushed` with `next`.
+    fileprivate static var flushedBit: UInt64 { 1 << 63 }
   }
 
   /// With the receipts, the outbox and the cursors it fits into the largest session.
@@ -133,7 +138,7 @@ struct EntityRecord {
       writer.put(UInt8(cursor.position == nil ? 0 : 1))
       cursor.position?.write(to: &writer)
       AlarmRuns.write(cursor.runs, to: &writer)
-      writer.put(cursor.next)
+      writer.put(cursor.next | (cursor.isFlushed ? Cursor.flushedBit : 0))
     }
     schedule.write(to: &writer)
     return writer.take()
@@ -150,6 +155,8 @@ struct EntityRecord {
       var cursor = Cursor(sender: try EntityName(&reader))
       if try reader.byte() != 0 { cursor.position = try EntityOutbox.Position(&reader) }
       (cursor.runs, cursor.next) = try (AlarmRuns(&reader), reader.long())
+      cursor.isFlushed = cursor.next & Cursor.flushedBit != 0
+      cursor.next &= ~Cursor.flushedBit
       cursors.append(cursor)
     }
     let schedule = try EntitySchedule(&reader)

@@ -66,6 +66,8 @@ final class EntityStorage {
   @safe @exclusivity(unchecked) private(set) var unsettledCount: Int = 0
   /// The length of the stored journal; nil if the record has its plain form.
   @safe @exclusivity(unchecked) private var journalLength: Int?
+  /// The time of the first ``AlarmRuns`` that it has stored. This node knows their fate.
+  private var countingSinceMs: UInt64?
   private let id: SessionID
   private let name: EntityName
   private let host: EntityHost
@@ -116,6 +118,42 @@ final class EntityStorage {
   func giveUp() {
     isGivenUp = true
     if !isWriting, handoverEnd != nil { host.handovers.remove(id) }
+  }
+
+  /// It is about to store that a run begins.
+  func noteCount(nowMs: UInt64) { countingSinceMs = countingSinceMs ?? nowMs }
+
+  /// The entity goes to another owner, who must not take this node's runs for crashes.
+  func forgetOwnRuns() {
+    guard let sinceMs: UInt64 = countingSinceMs.take(), !isGivenUp, hasLease,
+      !host.scheduler.hasStopped
+    else { return }
+    func isOwn(_ runs: AlarmRuns?) -> Bool { runs.map { $0.beganMs >= sinceMs } ?? false }
+    guard isOwn(draft.alarmRuns) || draft.cursors.contains(where: { isOwn($0.runs) }) else {
+      return
+    }
+    host.forgettingCount += 1
+    change(by: .delivery) { record, _ in
+      if isOwn(record.alarmRuns) { record.alarmRuns = nil }
+      for index in record.cursors.indices where isOwn(record.cursors[index].runs) {
+        record.cursors[index].runs = nil
+      }
+    } done: { [host] _ in
+      host.forgettingCount -= 1
+    }
+  }
+
+  /// Whether an earlier attempt of the call with this key has made a resumable flush.
+  func hasFlushed(callWith key: UInt64) -> Bool {
+    let mark: UInt64 = EntityRecord.flushKey(of: key)
+    let receipt: EntityReceipts.Receipt? = record.receipts.all.last { $0.key == mark }
+    // The session has only the keys for which the record had no room.
+    guard receipt != nil || record.receipts.all.count >= EntityReceipts.countMax else {
+      return false
+    }
+    let agedMs: UInt64 =
+      host.clockMs(at: host.scheduler.now()).saturatingMinus(EntityReceipts.keptMs)
+    return receipt?.atMs ?? 0 > agedMs || host.owner.store.hasKey(mark, of: id, sinceMs: agedMs)
   }
 
   /// The answer to a call whose key may have been used; nil if the call is to run.

@@ -58,6 +58,7 @@ package final class EntityWorker: @unchecked Sendable {
   }
 
   private struct Flush {
+    let form: EntityFlush
     let changes: Changes
     let done: @Sendable (EntityError?) -> Void
   }
@@ -68,6 +69,10 @@ package final class EntityWorker: @unchecked Sendable {
     var changes = Changes()
     var room: OutboxRoom = .init()
     var isInStep: Bool = false
+    var isInAlarm: Bool = false
+    var isResuming: Bool = false
+    /// A flush has ended the step's message, alarm or call.
+    var isEnded: Bool = false
     var isFenced: Bool = false
     /// Those that the home loop has yet to begin.
     var flushes: [Flush] = []
@@ -82,6 +87,9 @@ package final class EntityWorker: @unchecked Sendable {
     .unavailable, "the save is refused, because another worker may serve the entity by now")
   private static let betweenSteps = EntityError(
     .invalid, "an entity can change only while its handler runs: call it, or set an alarm")
+  private static let alreadyEnded = EntityError(
+    .invalid,
+    "this flush can't be resumable, because an ending one came before: make that resumable, too")
 
   package let name: String
   package let home: EventLoop
@@ -122,6 +130,7 @@ package final class EntityWorker: @unchecked Sendable {
 
   package var state: [UInt8] { draft.withLock { $0.state } }
   package var hasAlarm: Bool { draft.withLock { $0.hasAlarm } }
+  package var isResuming: Bool { draft.withLock { $0.isResuming } }
 
   package func save(_ state: [UInt8]) throws(EntityError) {
     try EntityRecord.check(state: state)
@@ -164,11 +173,21 @@ package final class EntityWorker: @unchecked Sendable {
   }
 
   /// Stores the step's changes so far. `done` is called once, later, on the home loop.
-  package func flush(_ done: @escaping @Sendable (EntityError?) -> Void) throws(EntityError) {
+  package func flush(
+    _ form: EntityFlush, _ done: @escaping @Sendable (EntityError?) -> Void
+  ) throws(EntityError) {
+    var isRefused: Bool = false
     try change { draft in
-      draft.flushes.append(Flush(changes: draft.changes, done: done))
+      isRefused = draft.isEnded && form == .resumable
+      if isRefused { return }
+      draft.isEnded = form == .ending
+      var flushed: Changes = draft.changes
       draft.changes = Changes()
+      // The next alarm would replace the one that is to be resumed.
+      if draft.isInAlarm, form == .resumable { draft.changes.alarm = flushed.alarm.take() }
+      draft.flushes.append(Flush(form: form, changes: flushed, done: done))
     }
+    if isRefused { throw Self.alreadyEnded }
     home.executeSurely { [self] in begin(draft.withLock { $0.takeFlushes() }) }
   }
 
@@ -204,7 +223,7 @@ package final class EntityWorker: @unchecked Sendable {
 
   private func begin(_ flushes: [Flush]) {
     for flush in flushes {
-      activation?.flush(flush.changes, of: self, flush.done) ?? flush.done(Self.fenced)
+      activation?.flush(flush.form, flush.changes, of: self, flush.done) ?? flush.done(Self.fenced)
     }
   }
 
@@ -217,14 +236,15 @@ package final class EntityWorker: @unchecked Sendable {
 
   var queuesSteps: Bool { behavior?.queuesSteps == true }
 
-  func perform(_ step: EntityStep, room: OutboxRoom = .init()) {
+  func perform(_ step: EntityStep, room: OutboxRoom = .init(), isResuming: Bool = false) {
     assert(!isPerforming && !isStopping)
     isPerforming = true
     if case .stop = step { isStopping = true }
     draft.withLock { draft in
       draft.isInStep = true
       draft.room = room
-      if case .alarm = step { draft.hasAlarm = false }
+      (draft.isInAlarm, draft.isResuming, draft.isEnded) = (false, isResuming, false)
+      if case .alarm = step { (draft.isInAlarm, draft.hasAlarm) = (true, false) }
     }
     home.activity.during(loopCall) { behavior?.perform(step) }
   }

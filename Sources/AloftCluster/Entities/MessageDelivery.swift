@@ -49,8 +49,12 @@ final class MessageDelivery {
       sentCount += 1
       start(.notify, message.sent.receiver, bytes) { [self] answer in
         sentCount -= 1
-        guard case .failure(let error) = answer, error.code == .busy else { return }
-        restsUntil = host.scheduler.now() + Self.restNs
+        guard case .failure(let error) = answer else { return }
+        if error.code == .busy { restsUntil = host.scheduler.now() + Self.restNs }
+        guard error.code == .unhosted || error.code == .weaker else { return }
+        host.failures.noteWait(
+          "its message \(message.number) to \(message.sent.receiver)", of: sender,
+          sinceMs: message.dueMs, for: error)
       }
     }
   }

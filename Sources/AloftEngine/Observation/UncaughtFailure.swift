@@ -3,12 +3,12 @@ import AloftSystem
 /// A failure that no caller is told of.
 package struct UncaughtFailure: Sendable, CustomStringConvertible {
   /// What has failed.
-  package enum Kind: Sendable { case connection, mailbox, worker, supervisor, delivery }
+  package enum Kind: Sendable { case connection, mailbox, worker, supervisor, delivery, entity }
 
   package let kind: Kind
   /// The raw ID of the connection, or of the mailbox that is concerned; 0 if there is none.
   package let subject: UInt64
-  /// That of the worker or the supervisor.
+  /// That of the worker or the supervisor, or an entity's with its kind.
   package let name: String?
   package let error: any Error
 
@@ -30,6 +30,7 @@ package struct UncaughtFailure: Sendable, CustomStringConvertible {
     case .worker: "\(call("worker")) has failed"
     case .supervisor: "\(call("supervisor")) has given up, and has stopped its children"
     case .delivery: "\(call(name == nil ? "mailbox" : "worker")) has lost messages"
+    case .entity: "an alarm, a message or the stop of \(call("entity")) has failed"
     }
   }
 

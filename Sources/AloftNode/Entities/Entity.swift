@@ -55,6 +55,9 @@ public struct Entity: Sendable {
   public var text: String { String(decoding: state, as: UTF8.self) }
   /// Whether an alarm is set. It is false when the alarm's handler begins.
   public var hasAlarm: Bool { worker.hasAlarm }
+  /// Whether an earlier run of this message, alarm or call with a key has made a resumable flush,
+  /// and hasn't returned. What it had flushed is stored, and other work may have followed.
+  public var isResuming: Bool { worker.isResuming }
 
   /// Replaces the state. An entity with an empty state and no alarm is deleted.
   /// - Throws: ``SessionFailure``: `limit` above 512 KiB; `notAccepting` if another worker may
@@ -103,18 +106,41 @@ public struct Entity: Sendable {
     _ text: String, to receiver: EntityReference, after delay: Duration = .zero
   ) throws { try send(Array(text.utf8), to: receiver, after: delay) }
 
-  /// Stores the changes so far, for a handler that is about to tell others of them.
-  /// - Throws: ``SessionFailure``. The handler is then cancelled and replaced.
-  nonisolated(nonsending) public func flush() async throws {
+  /// Stores the changes so far, for a handler that is about to tell others of them. The messages
+  /// that it has sent so far go out, whatever follows.
+  ///
+  /// ```swift
+  /// if !entity.isResuming {
+  ///   try entity.save("charging")
+  ///   try await entity.flush(.resumable)
+  /// }
+  /// try await provider.charge(key: entity.name)
+  /// try entity.save("charged")
+  /// ```
+  /// - Parameter form: what becomes of the message, alarm or call if the handler doesn't return. In
+  ///   `alarm`, a resumable flush leaves a change of the alarm for the handler's end.
+  /// - Throws: ``SessionFailure``: `invalid` for a resumable flush after an ending one. If the
+  ///   changes couldn't be stored, the handler is cancelled and replaced.
+  nonisolated(nonsending) public func flush(_ form: EntityFlush) async throws {
     let error: EntityError? = await Promise<EntityError?>.value(ended: .ended) { [worker] promise in
       do throws(EntityError) {
-        try worker.flush { promise.complete($0) }
+        try worker.flush(form) { promise.complete($0) }
       } catch {
         promise.complete(error)
       }
     }
     if let error { throw error.thrown }
   }
+
+  /// Has the compiler name both forms, neither of which is a safe default.
+  @available(
+    *, unavailable,
+    message: """
+      say what happens if the handler doesn't return: after flush(.resumable) it gets its message \
+      again, and after flush(.ending) the rest of its work is lost
+      """
+  )
+  nonisolated(nonsending) public func flush() async throws {}
 }
 
 /// An entity's handler has thrown an error, so the changes that it hadn't flushed are discarded.

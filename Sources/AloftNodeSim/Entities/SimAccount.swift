@@ -106,13 +106,16 @@ final class SimSuspendingAccount: EntityBehavior, @unchecked Sendable {
 
   func perform(_ step: EntityStep) {
     guard case .call(let message) = step else { return worker.finish(.success([])) }
+    if worker.isResuming { return finishSoon() }
     var account = SimAccount(name: worker.name, state: worker.state)
     var sending = Sending()
     do {
       _ = try account.handle(message, &sending)
       try worker.save(account.state)
       for each in sending.messages { try worker.send(each) }
-      if sim.chance(10) { return try worker.flush { [self] _ in finishSoon() } }
+      if sim.chance(10) {
+        return try worker.flush(sim.chance(50) ? .ending : .resumable) { [self] _ in finishSoon() }
+      }
     } catch {
       return worker.finish(.failure(EntityError(.thrown, "\(error)")))
     }

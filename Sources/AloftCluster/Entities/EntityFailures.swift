@@ -1,0 +1,37 @@
+import AloftEngine
+
+/// Reports the failures of a node's entities that no caller is told of: to their kind's
+/// `onFailure`, or else as uncaught errors. Used on the node's home loop only.
+final class EntityFailures {
+  private struct Reason: Error, CustomStringConvertible {
+    let description: String
+  }
+
+  static let lostRun: String = "its last run has never ended, as when it ends its process"
+  /// What can't begin is found again by every scan. One such wait is reported in this time, and
+  /// only if it is that long, because a node that starts needs a moment to host its kinds.
+  private static var waitMs: UInt64 { 10_000 }
+
+  private unowned let host: EntityHost
+  private var waitReportedMs: UInt64 = 0
+
+  init(for host: EntityHost) { self.host = host }
+
+  /// - Parameter kind: nil if the node doesn't host it.
+  func report(_ reason: String, of name: EntityName, _ kind: EntityKind?) {
+    if let onFailure = kind?.options.onFailure { return onFailure(name.name, reason) }
+    host.scheduler.loop.uncaught?.report(
+      UncaughtFailure(.entity, of: 0, named: name.description, Reason(description: reason)))
+  }
+
+  /// The entity's alarm, or a message that it has sent, can't begin.
+  func noteWait(
+    _ subject: @autoclosure () -> String, of name: EntityName, sinceMs: UInt64,
+    for obstacle: EntityError
+  ) {
+    let nowMs: UInt64 = host.clockMs(at: host.scheduler.now())
+    guard nowMs >= max(sinceMs, waitReportedMs) + Self.waitMs else { return }
+    waitReportedMs = nowMs
+    report("\(subject()) waits: \(obstacle.text)", of: name, host.kind(of: name))
+  }
+}
