@@ -32,7 +32,8 @@ struct EntityStories {
         switch word {
         case "add": count += 1
         case "save": try entity.save("\(count)")
-        case "flush": try await entity.flush()
+        case "flush": try await entity.flush(.ending)
+        case "begin": if entity.isResuming { return [] } else { try await entity.flush(.resumable) }
         case "delete": try entity.save([])
         case "arm": try entity.setAlarm(after: .milliseconds(200))
         case "ask": try await entity.siblings["other"].call("add save")
@@ -105,6 +106,9 @@ struct EntityStories {
       #expect(await code { try await x.call("add save flush no", key: "f") } == .uncertain)
       for key in ["k", "f"] { #expect(await code { try await x.call("add", key: key) } == .exists) }
       #expect(try await x.call("") == "22")
+      await #expect(throws: EntityFailure.self) { try await x.call("begin no", key: "r") }
+      #expect(await code { try await x.call("begin", key: "r") } == .exists)
+      #expect(try await x.call("begin no", key: "r") == "")
       #expect(notes.count("session") == 0)
       #expect(await code { try await tallies[0][""].call("") } == .invalid)
       #expect(await code { try await x.call(Array(repeating: 32, count: 1 << 20 + 1)) } == .limit)

@@ -36,6 +36,10 @@ package struct EntityError: Error, Sendable {
     .exists,
     "the first call with this key is stored, and this one has another message: don't repeat that "
       + "call under a new key, but give each different call a key of its own")
+  static let unreplicated = EntityError(
+    .weaker,
+    "its durability `replicated` isn't possible now: add nodes or a standby, or host the kind as "
+      + "`durable`")
   static let malformed = EntityError(.invalid, "the call is malformed")
   static let late = EntityError(.uncertain, "there was no answer in time: the call may have run")
   static let lost = EntityError(
