@@ -158,11 +158,7 @@ struct Configuration: Sendable {
     var refused: [ServerFile.Refusal] = servers.refused
     for server in servers.servers {
       do throws(Complaint) {
-        if server.remote == nil {
-          _ = try server.program(adding: [:], without: [])
-        } else {
-          try CurlClient.checkLibrary()
-        }
+        if server.remote == nil { _ = try server.program(adding: [:], without: []) }
         print("\(server.name): \(verdict), at \(path(server.name))")
       } catch { refused.append(.init(name: server.name, reason: error.description)) }
     }

@@ -87,8 +87,7 @@ final class RemoteSession: ServerTransport, LoopBound, @unchecked Sendable {
   init(
     _ remote: RemoteServer, _ client: CurlClient, _ health: RemoteHealth, bytesMax: Int,
     mirrored: @escaping (_ tool: String) -> [MirroredArgument]
-  ) throws(Complaint) {
-    try CurlClient.checkLibrary()
+  ) {
     self.remote = remote
     self.client = client
     self.health = health

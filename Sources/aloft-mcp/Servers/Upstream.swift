@@ -282,7 +282,7 @@ final class Upstream: LoopBound, @unchecked Sendable {
     guard !gateway.isClosed else { throw Complaint("the gateway is being shut down") }
     if let remote = definition.remote {
       if let fault = environment.fault { throw fault }
-      return try RemoteSession(
+      return RemoteSession(
         remote.adding(environment.headers), gateway.curl, health(for: environment),
         bytesMax: gateway.launcher.lineBytesMax
       ) { [weak self] in self?.catalog.tools[$0]?.mirrored ?? [] }
