@@ -100,7 +100,7 @@ struct SafeDefaultStories {
     let mark: [UInt8] = format == 7 ? [0] : [0x80, 0xFD, 0x77, 0x40, 0x45]
     #expect(rest == mark + [1, 0, 0, 0, 5])
     // An entity that has only old receipts is removed.
-    #expect(scene.run(ms: 800_000) { scene.sim.hosts[0].node?.sessions.store.openCount == 0 })
+    #expect(scene.run(ms: 800_000) { scene.sim.hosts[0].node?.sessions.store.count == 0 })
     scene.end()
   }
 
