@@ -206,6 +206,8 @@ let modules: [Target] = [
   module("AloftRaft", ["AloftMembership", "CAloftSystem"]),
   // HTTP/1.1 and WebSocket, as bytes in and events out.
   module("AloftHTTPCodec"),
+  // JSON and its `Codable` coders, for the tool server and for stored values.
+  module("AloftJSONCodec", ["AloftHTTPCodec"]),
 
   // Floor 3: the engine.
   module("AloftEngine", ["AloftAtomics", "AloftSystem"] + loopLogic),
@@ -329,11 +331,13 @@ let modules: [Target] = [
   // Distributed actors that live on nodes.
   module("AloftDistributed", ["Aloft", "AloftNode"]),
   // `Codable` values as JSON. Nothing else depends on these, for they load Foundation.
-  module("AloftJSON", ["Aloft"]),
+  module("AloftJSON", ["Aloft", "AloftJSONCodec"]),
   // The tool server. The C libraries link the core alone, which is free of Foundation.
   .target(
     name: "AloftMCPCore",
-    dependencies: ["Aloft", "AloftAtomics", "AloftHTTP", "AloftHTTPCodec", "AloftSystem"],
+    dependencies: [
+      "Aloft", "AloftAtomics", "AloftHTTP", "AloftHTTPCodec", "AloftJSONCodec", "AloftSystem",
+    ],
     path: "Sources/AloftMCP", exclude: ["Foundation"], swiftSettings: strict),
   .target(
     name: "AloftMCP", dependencies: ["AloftMCPCore"], path: "Sources/AloftMCP/Foundation",
@@ -344,7 +348,11 @@ let modules: [Target] = [
   // The same server on a cluster, whose nodes take each other's tasks over.
   module("AloftNodeMCP", ["AloftAtomics", "AloftMCPCore", "AloftNode", "AloftSession"]),
   module(
-    "AloftNodeJSON", ["Aloft", "AloftCluster", "AloftJSON", "AloftNode", "AloftSessionClient"]),
+    "AloftNodeJSON",
+    [
+      "Aloft", "AloftCluster", "AloftJSON", "AloftJSONCodec", "AloftMembership", "AloftNode",
+      "AloftSessionClient",
+    ]),
   module(
     "AloftMCPC",
     [
@@ -639,8 +647,11 @@ let suites: [Target] = [
       "TestSupport", "ToolWeb",
     ]),
   suite(
-    "AloftJSONTests", of: ["AloftJSON", "AloftNodeJSON"],
-    ["Aloft", "AloftNode", "AloftSessionClient"]),
+    "AloftJSONTests", of: ["AloftJSON", "AloftJSONCodec", "AloftNodeJSON"],
+    [
+      "Aloft", "AloftCluster", "AloftEngine", "AloftNode", "AloftNodeSim", "AloftSessionClient",
+      "AloftSim", "TestSupport",
+    ]),
   suite("AloftDistributedTests", of: ["AloftDistributed"], ["Aloft", "AloftNode"]),
   suite(
     "BenchTests",

@@ -1,21 +1,43 @@
-internal import FoundationEssentials
+internal import AloftJSONCodec
 
-/// Values as JSON, by Foundation's coders: dates as seconds since 2001, data as Base64.
+/// Values as JSON, in the forms of Foundation's coders: dates as seconds since 2001, data as Base64.
+/// Equal values have the same bytes in every process.
 package enum JSONCoding {
+  /// - Throws: `EncodingError`, also for what JSON can't express.
   package static func bytes(_ value: some Encodable) throws -> [UInt8] {
-    Array(try JSONEncoder().encode(value))
+    try JSONEncoding().bytes(of: value)
   }
 
-  /// The same bytes for equal values in every process, as a repeated write needs them.
-  package static func sortedBytes(_ value: some Encodable) throws -> [UInt8] {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = .sortedKeys
-    return Array(try encoder.encode(value))
+  /// The same for a value that will be stored. If its type can be decoded, it must decode this.
+  package static func storedBytes<Value: Encodable>(_ value: Value) throws -> [UInt8] {
+    let encoding = JSONEncoding()
+    let bytes: [UInt8] = try encoding.bytes(of: value)
+    if Value.self != Int.self, Value.self != String.self,
+      let type = Value.self as? any Decodable.Type
+    {
+      try encoding.readBack(bytes, as: type)
+    }
+    return bytes
   }
 
+  /// Passes over the members that the type doesn't know.
   package static func value<Value: Decodable>(
     _ type: Value.Type, _ bytes: [UInt8]
+  ) throws -> Value { try JSONTree(bytes).value(type) }
+
+  /// The same for stored bytes, in which Foundation may have written a `Decimal` as `NaN`.
+  package static func storedValue<Value: Decodable>(
+    _ type: Value.Type, _ bytes: [UInt8]
+  ) throws -> Value { try JSONTree(bytes, allowsNaN: true).value(type) }
+
+  /// Decodes a request, which must not run if its type knows only a part of it.
+  /// - Throws: `DecodingError`.
+  package static func request<Value: Decodable>(
+    _ type: Value.Type, _ bytes: [UInt8]
   ) throws -> Value {
-    try JSONDecoder().decode(type, from: Data(bytes))
+    let (value, unknown) = try JSONTree(bytes).valueAndRest(type)
+    guard let path: [any CodingKey] = unknown?.first else { return value }
+    let reason: String = "\(type) doesn't know its member \(PathKey.place(path).debugDescription)"
+    throw DecodingError.dataCorrupted(.init(codingPath: path, debugDescription: reason))
   }
 }

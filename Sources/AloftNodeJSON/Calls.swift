@@ -6,7 +6,7 @@ public import AloftNode
 public enum JSONCallRefusal {
   /// The handler threw an error.
   public static let failed: UInt8 = 2
-  /// The bytes can't be decoded as the handler's type.
+  /// The bytes can't be decoded as the handler's type, or have a member that it doesn't know.
   public static let unreadable: UInt8 = 3
 }
 
@@ -58,7 +58,7 @@ extension Node {
   ) {
     onCall { call, bytes in
       let text = unsafe bytes.withUnsafeBytes { unsafe Array($0) }
-      guard let request = try? JSONCoding.value(type, text) else {
+      guard let request = try? JSONCoding.request(type, text) else {
         return call.refuse(code: JSONCallRefusal.unreadable)
       }
       // As many at a time as the caller's link lets be under way, and those in their grace period.

@@ -1,4 +1,5 @@
 internal import AloftJSON
+internal import AloftJSONCodec
 public import AloftNode
 public import AloftSessionClient
 
@@ -9,7 +10,7 @@ extension ClusterSession {
   /// - Throws: `EncodingError`; otherwise as `put(_:expected:)` does.
   @discardableResult
   public func put(json value: some Encodable, expected: UInt64? = nil) async throws -> UInt64 {
-    try await put(JSONCoding.bytes(value), expected: expected)
+    try await put(JSONCoding.storedBytes(value), expected: expected)
   }
 
   /// Changes the value that the state contains as JSON, as `update(_:)` changes bytes.
@@ -17,8 +18,11 @@ extension ClusterSession {
   /// ```swift
   /// try await session.update(else: Cart()) { cart in cart.items["tea", default: 0] += 2 }
   /// ```
+  /// Members of the state that the type doesn't know are kept.
   /// - Parameter initial: the value for an empty state.
-  /// - Throws: `DecodingError` for a state that is something else; otherwise as `update(_:)` does.
+  /// - Throws: `DecodingError` for a state that is something else; `EncodingError` if the new value
+  ///   couldn't be read again, or leaves an unknown member no certain place; otherwise as
+  ///   `update(_:)` does.
   @discardableResult
   public nonisolated(nonsending) func update<Value: Codable, Result>(
     else initial: Value, _ body: (inout Value) throws -> Result
@@ -30,13 +34,13 @@ extension ClusterSession {
   /// - Throws: `EncodingError`; otherwise as `publish(_:)` does.
   @discardableResult
   public func publish(json value: some Encodable) async throws -> UInt64 {
-    try await publish(JSONCoding.bytes(value))
+    try await publish(JSONCoding.storedBytes(value))
   }
 
   /// Publishes `value` as JSON once for this key, as `publish(_:key:)` does.
   @discardableResult
   public func publish(json value: some Encodable, key: String) async throws -> UInt64 {
-    try await publish(JSONCoding.sortedBytes(value), key: key)
+    try await publish(JSONCoding.storedBytes(value), key: key)
   }
 
   /// Changes the value that the state contains as JSON once for this key, as `update(key:_:)` does.
@@ -51,9 +55,14 @@ extension ClusterSession {
 func change<Value: Codable, Result>(
   _ state: inout [UInt8], else initial: Value, _ body: (inout Value) throws -> Result
 ) throws -> Result {
-  var value = state.isEmpty ? initial : try JSONCoding.value(Value.self, state)
+  var (value, unknown) =
+    state.isEmpty ? (initial, nil) : try JSONTree(state, allowsNaN: true).valueAndRest(Value.self)
   let result = try body(&value)
-  state = try JSONCoding.bytes(value)
+  do {
+    state = try unknown?.saving(value).bytes ?? JSONCoding.storedBytes(value)
+  } catch let member as MisplacedMember {
+    throw member.refusal(of: value, "add it to the type's CodingKeys, which drops it")
+  }
   return result
 }
 
@@ -61,7 +70,7 @@ extension Session.Contents {
   /// Decodes the JSON of the state.
   /// - Throws: `DecodingError`.
   public func decoded<Value: Decodable>(as type: Value.Type = Value.self) throws -> Value {
-    try JSONCoding.value(type, state)
+    try JSONCoding.storedValue(type, state)
   }
 }
 
@@ -69,7 +78,7 @@ extension ClientSession.Contents {
   /// Decodes the JSON of the state.
   /// - Throws: `DecodingError`.
   public func decoded<Value: Decodable>(as type: Value.Type = Value.self) throws -> Value {
-    try JSONCoding.value(type, state)
+    try JSONCoding.storedValue(type, state)
   }
 }
 
@@ -77,7 +86,7 @@ extension Session.Event {
   /// Decodes the JSON of the event.
   /// - Throws: `DecodingError`.
   public func decoded<Value: Decodable>(as type: Value.Type = Value.self) throws -> Value {
-    try JSONCoding.value(type, bytes)
+    try JSONCoding.storedValue(type, bytes)
   }
 }
 
@@ -85,6 +94,6 @@ extension ClientSession.Event {
   /// Decodes the JSON of the event.
   /// - Throws: `DecodingError`.
   public func decoded<Value: Decodable>(as type: Value.Type = Value.self) throws -> Value {
-    try JSONCoding.value(type, bytes)
+    try JSONCoding.storedValue(type, bytes)
   }
 }

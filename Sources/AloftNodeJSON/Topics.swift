@@ -7,7 +7,7 @@ extension Topic {
   /// - Throws: `EncodingError`; otherwise as `publish(_:key:)` does.
   @discardableResult
   public func publish(json value: some Encodable, key: String? = nil) async throws -> Cursor {
-    try await publish(JSONCoding.sortedBytes(value), key: key)
+    try await publish(JSONCoding.storedBytes(value), key: key)
   }
 
   /// Changes the value that the state contains as JSON, and publishes what the closure returns as
@@ -17,7 +17,7 @@ extension Topic {
   public nonisolated(nonsending) func update<Value: Codable>(
     key: String? = nil, else initial: Value, _ body: (inout Value) throws -> some Encodable
   ) async throws -> Cursor {
-    try await update(key: key) { try JSONCoding.bytes(change(&$0, else: initial, body)) }
+    try await update(key: key) { try JSONCoding.storedBytes(change(&$0, else: initial, body)) }
   }
 }
 
@@ -25,6 +25,6 @@ extension Topic.Contents {
   /// Decodes the JSON of the state.
   /// - Throws: `DecodingError`, also while the state is empty.
   public func decoded<Value: Decodable>(as type: Value.Type = Value.self) throws -> Value {
-    try JSONCoding.value(type, state)
+    try JSONCoding.storedValue(type, state)
   }
 }

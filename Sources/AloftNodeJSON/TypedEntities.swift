@@ -4,6 +4,7 @@ public import AloftNode
 
 extension Node {
   /// Hosts a kind of typed entity. Every node that owns slots must do so, soon after it has joined.
+  /// It waits until the cluster can tell the kind's former first value.
   ///
   /// ```swift
   /// let counters = try await node.host(Counter.self)
@@ -13,12 +14,15 @@ extension Node {
   ///   - type: the entities' type.
   ///   - idleAfter: the time without work after which an entity leaves memory. Its state stays.
   ///   - options: its durability and limits.
-  /// - Throws: `EncodingError`; otherwise as `entities(_:idleAfter:options:_:)` does.
+  /// - Throws: `SessionFailure` with `invalid` if the type's first value has changed while its
+  ///   `version` hasn't, or if the cluster can't store versions yet; `EncodingError`; otherwise as
+  ///   `entities(_:idleAfter:options:_:)` does.
   @discardableResult
   public func host<Value: TypedEntity>(
     _ type: Value.Type, idleAfter: Duration = .seconds(60), options: EntityOptions = EntityOptions()
   ) async throws -> TypedEntities<Value> {
-    let blank: [UInt8] = try JSONCoding.sortedBytes(Value())
+    try await checkVersion(of: type)
+    let blank: [UInt8]? = try await agreeOnFirstValue(of: type)
     let all: Entities = try await hostEntities(
       Value.kind, idleAfter: idleAfter, options, sharesCommits: true
     ) { BatchBehavior($0) { try TypedHandler<Value>(name: $0, state: $1, blank: blank) } }
@@ -57,14 +61,18 @@ public struct TypedEntityReference<Value: TypedEntity>: Sendable {
   nonisolated(nonsending) public func call(
     _ request: Value.Request, key: String? = nil, within limit: Duration = .seconds(10)
   ) async throws -> Value.Reply {
-    let reply: [UInt8] = try await untyped.call(JSONCoding.bytes(request), key: key, within: limit)
+    let bytes: [UInt8] = try Value.versioned(JSONCoding.bytes(request))
+    let reply: [UInt8] = try await untyped.call(bytes, key: key, within: limit)
     return try JSONCoding.value(Value.Reply.self, reply)
   }
 
   /// Its stored value, which is a new one if nothing is stored. No handler runs for this.
-  /// - Throws: `DecodingError`; otherwise as `EntityReference.describe()` does.
+  /// - Throws: `DecodingError`, also for a state of a higher version; otherwise as
+  ///   `EntityReference.describe()` does.
   public func state() async throws -> Value {
-    try await Value(stored: untyped.describe()?.state ?? [])
+    let stored: [UInt8] = try await untyped.describe()?.state ?? []
+    if stored.isEmpty { return Value() }
+    return try JSONCoding.storedValue(Value.self, Value.current(stored, Value.migrate(state:from:)))
   }
 
   /// Removes its state and its outbox, as `EntityReference.remove()` does.

@@ -18,9 +18,9 @@ internal import AloftNode
 /// The handler must act only through its own value and its messages, because it may run more than
 /// once for a request. In return, the requests that wait for an entity share one commit.
 ///
-/// An entity whose value equals `init()` takes no storage, so `self = Self()` deletes it. A
-/// property that is added later must be optional, or the stored states can't be decoded. A program
-/// that lacks the property drops it when it saves, so deploy it to all nodes before you set it.
+/// An entity whose value equals `init()` takes no storage, so `self = Self()` deletes it. You can
+/// add an optional property or a request at any time. An older program keeps the members of a state
+/// that it doesn't know, and refuses a request that has any. For other changes, raise ``version``.
 ///
 /// **Threads**: an event loop, so the handler must not block.
 public protocol TypedEntity: Codable, Sendable {
@@ -32,11 +32,37 @@ public protocol TypedEntity: Codable, Sendable {
   /// The name of its kind, of 1 to 48 bytes.
   static var kind: String { get }
 
-  /// A new entity. It must be the same value each time.
+  /// The version of its states and requests, which is 1 by default. A program migrates those of
+  /// lower versions, and refuses those of higher ones.
+  static var version: Int { get }
+
+  /// Whether `init()` gives different values, as with `Date()`; by default it must not. Such an
+  /// entity is stored from its first request until `remove()`.
+  static var hasVaryingFirstValue: Bool { get }
+
+  /// A new entity. If a release changes this value, it must raise ``version``.
   init()
+
+  /// Turns a state of `version` into one of the next version. It is called for each step, whenever
+  /// an older state is read. By default it changes nothing.
+  static func migrate(state: inout StoredJSON, from version: Int) throws
+
+  /// Does the same for a call or a message.
+  static func migrate(request: inout StoredJSON, from version: Int) throws
 
   /// Handles a call or a message. An error undoes what this request has changed and sent.
   mutating func handle(_ request: Request, _ context: inout EntityContext) throws -> Reply
+}
+
+extension TypedEntity {
+  /// The first version.
+  public static var version: Int { 1 }
+  /// `init()` always gives the same value.
+  public static var hasVaryingFirstValue: Bool { false }
+  /// Leaves the state as it is.
+  public static func migrate(state: inout StoredJSON, from version: Int) throws {}
+  /// Leaves the request as it is.
+  public static func migrate(request: inout StoredJSON, from version: Int) throws {}
 }
 
 /// A typed entity's name, and the messages that it sends for one request. A test can make its own,
@@ -44,7 +70,7 @@ public protocol TypedEntity: Codable, Sendable {
 public struct EntityContext: Sendable {
   /// The entity's name within its kind.
   public let name: String
-  fileprivate var sending: Sending = .init()
+  var sending: Sending = .init()
 
   /// For an entity with an empty outbox.
   public init(name: String) { self.name = name }
@@ -62,7 +88,7 @@ public struct EntityContext: Sendable {
     _ request: Receiver.Request, to type: Receiver.Type, _ name: String,
     after delay: Duration = .zero
   ) throws {
-    let bytes: [UInt8] = try JSONCoding.bytes(request)
+    let bytes: [UInt8] = try Receiver.versioned(JSONCoding.storedBytes(request))
     do throws(EntityError) {
       let receiver = try EntityName(kind: Receiver.kind, name: name)
       try sending.send(OutgoingMessage(to: receiver, bytes, after: delay))
@@ -72,54 +98,12 @@ public struct EntityContext: Sendable {
   }
 
   /// What was sent to entities of that type, in order.
-  /// - Throws: `DecodingError`.
+  /// - Throws: `EntityFailure` for a message that this type can't decode.
   public func sent<Receiver: TypedEntity>(
     to type: Receiver.Type
   ) throws -> [(name: String, request: Receiver.Request, delay: Duration)] {
     try sending.messages.filter { $0.receiver.kindName == Receiver.kind }.map {
-      let request: Receiver.Request = try JSONCoding.value(Receiver.Request.self, $0.body)
-      return ($0.receiver.name, request, .milliseconds($0.delayMs))
+      ($0.receiver.name, try Receiver.request(from: $0.body), .milliseconds($0.delayMs))
     }
-  }
-}
-
-/// A typed entity as its node runs it.
-struct TypedHandler<Value: TypedEntity>: PureEntity {
-  private let name: String
-  /// The JSON of a new entity.
-  private let blank: [UInt8]
-  private var value: Value
-
-  init(name: String, state: [UInt8], blank: [UInt8]) throws {
-    (self.name, self.blank) = (name, blank)
-    do {
-      value = try Value(stored: state)
-    } catch {
-      throw EntityFailure(
-        "the stored state of the \(Value.kind) \(name.debugDescription) can't be decoded: "
-          + "\(error). If a property was added since it was stored, make that optional")
-    }
-  }
-
-  var state: [UInt8] {
-    get throws {
-      let bytes: [UInt8] = try JSONCoding.sortedBytes(value)
-      return bytes == blank ? [] : bytes
-    }
-  }
-
-  mutating func handle(_ message: [UInt8], _ sending: inout Sending) throws -> [UInt8] {
-    var context = EntityContext(name: name)
-    context.sending = sending
-    let request: Value.Request = try JSONCoding.value(Value.Request.self, message)
-    let reply: Value.Reply = try value.handle(request, &context)
-    sending = context.sending
-    return try JSONCoding.bytes(reply)
-  }
-}
-
-extension TypedEntity {
-  init(stored: [UInt8]) throws {
-    self = stored.isEmpty ? Self() : try JSONCoding.value(Self.self, stored)
   }
 }

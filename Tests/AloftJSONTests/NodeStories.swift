@@ -122,6 +122,9 @@ struct NodeStories {
       await #expect(throws: NodeCallError.refused(code: JSONCallRefusal.unreadable)) {
         _ = try await nodes[0].call(other, json: [1], as: Int.self)
       }
+      await #expect(throws: NodeCallError.refused(code: JSONCallRefusal.unreadable)) {
+        _ = try await nodes[0].call(other, json: ["items": ["tea": 1], "x": [:]], as: Int.self)
+      }
       await #expect(throws: DecodingError.self) {
         _ = try await nodes[0].call(other, json: Cart(items: ["tea": 1]), as: String.self)
       }

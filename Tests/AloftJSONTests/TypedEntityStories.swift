@@ -95,18 +95,9 @@ struct TypedEntityStories {
     }
   }
 
-  /// It can't read what it stores, as after a deploy that adds a property which isn't optional.
   private struct Changed: TypedEntity {
-    private enum Key: CodingKey { case limit }
-
     static let kind: String = "changed"
     var balance: Int = 0
-
-    init() {}
-
-    init(from decoder: any Decoder) throws {
-      balance = try decoder.container(keyedBy: Key.self).decode(Int.self, forKey: .limit)
-    }
 
     mutating func handle(_ amount: Int, _ context: inout EntityContext) throws -> Int {
       balance += amount
@@ -115,17 +106,13 @@ struct TypedEntityStories {
   }
 
   @Test("A state that can't be decoded fails with its entity's name and the remedy")
-  func undecodable() async throws {
-    try await withBank(loops: 1) { _, node in
-      let others: TypedEntities<Changed> = try await node.host(
-        Changed.self, idleAfter: .milliseconds(1), options: .init(durability: .durable))
-      try await others["ann"].call(1)
-      try await wait { await node.sessions.statistics()?.entities.active == 0 }
-      let failure: EntityFailure? = await #expect(throws: EntityFailure.self) {
-        try await others["ann"].call(1)
-      }
-      #expect(failure?.description.hasPrefix(#"the stored state of the changed "ann""#) == true)
+  func undecodable() throws {
+    let failure: EntityFailure? = #expect(throws: EntityFailure.self) {
+      try TypedHandler<Changed>(name: "ann", state: Array(#"{"limit":1}"#.utf8), blank: [])
     }
+    #expect(failure?.description.hasPrefix(#"the stored state of the changed "ann""#) == true)
+    #expect(failure?.description.contains("'balance' is missing") == true)
+    #expect(failure?.description.contains("make new properties optional") == true)
   }
 
   @Test("A save with a durability that isn't possible is said to be refused")

@@ -58,6 +58,7 @@ struct ImportTests {
     case "AloftSession": ["AloftAtomics", "AloftMembership"]
     // Members, their roles and what becomes of proposals are the membership's words.
     case "AloftRaft": ["AloftMembership", "CAloftSystem"]
+    case "AloftJSONCodec": ["AloftHTTPCodec", "Synchronization"]
     // No C, no clock, no socket, no random source, and not each other.
     case let name where logic.contains(String(name)): ["AloftAtomics", "Synchronization"]
     case "AloftEngine": belowEngine.union(system)
@@ -106,13 +107,17 @@ struct ImportTests {
     case "AloftRuntimeService":
       ["Aloft", "AloftFigures", "Logging", "Metrics", "ServiceLifecycle"]
     // Dispatch for the threads that tools run on.
-    case "AloftMCP": system.union(http).union(["AloftAtomics", "Dispatch"])
+    case "AloftMCP": system.union(http).union(["AloftAtomics", "AloftJSONCodec", "Dispatch"])
     case "AloftNodeMCP":
       system.union(["AloftAtomics", "AloftMCPCore", "AloftNode", "AloftSession"])
     case "aloft-mcp": gateway
-    // Foundation's coders are allowed in these alone, which nothing else imports.
-    case "AloftJSON": ["Aloft", "FoundationEssentials"]
-    case "AloftNodeJSON": ["Aloft", "AloftCluster", "AloftJSON", "AloftNode", "AloftSessionClient"]
+    // Foundation's types are allowed in these alone, which nothing else imports.
+    case "AloftJSON": ["Aloft", "AloftJSONCodec", "FoundationEssentials"]
+    case "AloftNodeJSON":
+      [
+        "Aloft", "AloftCluster", "AloftJSON", "AloftJSONCodec", "AloftMembership", "AloftNode",
+        "AloftSessionClient",
+      ]
     case "AloftService":
       [
         "Aloft", "AloftNode", "AloftOperations", "AloftRuntimeService", "Logging", "Metrics",

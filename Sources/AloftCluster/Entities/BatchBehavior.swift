@@ -4,7 +4,7 @@ import AloftEngine
 /// undoes a call, and many calls can share a commit.
 package protocol PureEntity: Sendable {
   /// What is to be stored of it.
-  var state: [UInt8] { get throws }
+  var state: [UInt8] { mutating get throws }
 
   /// Returns the reply.
   mutating func handle(_ message: [UInt8], _ sending: inout Sending) throws -> [UInt8]
@@ -118,9 +118,9 @@ package final class BatchBehavior<Handler: PureEntity>: EntityBehavior, @uncheck
   }
 
   private func start() throws -> (handler: Handler, state: [UInt8]) {
-    let handler: Handler = try load(worker.name, worker.state)
-    // Another release may have encoded the same value differently.
-    return (handler, try handler.state)
+    var handler: Handler = try load(worker.name, worker.state)
+    let state: [UInt8] = try handler.state
+    return (handler, state)
   }
 
   private func run(_ input: BatchInput, countMax: Int, _ handler: inout Handler) -> BatchOutput {

@@ -67,7 +67,7 @@ package struct ArgumentCoercion: Sendable {
       if parts.isEmpty {
         let known: [String] = fits.flatMap { $0["properties"]?.members.map(\.name) ?? [] }
         throw ArgumentError(
-          ArgumentList.faults(unknown: [ArgumentError.place(place)], known: known)[0])
+          ArgumentList.faults(unknown: [PathKey.place(place)], known: known)[0])
       }
       try checkMembers(member, parts, at: place)
     }

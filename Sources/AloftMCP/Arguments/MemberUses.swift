@@ -65,7 +65,7 @@ final class MemberUses {
       if unknown.isEmpty { continue }
       if Self.dropsUnknown.get() { return }
       let faults: [String] = ArgumentList.faults(
-        unknown: unknown.map { ArgumentError.place(use.path + [PathKey(stringValue: $0)]) },
+        unknown: unknown.map { PathKey.place(use.path + [PathKey(stringValue: $0)]) },
         known: all.flatMap(\.names))
       throw ArgumentError(faults.joined(separator: "; "))
     }

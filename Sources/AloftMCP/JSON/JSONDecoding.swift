@@ -23,33 +23,21 @@ extension JSONText {
     {
       return value
     }
-    return try TextDecoder(text: self, codingPath: [], uses: uses).decodeByConformance()
+    return try ToolDecoding(bytes: bytes, uses: uses).decodeByConformance(range)
   }
-}
-
-/// A member's name or an element's index.
-struct PathKey: CodingKey {
-  let stringValue: String
-  let intValue: Int?
-
-  init(stringValue: String) { (self.stringValue, intValue) = (stringValue, nil) }
-  init(intValue: Int) { (stringValue, self.intValue) = (String(intValue), intValue) }
 }
 
 /// Throws `DecodingError`s, which initializers may catch to try another form.
-private struct TextDecoder: Decoder, SingleValueDecodingContainer {
-  let text: JSONText
-  let codingPath: [any CodingKey]
+private struct ToolDecoding: JSONDecodingRules {
+  let bytes: [UInt8]
   /// Nil where unknown members don't matter.
   let uses: MemberUses?
-  var userInfo: [CodingUserInfoKey: Any] { [:] }
 
-  func part(_ text: JSONText, _ key: any CodingKey) -> TextDecoder {
-    TextDecoder(text: text, codingPath: codingPath + [key], uses: uses)
-  }
-
-  func decodeByConformance<Value: Decodable>() throws(ArgumentError) -> Value {
-    do { return try build() } catch let error as DecodingError {
+  func decodeByConformance<Value: Decodable>(_ range: Range<Int>) throws(ArgumentError) -> Value {
+    do {
+      let tree = try JSONTree(parsing: bytes, in: range, depthMax: .max)
+      return try build(JSONDecoding(tree, rules: self).root)
+    } catch let error as DecodingError {
       throw ArgumentError(describing: error)
     } catch let error as ArgumentError {
       throw error
@@ -58,159 +46,76 @@ private struct TextDecoder: Decoder, SingleValueDecodingContainer {
     }
   }
 
-  private func mismatch(_ type: Any.Type, _ reason: ArgumentError) -> DecodingError {
-    .typeMismatch(
-      type, .init(codingPath: codingPath, debugDescription: "\(reason)", underlyingError: reason))
-  }
-
-  private func expect<Value>(_ expected: @autoclosure () -> String, _ read: Any?) throws -> Value {
-    if let read, let value = read as? Value { return value }
-    throw mismatch(Value.self, ArgumentError(expected: expected(), got: text))
-  }
-
-  func decodeNil() -> Bool { text.kind == .null }
-  func decode(_: Int128.Type) throws -> Int128 { try build() }
-  func decode(_: UInt128.Type) throws -> UInt128 { try build() }
-
-  func decode<Value: Decodable>(_: Value.Type) throws -> Value {
-    guard let type = Value.self as? any ArgumentValue.Type else { return try build() }
+  func decode<Value: Decodable>(_: Value.Type, from decoder: TreeDecoder) throws -> Value {
+    guard let type = Value.self as? any ArgumentValue.Type else { return try build(decoder) }
+    let text: JSONText = text(at: decoder)
     let value: Any
-    do { value = try type.init(argument: text) } catch { throw mismatch(type, error) }
-    if text.kind == .object { uses?.note(text, at: codingPath, isWhole: true) }
-    return try expect("\(type)", value)
+    do { value = try type.init(argument: text) } catch { throw mismatch(type, error, decoder) }
+    if text.kind == .object { uses?.note(text, at: decoder.codingPath, isWhole: true) }
+    return try expect("\(type)", value, decoder)
   }
 
-  private func build<Value: Decodable>() throws -> Value {
-    if let coding = FoundationBridge.coding(of: Value.self) {
-      return try expect(coding.expected, coding.read(text))
+  func mismatch(_ type: Any.Type, expected: String, at decoder: TreeDecoder) -> DecodingError {
+    mismatch(type, ArgumentError(expected: expected, got: text(at: decoder)), decoder)
+  }
+
+  func open(_ object: TreeDecoder, keys: any CodingKey.Type) throws -> ((String) -> Void)? {
+    var names: Set<String> = []
+    for name in object.names where !names.insert(name).inserted {
+      throw mismatch(keys, ArgumentError("has '\(name.prefix(60))' twice"), object)
     }
-    if let type = Value.self as? any FixedWidthInteger.Type { return try integer(type) }
+    guard let use = uses?.note(text(at: object), at: object.codingPath, keys: keys) else {
+      return nil
+    }
+    return { use.asked.insert($0) }
+  }
+
+  private func text(at decoder: TreeDecoder) -> JSONText {
+    JSONText(bytes: bytes, range: decoder.range)
+  }
+
+  private func mismatch(
+    _ type: Any.Type, _ reason: ArgumentError, _ decoder: TreeDecoder
+  ) -> DecodingError {
+    .typeMismatch(
+      type,
+      .init(codingPath: decoder.codingPath, debugDescription: "\(reason)", underlyingError: reason))
+  }
+
+  private func expect<Value>(
+    _ expected: @autoclosure () -> String, _ read: Any?, _ decoder: TreeDecoder
+  ) throws -> Value {
+    if let read, let value = read as? Value { return value }
+    throw mismatch(Value.self, expected: expected(), at: decoder)
+  }
+
+  private func build<Value: Decodable>(_ decoder: TreeDecoder) throws -> Value {
+    let text: JSONText = text(at: decoder)
+    if let coding = FoundationBridge.coding(of: Value.self) {
+      return try expect(coding.expected, coding.read(text), decoder)
+    }
+    if let type = Value.self as? any FixedWidthInteger.Type { return try integer(type, decoder) }
     if Value.self == Float.self {
-      return try expect("a 32-bit number", Float(text.text).flatMap { $0.isFinite ? $0 : nil })
+      let number: Float? = Float(text.text).flatMap { $0.isFinite ? $0 : nil }
+      return try expect("a 32-bit number", number, decoder)
     }
     let earlier: Int = uses?.count ?? 0
     // A type without properties asks for no container.
-    if text.kind == .object { uses?.note(text, at: codingPath) }
-    do { return try Value(from: self) } catch {
+    if text.kind == .object { uses?.note(text, at: decoder.codingPath) }
+    do { return try Value(from: decoder) } catch {
       uses?.forget(since: earlier)
       guard let choices = Shape.choices(of: Value.self) else { throw error }
-      return try expect("one of \(choices.map(\.text).joined(separator: ", "))", nil)
+      return try expect("one of \(choices.map(\.text).joined(separator: ", "))", nil, decoder)
     }
   }
 
-  private func integer<Integer: FixedWidthInteger, Value>(_: Integer.Type) throws -> Value {
+  private func integer<Integer: FixedWidthInteger, Value>(
+    _: Integer.Type, _ decoder: TreeDecoder
+  ) throws -> Value {
+    let text: JSONText = text(at: decoder)
     let value: Integer? = Integer(text.text) ?? text.integer.flatMap { Integer(exactly: $0) }
-    return try expect("a whole number from \(Integer.min) to \(Integer.max)", value)
+    return try expect("a whole number from \(Integer.min) to \(Integer.max)", value, decoder)
   }
-
-  func container<Key: CodingKey>(keyedBy: Key.Type) throws -> KeyedDecodingContainer<Key> {
-    guard text.kind == .object else { return try expect("an object", nil) }
-    var members: [String: JSONText] = [:]
-    for (name, value) in text.members where members.updateValue(value, forKey: name) != nil {
-      throw mismatch(Key.self, ArgumentError("has '\(name.prefix(60))' twice"))
-    }
-    let use: MemberUses.Use? = uses?.note(text, at: codingPath, keys: Key.self)
-    return KeyedDecodingContainer(ObjectDecoder<Key>(decoder: self, members: members, use: use))
-  }
-
-  func unkeyedContainer() throws -> any UnkeyedDecodingContainer {
-    guard text.kind == .array else { return try expect("a list", nil) }
-    return ArrayDecoder(decoder: self, elements: text.elements)
-  }
-
-  func singleValueContainer() -> any SingleValueDecodingContainer { self }
-}
-
-private struct ObjectDecoder<Key: CodingKey>: KeyedDecodingContainerProtocol {
-  let decoder: TextDecoder
-  let members: [String: JSONText]
-  let use: MemberUses.Use?
-  var codingPath: [any CodingKey] { decoder.codingPath }
-
-  var allKeys: [Key] {
-    let known: [String] = members.keys.filter { Key(stringValue: $0) != nil }
-    use?.asked.formUnion(known)
-    return known.compactMap(Key.init(stringValue:))
-  }
-
-  private func member(_ key: any CodingKey) throws -> TextDecoder {
-    use?.asked.insert(key.stringValue)
-    guard let text = members[key.stringValue] else {
-      throw DecodingError.keyNotFound(key, .init(codingPath: codingPath, debugDescription: ""))
-    }
-    return decoder.part(text, key)
-  }
-
-  func contains(_ key: Key) -> Bool {
-    use?.asked.insert(key.stringValue)
-    return members[key.stringValue] != nil
-  }
-
-  func decodeNil(forKey key: Key) throws -> Bool { try member(key).decodeNil() }
-
-  func decode<Value: Decodable>(_ type: Value.Type, forKey key: Key) throws -> Value {
-    try member(key).decode(type)
-  }
-
-  func decode(_ type: Int128.Type, forKey key: Key) throws -> Int128 {
-    try member(key).decode(type)
-  }
-
-  func decode(_ type: UInt128.Type, forKey key: Key) throws -> UInt128 {
-    try member(key).decode(type)
-  }
-
-  func nestedContainer<Nested: CodingKey>(
-    keyedBy type: Nested.Type, forKey key: Key
-  ) throws -> KeyedDecodingContainer<Nested> { try member(key).container(keyedBy: type) }
-
-  func nestedUnkeyedContainer(forKey key: Key) throws -> any UnkeyedDecodingContainer {
-    try member(key).unkeyedContainer()
-  }
-
-  func superDecoder() throws -> any Decoder { try member(PathKey(stringValue: "super")) }
-  func superDecoder(forKey key: Key) throws -> any Decoder { try member(key) }
-}
-
-private struct ArrayDecoder: UnkeyedDecodingContainer {
-  let decoder: TextDecoder
-  let elements: [JSONText]
-  var currentIndex: Int = 0
-  var codingPath: [any CodingKey] { decoder.codingPath }
-  var count: Int? { elements.count }
-  var isAtEnd: Bool { currentIndex >= elements.count }
-
-  /// Stays at an element that `read` refuses.
-  private mutating func next<Value>(_ read: (TextDecoder) throws -> Value) throws -> Value {
-    guard !isAtEnd else {
-      let reason: String = "more than \(elements.count) elements are needed"
-      throw DecodingError.valueNotFound(
-        Value.self, .init(codingPath: codingPath, debugDescription: reason))
-    }
-    let value: Value = try read(
-      decoder.part(elements[currentIndex], PathKey(intValue: currentIndex)))
-    currentIndex += 1
-    return value
-  }
-
-  mutating func decodeNil() throws -> Bool {
-    if !isAtEnd, elements[currentIndex].kind != .null { return false }
-    return try next { _ in true }
-  }
-
-  mutating func decode<Value: Decodable>(_ type: Value.Type) throws -> Value {
-    try next { try $0.decode(type) }
-  }
-
-  mutating func nestedContainer<Key: CodingKey>(
-    keyedBy type: Key.Type
-  ) throws -> KeyedDecodingContainer<Key> { try next { try $0.container(keyedBy: type) } }
-
-  mutating func nestedUnkeyedContainer() throws -> any UnkeyedDecodingContainer {
-    try next { try $0.unkeyedContainer() }
-  }
-
-  mutating func superDecoder() throws -> any Decoder { try next { $0 } }
 }
 
 extension ArgumentError {
@@ -226,20 +131,7 @@ extension ArgumentError {
 
   /// "'lines[0].price' is missing".
   init(_ reason: String, at path: [any CodingKey]) {
-    let place: String = Self.place(path)
+    let place: String = PathKey.place(path)
     self.init(place.isEmpty ? reason : "'\(place)' \(reason)")
-  }
-
-  /// "lines[0].price".
-  static func place(_ path: [any CodingKey]) -> String {
-    var place: String = ""
-    for key in path {
-      if let index = (key as? PathKey)?.intValue {
-        place += "[\(index)]"
-      } else {
-        place += (place.isEmpty ? "" : ".") + key.stringValue.prefix(60)
-      }
-    }
-    return place
   }
 }

@@ -2,94 +2,36 @@ extension JSON {
   /// The JSON of any value: what its `encode(to:)` says, with dates in ISO 8601, `Data` in base64,
   /// a `URL` as a string and a `Decimal` as a number.
   public init(_ value: some Encodable) throws {
-    self = try plain(value) ?? Self.encode(value, [])
-  }
-
-  fileprivate static func encode(_ value: some Encodable, _ path: [any CodingKey]) throws -> JSON {
-    let place = EncodingPlace()
-    try value.encode(to: TreeEncoder(place: place, codingPath: path))
-    return place.value
+    self = try plain(value) ?? ToolEncoding().json(of: value)
   }
 }
 
-/// Where an encoder leaves its value. Containers may be filled after `encode` has handed them on.
-private final class EncodingPlace {
-  enum Content {
-    case value(JSON)
-    case array([EncodingPlace])
-    case object([(name: String, place: EncodingPlace)])
+/// Keeps the order of members, and holds each value without parts as a ``JSON``.
+private final class ToolEncoding: JSONEncodingRules {
+  private var held: [JSON] = []
+
+  func json(of value: some Encodable) throws -> JSON {
+    let encoding = JSONEncoding(rules: self)
+    try value.encode(to: encoding.root)
+    return json(at: JSONTree.root, in: encoding.tree)
   }
 
-  var content: Content = .object([])
-  /// An object's members, once it has too many to search.
-  private var index: [String: EncodingPlace] = [:]
-
-  init(_ value: JSON? = nil) {
-    if let value { content = .value(value) }
+  func encode(_ value: some Encodable, to encoder: TreeEncoder) throws {
+    guard let json: JSON = plain(value) else { return try value.encode(to: encoder) }
+    // A subclass may add members.
+    if case .object = json { return try json.encode(to: encoder) }
+    encoder.hold(held.count)
+    held.append(json)
   }
 
-  var value: JSON {
-    switch content {
-    case .value(let value): value
-    case .array(let places): .array(places.map(\.value))
-    case .object(let members): .object(members.map { (name: $0.name, value: $0.place.value) })
+  private func json(at node: JSONTree.Index, in tree: JSONTree) -> JSON {
+    switch tree[node].kind {
+    case .held: held[tree[node].text.lowerBound]
+    case .array: .array(tree.children(of: node).map { json(at: $0, in: tree) })
+    case .object, .unset:
+      .object(tree.children(of: node).map { (tree.name(of: $0), json(at: $0, in: tree)) })
+    case .null, .boolean, .number, .string, .written: .null
     }
-  }
-
-  func append(_ place: EncodingPlace) {
-    guard case .array(var places) = content else { return }
-    content = .value(.null)
-    places.append(place)
-    content = .array(places)
-  }
-
-  /// The member of a name, which is added unless it has been encoded before.
-  func member(_ name: String) -> EncodingPlace {
-    guard case .object(var members) = content else { return EncodingPlace() }
-    if let known = index.isEmpty ? members.first(where: { $0.name == name })?.place : index[name] {
-      return known
-    }
-    let place = EncodingPlace()
-    content = .value(.null)
-    members.append((name, place))
-    if members.count > 16 {
-      for one in members.dropFirst(index.count) { index[one.name] = one.place }
-    }
-    content = .object(members)
-    return place
-  }
-
-  /// Keeps the members that are there, as those of a superclass.
-  func beginObject() {
-    if case .object = content { return }
-    index = [:]
-    if case .value(.object(let members)) = content {
-      content = .object(members.map { (name: $0.name, place: EncodingPlace($0.value)) })
-    } else {
-      content = .object([])
-    }
-  }
-
-  var count: Int { if case .array(let places) = content { places.count } else { 0 } }
-}
-
-private struct TreeEncoder: Encoder {
-  let place: EncodingPlace
-  let codingPath: [any CodingKey]
-  var userInfo: [CodingUserInfoKey: Any] { [:] }
-
-  func container<Key: CodingKey>(keyedBy: Key.Type) -> KeyedEncodingContainer<Key> {
-    place.beginObject()
-    return KeyedEncodingContainer(Members(place: place, codingPath: codingPath))
-  }
-
-  func unkeyedContainer() -> any UnkeyedEncodingContainer {
-    if place.count == 0 { place.content = .array([]) }
-    return Elements(place: place, codingPath: codingPath)
-  }
-
-  func singleValueContainer() -> any SingleValueEncodingContainer {
-    Single(place: place, codingPath: codingPath)
   }
 }
 
@@ -113,106 +55,7 @@ private func plain<Value: Encodable>(_ value: Value) -> JSON? {
   }
 }
 
-private struct Members<Key: CodingKey>: KeyedEncodingContainerProtocol {
-  let place: EncodingPlace
-  let codingPath: [any CodingKey]
-
-  mutating func encodeNil(forKey key: Key) { place.member(key.stringValue).content = .value(.null) }
-
-  mutating func encode(_ value: some Encodable, forKey key: Key) throws {
-    let encoded = try plain(value) ?? JSON.encode(value, codingPath + [key])
-    place.member(key.stringValue).content = .value(encoded)
-  }
-
-  mutating func encode(_ value: Int128, forKey key: Key) throws {
-    try encode(JSON(value), forKey: key)
-  }
-
-  mutating func encode(_ value: UInt128, forKey key: Key) throws {
-    try encode(JSON(value), forKey: key)
-  }
-
-  private func nested(_ key: any CodingKey) -> TreeEncoder {
-    TreeEncoder(place: place.member(key.stringValue), codingPath: codingPath + [key])
-  }
-
-  mutating func nestedContainer<NestedKey: CodingKey>(
-    keyedBy type: NestedKey.Type, forKey key: Key
-  ) -> KeyedEncodingContainer<NestedKey> { nested(key).container(keyedBy: type) }
-
-  mutating func nestedUnkeyedContainer(forKey key: Key) -> any UnkeyedEncodingContainer {
-    nested(key).unkeyedContainer()
-  }
-
-  mutating func superEncoder() -> any Encoder { nested(SuperKey()) }
-  mutating func superEncoder(forKey key: Key) -> any Encoder { nested(key) }
-}
-
-/// Codable's name for what a superclass encodes.
-private struct SuperKey: CodingKey {
-  var stringValue: String { "super" }
-  var intValue: Int? { nil }
-  init() {}
-  init?(stringValue: String) {}
-  init?(intValue: Int) { nil }
-}
-
-private struct Elements: UnkeyedEncodingContainer {
-  let place: EncodingPlace
-  let codingPath: [any CodingKey]
-  var count: Int { place.count }
-
-  init(place: EncodingPlace, codingPath: [any CodingKey]) {
-    self.place = place
-    self.codingPath = codingPath
-  }
-
-  private mutating func add(_ inner: EncodingPlace) {
-    place.append(inner)
-  }
-
-  mutating func encodeNil() { add(EncodingPlace(.null)) }
-
-  mutating func encode(_ value: some Encodable) throws {
-    add(EncodingPlace(try plain(value) ?? JSON.encode(value, codingPath)))
-  }
-
-  private mutating func nested() -> TreeEncoder {
-    let inner = EncodingPlace()
-    add(inner)
-    return TreeEncoder(place: inner, codingPath: codingPath)
-  }
-
-  mutating func nestedContainer<Key: CodingKey>(
-    keyedBy type: Key.Type
-  ) -> KeyedEncodingContainer<Key> { nested().container(keyedBy: type) }
-
-  mutating func nestedUnkeyedContainer() -> any UnkeyedEncodingContainer {
-    nested().unkeyedContainer()
-  }
-
-  mutating func superEncoder() -> any Encoder { nested() }
-}
-
-private struct Single: SingleValueEncodingContainer {
-  let place: EncodingPlace
-  let codingPath: [any CodingKey]
-
-  mutating func encodeNil() { place.content = .value(.null) }
-
-  mutating func encode(_ value: some Encodable) throws {
-    place.content = .value(try plain(value) ?? JSON.encode(value, codingPath))
-  }
-}
-
 extension JSON: Encodable {
-  private struct Name: CodingKey {
-    let stringValue: String
-    var intValue: Int? { nil }
-    init(stringValue: String) { self.stringValue = stringValue }
-    init?(intValue: Int) { nil }
-  }
-
   /// For encoders other than this module's, which takes the value as it is.
   public func encode(to encoder: any Encoder) throws {
     switch self {
@@ -223,9 +66,9 @@ extension JSON: Encodable {
     case .string(let value): try value.encode(to: encoder)
     case .array(let elements): try elements.encode(to: encoder)
     case .object(let members):
-      var container = encoder.container(keyedBy: Name.self)
+      var container = encoder.container(keyedBy: PathKey.self)
       for member in members {
-        try container.encode(member.value, forKey: Name(stringValue: member.name))
+        try container.encode(member.value, forKey: PathKey(stringValue: member.name))
       }
     case .text(let value): try value.json.encode(to: encoder)
     }

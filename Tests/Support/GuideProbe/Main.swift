@@ -36,6 +36,8 @@ struct GuideProbe {
       work = try await found.prepare(rig)
     } else if let found = SessionCase(rawValue: word) {
       work = try await found.prepare(rig)
+    } else if let found = EntityCase(rawValue: word) {
+      work = try await found.prepare(rig)
     } else if let found = MessageCase(rawValue: word) {
       work = try await found.prepare(rig)
     } else if let found = ToolCase(rawValue: word) {

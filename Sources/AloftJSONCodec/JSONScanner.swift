@@ -1,74 +1,42 @@
-internal import AloftHTTPCodec
+public import AloftHTTPCodec
 
 /// Checks a JSON text (RFC 8259) in one pass and says where its parts are. Copies nothing.
-@safe package struct JSONScanner {
+///
+/// All of it is inlinable, because the tool server scans each message with it.
+@safe @usableFromInline
+package struct JSONScanner {
   /// More levels than any tool's arguments need, and few enough for readers that recurse.
-  static let depthMax = 64
+  @inlinable package static var depthMax: Int { 64 }
 
-  private let base: UnsafePointer<UInt8>
-  var position = 0
-  let end: Int
-  private var depthLimit: Int = depthMax
+  @usableFromInline let base: UnsafePointer<UInt8>
+  @usableFromInline package var position = 0
+  @usableFromInline package let end: Int
+  @usableFromInline package var depthLimit: Int = depthMax
 
   /// The bytes must outlast the scanner. It holds no reference, so that it stays in registers.
-  @inline(__always)
-  init(_ bytes: UnsafeBufferPointer<UInt8>) {
+  @inlinable @inline(__always)
+  package init(_ bytes: UnsafeBufferPointer<UInt8>) {
     unsafe base = bytes.baseAddress ?? ("" as StaticString).utf8Start
     end = bytes.count
   }
 
-  /// The one value that the whole text is.
-  package static func check(_ bytes: [UInt8]) throws(JSONFault) -> JSONText {
-    try check(bytes, from: 0, depthMax)
-  }
-
-  /// The same for a message of another program. Some begin what they send with a byte order mark
-  /// (RFC 8259, 8.1), as .NET does, and some write half a character.
-  package static func checkMessage(_ bytes: [UInt8]) throws(JSONFault) -> JSONText {
-    try checkMessage(bytes, depthMax: depthMax)
-  }
-
-  /// The same with another limit, for a message that nobody reads by recursion.
-  package static func checkMessage(_ bytes: [UInt8], depthMax: Int) throws(JSONFault) -> JSONText {
-    let start = bytes.starts(with: [0xEF, 0xBB, 0xBF]) ? 3 : 0
-    do { return try check(bytes, from: start, depthMax) } catch {
-      guard let mended = replacingHalfPairs(in: bytes) else { throw error }
-      return try check(mended, from: start, depthMax)
-    }
-  }
-
-  private static func check(
-    _ bytes: [UInt8], from start: Int, _ depthLimit: Int
-  ) throws(JSONFault) -> JSONText {
-    let value: Range<Int> = try unsafe bytes.withUnsafeBufferPointer { text throws(JSONFault) in
-      var scanner = unsafe JSONScanner(text)
-      scanner.depthLimit = depthLimit
-      scanner.position = start
-      scanner.skipSpace()
-      let value: Range<Int> = try scanner.skipValue()
-      try scanner.finish()
-      return value
-    }
-    return JSONText(bytes: bytes, range: value)
-  }
-
-  @inline(__always)
-  mutating func finish() throws(JSONFault) {
+  @inlinable @inline(__always)
+  package mutating func finish() throws(JSONFault) {
     skipSpace()
     guard position == end else { throw fault("only space may follow") }
   }
 
   /// Enters an object. Returns the name of its first member, at whose value the position is then.
-  @inline(__always)
-  mutating func firstName() throws(JSONFault) -> Range<Int>? {
-    position += 1
+  @inlinable @inline(__always)
+  package mutating func firstName() throws(JSONFault) -> Range<Int>? {
+    position &+= 1
     skipSpace()
     return take("}") ? nil : try key()
   }
 
   /// The same behind a member's value; nil at the object's end.
-  @inline(__always)
-  mutating func nextName() throws(JSONFault) -> Range<Int>? {
+  @inlinable @inline(__always)
+  package mutating func nextName() throws(JSONFault) -> Range<Int>? {
     skipSpace()
     if take("}") { return nil }
     guard take(",") else { throw fault("a comma or } is expected") }
@@ -76,21 +44,21 @@ internal import AloftHTTPCodec
     return try key()
   }
 
-  @inline(never)
-  func fault(_ reason: String) -> JSONFault {
+  @inlinable @inline(never)
+  package func fault(_ reason: String) -> JSONFault {
     JSONFault(reason: position < end ? reason : "the text ends too early", position: position)
   }
 
-  @inline(__always)
-  var next: UInt8? { position < end ? unsafe base[position] : nil }
+  @inlinable @inline(__always)
+  package var next: UInt8? { position < end ? unsafe base[position] : nil }
 
-  @inline(__always)
-  mutating func skipSpace() {
+  @inlinable @inline(__always)
+  package mutating func skipSpace() {
     if position < end, unsafe base[position] <= 0x20 { position = endOfSpace() }
   }
 
-  @inline(never)
-  private func endOfSpace() -> Int {
+  @inlinable @inline(never)
+  func endOfSpace() -> Int {
     for index in position..<end {
       let byte: UInt8 = unsafe base[index]
       guard byte == 0x20 || byte == 0x0A || byte == 0x0D || byte == 0x09 else { return index }
@@ -98,8 +66,8 @@ internal import AloftHTTPCodec
     return end
   }
 
-  @inline(__always)
-  mutating func take(_ character: Unicode.Scalar) -> Bool {
+  @inlinable @inline(__always)
+  package mutating func take(_ character: Unicode.Scalar) -> Bool {
     guard position < end, unsafe UInt32(base[position]) == character.value else { return false }
     position &+= 1
     return true
@@ -107,22 +75,22 @@ internal import AloftHTTPCodec
 
   /// Any value, without recursion. The position is at its first byte, and then behind its last.
   /// - Parameter outer: the levels around it.
-  @inline(__always)
-  mutating func skipValue(within outer: Int = 0) throws(JSONFault) -> Range<Int> {
+  @inlinable @inline(__always)
+  package mutating func skipValue(within outer: Int = 0) throws(JSONFault) -> Range<Int> {
     let first = position
     if take("\"") { try string() } else { position = try endOfValue(within: outer) }
     return first..<position
   }
 
-  @inline(never)
-  private func endOfValue(within outer: Int) throws(JSONFault) -> Int {
+  @inlinable @inline(never)
+  func endOfValue(within outer: Int) throws(JSONFault) -> Int {
     var scanner: JSONScanner = self
     try scanner.skipLevels(within: outer)
     return scanner.position
   }
 
-  @inline(__always)
-  private mutating func skipLevels(within outer: Int) throws(JSONFault) {
+  @inlinable @inline(__always)
+  mutating func skipLevels(within outer: Int) throws(JSONFault) {
     // One bit a level: 1 for an object.
     var kinds: UInt64 = 0
     // For each level beyond 64, the bit that it has pushed out of `kinds`.
@@ -141,7 +109,7 @@ internal import AloftHTTPCodec
         guard take(isObject ? "}" : "]") else {
           throw fault(isObject ? "a comma or } is expected" : "a comma or ] is expected")
         }
-        depth -= 1
+        depth &-= 1
         kinds >>= 1
         if depth >= 64 { kinds |= outerKinds.removeLast() }
       }
@@ -151,25 +119,25 @@ internal import AloftHTTPCodec
 
   /// Takes a value that has no parts, or the beginning of one that has. Returns whether a part of
   /// it comes next.
-  @inline(__always)
-  private mutating func open(
+  @inlinable @inline(__always)
+  mutating func open(
     _ kinds: inout UInt64, _ outerKinds: inout [UInt64], _ depth: inout Int, _ outer: Int
   ) throws(JSONFault) -> Bool {
     guard let byte = next else { throw fault("a value is expected") }
     switch byte {
     case UInt8(ascii: "\""):
-      position += 1
+      position &+= 1
       try string()
     case UInt8(ascii: "{"), UInt8(ascii: "["):
-      guard depth + outer < depthLimit else {
+      guard depth &+ outer < depthLimit else {
         throw fault("values may be nested \(depthLimit) deep at most")
       }
-      position += 1
+      position &+= 1
       skipSpace()
       let isObject = byte == UInt8(ascii: "{")
       if take(isObject ? "}" : "]") { return false }
       if depth >= 64 { outerKinds.append(kinds & 1 << 63) }
-      depth += 1
+      depth &+= 1
       kinds = kinds << 1 | (isObject ? 1 : 0)
       if isObject { _ = try key() }
       return true
@@ -182,8 +150,8 @@ internal import AloftHTTPCodec
   }
 
   /// A member's name, up to its value.
-  @inline(__always)
-  private mutating func key() throws(JSONFault) -> Range<Int> {
+  @inlinable @inline(__always)
+  mutating func key() throws(JSONFault) -> Range<Int> {
     guard take("\"") else { throw fault("a name in quotes is expected") }
     let start: Int = position
     try string()
@@ -194,23 +162,23 @@ internal import AloftHTTPCodec
     return name
   }
 
-  @inline(__always)
-  private mutating func word(_ word: StaticString) throws(JSONFault) {
+  @inlinable @inline(__always)
+  package mutating func word(_ word: StaticString) throws(JSONFault) {
     for index in 0..<word.utf8CodeUnitCount {
       guard unsafe next == word.utf8Start[index] else { throw fault("a value is expected") }
-      position += 1
+      position &+= 1
     }
   }
 
-  @inline(__always)
-  private mutating func digits() -> Bool {
+  @inlinable @inline(__always)
+  mutating func digits() -> Bool {
     let first = position
-    while let byte = next, byte &- UInt8(ascii: "0") < 10 { position += 1 }
+    while let byte = next, byte &- UInt8(ascii: "0") < 10 { position &+= 1 }
     return position > first
   }
 
-  @inline(__always)
-  private mutating func number() throws(JSONFault) {
+  @inlinable @inline(__always)
+  mutating func number() throws(JSONFault) {
     _ = take("-")
     if !take("0"), !digits() { throw fault("a value is expected") }
     if take("."), !digits() { throw fault("a digit is expected") }
@@ -223,8 +191,8 @@ internal import AloftHTTPCodec
 
 extension JSONScanner {
   /// The rest of a string, with its last quote.
-  @inline(__always)
-  private mutating func string() throws(JSONFault) {
+  @inlinable @inline(__always)
+  mutating func string() throws(JSONFault) {
     position = endOfPlainText()
     if take("\"") { return }
     // A copy, because a function that isn't inlined needs its scanner in memory.
@@ -234,19 +202,20 @@ extension JSONScanner {
   }
 
   /// Inlined for each kind of string, it would make its callers too large to be optimized.
-  @inline(never)
-  private func endOfPlainText() -> Int {
+  @inlinable @inline(never)
+  func endOfPlainText() -> Int {
     let text = unsafe UnsafeRawBufferPointer(start: base, count: end)
-    return unsafe text.bytes.endOfPlainText(from: position, before: end)
+    // The mask shows the compiler that the position is not negative, which saves a check.
+    return unsafe text.bytes.endOfPlainText(from: position & .max, before: end)
   }
 
   /// The same from its first byte that isn't plain.
-  @inline(never)
-  private mutating func unusualString() throws(JSONFault) {
+  @inlinable @inline(never)
+  mutating func unusualString() throws(JSONFault) {
     while let byte = next {
       switch byte {
       case UInt8(ascii: "\""):
-        position += 1
+        position &+= 1
         return
       case UInt8(ascii: "\\"): try escape()
       case 0..<0x20: throw fault("a control character in a string must be escaped")
@@ -257,10 +226,11 @@ extension JSONScanner {
     throw fault("a quote is expected")
   }
 
-  private mutating func escape() throws(JSONFault) {
-    position += 1
+  @inlinable
+  mutating func escape() throws(JSONFault) {
+    position &+= 1
     guard let kind = next else { throw fault("an escape is expected") }
-    position += 1
+    position &+= 1
     switch kind {
     case UInt8(ascii: "\""), UInt8(ascii: "\\"), UInt8(ascii: "/"), UInt8(ascii: "b"),
       UInt8(ascii: "f"), UInt8(ascii: "n"), UInt8(ascii: "r"), UInt8(ascii: "t"):
@@ -279,20 +249,22 @@ extension JSONScanner {
     }
   }
 
-  private mutating func hex() throws(JSONFault) -> UInt32 {
+  @inlinable
+  mutating func hex() throws(JSONFault) -> UInt32 {
     var value: UInt32 = 0
     for _ in 0..<4 {
       guard let byte = next, let digit = hexDigit(byte) else {
         throw fault("four hexadecimal digits are expected")
       }
       value = value << 4 | UInt32(digit)
-      position += 1
+      position &+= 1
     }
     return value
   }
 
   /// A character of two to four bytes, as RFC 3629 has them: no overlong form, no surrogate.
-  private mutating func multibyte(_ lead: UInt8) throws(JSONFault) {
+  @inlinable
+  mutating func multibyte(_ lead: UInt8) throws(JSONFault) {
     let more: Int
     switch lead {
     case 0xC2...0xDF: more = 1
@@ -316,7 +288,8 @@ extension JSONScanner {
 }
 
 /// The value of a hexadecimal digit.
-func hexDigit(_ byte: UInt8) -> UInt8? {
+@inlinable
+package func hexDigit(_ byte: UInt8) -> UInt8? {
   switch byte {
   case UInt8(ascii: "0")...UInt8(ascii: "9"): byte - UInt8(ascii: "0")
   case UInt8(ascii: "a")...UInt8(ascii: "f"): byte - UInt8(ascii: "a") + 10
@@ -326,9 +299,14 @@ func hexDigit(_ byte: UInt8) -> UInt8? {
 }
 
 /// Why a text is not JSON, and at which byte that shows.
-package struct JSONFault: ClientFacingError {
+@usableFromInline
+package struct JSONFault: Error, CustomStringConvertible {
   package let reason: String
   package let position: Int
 
+  @usableFromInline
+  package init(reason: String, position: Int) { (self.reason, self.position) = (reason, position) }
+
+  @usableFromInline
   package var description: String { "byte \(position + 1): \(reason)" }
 }

@@ -1,0 +1,179 @@
+/// The encoding of one value. Without rules it has the forms of Foundation's encoder at its
+/// defaults, and sorts sets and dictionaries, so that equal values have equal bytes.
+///
+/// Used by one thread, so its variables aren't checked for exclusive access.
+package final class JSONEncoding {
+  package let tree: JSONTree = .init(text: [])
+  /// The value has an instance of a class, which can change while its references stay the same.
+  package private(set) var hasInstances: Bool = false
+  /// By object, the type of its keys. Nil if nobody needs them.
+  @safe @exclusivity(unchecked) var keyTypes: [JSONTree.Index: ObjectIdentifier]?
+  /// Nil if no collections are kept for the next encoding, or while one is being encoded.
+  @safe @exclusivity(unchecked) var reuse: CollectionReuse?
+  private let rules: (any JSONEncodingRules)?
+  @safe @exclusivity(unchecked) private var isTooDeep: Bool = false
+  /// The value has added to a collection that the tree has only as text.
+  private var isReopened: Bool = false
+  /// Types that are encoded as arrays, and have been seen not to wrap a set or a dictionary.
+  private var sequences: Set<ObjectIdentifier> = []
+
+  package init(rules: (any JSONEncodingRules)? = nil) {
+    self.rules = rules
+    tree.text.reserveCapacity(96)
+  }
+
+  package var root: TreeEncoder { TreeEncoder(encoding: self, node: JSONTree.root) }
+
+  /// Encodes the whole value, and returns its JSON.
+  /// - Throws: `EncodingError`, or what the value throws.
+  package func bytes(of value: some Encodable) throws -> [UInt8] {
+    try encode(value, at: JSONTree.root)
+    if isReopened {
+      reuse.take()?.discard()
+      tree.reset(JSONTree.root, to: .unset)
+      try encode(value, at: JSONTree.root)
+    }
+    if isTooDeep {
+      let reason: String = "is nested more than \(JSONTree.depthMax) levels deep: flatten it"
+      throw refusal(of: type(of: value), at: JSONTree.root, reason)
+    }
+    return tree.bytes(of: JSONTree.root)
+  }
+
+  func refusal(of value: Any, at node: JSONTree.Index, _ reason: String) -> EncodingError {
+    let path: [any CodingKey] = tree.path(to: node)
+    let subject: String = path.isEmpty ? "the value" : "'\(PathKey.place(path))'"
+    return .invalidValue(value, .init(codingPath: path, debugDescription: "\(subject) \(reason)"))
+  }
+
+  func open(_ node: JSONTree.Index, as kind: JSONTree.Kind) {
+    if tree[node].kind == .written { isReopened = true }
+    if tree[node].kind != kind { tree.reset(node, to: kind) }
+    if tree[node].level >= JSONTree.depthMax { isTooDeep = true }
+  }
+
+  @inline(__always)
+  func put(_ spelling: String, as kind: JSONTree.Kind, at node: JSONTree.Index) {
+    tree.reset(node, to: kind, text: tree.add(spelling))
+  }
+
+  /// Replaces a member of the same name, unless the value throws.
+  @inline(__always)
+  func encode<Value: Encodable>(_ value: Value, named name: String, in object: JSONTree.Index)
+    throws
+  {
+    let member: JSONTree.Index = tree.makeNode(in: object, name: tree.add(name))
+    try encode(value, at: member, isMember: true)
+    link(member, named: name, in: object)
+  }
+
+  private func link(_ member: JSONTree.Index, named name: String, in object: JSONTree.Index) {
+    guard let former: JSONTree.Index = tree.member(name, of: object) else {
+      return tree.link(member)
+    }
+    tree.relink(object, tree.children(of: object).map { $0 == former ? member : $0 })
+  }
+
+  @inline(__always)
+  func encode<Value: Encodable>(
+    _ value: Value, at node: JSONTree.Index, isMember: Bool = false
+  ) throws {
+    if let rules {
+      try rules.encode(value, to: TreeEncoder(encoding: self, node: node))
+    } else if Value.self == String.self {
+      put(identical(value, as: String.self), at: node)
+    } else if Value.self == Int.self {
+      put(identical(value, as: Int.self), at: node)
+    } else if Value.self == Bool.self {
+      put(identical(value) ? "true" : "false", as: .boolean, at: node)
+    } else if Value.self == Double.self {
+      try identical(value, as: Double.self).encode(scalar: TreeEncoder(encoding: self, node: node))
+    } else {
+      try encodeByForm(value, at: node, isMember: isMember)
+    }
+  }
+
+  private func put(_ string: String, at node: JSONTree.Index) {
+    var string: String = string
+    let start: Int = tree.text.count
+    string.withUTF8 { unsafe JSONTree.write(utf8: $0, to: &tree.text) }
+    tree.reset(node, to: .string, text: start..<tree.text.count)
+  }
+
+  private func put(_ integer: Int, at node: JSONTree.Index) {
+    let start: Int = tree.text.count
+    var rest: UInt = integer.magnitude
+    repeat {
+      tree.text.append(UInt8(ascii: "0") + UInt8(rest % 10))
+      rest /= 10
+    } while rest > 0
+    if integer < 0 { tree.text.append(UInt8(ascii: "-")) }
+    unsafe tree.text.withUnsafeMutableBufferPointer { unsafe $0[start...].reverse() }
+    tree.reset(node, to: .number, text: start..<tree.text.count)
+  }
+
+  private func encodeByForm<Value: Encodable>(
+    _ value: Value, at node: JSONTree.Index, isMember: Bool
+  ) throws {
+    let encoder = TreeEncoder(encoding: self, node: node)
+    func encode<Scalar: JSONScalar>(_: Scalar.Type) throws {
+      try identical(value, as: Scalar.self).encode(scalar: encoder)
+    }
+    let form = StoredForm(of: Value.self)
+    switch form {
+    case .scalar: if let type = Value.self as? any JSONScalar.Type { return try encode(type) }
+    case .array, .set, .dictionary:
+      return try self.encode(value, form.order, at: node, isMember: isMember)
+    case .instance: hasInstances = true
+    case .other: break
+    }
+    try value.encode(to: encoder)
+    if tree[node].kind == .unset { open(node, as: .object) }
+    if tree[node].kind == .array, tree[node].order == .positions { sortWrapped(value, at: node) }
+  }
+
+  private func encode(
+    _ collection: some Encodable, _ order: JSONTree.Order, at node: JSONTree.Index, isMember: Bool
+  ) throws {
+    let outer: CollectionReuse? = reuse.take()
+    defer { reuse = outer }
+    // Only a member's node is its own: a wrapper may add to the one that it passes on.
+    if isMember, outer?.restore(collection, at: node, in: tree) == true { return }
+    let (nodeCount, isShared) = (tree.nodes.count, tree[node].count > 0)
+    try collection.encode(to: TreeEncoder(encoding: self, node: node))
+    if order != .positions, tree[node].kind == .array, !isShared {
+      tree.sortElements(of: node, as: order)
+    }
+    if isMember, !hasInstances, tree.nodes.count - nodeCount >= CollectionReuse.nodesMin {
+      outer?.keep(collection, at: node, in: tree)
+    }
+  }
+
+  /// A property wrapper may pass its encoder to a set, which then looks like an array. It is sorted
+  /// if the wrapper has written just what the set writes.
+  private func sortWrapped<Value>(_ wrapper: Value, at node: JSONTree.Index) {
+    guard !sequences.contains(ObjectIdentifier(Value.self)) else { return }
+    var inner: Any = wrapper
+    while !(inner is any JSONCollection) {
+      let mirror = Mirror(reflecting: inner)
+      let wrapped: Mirror.Child? =
+        mirror.children.count == 1
+        ? mirror.children.first : mirror.children.first { $0.label == "wrappedValue" }
+      guard let wrapped, mirror.displayStyle == .struct || mirror.displayStyle == .optional else {
+        if type(of: inner) == Value.self, mirror.displayStyle != .optional {
+          sequences.insert(ObjectIdentifier(Value.self))
+        }
+        return
+      }
+      inner = wrapped.value
+    }
+    guard let collection = inner as? any JSONCollection & Encodable,
+      case let order = type(of: collection).form.order, order != .positions
+    else { return }
+    let given: [JSONTree.Index] = tree.children(of: node)
+    tree.sortElements(of: node, as: order)
+    if tree.bytes(of: node) == (try? JSONEncoding().bytes(of: collection)) { return }
+    tree.relink(node, given)
+    tree[node].order = .positions
+  }
+}

@@ -1,0 +1,114 @@
+extension JSONTree {
+  /// Reads the one value that `range` has, without recursion.
+  /// - Parameter allowsNaN: takes `NaN` for a number, as Foundation writes it for a `Decimal`.
+  package convenience init(
+    parsing bytes: [UInt8], in range: Range<Int>, depthMax: Int = depthMax, allowsNaN: Bool = false
+  ) throws(JSONFault) {
+    self.init(text: bytes)
+    guard range.count < Index.max else { throw JSONFault(reason: "it is too long", position: 0) }
+    try unsafe bytes.withUnsafeBufferPointer { all throws(JSONFault) in
+      var scanner = unsafe JSONScanner(UnsafeBufferPointer(rebasing: all[..<range.upperBound]))
+      scanner.position = range.lowerBound
+      scanner.skipSpace()
+      var next: Index? = Self.root
+      while let node: Index = next {
+        next = try begin(node, &scanner, depthMax, allowsNaN)
+        if next == nil { next = try end(node, &scanner) }
+      }
+      try scanner.finish()
+    }
+  }
+
+  /// Takes a value without parts, or the beginning of one with parts, whose first it returns.
+  private func begin(
+    _ node: Index, _ scanner: inout JSONScanner, _ depthMax: Int, _ allowsNaN: Bool
+  ) throws(JSONFault) -> Index? {
+    let start: Int = scanner.position
+    let kind: Kind =
+      switch scanner.next {
+      case UInt8(ascii: "{"): .object
+      case UInt8(ascii: "["): .array
+      case UInt8(ascii: "\""): .string
+      case UInt8(ascii: "t"), UInt8(ascii: "f"): .boolean
+      case UInt8(ascii: "n"): .null
+      default: .number
+      }
+    reset(node, to: kind, text: start..<start)
+    guard kind == .object || kind == .array else {
+      if allowsNaN, scanner.next == UInt8(ascii: "N") {
+        try scanner.word("NaN")
+      } else {
+        _ = try scanner.skipValue()
+      }
+      return nil
+    }
+    guard self[node].level < depthMax else {
+      throw scanner.fault("values may be nested \(depthMax) deep at most")
+    }
+    if kind == .object { return try scanner.firstName().map { addChild(to: node, spelled: $0) } }
+    scanner.position += 1
+    scanner.skipSpace()
+    return scanner.take("]") ? nil : addChild(to: node)
+  }
+
+  /// Ends a value, and those that end with it. Returns the one that follows.
+  private func end(_ first: Index, _ scanner: inout JSONScanner) throws(JSONFault) -> Index? {
+    var node: Index = first
+    while true {
+      self[node].text = self[node].text.lowerBound..<scanner.position
+      node = self[node].parent
+      if node == Self.none { return nil }
+      if self[node].kind == .object {
+        if let name: Range<Int> = try scanner.nextName() {
+          return addChild(to: node, spelled: name)
+        }
+        continue
+      }
+      scanner.skipSpace()
+      if scanner.take("]") { continue }
+      guard scanner.take(",") else { throw scanner.fault("a comma or ] is expected") }
+      scanner.skipSpace()
+      return addChild(to: node)
+    }
+  }
+
+  private func addChild(to parent: Index, spelled name: Range<Int> = 0..<0) -> Index {
+    let plain: Range<Int> = hasEscapes(name) ? add(String(unescaping: text[name])) : name
+    let child: Index = makeNode(in: parent, name: plain)
+    link(child)
+    return child
+  }
+
+  private func hasEscapes(_ range: Range<Int>) -> Bool {
+    unsafe text.withUnsafeBufferPointer { unsafe $0[range].contains(UInt8(ascii: "\\")) }
+  }
+
+  /// The value of a string.
+  func string(at node: Index) -> String {
+    let range: Range<Int> = self[node].text.dropFirst().dropLast()
+    return hasEscapes(range) ? String(unescaping: text[range]) : string(range)
+  }
+
+  /// The value of up to 18 digits; nil for all else.
+  func shortInteger(at node: Index) -> Int? {
+    guard self[node].kind == .number, self[node].text.count <= 18 else { return nil }
+    var value: Int = 0
+    for at in self[node].text {
+      let digit: UInt8 = text[at] &- UInt8(ascii: "0")
+      guard digit < 10 else { return nil }
+      value = value &* 10 &+ Int(digit)
+    }
+    return value
+  }
+
+  /// The value of a number that is whole, also when it is written as `2.0` or `2e3`.
+  func integer<Integer: FixedWidthInteger>(at node: Index) -> Integer? {
+    let spelling: String = string(self[node].text)
+    if let value = Integer(spelling) { return value }
+    // Beyond this, a `Double` is exact only if it was written as one.
+    guard let value = Double(spelling), value.magnitude < 0x1p53 || "\(value)" == spelling else {
+      return nil
+    }
+    return Integer(exactly: value)
+  }
+}

@@ -1,0 +1,65 @@
+internal import AloftJSON
+internal import AloftJSONCodec
+internal import AloftMembership
+internal import AloftNode
+
+/// States and requests of version 1 are plain JSON. Later ones have their version in front, as in
+/// `v2 {"count":1}`. That is no JSON, so a program that knows no versions can't misread it.
+extension TypedEntity {
+  static func versioned(_ json: [UInt8]) -> [UInt8] {
+    version == 1 ? json : Array("v\(version) ".utf8) + json
+  }
+
+  /// The JSON of a state or a request, as this version has it.
+  /// - Throws: `DecodingError`; what `migrate` throws.
+  static func current(
+    _ bytes: [UInt8], _ migrate: (inout StoredJSON, Int) throws -> Void
+  ) throws -> [UInt8] {
+    var (written, json): (Int, [UInt8]) = (1, bytes)
+    if bytes.first == UInt8(ascii: "v"), let space: Int = bytes.firstIndex(of: UInt8(ascii: " ")),
+      let number = Int(String(decoding: bytes[1..<space], as: UTF8.self)), number > 1
+    {
+      (written, json) = (number, Array(bytes[(space + 1)...]))
+    }
+    if written == version { return json }
+    guard written < version else {
+      let reason: String = "it has version \(written), and this program has only \(version)"
+      throw DecodingError.dataCorrupted(.init(codingPath: [], debugDescription: reason))
+    }
+    var value = try StoredJSON(checking: json)
+    for step in written..<version { try migrate(&value, step) }
+    return value.bytes
+  }
+
+  /// - Throws: `EntityFailure`.
+  static func request(from bytes: [UInt8]) throws -> Request {
+    do {
+      return try JSONCoding.request(Request.self, current(bytes, migrate(request:from:)))
+    } catch {
+      throw EntityFailure(
+        "the \(kind) hasn't run a request that it can't decode: \(codingText(error)). If a newer "
+          + "release has sent it, deploy that. If an older one has, raise the type's version, and "
+          + "convert it in migrate(request:from:)")
+    }
+  }
+}
+
+extension Node {
+  /// Whether no member can return to a release that knows no versions of entities.
+  private static func storesVersions(formatVersion: Int) -> Bool { formatVersion >= Forms.newest }
+
+  /// - Throws: `SessionFailure` with `invalid`.
+  func checkVersion<Value: TypedEntity>(of _: Value.Type) async throws {
+    guard Value.version >= 1 else {
+      throw SessionFailure(.invalid, "an entity's version must be at least 1, not \(Value.version)")
+    }
+    guard Value.version > 1, let format: Int = await status()?.formatVersion,
+      !Self.storesVersions(formatVersion: format)
+    else { return }
+    throw SessionFailure(
+      .invalid,
+      "the \(Value.kind) has version \(Value.version), which a cluster with format version "
+        + "\(format) can't store: finish the upgrade of all nodes, and raise the version afterwards"
+    )
+  }
+}
