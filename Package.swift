@@ -206,7 +206,7 @@ let modules: [Target] = [
   module("AloftRaft", ["AloftMembership", "CAloftSystem"]),
   // HTTP/1.1 and WebSocket, as bytes in and events out.
   module("AloftHTTPCodec"),
-  // JSON and its `Codable` coders, for the tool server and for stored values.
+  // JSON and its `Codable` coders, for the tool server, stored values and operators' pages.
   module("AloftJSONCodec", ["AloftHTTPCodec"]),
 
   // Floor 3: the engine.
@@ -309,7 +309,7 @@ let modules: [Target] = [
     name: "AloftOperations",
     dependencies: [
       "Aloft", "AloftAtomics", "AloftCluster", "AloftFigures", "AloftHTTPCodec", "AloftNode",
-      "AloftHTTP", "AloftSession", "AloftSystem",
+      "AloftHTTP", "AloftJSONCodec", "AloftSession", "AloftSystem",
     ] + nodeParts,
     resources: [.embedInCode("Page/live.html")], swiftSettings: strict),
   // Uses a cluster's sessions from outside of it.
@@ -687,6 +687,7 @@ let clusterTier: Set<String> = [
   "CRaft", "CAloftRaft", "CAloftVersion", "AloftMembership", "AloftSession", "AloftRaft",
   "AloftLinks", "AloftLog", "AloftPostgres", "AloftClientCore", "AloftCluster", "AloftNode",
   "AloftNodeC", "AloftNodeHTTP", "AloftTopicStream", "AloftSessionClient", "AloftOperations",
+  "AloftJSONCodec",
   "NodeCommands", "aloft-node", "AloftClusterSim", "AloftJournalSim", "AloftNodeSim", "aloft-sim",
   // Its suites, and what they use and start.
   "AloftMembershipTests", "AloftRaftCoreTests", "AloftRaftTests", "AloftSessionTests",

@@ -2,6 +2,7 @@
 
 extension [UInt8] {
   /// Appends a part of `bytes`.
+  @inlinable
   package mutating func append(_ bytes: RawSpan, _ range: Range<Int>) {
     unsafe bytes.withUnsafeBytes { buffer in
       unsafe append(contentsOf: UnsafeRawBufferPointer(rebasing: buffer[range]))

@@ -1,7 +1,7 @@
 internal import AloftJSONCodec
 
-/// Values as JSON, in the forms of Foundation's coders: dates as seconds since 2001, data as Base64.
-/// Equal values have the same bytes in every process.
+/// Values as JSON, in the forms of Foundation's coders: dates as seconds since 2001, data as
+/// Base64. Equal values have the same bytes in every process.
 package enum JSONCoding {
   /// - Throws: `EncodingError`, also for what JSON can't express.
   package static func bytes(_ value: some Encodable) throws -> [UInt8] {

@@ -1,5 +1,3 @@
-public import AloftHTTPCodec
-
 /// Checks a JSON text (RFC 8259) in one pass and says where its parts are. Copies nothing.
 ///
 /// All of it is inlinable, because the tool server scans each message with it.

@@ -1,5 +1,3 @@
-internal import AloftHTTPCodec
-
 extension JSONTree {
   /// A value's JSON, without space, and with members in the order of their names' bytes.
   package func bytes(of node: Index) -> [UInt8] {

@@ -12,12 +12,12 @@ package struct MisplacedMember: Error {
   }
 }
 
-extension UnknownMembers {
+extension UndecodedMembers {
   /// The JSON of a later value with these members in their places, and those that it then has.
   /// - Throws: ``MisplacedMember``; what encoding throws.
   package func saving<Value: Codable>(
     _ value: Value
-  ) throws -> (bytes: [UInt8], unknown: UnknownMembers?) {
+  ) throws -> (bytes: [UInt8], unknown: UndecodedMembers?) {
     let new = JSONEncoding()
     new.keyTypes = [:]
     if try new.bytes(of: value) == base.tree.bytes(of: JSONTree.root) {
@@ -40,7 +40,7 @@ extension UnknownMembers {
 private struct MemberTransfer {
   typealias Index = JSONTree.Index
 
-  private let unknown: UnknownMembers
+  private let unknown: UndecodedMembers
   private let old: JSONTree
   private let new: JSONTree
   /// By node of `old`, its unknown members.
@@ -55,7 +55,7 @@ private struct MemberTransfer {
   private var hasGrown: Bool = false
   private var additions: [(member: Index, holder: Index)] = []
 
-  init(_ unknown: UnknownMembers, to encoding: JSONEncoding) {
+  init(_ unknown: UndecodedMembers, to encoding: JSONEncoding) {
     (self.unknown, old, new) = (unknown, unknown.base.tree, encoding.tree)
     for case (let member, let holder?) in unknown.entries { held[holder, default: []] += [member] }
     relevant = old.ancestors(of: held.keys).union(held.keys)

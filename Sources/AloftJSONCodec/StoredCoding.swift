@@ -19,7 +19,7 @@ extension JSONTree {
   /// Decodes the value, and finds what its type doesn't know.
   package func valueAndRest<Value: Decodable>(
     _: Value.Type
-  ) throws -> (value: Value, unknown: UnknownMembers?) { try UnknownMembers.decode(self) }
+  ) throws -> (value: Value, unknown: UndecodedMembers?) { try UndecodedMembers.decode(self) }
 }
 
 extension JSONEncoding {

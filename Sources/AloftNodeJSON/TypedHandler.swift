@@ -12,7 +12,7 @@ package struct TypedHandler<Value: TypedEntity>: PureEntity {
     var stored: [UInt8]
     /// The value's own JSON. Nil if it has none, or must be stored even if it doesn't change.
     var json: [UInt8]?
-    var unknown: UnknownMembers?
+    var unknown: UndecodedMembers?
     var collections: [CollectionReuse.Kept] = []
     /// Its own bytes in memory don't show whether it has changed.
     var hasInstances: Bool = false
@@ -38,9 +38,9 @@ package struct TypedHandler<Value: TypedEntity>: PureEntity {
       } catch {
         throw EntityFailure(
           "the stored state of the \(Value.kind) \(name.debugDescription) can't be decoded: "
-            + "\(codingText(error)). If a newer release has stored it, deploy that. If an older one "
-            + "has, make new properties optional, or raise the type's version, and convert it in "
-            + "migrate(state:from:)")
+            + "\(codingText(error)). If a newer release has stored it, deploy that. If an older "
+            + "one has, make new properties optional, or raise the type's version, and convert it "
+            + "in migrate(state:from:)")
       }
     }
     if state.isEmpty, blank == nil { return }

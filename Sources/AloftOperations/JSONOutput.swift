@@ -1,4 +1,4 @@
-internal import AloftHTTPCodec
+internal import AloftJSONCodec
 
 /// A JSON value for operators, whose text is safe to show in a terminal.
 package enum JSONOutput {

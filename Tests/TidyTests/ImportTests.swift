@@ -101,7 +101,7 @@ struct ImportTests {
     case "AloftOperations":
       system.union(nodeParts).union([
         "Aloft", "AloftAtomics", "AloftCluster", "AloftFigures", "AloftHTTPCodec", "AloftNode",
-        "AloftHTTP", "AloftSession",
+        "AloftHTTP", "AloftJSONCodec", "AloftSession",
       ])
     // For those without a cluster: nothing that needs libraft or OpenSSL.
     case "AloftRuntimeService":

@@ -1,4 +1,3 @@
-internal import AloftHTTPCodec
 internal import AloftSystem
 
 /// Steps over JSON that has been checked, without reading what is in it.

@@ -1,3 +1,5 @@
+internal import AloftHTTPCodec
+
 /// Appends JSON to bytes: the one place that knows its escapes, numbers and separators.
 @usableFromInline
 package enum JSONWriter {
@@ -48,18 +50,19 @@ package enum JSONWriter {
   }
 
   private static func write(_ text: RawSpan, to out: inout [UInt8]) {
+    func byte(_ at: Int) -> UInt8 { unsafe text.unsafeLoad(fromByteOffset: at, as: UInt8.self) }
     var at: Int = 0
     while true {
       let end: Int = text.endOfPlainText(from: at, before: text.byteCount)
       out.append(text, at..<end)
       guard end < text.byteCount else { return }
       at = end + 1
-      switch text.byte(end) {
+      switch byte(end) {
       case 0x0D: out.append("\\r")
       case 0x09: out.append("\\t")
-      case let byte where byte < 0x80: write(Unicode.Scalar(byte), to: &out)
+      case let ascii where ascii < 0x80: write(Unicode.Scalar(ascii), to: &out)
       default:
-        while at < text.byteCount, text.byte(at) >= 0x80 { at += 1 }
+        while at < text.byteCount, byte(at) >= 0x80 { at += 1 }
         out.append(text, end..<at)
       }
     }

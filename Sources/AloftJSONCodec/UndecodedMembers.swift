@@ -1,6 +1,6 @@
 /// The members of a JSON text that a type neither decodes nor encodes, and where they belong in
 /// what the type makes of that text. Used by one thread at a time.
-package final class UnknownMembers {
+package final class UndecodedMembers {
   typealias Index = JSONTree.Index
 
   let stored: JSONTree
@@ -23,13 +23,13 @@ package final class UnknownMembers {
   /// Decodes a value, and finds what its type doesn't know.
   static func decode<Value: Decodable>(
     _ tree: JSONTree
-  ) throws -> (value: Value, unknown: UnknownMembers?) {
+  ) throws -> (value: Value, unknown: UndecodedMembers?) {
     let decoding = JSONDecoding(tree)
     decoding.looks = []
     let first: Value = try decoding.decode(at: JSONTree.root)
     let untaken: [Index] = decoding.untaken()
     if untaken.isEmpty { return (first, nil) }
-    let unknown = UnknownMembers(untaken, in: tree)
+    let unknown = UndecodedMembers(untaken, in: tree)
     // The elements and the whole must be of one decoding, which may make up values such as IDs.
     decoding.noteElement = { node, element in
       guard unknown.around.contains(tree[node].parent), let element = element as? any Encodable
