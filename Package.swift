@@ -193,6 +193,8 @@ let modules: [Target] = [
   module("AloftRaft", ["AloftMembership", "CAloftSystem"]),
   // HTTP/1.1 and WebSocket, as bytes in and events out.
   module("AloftHTTPCodec"),
+  // JSON and its `Codable` coders, for the tool server, stored values and operators' pages.
+  module("AloftJSONCodec", ["AloftHTTPCodec"]),
 
   // Floor 3: the engine.
   module("AloftEngine", ["AloftAtomics", "AloftSystem"] + loopLogic),
@@ -294,7 +296,7 @@ let modules: [Target] = [
     name: "AloftOperations",
     dependencies: [
       "Aloft", "AloftAtomics", "AloftCluster", "AloftFigures", "AloftHTTPCodec", "AloftNode",
-      "AloftHTTP", "AloftSession", "AloftSystem",
+      "AloftHTTP", "AloftJSONCodec", "AloftSession", "AloftSystem",
     ] + nodeParts,
     resources: [.embedInCode("Page/live.html")], swiftSettings: strict),
   // Uses a cluster's sessions from outside of it.
@@ -316,11 +318,13 @@ let modules: [Target] = [
   // Distributed actors that live on nodes.
   module("AloftDistributed", ["Aloft", "AloftNode"]),
   // `Codable` values as JSON. Nothing else depends on these, for they load Foundation.
-  module("AloftJSON", ["Aloft"]),
+  module("AloftJSON", ["Aloft", "AloftJSONCodec"]),
   // The tool server. The C libraries link the core alone, which is free of Foundation.
   .target(
     name: "AloftMCPCore",
-    dependencies: ["Aloft", "AloftAtomics", "AloftHTTP", "AloftHTTPCodec", "AloftSystem"],
+    dependencies: [
+      "Aloft", "AloftAtomics", "AloftHTTP", "AloftHTTPCodec", "AloftJSONCodec", "AloftSystem",
+    ],
     path: "Sources/AloftMCP", exclude: ["Foundation"], swiftSettings: strict),
   .target(
     name: "AloftMCP", dependencies: ["AloftMCPCore"], path: "Sources/AloftMCP/Foundation",
@@ -331,7 +335,11 @@ let modules: [Target] = [
   // The same server on a cluster, whose nodes take each other's tasks over.
   module("AloftNodeMCP", ["AloftAtomics", "AloftMCPCore", "AloftNode", "AloftSession"]),
   module(
-    "AloftNodeJSON", ["Aloft", "AloftCluster", "AloftJSON", "AloftNode", "AloftSessionClient"]),
+    "AloftNodeJSON",
+    [
+      "Aloft", "AloftCluster", "AloftJSON", "AloftJSONCodec", "AloftMembership", "AloftNode",
+      "AloftSessionClient",
+    ]),
   module(
     "AloftMCPC",
     [
@@ -625,8 +633,11 @@ let suites: [Target] = [
       "TestSupport", "ToolWeb",
     ]),
   suite(
-    "AloftJSONTests", of: ["AloftJSON", "AloftNodeJSON"],
-    ["Aloft", "AloftNode", "AloftSessionClient"]),
+    "AloftJSONTests", of: ["AloftJSON", "AloftJSONCodec", "AloftNodeJSON"],
+    [
+      "Aloft", "AloftCluster", "AloftEngine", "AloftNode", "AloftNodeSim", "AloftSessionClient",
+      "AloftSim", "TestSupport",
+    ]),
   suite("AloftDistributedTests", of: ["AloftDistributed"], ["Aloft", "AloftNode"]),
   suite(
     "BenchTests",
@@ -662,6 +673,7 @@ let clusterTier: Set<String> = [
   "CAloftVersion", "AloftMembership", "AloftSession", "AloftRaft",
   "AloftLinks", "AloftLog", "AloftPostgres", "AloftClientCore", "AloftCluster", "AloftNode",
   "AloftNodeC", "AloftNodeHTTP", "AloftTopicStream", "AloftSessionClient", "AloftOperations",
+  "AloftJSONCodec",
   "NodeCommands", "aloft-node", "AloftClusterSim", "AloftJournalSim", "AloftNodeSim", "aloft-sim",
   // Its suites, and what they use and start.
   "AloftMembershipTests", "AloftRaftCoreTests", "AloftRaftTests", "AloftSessionTests",
