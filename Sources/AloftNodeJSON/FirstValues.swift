@@ -1,5 +1,8 @@
+internal import Aloft
+internal import AloftCluster
 internal import AloftJSON
 internal import AloftNode
+internal import Synchronization
 
 /// The first values that the releases of a program have had for one kind. An entity with its first
 /// value isn't stored, so another first value would change it. They are a named session's state.
@@ -28,40 +31,96 @@ private struct FirstValues: Codable {
   }
 }
 
-extension Node {
-  /// Returns the JSON of a new entity, or nil if that varies, once the cluster has it.
-  /// - Throws: `SessionFailure` with `invalid` if the cluster has another one for this version.
-  func agreeOnFirstValue<Value: TypedEntity>(of type: Value.Type) async throws -> [UInt8]? {
-    let first: [UInt8]? = Value.hasVaryingFirstValue ? nil : try JSONCoding.bytes(Value())
-    guard try first == nil || first == JSONCoding.bytes(Value()) else {
+/// One node's first value of a kind. The cluster records it before an entity first runs, so a kind
+/// that was never used may still change it.
+final class FirstValue<Value: TypedEntity>: Sendable {
+  /// The JSON of a new entity; nil if that varies.
+  let json: [UInt8]?
+  fileprivate let node: Node
+  fileprivate let isRecorded: Atomic<Bool> = Atomic(false)
+  /// The attempt that all waiting entities share.
+  private let recording: Mutex<Task<Void, any Error>?> = Mutex(nil)
+  private var sessionName: String { "aloft/first-values/\(Value.kind)" }
+
+  /// Waits until the cluster answers.
+  /// - Throws: `SessionFailure` with `invalid` if that has another first value for this version.
+  init(checkedAt node: Node) async throws {
+    self.node = node
+    json = Value.hasVaryingFirstValue ? nil : try JSONCoding.bytes(Value())
+    guard try json == nil || json == JSONCoding.bytes(Value()) else {
       throw SessionFailure(
         .invalid,
         "init() of the \(Value.kind) gives another value each time: make it constant, or set "
           + "hasVaryingFirstValue, with which each entity is stored")
     }
+    var values: FirstValues = try await read()
+    isRecorded.store(try !values.add(json, of: Value.self), ordering: .relaxed)
+  }
+
+  private func read() async throws -> FirstValues {
     while true {
       do {
-        try await record(first, of: type)
-        return first
-      } catch let failure as SessionFailure {
-        switch failure.code {
-        // A cluster without room must still get the handlers that can make some.
-        case .limit, .weaker: return first
-        case .busy, .conflict, .notAccepting, .uncertain, .closed, .unknown:
-          guard await status() != nil else { throw failure }
-          try await Task.sleep(for: .milliseconds(100))
-        default: throw failure
-        }
+        let state: [UInt8] = try await node.sessions.find(named: sessionName)?.contents.state ?? []
+        return state.isEmpty ? FirstValues() : try JSONCoding.value(FirstValues.self, state)
+      } catch let failure as SessionFailure where [.busy, .notAccepting].contains(failure.code) {
+        guard await node.status() != nil else { throw failure }
+        try await Task.sleep(for: .milliseconds(100))
       }
     }
   }
 
-  private func record<Value: TypedEntity>(_ first: [UInt8]?, of type: Value.Type) async throws {
-    let (session, contents, _) = try await sessions.findOrCreate(
-      named: "aloft/first-values/\(Value.kind)",
-      options: SessionOptions(durability: .durable, stateMax: 1 << 20))
-    var values: FirstValues = contents.state.isEmpty ? FirstValues() : try contents.decoded()
-    guard try values.add(first, of: type) else { return }
-    try await session.update(else: FirstValues()) { try $0.add(first, of: type) }
+  fileprivate func record() async throws {
+    let attempt: Task<Void, any Error> = recording.withLock { current in
+      let task: Task<Void, any Error> = current ?? Task { try await write() }
+      current = task
+      return task
+    }
+    try await attempt.value
+  }
+
+  private func write() async throws {
+    defer { recording.withLock { $0 = nil } }
+    do {
+      let options = SessionOptions(durability: .durable, stateMax: 1 << 20)
+      let session: Session = try await node.sessions.open(named: sessionName, options: options)
+        .session
+      try await session.update(else: FirstValues()) { try $0.add(json, of: Value.self) }
+    } catch let failure as SessionFailure where [.limit, .weaker].contains(failure.code) {
+      // A cluster without room must still run the handlers that can make some.
+    }
+    isRecorded.store(true, ordering: .relaxed)
+  }
+}
+
+/// Holds a typed entity's batches back until the cluster has the kind's first value.
+final class RecordingBehavior<Value: TypedEntity>: EntityBehavior, Sendable {
+  private let worker: EntityWorker
+  private let first: FirstValue<Value>
+  private let batches: BatchBehavior<TypedHandler<Value>>
+
+  init(_ worker: EntityWorker, _ first: FirstValue<Value>) {
+    (self.worker, self.first) = (worker, first)
+    batches = BatchBehavior(worker) { try TypedHandler(name: $0, state: $1, blank: first.json) }
+  }
+
+  var queuesSteps: Bool { batches.queuesSteps }
+
+  func cancel() { batches.cancel() }
+
+  func perform(_ step: EntityStep) {
+    guard case .batch = step, !first.isRecorded.load(ordering: .relaxed) else {
+      return batches.perform(step)
+    }
+    Task { [self] in
+      do {
+        try await first.record()
+        first.node.eventLoop.executeSurely { [self] in batches.perform(step) }
+      } catch {
+        // Nothing has run, so a call is repeated unless the first values differ.
+        let isFinal: Bool = (error as? SessionFailure)?.code ?? .invalid == .invalid
+        let failure = EntityError(isFinal ? .invalid : .unavailable, "\(error)")
+        first.node.eventLoop.executeSurely { [self] in worker.finish(.failure(failure)) }
+      }
+    }
   }
 }

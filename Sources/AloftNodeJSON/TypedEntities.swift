@@ -22,10 +22,10 @@ extension Node {
     _ type: Value.Type, idleAfter: Duration = .seconds(60), options: EntityOptions = EntityOptions()
   ) async throws -> TypedEntities<Value> {
     try await checkVersion(of: type)
-    let blank: [UInt8]? = try await agreeOnFirstValue(of: type)
+    let first: FirstValue<Value> = try await FirstValue(checkedAt: self)
     let all: Entities = try await hostEntities(
       Value.kind, idleAfter: idleAfter, options, sharesCommits: true
-    ) { BatchBehavior($0) { try TypedHandler<Value>(name: $0, state: $1, blank: blank) } }
+    ) { RecordingBehavior($0, first) }
     return TypedEntities(untyped: all)
   }
 

@@ -205,7 +205,14 @@ struct ReleaseStories {
   @Test("A first value changes only with the version, or is said to vary and is always stored")
   func firstValues() async throws {
     let shop = Shop()
-    try await shop.release { try await $0.host(Hall<100, 1>.self, options: Self.durable) }
+    // Nothing rests on a first value before a request.
+    try await shop.release { try await $0.host(Hall<7, 1>.self, options: Self.durable) }
+    try await shop.release { node in
+      let halls = try await node.host(Hall<100, 1>.self, options: Self.durable)
+      try await withThrowingDiscardingTaskGroup { group in
+        for name in 0..<50 { group.addTask { try await halls["\(name)"].call(nil) } }
+      }
+    }
     try await shop.release { node in
       let text: String = await refusal { try await node.host(Hall<500, 1>.self) }
       #expect(text.contains(#"hall was {"free":100}, and now is {"free":500}"#))

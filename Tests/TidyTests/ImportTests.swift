@@ -116,7 +116,7 @@ struct ImportTests {
     case "AloftNodeJSON":
       [
         "Aloft", "AloftCluster", "AloftJSON", "AloftJSONCodec", "AloftMembership", "AloftNode",
-        "AloftSessionClient",
+        "AloftSessionClient", "Synchronization",
       ]
     case "AloftService":
       [
