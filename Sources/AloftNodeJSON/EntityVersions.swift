@@ -45,16 +45,14 @@ extension TypedEntity {
 }
 
 extension Node {
-  /// Whether no member can return to a release that knows no versions of entities.
-  private static func storesVersions(formatVersion: Int) -> Bool { formatVersion >= Forms.newest }
-
   /// - Throws: `SessionFailure` with `invalid`.
   func checkVersion<Value: TypedEntity>(of _: Value.Type) async throws {
     guard Value.version >= 1 else {
       throw SessionFailure(.invalid, "an entity's version must be at least 1, not \(Value.version)")
     }
+    // A node that hasn't read its log yet has a format version that is never served.
     guard Value.version > 1, let format: Int = await status()?.formatVersion,
-      !Self.storesVersions(formatVersion: format)
+      (Int(Forms.oldestServed)..<Int(Forms.exact)).contains(format)
     else { return }
     throw SessionFailure(
       .invalid,

@@ -42,7 +42,7 @@ final class FirstValue<Value: TypedEntity>: Sendable {
   private let recording: Mutex<Task<Void, any Error>?> = Mutex(nil)
   private var sessionName: String { "aloft/first-values/\(Value.kind)" }
 
-  /// Waits until the cluster answers.
+  /// If the cluster doesn't answer in time, the first request makes the same checks.
   /// - Throws: `SessionFailure` with `invalid` if that has another first value for this version.
   init(checkedAt node: Node) async throws {
     self.node = node
@@ -54,11 +54,13 @@ final class FirstValue<Value: TypedEntity>: Sendable {
           + "hasVaryingFirstValue, with which each entity is stored")
     }
     var values: FirstValues = try await read()
+    try await node.checkVersion(of: Value.self)
     isRecorded.store(try !values.add(json, of: Value.self), ordering: .relaxed)
   }
 
   private func read() async throws -> FirstValues {
-    while true {
+    let deadline: ContinuousClock.Instant = .now + .seconds(10)
+    while ContinuousClock.now < deadline {
       do {
         let state: [UInt8] = try await node.sessions.find(named: sessionName)?.contents.state ?? []
         return state.isEmpty ? FirstValues() : try JSONCoding.value(FirstValues.self, state)
@@ -67,6 +69,7 @@ final class FirstValue<Value: TypedEntity>: Sendable {
         try await Task.sleep(for: .milliseconds(100))
       }
     }
+    return FirstValues()
   }
 
   fileprivate func record() async throws {
@@ -80,6 +83,7 @@ final class FirstValue<Value: TypedEntity>: Sendable {
 
   private func write() async throws {
     defer { recording.withLock { $0 = nil } }
+    try await node.checkVersion(of: Value.self)
     do {
       let options = SessionOptions(durability: .durable, stateMax: 1 << 20)
       let session: Session = try await node.sessions.open(named: sessionName, options: options)

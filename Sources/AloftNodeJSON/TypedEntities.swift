@@ -4,7 +4,7 @@ public import AloftNode
 
 extension Node {
   /// Hosts a kind of typed entity. Every node that owns slots must do so, soon after it has joined.
-  /// It waits until the cluster can tell the kind's former first value.
+  /// It asks the cluster for the kind's former first value, for some ten seconds.
   ///
   /// ```swift
   /// let counters = try await node.host(Counter.self)
@@ -21,7 +21,6 @@ extension Node {
   public func host<Value: TypedEntity>(
     _ type: Value.Type, idleAfter: Duration = .seconds(60), options: EntityOptions = EntityOptions()
   ) async throws -> TypedEntities<Value> {
-    try await checkVersion(of: type)
     let first: FirstValue<Value> = try await FirstValue(checkedAt: self)
     let all: Entities = try await hostEntities(
       Value.kind, idleAfter: idleAfter, options, sharesCommits: true

@@ -13,11 +13,12 @@ struct ReleaseStories {
 
     deinit { try? FileManager.default.removeItem(at: root) }
 
-    func release(_ body: (Node) async throws -> Void) async throws {
+    func release(formatVersionMax: Int? = nil, _ body: (Node) async throws -> Void) async throws {
       let runtime = try Runtime(.init(eventLoops: 1, connectionsMax: 128))
       let key = Array("a key for the tests of values".utf8)
       var options = NodeOptions(name: "a", keys: [key], data: root.path)
       options.timing = .relaxed
+      options.formatVersionMax = formatVersionMax
       let node: Node = try await runtime.join(options, within: .seconds(120))
       await #expect(throws: Never.self) { try await body(node) }
       await runtime.shutdown(within: .seconds(60))
@@ -144,6 +145,15 @@ struct ReleaseStories {
       let text: String = await failure { try await newer.call(.refund(cents: 30)) }
       #expect(text.contains(#"doesn't know its member "refund.cents""#))
       #expect(try await stored(order) == #"{"cents":100,"coupon":"SPRING","status":"lapsed"}"#)
+    }
+  }
+
+  @Test("No version is stored while the cluster can return to a release that knows none")
+  func heldFormat() async throws {
+    let shop = Shop()
+    try await shop.release(formatVersionMax: 7) { node in
+      let text: String = await refusal { try await node.host(Third.self, options: Self.durable) }
+      #expect(text.contains("finish the upgrade"))
     }
   }
 
