@@ -62,6 +62,8 @@ struct EntityFailureStories {
     scene.run(ms: 25_000) {
       lines.attach(to: host, in: scene)
       guard exchange(&isDoomed, with: false) else { return false }
+      // A simulated process still ends its work, while a real one says nothing more.
+      host.node?.loop.uncaught = nil
       host.kill("by a handler")
       host.start(afterMs: 200...200)
       return false
@@ -94,10 +96,13 @@ struct EntityFailureStories {
     scene.end()
   }
 
-  @Test(
-    "A slow run that orderly restarts cut off begins again at once", arguments: [false, true],
-    [1, 3])
-  func restarts(isAlarm: Bool, nodes: Int) throws {
+  @Test("A slow run that orderly restarts cut off begins again at once", arguments: [false, true])
+  func restartsAlone(isAlarm: Bool) throws { try restarts(isAlarm: isAlarm, nodes: 1) }
+
+  @Test("So does one in a cluster", .slowInDebug, arguments: [false, true])
+  func restartsInCluster(isAlarm: Bool) throws { try restarts(isAlarm: isAlarm, nodes: 3) }
+
+  private func restarts(isAlarm: Bool, nodes: Int) throws {
     let scene = try EntityScene(nodes: nodes)
     var runs: [SimHost] = []
     scene.options.timeLimit = .seconds(600)
@@ -114,7 +119,7 @@ struct EntityFailureStories {
     scene.end()
   }
 
-  @Test("So does one whose slot moves", arguments: [false, true])
+  @Test("So does one whose slot moves", .slowInDebug, arguments: [false, true])
   func moves(isAlarm: Bool) throws {
     let scene = try EntityScene(nodes: 3)
     var runs: [SimHost] = []
