@@ -17,11 +17,11 @@ struct UnchangedLimitStories {
     let rooms: [SessionID] = (0..<9).map { id($0, in: world) }
     let create: SessionOperation = .create(
       SessionWorld.topicOptions(), name: TopicName.prefix + [1], state: [])
-    for room in rooms { try #require(world.askInFormat4(room, create).isDone) }
+    for room in rooms { try world.logInFormat4(room, create) }
     for key: Int in 1...1_000 where world.nodes[0].store.countedBytes < min(bytes, limit - 4_500) {
       let event = EventPublication(key: UInt64(key), events: [Array(repeating: 1, count: 4_000)])
       let publish: SessionOperation = .publishAll(EventPublication.body([event]))
-      try #require(world.askInFormat4(rooms[key % 9], publish).isDone)
+      try world.logInFormat4(rooms[key % 9], publish)
     }
     try #require(world.nodes[0].store.countedBytes > min(bytes, limit) - 5_000)
     for node in world.nodes { try world.restart(node) }

@@ -131,9 +131,10 @@ struct UpkeepStories {
     let (old, new): (SessionID, SessionID) = (world.id(1), world.id(2))
     let create: SessionOperation = .create(
       SessionWorld.topicOptions(), name: TopicName.prefix + [1], state: [])
-    #expect(world.askInFormat4(old, create).isDone)
+    try world.logInFormat4(old, create)
     let body: [UInt8] = EventPublication.body([EventPublication(key: 1, events: [[1], [2]])])
-    #expect(world.askInFormat4(old, .publishAll(body)).isDone)
+    try world.logInFormat4(old, .publishAll(body))
+    for node in world.nodes { try world.restart(node) }
     #expect(
       world.createTopic(old.twin).code == .exists && world.ask(world.id(3), create).code == .exists)
     world.createTopic(new, ageSeconds: 3_600)

@@ -131,11 +131,13 @@ struct CallerKeyStories {
   }
 
   @Test("A key of format 4 is known as a caller's, and a caller's key as a plain one")
-  func upgrade() {
+  func upgrade() throws {
     let world: SessionWorld = .timed(nodes: 1)
     let id: SessionID = Self.session(in: world)
-    let first: SessionOutcome = world.askInFormat4(id, .append([1]), key: 1)
-    #expect(world.ask(id, .append([1]), callersKey: 1) == .init(.repeated, version: first.version))
+    try world.logInFormat4(id, .append([1]), key: 1)
+    let first = UInt64(world.log.count) << 16 | 1
+    try world.restart(world.nodes[0])
+    #expect(world.ask(id, .append([1]), callersKey: 1) == .init(.repeated, version: first))
     #expect(world.ask(id, .publish([1]), callersKey: 1).code == .done)
     #expect(world.ask(id, .append([2]), callersKey: 2).code == .done)
     #expect(world.ask(id, .append([2]), key: 2).code == .repeated)

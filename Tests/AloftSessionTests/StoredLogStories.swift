@@ -18,7 +18,8 @@ struct StoredLogStories {
     let founder: Member = try #require(world.cluster.members.first)
     node.identity = NodeIdentity(
       cluster: world.cluster.cluster, id: founder.id, incarnation: founder.incarnation)
-    world.nodes = [node]
+    // The founding was the first birth.
+    (world.nodes, world.births) = ([node], 1)
     world.admit(founder.name, former: node.identity)
     world.propose(.raiseForms(Forms.newest, base: world.cluster.epoch, []))
     world.spread()

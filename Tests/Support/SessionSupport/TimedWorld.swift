@@ -18,20 +18,19 @@ extension SessionWorld {
     return world
   }
 
-  /// Stores a write as an owner of format 4 did: its entry has that header, and no time.
-  package func askInFormat4(_ id: SessionID, _ operation: SessionOperation, key: UInt64 = 0)
-    -> SessionOutcome
+  /// Logs a write as an owner of format 4 did. That owner must restart before it writes again.
+  package func logInFormat4(_ id: SessionID, _ operation: SessionOperation, key: UInt64 = 0) throws
   {
-    guard let owner: SessionOwner = id.slot.flatMap(owner(of:))?.owner else {
-      return SessionOutcome(.moved)
-    }
+    let node: WorldNode = try #require(id.slot.flatMap(owner(of:)))
+    var writer = ByteWriter()
+    SessionEntryHeader(
+      origin: node.identity.id, incarnation: node.identity.incarnation,
+      sequence: node.store.fence.sequence(of: node.identity.id) + 1, epoch: node.owner.epoch,
+      operations: 1, form: EntryForm.fourth
+    ).write(&writer)
     let request = SessionRequest(id: id, principal: .anyone, key: key, operation: operation)
-    if let outcome = owner.submit(request, token: 0, now: now) { return outcome }
-    while let entry: SessionEntry = owner.takeEntry(now: now) {
-      log.append(Self.entry(entry.bytes, inFormat: EntryForm.fourth))
-    }
-    settle()
-    return owner.nextAnswer()?.outcome ?? SessionOutcome(.uncertain)
+    log.append(writer.take() + request.bytes)
+    for node in nodes { catchUp(node) }
   }
 
   /// The same operations behind the header of a format below 5. Other entries stay as they are.
