@@ -49,7 +49,7 @@ package enum LogConversion {
     var owner = stat()
     if unsafe fstat(lock, &owner) == 0 { FileBytes.give(new, to: owner) }
     let status = unsafe aloft__file_exchange(new, path)
-    guard status == 0, unsafe rename(new, former) == 0 else {
+    guard status == 0, unsafe rename(new, former) == 0, SmallFile.sync(path + "/..") else {
       let reason = unsafe String(cString: strerror(status == 0 ? errno : -status))
       throw RaftLogError(
         errno: -status,

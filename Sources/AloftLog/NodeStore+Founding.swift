@@ -32,7 +32,7 @@ extension NodeStore {
     var owner: stat = stat()
     unsafe stat(isMissing ? parent : directory, &owner)
     FileBytes.give(isMissing ? directory : "\(directory)/\(identityFile)", to: owner)
-    guard !isMissing || SmallFile.sync(parent) || errno == EACCES else {
+    guard !isMissing || SmallFile.syncName(of: directory) else {
       throw SmallFile.error("\(directory) can't be written to", "check its disk")
     }
   }

@@ -25,8 +25,7 @@ package final class NodeStore: @unchecked Sendable {
   static let restoredFile = "restored"
   /// The folder that exists while a state is being written into the directory.
   static let unfinishedFolder = "restoring"
-  /// "aloftnd1", and "aloftnd2" once the log has entries that version 0.1 can't read: its nodes
-  /// refuse the latter.
+  /// "aloftnd1", and "aloftnd2" with a format version above 1.
   private static let magic: [UInt64] = [0x31_64_6e_74_66_6f_6c_61, 0x32_64_6e_74_66_6f_6c_61]
 
   /// Creates the directory if it is missing, and locks it.
@@ -189,7 +188,7 @@ package final class NodeStore: @unchecked Sendable {
     )
   }
 
-  /// The name with which the node was last a member; nil if that was with version 0.1.
+  /// The name with which the node was last a member; nil if the directory doesn't have it.
   private var knownName: String? {
     let bytes = (try? SmallFile.read(Self.nameFile, in: directory, most: 64)) ?? nil
     return bytes.flatMap { $0.isEmpty ? nil : String(validating: $0, as: UTF8.self) }

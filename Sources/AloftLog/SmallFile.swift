@@ -71,6 +71,11 @@ package enum SmallFile {
     defer { close(file) }
     return fsync(file) == 0
   }
+
+  /// Makes the name of a new directory last, unless its parent may only be written.
+  static func syncName(of directory: String) -> Bool {
+    sync(directory + "/..") || errno == EACCES
+  }
 }
 
 /// Writes a small file on a thread of its own, for a loop that can't wait for the disk. The last

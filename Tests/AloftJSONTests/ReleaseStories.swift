@@ -295,7 +295,7 @@ struct ReleaseStories {
       await #expect(throws: EncodingError.self) { try await session.publish(json: Percent(101)) }
       let state: [UInt8] = try await session.read().state
       #expect(state == Array(#"{"lines":[{"price":1,"tax":2},{"price":3}],"x":true}"#.utf8))
-      let topic: Topic = node.sessions.topic("rights", durability: .durable, hasStrictKeys: true)
+      let topic: Topic = node.sessions.topic("rights", durability: .durable)
       for _ in 0..<5 {
         #expect(try await topic.publish(json: Set((0..<9).shuffled()), key: "k").number == 1)
       }

@@ -3,10 +3,10 @@ import AloftMCP
 /// The tool that scenario 12-tools calls, the same as in `Benchmarks/peers/mcp_server.py`.
 enum OrderTools {
   private struct Search: ToolArguments {
-    @Argument("The customer's name") var customer: String
-    @Argument("How many orders at most") var limit: Int
-    @Argument("Only orders since this day") var since: String
-    @Argument("Only orders with all of these tags") var tags: [String]
+    @ToolArgument("The customer's name") var customer: String
+    @ToolArgument("How many orders at most") var limit: Int
+    @ToolArgument("Only orders since this day") var since: String
+    @ToolArgument("Only orders with all of these tags") var tags: [String]
   }
 
   /// Clients that listen are told.

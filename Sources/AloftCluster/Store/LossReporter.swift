@@ -44,7 +44,7 @@ final class LossReporter {
   func tick(now: UInt64) {
     let node: ClusterNode = node
     guard !isReporting, let identity: UInt64 = identities.last, node.core.isMember,
-      node.core.state.forms >= Forms.timed
+      node.core.state.forms >= Forms.oldestServed
     else { return }
     if unreported != node.core.state.lossIndex { unreported = nil }
     if now >= suspicion?.until ?? 0 { suspicion = nil }

@@ -88,7 +88,9 @@ final class FoundingDirectory {
       NodeIdentity(cluster: cluster, id: Self.founder, incarnation: Incarnation(rawValue: 0)))
     for name in Self.names { FileBytes.give("\(path)/\(name)", to: owner) }
     if wasMade { FileBytes.give(path, to: owner) }
-    guard unsafe rmdir(folder) == 0, SmallFile.sync(path) else { throw failure() }
+    guard unsafe rmdir(folder) == 0, SmallFile.sync(path), SmallFile.syncName(of: path) else {
+      throw failure()
+    }
     isFinished = true
     return cluster
   }
