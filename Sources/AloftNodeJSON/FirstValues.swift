@@ -7,26 +7,26 @@ internal import Synchronization
 /// The first values that the releases of a program have had for one kind. An entity with its first
 /// value isn't stored, so another first value would change it. They are a named session's state.
 private struct FirstValues: Codable {
-  /// Their JSON by version. One version has several if its releases encode that value differently.
+  /// Their JSON by version, or `varying`. One version has several if its releases encode that value
+  /// differently.
   var byVersion: [Int: [String]] = [:]
 
   /// Returns false if it has that value already.
   /// - Parameter first: nil if it varies.
   mutating func add<Value: TypedEntity>(_ first: [UInt8]?, of type: Value.Type) throws -> Bool {
     let known: [String] = byVersion[Value.version] ?? []
-    let text: String? = first.map { String(decoding: $0, as: UTF8.self) }
-    if text.map(known.contains) ?? known.isEmpty { return false }
+    let text: String = first.map { String(decoding: $0, as: UTF8.self) } ?? "varying"
+    if known.contains(text) { return false }
     for former in known {
       let same = try? JSONCoding.bytes(JSONCoding.value(type, Array(former.utf8)))
       if let same, same == first { continue }
       throw SessionFailure(
         .invalid,
-        "the first value of the \(Value.kind) was \(former.prefix(200)), and now "
-          + (text.map { "is \($0.prefix(200))" } ?? "varies")
-          + ". Each entity that isn't stored would change with it. Restore it, or accept that by "
-          + "raising the type's version to \(Value.version + 1)")
+        "the first value of the \(Value.kind) was \(former.prefix(200)), and now is "
+          + "\(text.prefix(200)). Each entity that isn't stored would change with it. Restore it, "
+          + "or accept that by raising the type's version to \(Value.version + 1)")
     }
-    byVersion[Value.version] = known + [text].compactMap(\.self)
+    byVersion[Value.version] = known + [text]
     return true
   }
 }
