@@ -5,6 +5,7 @@ import AloftMembership
 import AloftNodeSim
 import AloftSession
 import AloftSim
+import TestSupport
 import Testing
 
 /// Keys and lists on whole nodes, before and after the switch to format version 8.
@@ -89,7 +90,10 @@ struct SafeDefaultStories {
     scene.end()
   }
 
-  @Test("A stored receipt has a fingerprint from format 8 on", arguments: [7, 8] as [UInt8])
+  @Test(
+    "A stored receipt has a fingerprint from format 8 on", .slowInDebug,
+    arguments: [7, 8] as [UInt8]
+  )
   func storedReceipt(format: UInt8) throws {
     let scene = try EntityScene(formatVersionMax: Int(format))
     scene.host { _, worker, _ in worker.finish(.success([5])) }
@@ -100,7 +104,8 @@ struct SafeDefaultStories {
     let mark: [UInt8] = format == 7 ? [0] : [0x80, 0xFD, 0x77, 0x40, 0x45]
     #expect(rest == mark + [1, 0, 0, 0, 5])
     // An entity that has only old receipts is removed.
-    #expect(scene.run(ms: 800_000) { scene.sim.hosts[0].node?.sessions.store.count == 0 })
+    scene.restart()
+    #expect(scene.run(ms: 200_000) { scene.sim.hosts[0].node?.sessions.store.count == 0 })
     scene.end()
   }
 
@@ -117,14 +122,21 @@ struct SafeDefaultStories {
     scene.run(ms: 1_000)
     #expect(try census(max: .max).map { Set($0.page) } == Set(ids))
     #expect(try census(max: 0)?.ofPrincipal == 20)
-    for host in scene.sim.hosts.dropFirst() { host.kill("for a test") }
+    let others: ArraySlice<SimHost> = store == nil ? scene.sim.hosts.dropFirst() : []
+    for host in others { host.kill("for a test") }
+    // The database is away until its standby is promoted.
+    scene.sim.database?.promote(afterMs: 8_000)
+    scene.run(ms: 5_000)
     #expect(try census(max: .max) == nil)
-    // With the embedded log, the node's copy counts as long as it has its lease.
-    if store == nil { scene.run(ms: 5_000) }
     #expect(try census(max: 0) == nil)
-    for host in scene.sim.hosts.dropFirst() { host.start(afterMs: 0...0) }
+    for host in others { host.start(afterMs: 0...0) }
     #expect(scene.run(ms: 30_000) { scene.sim.unrest() == nil })
     #expect(try census(max: .max).map { Set($0.page) } == Set(ids))
+    scene.sim.hosts[2].kill("so that its slots move")
+    for _ in 0..<30 {
+      #expect(try census(max: .max)?.page.count ?? 20 == 20)
+      #expect(try census(max: 0)?.ofPrincipal ?? 20 == 20)
+    }
     scene.end()
   }
 }
