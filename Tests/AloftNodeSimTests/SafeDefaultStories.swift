@@ -99,7 +99,7 @@ struct SafeDefaultStories {
     scene.host { _, worker, _ in worker.finish(.success([5])) }
     scene.call("a", [1, 2, 3], key: "k")
     scene.awaitAnswers()
-    // The flags, the time of forgotten receipts, the count, the key and the lower bytes of its time.
+    // Behind the flags, a time, the count, the key, and the lower bytes of its own time.
     let rest = Array(try scene.storedRecord(of: "a").dropFirst(1 + 8 + 2 + 8 + 7))
     let mark: [UInt8] = format == 7 ? [0] : [0x80, 0xFD, 0x77, 0x40, 0x45]
     #expect(rest == mark + [1, 0, 0, 0, 5])
