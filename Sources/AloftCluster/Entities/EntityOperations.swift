@@ -18,6 +18,8 @@ enum EntityOperation: UInt64 {
 
   /// It isn't repeated, because the scan leads to another one.
   var isOfDelivery: Bool { self == .notify || self == .fetch }
+  /// It is repeated even if it may have run.
+  var onlyReads: Bool { self == .describe || self == .list }
 }
 
 /// Carries out ``EntityOperation``s at the owner. Used on the node's home loop only.
