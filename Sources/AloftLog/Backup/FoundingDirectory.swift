@@ -77,7 +77,8 @@ final class FoundingDirectory {
   /// - Returns: the new cluster's number.
   func finish(_ note: String) throws(NodeError) -> UInt64 {
     var pledge = Pledge()
-    pledge.term = 1
+    // A member that arrives waits for a leader, and the founder has none.
+    (pledge.term, pledge.isArriving) = (1, false)
     try writer?.finish(pledge)
     try SmallFile.write(Array((note + "\n").utf8), to: NodeStore.restoredFile, in: path)
     guard SmallFile.sync(log), unsafe rename(log, "\(path)/log") == 0, SmallFile.sync(folder),
