@@ -114,7 +114,7 @@ def operate(cluster: Cluster) -> None:
     listed = [
         each["name"] for each in json.loads(cluster.command("list", "count", "--json").stdout)
     ]
-    require(listed == sorted([*NAMES, *SENDERS, "clock", "receiver", odd]), f"the list is {listed}")
+    require(listed == sorted([*NAMES, "clock", "receiver", odd]), f"the list is {listed}")
     shown = cluster.command("list").stdout + cluster.command("show", "count", odd).stdout
     require("\x1b" not in shown and "later" in shown, f"an operator sees {shown!r}")
     require("state 1000\n" in cluster.command("show", "count", "clock").stdout, "no state")
