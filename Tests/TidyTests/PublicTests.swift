@@ -106,6 +106,16 @@ struct PublicTests {
     }
   }
 
+  @Test("The compiler refuses a flush without its form, and names both")
+  func bareFlush() throws {
+    let text: String = "import AloftNode\nfunc f(e: Entity) async throws { try await e.flush() }"
+    let script: String = #"echo "$0" | swiftc -typecheck "$@" - 2>&1 || echo refused"#
+    let said: String = try Tool.output("sh", ["-c", script, text] + Self.modulePlaces)
+    for word in ["flush(.resumable)", "flush(.ending)", "refused"] {
+      #expect(said.contains(word), "\(said)")
+    }
+  }
+
   @Test("The check sees a bare symbol, and passes over what the compiler has made")
   func seeded() throws {
     func symbol(_ name: String, _ rest: String) -> String {
