@@ -1,6 +1,6 @@
 package import AloftMembership
 
-/// A replicated log of a node, in a data directory or in a store. Results are always reported to the
+/// A replicated log of a node, in a data directory or a store. Results are always reported to the
 /// client later, never within the call.
 package protocol NodeLog: ReplicatedLog {
   /// Called when the directory is free again: after `stop`, or after the log has ended by itself.

@@ -10,7 +10,7 @@ enum LogEngineOption {
   static func check(_ given: String) throws {
     guard PlainText.Line.trimmed(given).lowercased() != only else { return }
     throw UserError(
-      "log-engine must be aloft, not `\(given)`: remove the option. If the cluster has run libraft, "
+      "log-engine must be aloft, not `\(given)`: remove the option. If the cluster ran libraft, "
         + "stop all its nodes, and run `aloft-node convert-log --data DIRECTORY` for each")
   }
 }

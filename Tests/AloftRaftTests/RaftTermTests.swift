@@ -5,7 +5,7 @@ import AloftRaft
 import Glibc
 import Testing
 
-/// What is left of a former term, a longer log or a vote that was lost, costs no majority its leader.
+/// What is left of a former term, a longer log or a lost vote, costs no majority its leader.
 @Suite(.serialized) struct RaftTermTests {
   /// Two of three see each other: one has the longer log, the other the higher term.
   @Test("Who refuses a trial vote tells its term")

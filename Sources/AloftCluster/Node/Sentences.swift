@@ -52,8 +52,8 @@ extension ClusterEnd {
         + "cluster's nodes for good, then start this one"
     case .formatHeld(let version):
       "nodes of an earlier release hold the cluster at format version \(version), and this release "
-        + "serves only \(Forms.oldestServed) or later: stop all nodes, upgrade them, and start them "
-        + "without a lower limit of the format version"
+        + "serves only \(Forms.oldestServed) or later: stop all nodes, upgrade them, and start "
+        + "them without a lower limit of the format version"
     case .logEnded(let reason): reason
     }
   }
@@ -81,7 +81,7 @@ extension CommandRefusal {
     case .wrongOwner: "a node that should own slots may not have any"
     case .badDescription: "its name, address or zone is too long, or missing"
     case .outdated:
-      "the cluster writes a format version that this release can't read: run the other nodes' release"
+      "the cluster writes a format version that this release can't read: run the others' release"
     }
   }
 }

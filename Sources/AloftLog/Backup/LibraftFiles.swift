@@ -2,7 +2,7 @@ import AloftMembership
 import AloftRaft
 import AloftSystem
 
-/// The contents of the files in libraft's directories, which are converted or recovered. Numbers are
+/// The contents of files in libraft's directories, which are converted or recovered. Numbers are
 /// little-endian.
 enum LibraftFiles {
   /// The form of files, and of the file that names the log's member.
