@@ -11,7 +11,8 @@ struct LateCallTests {
     "aloft_message_tag", "aloft_message_take", "aloft_queue_close", "aloft_queue_pop",
     "aloft_queue_push", "aloft_queue_statistics_get", "aloft_runtime_attach", "aloft_set_allocator",
     "aloft_strerror", "aloft_version", "aloft_websocket_frame",
-    "aloft_cursors_", "aloft_node_recover", "aloft_node_restore", "aloft_session_for_each_field",
+    "aloft_cursors_", "aloft_node_init_cluster", "aloft_node_recover", "aloft_node_restore",
+    "aloft_session_for_each_field",
   ]
 
   static func uncalled(exports: String, program: String) -> [String] {
