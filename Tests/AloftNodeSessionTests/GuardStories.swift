@@ -6,6 +6,7 @@ import AloftNode
 import Foundation
 import NodeSupport
 import Testing
+
 import enum TestSupport.LibraftArchive
 
 /// What a node refuses, or saves, so that neither a mistake nor a load costs the cluster.

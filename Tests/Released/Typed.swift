@@ -43,6 +43,17 @@ struct Depot: TypedEntity {
   }
 }
 
+/// Archives have it since format version 8.
+struct Locker: TypedEntity {
+  static let kind: String = "locker"
+  static let version: Int = 2
+  var codes: Set<Int> = []
+
+  mutating func handle(_ code: Int, _ context: inout EntityContext) -> Bool {
+    codes.insert(code).inserted
+  }
+}
+
 @main
 struct Typed: AsyncProgram {
   static func run() async throws {
@@ -55,6 +66,8 @@ struct Typed: AsyncProgram {
     let counters = try await node.host(Counter.self, options: .init(durability: .durable))
     if CommandLine.arguments[1] == "make" {
       for _ in 1...3 { try await counters["main"].call(Parcel(), within: .seconds(100)) }
+      let lockers = try await node.host(Locker.self, options: .init(durability: .durable))
+      for code in [7, 3, 5] { try await lockers["main"].call(code, within: .seconds(100)) }
     } else {
       let depots = try await node.host(Depot.self, options: .init(durability: .durable))
       while try await node.entities(Counter.kind)["main"].describe()?.outbox.isEmpty == false {
@@ -62,6 +75,10 @@ struct Typed: AsyncProgram {
       }
       let parcels: [Parcel] = try await counters["main"].state().parcels
       print(parcels.map { $0 == Parcel() }, try await depots["main"].state().shelves)
+      if try await node.entities(Locker.kind)["main"].describe() != nil {
+        let lockers = try await node.host(Locker.self, options: .init(durability: .durable))
+        print(try await lockers["main"].state().codes.sorted())
+      }
     }
     await runtime.shutdown(within: .seconds(10))
   }

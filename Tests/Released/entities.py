@@ -27,7 +27,11 @@ from member import YEAR_MS, Fact, must, now_ms
 from servers import PATIENCE_S, until
 
 # By the folders of their archives.
-RELEASES = {"a745d10": logins.Release(22701, 6), "784d9d7": logins.Release(21701, 7)}
+RELEASES = {
+    "a745d10": logins.Release(22701, 6),
+    "784d9d7": logins.Release(21701, 7),
+    "format8": logins.Release(20701, 8),
+}
 CLUSTERS = logins.CLUSTERS | {
     "held-one": {"s": 7},
     "libraft-one": {"s": 8},

@@ -66,7 +66,7 @@ def states_and_alarms(ask: data.Sessions, draw: random.Random, kind: str) -> Pro
     yield "a removed alarm", *holds(kind, "disarmed", b"\3")
 
 
-def keys(ask: data.Sessions, kind: str, has_messages: bool) -> Promises:
+def keys(ask: data.Sessions, kind: str) -> Promises:
     must(ask("entity", kind, "keys", "first", "append", "04"))
     yield "a key gives its first reply", f"entity {kind} keys first append 04", "0 04"
     yield "a key with another message", f"entity {kind} keys first append ff", format5.EEXIST
@@ -75,8 +75,7 @@ def keys(ask: data.Sessions, kind: str, has_messages: bool) -> Promises:
         must(ask("entity", kind, "many", key, "echo", key))
     for key in 4, 259:
         yield "one of the last 256 keys", f"entity {kind} many {key} echo {key}", f"0 {key}"
-    if has_messages:
-        yield "a key from before the last 256", f"entity {kind} many 0 echo again", EUNDECIDED
+    yield "a key from before the last 256", f"entity {kind} many 0 echo 0", EUNDECIDED
 
 
 # Messages
@@ -147,13 +146,11 @@ class Maker:
         archives.write_secret(here / "key", archives.KEY)
         self.programs, self.here, self.draw = programs, here, random.Random(here.name)
         self.has_store, self.is_one = here.name == "store-three", here.name.endswith("one")
-        self.format_version = programs.release.format_version - (here.name == "held-one")
+        self.format_version = programs.release.format_version
         ports = entities.CLUSTERS[here.name]
         self.nodes = nodes = logins.prepare_nodes(programs, here, ports, self.has_store)
         # The member that hosts entities has the greatest weight, and so gets all slots.
         nodes.options += ("--weight", "1")
-        if here.name == "held-one":
-            nodes.options += ("--format-version-max", str(self.format_version))
         first = min(ports)
         for node in ports:
             nodes.start(node, [first] if node != first else [])
@@ -173,8 +170,7 @@ class Maker:
         for request in "as first", f"host {kind}", "boxes box":
             must(member(request))
         self.listed["entities"] += self.promises(member, kind, states_and_alarms)
-        if self.format_version >= 7:
-            self.listed["messages"] += self.promises(member, name, outboxes)
+        self.listed["messages"] += self.promises(member, name, outboxes)
         for place in range(6):
             event = self.draw.randbytes(6).hex().encode().hex()
             must(member("tell", f"proofs-{name}", f"key-{place}" if place % 2 else "-", event))
@@ -205,14 +201,13 @@ class Maker:
         ]
         makers = format5.keys_of_each_kind, format5.used_names
         listed["at a client"] = self.promises(member, "first", *makers)
-        made = keys(member, entities.KINDS[1], self.format_version >= 7)
+        made = keys(member, entities.KINDS[1])
         listed["entities"] += [[str(part) for part in promise] for promise in made]
 
     def kill(self, member: data.Sessions) -> None:
         """aloft-node delivers no messages, so they stay as the member has left them."""
         nodes, control = self.nodes, self.here / f"{min(self.nodes.ports)}.sock"
-        if self.format_version >= 7:
-            self.listed["messages"] += self.promises(member, "", unfinished_steps)
+        self.listed["messages"] += self.promises(member, "", unfinished_steps)
         if not self.is_one:
             logins.command(nodes, "backup", self.here / "backup", "--control", control)
         if entities.format_version(nodes) != self.format_version:
@@ -243,7 +238,7 @@ class Maker:
 
 
 def make(built: str, archive: str) -> None:
-    names = [name for name in entities.CLUSTERS if not name.startswith("libraft")]
+    names = [name for name in entities.CLUSTERS if name.startswith(("aloft", "store"))]
     barrier = threading.Barrier(len(names))
 
     def make_in_step(name: str) -> dict:

@@ -16,7 +16,7 @@ import modules
 from servers import PATIENCE_S
 
 HERE: Path = Path(__file__).resolve().parent
-PRINTED: str = "[true, true, true] [1, 2, 3]\n"
+PRINTED: str = "[true, true, true] [1, 2, 3]\n[3, 5, 7]\n"
 
 
 def compile_program(built: Path, program: Path) -> None:
