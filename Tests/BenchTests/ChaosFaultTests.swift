@@ -4,11 +4,13 @@ import BenchClusterWorkloads
 import Foundation
 import Testing
 
+import struct AloftAtomics.SplitMix64
+
 /// The faults of `script/chaos sessions` are what they are called.
 struct ChaosFaultTests {
   @Test("Each kind comes once before any comes again, and can be named")
   func drawn() {
-    var random = SeededRandom(1)
+    var random = SplitMix64(seed: 1)
     let all: [ChaosFault] = ChaosFault.allCases
     let drawn: [ChaosFault] = ChaosFault.draw(all.count + 3, of: all, &random)
     #expect(drawn.count == all.count + 3)
