@@ -243,7 +243,8 @@ import Testing
         if isEnded { try lease.end() }
       }
       try await until("all have come") { upstream.asked.load(ordering: .relaxed) == 5 }
-      #expect(try await pool.statistics.opened == (isEnded ? 1 : 5))
+      try await until("the last is back or replaced") { try await pool.statistics.idle == 1 }
+      #expect(try await pool.statistics.opened == (isEnded ? 1 : 6))
     }
   }
 }
