@@ -3,9 +3,10 @@ import AloftNode
 import AloftNodeJSON
 
 /// One call of a typed entity, or of a handler of bytes whose state is as large.
-enum EntityCase: String {
+enum EntityCase: String, CaseIterable {
   case typed, bytes
   case typedLarge = "typed-large"
+  case typedLine = "typed-line"
   case typedRead = "typed-read"
   case bytesLarge = "bytes-large"
 
@@ -19,6 +20,7 @@ enum EntityCase: String {
     enum Request: Codable {
       case fill(Int)
       case add(Int)
+      case raise(Int)
       case peek
     }
 
@@ -32,6 +34,7 @@ enum EntityCase: String {
         total = 1
         lines = (0..<count).map { Line(product: "product-\($0)", count: 1, cents: 1_999) }
       case .add(let amount): total += amount
+      case .raise(let line): lines[line].count += 1
       case .peek: break
       }
       return total
@@ -59,9 +62,10 @@ enum EntityCase: String {
       try await plain[name].call(carts[name].untyped.describe()?.state ?? [])
     }
     return rig.callers { caller, count in
-      for _ in 0..<count {
+      for index in 0..<count {
         switch self {
         case .typed, .typedLarge: try await carts[names[caller]].call(.add(1))
+        case .typedLine: try await carts[names[caller]].call(.raise(index % 1_000))
         case .typedRead: try await carts[names[caller]].call(.peek)
         case .bytes, .bytesLarge: try await plain[names[caller]].call([UInt8]())
         }

@@ -7,6 +7,7 @@ import InstructionMarks
 ///
 ///     guide-probe CASE...   runs each 2,000 times, and has callgrind dump that as one part
 ///     guide-probe idle      prints how often the loop of an idle node wakes in a second
+///     guide-probe times     prints the processor time of typed entities' calls
 ///
 /// The current directory gets the nodes' data, and needs the files of `probe-credentials`. The
 /// lines between `// From PATH:` and `// End.` are that document's own (`SampleCountTests`).
@@ -26,6 +27,7 @@ struct GuideProbe {
   }
 
   private static func run(_ word: String) async throws {
+    if word == "times" { return try await TypedTimes.report() }
     if word == "idle" {
       print("idle-standard", try await wakeUpsInSecond(.standard))
       return print("idle-relaxed", try await wakeUpsInSecond(.relaxed))
