@@ -14,11 +14,15 @@ struct CoreStories {
     core.handle(.started, now: 0)
     core.handle(.logMembers([LogMember(id: one, role: .voter)]), now: 1)
     core.handle(.leaderChanged(leader: one, term: Term(rawValue: 1), isSelf: true), now: 2)
-    for case .propose(let entry, let token) in core.takeActions() {
-      core.handle(.applied(index: 2, entry: entry), now: 3)
-      core.handle(.proposed(token: token, .committed(index: 2)), now: 3)
+    // It founds the cluster, and then raises its format version.
+    for index in UInt64(1)...2 {
+      for case .propose(let entry, let token) in core.takeActions() {
+        core.handle(.applied(index: index, entry: entry), now: 3)
+        core.handle(.proposed(token: token, .committed(index: index)), now: 3)
+      }
     }
     _ = core.takeActions()
+    #expect(core.isAccepting)
     return core
   }
 
