@@ -157,7 +157,7 @@ public final class Node: Sendable {
         owners.table.set(node.core.state.slots)
         prepare(self)
         if let end = node.endReason { joining.end(end.text) }
-        if node.core.isMember { joining.end(nil) }
+        if node.hasJoined { joining.end(nil) }
       }
     } catch {
       await closeListeners()

@@ -90,10 +90,10 @@ final class ClusterHandle: OpaqueObject, @unchecked Sendable {
     }
     // What happened before anybody could be told.
     if let reason = node.endReason { return handle(.stopped(reason)) }
-    if node.core.isMember { return handle(.joined(node.core.identity)) }
+    if node.hasJoined { return handle(.joined(node.core.identity)) }
     joinTimer = loop.startTimer(afterMilliseconds: options.joinLimit) { [self] in
       joinTimer = nil
-      guard let node = self.node, !node.core.isMember else { return }
+      guard let node = self.node, !node.hasJoined else { return }
       end = AloftError(ALOFT_ETIMEDOUT, "it could not join in time: \(node.joiningTrouble)")
       stop()
     }

@@ -54,7 +54,9 @@ extension ClusterNode {
     case .slotsChanged(let epoch):
       links.setEpoch(epoch)
       onEvent?(.slotsChanged(epoch))
-    case .accepting(let isAccepting): onEvent?(.accepting(isAccepting))
+    case .accepting(let isAccepting):
+      if isAccepting, isJoinWithheld { reportJoin(core.identity) }
+      onEvent?(.accepting(isAccepting))
     case .answered(let token, let outcome): requests.removeValue(forKey: token)?(outcome)
     case .stopped(.left): departure.flush(.leave) { [self] in end(.left) }
     case .stopped(let reason): end(reason)
@@ -110,6 +112,14 @@ extension ClusterNode {
     asked = []
     for seed in seeds { dialNoMore(seed) }
     if core.isLeader { sessions.announcer.proposeSecret() }
+    if core.isFormatServed { reportJoin(identity) } else { isJoinWithheld = true }
+  }
+
+  /// Whether the node is a member, as far as its program is concerned.
+  package var hasJoined: Bool { core.isMember && core.isFormatServed && !isJoinWithheld }
+
+  private func reportJoin(_ identity: NodeIdentity) {
+    isJoinWithheld = false
     onEvent?(.joined(identity))
     for member in news.joined(core.state.living) {
       onEvent?(.up(member.id, member.incarnation))

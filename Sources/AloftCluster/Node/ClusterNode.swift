@@ -75,6 +75,9 @@ package final class ClusterNode: @unchecked Sendable {
   var requestsMade: UInt64 = 0
   /// Which events about members the program gets.
   var news = MemberNews()
+  /// The node is a member, but the cluster has yet to raise its format version to one that is
+  /// served. The program hears of the join when the node accepts requests.
+  var isJoinWithheld: Bool = false
   var linkMonitor: LinkMonitor
   var versions = MemberVersions()
   var probes: [ObjectIdentifier: Probe] = [:]

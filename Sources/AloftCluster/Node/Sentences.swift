@@ -7,6 +7,10 @@ extension ClusterNode {
   /// The probable reason why it hasn't been admitted yet.
   package var joiningTrouble: String {
     if let trouble: String = storeJoiningTrouble { return trouble }
+    if isJoinWithheld {
+      return "the cluster has yet to raise its format version from \(core.state.forms): start a "
+        + "majority of its nodes with this release"
+    }
     if core.isFetchingLog {
       return "the cluster has admitted this node, which is still fetching the sessions: allow it "
         + "more time to join"

@@ -4,7 +4,7 @@
 /// grants no lease. It ends if it meets an earlier release that still serves the cluster.
 extension ClusterCore {
   /// Whether the cluster writes a format version at which this release serves requests.
-  var isFormatServed: Bool { state.forms >= Forms.oldestServed }
+  package var isFormatServed: Bool { state.forms >= Forms.oldestServed }
 
   /// The part of a description that an admission can contain.
   func written(_ description: MemberDescription) -> MemberDescription {
