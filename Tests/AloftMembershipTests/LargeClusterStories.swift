@@ -19,6 +19,7 @@ struct LargeClusterStories {
         start: .join(seeds: ["n1:1"]))
       handle(.started)
       for node in 1...count { log.enter("n\(node)", birth: node == number ? core.birth : nil) }
+      log.apply(.raiseForms(Forms.newest, base: log.state.epoch, []))
       for (index, entry) in log.entries.enumerated() {
         handle(.applied(index: UInt64(index) + 1, entry: entry))
       }

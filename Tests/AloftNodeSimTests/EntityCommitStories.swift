@@ -92,13 +92,12 @@ struct EntityCommitStories {
     let scene = try EntityScene()
     scene.hostNotebooks(sharing: true)
     var random = SimRandom(seed: 1)
-    var (text, timers, replies): (String, Int, [String: String]) = ("", 0, [:])
+    var (text, words, reply, timers): (String, String, String, Int) = ("", "", "", 0)
     for number in 0..<testSize(300, long: 3_000) {
       let sends: Bool = random.chance(40) && timers < 100
       (text, timers) = ("\(number)", timers + (sends ? 1 : 0))
-      let words: String =
-        "clear +\(text) long" + (sends ? " b@\(9_000_000 - random.below(9))<+1" : "")
-      replies[text] = scene.ask("a", words, key: text)
+      words = "clear +\(text) long" + (sends ? " b@\(9_000_000 - random.below(9))<+1" : "")
+      reply = scene.ask("a", words, key: text)
       let before: EntityDescription = try #require(try scene.describe("a"))
       #expect(before.outbox.count == timers)
       if random.chance(20), !before.outbox.isEmpty {
@@ -115,7 +114,7 @@ struct EntityCommitStories {
       }
     }
     scene.restart()
-    #expect(scene.ask("a", "+x", key: text) == replies[text])
+    #expect(scene.ask("a", words, key: text) == reply)
     scene.end()
   }
 

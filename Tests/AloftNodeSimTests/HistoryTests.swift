@@ -168,8 +168,6 @@ struct HistoryTests {
       (.reportsAreChanges, "--store", "ends without a cause"),
       (.servedTooEarly, "", "serves slot"),
       (.servedTooEarly, "--store", "serves slot"),
-      // At seed 1 the ledgers find it first, and this row is for the check of keys.
-      (.retryNotDeduplicated, "--keys --seeds 2...200", "Write.* is done twice"),
       (.retryNotDeduplicated, "", "twice|as its event|is told|free name"),
     ])
   func seeded(fault: SessionFault, store: String, symptom: String) throws {
@@ -177,5 +175,13 @@ struct HistoryTests {
       "--seeds 1...200 --stop-at-failure --session-fault \(fault) \(store)")
     #expect(run.status == 1)
     #expect(try run.output.contains(Regex(symptom)), "\(run.output)")
+  }
+
+  /// In some seeds the ledgers find it first, so this doesn't stop at the first failure.
+  @Test("The check of keys finds a write that is done twice")
+  func keyDoneTwice() throws {
+    let run = try SimRun("--seeds 1...8 --keys --session-fault retryNotDeduplicated")
+    #expect(run.status == 1)
+    #expect(try run.output.contains(Regex("Write.* is done twice")), "\(run.output)")
   }
 }
