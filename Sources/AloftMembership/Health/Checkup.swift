@@ -26,6 +26,7 @@ struct Checkup {
 
   private struct Chart {
     var applied: UInt64 = 0
+    var hasArrived: Bool = false
     /// How long it has been behind without applying anything, or hasn't answered.
     var idle: UInt64 = 0
     /// How long it hasn't heard a member that the leader hears.
@@ -67,9 +68,11 @@ struct Checkup {
       let report: HealthReport? = reports[life]
       var chart: Chart = charts[life] ?? Chart()
       let has: UInt64 = report?.progress.applied ?? .max
-      let isIdle: Bool = !patient.answers || has < goal && has == chart.applied
+      // An arrival is progress, which the member's report may show only a tick later.
+      let isStill: Bool = has == chart.applied && patient.hasArrived == chart.hasArrived
+      let isIdle: Bool = !patient.answers || has < goal && isStill
       let isCut: Bool = life != leader && report?.unheard.contains(where: reached.contains) == true
-      chart.applied = has
+      (chart.applied, chart.hasArrived) = (has, patient.hasArrived)
       chart.idle = isIdle && patient.member.isAlive ? chart.idle + passed : 0
       chart.cut = isCut ? chart.cut + passed : 0
       charts[life] = chart
