@@ -29,6 +29,7 @@ SWIFT_CONTEXTS: dict[str, tuple[str, str]] = {
     "DEPLOY.md": ("", "key: [UInt8], url: String"),
     "HTTP.md": ("AloftHTTP", "room: Registry.Group, socket: WebSocket, request: HTTPRequest"),
     "INTEGRATIONS.md": ("AloftNode", "options: NodeOptions, session: Session"),
+    "JSON.md": ("AloftNodeJSON", ""),
     "MCP-CLUSTER.md": (
         "AloftMCP AloftNode",
         "options: NodeOptions, node: Node, server: ToolServer, "

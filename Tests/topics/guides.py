@@ -28,7 +28,7 @@ def objects(products: Path) -> list[Path]:
     paths = [Path(line.strip("'")) for line in listed.splitlines()]
     found = {products / path.as_posix().split("/release/")[-1] for path in paths}
     found = {path for path in found if "example" not in str(path.relative_to(products))}
-    for module in ("AloftSessionClient", "AloftNodeJSON", "AloftJSON"):
+    for module in ("AloftSessionClient", "AloftNodeJSON", "AloftJSON", "AloftJSONCodec"):
         found |= set(products.glob(f"{module}.build/*.o"))
     return sorted(found)
 
