@@ -35,8 +35,19 @@ package enum JSONCoding {
   package static func request<Value: Decodable>(
     _ type: Value.Type, _ bytes: [UInt8]
   ) throws -> Value {
-    let (value, unknown) = try JSONTree(bytes).valueAndRest(type)
-    guard let path: [any CodingKey] = unknown?.first else { return value }
+    let tree = try JSONTree(bytes)
+    let path: [any CodingKey]
+    do {
+      let (value, unknown) = try tree.valueAndRest(type)
+      guard let unknown else { return value }
+      path = unknown.first
+    } catch DecodingError.typeMismatch(let wanted, let context)
+      where wanted == type && context.codingPath.isEmpty && tree[JSONTree.root].kind == .object
+      && tree.children(of: JSONTree.root).count == 1
+    {
+      // An enum's own error doesn't name the case that it lacks.
+      path = tree.children(of: JSONTree.root).map { PathKey(stringValue: tree.name(of: $0)) }
+    }
     let reason: String = "\(type) doesn't know its member \(PathKey.place(path).debugDescription)"
     throw DecodingError.dataCorrupted(.init(codingPath: path, debugDescription: reason))
   }

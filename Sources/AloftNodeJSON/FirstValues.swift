@@ -24,7 +24,9 @@ private struct FirstValues: Codable {
         .invalid,
         "the first value of the \(Value.kind) was \(former.prefix(200)), and now is "
           + "\(text.prefix(200)). Each entity that isn't stored would change with it. Restore it, "
-          + "or accept that by raising the type's version to \(Value.version + 1)")
+          + "and make new properties optional. Or raise the type's version to "
+          + "\(Value.version + 1), and add them in migrate(state:from:). If init() varies, as with "
+          + "the time, also set hasVaryingFirstValue")
     }
     byVersion[Value.version] = known + [text]
     return true

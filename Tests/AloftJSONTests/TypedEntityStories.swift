@@ -1,4 +1,6 @@
 import Aloft
+import AloftJSON
+import AloftJSONCodec
 import AloftNode
 import AloftNodeJSON
 import Foundation
@@ -113,6 +115,15 @@ struct TypedEntityStories {
     #expect(failure?.description.hasPrefix(#"the stored state of the changed "ann""#) == true)
     #expect(failure?.description.contains("'balance' is missing") == true)
     #expect(failure?.description.contains("make new properties optional") == true)
+  }
+
+  @Test("A request of a case that the type lacks is refused by its name")
+  func unknownCase() throws {
+    enum Request: Codable { case look }
+    let error: DecodingError? = #expect(throws: DecodingError.self) {
+      try JSONCoding.request(Request.self, Array(#"{"refund":{}}"#.utf8))
+    }
+    #expect(try codingText(#require(error)) == #"Request doesn't know its member "refund""#)
   }
 
   @Test("A save with a durability that isn't possible is said to be refused")

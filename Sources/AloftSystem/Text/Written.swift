@@ -71,7 +71,8 @@ package enum Written {
   }
 
   package static let typographicAdvice: String =
-    "begins with a typographic quotation mark: put straight quotes (\") around it"
+    "begins with a typographic quotation mark: replace such marks with straight quotes (\"), or "
+    + "put straight ones around them if they belong to the value"
 
   /// Without the quotes around it; nil for a text without.
   package static func unquoted(_ text: some StringProtocol) -> String? {
