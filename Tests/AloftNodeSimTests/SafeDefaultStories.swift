@@ -84,6 +84,7 @@ struct SafeDefaultStories {
     for isRestarted in [false, true] {
       if isRestarted { scene.restart() }
       #expect(try answers("+9", key: 1, id, scene) == ["repeated", "exists", "1"])
+      #expect(try answers("+1", key: 1, id, scene) == ["repeated", "repeated", "1"])
       // The former coder may have written an equal set in another order.
       #expect(try answers("[2,1]", key: 1, id, scene) == ["repeated", "repeated", "1"])
       #expect(try answers("+9", key: 2, id, scene) == ["exists", "exists", "exists"])
