@@ -194,7 +194,7 @@ let modules: [Target] = [
   // HTTP/1.1 and WebSocket, as bytes in and events out.
   module("AloftHTTPCodec"),
   // JSON and its `Codable` coders, for the tool server, stored values and operators' pages.
-  module("AloftJSONCodec", ["AloftHTTPCodec"]),
+  module("AloftJSONCodec", ["AloftAtomics", "AloftHTTPCodec"]),
 
   // Floor 3: the engine.
   module("AloftEngine", ["AloftAtomics", "AloftSystem"] + loopLogic),
@@ -337,8 +337,8 @@ let modules: [Target] = [
   module(
     "AloftNodeJSON",
     [
-      "Aloft", "AloftCluster", "AloftJSON", "AloftJSONCodec", "AloftMembership", "AloftNode",
-      "AloftSessionClient",
+      "Aloft", "AloftAtomics", "AloftCluster", "AloftJSON", "AloftJSONCodec", "AloftMembership",
+      "AloftNode", "AloftSessionClient",
     ]),
   module(
     "AloftMCPC",

@@ -1,5 +1,6 @@
 /// The large collections of a value that is saved again and again. One that hasn't changed isn't
-/// encoded again, and of one that has, only the changed elements are read back.
+/// encoded again. Of one that has, only the changed elements are read back, and of an array only
+/// those are encoded.
 package final class CollectionReuse {
   /// A collection and its JSON. Holding the value makes each change copy its storage, so the same
   /// address means the same elements.
@@ -10,6 +11,8 @@ package final class CollectionReuse {
     fileprivate let name: String
     fileprivate let level: Int32
     fileprivate let bytes: [UInt8]
+    /// Where each element ends in `bytes`.
+    fileprivate let ends: [Int]
   }
 
   /// Smaller ones aren't worth it.
@@ -18,7 +21,7 @@ package final class CollectionReuse {
   private static var countMax: Int { 64 }
 
   /// For the next encoding, once this one has been read back.
-  package private(set) var kept: [Kept] = []
+  @safe @exclusivity(unchecked) package private(set) var kept: [Kept] = []
   private let former: [Kept]
   /// By entry of `kept`: its node, and a collection of the elements that are new in it.
   private var places: [(node: JSONTree.Index, changes: JSONTree.Index?)] = []
@@ -35,13 +38,55 @@ package final class CollectionReuse {
   func discard() { (kept, places) = ([], []) }
 
   /// Returns false if the collection has to be encoded.
-  func restore<Value>(_ value: Value, at node: JSONTree.Index, in tree: JSONTree) -> Bool {
-    let (type, level) = (ObjectIdentifier(Value.self), tree[node].level)
-    guard kept.count < Self.countMax, let address: UInt = Self.address(of: value),
-      let same = former.first(where: { ($0.address, $0.type, $0.level) == (address, type, level) })
+  func restore<Value>(_ value: Value, at node: JSONTree.Index, in encoding: JSONEncoding) -> Bool {
+    guard !former.isEmpty, kept.count < Self.countMax, let address: UInt = Self.address(of: value)
     else { return false }
-    add(same, at: node, changes: nil, in: tree)
+    let tree: JSONTree = encoding.tree
+    let (type, level) = (ObjectIdentifier(Value.self), tree[node].level)
+    let alike: [Kept] = former.filter { $0.type == type && $0.level == level }
+    if let same: Kept = alike.first(where: { $0.address == address }) {
+      add(same, at: node, changes: nil, in: tree)
+      return true
+    }
+    guard let old: Kept = alike.first(where: { $0.name == tree.name(of: node) }),
+      let change: ListChange = (value as? any JSONList)?.change(since: old.value),
+      change.head + change.tail > 0
+    else { return false }
+    let changes: JSONTree.Index = tree.makeNode(in: tree[node].parent, name: tree[node].name)
+    // The whole array's error names the right element.
+    guard (try? change.middle.encode(to: TreeEncoder(encoding: encoding, node: changes))) != nil,
+      !encoding.hasInstances
+    else { return false }
+    let (bytes, ends) = Self.splice(old, change, with: changes, in: tree)
+    let new = Kept(
+      value: value, type: type, address: address, name: old.name, level: level, bytes: bytes,
+      ends: ends)
+    add(new, at: node, changes: changes, in: tree)
     return true
+  }
+
+  /// An array's former JSON, with the elements of `middle` between those that it has kept.
+  private static func splice(
+    _ old: Kept, _ change: ListChange, with middle: JSONTree.Index, in tree: JSONTree
+  ) -> (bytes: [UInt8], ends: [Int]) {
+    var ends: [Int] = Array(old.ends.prefix(change.head))
+    var bytes: [UInt8] = []
+    bytes.reserveCapacity(old.bytes.count + 256)
+    bytes += old.bytes.prefix(ends.last ?? 1)
+    for element in tree.children(of: middle) {
+      if !ends.isEmpty { bytes.append(UInt8(ascii: ",")) }
+      tree.write(element, to: &bytes)
+      ends.append(bytes.count)
+    }
+    if change.tail > 0 {
+      if !ends.isEmpty { bytes.append(UInt8(ascii: ",")) }
+      let start: Int = (old.ends.dropLast(change.tail).last ?? 0) + 1
+      let shift: Int = bytes.count - start
+      ends += old.ends.suffix(change.tail).map { $0 + shift }
+      bytes += old.bytes[start...].dropLast()
+    }
+    bytes.append(UInt8(ascii: "]"))
+    return (bytes, ends)
   }
 
   func keep<Value>(_ value: Value, at node: JSONTree.Index, in tree: JSONTree) {
@@ -51,7 +96,7 @@ package final class CollectionReuse {
     tree.write(node, to: &bytes) { elements.append(($0, $1)) }
     let new = Kept(
       value: value, type: ObjectIdentifier(Value.self), address: address, name: tree.name(of: node),
-      level: tree[node].level, bytes: bytes)
+      level: tree[node].level, bytes: bytes, ends: elements.map(\.text.upperBound))
     let old: [UInt8] = former.first { $0.type == new.type && $0.name == new.name }?.bytes ?? []
     let changed: Range<Int> = Self.difference(of: bytes, from: old)
     var first: Int = elements.firstIndex { $0.text.upperBound >= changed.lowerBound } ?? 0

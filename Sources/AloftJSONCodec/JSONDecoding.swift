@@ -16,7 +16,7 @@ package final class JSONDecoding {
   let tree: JSONTree
   let rules: (any JSONDecodingRules)?
   /// Has the collections that the tree has only as text.
-  var reuse: CollectionReuse?
+  @safe @exclusivity(unchecked) var reuse: CollectionReuse?
   /// Gets the decoded elements of arrays.
   var noteElement: ((JSONTree.Index, Any) -> Void)?
   /// Each look at an object. Nil if nobody needs them.

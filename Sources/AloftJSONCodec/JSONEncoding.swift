@@ -5,7 +5,7 @@
 package final class JSONEncoding {
   package let tree: JSONTree = .init(text: [])
   /// The value has an instance of a class, which can change while its references stay the same.
-  package private(set) var hasInstances: Bool = false
+  @safe @exclusivity(unchecked) package private(set) var hasInstances: Bool = false
   /// By object, the type of its keys. Nil if nobody needs them.
   @safe @exclusivity(unchecked) var keyTypes: [JSONTree.Index: ObjectIdentifier]?
   /// Nil if no collections are kept for the next encoding, or while one is being encoded.
@@ -13,7 +13,7 @@ package final class JSONEncoding {
   private let rules: (any JSONEncodingRules)?
   @safe @exclusivity(unchecked) private var isTooDeep: Bool = false
   /// The value has added to a collection that the tree has only as text.
-  private var isReopened: Bool = false
+  @safe @exclusivity(unchecked) private var isReopened: Bool = false
   /// Types that are encoded as arrays, and have been seen not to wrap a set or a dictionary.
   private var sequences: Set<ObjectIdentifier> = []
 
@@ -138,7 +138,7 @@ package final class JSONEncoding {
     let outer: CollectionReuse? = reuse.take()
     defer { reuse = outer }
     // Only a member's node is its own: a wrapper may add to the one that it passes on.
-    if isMember, outer?.restore(collection, at: node, in: tree) == true { return }
+    if isMember, outer?.restore(collection, at: node, in: self) == true { return }
     let (nodeCount, isShared) = (tree.nodes.count, tree[node].count > 0)
     try collection.encode(to: TreeEncoder(encoding: self, node: node))
     if order != .positions, tree[node].kind == .array, !isShared {

@@ -1,3 +1,4 @@
+internal import AloftAtomics
 package import AloftCluster
 internal import AloftJSON
 internal import AloftJSONCodec
@@ -48,7 +49,7 @@ package struct TypedHandler<Value: TypedEntity>: PureEntity {
     let reuse = CollectionReuse(after: [], in: encoding)
     saved.json = try? encoding.bytes(of: value)
     saved.hasInstances = encoding.hasInstances
-    if saved.json == json { saved.collections = reuse.kept }
+    if json.isSame(as: saved.json) { saved.collections = reuse.kept }
   }
 
   package var state: [UInt8] {
@@ -75,7 +76,7 @@ package struct TypedHandler<Value: TypedEntity>: PureEntity {
     // One that only looks new to this release isn't deleted by a request that changes nothing.
     if json == blank, saved.unknown == nil || json != saved.json { return next }
     next.collections = reuse.kept
-    if json == saved.json {
+    if json.isSame(as: saved.json) {
       (next.stored, next.unknown) = (saved.stored, saved.unknown)
     } else if let merged = try saved.unknown?.saving(value) {
       (next.stored, next.unknown) = (Value.versioned(merged.bytes), merged.unknown)
@@ -108,9 +109,11 @@ package struct TypedHandler<Value: TypedEntity>: PureEntity {
     defer { withExtendedLifetime(copy) {} }
     return try unsafe withUnsafeMutablePointer(to: &value) { place in
       let bytes = unsafe UnsafeRawBufferPointer(start: place, count: MemoryLayout<Value>.size)
-      let before: [UInt8] = unsafe Array(bytes)
-      let result: Result = try unsafe body(&place.pointee)
-      return (result, unsafe before.elementsEqual(bytes))
+      return try unsafe withUnsafeTemporaryAllocation(byteCount: bytes.count, alignment: 8) {
+        unsafe $0.copyMemory(from: bytes)
+        let result: Result = try unsafe body(&place.pointee)
+        return (result, unsafe bytes.isSame(as: UnsafeRawBufferPointer($0)))
+      }
     }
   }
 }

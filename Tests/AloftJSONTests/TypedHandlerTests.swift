@@ -51,7 +51,7 @@ struct TypedHandlerTests {
     }
   }
 
-  @Test("A read encodes nothing, and a save doesn't encode a large collection that is unchanged")
+  @Test("A read encodes nothing, and a save doesn't encode what is unchanged in a large list")
   func work() throws {
     var handler: TypedHandler<Cart> = try load(Cart.self)
     func codings(_ request: Int) throws -> Int {
@@ -62,7 +62,7 @@ struct TypedHandlerTests {
     #expect(try codings(-100) == 202)
     #expect(try codings(0) == 0)
     #expect(try codings(1) == 2)
-    #expect(try codings(-1) < 110)
+    #expect(try codings(-1) == 4)
     handler = try load(Cart.self, handler.state)
     #expect(try codings(1) == 2)
   }
@@ -82,7 +82,7 @@ struct TypedHandlerTests {
     mutating func handle(_ seed: UInt64, _ context: inout EntityContext) -> Int {
       var random = SeededRandom(seed: seed)
       let (at, new) = (random.below(40), Percent(random.below(110)))
-      switch random.below(9) {
+      switch random.below(14) {
       case 0: list[at] = new
       case 1: list.insert(new, at: at)
       case 2: other = list
@@ -91,6 +91,11 @@ struct TypedHandlerTests {
       case 5: byName["\(at)"] = new
       case 6: set.formSymmetricDifference([new])
       case 7: text = text.dropFirst() + "\(at % 10)"
+      case 8: if list.count > 40 { list.remove(at: at) }
+      case 9: if list.count > 40 { list.removeLast() }
+      case 10: list.append(new)
+      case 11: list.insert(list[0], at: 0)
+      case 12: list.swapAt(at, list.count - 1)
       default: break
       }
       return 0

@@ -58,7 +58,7 @@ struct ImportTests {
     case "AloftSession": ["AloftAtomics", "AloftMembership"]
     // Members, their roles and what becomes of proposals are the membership's words.
     case "AloftRaft": ["AloftMembership", "CAloftSystem"]
-    case "AloftJSONCodec": ["AloftHTTPCodec", "Synchronization"]
+    case "AloftJSONCodec": ["AloftAtomics", "AloftHTTPCodec", "Synchronization"]
     // No C, no clock, no socket, no random source, and not each other.
     case let name where logic.contains(String(name)): ["AloftAtomics", "Synchronization"]
     case "AloftEngine": belowEngine.union(system)
@@ -115,8 +115,8 @@ struct ImportTests {
     case "AloftJSON": ["Aloft", "AloftJSONCodec", "FoundationEssentials"]
     case "AloftNodeJSON":
       [
-        "Aloft", "AloftCluster", "AloftJSON", "AloftJSONCodec", "AloftMembership", "AloftNode",
-        "AloftSessionClient", "Synchronization",
+        "Aloft", "AloftAtomics", "AloftCluster", "AloftJSON", "AloftJSONCodec", "AloftMembership",
+        "AloftNode", "AloftSessionClient", "Synchronization",
       ]
     case "AloftService":
       [

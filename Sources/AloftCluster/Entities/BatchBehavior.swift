@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftEngine
 
 /// A handler that doesn't suspend, and acts only through its own value and its messages. So a copy
@@ -103,7 +104,7 @@ package final class BatchBehavior<Handler: PureEntity>: EntityBehavior, @uncheck
       do {
         let state: [UInt8] = try handler.state
         try EntityRecord.check(state: state)
-        if state != former.state { output.state = state }
+        if !state.isSame(as: former.state) { output.state = state }
         current = (handler, state)
         return output
       } catch  where countMax > 1 {
