@@ -69,10 +69,10 @@ package final class CollectionReuse {
   private static func splice(
     _ old: Kept, _ change: ListChange, with middle: JSONTree.Index, in tree: JSONTree
   ) -> (bytes: [UInt8], ends: [Int]) {
-    var ends: [Int] = Array(old.ends.prefix(change.head))
+    var ends: [Int] = Array(old.ends[..<change.head])
     var bytes: [UInt8] = []
     bytes.reserveCapacity(old.bytes.count + 256)
-    bytes += old.bytes.prefix(ends.last ?? 1)
+    bytes += old.bytes[..<(ends.last ?? 1)]
     for element in tree.children(of: middle) {
       if !ends.isEmpty { bytes.append(UInt8(ascii: ",")) }
       tree.write(element, to: &bytes)
@@ -80,10 +80,11 @@ package final class CollectionReuse {
     }
     if change.tail > 0 {
       if !ends.isEmpty { bytes.append(UInt8(ascii: ",")) }
-      let start: Int = (old.ends.dropLast(change.tail).last ?? 0) + 1
+      let first: Int = old.ends.count - change.tail
+      let start: Int = first == 0 ? 1 : old.ends[first - 1] + 1
       let shift: Int = bytes.count - start
-      ends += old.ends.suffix(change.tail).map { $0 + shift }
-      bytes += old.bytes[start...].dropLast()
+      ends += old.ends[first...].map { $0 + shift }
+      bytes += old.bytes[start..<old.bytes.count - 1]
     }
     bytes.append(UInt8(ascii: "]"))
     return (bytes, ends)
