@@ -64,12 +64,12 @@ struct SafeDefaultStories {
     return ["\(ofSession)", "\(ofTopic)", scene.ask("a", text, key: "\(key)")]
   }
 
-  @Test("Keys from format 8 on refuse other contents; earlier ones in topics", arguments: stores)
+  @Test("Keys from format 8 on refuse other contents, and earlier ones don't", arguments: stores)
   func keys(store: NodeSimOptions.Standby?) throws {
     let scene: EntityScene = try scene(on: store, format: Forms.messaging)
     let id: SessionID = try create(in: scene)
     #expect(try answers("+1", key: 1, id, scene) == ["done", "done", "1"])
-    #expect(try answers("+9", key: 1, id, scene) == ["repeated", "exists", "1"])
+    #expect(try answers("+9", key: 1, id, scene) == ["repeated", "repeated", "1"])
     for host in scene.sim.hosts { host.formatVersionMax = nil }
     scene.restart()
     // On a store, a node returns as another member.
@@ -83,10 +83,8 @@ struct SafeDefaultStories {
     #expect(try answers("+2", key: 2, id, scene) == ["done", "done", "12"])
     for isRestarted in [false, true] {
       if isRestarted { scene.restart() }
-      #expect(try answers("+9", key: 1, id, scene) == ["repeated", "exists", "1"])
+      #expect(try answers("+9", key: 1, id, scene) == ["repeated", "repeated", "1"])
       #expect(try answers("+1", key: 1, id, scene) == ["repeated", "repeated", "1"])
-      // The former coder may have written an equal set in another order.
-      #expect(try answers("[2,1]", key: 1, id, scene) == ["repeated", "repeated", "1"])
       #expect(try answers("+9", key: 2, id, scene) == ["exists", "exists", "exists"])
       #expect(try answers("+2", key: 2, id, scene) == ["repeated", "repeated", "12"])
     }

@@ -160,9 +160,7 @@ def compare(
     yield from format5.compare(member, alarms, is_new)
     yield from format5.compare(member, [each for each in messages if "soon" in each], is_new)
     for topic in listed["topics"]:
-        yield from logins.compare_topic(
-            member, topic, programs.release.format_version, has_new_epochs, writes
-        )
+        yield from logins.compare_topic(member, topic, has_new_epochs, writes)
     yield from format5.compare(member, listed["at a node"], has_new_epochs)
     port = int(must(member("serve"))[0])
     for topic in listed["proofs"]:

@@ -25,6 +25,8 @@ MANY_KEYS = 8_300
 # A topic's default limits of events and bytes.
 LIMITS = "4096 1048576"
 SOON_S = 20
+# What archives promise for an option that is gone, and what holds without it.
+CHANGED = {"a strict publish with other bytes": "0 * 3"}
 
 Promises = Iterator[tuple]
 Maker = Callable[[data.Sessions, random.Random, str], Promises]
@@ -249,6 +251,7 @@ def compare(ask: data.Sessions, promises: list[list[str]], is_new: bool) -> Iter
     for what, request, promised, *marks in promises:
         if "same" in marks and is_new:
             continue
+        promised = CHANGED.get(what, promised)
         end = time.monotonic() + (SOON_S if "soon" in marks else 0)
         answer = ask(*request.split())
         while not is_kept(request, answer, promised, is_new) and time.monotonic() < end:

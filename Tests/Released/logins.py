@@ -163,7 +163,7 @@ def make_topics(ask: data.Sessions, draw: random.Random, durability: int, owner:
             event = draw.randbytes(draw.randrange(1, 40)).hex()
             epoch, number = must(ask("publish", name, room, durability, idle, key, event))
             events.append({"key": key, "number": int(number), "bytes": event})
-        topics.append({"name": name, "epoch": epoch, "events": events[-room:]})
+        topics.append({"name": name, "epoch": epoch, "events": events[-room:]} | EXACT)
     return topics
 
 
@@ -294,9 +294,7 @@ def compare_login(ask: data.Sessions, login: dict, is_new: bool) -> Fact:
     return abs(left - expected) > PATIENCE_S * 1000 and f"{what}: {left} ms of its life are left"
 
 
-def compare_topic(
-    ask: data.Sessions, topic: dict, format_version: int, is_new: bool, writes: bool
-) -> Iterator[Fact]:
+def compare_topic(ask: data.Sessions, topic: dict, is_new: bool, writes: bool) -> Iterator[Fact]:
     name, events = topic["name"], topic["events"]
     last, (status, epoch, number) = events[-1]["number"], ask("cursor", name)
     if status != "0" or int(number) != last or (epoch == topic["epoch"]) == is_new:
@@ -314,13 +312,13 @@ def compare_topic(
     keyed = [event for event in events if event["key"] != "-"]
     for event in [*keyed, {"key": "a-new-key", "number": last + 1}] if writes else ():
         key, place = event["key"], event["number"]
-        found = ask("publish", name, 0, 0, 0, key, event.get("bytes", "ff"))
+        # A key from below format version 8 accepts any bytes.
+        other = event.get("bytes", "ff") if topic.get("compares_contents") else "ff"
+        found = ask("publish", name, 0, 0, 0, key, other)
         yield found != ["0", epoch, str(place)] and f"{name}: {key} got {found}, not {place}"
-    # Keys have had fingerprints since format version 5.
-    for event in keyed if writes else ():
+    for event in keyed if writes and topic.get("compares_contents") else ():
         status = ask("publish", name, 0, 0, 0, event["key"], "ff")[0]
-        expected = format5.EEXIST if format_version >= 5 else 0
-        yield status != str(expected) and f"{name}: other bytes for {event['key']} got {status}"
+        yield status != str(format5.EEXIST) and f"{name}: {event['key']} takes other bytes"
 
 
 def compare_shares(nodes: data.Nodes) -> Fact:
@@ -378,9 +376,7 @@ def compare(nodes: data.Nodes, programs: Programs, listed: dict, is_new: bool) -
             yield from compare_keys(member, login, is_new) if writes else ()
             yield compare_login(member, login, is_new)
         for topic in principal["topics"]:
-            yield from compare_topic(
-                member, topic, programs.release.format_version, has_new_epochs, writes
-            )
+            yield from compare_topic(member, topic, has_new_epochs, writes)
         if is_format_5:
             yield from format5.compare(member, principal["at a node"], has_new_epochs)
     while (status := client("peek", short["idle"])[0]) not in ENDED and time.monotonic() < end:

@@ -24,10 +24,8 @@ package struct TopicWrite: Sendable {
   ) {
     (self.events, self.key, self.change, self.after) = (events, key, change, after)
     let kind: KeyFingerprint.Kind = isUpdate ? .update : change == nil ? .events : .change
-    // This concerns only fingerprints from below format version 8. Later ones always compare.
-    isStrict =
-      key != nil && kind != .update
-      && (kind == .change || !events.contains(where: WriteFingerprint.mayHaveHadOtherOrder))
+    // Events that were stored below format version 8 may be repeated with any bytes.
+    isStrict = key != nil && kind == .change
     fingerprint = key == nil ? 0 : KeyFingerprint.make(kind, events, change)
   }
 

@@ -30,7 +30,7 @@ package enum KeyFingerprint {
   /// Whether a publication repeats an earlier one. Those without a fingerprint had only events.
   static func isRepetition(_ own: UInt32, of earlier: UInt32, isStrict: Bool) -> Bool {
     if earlier != 0, earlier & kindMask == 0 { return exact(own) == earlier }
-    if isStrict, earlier != 0 { return exact(own) == exact(earlier) }
+    if isStrict, earlier != 0 { return own == earlier }
     return max(own & kindMask, Kind.events.rawValue)
       == max(earlier & kindMask, Kind.events.rawValue)
   }

@@ -3,7 +3,7 @@
 ///
 /// From format version 8 on it is even, and always refuses other contents. Earlier ones are odd,
 /// and refuse them only in a session that was created with strict keys.
-package enum WriteFingerprint {
+enum WriteFingerprint {
   static func exact(_ body: UnsafeRawBufferPointer) -> UInt32 { max(unsafe hash(body) & ~1, 2) }
 
   static func former(_ body: UnsafeRawBufferPointer) -> UInt32 { unsafe hash(body) | 1 }
@@ -12,7 +12,7 @@ package enum WriteFingerprint {
 
   /// Whether an equal value may have had other bytes below format version 8, where JSON could have
   /// the elements of a set in any order. That is possible only for JSON with an array.
-  package static func mayHaveHadOtherOrder(_ bytes: [UInt8]) -> Bool {
+  static func mayHaveHadOtherOrder(_ bytes: [UInt8]) -> Bool {
     let (array, object): (UInt8, UInt8) = (UInt8(ascii: "["), UInt8(ascii: "{"))
     return bytes.first == array || bytes.first == object && bytes.contains(array)
   }
