@@ -49,6 +49,9 @@ def compile_swift(build: Build, work: Path) -> None:
     # The linker takes what it needs from an archive. The C interface is none of that.
     modules = [*build.folder.glob("Aloft*.build"), *build.folder.glob("CAloft?*.build")]
     unneeded = ("Tests.build", "C.build", "Program.build")
+    # These need other packages, and may have a specialization that the program also uses.
+    adapters = ("Service", "Tracing", "Configuration", "Telemetry", "HTTPTypes")
+    unneeded += tuple(f"{name}.build" for name in adapters)
     objects = [o for m in modules if not m.name.endswith(unneeded) for o in objects_of(m)]
     archive = binary.with_suffix(".a")
     subprocess.run(["ar", "qcsT", archive, *objects], check=True)
