@@ -11,6 +11,7 @@ package final class SimJournal: SessionJournal {
     case appendsTwice
     case keepsOlderImage
     case trimsLaterStreams
+    case emptiesNeededSegment
   }
 
   private struct Stream {
@@ -18,13 +19,18 @@ package final class SimJournal: SessionJournal {
     var index: UInt64
     var number: UInt64 = 0
     var isSealed: Bool = false
-    var entries: [JournalRow] = []
+    var entries: [(row: JournalRow, segment: Int)] = []
+    /// Its entries up to this index aren't needed.
+    var trimmed: UInt64 = 0
   }
 
   private let fault: Fault?
   private var streams: [UInt64: Stream] = [:]
   private var images: [Slot: [JournalRow]] = [:]
   private var epoch: UInt64 = 0
+  private var openSegment: Int = 0
+  /// Whether loads also pass trimmed entries, as those of the former release do.
+  package var loadsTrimmedEntries: Bool = false
   /// The sequence of indexes.
   package var lastIndex: UInt64 = 0
 
@@ -34,6 +40,7 @@ package final class SimJournal: SessionJournal {
   package func replica() -> SimJournal {
     let copy: SimJournal = SimJournal(fault: fault)
     (copy.streams, copy.images, copy.epoch, copy.lastIndex) = (streams, images, epoch, lastIndex)
+    copy.openSegment = openSegment
     return copy
   }
 
@@ -78,7 +85,7 @@ package final class SimJournal: SessionJournal {
     if stream.isSealed, fault != .appendsAfterSeal { return .refused }
     stream.number = position.number + 1
     stream.index = fault == .indexesByStream ? stream.index + 1 : nextIndex()
-    stream.entries.append(.entry(index: stream.index, entry))
+    stream.entries.append((.entry(index: stream.index, entry), openSegment))
     streams[position.stream] = stream
     return .stored(index: stream.index)
   }
@@ -97,7 +104,10 @@ package final class SimJournal: SessionJournal {
 
   package func load(_ slots: SlotMask, below end: UInt64, _ take: (JournalRow) -> Bool) {
     let entries: [JournalRow] = streams.sorted { $0.key < $1.key }.map(\.value)
-      .filter { !$0.entries.isEmpty && !$0.slots.intersection(slots).isEmpty }.flatMap(\.entries)
+      .filter { !$0.entries.isEmpty && !$0.slots.intersection(slots).isEmpty }
+      .flatMap { stream in
+        stream.entries.map(\.row).filter { loadsTrimmedEntries || $0.index > stream.trimmed }
+      }
       .filter { $0.index < end }
     let stored: [JournalRow] = slots.slots.flatMap { images[$0] ?? [] }
     _ = (stored + entries.sorted { $0.index < $1.index }).allSatisfy(take)
@@ -115,12 +125,34 @@ package final class SimJournal: SessionJournal {
   package func trim(_ slots: SlotMask, at position: StreamPosition, isWhole: Bool) -> JournalOutcome
   {
     if hasLost(position) { return .lost }
-    if isWhole { streams[position.stream]?.entries.removeAll { $0.index <= position.index } }
+    if isWhole, let trimmed: UInt64 = streams[position.stream]?.trimmed {
+      streams[position.stream]?.trimmed = max(trimmed, position.index)
+    }
     for (id, stream) in streams where stream.isSealed && !stream.slots.isEmpty {
       guard stream.index <= position.index || fault == .trimsLaterStreams else { continue }
       streams[id]?.slots = stream.slots.subtracting(slots)
       if streams[id]?.slots.isEmpty == true { streams[id]?.entries = [] }
     }
     return .stored(index: position.index)
+  }
+
+  /// The bytes of all entries that it has, also of trimmed ones.
+  package var entryBytes: Int {
+    streams.values.flatMap(\.entries).reduce(0) { $0 + $1.row.byteCount }
+  }
+
+  /// Its segments are as many as needed, so it moves no entries.
+  package func sweep(segmentBytes: Int, stepBytes: Int) -> JournalOutcome {
+    var needed: Set<Int> = [openSegment]
+    var openBytes: Int = 0
+    for stream in streams.values {
+      for (row, segment) in stream.entries {
+        if row.index > stream.trimmed, fault != .emptiesNeededSegment { needed.insert(segment) }
+        if segment == openSegment { openBytes += row.byteCount }
+      }
+    }
+    for id in streams.keys { streams[id]?.entries.removeAll { !needed.contains($0.segment) } }
+    if openBytes >= segmentBytes { openSegment += 1 }
+    return .stored(index: 0)
   }
 }

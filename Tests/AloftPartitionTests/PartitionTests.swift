@@ -27,6 +27,15 @@ struct PartitionTests {
     #expect(world.writes.count { $0.outcome?.code == .done } > 100)
   }
 
+  @Test("Loads that read trimmed entries, too, find the same", arguments: 1...3)
+  func trimmedEntries(seed: Int) throws {
+    let journal: SimJournal = SimJournal()
+    journal.loadsTrimmedEntries = true
+    let world: PartitionWorld = try PartitionWorld(journal, seed: UInt64(seed))
+    try world.run(takeovers: 100)
+    #expect(try world.violations() == [])
+  }
+
   @Test(
     "Each rule of the journal is needed", .slowInDebug, .enabled(if: testStore == nil),
     arguments: SimJournal.Fault.allCases)
@@ -46,6 +55,7 @@ struct PartitionTests {
       world.append(to: PartitionWorld.slots[0], at: world.owners[0])
       try world.settle()
       #expect(try world.stored().entries < 6)
+      #expect((world.journal as? SimJournal)?.entryBytes ?? 0 < 2_000)
     }
     for slot in PartitionWorld.slots { world.world.give(slot, to: world.owners[1].node) }
     try world.settle()

@@ -12,6 +12,7 @@ import store_capacity
 import store_copies
 import store_faults
 import store_handovers
+import store_journal
 import store_links
 import store_maintenance
 import store_manifests
@@ -32,6 +33,7 @@ BUSY = [
     *store_capacity.ALL,
     *store_schema.ALL,
     *store_handovers.BUSY,
+    *store_journal.BUSY,
 ]
 # These mostly wait, so they run beside the others.
 WAITING = [
@@ -44,6 +46,7 @@ WAITING = [
     *store_refusals.ALL,
     *store_overload.ALL,
     *store_maintenance.ALL,
+    *store_journal.ALL,
     *store_links.QUICK,
 ]
 SCENARIOS = {each.__name__: each for each in BUSY + WAITING + store_links.ALL}

@@ -182,7 +182,7 @@ def errors(cluster):
               if code is not null then raise 'injected %', code using errcode = code; end if;
               return null;
             end $$;
-            create constraint trigger fail after insert on aloft.journal initially deferred
+            create constraint trigger fail after update on aloft.heads initially deferred
             for each row execute function fail()""")
         cluster.says("injected 08006")
         load.goes_on()

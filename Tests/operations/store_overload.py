@@ -14,7 +14,7 @@ EFULL = -4004
 SLOW_JOURNAL = """
 create function aloft.slowly() returns trigger language plpgsql as
   'begin perform pg_sleep(0.2); return new; end';
-create trigger slowly before insert on aloft.journal for each row execute function aloft.slowly()
+create trigger slowly before update on aloft.heads for each row execute function aloft.slowly()
 """
 
 

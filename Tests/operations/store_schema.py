@@ -37,7 +37,7 @@ def migration(cluster):
     expect(server.sql("select to_regclass('aloft.leader_one_row')") == "", "half a migration")
     server.sql("alter function aloft.begin_write owner to aloft")
     cluster.start(url(server), RELAXED)
-    expect(server.sql("select version, aloft.revision() from aloft.cluster") == "1|2", "versions")
+    expect(server.sql("select version, aloft.revision() from aloft.cluster") == "1|3", "versions")
     for node in list(cluster.nodes):
         node.kill()
     for table in "cluster", "leader", "snapshot":
@@ -239,7 +239,7 @@ def prepared_statements(cluster):
         server.sql("""
             create function aloft.forget() returns trigger language plpgsql
             as $$ begin execute 'deallocate all'; return new; end $$;
-            create trigger forget after insert on aloft.journal execute function aloft.forget()""")
+            create trigger forget after update on aloft.heads execute function aloft.forget()""")
         expect(client.ask("put", session, "63")[0] == 0, "the last prepared write has failed")
         server.sql("drop function aloft.forget cascade")
         expect(client.ask("put", session, "64")[0] == 0, "the write wasn't repeated")

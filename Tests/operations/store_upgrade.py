@@ -1,7 +1,10 @@
 """Nodes of an earlier release on PostgreSQL are replaced one by one, while clients write."""
 
-from store_servers import Server, url
+from store_cluster import expect
+from store_journal import Churn
+from store_servers import Server, run, url
 from store_sessions import REPLICATED, Sessions, spread
+from store_settings import PLAIN
 
 
 def upgrade(cluster, former):
@@ -11,13 +14,16 @@ def upgrade(cluster, former):
     cluster.program = old
     cluster.start(url(server))
     resting = spread(cluster, 1000, b"a", durability=REPLICATED)
-    sessions = Sessions(cluster)
+    sessions, churn = Sessions(cluster), Churn(cluster, ids=spread(cluster, 4))
 
     def go_on():
         cluster.wait_for_owners()
         for _ in range(10):
             load.goes_on()
         sessions.verify(resting, b"a")
+        sessions.verify(churn.ids, churn.state)
+        # Segments are truncated meanwhile, if a new node owns one of these sessions.
+        churn.write(24)
 
     def replace(end, program):
         end()
@@ -37,5 +43,17 @@ def upgrade(cluster, former):
         replace(cluster.nodes[-1].stop, new)
         # One of the former release outlasts its leader.
         replace(leader.stop, new)
+        backed_up = churn.state
+        run(old, "backup", "backup", second.control)
         replace(second.kill, new)
     sessions.verify(resting, b"a")
+    expect(server.sql("select aloft.revision()") == "3", "the schema isn't migrated")
+    truncated = "select 1 from pg_class where relname = 'journal' and relfilenode <> oid"
+    expect(server.sql(truncated), "the journal was never truncated")
+    cluster.stop_all()
+    server.sql("drop schema aloft cascade")
+    # The former release has read the segments for this backup.
+    run(new, "restore", "backup", f"--store={url(server)}", PLAIN)
+    cluster.start(url(server), count=1)
+    sessions.verify(resting, b"a")
+    sessions.verify(churn.ids, backed_up)

@@ -77,7 +77,7 @@ final class StoreLane: @unchecked Sendable {
   private func attempt<Value: Sendable>(_ call: Call<Value>, pauseMs: UInt64) {
     if isClosed { return }
     // The lock's holder may be a commit on a former primary, which waits for its standby for ever.
-    let wasLockedOut: Bool = failure?.isLockTimeout == true
+    let wasLockedOut: Bool = failure?.mayBeLockWait == true
     thread.run(
       { [store, faults, body = call.body] in
         if wasLockedOut, faults.contains(.lockClosesConnection) { store.leaveServer() }

@@ -22,6 +22,8 @@ package final class SimDatabase {
   var lockedUntil: UInt64 = 0
   /// Calls that use the table `journal` wait for its lock, and are refused.
   var isJournalLocked: Bool = false
+  /// Likewise for the table `log`, which a new connection's verification reads, too.
+  var isLogLocked: Bool = false
   /// Calls that store sessions are refused.
   var isFull: Bool = false
   /// By number of a host: its calls get no answer until then.

@@ -16,7 +16,7 @@ final class SimStoreClient: StoreClient, JobThread, @unchecked Sendable {
   private enum Fate { case answered, answerLost, failed }
 
   /// What the database may refuse a statement.
-  private enum Need { case journal, space }
+  private enum Need { case journal, log, space }
 
   private let database: SimDatabase
   private let history: StoreHistory
@@ -141,7 +141,9 @@ final class SimStoreClient: StoreClient, JobThread, @unchecked Sendable {
   }
 
   private func checkRefusal(of needs: Set<Need>) throws(PostgresError) {
-    if needs.contains(.journal), database.isJournalLocked {
+    if needs.contains(.journal) && database.isJournalLocked
+      || needs.contains(.log) && database.isLogLocked
+    {
       diskNs = Int(Self.lockTimeout)
       throw PostgresError("canceling statement due to lock timeout", state: "55P03")
     }
@@ -151,6 +153,7 @@ final class SimStoreClient: StoreClient, JobThread, @unchecked Sendable {
   }
 
   private func verify() throws {
+    try checkRefusal(of: [.log])
     let (known, tables): (StoreHistory.State, SimTables) = (history.current, database.tables)
     let lacksEntries: Bool =
       known.head.map { tables.journal.lacks(stream: $0.stream, number: $0.number) } ?? false
@@ -185,7 +188,11 @@ final class SimStoreClient: StoreClient, JobThread, @unchecked Sendable {
     if case .seize = request.intent, caller.node.rawValue == 0, caller.term != 0 {
       try skipIndexes(beyond: caller.last)
     }
-    var reading: LogReading = try statement { $0.perform(request) }
+    var isPostponed: Bool = false
+    if case .propose = request.intent { isPostponed = database.isLogLocked && !caller.hasResigned }
+    let call: LogCall = isPostponed ? LogCall(.propose([], snapshot: []), by: caller) : request
+    var reading: LogReading = try statement(needs: isPostponed ? [] : [.log]) { $0.perform(call) }
+    reading.isPostponed = isPostponed && reading.leader.holder == caller.holder
     reading.isReplicated = isLastEntryReplicated
     try history.note(reading)
     return reading
@@ -233,6 +240,12 @@ final class SimStoreClient: StoreClient, JobThread, @unchecked Sendable {
   func trim(_ slots: SlotMask, at position: StreamPosition, isWhole: Bool) throws -> JournalOutcome
   {
     try afterImages(.journal) { $0.trim(slots, at: position, isWhole: isWhole) }
+  }
+
+  func sweep(segmentBytes: Int, stepBytes: Int) throws -> JournalOutcome {
+    try statement(needs: [.journal]) {
+      $0.journal.sweep(segmentBytes: segmentBytes, stepBytes: stepBytes)
+    }
   }
 
   /// Only on a server that has the images which this connection has stored.

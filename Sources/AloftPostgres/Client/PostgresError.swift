@@ -18,7 +18,8 @@ package struct PostgresError: Error, Hashable, Sendable, CustomStringConvertible
 
   package var isDiskFull: Bool { state == "53100" }
 
-  package var isLockTimeout: Bool { state == "55P03" }
+  /// A `statement_timeout` that isn't longer than the `lock_timeout` ends such a wait first.
+  package var mayBeLockWait: Bool { state == "55P03" || state == "57014" }
 
   /// Whether the database has rolled the call back, as it would any node's: for a lock, a full
   /// disk, a cancellation, a conflict or a deadlock. Other errors may be this node's alone.

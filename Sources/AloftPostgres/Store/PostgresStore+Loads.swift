@@ -21,12 +21,12 @@ extension PostgresStore {
         }
         return true
       }
+      guard let entries: String = try entries(of: slots) else { return }
       let found: PostgresConnection.Row = try connection.row(
         """
         select count(*), sum(length) from (
-          select length(entry) from journal where stream = any (array(\(Self.streams)))
-          limit \(Self.measuredEntriesMax)) as entries
-        """, [.bits(slots.bytes)], columns: 2)
+          select length(bytes) from \(entries) limit \(Self.measuredEntriesMax)) as entries
+        """, columns: 2)
       sizes.journalBytes =
         found[0].number < Self.measuredEntriesMax ? Int(found[1].number) : 1 << 50
     }
@@ -84,18 +84,19 @@ extension PostgresStore {
     of slots: SlotMask, below end: UInt64 = .max, isWanted: (UInt64) -> Bool = { _ in true },
     take: (JournalRow) -> Bool
   ) throws {
-    let streams = try connection.rows(Self.streams, [.bits(slots.bytes)], columns: 1)
-    // With a branch for each stream, the server merges them as it goes.
-    let branches: [String] = streams.map {
-      "(select 0 as slot, index, entry as bytes from journal where stream = "
-        + "\(Int64(bitPattern: $0[0].number)) and index < \(Int64(clamping: end)) order by index)"
-    }
-    guard !branches.isEmpty else { return }
-    let source: String = "(\(branches.joined(separator: " union all "))) as e order by index"
+    guard let source: String = try entries(of: slots, below: end) else { return }
     _ = try read(source, isWanted: isWanted) { take(.entry(index: $0[1].number, $0[2].bytes)) }
   }
 
-  private static var streams: String { "select id from streams where bit_count(slots & $1) > 0" }
+  /// Nil without a stream. With a branch for each, the server merges them as it goes.
+  private func entries(of slots: SlotMask, below end: UInt64 = .max) throws -> String? {
+    let branches: [String] = try tails(of: slots).map {
+      "(select 0 as slot, index, entry as bytes from journal where \($0.condition) "
+        + "and index < \(Int64(clamping: end)) order by index)"
+    }
+    guard !branches.isEmpty else { return nil }
+    return "(\(branches.joined(separator: " union all "))) as e order by index"
+  }
 
   private func images(of slots: SlotMask) -> String {
     let numbers: String = slots.slots.map { String($0.rawValue) }.joined(separator: ",")

@@ -9,6 +9,10 @@ extension PostgresStore {
     let server: UInt64
     /// An expression for the last index that was given out.
     let lastIndex: String
+    /// Whether the role may read `pg_locks`.
+    let seesLocks: Bool
+    /// False while it isn't known.
+    var usesSegments: Bool = false
   }
 
   /// Differs after a restart or a failover, and for a copy of the database or of the schema.
@@ -29,9 +33,38 @@ extension PostgresStore {
   /// PostgreSQL evaluates it once, before the rest of a statement.
   /// - Parameter arguments: the statement's own. `query(gated:)` adds the gate's behind them.
   func gate(after arguments: [PostgresValue]) throws -> String {
+    try gate(index: "$\(arguments.count + 1)::bigint")
+  }
+
+  /// For a statement by itself, it also limits the waits for locks within functions.
+  private func gate(index: String) throws -> String {
     let verified: Verification = try verify()
+    let limit: String =
+      connection.isInTransaction ? "" : " and set_config('lock_timeout', '1s', true) <> ''"
     return "(select case when \(fingerprint) = \(Int64(bitPattern: verified.server)) then "
-      + "\(verified.lastIndex) >= $\(arguments.count + 1)::bigint and \(declaration) end)"
+      + "\(verified.lastIndex) >= \(index) and \(declaration)\(limit) end)"
+  }
+
+  /// Runs a block of PL/pgSQL that writes, on the verified server. It is one message, so its locks
+  /// never wait for this process.
+  func execute(gated block: String) throws {
+    precondition(!connection.isInTransaction, "a block has to commit")
+    let gate: String = try gate(index: "\(history.current.index)")
+    try unblocking {
+      try connection.execute(
+        """
+        set local search_path = \(schema.quoted), pg_temp;
+        set local enable_seqscan = off; set local jit = off;
+        select set_config('aloft.is_verified', coalesce(\(gate), false)::text, true);
+        do $$ begin
+          if not current_setting('aloft.is_verified')::boolean then
+            raise object_not_in_prerequisite_state using message = '\(PostgresError.unverified)';
+          end if;
+          perform begin_write();
+          \(block);
+        end $$
+        """)
+    }
   }
 
   @discardableResult
@@ -102,7 +135,8 @@ extension PostgresStore {
       """, own.map { .bigint($0) }, columns: 4)
     let found = Comparison(
       verification: Verification(
-        generation: connection.generation, server: place[0].number, lastIndex: lastIndex),
+        generation: connection.generation, server: place[0].number, lastIndex: lastIndex,
+        seesLocks: !checks.hiddenCatalogs.contains("pg_locks")),
       identity: try StoreIdentity(of: schema, on: connection),
       isSequenceBehind: row[0].number < row[1].number,
       lacksEntries: known.head != nil && row[2].number != 0, lacksChanges: row[3].number != 0)

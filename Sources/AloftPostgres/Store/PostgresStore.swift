@@ -31,6 +31,8 @@ package final class PostgresStore: @unchecked Sendable {
   var recordedKeyChecks: [UInt64] = []
   var quickestAppend: Duration?
   var leaderRow: LeaderRow = .unknown
+  /// The segment whose entries it has begun to move.
+  var evacuated: String?
   /// Whether more than one disk has the entry that was appended last.
   package internal(set) var isLastEntryReplicated: Bool = false
   /// Its key for `confirm`.
@@ -139,7 +141,7 @@ package final class PostgresStore: @unchecked Sendable {
   func unblocking<Value>(_ body: () throws -> Value) throws -> Value {
     do {
       return try body()
-    } catch let error as PostgresError where error.isLockTimeout {
+    } catch let error as PostgresError where error.mayBeLockWait {
       _ = try? connection.row("select \(schema.quoted).unblock()")
       throw error
     }
@@ -251,10 +253,15 @@ package final class PostgresStore: @unchecked Sendable {
 
   /// A node works without the migrations, so it also starts if it can't apply them.
   private func migrate(from revision: UInt64) throws {
+    var revision: UInt64 = revision
     for attempt in 1...Self.migrationAttemptsMax {
       do throws(PostgresError) {
         // One message is one transaction, whose locks never wait for this process.
-        return try connection.execute(schema.upgrade)
+        for step in schema.unattendedUpgrades.dropFirst(Int(revision) - 1) {
+          try connection.execute(step)
+          revision += 1
+        }
+        return
       } catch {
         if error.state.isEmpty { throw error }
         if !error.isLasting, attempt < Self.migrationAttemptsMax {

@@ -12,8 +12,16 @@ struct SchemaChecks {
   /// The cluster's tables, given the schema's name as the first parameter; null for a missing one.
   static let tables: String = """
     select to_regclass($1::text || '.' || name)::oid
-    from unnest('{cluster,leader,log,snapshot,marks,heads,streams,journal,images}'::text[]) as name
+    from \(names("cluster,leader,log,snapshot,marks,heads,streams,journal,images"))
     """
+
+  /// A source of these names, and of the segments' tables if the schema has those.
+  private static func names(_ list: String) -> String {
+    """
+    unnest('{\(list)}'::text[] || case when \(StoreSchema.hasSegments)
+      then '{\(StoreSchema.segmentTables.joined(separator: ","))}'::text[] end) as name
+    """
+  }
 
   init(_ connection: PostgresConnection, schema: StoreSchema) throws {
     (self.connection, self.schema) = (connection, schema)
@@ -35,7 +43,7 @@ struct SchemaChecks {
   /// after its rows.
   func checkCopied() throws {
     let keyless: String = """
-      select min(name) from unnest(array['log', 'heads', 'streams', 'journal', 'images']) as name
+      select min(name) from \(Self.names("log,heads,streams,journal,images"))
       where not exists (
         select from pg_index
         where indrelid = to_regclass($1::text || '.' || name) and indisprimary and indisvalid)

@@ -1,8 +1,18 @@
 /// Changes of the schema that nodes of earlier releases keep working with.
 ///
 /// Each raises the *revision*, which they don't look at, and leaves the *version*, which they do.
-/// One that adds a table would need new grants, and one that adds a column would stop subscribers.
+/// One that adds a table has to copy the grants, and one that adds a column would stop subscribers.
 extension StoreSchema {
+  /// Statements of PL/pgSQL that raise the revision by one.
+  struct Migration {
+    let statements: String
+    /// What precedes and follows them in a schema that isn't new.
+    var before: String = ""
+    var after: String = ""
+    /// Raises an error if it needs an administrator's decision.
+    var hindrance: String = ""
+  }
+
   /// That of a schema with all migrations.
   package static var revision: UInt64 { UInt64(migrations.count) + 1 }
 
@@ -10,7 +20,16 @@ extension StoreSchema {
   static let lockKey: UInt64 = 0x61_6c6f_6674
 
   /// For an administrator. It may be run at any time, and more than once.
-  package var upgradeScript: String { "begin;\n\(upgrade)\n\n\(Self.rebinding)\ncommit;" }
+  package var upgradeScript: String {
+    let steps: [String] = upgrades { [$0.before, $0.statements, $0.after] }
+    return (steps + ["set local search_path = \(quoted), pg_temp;\n\(Self.rebinding)"])
+      .map { "begin;\n\($0)\ncommit;" }.joined(separator: "\n\n")
+  }
+
+  /// For a node, each in a transaction of its own.
+  var unattendedUpgrades: [String] {
+    upgrades { [$0.hindrance, $0.before, $0.statements, $0.after] }
+  }
 
   /// Whether a row of `pg_proc` is one of the functions that have the schema's name as a setting.
   static let isBoundFunction: String = """
@@ -31,26 +50,23 @@ extension StoreSchema {
     end $$;
     """
 
-  /// The migrations that the schema lacks, for a transaction. Running nodes queue behind its locks,
-  /// so it gives up before their leases end.
-  var upgrade: String {
-    let steps: [String] = zip(2..., Self.migrations).map { revision, statements in
+  /// For each migration, what applies these of its parts if the schema lacks it; for a transaction.
+  /// Running nodes queue behind its locks, so it gives up before their leases end.
+  func upgrades(_ parts: (Migration) -> [String]) -> [String] {
+    zip(2..., Self.migrations).map { revision, migration in
       """
-      do $migration$ begin
-      if \(Self.revisionQuery(schema: "quote_ident(current_schema())")) >= \(revision)
-      then return; end if;
-      \(statements)
-      create or replace function revision() returns int language sql as 'select \(revision)';
-      end $migration$;
-      """
-    }
-    return """
       set local search_path = \(quoted), pg_temp;
       set local lock_timeout = '2s';
       select pg_advisory_xact_lock(\(Self.lockKey));
       set local lock_timeout = '100ms';
-      \(steps.joined(separator: "\n\n"))
+      do $migration$ begin
+      if \(Self.revisionQuery(schema: "quote_ident(current_schema())")) >= \(revision)
+      then return; end if;
+      \(parts(migration).filter { !$0.isEmpty }.joined(separator: "\n\n"))
+      create or replace function revision() returns int language sql as 'select \(revision)';
+      end $migration$;
       """
+    }
   }
 
   /// Reads the function's text, because the first revision has no such function to call.
@@ -62,7 +78,7 @@ extension StoreSchema {
   }
 
   /// In order. One that was released is never changed.
-  private static let migrations: [String] = [second]
+  private static let migrations: [Migration] = [Migration(statements: second), segmentsMigration]
 
   private static let second: String = """
     lock table cluster, heads, leader, log, snapshot in share row exclusive mode;

@@ -34,7 +34,8 @@ package struct StoreSchema: Sendable {
   var contents: String {
     [
       "set local search_path = \(quoted), pg_temp;", Self.tables, Self.sharedFunctions,
-      Self.logFunctions, Self.journalFunctions, upgrade,
+      Self.logFunctions, Self.journalFunctions,
+      upgrades { [$0.statements] }.joined(separator: "\n\n"),
     ].joined(separator: "\n\n")
   }
 

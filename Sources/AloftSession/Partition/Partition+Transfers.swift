@@ -7,6 +7,7 @@ extension Partition {
   private static var stepBytes: Int { 512 << 10 }
   private static var stepSessions: Int { 4_096 }
   private static var failurePause: UInt64 { 100_000_000 }
+  private static var sweepPause: UInt64 { 250_000_000 }
   private static var memoryPause: UInt64 { 5_000_000_000 }
 
   /// Nil while one is in flight, or none is due.
@@ -21,7 +22,8 @@ extension Partition {
     } else if !garbage.isEmpty {
       evictSome()
     } else if let stream {
-      transfer = nextLoad(stream, now: now) ?? nextCheckpoint(stream, now: now)
+      transfer =
+        nextLoad(stream, now: now) ?? nextSweep(now: now) ?? nextCheckpoint(stream, now: now)
     }
     return transfer
   }
@@ -42,7 +44,8 @@ extension Partition {
       for image in images { dirty.insert(image.slot) }
       (pass, passAt) = (nil, now)
       abandonHandovers()
-    case .trim(_, _, isWhole: true): if !hasFailed { pass = nil }
+    case .sweep: sweepAt = hasFailed || outcome == .unfinished ? now + Self.sweepPause : .max
+    case .trim(_, _, isWhole: true): if !hasFailed { (pass, sweepAt) = (nil, now) }
     case .trim: if !handovers.isEmpty { garbage += handovers.removeFirst().slots.slots }
     default: preconditionFailure("no transfer is in flight")
     }
@@ -135,6 +138,10 @@ extension Partition {
   }
 
   // MARK: Images
+
+  private func nextSweep(now: UInt64) -> JournalCall? {
+    now >= sweepAt ? .sweep(segmentBytes: journalBytesMin, stepBytes: Self.stepBytes) : nil
+  }
 
   /// One byte of images is written for two of the journal.
   private func nextCheckpoint(_ stream: Stream, now: UInt64) -> JournalCall? {

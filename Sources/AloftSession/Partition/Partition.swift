@@ -63,6 +63,8 @@ package final class Partition {
   var pacer: ImagePacer = .init(slots: 0, spanBytes: 0)
   /// When a pass is due, whatever the size of the journal.
   var passAt: UInt64 = .max
+  /// When the space of trimmed entries is to be given back.
+  var sweepAt: UInt64 = .max
   /// Passes over slots that have gone to others, so that those needn't read this journal.
   var handovers: [Pass] = []
   /// Slots that have to leave memory.

@@ -4,7 +4,8 @@ package import AloftMembership
 ///
 /// An owner appends its entries to a *stream*, and now and then stores *images* of its slots. A
 /// slot is its image and the operations with a higher index, in whichever streams. All indexes come
-/// from one counter. Each call but `trim` is atomic, and all may be repeated when they have thrown.
+/// from one counter. Each call but `trim` and `sweep` is atomic, and all may be repeated when they
+/// have thrown.
 package protocol SessionJournal {
   /// Begins a stream, after sealing all that have one of its slots, and the owner's former one.
   /// Refused if one was opened in a later epoch.
@@ -23,6 +24,11 @@ package protocol SessionJournal {
   /// streams that no slot needs any more.
   /// - Parameter isWhole: the stream has nothing of other slots, so its entries go, too.
   func trim(_ slots: SlotMask, at position: StreamPosition, isWhole: Bool) throws -> JournalOutcome
+  /// Gives back the space of trimmed entries, which are kept in *segments* that all streams share.
+  /// - Parameters:
+  ///   - segmentBytes: from this size on, the open segment is closed.
+  ///   - stepBytes: of the entries that it may move out of an old one.
+  func sweep(segmentBytes: Int, stepBytes: Int) throws -> JournalOutcome
 }
 
 extension SessionJournal {
@@ -58,6 +64,8 @@ package enum JournalOutcome: Hashable, Sendable {
   /// The storage lacks entries of the stream that it has acknowledged.
   case lost
   case measured(SlotSizes)
+  /// A sweep has more to do a moment later.
+  case unfinished
 }
 
 /// Sessions of one slot, as snapshots have them. Large slots have several parts.
@@ -93,6 +101,7 @@ package enum JournalCall: Hashable, Sendable {
   case load(SlotMask, below: UInt64)
   case checkpoint([SlotImage], at: StreamPosition)
   case trim(SlotMask, at: StreamPosition, isWhole: Bool)
+  case sweep(segmentBytes: Int, stepBytes: Int)
 
   /// - Parameter take: gets the rows of a load.
   package func perform(
@@ -104,6 +113,8 @@ package enum JournalCall: Hashable, Sendable {
     case .checkpoint(let images, let position): return try journal.checkpoint(images, at: position)
     case .trim(let slots, let position, let isWhole):
       return try journal.trim(slots, at: position, isWhole: isWhole)
+    case .sweep(let segmentBytes, let stepBytes):
+      return try journal.sweep(segmentBytes: segmentBytes, stepBytes: stepBytes)
     case .measure(let slots): return .measured(try journal.measure(slots))
     case .load(let slots, let end):
       try journal.load(slots, below: end, take)
