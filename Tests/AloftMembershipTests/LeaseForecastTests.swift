@@ -10,16 +10,13 @@ struct LeaseForecastTests {
     private var accepted: UInt64 = 0
 
     mutating func needMs(
-      after turnsMs: [UInt64], bytes: UInt64 = 0, connections: UInt64 = 0, members: Int = 3,
-      storeWaitMs: UInt64 = 0
+      after turnsMs: [UInt64], bytes: UInt64 = 0, connections: UInt64 = 0, members: Int = 3
     ) -> UInt32 {
       for milliseconds in turnsMs {
         now += milliseconds * 1_000_000
         received += bytes
         accepted += connections
-        let work = LeaseForecast.Work(
-          bytesReceived: received, connectionsAccepted: accepted,
-          storeWaitNs: storeWaitMs * 1_000_000)
+        let work = LeaseForecast.Work(bytesReceived: received, connectionsAccepted: accepted)
         forecast.note(work, membersHeard: members, now: now)
       }
       return forecast.needMs
@@ -45,12 +42,20 @@ struct LeaseForecastTests {
     #expect(loop.needMs(after: [4_000], connections: 64, members: 2) == 0)
   }
 
-  @Test("Writes that wait for the database count twice, up to a limit")
-  func slowStore() {
-    var loop = Loop()
-    #expect(loop.needMs(after: [10, 10], storeWaitMs: 200) == 400)
-    #expect(loop.needMs(after: [10], storeWaitMs: 5_000) == 750)
-    #expect(loop.needMs(after: [4_000]) == 0)
+  @Test("On a store, leases count from the former leader's last write, if that is certain")
+  func lastWrite() {
+    var election = StoreElection(heartbeat: 25, timeout: 150)
+    var leader = StoreLeader()
+    (leader.term, leader.beats) = (1, 7)
+    election.noteWrite(term: 1, beats: 7, now: 1_000)
+    election.read(leader, began: 1_100, now: 1_101)
+    (leader.term, leader.beats) = (2, 8)
+    #expect(election.lastWrite(before: leader) == 1_000)
+    leader.beats = 9
+    #expect(election.lastWrite(before: leader) == nil)
+    leader.beats = 8
+    election.interrupt()
+    #expect(election.lastWrite(before: leader) == nil)
   }
 
   @Test("On a store, a slow leader keeps the lead while the lease allows", arguments: [0, 500])

@@ -32,6 +32,7 @@ struct OverloadHistoryTests {
     "A database's refusal doesn't spread, and without any one rule it does within 200 seeds",
     arguments: [
       ("lockedJournal", SessionFault.refusalsAreStalls, "spreads"),
+      ("lockedLog", .refusalsAreStalls, "spreads"),
       ("fullDisk", .refusalsAreStalls, "spreads"),
       ("lockWithoutConnections", .lockClosesConnection, "spreads"),
       ("joinWithoutConnections", .connectionsUnsecured, "spreads"),

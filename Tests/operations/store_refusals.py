@@ -7,9 +7,10 @@ import time
 
 from harness import PATIENCE_S, until
 from store_cluster import HUB, RELAXED, expect
+from store_faults import stop_before_sync
 from store_maintenance import open_transaction
 from store_servers import FOLDER, Bouncer, Server, run, url
-from store_sessions import Sessions, are_done
+from store_sessions import Sessions, are_done, spread
 
 # Longer than a node may stall before it isn't ready.
 REFUSAL_S = 6
@@ -134,4 +135,37 @@ def join_limit_after_joining(cluster):
     node.communicate(timeout=PATIENCE_S)
 
 
+def locked_log(cluster):
+    """Leases go on while the leader's proposals have to wait, and those take effect afterwards."""
+    server = Server()
+    cluster.start(url(server), RELAXED, count=2)
+    ids, client = spread(cluster, 10), Sessions(cluster)
+    leader = cluster.leader()
+    follower = next(node for node in cluster.nodes if node is not leader)
+    psql = open_transaction(server, "begin; lock table aloft.log")
+    drain = subprocess.Popen([cluster.program, "drain", follower.name, follower.control])
+    before = follower.metric("aloft_store_failures_total")
+    until("time-outs", lambda: follower.metric("aloft_store_failures_total") >= before + 4)
+    client.write(ids, b"a")
+    client.verify(ids, b"a")
+    expect([node.page("/ready")[0] for node in cluster.nodes] == [200, 200], "a node isn't ready")
+    psql.communicate(timeout=PATIENCE_S)
+    drain.wait(PATIENCE_S)
+    cluster.wait_for_owners([leader])
+    logs = leader.log() + follower.log()
+    expect("declared a node down" not in logs, "a node was declared down")
+
+
+def short_statements(cluster):
+    """A `statement_timeout` ends the wait for a stopped client's lock. That client is ended."""
+    server = Server()
+    server.sql("alter role aloft set statement_timeout = '900ms'")
+    cluster.start(url(server), RELAXED, count=1)
+    ids = spread(cluster, 1)
+    with stop_before_sync(server, "update aloft.heads set number = number"):
+        until("the lock", lambda: server.backends(where="query ~ '^update aloft.heads'"))
+        Sessions(cluster).write(ids, b"a")
+
+
 ALL = [refused_writes, lock_without_connections, join_without_connections, join_limit_after_joining]
+ALL += [locked_log, short_statements]

@@ -11,8 +11,7 @@ extension ClusterNode {
     linkMonitor.review(silent: core.silentMembers, in: core.state, now: core.now)
     let work = LeaseForecast.Work(
       bytesReceived: loop.statistics.bytesReceived.load(ordering: .relaxed),
-      connectionsAccepted: loop.statistics.accepted.load(ordering: .relaxed),
-      storeWaitNs: core.hasStore ? sessions.owner.backlog.waitNs : 0)
+      connectionsAccepted: loop.statistics.accepted.load(ordering: .relaxed))
     core.note(work, now: loop.machine.now())
     guard let health: LogHealth = log?.health else { return }
     // The lease has grown with the pauses that this node has measured.

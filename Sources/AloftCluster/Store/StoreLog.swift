@@ -16,7 +16,10 @@ final class StoreLog: NodeLog, @unchecked Sendable {
   private(set) var statistics: RaftLogStatistics = RaftLogStatistics()
   private(set) var election: StoreElection
   var agreement = ServerAgreement() {
-    didSet { partition.isInDoubt = agreement.isInDoubt }
+    didSet {
+      partition.isInDoubt = agreement.isInDoubt
+      if agreement.own != oldValue.own { election.forgetLastWrite() }
+    }
   }
   /// Nil once it has stopped.
   private var node: ClusterNode?
@@ -28,6 +31,8 @@ final class StoreLog: NodeLog, @unchecked Sendable {
   /// As last reported to the node.
   private var leadership: Leadership = .init()
   private var waiting: [(entry: [UInt8], token: UInt64)] = []
+  /// A proposal that has met a lock on the log. It is repeated with each round of heartbeats.
+  private var postponed: (intent: LogCall.Intent, tokens: [UInt64])?
   /// The round of heartbeats for which it has written last.
   private var round: UInt64?
   private var entriesSinceSnapshot: Int = 0
@@ -96,7 +101,7 @@ final class StoreLog: NodeLog, @unchecked Sendable {
   private func resignation(of node: ClusterNode) -> LogCall? {
     var own: StoreLeader = election.leader
     guard node.endReason == .left, own.holder == holder, own.last == appliedIndex,
-      !lanes.log.isBusy, let entries: [[UInt8]] = node.core.resignation
+      !lanes.log.isBusy, postponed == nil, let entries: [[UInt8]] = node.core.resignation
     else { return nil }
     own.resign(areLeasesOver: node.sessions.owner.isLastOwner)
     return LogCall(.propose(entries, snapshot: []), by: own)
@@ -155,8 +160,11 @@ final class StoreLog: NodeLog, @unchecked Sendable {
   }
 
   private func lead(as own: StoreLeader, _ node: ClusterNode) {
-    guard !waiting.isEmpty || round != node.core.round else { return }
+    guard !waiting.isEmpty && postponed == nil || round != node.core.round else { return }
     round = node.core.round
+    if let (intent, tokens) = postponed.take() {
+      return send(LogCall(intent, by: own), tokens: tokens, isRepeated: true)
+    }
     // After a loss of entries, the state is ahead of the log until the next one.
     if entriesSinceSnapshot >= Self.snapshotEntries, own.last == appliedIndex {
       node.sessions.beginSnapshot(index: own.last)
@@ -167,7 +175,7 @@ final class StoreLog: NodeLog, @unchecked Sendable {
   }
 
   /// - Parameter tokens: of the proposed entries; nil if it is no proposal.
-  private func send(_ call: LogCall, tokens: [UInt64]?) {
+  private func send(_ call: LogCall, tokens: [UInt64]?, isRepeated: Bool = false) {
     let (began, failures): (UInt64, UInt64) = (machine.now(), lanes.log.failures)
     let probes: Bool =
       began >= probeAt && lanes.transfers.health.stalledMilliseconds >= Self.probeMs
@@ -183,7 +191,12 @@ final class StoreLog: NodeLog, @unchecked Sendable {
       }
       if lanes.log.failures != failures { election.interrupt() }
       isApplying = true
-      apply(reading, verdict, tokens: tokens, began: began, to: node)
+      if reading.isPostponed, let tokens, leadership.isSelf { postponed = (call.intent, tokens) }
+      let isStored: Bool = apply(
+        reading, verdict, tokens: postponed == nil ? tokens : [], began: began, to: node)
+      // After the entries: a member that they declare dead must get no lease from this call. A
+      // repetition that finds them stored writes nothing, and so grants nothing.
+      if isStored, reading.isPostponed || !isRepeated { node.handle(.confirmed(since: began)) }
       isApplying = false
       advance()
     }
@@ -198,15 +211,17 @@ final class StoreLog: NodeLog, @unchecked Sendable {
     }
   }
 
+  /// Returns whether the store has taken a proposal of this node, which still leads.
   private func apply(
     _ reading: LogReading, _ verdict: LogContinuity.Verdict, tokens: [UInt64]?, began: UInt64,
     to node: ClusterNode
-  ) {
+  ) -> Bool {
     let leader: StoreLeader = reading.leader
     let term: Term = Term(rawValue: leader.term)
     let isOwnTerm: Bool = leader.term == election.leader.term && leader.holder == holder
     let isStored: Bool = tokens != nil && isOwnTerm && verdict == .continues
     if leader.term != election.leader.term { agreement.leaderChanged() }
+    let formerWriteAt: UInt64? = election.lastWrite(before: leader)
     election.read(leader, began: began, now: machine.now())
     if election.hasSeenLeaderWrite, namedTerm != leader.term {
       namedTerm = leader.term
@@ -223,18 +238,19 @@ final class StoreLog: NodeLog, @unchecked Sendable {
         unsafe node.apply(index: entry.index, term: term, entry: bytes)
       }
     }
-    if node.isStopped { return }
+    if node.isStopped { return false }
     if leader.areLeasesOver, node.core.isNewcomer {
       for member in node.core.state.members { node.sessions.isGone(member.id, member.incarnation) }
     }
     report(leader.node, term, isSelf: leader.holder == holder)
+    if leadership.isSelf, let formerWriteAt { node.handle(.succeeded(lastWrite: formerWriteAt)) }
+    let isCommitted: Bool = isStored && !reading.isPostponed
     for token in tokens ?? [] {
-      node.proposed(token: token, isStored ? .committed(index: leader.last) : .unknown)
+      node.proposed(token: token, isCommitted ? .committed(index: leader.last) : .unknown)
     }
-    guard leadership.isSelf, !node.isStopped else { return }
+    guard leadership.isSelf, !node.isStopped else { return false }
     for peer in node.links.linkedPeers { tell(peer.id, isHeir: false) }
-    // After the entries: a member that they declare dead must get no lease from this call.
-    if isStored { node.handle(.confirmed(since: began)) }
+    return isStored
   }
 
   private func note(isReplicated: Bool, _ node: ClusterNode) {
@@ -252,6 +268,7 @@ final class StoreLog: NodeLog, @unchecked Sendable {
     else { return }
     leadership = Leadership(id: leader, term: term, isSelf: isSelf)
     for proposal in waiting { answer(proposal.token, .notLeader(leader: leader)) }
+    for token in postponed.take()?.tokens ?? [] { answer(token, .unknown) }
     (waiting, round) = ([], nil)
     node?.leaderChanged(leader: leader, term: term, isSelf: isSelf)
   }
@@ -299,12 +316,13 @@ final class StoreLog: NodeLog, @unchecked Sendable {
 
   private func tell(_ id: NodeID, isHeir: Bool) {
     guard let node, leadership.isSelf, id.rawValue != 0 else { return }
-    let message: [UInt8] = ByteWriter.array(capacity: 33) { writer in
+    let message: [UInt8] = ByteWriter.array(capacity: 41) { writer in
       writer.put(UInt8(isHeir ? 1 : 0))
       writer.put(election.leader.term)
       writer.put(election.leader.last)
       writer.put(node.sessions.owner.knownIndex)
       writer.put(agreement.own)
+      writer.put(election.leader.beats)
     }
     _ = unsafe message.withUnsafeBytes {
       unsafe node.links.send(to: id, stream: NodeStream.log, kind: NodeKind.log, $0)
@@ -327,7 +345,11 @@ final class StoreLog: NodeLog, @unchecked Sendable {
     guard let flag: UInt8 = try? reader.byte(), let term: UInt64 = try? reader.long(),
       let last: UInt64 = try? reader.long(), let index: UInt64 = try? reader.long()
     else { return }
-    if term >= election.leader.term { compare(leadersServer: try? reader.long()) }
+    let server: UInt64? = try? reader.long()
+    if term >= election.leader.term { compare(leadersServer: server) }
+    if server == agreement.own, let beats: UInt64 = try? reader.long() {
+      election.noteWrite(term: term, beats: beats, now: machine.now())
+    }
     election.heard(term: term, last: last, isHeir: flag == 1, now: machine.now())
     partition.heard(index: index)
     // A former leader that can't reach the store learns of its successor only here.

@@ -177,6 +177,7 @@ package struct ClusterCore {
     case .confirmed(let time):
       lease.confirm(roundsBefore: time)
       if isLeader { countAnswers() }
+    case .succeeded(let time): lease.noteFormerGrantsEnded(by: time)
     case .sessionsLost: if isMember { endOwnLife() }
     case .requested(let request, let token): requested(request, token)
     }

@@ -44,7 +44,8 @@ package struct LeaderLease {
   /// A store backs rounds in place of a majority; up to this one so far.
   var hasStore: Bool = false
   private var confirmed: UInt64 = 0
-  private var ledAt: UInt64 = 0
+  /// The store has backed no round of an earlier leader that began after this time.
+  private var formerGrantsEnd: UInt64 = 0
   private var term = Term(rawValue: 0)
   /// When this node last followed a leader or was one, in any term and in an earlier one.
   private var followedAt: UInt64 = 0
@@ -64,9 +65,13 @@ package struct LeaderLease {
 
   package mutating func lead(_ term: Term, now: UInt64) {
     turn(to: term)
-    (round, backed, confirmed, ledAt) = (0, 0, 0, now)
+    (round, backed, confirmed, formerGrantsEnd) = (0, 0, 0, now)
     followers = [:]
     beatAt = now
+  }
+
+  mutating func noteFormerGrantsEnded(by time: UInt64) {
+    formerGrantsEnd = min(formerGrantsEnd, time)
   }
 
   /// Begins the next round.
@@ -131,8 +136,7 @@ package struct LeaderLease {
   /// An earlier leader needed a majority, and each majority contains a node of those that turned
   /// away first. That holds if the voters are the same as then, or differ by one.
   package func lastGrant(to id: NodeID, voters: [NodeID], selfID: NodeID) -> UInt64? {
-    // The store has backed no earlier leader since this one began.
-    if hasStore { return max(ledAt, followers[id]?.heardAt ?? 0) }
+    if hasStore { return max(formerGrantsEnd, followers[id]?.heardAt ?? 0) }
     guard isBacked, !voters.isEmpty else { return nil }
     var turns = voters.map { voter in
       if voter == selfID { return turnedAt }

@@ -58,6 +58,8 @@ package struct StoreElection {
   private var heardAt: UInt64 = 0
   /// The latest that a leader has told of.
   private var told: (term: UInt64, last: UInt64) = (0, 0)
+  /// A write of a leader, and when this node first knew of it.
+  private var write: (term: UInt64, beats: UInt64, knownAt: UInt64)?
   private var isLeaderGone: Bool = false
   private var isHeir: Bool = false
 
@@ -73,11 +75,29 @@ package struct StoreElection {
     if found.term != leader.term { (isLeaderGone, isHeir) = (false, false) }
     if reading == nil || found.beats != leader.beats { stillSince = now }
     if leader.term != 0, found.beats > leader.beats { hasSeenLeaderWrite = true }
+    noteWrite(term: found.term, beats: found.beats, now: now)
     (leader, reading) = (found, (now, now.saturatingMinus(began)))
   }
 
   /// The store was out of reach, probably for the leader, too.
-  package mutating func interrupt() { reading = nil }
+  package mutating func interrupt() { (reading, write) = (nil, nil) }
+
+  /// The store has this write of a leader.
+  package mutating func noteWrite(term: UInt64, beats: UInt64, now: UInt64) {
+    if write?.term != term || write?.beats != beats { write = (term, beats, now) }
+  }
+
+  /// Another server has the store now, and may lack later writes.
+  package mutating func forgetLastWrite() { write = nil }
+
+  /// For a successor that has just taken the lead: a time by which the former leader had made its
+  /// last write; nil if that write isn't known. No lease began later, because each needs a write.
+  package func lastWrite(before successor: StoreLeader) -> UInt64? {
+    guard let write, successor.term == write.term &+ 1, successor.beats == write.beats &+ 1 else {
+      return nil
+    }
+    return write.knownAt
+  }
 
   /// A leader has sent a message; with `isHeir`, that this node should replace it.
   package mutating func heard(term: UInt64, last: UInt64, isHeir: Bool, now: UInt64) {

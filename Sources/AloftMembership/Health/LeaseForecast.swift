@@ -9,12 +9,9 @@ package struct LeaseForecast {
   package struct Work {
     let bytesReceived: UInt64
     let connectionsAccepted: UInt64
-    /// How long a write has to wait for a database that also backs the leases.
-    let storeWaitNs: UInt64
 
     /// The totals may not decrease.
-    package init(bytesReceived: UInt64, connectionsAccepted: UInt64, storeWaitNs: UInt64 = 0) {
-      self.storeWaitNs = storeWaitNs
+    package init(bytesReceived: UInt64, connectionsAccepted: UInt64) {
       self.bytesReceived = bytesReceived
       self.connectionsAccepted = connectionsAccepted
     }
@@ -29,8 +26,6 @@ package struct LeaseForecast {
   /// So many connections in one tick, soon after a member is lost, are the first of its clients.
   private static let returningMin: UInt64 = 16
   private static let returningNeedNs: UInt64 = 400_000_000
-  /// Beyond this, the writes wait for each other rather than for the database.
-  private static let storeNeedMaxNs: UInt64 = 750_000_000
   /// As long as `LeaseNeed` remembers.
   private static let holdNs: UInt64 = 4_000_000_000
 
@@ -60,8 +55,6 @@ package struct LeaseForecast {
     let turnNs: UInt64 = isLoaded ? now.saturatingMinus(former.at) : 0
     let usualNs: UInt64 = min(turnNs, exchange(&lastTurnNs, with: turnNs))
     if usualNs >= Self.turnMinNs { expect(Self.renewalTurns * usualNs, now: now) }
-    // A lease has to outlast two of the leader's statements, which are as slow as any other.
-    if work.storeWaitNs > 0 { expect(min(2 * work.storeWaitNs, Self.storeNeedMaxNs), now: now) }
     let accepted: UInt64 = work.connectionsAccepted - former.work.connectionsAccepted
     if accepted >= Self.returningMin, now < returningUntil {
       expect(Self.returningNeedNs, now: now)

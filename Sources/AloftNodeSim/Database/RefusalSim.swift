@@ -7,6 +7,8 @@ import AloftSimRandom
 package enum DatabaseRefusal: String, CaseIterable, Sendable {
   /// The table `journal` is locked.
   case lockedJournal
+  /// The table `log` is locked.
+  case lockedLog
   /// The disk of its tables is full.
   case fullDisk
   /// A short lock, while others take each connection that becomes free.
@@ -40,6 +42,7 @@ package struct RefusalSim {
     sim.trace("the database has the fault \(refusal)")
     switch refusal {
     case .lockedJournal: refuseWrites(by: \.isJournalLocked, of: database)
+    case .lockedLog: refuseWrites(by: \.isLogLocked, of: database)
     case .fullDisk: refuseWrites(by: \.isFull, of: database)
     case .lockWithoutConnections: lockWithoutConnections(database)
     case .joinWithoutConnections: joinWithoutConnections(database)

@@ -51,6 +51,9 @@ package struct LogReading: Sendable {
   /// For the leader, an index below those of all later writes.
   package var clock: UInt64
   package var entries: [Entry] = []
+  /// The log is locked, so the proposal has only been a heartbeat. It has to be repeated unchanged,
+  /// because an earlier attempt may still succeed.
+  package var isPostponed: Bool = false
 
   package init(leader: StoreLeader = StoreLeader(), isReplicated: Bool = false, clock: UInt64 = 0) {
     (self.leader, self.isReplicated, self.clock) = (leader, isReplicated, clock)
@@ -82,11 +85,29 @@ extension PostgresStore {
       {
         return reading
       }
+      if !caller.hasResigned, try isLogLocked(), var reading = try beat(as: caller, at: nil) {
+        reading.isPostponed = true
+        return reading
+      }
       let reading: LogReading = try read(
         "propose", own + [.byteStrings(entries), .bytes(snapshot)])
       if reading.leader.holder == caller.holder { leaderRow = .own(place: nil) }
       return reading
     }
+  }
+
+  /// Whether a proposal would wait for a lock, and the leases with it. Without a lock on `leader`,
+  /// `beat` doesn't wait.
+  private func isLogLocked() throws -> Bool {
+    guard try verify().seesLocks else { return false }
+    let locks: String = """
+      (select count(*) > 0 and not bool_or(name = 'leader')
+      from pg_locks join unnest('{leader,log,snapshot}'::text[]) as name
+        on relation = to_regclass($1::text || '.' || name)
+      where mode in ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
+        and database = (select max(database) from pg_locks where pid = pg_backend_pid()))
+      """
+    return try select(locks, [.text(schema.quoted)])[0].number != 0
   }
 
   private func read(_ function: String, _ arguments: [PostgresValue]) throws -> LogReading {
