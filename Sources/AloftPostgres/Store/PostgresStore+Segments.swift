@@ -35,10 +35,10 @@ extension PostgresStore {
     }
     try execute(gated: Self.sweeping(segmentBytes: segmentBytes))
     let found: Survey = try survey()
-    guard found.spent == 0 else { return .unfinished }
-    guard found.used == StoreSchema.segments.count, found.openBytes >= segmentBytes else {
+    let isStuck: Bool = found.spent == 0 && found.used == StoreSchema.segments.count
+    guard isStuck, found.openBytes >= segmentBytes else {
       evacuated = nil
-      return .stored(index: 0)
+      return found.spent == 0 ? .stored(index: 0) : .unfinished
     }
     let budget: Int = max(found.openBytes, found.oldestBytes) / Self.evacuatedPart
     let hasMoved: Bool = try evacuate(found.oldest, ifAtMost: budget, stepBytes: stepBytes)
