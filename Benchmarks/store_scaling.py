@@ -138,19 +138,24 @@ def peers(bench: str, sessions: int) -> None:
         print("{:32.0f} {:13.0f} {:7.0f}".format(*rates), flush=True)
 
 
-def steady(bench: str, sessions: int, minutes: int) -> None:
-    """5,000 writes a second. Fails if the tables still grow in the second half."""
+def steady(bench: str, sessions: int, minutes: int, rate: int) -> None:
+    """Fails if the tables are a fifth larger in the last minute than in the second."""
     sizes: list[float] = []
+    print("minute  writes/s  WAL bytes  largest size, MB")
     with Cluster(bench, 3) as cluster:
         cluster.write("creates", sessions, WRITERS)
         began = time.monotonic()
-        for second in range(1, 60 * minutes + 1):
-            cluster.write("updates", 5000, 100)
-            time.sleep(max(0, began + second - time.monotonic()))
-            if second % 60 == 0:
-                sizes.append(int(sql("select pg_database_size(current_database())")) / 1e6)
-                print(f"minute {second // 60}: {sizes[-1]:.0f} MB", flush=True)
-    if sizes[-1] > 1.15 * sizes[len(sizes) // 2]:
+        for minute in range(1, minutes + 1):
+            writes, logged, largest = 0, wal_bytes(), 0
+            while (now := time.monotonic()) < began + 60 * minute:
+                cluster.write("updates", rate, WRITERS)
+                writes += rate
+                largest = max(largest, int(sql("select pg_database_size(current_database())")))
+                time.sleep(max(0, now + 1 - time.monotonic()))
+            sizes.append(largest / 1e6)
+            each = (wal_bytes() - logged) / writes
+            print(f"{minute:6} {writes / 60:9.0f} {each:10.0f} {sizes[-1]:17.0f}", flush=True)
+    if sizes[-1] > 1.2 * sizes[1]:
         sys.exit("the tables still grow")
 
 
@@ -159,14 +164,15 @@ def main() -> None:
     parser.add_argument("--bench", required=True, help=argparse.SUPPRESS)
     parser.add_argument("part", choices=["curves", "peers", "steady"])
     parser.add_argument("--sessions", type=int, help="default: 1,000,000 for curves, else 100,000")
-    parser.add_argument("--minutes", type=int, default=20, choices=range(4, 1441), metavar="N")
+    parser.add_argument("--minutes", type=int, default=10, choices=range(4, 1441), metavar="N")
+    parser.add_argument("--rate", type=int, default=50_000, help="the most writes a second")
     options = parser.parse_args()
     if options.part == "curves":
         curves(options.bench, options.sessions or 1_000_000)
     elif options.part == "peers":
         peers(options.bench, options.sessions or 100_000)
     else:
-        steady(options.bench, options.sessions or 100_000, options.minutes)
+        steady(options.bench, options.sessions or 100_000, options.minutes, options.rate)
 
 
 if __name__ == "__main__":
