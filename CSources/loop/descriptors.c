@@ -110,6 +110,11 @@ int aloft__socket_pair(int ends[2]) {
   return 0;
 }
 
+int aloft__duplicate(int descriptor, int floor) {
+  pthread_rwlock_rdlock(&lock);
+  return mark_and_unlock(fcntl(descriptor, F_DUPFD_CLOEXEC, floor));
+}
+
 void aloft__own(int descriptor) {
   pthread_rwlock_rdlock(&lock);
   mark_and_unlock(descriptor);

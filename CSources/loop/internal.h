@@ -83,6 +83,7 @@ typedef struct listener {
   uint8_t hand_over;
   uint8_t paused;
   uint8_t inherited;
+  uint8_t urgent; // see closing_order.c
   // Set on each connection of an inherited TCP socket, whose queue may be older than our options.
   uint16_t keep_alive_s;
   // Of the file that a Unix-domain socket has made; 0 for none.
@@ -130,6 +131,8 @@ struct aloft__loop {
   uint64_t loaded_at; // by uv_now: the last batch that was timed
   uint64_t slow_ns; // of all slow batches since the loop was last quiet
   uint64_t urgent_due; // by uv_hrtime; 0 until a poll has filled the events or the arena
+  uint64_t order_due; // by uv_now: the next look at the descriptors' order
+  int urgent_floor; // urgent sockets have no lower descriptors; 0 while there are few
   uint32_t urgent_count;
   uint32_t urgent[URGENT_MAX]; // slots
   uv_poll_t watches; // of `watch_set`; its data is NULL until the first watch
@@ -142,6 +145,8 @@ struct aloft__loop {
 int aloft__socket(int family);
 int aloft__accept(int listening);
 int aloft__socket_pair(int ends[2]);
+// Another descriptor of the socket: the lowest free one from `floor` on.
+int aloft__duplicate(int descriptor, int floor);
 // Both ignore a negative number. Any descriptor may be closed, owned or not.
 void aloft__own(int descriptor);
 void aloft__close(int descriptor);
@@ -167,6 +172,14 @@ void aloft__urgent_remove(aloft__loop *loop, uint32_t slot);
 void aloft__urgent_serve(aloft__loop *loop);
 // Hands over a batch of events, and sizes the next one by the time that it took.
 void aloft__urgent_turn(aloft__loop *loop, int final);
+
+// closing_order.c
+// Called at the end of a turn of a loop with urgent connections, whose descriptors may change.
+void aloft__closing_order_keep(aloft__loop *loop);
+
+// listener.c
+// Has libuv report its arrivals.
+int aloft__listener_start(listener *l);
 
 // Below this, the arena has room for one more read.
 static inline uint32_t batch_bytes_max(const aloft__loop *loop) {

@@ -111,6 +111,8 @@ static void on_arrival(uv_poll_t *handle, int status, int events) {
   }
 }
 
+int aloft__listener_start(listener *l) { return uv_poll_start(&l->poll, UV_READABLE, on_arrival); }
+
 // A port belongs to one program. Two that bind it at the same time both may, for that is what
 // SO_REUSEADDR is about; that one listens is what the system refuses to the other. So the first
 // socket joins those that share the port only when it listens, and its siblings' come behind.
@@ -182,7 +184,7 @@ static int watch(aloft__loop *loop, uint16_t index, int fd, int hand_over, int i
   l->poll.data = l;
   loop->listeners[index] = l;
   loop->handles_open++;
-  return uv_poll_start(&l->poll, UV_READABLE, on_arrival);
+  return aloft__listener_start(l);
 }
 
 int aloft__listen(aloft__loop *loop, uint16_t index, const struct sockaddr *address,
@@ -220,7 +222,7 @@ int aloft__listener_resume(aloft__loop *loop, uint16_t index) {
   if (!l->paused) return 0;
   if (loop->spare < 0) loop->spare = open("/dev/null", O_RDONLY | O_CLOEXEC);
   l->paused = 0;
-  return uv_poll_start(&l->poll, UV_READABLE, on_arrival);
+  return aloft__listener_start(l);
 }
 
 uint32_t aloft__listener_quiesce(aloft__loop *loop, uint16_t index) {

@@ -62,6 +62,7 @@ void aloft__urgent_turn(aloft__loop *loop, int final) {
   const uint64_t began = loop->arena_used >= BATCH_BYTES_MIN ? uv_hrtime() : 0;
   loop->callbacks.turn(loop->callbacks.context, loop->events, loop->event_count, final);
   if (loop->urgent_count == 0) return;
+  if (final) aloft__closing_order_keep(loop);
   if (began != 0) {
     size_batch(loop, uv_hrtime() - began);
   } else if (uv_now(loop->uv) > loop->loaded_at + QUIET_MS) {

@@ -83,6 +83,8 @@ package struct ListenRequest: Sendable {
   package var inherited: Int32?
   /// For the connections that it accepts: see `Driver.setKeepAlive`.
   package var keepAliveSeconds: UInt16 = 0
+  /// When the process dies, it is closed with the loop's urgent connections, before all others.
+  package var isUrgent: Bool = false
 
   package init(
     index: UInt16, address: SocketAddress, backlog: Int32, first: Bool, handOver: Bool

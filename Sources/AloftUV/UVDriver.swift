@@ -179,6 +179,7 @@ package final class UVDriver: Driver, @unchecked Sendable {
         request.handOver ? 1 : 0, request.keepAliveSeconds, &bound.storage, &bound.length)
     }
     guard status == 0 else { return .failure(status) }
+    if request.isUrgent { unsafe aloft__listener_set_urgent(loop, request.index) }
     return .success(bound.address ?? request.address)
   }
 

@@ -142,6 +142,8 @@ int aloft__listen(aloft__loop *loop, uint16_t listener, const struct sockaddr *a
 int aloft__listen_inherited(aloft__loop *loop, uint16_t listener, int fd, int hand_over,
                             uint16_t keep_alive_s, struct sockaddr_storage *bound,
                             socklen_t *bound_length);
+// When the process dies, the listener is closed with the urgent connections, before all others.
+void aloft__listener_set_urgent(aloft__loop *loop, uint16_t listener);
 int aloft__listener_resume(aloft__loop *loop, uint16_t listener);
 // The listener refuses new connections from now on, and goes on accepting those in its queue. An
 // inherited one is closed, because its queue outlives the process. Returns how many connections

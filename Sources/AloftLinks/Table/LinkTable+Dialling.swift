@@ -19,8 +19,9 @@ extension LinkTable {
   package func listen(
     on address: SocketAddress, listener: UInt16
   ) throws(AloftError) -> SocketAddress {
-    let request = ListenRequest(
+    var request = ListenRequest(
       index: listener, address: address, backlog: 128, first: true, handOver: false)
+    request.isUrgent = true
     let bound = try loop.listen(request, handler: handler)
     listeners.append(listener)
     return bound
