@@ -22,9 +22,12 @@ package final class ClientConnection: ConnectionHandler, @unchecked Sendable {
   private(set) var isUp = false
   private var isOver = false
   /// When the last bytes arrived, even if they were a part of a frame.
-  private var heardAt: UInt64 = 0
+  private(set) var heardAt: UInt64 = 0
   /// A ping has to be answered.
   private var isPinged = false
+  private(set) var pingedAt: UInt64 = 0
+  /// From the welcome on.
+  private(set) var watch: NodeWatch?
   /// Reported in pings that the node may not have read.
   private(set) var refusalsUnconfirmed: UInt64 = 0
   private var isOutputLimited: Bool = false
@@ -82,6 +85,9 @@ package final class ClientConnection: ConnectionHandler, @unchecked Sendable {
 
   func heard(_ now: UInt64) { heardAt = now }
 
+  /// Since when a ping has been waiting, and nothing has arrived; nil if none waits.
+  var unansweredSince: UInt64? { isPinged ? max(heardAt, pingedAt) : nil }
+
   /// Sends one ping at a time, so that nothing piles up for a node that doesn't read.
   func ping() { if !isPinged { report() } }
 
@@ -89,6 +95,7 @@ package final class ClientConnection: ConnectionHandler, @unchecked Sendable {
   func report() {
     guard let client else { return }
     isPinged = true
+    pingedAt = loop.machine.now()
     var frame = ByteWriter(.ping)
     let count = UInt32(clamping: exchange(&client.refusalsUnreported, with: 0))
     refusalsUnconfirmed += UInt64(count)
@@ -148,6 +155,7 @@ package final class ClientConnection: ConnectionHandler, @unchecked Sendable {
     isOver = true
     if let timer { loop.cancelTimer(timer) }
     timer = nil
+    watch?.stop()
     return id
   }
 
@@ -265,6 +273,7 @@ package final class ClientConnection: ConnectionHandler, @unchecked Sendable {
     isUp = true
     parser.lengthMax = Int(frameMax)
     writeWaitMaxNs = (try? reader.number() as UInt32).map { UInt64($0) * 1_000_000 }
+    watch = client.map { NodeWatch(of: NodeID(rawValue: node), for: $0) }
     client?.connected(self, node: node, appliedIndex: index)
     return nil
   }

@@ -302,6 +302,7 @@ extension SessionClientCore {
     window(of: request).onTheirWay += 1
     bytesOnTheirWay += request.body.count
     connection.send(request.frame(now: now))
+    connection.watch?.begin(now: now)
   }
 
   /// Whether a request has waited behind others until its answer can't come in time any more.
@@ -402,6 +403,7 @@ extension SessionClientCore {
     switch kind {
     case .pong:
       connection?.ponged(number)
+      onPong?(LivingMembers(&reader))
       return true
     case .answer:
       guard let index: UInt64 = try? reader.number(),

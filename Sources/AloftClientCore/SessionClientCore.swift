@@ -19,6 +19,8 @@ package final class SessionClientCore: @unchecked Sendable {
   package let options: ClientOptions
   package private(set) var state = ClientState.connecting
   package var onState: ((ClientState) -> Void)?
+  /// For a ``Witness``: gets the members that each pong names.
+  var onPong: ((LivingMembers?) -> Void)?
   package internal(set) var statistics = SessionClientStatistics()
   package let tls: ClientTLS?
   package var connection: ClientConnection?
@@ -143,6 +145,9 @@ package final class SessionClientCore: @unchecked Sendable {
   }
 
   // MARK: Connections
+
+  /// Those that it tries, with the host names resolved.
+  var addresses: [SocketAddress] { routes.all }
 
   /// Resolves host names; meanwhile the known addresses are tried.
   private func lookUp() {
@@ -278,6 +283,12 @@ package final class SessionClientCore: @unchecked Sendable {
     failed(reason)
   }
 
+  /// Leaves a node without waiting for it, and goes on at the next one.
+  func abandon(_ connection: ClientConnection, _ problem: String) {
+    connection.abandon()
+    disconnected(connection, nil, problem)
+  }
+
   private var beatMs: UInt32 { max(1, options.silenceMs / 4) }
 
   /// Called four times in the time that a node may be silent.
@@ -288,8 +299,7 @@ package final class SessionClientCore: @unchecked Sendable {
     // If the process was stopped for a while, what has arrived meanwhile is read first.
     if now > beatAt + UInt64(options.silenceMs) * 1_000_000 { connection.heard(now) }
     if connection.isSilent(now, for: options.silenceMs, bytes: bytesOnTheirWay) {
-      connection.abandon()
-      return disconnected(connection, nil, "the node was silent for too long")
+      return abandon(connection, "the node was silent for too long")
     }
     connection.watchOutput(for: options.silenceMs, bytes: bytesOnTheirWay)
     connection.ping()

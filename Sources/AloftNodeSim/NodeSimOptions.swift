@@ -19,6 +19,8 @@ package struct NodeSimOptions: Sendable {
   package var sessions: Int = 20
   /// The number of client processes, and of writers that are busy at a time.
   package var clients: Int = 4
+  /// How long those bear a silent node; nil for the default or, by chance, the least.
+  package var clientSilenceMs: UInt32?
   /// The number of programs that keep using a session to which they are attached.
   package var holders: Int = 0
   /// Callers also repeat writes of all kinds with their own idempotency keys.

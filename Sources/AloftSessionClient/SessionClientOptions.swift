@@ -22,7 +22,8 @@ public struct SessionClientOptions: Sendable {
   public var plaintextOffLoopback = false
   /// How long each request waits for its answer, however many nodes fail meanwhile.
   public var patience: Duration = .seconds(10)
-  /// The client leaves a node that is silent for this long. 250 ms at least.
+  /// The client leaves a node that is silent for this long. 250 ms at least. While requests wait,
+  /// it leaves sooner if the cluster declares the node down.
   public var silence: Duration = .seconds(2)
   /// How long it may take to connect and authenticate.
   public var connectTimeout: Duration = .seconds(1)

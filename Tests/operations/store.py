@@ -10,6 +10,7 @@ from pathlib import Path
 
 import store_capacity
 import store_copies
+import store_deaths
 import store_faults
 import store_handovers
 import store_links
@@ -38,6 +39,7 @@ WAITING = [
     *store_handovers.ALL,
     *store_outages.ALL,
     *store_copies.ALL,
+    *store_deaths.ALL,
     *store_runbooks.ALL,
     *store_manifests.ALL,
     *store_readiness.ALL,

@@ -79,7 +79,9 @@ def are_done(answers):
 class Sessions:
     """Each method sends its requests together, and returns their answers in order."""
 
-    def __init__(self, cluster, nodes=(), patience_s=PATIENCE_S, token=None, doors=DOORS):
+    def __init__(
+        self, cluster, nodes=(), patience_s=PATIENCE_S, token=None, doors=DOORS, silence_s=0
+    ):
         self.library, runtime = open_runtime(cluster.programs)
         self.handle, self.answers, self.done = c_void_p(), queue.Queue(), DONE(self.receive)
         doors = [f"{node.host}:7100" for node in nodes] or doors
@@ -89,6 +91,7 @@ class Sessions:
             addresses_count=len(doors),
             token=(token or cluster.token).encode(),
             timeout_ms=round(patience_s * 1000),
+            silence_ms=silence_s * 1000,
             flags=PLAINTEXT_OFF_LOOPBACK,
         )
         pointers = ctypes.byref(options), ctypes.byref(self.handle)

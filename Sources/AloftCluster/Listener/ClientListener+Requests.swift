@@ -27,6 +27,7 @@ extension ClientListener {
       }
       var frame = ByteWriter(.pong)
       frame.put(number)
+      livingMembers()?.write(&frame)
       send(connection, frame.finish())
       return reader.remaining == 0 ? nil : .malformed
     case .unsubscribe:

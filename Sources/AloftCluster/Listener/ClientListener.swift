@@ -79,6 +79,7 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
   /// have been sent long ago, if this process was stopped, but not before the earlier of them.
   private(set) var ticks: (earlier: (at: UInt64, index: UInt64), last: (at: UInt64, index: UInt64))
   private var acceptedUntil: UInt64 = 0
+  private var living: (epoch: Epoch, members: LivingMembers)?
   private(set) var isStopped = false
 
   static let greetingFrameMax = 512
@@ -361,6 +362,14 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
   func key(tag: UInt32) -> [UInt8]? {
     if let node { checkKeys(node) }
     return keyTags.firstIndex(of: tag).map { keys[$0] }
+  }
+
+  /// For pongs, so that the clients of a silent node can learn here that it is down.
+  func livingMembers() -> LivingMembers? {
+    guard let node, !node.sessions.owner.store.has(.membersUntold) else { return nil }
+    let epoch: Epoch = node.core.state.epoch
+    if living?.epoch != epoch { living = (epoch, LivingMembers(node.core.state.living.map(\.id))) }
+    return living?.members
   }
 
   /// Whether this node may answer requests, or could a moment ago.

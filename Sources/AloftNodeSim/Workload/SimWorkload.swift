@@ -56,7 +56,7 @@ final class SimWorkload {
   var isPaused: Bool = false
   private(set) var isStopped: Bool = false
   private unowned let sim: NodeSim
-  private var clients: [SimCaller] = []
+  private(set) var clients: [SimCaller] = []
   private var era: Era
   private var ledgers: [SimLedger] = []
   private var formerLedgers: [SimLedger] = []
@@ -94,6 +94,7 @@ final class SimWorkload {
     guard let token = ClientToken(principal: principal, expiry: 0, key: NodeSim.key) else { return }
     var options = ClientOptions(addresses: sim.hosts.map(\.sessionAddress), token: token)
     if sim.chance(50) { options.silenceMs = ClientOptions.silenceMsMin }
+    options.silenceMs = sim.options.clientSilenceMs ?? options.silenceMs
     let loop: EventLoop = try sim.makeLoop(in: sim.makeProcess())
     let client = try SessionClientCore(options, on: loop)
     let caller = SimCaller("c\(number)", .client(client), on: loop, in: sim)
@@ -130,9 +131,10 @@ final class SimWorkload {
     return sim.pick(wantsClient && !own.isEmpty ? own : sim.hosts.compactMap(\.caller))
   }
 
-  /// Writes and reads each ledger once.
+  /// Writes and reads each ledger once; a client only those of its principal.
   func useAll(at caller: SimCaller, patienceMs: UInt32, failed: @escaping (String) -> Void) {
-    for ledger in ledgers where ledger.isMade {
+    let own: String? = caller.client?.options.token.principal
+    for ledger in ledgers where ledger.isMade && (own == nil || ledger.principal == own) {
       caller.perform { ledger.demand(at: caller, patienceMs: patienceMs, failed: failed) }
     }
   }

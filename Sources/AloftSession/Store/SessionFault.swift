@@ -24,6 +24,8 @@ package enum SessionFault: String, Hashable, CaseIterable, Sendable {
   case endUntold
   /// A simulated disk gets the log's mark without its checksum, as from earlier releases.
   case markUnchecked
+  /// A node's pongs name no members, as those of earlier releases.
+  case membersUntold
   /// Lost reports of service count as lost changes of the cluster.
   case reportsAreChanges
   /// A database's refusal, which any node would get, counts as a stall of the node that gets it.
