@@ -178,6 +178,7 @@ static void request_answered(
         state_judge(all, c, state, bytes, c->floor);
       } else {
         all->result.updates += 1;
+        if (c->broken_at != 0 && all->result.rewritten_at == 0) all->result.rewritten_at = now;
         if (answer->number > c->acked) c->acked = answer->number;
       }
       all->result.forwarded += answer->owner != all->options.targets[c->target].node;

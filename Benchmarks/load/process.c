@@ -58,7 +58,7 @@ int bench_children_count(void) {
 
 // After the fork only calls that a signal handler might make.
 static void child_run(
-  const char *path, char *const *arguments, int cpu, int input, int output, pid_t parent) {
+  const char *path, char *const *arguments, int cpu, const int standard[3], pid_t parent) {
   prctl(PR_SET_PDEATHSIG, SIGKILL);
   if (getppid() != parent) _exit(127);
   if (cpu >= 0) {
@@ -69,19 +69,18 @@ static void child_run(
   }
   int reset[] = {SIGINT, SIGTERM, SIGHUP, SIGPIPE};
   for (size_t i = 0; i < sizeof reset / sizeof *reset; i++) signal(reset[i], SIG_DFL);
-  if (dup2(input, STDIN_FILENO) < 0 || dup2(output, STDOUT_FILENO) < 0) _exit(127);
+  for (int i = 0; i < 3; i++)
+    if (dup2(standard[i], i) < 0) _exit(127);
   execv(path, arguments);
   _exit(127);
 }
 
 int bench_child_spawn(
   const char *path, char *const *arguments, int cpu, struct bench_child *child) {
-  int in[2], out[2];
-  if (pipe2(in, O_CLOEXEC) != 0) return -errno;
-  if (pipe2(out, O_CLOEXEC) != 0) {
+  int in[2] = {-1, -1}, out[2] = {-1, -1}, err[2];
+  if (pipe2(in, O_CLOEXEC) != 0 || pipe2(out, O_CLOEXEC) != 0 || pipe2(err, O_CLOEXEC) != 0) {
     int error = errno;
-    close(in[0]);
-    close(in[1]);
+    for (int i = 0; i < 2; i++) close(in[i]), close(out[i]);
     return -error;
   }
   // A stop between fork and the entry in the table would miss the child, so it waits.
@@ -92,7 +91,7 @@ int bench_child_spawn(
   int error = pid < 0 ? errno : 0;
   if (pid == 0) {
     sigprocmask(SIG_SETMASK, &before, NULL);
-    child_run(path, arguments, cpu, in[0], out[1], parent);
+    child_run(path, arguments, cpu, (int[]){in[0], out[1], err[1]}, parent);
   }
   if (pid > 0 && child_slot(0, pid) < 0) {
     kill(pid, SIGKILL);
@@ -102,13 +101,15 @@ int bench_child_spawn(
   sigprocmask(SIG_SETMASK, &before, NULL);
   close(in[0]);
   close(out[1]);
+  close(err[1]);
   if (error != 0) {
     close(in[1]);
     close(out[0]);
+    close(err[0]);
     return -error;
   }
   fcntl(out[0], F_SETFL, O_NONBLOCK);
-  *child = (struct bench_child){.pid = pid, .input = in[1], .output = out[0]};
+  *child = (struct bench_child){.pid = pid, .input = in[1], .output = out[0], .errors = err[0]};
   return 0;
 }
 

@@ -4,7 +4,8 @@
 //
 // Reads and writes have a pipeline each, so that no read waits for a replica. Writes go in batches,
 // each with one WAIT. When the master dies, server number 2 promotes the replica that has most, at
-// once: Sentinel would wait for seconds.
+// once. With the further word `sentinel` it leaves that to Sentinel. Either way all servers poll
+// for the new master, which is sooner than Sentinel would announce it.
 #include <hiredis/hiredis.h>
 #include <signal.h>
 
@@ -32,6 +33,7 @@ static struct {
 } clients[SOCKETS_MAX];
 static pipeline reads, writes;
 static int poller, first_port, own_number;
+static bool has_sentinel;
 
 // Answers to one client that follow each other are sent together.
 static struct {
@@ -96,7 +98,7 @@ static void fail_over(void) {
   writes.sent = writes.end;
   redisFree(reads.redis);
   redisFree(writes.redis);
-  if (own_number == 2) {
+  if (own_number == 2 && !has_sentinel) {
     bool is_last = command(first_port + 2, "INFO replication", "master_repl_offset:")
       > command(first_port + 1, "INFO replication", "master_repl_offset:");
     char follow[64];
@@ -159,7 +161,8 @@ static void send_requests(pipeline *line) {
 }
 
 int main(int count, char **words) {
-  if (count != 3) peer_fail("wants PORT NUMBER");
+  has_sentinel = count == 4 && strcmp(words[3], "sentinel") == 0;
+  if (count != 3 && !has_sentinel) peer_fail("wants PORT NUMBER [sentinel]");
   first_port = atoi(words[1]), own_number = atoi(words[2]);
   signal(SIGPIPE, SIG_IGN);
   poller = epoll_create1(0);

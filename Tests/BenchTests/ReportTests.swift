@@ -213,6 +213,17 @@ private func echo(_ kind: ServerKind, ops: [Double], cpu: Double) -> EchoResult 
   #expect(throws: BenchError.self) { _ = try over.readLine(within: .seconds(60)) }
 }
 
+@Test(arguments: [("exit 3", "status 3."), ("kill -KILL $$", "signal 9 (Killed).")])
+func aChildThatFailsLeavesItsStatusAndLastWords(end: String, cause: String) throws {
+  let script: String = "printf unfinished; echo why >&2; \(end)"
+  let child = try Child(path: "/bin/sh", arguments: ["-c", script], cpu: nil)
+  child.stop(grace: .seconds(60))
+  #expect(child.obituary == "has ended with \(cause) Its last words:\n  | unfinished\n  | why")
+  let killed = try Child(path: "/bin/sleep", arguments: ["600"], cpu: nil)
+  killed.stop(grace: .zero)
+  #expect(killed.obituary == nil)
+}
+
 @Test func theMachineSaysWhatItsStepsCost() {
   let machine = Machine.read()
   let costs = MachineCosts.measure(machine)

@@ -4,6 +4,7 @@ import Foundation
 /// A child process that is spoken to in lines over its standard input and output.
 ///
 /// Every wait is bounded. It is killed with the bench (see `bench_process.h`), and by `stop`.
+/// If it fails before that, its status and last words go to standard error.
 /// Used from the thread that spawned it alone.
 package final class Child {
   package let pid: pid_t
@@ -12,6 +13,11 @@ package final class Child {
   private let output: Int32
   private var buffered: [UInt8] = []
   private var status: Int32?
+  private let lastWords: LastWords
+  /// The bench has sent it a signal that may end it.
+  private var isSignalled: Bool = false
+  /// How it has ended, and its last words; nil if it runs, or the bench has killed it.
+  package private(set) var obituary: String?
 
   package init(path: String, arguments: [String], cpu: Int?) throws {
     name = ([URL(fileURLWithPath: path).lastPathComponent] + arguments).joined(separator: " ")
@@ -26,6 +32,7 @@ package final class Child {
     pid = child.pid
     input = child.input
     output = child.output
+    lastWords = LastWords(from: child.errors)
   }
 
   deinit {
@@ -40,7 +47,9 @@ package final class Child {
     while sent < bytes.count {
       let n = bytes[sent...].withUnsafeBytes { write(input, $0.baseAddress, $0.count) }
       if n < 0 && errno == EINTR { continue }
-      guard n > 0 else { throw BenchError("\(name) (pid \(pid)) does not listen any more") }
+      guard n > 0 else {
+        throw BenchError("\(name) (pid \(pid)) does not listen any more\(endText())")
+      }
       sent += n
     }
   }
@@ -79,23 +88,43 @@ package final class Child {
     }
   }
 
-  private func readMore() throws {
+  /// Returns false at the end of the output.
+  private func readChunk() -> Bool {
     var chunk = [UInt8](repeating: 0, count: 64 * 1024)
     let n = read(output, &chunk, chunk.count)
-    if n > 0 { return buffered.append(contentsOf: chunk[..<n]) }
-    if n < 0 && (errno == EAGAIN || errno == EINTR) { return }
+    if n > 0 { buffered.append(contentsOf: chunk[..<n]) }
+    return n > 0 || n < 0 && (errno == EAGAIN || errno == EINTR)
+  }
+
+  private func readMore() throws {
+    if readChunk() { return }
     throw BenchError("\(name) (pid \(pid)) ended before it answered\(endText())")
   }
 
   private func endText() -> String {
     _ = reaped(within: .milliseconds(200))
-    guard let status else { return "" }
-    let signal = status & 0x7f
-    return signal == 0 ? ", status \(status >> 8 & 0xff)" : ", signal \(signal)"
+    return obituary.map { ": it \($0)" } ?? ""
+  }
+
+  private func noteEnd(_ status: Int32) {
+    self.status = status
+    let signal: Int32 = status & 0x7f
+    if isSignalled, [SIGKILL, SIGTERM, SIGINT, SIGQUIT].contains(signal) { return }
+    lastWords.finish()
+    let cause: String =
+      signal == 0
+      ? "status \(status >> 8 & 0xff)" : "signal \(signal) (\(String(cString: strsignal(signal))))"
+    _ = readChunk()
+    let text: String = "has ended with \(cause).\(lastWords.text(after: buffered))"
+    obituary = text
+    if status == 0 || isSignalled && signal == 0 { return }
+    try? FileHandle.standardError.write(contentsOf: Array("\(name) (pid \(pid)) \(text)\n".utf8))
   }
 
   package func signal(_ number: Int32) {
-    if status == nil { kill(pid, number) }
+    if reaped(within: .zero) { return }
+    if number != SIGSTOP, number != SIGCONT { isSignalled = true }
+    kill(pid, number)
   }
 
   /// Closes its standard input, which ends every role; what has not ended by then is killed.
@@ -115,7 +144,7 @@ package final class Child {
       var wait: Int32 = 0
       let result = bench_child_reap(pid, &wait)
       if result != 0 {
-        status = result > 0 ? wait : 0
+        noteEnd(result > 0 ? wait : 0)
       } else if ContinuousClock.now >= end {
         return false
       } else {

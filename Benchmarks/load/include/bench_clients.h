@@ -64,6 +64,7 @@ struct bench_clients_result {
   uint64_t sessions_gone;  // sessions that the cluster doesn't know any more
   uint64_t unread;         // sessions without an answer in the last `verify`
   uint64_t settled_at;     // when the last client was ready again
+  uint64_t rewritten_at;   // of the first update acknowledged to a client that was cut off, or 0
   uint64_t cpu_ns;         // this thread's
 };
 

@@ -13,9 +13,10 @@ struct bench_child {
   pid_t pid;
   int input;   // write end of the child's standard input
   int output;  // read end of its standard output, non-blocking
+  int errors;  // read end of its standard error
 };
 
-// Runs `path` with `arguments` (NULL-terminated) on core `cpu` (-1: any), standard error shared.
+// Runs `path` with `arguments` (NULL-terminated) on core `cpu` (-1: any).
 // 0, or a negative errno; a program that can't be executed ends with status 127.
 int bench_child_spawn(
   const char *path, char *const *arguments, int cpu, struct bench_child *child);

@@ -5,6 +5,7 @@ import BenchSupport
 package struct EndToEndPlan: Hashable {
   enum System: String {
     case aloft, redis
+    case sentinel = "redis-sentinel"
     case floor = "floor-durable"
   }
 
@@ -77,6 +78,9 @@ package struct EndToEndPlan: Hashable {
       guard loops <= Self.loopsMax else { throw Self.tooMany(clients, descriptorsMax) }
     }
   }
+
+  /// That of its store, or of the peer.
+  var name: String { system == .aloft ? store.rawValue : system.rawValue }
 
   /// The connections that a node can hold. The runtime keeps 32 descriptors a loop in each table.
   package var capacity: Int {

@@ -72,6 +72,9 @@ extension EndToEndRig {
       let back: UInt64 = Quantiles.percentile(percent, of: returns)
       lines.append(("recovery_\(name)_ms", Double(back - killed) / 1e6, "ms"))
     }
+    if counts.rewrittenAt > killed {
+      lines.append(("first_write_ms", Double(counts.rewrittenAt - killed) / 1e6, "ms"))
+    }
     lines += [
       ("errors_seen", Double(counts.errors - before.errors), "1"),
       ("refused", Double(counts.refused - before.refused), "1"),

@@ -17,8 +17,7 @@ struct EndToEndTable {
     var config: String { plan.config(part, readsOnly: readsOnly) }
     /// Tells it from the other rows of its turns.
     var name: String {
-      let system: String = plan.system == .aloft ? plan.store.rawValue : plan.system.rawValue
-      return "\(part) \(system) \(plan.nodes)x\(plan.loops)" + (readsOnly ? " reads" : "")
+      "\(part) \(plan.name) \(plan.nodes)x\(plan.loops)" + (readsOnly ? " reads" : "")
     }
   }
 
@@ -58,6 +57,7 @@ struct EndToEndTable {
       ("table balancer delay", measureDelay),
       ("table balancer memory", measureMemory),
       ("table balancer recovery-anywhere", { try measureRecovery(isAnywhere: true) }),
+      ("table failover", EndToEndFailover(stores: stores, rigs: rigs, context: context).measure),
       ("table loops", measureLoops), ("crowd", measureCrowd),
     ]
   }
@@ -226,22 +226,19 @@ struct EndToEndTable {
   private func measureRecovery(isAnywhere: Bool) throws -> [Figure] {
     let plans = try prepareStores()
     let ours: [EndToEndPlan] = plans.ours.map { $0.with(\.isAnywhere, isAnywhere) }
-    let floor: [EndToEndPlan] = context.isAbridged ? [] : [plans.redis.with(\.system, .floor)]
-    let peers: [EndToEndPlan] = [plans.redis] + floor
+    let floor: EndToEndPlan = plans.redis.with(\.system, .floor)
+    let peers: [EndToEndPlan] = [plans.redis, floor]
     let part: String = "recovery\(isAnywhere ? "-anywhere" : "") killed=leader"
     let title: String = "\(EndToEndScenario.id) \(part)"
     context.progress.step(title)
-    func name(_ plan: EndToEndPlan) -> String {
-      plan.system == .aloft ? plan.store.rawValue : plan.system.rawValue
-    }
     // PostgreSQL comes first, so that nodes with a running database are never suspended.
     let contenders: [Contender] = (ours.reversed() + peers).map { plan in
       let isOnce: Bool = isBalancer && plan != ours.last && plan != plans.redis
       var hasRun: Bool = false
-      return Contender(name: name(plan)) {
+      return Contender(name: plan.name) {
         if isOnce, exchange(&hasRun, with: true) { return [] }
         let heading: String =
-          "the leader, \(name(plan))\(isAnywhere ? ", clients at random nodes" : "")"
+          "the leader, \(plan.name)\(isAnywhere ? ", clients at random nodes" : "")"
         return try rigs.use(plan, keeps: false) {
           try recover($0, heading: heading, isSteadyFirst: isAnywhere)
         }
@@ -250,15 +247,18 @@ struct EndToEndTable {
     let rounds: Int = context.isChosen ? context.size(3, quick: 1) : 1
     let turns = try Turns(title, context, rounds: rounds, ours: ours.count, contenders)
     return ours.flatMap { plan -> [Figure] in
-      var lines: [Line] = turns.lines(of: name(plan))
+      var lines: [Line] = turns.lines(of: plan.name)
       if lines.isEmpty { return [] }
-      lines += turns.ratio("steady_ratio_to_redis", "steady_ops_per_s", of: name(plan), to: "redis")
-      for peer in peers.map(name) {
-        lines += turns.ratio(
-          "recovery_p99_ratio_to_\(peer.figureName)", "recovery_p99_ms", of: name(plan), to: peer)
+      lines += turns.ratio("steady_ratio_to_redis", "steady_ops_per_s", of: plan.name, to: "redis")
+      for (ratio, one, other) in [
+        ("recovery_p99_ratio_to_redis", plan, plans.redis),
+        ("floor_recovery_p99_ratio_to_redis", floor, plans.redis),
+        ("recovery_p99_ratio_to_\(floor.name.figureName)", plan, floor),
+      ] {
+        lines += turns.ratio(ratio, "recovery_p99_ms", of: one.name, to: other.name)
       }
       return figures(plan.config(part), lines)
-        + peers.map(name).flatMap { figures(plan.config(part), turns.lines(of: $0), system: $0) }
+        + peers.map(\.name).flatMap { figures(plan.config(part), turns.lines(of: $0), system: $0) }
     }
   }
 

@@ -42,7 +42,7 @@ final class OpenRigs {
     context.progress.detail("connecting to \(plan.system.rawValue)")
     switch plan.system {
     case .aloft: return try SessionNodes(plan, context)
-    case .redis: return try RedisSessions(plan, context)
+    case .redis, .sentinel: return try RedisSessions(plan, context)
     case .floor: return try DurableFloor(plan, context)
     }
   }

@@ -78,6 +78,7 @@ package struct ClientsReply: Codable, Equatable {
   var sessionsGone: UInt64 = 0
   var unread: UInt64 = 0
   var settledAt: UInt64 = 0
+  var rewrittenAt: UInt64 = 0
   var cpuNanoseconds: UInt64 = 0
   /// Pairs of a latency and how often it was: the buckets that are not empty.
   var latencies: [[UInt64]] = []
@@ -107,6 +108,7 @@ package struct ClientsReply: Codable, Equatable {
     sum.sessionsGone += b.sessionsGone
     sum.unread += b.unread
     sum.settledAt = max(a.settledAt, b.settledAt)
+    sum.rewrittenAt = max(a.rewrittenAt, b.rewrittenAt)
     sum.cpuNanoseconds += b.cpuNanoseconds
     sum.latencies += b.latencies
     sum.latencyMaxNanoseconds = max(a.latencyMaxNanoseconds, b.latencyMaxNanoseconds)

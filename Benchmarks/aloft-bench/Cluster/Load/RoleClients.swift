@@ -124,6 +124,7 @@ extension ClientsReply {
       resumesFailed: result.resumes_failed, lostAcked: result.lost_acked,
       fromFuture: result.from_future, garbled: result.garbled,
       sessionsGone: result.sessions_gone, unread: result.unread, settledAt: result.settled_at,
+      rewrittenAt: result.rewritten_at,
       cpuNanoseconds: result.cpu_ns)
   }
 }

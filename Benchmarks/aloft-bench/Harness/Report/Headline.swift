@@ -105,7 +105,7 @@ extension String {
       "aloft": "Aloft", "go": "Go", "otp": "Erlang", "zeromq": "ZeroMQ", "ck": "Concurrency Kit",
       "tbb": "oneTBB", "floor-mutex": "C, mutex", "floor-epoll": "C epoll", "floor-uv": "C libuv",
       "floor-openssl": "C OpenSSL", "swift-nio": "SwiftNIO",
-      "floor-durable": "C, durable", "redis": "Redis",
+      "floor-durable": "C, durable", "redis": "Redis", "redis-sentinel": "Redis with Sentinel",
     ]
     return titles[self] ?? self
   }
