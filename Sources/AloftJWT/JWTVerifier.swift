@@ -8,8 +8,11 @@ public import FoundationEssentials
 ///   audience: "https://tools.example.com/mcp")
 /// let user = try verifier.verify(token).subject
 /// ```
-/// Any number of threads may use a verifier at once. It fetches and caches nothing, and ignores
-/// keys that a token carries or points to. When the issuer rotates its keys, make a new one.
+/// Any number of threads may use a verifier at once. It fetches nothing, and ignores keys that a
+/// token carries or points to. When the issuer rotates its keys, make a new one.
+///
+/// Keep a verifier, because it remembers the claims of the last 8 to 16 MiB of tokens that it has
+/// accepted. Their time of validity is checked at each use, and a new verifier knows none of them.
 public struct JWTVerifier: Sendable {
   /// The issuer's public keys.
   public let keys: JWTKeySet
@@ -19,6 +22,7 @@ public struct JWTVerifier: Sendable {
   public let audience: String
   /// How long a token is accepted before its `nbf` and after its `exp`, because clocks differ.
   public let leeway: Duration
+  private let accepted: TokenCache<(claims: JWTClaims, validity: Validity)> = .init()
 
   /// Makes a verifier for the tokens that `issuer` signs with `keys` for `audience`.
   public init(keys: JWTKeySet, issuer: String, audience: String, leeway: Duration = .seconds(60)) {
@@ -30,16 +34,22 @@ public struct JWTVerifier: Sendable {
 
   /// Checks a token's signature, issuer, audience and time of validity. It must have an `exp`.
   ///
-  /// The calling thread does one public-key operation, or, for a token without `kid`, up to one
-  /// for each key with the token's algorithm.
+  /// For a new token, the calling thread does one public-key operation. Without `kid`, it does up
+  /// to one for each key with the token's algorithm.
   /// - Parameters:
   ///   - token: the compact form, as it follows `Bearer` in a request.
   ///   - now: the time at which the token must be valid.
   /// - Returns: the token's claims.
   /// - Throws: an error whose ``JWTError/code`` names the first check that has failed.
   public func verify(_ token: String, at now: Date = Date()) throws(JWTError) -> JWTClaims {
+    if let (claims, validity) = accepted.value(for: token) {
+      try validity.check(secondsSince1970: now.timeIntervalSince1970)
+      return claims
+    }
     let claims: JWTClaims = try signedClaims(of: token)
-    try validity(of: claims).check(secondsSince1970: now.timeIntervalSince1970)
+    let validity: Validity = try validity(of: claims)
+    try validity.check(secondsSince1970: now.timeIntervalSince1970)
+    accepted.keep((claims, validity), for: token)
     return claims
   }
 

@@ -39,6 +39,34 @@ import Testing
     return "\(text).\(JWTVectors.encode(signature))"
   }
 
+  @Test("A token that is remembered still expires, and ends with its key")
+  func remembered() throws {
+    let token: String = try signed(#""iss":"issuer","aud":"tools","nbf":900,"exp":2000"#)
+    #expect(
+      [1_000, 1_500, 2_060, 800, 1_000].map { refusal(token, at: $0) }
+        == [nil, nil, .time, .time, nil])
+    // Swift takes the Kelvin sign for an equal letter.
+    let twin: String = token.replacingOccurrences(of: "K", with: "\u{212A}")
+    #expect(twin == token && (refusal(twin) == .malformed) == token.contains("K"))
+    let others: String = JWTVectors.keySet.replacingOccurrences(of: "OKP", with: "unknown")
+    let rotated = JWTVerifier(
+      keys: try JWTKeySet(json: others), issuer: "issuer", audience: "tools")
+    #expect(throws: JWTError.self) {
+      try rotated.verify(token, at: Date(timeIntervalSince1970: 1_000))
+    }
+  }
+
+  @Test("The cache of tokens is bounded, and keeps those in use")
+  func cacheBounds() {
+    let cache = TokenCache<Int>(bytesMax: 100)
+    cache.keep(0, for: "in use")
+    for number in 1...1_000 {
+      cache.keep(number, for: "token \(number)")
+      #expect(cache.value(for: "in use") == 0)
+    }
+    #expect((1...1_000).count { cache.value(for: "token \($0)") != nil } < 25)
+  }
+
   @Test("A token of each algorithm is valid, and no seeded mutation of it is", arguments: 0..<10)
   func mutations(index: Int) throws {
     let token: String = JWTVectors.tokens[index]

@@ -1,7 +1,6 @@
 import AloftJWT
 import AloftMCP
 import AloftSystem
-import Synchronization
 
 /// Finds the principal of a JWT (RFC 7519), on any thread. A reload makes a new one, so its cache
 /// doesn't outlive a key.
@@ -37,8 +36,6 @@ final class JWTPrincipals: Sendable {
   static let refusals: [JWTError.Code] = [
     .malformed, .key, .signature, .issuer, .audience, .time, .claim,
   ]
-  /// Some 10,000 usual tokens.
-  private static let cacheBytesMax: Int = 16 << 20
   /// The limit of OpenID Connect for a subject.
   private static let nameBytesMax: Int = 255
 
@@ -46,7 +43,7 @@ final class JWTPrincipals: Sendable {
   private let rules: Rules
   private let policy: Policy?
   private let groupEntries: Set<String>
-  private let cache = Mutex<(grants: [String: Grant], bytes: Int)>(([:], 0))
+  private let cache: TokenCache<Grant> = .init()
 
   init(_ rules: Rules, _ keys: JWTKeySet, policy: Policy?) {
     self.policy = policy
@@ -64,7 +61,7 @@ final class JWTPrincipals: Sendable {
     -> ToolServer.Authorization.Access
   {
     let known: Grant
-    if let cached = cache.withLock({ $0.grants[token] }) {
+    if let cached = cache.value(for: token) {
       known = cached
     } else {
       // Not on the loop, where all other clients would wait for the arithmetic.
@@ -72,7 +69,8 @@ final class JWTPrincipals: Sendable {
         () async throws(JWTError) in try await signedClaims(of: token)
       }
       verified()
-      known = keep(try grant(claims), for: token)
+      known = try grant(claims)
+      cache.keep(known, for: token)
     }
     if let named = known.audiences { try JWTVerifier.check(audiences: named, against: audiences) }
     try known.validity.check(secondsSince1970: Double(WallClock.milliseconds) / 1_000)
@@ -179,14 +177,5 @@ final class JWTPrincipals: Sendable {
   /// As ASCII, because Swift takes different spellings of one character for equal.
   static func escaped(_ name: some Sequence<UInt8>) -> String {
     name.percentEncoded(keeping: isPlain)
-  }
-
-  private func keep(_ grant: Grant, for token: String) -> Grant {
-    cache.withLock { cache in
-      if cache.bytes > Self.cacheBytesMax { cache = ([:], 0) }
-      cache.grants[token] = grant
-      cache.bytes += token.utf8.count
-    }
-    return grant
   }
 }
