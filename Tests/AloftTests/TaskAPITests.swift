@@ -25,6 +25,19 @@ struct TaskAPITests {
     }
   }
 
+  @Test("A task's flag is read where Swift sets it", arguments: [TaskPriority.high, .background])
+  func cancellation(priority: TaskPriority) async {
+    let seen: [Bool] = await Task(priority: priority) {
+      let before: Bool = await withTaskCancellationHandler {
+        CurrentTask.isCancelled
+      } onCancel: {
+      }
+      withUnsafeCurrentTask { $0?.cancel() }
+      return [before, CurrentTask.isCancelled]
+    }.value
+    #expect(seen == [false, true])
+  }
+
   @Test("A task is named by its address only if internals are used")
   func identity() async {
     let hash: Int? = withUnsafeCurrentTask { $0?.hashValue }

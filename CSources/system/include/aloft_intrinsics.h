@@ -40,13 +40,15 @@ static inline bool aloft__has_thread_sanitizer(void) { return __tsan_acquire != 
 static inline void aloft__sanitizer_acquire(uintptr_t address) { __tsan_acquire((void *)address); }
 
 #ifdef __clang__
-// Swift's Task.isCancelled, by the same two entry points of its runtime, but without the two atomic
-// operations with which it counts a reference to the task.
+// Swift's Task.isCancelled without its three locked instructions: two count a reference to the task,
+// and one loads all 16 bytes of its status. Swift 6.3 has the flag at this place on 64-bit systems.
 static inline bool aloft__task_is_cancelled(void) {
   extern __attribute__((swiftcall)) void *swift_task_getCurrent(void);
-  extern __attribute__((swiftcall)) bool swift_task_isCancelled(void *task);
-  void *task = swift_task_getCurrent();
-  return task != 0 && swift_task_isCancelled(task);
+  enum { status_offset = 96, cancelled_flag = 0x100 };
+  const char *task = (const char *)swift_task_getCurrent();
+  if (task == 0) return false;
+  const uint32_t *flags = (const uint32_t *)(task + status_offset);
+  return (__atomic_load_n(flags, __ATOMIC_RELAXED) & cancelled_flag) != 0;
 }
 #endif
 

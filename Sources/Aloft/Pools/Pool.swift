@@ -136,20 +136,55 @@ public final class Pool<Resource: Sendable>: Sendable {
     if _slowPath(notesHolders) { noteHolder(of: lease) }
     do {
       let value = try await body(resource)
-      if _slowPath(notesHolders || CurrentTask.isCancelled) {
-        end(held: lease, error: nil)
-      } else {
-        // A closure would be inlined only into small callers.
-        @inline(__always) func giveBack(to pool: PoolStore<Resource>) -> Bool {
-          position < 0 ? pool.giveBackShared(lease) : pool.keep(lease) || pool.giveBack(lease)
-        }
-        _ = unsafe store._withUnsafeGuaranteedRef(giveBack)
-      }
+      unsafe end(vouched: lease, from: position, store, isNoted: notesHolders)
       return value
     } catch {
       end(held: lease, error: error)
       throw error
     }
+  }
+
+  /// The same for a `body` that doesn't suspend, which Swift chooses by itself. On an event loop
+  /// that keeps an idle resource, it takes no lock and no locked instruction.
+  @inlinable @inline(__always)
+  public nonisolated(nonsending) func withLease<Value>(
+    waitMax: Duration? = nil, _ body: (Resource) throws -> Value
+  ) async throws -> Value {
+    let store: Unmanaged<PoolStore<Resource>> = unsafe unretainedStore
+    defer { extendLifetime(self) }
+    let position: Int = unsafe store._withUnsafeGuaranteedRef { $0.position() }
+    let lease: UInt64 = unsafe store._withUnsafeGuaranteedRef { $0.tryTake(position) }
+    guard _fastPath(lease != 0) else { return try await withAwaitedLease(waitMax, body) }
+    do {
+      let value = try body(unsafe store._withUnsafeGuaranteedRef { $0.resource(of: lease) })
+      // Such a body can't wait for another lease, so it isn't noted as a holder.
+      unsafe end(vouched: lease, from: position, store, isNoted: false)
+      return value
+    } catch {
+      end(held: lease, error: error)
+      throw error
+    }
+  }
+
+  @inlinable @inline(never)
+  nonisolated(nonsending) func withAwaitedLease<Value>(
+    _ waitMax: Duration?, _ body: (Resource) throws -> Value
+  ) async throws -> Value {
+    try await withLease(waitMax: waitMax) { resource async throws in try body(resource) }
+  }
+
+  /// - Parameter position: of the thread on which it began.
+  @inlinable @inline(__always)
+  func end(
+    vouched lease: UInt64, from position: Int, _ store: Unmanaged<PoolStore<Resource>>,
+    isNoted: Bool
+  ) {
+    if _slowPath(isNoted || CurrentTask.isCancelled) { return end(held: lease, error: nil) }
+    // A closure would be inlined only into small callers.
+    @inline(__always) func giveBack(to pool: PoolStore<Resource>) -> Bool {
+      position < 0 ? pool.giveBackShared(lease) : pool.keep(lease) || pool.giveBack(lease)
+    }
+    _ = unsafe store._withUnsafeGuaranteedRef(giveBack)
   }
 
   @usableFromInline

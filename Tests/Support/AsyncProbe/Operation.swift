@@ -13,6 +13,7 @@ enum Operation: String, CaseIterable {
   case queue
   case queueWait = "queue-wait"
   case withLease = "with-lease"
+  case withAsyncLease = "with-lease-async"
   case echoAsync = "echo-async"
   case framesAsync = "frames-async"
 
@@ -64,12 +65,19 @@ enum Operation: String, CaseIterable {
         }
       }
     case .queueWait: return { try await Self.passBackAndForth(waits: $0) }
-    case .withLease:
-      let pool = try Pool(runtime, size: 16) { 1 }
-      return { for _ in 0..<$0 { _ = try await pool.withLease { $0 } } }
+    case .withLease, .withAsyncLease: return try leases(runtime)
     case .echoAsync: return try await Self.echo(bytes, runtime, framesPerWrite: 1)
     case .framesAsync: return try await Self.echo(bytes, runtime, framesPerWrite: 16)
     }
+  }
+
+  private func leases(_ runtime: Runtime) throws -> Work {
+    guard self == .withLease else {
+      let pool = try Pool(runtime, size: 16) { 1 }
+      return { for _ in 0..<$0 { _ = try await pool.withLease { each async in each } } }
+    }
+    let pool = try Pool(runtime, size: 16) { Countdown() }
+    return { for _ in 0..<$0 { _ = try await pool.withLease { $0.isOver } } }
   }
 
   /// Two tasks pass one message between two queues, so each pop waits, with a time limit.
@@ -143,6 +151,8 @@ private final class Countdown: @unchecked Sendable {
   // @unchecked: one loop alone uses it.
   @exclusivity(unchecked) private var left: Int = 0
   @exclusivity(unchecked) private var waiter: UnsafeContinuation<Void, Never>?
+
+  var isOver: Bool { left == 0 }
 
   func count() {
     left -= 1

@@ -78,6 +78,14 @@ enum PoolBench {
     return sum
   }
 
+  /// The same with a body that may suspend.
+  @inline(never)
+  static func withAsyncLeases(_ pool: ResourcePool, cycles: Int) async throws -> Int {
+    var sum = 0
+    for _ in 0..<cycles { sum &+= try await pool.withLease { each async in each.number } }
+    return sum
+  }
+
   /// Nanoseconds a cycle on one owner loop, on one foreign thread, or on two at a time.
   enum Kind { case ownLoop, oneThread, twoThreads }
 

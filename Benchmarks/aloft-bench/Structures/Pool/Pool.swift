@@ -33,6 +33,7 @@ package struct PoolScenario: Scenario {
     var parts = [1, 64].flatMap { callers in
       [Part.withLease(callers, onLoops: true), .withLease(callers, onLoops: false)]
     }
+    parts.append(.withAsyncLease(64))
     // A caller in C is a loop.
     parts += c.flatMap { _ in [Part.inC(1), .inC(2)] }
     parts += [1, 2, 64, 1_000, 5_000].flatMap { callers in
@@ -46,6 +47,8 @@ package struct PoolScenario: Scenario {
       let ours = Contender(name: "aloft") {
         switch part {
         case .withLease(let callers, let onLoops): try tasks(callers, onLoops: onLoops, context)
+        case .withAsyncLease(let callers):
+          try tasks(callers, onLoops: true, suspends: true, context)
         case .inC(let callers): try c[0].measure(Self.order(callers, part, context))
         case .ownerLoops(let callers): try owners(callers, context)
         case .foreignThreads(let callers): try foreigners(callers, context)
@@ -77,7 +80,7 @@ package struct PoolScenario: Scenario {
     switch part {
     case .ownerLoops: kind = .tasksOnLoops
     case .foreignThreads: kind = .tasks
-    case .withLease, .inC, .callbacks, .tcp, .tcpOnTwoLoops: return []
+    case .withLease, .withAsyncLease, .inC, .callbacks, .tcp, .tcpOnTwoLoops: return []
     }
     guard let callers = part.callers, callers > Self.pools * Self.size else { return [] }
     return [Contender(name: "floor-swift") { try waitingBare(callers, kind, context) }]
@@ -94,6 +97,7 @@ package struct PoolScenario: Scenario {
 
   private enum Part {
     case withLease(Int, onLoops: Bool)
+    case withAsyncLease(Int)
     case inC(Int)
     case ownerLoops(Int)
     case foreignThreads(Int)
@@ -104,7 +108,7 @@ package struct PoolScenario: Scenario {
     var callers: Int? {
       switch self {
       case .ownerLoops(let callers), .foreignThreads(let callers), .callbacks(let callers): callers
-      case .withLease(let callers, _), .inC(let callers): callers
+      case .withLease(let callers, _), .withAsyncLease(let callers), .inC(let callers): callers
       case .tcp, .tcpOnTwoLoops: nil
       }
     }
@@ -112,7 +116,7 @@ package struct PoolScenario: Scenario {
     /// Leases from one pool before a caller that never waits turns to the next one.
     var streak: Int {
       switch self {
-      case .withLease, .inC, .foreignThreads: PoolScenario.slice
+      case .withLease, .withAsyncLease, .inC, .foreignThreads: PoolScenario.slice
       case .ownerLoops, .callbacks, .tcp, .tcpOnTwoLoops: 1
       }
     }
@@ -122,6 +126,8 @@ package struct PoolScenario: Scenario {
       case .withLease(let callers, let onLoops):
         "pools=128 size=16 callers=\(callers) call=withLease "
           + (onLoops ? "loops=2" : "foreign-tasks")
+      case .withAsyncLease(let callers):
+        "pools=128 size=16 callers=\(callers) call=withLease body=async loops=2"
       case .inC(let callers): "pools=128 size=16 callers=\(callers) call=aloft_pool_lease"
       case .ownerLoops(let callers):
         "pools=128 size=16 callers=\(callers) \(callers > 64 ? "waiting" : "owner-loops") loops=2"
@@ -139,7 +145,9 @@ package struct PoolScenario: Scenario {
   // MARK: Where nobody waits
 
   /// A task for each caller, on the loops or on Swift's own threads.
-  private func tasks(_ callers: Int, onLoops: Bool, _ context: RunContext) throws -> [Line] {
+  private func tasks(_ callers: Int, onLoops: Bool, suspends: Bool = false, _ context: RunContext)
+    throws -> [Line]
+  {
     let runtime = try Runtime(.init(eventLoops: 2, connectionsMax: 64))
     let pools = try PoolBench.pools(runtime, count: Self.pools, size: Self.size)
     let slices = Self.idleCycles(context) / callers / Self.slice
@@ -150,7 +158,11 @@ package struct PoolScenario: Scenario {
           let loop = runtime.eventLoops[caller % 2]
           let work: @Sendable () async throws -> Void = {
             for slice in caller..<caller + slices {
-              _ = try await PoolBench.withLeases(pools[slice % pools.count], cycles: Self.slice)
+              let pool = pools[slice % pools.count]
+              _ =
+                suspends
+                ? try await PoolBench.withAsyncLeases(pool, cycles: Self.slice)
+                : try await PoolBench.withLeases(pool, cycles: Self.slice)
             }
           }
           // Even a preference of nil makes Swift take the task's lock at each asynchronous call.
