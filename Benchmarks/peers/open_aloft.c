@@ -1,6 +1,7 @@
 // `open-aloft KEY ADDRESS...`: the generator of open_loop.h for Aloft. Its clients have the default
 // options, are spread evenly over the nodes, and replace the states of replicated sessions.
-// Beside an open loop they read those sessions, and a client of another principal creates others.
+// Except while they measure the capacity, they also read those sessions, and a client of another
+// principal creates others.
 #include <aloft_sessions.h>
 #include <errno.h>
 #include <semaphore.h>
@@ -12,8 +13,12 @@
 enum { TICK_WRITES_MAX = 2048, WAIT_S = 80, BYSTANDER_PERIOD_NS = 10000000 };
 
 static aloft_runtime *runtime;
-// The last one is the light principal's.
-static aloft_sessions *clients[OPEN_CLIENTS + 1];
+static aloft_node_key cluster_key;
+static const char *const *addresses;
+static size_t address_count, client_count;
+// There are always OPEN_CLIENTS principals, who have the clients and the sessions in turn.
+static aloft_sessions *clients[OPEN_CLIENTS_MAX];
+static aloft_sessions *light;
 static char ids[OPEN_KEYS][ALOFT_SESSION_ID_SIZE];
 static const char state[OPEN_BYTES];
 static size_t created_count;
@@ -33,6 +38,26 @@ static void await(aloft_task task) {
   must(aloft_execute(runtime, 0, task, NULL));
   while (sem_timedwait(&finished, &limit) != 0)
     if (errno != EINTR) peer_fail("the cluster hasn't answered within 80 s");
+}
+
+// ---- The clients ----
+
+static aloft_sessions *connect_as(size_t writer, size_t node) {
+  char principal[16], token[ALOFT_CLIENT_TOKEN_SIZE];
+  snprintf(principal, sizeof principal, "writer %u", (unsigned)(writer % 100));
+  must(aloft_client_token(&cluster_key, principal, 0, token, sizeof token));
+  aloft_client_options options = {.struct_size = sizeof options,
+                                  .addresses = &addresses[node % address_count],
+                                  .addresses_count = 1,
+                                  .token = token};
+  aloft_sessions *client;
+  must(aloft_client_connect(runtime, &options, &client));
+  return client;
+}
+
+static void connect_clients(size_t count) {
+  for (; client_count < count; client_count++)
+    clients[client_count] = connect_as(client_count % OPEN_CLIENTS, client_count);
 }
 
 // ---- The sessions ----
@@ -73,18 +98,12 @@ static void written(int status, const aloft_session_result *result, void *due_at
   open_answered(outcome, (uintptr_t)due_at, peer_now());
 }
 
-// Each refusal narrows a closed loop, or refusing would lower the capacity that it measures.
-static uint64_t window(void) {
-  uint64_t most = OPEN_CLIENTS * OPEN_WINDOW, least = most / 4, busy = step.outcomes[OPEN_BUSY];
-  return busy < most - least ? most - busy : least;
-}
-
 // Returns false if no write is due, or the loop's inbox has no room for it yet.
 static bool offer_next(uint64_t now) {
   uint64_t due_at = step.rate == 0 ? now : open_due_at(step.offered);
-  if (due_at > now || (step.rate == 0 && step.under_way >= window())) return false;
+  if (due_at > now || (step.rate == 0 && step.under_way >= step.window)) return false;
   size_t key = step.offered % OPEN_KEYS;
-  int status = aloft_session_put(clients[key % OPEN_CLIENTS], ids[key], ALOFT_SESSION_ANY_VERSION,
+  int status = aloft_session_put(clients[key % step.clients], ids[key], ALOFT_SESSION_ANY_VERSION,
                                  state, sizeof state, written, (void *)(uintptr_t)due_at);
   if (status == ALOFT_EAGAIN) return false;
   must(status);
@@ -113,14 +132,15 @@ static void login_done(int status, const aloft_session_result *result, void *due
 // Returns false if none is due, or the loop's inbox has no room for it yet.
 static bool offer_beside(open_bystander *bystander, uint64_t now) {
   uint64_t due_at = step.began + bystander->offered * BYSTANDER_PERIOD_NS;
-  if (step.rate == 0 || due_at > now || now >= step.ends) return false;
+  bool is_capacity = step.rate == 0 && step.window == OPEN_CLIENTS * OPEN_WINDOW;
+  if (is_capacity || due_at > now || now >= step.ends) return false;
   size_t key = bystander->offered % OPEN_KEYS;
   void *context = (void *)(uintptr_t)due_at;
   int status = bystander == &step.reads
                    ? aloft_session_get(clients[key % OPEN_CLIENTS], ids[key], ALOFT_SESSION_LATEST,
                                        read_done, context)
-                   : aloft_session_create(clients[OPEN_CLIENTS], NULL, state, sizeof state, NULL,
-                                          login_done, context);
+                   : aloft_session_create(light, NULL, state, sizeof state, NULL, login_done,
+                                          context);
   if (status == ALOFT_EAGAIN) return false;
   must(status);
   bystander->offered++;
@@ -153,24 +173,22 @@ static void begin(int status, void *context) {
   must(aloft_timer_start(runtime, 1, 1, tick, context, &ticks));
 }
 
-static void run(void) { await(begin); }
+static void run(void) {
+  connect_clients(step.clients);
+  await(begin);
+}
 
 int main(int count, char **words) {
   if (count < 3) peer_fail("usage: open-aloft KEY ADDRESS...");
-  aloft_node_key key = {words[1], strlen(words[1])};
+  cluster_key = (aloft_node_key){words[1], strlen(words[1])};
   // Each request has a timer, and a client holds 65,536 at most.
   _Static_assert(OPEN_CLIENTS * 65536 < 1 << 20, "the default of timers_max is too low");
   must(aloft_runtime_create(NULL, &runtime));
   sem_init(&finished, 0, 0);
-  for (int at = 0; at <= OPEN_CLIENTS; at++) {
-    char principal[16], token[ALOFT_CLIENT_TOKEN_SIZE];
-    const char *address = words[2 + at % (count - 2)];
-    snprintf(principal, sizeof principal, "writer %d", at);
-    must(aloft_client_token(&key, principal, 0, token, sizeof token));
-    aloft_client_options options = {
-        .struct_size = sizeof options, .addresses = &address, .addresses_count = 1, .token = token};
-    must(aloft_client_connect(runtime, &options, &clients[at]));
-  }
+  addresses = (const char *const *)words + 2;
+  address_count = (size_t)count - 2;
+  light = connect_as(OPEN_CLIENTS, 0);
+  connect_clients(OPEN_CLIENTS);
   await(create_all);
   open_offer_as_told(run);
   // The loop still runs, and has nothing to save.

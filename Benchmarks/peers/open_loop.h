@@ -1,8 +1,10 @@
 // What the generators of scenario 14-overload share: the schedule of writes, and their figures.
 //
-// A generator says `ready`, and answers each line `offer RATE MILLISECONDS` with `did`, then names
-// of figures and their values. Write number n is due n / RATE seconds after the beginning, whatever
-// has become of the others, and its latency counts from then. A RATE of 0 is a closed loop.
+// A generator says `ready`, and answers each line `offer RATE MILLISECONDS CLIENTS WINDOW` with
+// `did`, then names of figures and their values. Write number n is due n / RATE seconds after the
+// beginning, whatever has become of the others, and its latency counts from then. A RATE of 0 is a
+// closed loop, with WINDOW writes under way. CLIENTS and WINDOW may be 0 for the usual ones, and
+// the generator for Redis has no others.
 #ifndef OPEN_LOOP_H
 #define OPEN_LOOP_H
 
@@ -10,13 +12,14 @@
 
 enum {
   OPEN_CLIENTS = 12,
+  OPEN_CLIENTS_MAX = 25 * OPEN_CLIENTS,
   // Of each client, in a closed loop: as many as a client of Aloft sends without an answer.
   OPEN_WINDOW = 512,
   OPEN_KEYS = OPEN_CLIENTS * 1024,
   OPEN_BYTES = 256,
   // Three times the default patience. A write without an answer by then is unaccounted for.
   OPEN_DRAIN_S = 30,
-  OPEN_MILLISECONDS_MAX = 30000,
+  OPEN_MILLISECONDS_MAX = 40000,
   OPEN_BUCKET_NS = 100000,
   OPEN_BUCKETS = (OPEN_MILLISECONDS_MAX + OPEN_DRAIN_S * 1000) * (1000000 / OPEN_BUCKET_NS)
 };
@@ -34,7 +37,7 @@ typedef struct open_bystander {
 } open_bystander;
 
 typedef struct open_step {
-  uint64_t rate, began, ends;
+  uint64_t rate, clients, window, began, ends;
   uint64_t offered, under_way;
   // Offered, and still in the generator's own queue at the end.
   uint64_t backlog;
@@ -61,8 +64,10 @@ static inline void open_record(open_times *times, uint64_t nanoseconds) {
 static inline void open_answered(open_outcome outcome, uint64_t due_at, uint64_t now) {
   step.under_way--;
   step.outcomes[outcome]++;
+  // Until then, an overload can't be told from a burst.
+  if (step.rate != 0 && now < (step.began + step.ends) / 2) return;
   open_record(outcome == OPEN_DONE ? &step.done : &step.refused, now - due_at);
-  if (outcome == OPEN_DONE && now >= (step.began + step.ends) / 2 && now < step.ends) step.good++;
+  if (outcome == OPEN_DONE && now < step.ends) step.good++;
 }
 
 static inline bool open_is_over(uint64_t now) {
@@ -112,13 +117,17 @@ static inline void open_offer_as_told(void (*run)(void)) {
   setvbuf(stdout, NULL, _IOLBF, 0);
   puts("ready");
   while (fgets(line, sizeof line, stdin)) {
-    unsigned rate = 0, milliseconds = 0;
-    if (sscanf(line, "offer %u %u", &rate, &milliseconds) != 2 || milliseconds == 0
-        || milliseconds > OPEN_MILLISECONDS_MAX)
-      peer_fail("wants offer RATE MILLISECONDS, for 30 s at most");
+    unsigned rate = 0, milliseconds = 0, clients = 0, window = 0;
+    if (sscanf(line, "offer %u %u %u %u", &rate, &milliseconds, &clients, &window) != 4
+        || milliseconds == 0 || milliseconds > OPEN_MILLISECONDS_MAX)
+      peer_fail("wants offer RATE MILLISECONDS CLIENTS WINDOW, for 40 s at most");
+    if (clients > OPEN_CLIENTS_MAX || clients % OPEN_CLIENTS != 0)
+      peer_fail("CLIENTS must be a multiple of 12, up to 300");
     if (step.under_way != 0) peer_fail("writes of the last step are unaccounted for");
     memset(&step, 0, sizeof step);
     step.rate = rate;
+    step.clients = clients ? clients : OPEN_CLIENTS;
+    step.window = window ? window : OPEN_CLIENTS * OPEN_WINDOW;
     step.began = peer_now();
     step.ends = step.began + milliseconds * 1000000ull;
     run();

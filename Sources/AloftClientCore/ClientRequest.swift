@@ -27,9 +27,9 @@ package final class ClientRequest {
   /// It was sent on an earlier connection.
   var isRepeated = false
   var sentAt: UInt64 = 0
-  /// Its places in the backlogs of the client, and of its session's writes.
-  var ticket: Backlog.Ticket?
-  var turnTicket: Backlog.Ticket?
+  var age: RequestAge = .init(askedAt: .max)
+  /// The requests of its window that were on their way then, with this one.
+  var sentAmong: Int = 0
   var timer: TimerID?
   package var isOver = false
 
@@ -52,7 +52,9 @@ package final class ClientRequest {
 
   func frame(now: UInt64) -> [UInt8] {
     let tellsSince = kind == .write && isRepeated
-    var frame = ByteWriter(tellsSince ? .repeatedWrite : kind, capacity: body.count + 16)
+    let kind: ClientFrameKind = tellsSince ? .repeatedWrite : kind
+    var frame = ByteWriter(kind, capacity: body.count + 16)
+    let start: Int = frame.count - 1
     frame.put(number)
     let left = deadline.saturatingMinus(now) / 1_000_000
     frame.put(UInt32(clamping: left))
@@ -63,6 +65,10 @@ package final class ClientRequest {
       frame.put(raw: Array(body.dropFirst(SessionKeys.textLength)))
     } else {
       frame.put(raw: body)
+    }
+    let word: UInt32 = age.word(now: now)
+    if word != 0, let offset: Int = ClientWriteMark.ageOffset(in: kind) {
+      frame.set(word, at: start + offset)
     }
     return frame.finish()
   }

@@ -6,11 +6,11 @@ import AloftSession
 final class SendWindow {
   /// A node accepts 1,024 requests of a connection at a time.
   static let sizeMax: Int = 512
-  /// A window that is refused gives up one place, and takes it back after so many slow successes.
+  /// A window that is refused gives up one place, and takes it back after so many successes.
   private static let successesPerPlace: Int = 10
 
-  /// Of its requests, in bytes.
-  var backlog: Backlog = .init(sharesServer: true)
+  /// Judges the wait for a place, and for a session's earlier writes.
+  var limit: WaitLimit = .init(.client)
   /// Its unanswered requests, and those of them that are sent on the present connection.
   var count: Int = 0
   var onTheirWay: Int = 0
@@ -19,10 +19,6 @@ final class SendWindow {
   private var unsent = FIFO<UInt32>()
 
   var isFull: Bool { onTheirWay >= size }
-
-  /// Whether its requests are slow, and with the held ones would take half of its places.
-  /// Answers come in batches, so a window that is overloaded is often not full.
-  func isBusy(held: Int) -> Bool { backlog.isCongested && 2 * (count + held) >= size }
 
   func append(_ number: UInt32) { unsent.append(number) }
 
@@ -35,14 +31,24 @@ final class SendWindow {
   /// The connection has ended.
   func reset() { (unsent, onTheirWay, size) = (FIFO(), 0, Self.sizeMax) }
 
-  /// Follows the answers of a node that limits the wait of writes. A refusal costs that node almost
-  /// as much as a write, so the client makes most of them itself.
-  func adapt(to outcome: SessionOutcome, isQuick: Bool) {
-    if case .queueFull? = outcome.reason {
-      size = max(1, size - 1)
-    } else if !outcome.code.isInconclusive, size < Self.sizeMax {
-      successes += isQuick ? Self.successesPerPlace : 1
+  /// All requests have their answers, so the next ones are a new load.
+  func noteIdle() {
+    limit.noteIdle()
+    size = Self.sizeMax
+  }
+
+  /// Follows a node's answer. A refusal costs that node almost as much as a write, so the client
+  /// makes most of them itself. Those of one flight at most halve the window.
+  func adapt(to outcome: SessionOutcome, of request: ClientRequest, now: UInt64) {
+    if request.isStored, case .queueFull? = outcome.reason {
+      limit.noteRefusal(request.age, deadline: request.deadline, now: now)
+      size = min(size, max(1, request.sentAmong / 2, min(size, request.sentAmong + 1) - 1))
+    } else if outcome.code.isInconclusive {
+      return
+    } else if size < Self.sizeMax {
+      successes += limit.hasRefused(now: now) ? 1 : Self.successesPerPlace
       if successes >= Self.successesPerPlace { (size, successes) = (size + 1, 0) }
     }
+    limit.noteProgress(now: now)
   }
 }

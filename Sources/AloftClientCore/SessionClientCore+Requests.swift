@@ -181,15 +181,7 @@ extension SessionClientCore {
     let now = loop.machine.now()
     let earlier: ClientTurns? = session.flatMap { turns[$0] }
     let isStored: Bool = unsafe kind == .write && !body.withUnsafeBytes(SessionKeys.isLocal)
-    let window: SendWindow = isStored ? writeWindow : readWindow
-    let turnWaitMaxNs: UInt64? = earlier.flatMap { waitMaxNs(isFilling: $0.isFilled) }
-    guard hasRoom(for: kind),
-      !isInBacklog(kind, of: window)
-        || window.backlog.admits(
-          deadline: deadline, now: now, otherNs: turnNs(behind: earlier, in: window, now: now),
-          waitMaxNs: waitMaxNs(isFilling: isStored && window.isFull)),
-      earlier?.backlog.admits(deadline: deadline, now: now, waitMaxNs: turnWaitMaxNs) != false
-    else {
+    guard hasRoom(for: kind) else {
       unsafe answer(refuse(), none)
       return number
     }
@@ -197,6 +189,7 @@ extension SessionClientCore {
     let request = unsafe ClientRequest(
       number, kind, body, deadline: deadline, session: session, answer)
     request.isStored = isStored
+    request.age = RequestAge(askedAt: now)
     let wait = deadline.saturatingMinus(now) / 1_000_000
     // The node answers a little before that, with what it knows.
     request.timer = loop.startTimer(
@@ -209,15 +202,13 @@ extension SessionClientCore {
       let others = earlier ?? ClientTurns()
       turns[session] = others
       guard others.underWay < options.writesPerSession else {
-        request.turnTicket = others.backlog.enter(cost: 1, now: now)
         others.waiting.append(request)
         heldCount += 1
         return number
       }
       others.underWay += 1
-      others.beganAt = now
     }
-    begin(request, now: now)
+    begin(request)
     return number
   }
 
@@ -231,37 +222,14 @@ extension SessionClientCore {
       || kind != .write && writeWindow.isFull && readWindow.count < SendWindow.sizeMax
   }
 
-  /// A node answers other requests while writes wait, so those wait only for their window.
-  private func isInBacklog(_ kind: ClientFrameKind, of window: SendWindow) -> Bool {
-    kind == .write || window.isFull
-  }
-
-  /// The node's limit applies to the writes that would wait in the client.
-  private func waitMaxNs(isFilling: Bool) -> UInt64? {
-    connection?.writeWaitMaxNs.map { isFilling ? $0 : .max }
-  }
-
-  /// The least time until a write may follow the earlier ones of its session.
-  private func turnNs(behind earlier: ClientTurns?, in window: SendWindow, now: UInt64) -> UInt64 {
-    guard let earlier, earlier.underWay >= options.writesPerSession else { return 0 }
-    // Each earlier write passes the whole backlog, which stays as long as others wait, too.
-    let usualCount: Int = window.isFull ? heldCount / max(1, window.count) : 0
-    let passes = UInt64(1 + min(earlier.waiting.all.count, 1 + usualCount))
-    return (earlier.beganAt + passes * window.backlog.waitNs).saturatingMinus(now)
-  }
-
   /// Counts a refusal, and returns its answer.
   private func refuse() -> SessionOutcome {
     refusalsUnreported += 1
     return SessionOutcome(because: .queueFull(count: UInt64(requests.count + heldCount)))
   }
 
-  private func begin(_ request: ClientRequest, now: UInt64) {
+  private func begin(_ request: ClientRequest) {
     let window: SendWindow = window(of: request)
-    if isInBacklog(request.kind, of: window) {
-      request.ticket = window.backlog.enter(
-        cost: request.body.count + Backlog.overheadBytes, now: now)
-    }
     window.count += 1
     requests[request.number] = request
     order.append(request.number)
@@ -299,47 +267,28 @@ extension SessionClientCore {
       request.since = knownIndex
     }
     (request.isSent, request.wasSent) = (true, true)
-    window(of: request).onTheirWay += 1
+    let window: SendWindow = window(of: request)
+    window.onTheirWay += 1
+    window.limit.mark(&request.age, deadline: request.deadline, now: now)
+    request.sentAmong = window.onTheirWay
     bytesOnTheirWay += request.body.count
     connection.send(request.frame(now: now))
   }
 
-  /// Whether a request has waited behind others until its answer can't come in time any more.
+  /// Whether a request that hasn't been sent has waited too long behind others.
   private func isTooLate(_ request: ClientRequest, now: UInt64) -> Bool {
-    guard request.deadline < now + (request.kind == .write ? flight.usualNs : 0) else {
-      return isExcess(request, now: now)
-    }
-    if request.turnTicket != nil, let session: String = request.session {
-      if turns[session]?.backlog.isCongested == true { return true }
-    }
-    let window: SendWindow = window(of: request)
-    return window.backlog.isCongested && window.onTheirWay > 1
-  }
-
-  /// Whether a write has waited in the client until it must miss the node's limit, although the
-  /// client fills the queues itself. A burst enters before the rate is known.
-  private func isExcess(_ request: ClientRequest, now: UInt64) -> Bool {
-    guard request.isStored, let waitMaxNs: UInt64 = connection?.writeWaitMaxNs,
-      let ticket: Backlog.Ticket = request.ticket
-    else { return false }
-    let waitedNs: UInt64 = now.saturatingMinus((request.turnTicket ?? ticket).enteredAt)
-    guard waitedNs + flight.usualNs > waitMaxNs else { return false }
-    // Behind its session's earlier writes, it has passed the whole queue once for each of them.
-    if request.turnTicket != nil, waitedNs > waitMaxNs / 2, writeWindow.isBusy(held: heldCount) {
-      return true
-    }
-    // A write that has hardly waited may be slow only because others overload the cluster.
-    return now > ticket.enteredAt + Backlog.quickNs && writeWindow.backlog.waitNs > waitMaxNs
+    let neededNs: UInt64 = request.isStored ? flight.usualNs : 0
+    return !window(of: request).limit.admits(
+      request.age, deadline: request.deadline, neededNs: neededNs, now: now)
   }
 
   /// Sends the next write of a session when one of its writes has been answered.
-  private func goOn(_ session: String, now: UInt64) {
+  private func goOn(_ session: String) {
     // At the client's end all requests are answered, including the waiting ones.
     guard !isOver, let others = turns[session] else { return }
     if let next = others.waiting.next() {
       heldCount -= 1
-      others.beganAt = now
-      return begin(next, now: now)
+      return begin(next)
     }
     others.underWay -= 1
     if others.underWay == 0 { turns[session] = nil }
@@ -351,7 +300,9 @@ extension SessionClientCore {
     if request.wasSent {
       outcome = SessionOutcome(.uncertain)
       statistics.uncertain += 1
-    } else if connection?.isUp == true, window(of: request).backlog.isCongested {
+    } else if connection?.isUp == true,
+      window(of: request).limit.isMoving(now: loop.machine.now())
+    {
       outcome = refuse()
     }
     unsafe finish(request, outcome, UnsafeRawBufferPointer(start: nil, count: 0))
@@ -366,12 +317,6 @@ extension SessionClientCore {
     request.timer = nil
     let now: UInt64 = loop.machine.now()
     let window: SendWindow = window(of: request)
-    if let ticket = request.ticket {
-      window.backlog.leave(ticket, with: outcome, deadline: request.deadline, now: now)
-    }
-    if let ticket = request.turnTicket, let session = request.session {
-      turns[session]?.backlog.leave(ticket, with: outcome, deadline: request.deadline, now: now)
-    }
     if request.kind == .write, !outcome.code.isInconclusive {
       flight.note(now.saturatingMinus(request.sentAt))
     }
@@ -379,17 +324,16 @@ extension SessionClientCore {
       request.isSent = false
       window.onTheirWay -= 1
       bytesOnTheirWay -= request.body.count
-      if request.isStored, let waitMaxNs: UInt64 = connection?.writeWaitMaxNs {
-        window.adapt(to: outcome, isQuick: now < request.sentAt + waitMaxNs / 2)
-      }
+      window.adapt(to: outcome, of: request, now: now)
     }
     if requests.removeValue(forKey: request.number) != nil {
       window.count -= 1
-      if let session = request.session { goOn(session, now: now) }
+      if let session = request.session { goOn(session) }
     } else if let session = request.session {
       heldCount -= 1
       turns[session]?.waiting.noteOver()
     }
+    if window.count == 0 { window.noteIdle() }
     unsafe request.answer(outcome, rest)
     pump()
   }

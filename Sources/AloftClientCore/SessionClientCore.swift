@@ -244,6 +244,7 @@ package final class SessionClientCore: @unchecked Sendable {
     lastProblem = nil
     leaveWindow(isServed: true)
     statistics.connections += 1
+    writeWindow.limit.waitMaxNs = connection.writeWaitMaxNs
     become(.connected(connection.address, node: node))
     guard connection === self.connection else { return }
     for number in order { requests[number].map { window(of: $0).append(number) } }

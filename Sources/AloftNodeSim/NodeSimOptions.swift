@@ -27,6 +27,8 @@ package struct NodeSimOptions: Sendable {
   package var sessionMemoryMax: Int = 64 << 20
   /// Each node's limit for the wait of writes.
   package var writeWaitMaxMs: Int?
+  /// An owner has one write in flight, so that all others queue.
+  package var hasLongQueues: Bool = false
   /// The last node starts with a weight of 0.
   package var hasFrontNode: Bool = false
   /// Files, reads and the distance of snapshots are small, so that a short history has many.
@@ -71,6 +73,8 @@ package struct NodeSimResult: SimResult {
   /// Copies that nodes have borrowed, and those that a write had to wait for.
   package var loans: Int = 0
   package var recalls: Int = 0
+  /// Writes that an owner's queue has refused.
+  package var shed: Int = 0
   /// Promotions of a standby that lacked entries of the log of members, but no change.
   package var shortLags: Int = 0
   /// Calls and messages that a `DepartureSim` has had reported as cut off or undelivered.
@@ -92,6 +96,7 @@ package struct NodeSimResult: SimResult {
     ends += other.ends
     loans += other.loans
     recalls += other.recalls
+    shed += other.shed
     shortLags += other.shortLags
     reported += other.reported
     digest &+= other.digest
@@ -100,6 +105,7 @@ package struct NodeSimResult: SimResult {
   package var summary: String {
     "events=\(events) convictions=\(convictions) writes=\(writes) reads=\(reads) "
       + "deliveries=\(deliveries) ends=\(ends) loans=\(loans) recalls=\(recalls) "
-      + "repetitions=\(repetitions) short-lags=\(shortLags) reported=\(reported) digest=\(digest)"
+      + "repetitions=\(repetitions) shed=\(shed) short-lags=\(shortLags) "
+      + "reported=\(reported) digest=\(digest)"
   }
 }

@@ -140,6 +140,7 @@ package final class SimHost: CustomStringConvertible {
     (caller.isGone, isDying, served, process.frozenUntil) = (true, true, (0, 0), 0)
     hardware.crash()
     sim.result.loans += Int(node.sessions.statistics.loans)
+    sim.result.shed += Int(node.sessions.statistics.shed[.storage])
     sim.result.recalls += Int(node.sessions.statistics.recalls)
     sim.world.driver(of: node.loop).kill()
     sim.world.perform(on: node.loop) { [self] in

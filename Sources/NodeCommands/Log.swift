@@ -116,7 +116,7 @@ extension Log {
   func write(_ news: OverloadNews) {
     let fields: [(String, String)] = [("queue", news.queue), ("refused", "\(news.refused)")]
     guard news.isOverloaded else { return write(.notice, "an overload is over", fields) }
-    write(.warning, "a queue is overloaded: requests that would be late fail as busy", fields)
+    write(.warning, "a queue is overloaded: requests that wait too long fail as busy", fields)
   }
 
   func write(_ news: DiskSpaceNews) {

@@ -86,6 +86,12 @@ struct AloftSimCommand: ParsableCommand {
   @Flag(help: "Simulate an overload by one principal, beside its reads and another's writes.")
   var fairness: Bool = false
 
+  @Option(help: "Simulate whole nodes under this load, which makes queues.")
+  var queueStory: QueueStory?
+
+  @Flag(help: "Let owners store one write at a time, so that the others queue; with --sessions.")
+  var longQueues: Bool = false
+
   @Option(help: "The whole nodes' limit for the wait of writes, in milliseconds.")
   var writeWaitMax: Int?
 
@@ -183,6 +189,7 @@ struct AloftSimCommand: ParsableCommand {
 
 extension SeededFault: ExpressibleByArgument {}
 extension SessionFault: ExpressibleByArgument {}
+extension QueueStory: ExpressibleByArgument {}
 extension LinkFault: ExpressibleByArgument {}
 extension DatabaseRefusal: ExpressibleByArgument {}
 extension DepartureFault: ExpressibleByArgument {}

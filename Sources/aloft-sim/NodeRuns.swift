@@ -10,7 +10,7 @@ extension AloftSimCommand {
 
   /// Faults that the simulator of membership makes by itself are simulated there, without sessions.
   func runsWholeNodes() throws -> Bool {
-    if departures || overload || fairness || entities || bank { return true }
+    if departures || overload || fairness || entities || bank || queueStory != nil { return true }
     guard badLink == nil || sessions > 0 && nodes ?? 3 >= 3 else {
       throw ValidationError("--bad-link needs three nodes or more, and sessions: add --sessions 20")
     }
@@ -34,6 +34,7 @@ extension AloftSimCommand {
     }
     if overload { return OverloadSim(seed: seed, options: options).run() }
     if fairness { return FairnessSim(seed: seed, options: options).run() }
+    if let queueStory { return QueueSim(seed: seed, options: options, story: queueStory).run() }
     if entities { return EntitySim(seed: seed, options: options).run() }
     if bank { return BankSim(seed: seed, options: options).run() }
     if let refusal { return RefusalSim(seed: seed, options: options, refusal: refusal).run() }
@@ -50,7 +51,7 @@ extension AloftSimCommand {
     (options.sessions, options.clients, options.durationMs) = (sessions, clients, events / 2)
     (options.holders, options.hasMoves) = (Int(holders), moves)
     (options.hasKeyedWrites, options.hasTornMarks) = (keys, tornMarks)
-    options.writeWaitMaxMs = writeWaitMax
+    (options.writeWaitMaxMs, options.hasLongQueues) = (writeWaitMax, longQueues)
     options.hasFrontNode = options.nodes > 2 && seed % (moves ? 2 : 5) == 0
     (options.delay, options.hasHardships) = (checked.delay, hardships)
     (options.faults, options.isTraced) = (checked.faults, checked.isTraced)

@@ -29,6 +29,39 @@ struct OverloadHistoryTests {
   }
 
   @Test(
+    "Each kind of load gets its due at the default options",
+    arguments: stores, ["importBesideLogins", "fallingCapacity", "burstWhileIdle", "standingQueue"])
+  func queues(store: String, story: String) throws {
+    let run = try SimRun("--queue-story \(story) --seeds 2...\(testSize(2, long: 9)) \(store)")
+    #expect(run.status == 0, "\(run.output)")
+    #expect(run["writes"] > 1_000 && run["convictions"] == 0, "\(run.output)")
+  }
+
+  @Test(
+    "Without any one rule of the queues, a load suffers",
+    arguments: [
+      (SessionFault.entriesUnsized, "burstWhileIdle --store", "a lease is lost"),
+      (.sharesUnequal, "importBesideLogins", "logins take"),
+      (.agesForgotten, "standingQueue", "the queue is too long"),
+    ])
+  func queueFaults(fault: SessionFault, story: String, symptom: String) throws {
+    let run = try SimRun(
+      "--queue-story \(story) --seeds 2...20 --stop-at-failure --session-fault \(fault)")
+    #expect(run.status == 1)
+    #expect(run.output.contains(symptom), "\(run.output)")
+  }
+
+  @Test("Histories with faults are linearizable while writes queue and are refused")
+  func longQueues() throws {
+    for store in Self.stores {
+      let run = try SimRun(
+        "--long-queues --clients 24 --keys --seeds 1...\(testSize(8, long: 200)) \(store)")
+      #expect(run.status == 0, "\(run.output)")
+      #expect(run["writes"] > 1_000 && run["shed"] > 0, "\(run.output)")
+    }
+  }
+
+  @Test(
     "A database's refusal doesn't spread, and without any one rule it does within 200 seeds",
     arguments: [
       ("lockedJournal", SessionFault.refusalsAreStalls, "spreads"),
@@ -46,7 +79,7 @@ struct OverloadHistoryTests {
   }
 
   @Test(
-    "One principal's overload holds up no read, and with a limit no other principal",
+    "One principal's overload holds up no read, and no other principal",
     arguments: stores, ["", "--write-wait-max 500"])
   func fairness(store: String, limit: String) throws {
     // Each shape with one node or three; the longer run has both.
@@ -61,7 +94,7 @@ struct OverloadHistoryTests {
     arguments: [
       (SessionFault.windowShared, "", "reads take"), (.writesUnparked, "", "reads take"),
       (.refusalsUncounted, "", "are counted"),
-      (.sharesUnequal, "--write-wait-max 500", "a light principal is refused"),
+      (.sharesUnequal, "", "a light principal suffers"),
     ])
   func fairnessFaults(fault: SessionFault, limit: String, symptom: String) throws {
     let run = try SimRun(

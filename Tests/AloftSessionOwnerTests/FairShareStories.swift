@@ -13,6 +13,7 @@ struct FairShareStories {
 
     private let world: SessionWorld
     private let owner: SessionOwner
+    private let queue: FairQueue
     private var now: UInt64
     private var index: UInt64
     private(set) var answers: [Principal: [SessionCode: Int]] = [:]
@@ -22,6 +23,7 @@ struct FairShareStories {
       (limits.writeWaitMaxNs, limits.entryBytesMax) = (500 * ms, 100_000)
       world = SessionWorld(nodes: 1, limits: limits)
       (owner, now, index) = (world.nodes[0].owner, world.now, world.nodes[0].owner.knownIndex)
+      queue = FairQueue(for: owner)
       for principal in [Self.heavy, Self.light] {
         submit(.create(SessionOptions(durability: .durable), name: [], state: []), as: principal)
       }
@@ -36,9 +38,17 @@ struct FairShareStories {
     private func submit(_ operation: SessionOperation, as principal: Principal) {
       let id: SessionID = world.id(principal.low)
       let request = SessionRequest(id: id, principal: principal, operation: operation)
-      if let outcome: SessionOutcome = owner.submit(request, token: principal.low, now: now) {
+      let write = FairQueue.Write(
+        to: id, in: WriteSequence(), bytes: request.byteCount, age: RequestAge(askedAt: now),
+        deadline: now + 10_000 * ms
+      ) { [unowned self] in
+        guard let outcome = $0 ?? owner.submit(request, token: principal.low, now: now) else {
+          return
+        }
         answers[principal, default: [:]][outcome.code, default: 0] += 1
       }
+      queue.add(write, of: principal, now: now)
+      queue.release(now: now)
     }
 
     /// Stores one entry, which takes so long. Returns false if none waits.
@@ -54,6 +64,8 @@ struct FairShareStories {
         let principal = Principal(high: answer.token, low: answer.token)
         answers[principal, default: [:]][answer.outcome.code, default: 0] += 1
       }
+      queue.tick(now: now)
+      queue.release(now: now)
       return true
     }
   }
@@ -62,11 +74,15 @@ struct FairShareStories {
   func burst() {
     let scene = Scene()
     scene.write(1_000, bytes: 10_000, as: Scene.heavy)
-    scene.write(10, bytes: 10_000, as: Scene.light)
-    var entries: Int = 0
-    while scene.store(afterMs: 100) { entries += 1 }
-    #expect(scene.answers[Scene.light] == [.done: 10])
-    #expect(scene.answers[Scene.heavy]?.keys.count == 2 && entries <= 8, "\(scene.answers)")
+    scene.write(3, bytes: 10_000, as: Scene.light)
+    for _ in 0..<5 { scene.store(afterMs: 100) }
+    #expect(scene.answers[Scene.light] == [.done: 3])
+    #expect(scene.answers[Scene.heavy]?[.busy] == nil)
+    while scene.store(afterMs: 100) {}
+    let heavy: [SessionCode: Int] = scene.answers[Scene.heavy] ?? [:]
+    #expect(heavy[.done, default: 0] + heavy[.busy, default: 0] == 1_000, "\(heavy)")
+    // Half a second of entries, and those that had room in the window by then.
+    #expect(heavy[.done, default: 0] <= 60 + 90, "\(heavy)")
   }
 
   @Test("A slow storage with room refuses nothing, not even a large write")

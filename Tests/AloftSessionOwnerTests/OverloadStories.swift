@@ -49,17 +49,6 @@ struct OverloadStories {
     #expect(queue.refused == 1)
   }
 
-  @Test("What a client has admitted is in time, also if others then take 30 % of its rate")
-  func sharedServer() {
-    var queue = Queue()
-    queue.backlog = Backlog(sharesServer: true)
-    while queue.refused == 0, queue.waiting.count < 2_000 {
-      queue.run(steps: 1, offered: 20, served: 10)
-    }
-    queue.run(steps: 200, offered: 0, served: 7)
-    #expect(9_000..<10_000 ~= queue.slowestMs)
-  }
-
   @Test("Neither an outage nor a trickle is taken for the capacity")
   func noOverload() {
     var queue = Queue()

@@ -5,15 +5,65 @@ import Testing
 struct AdmissionTests {
   private static let ms: UInt64 = 1_000_000
 
-  @Test("A queue that refuses at its exit serves a burst, and is short during an overload")
-  func refusalsAtTheExit() {
-    var backlog = Backlog()
-    let waits: [(ms: UInt64, at: UInt64)] =
-      [(7_000, 0), (9_000, 1), (600, 2), (400, 3), (1, 4), (600, 5)]
-    let admitted: [Bool] = waits.map {
-      backlog.admits(waitedNs: $0.ms * Self.ms, patienceNs: 10_000 * Self.ms, now: $0.at * Self.ms)
+  /// Whether a queue that moves all the time admits requests that have waited so long.
+  private func admitted(
+    _ waitsMs: [UInt64], by limit: inout WaitLimit, from startMs: UInt64, limitMs: UInt64 = 10_000
+  ) -> [Bool] {
+    for ms in stride(from: startMs - 10_000, through: startMs, by: 100) {
+      limit.noteProgress(now: ms * Self.ms)
     }
-    #expect(admitted == [true, false, false, true, true, true])
+    return waitsMs.map {
+      let age = RequestAge(askedAt: (startMs - $0) * Self.ms)
+      return limit.admits(age, deadline: age.askedAt + limitMs * Self.ms, now: startMs * Self.ms)
+    }
+  }
+
+  @Test("A queue is long until a request has waited too long, and short while it refuses")
+  func refusalsAtTheExit() {
+    var limit = WaitLimit(.owner)
+    let first: [Bool] = admitted([6_600, 6_700, 6_600, 400, 300], by: &limit, from: 20_000)
+    #expect(first == [true, false, false, false, true])
+    #expect(admitted([6_600], by: &limit, from: 40_000) == [true])
+    #expect(admitted([6_700, 400], by: &limit, from: 60_000) == [false, false])
+    limit.noteIdle()
+    #expect(admitted([6_600], by: &limit, from: 60_000) == [true])
+  }
+
+  @Test("The refusal of an impatient caller doesn't concern a patient one")
+  func impatience() {
+    var limit = WaitLimit(.owner)
+    #expect(admitted([700, 100], by: &limit, from: 20_000, limitMs: 1_000) == [false, false])
+    let age = RequestAge(askedAt: 16_000 * Self.ms)
+    let admits: Bool = limit.admits(age, deadline: 26_000 * Self.ms, now: 20_000 * Self.ms)
+    #expect(admits)
+  }
+
+  @Test("An operator's limit is shorter or longer", arguments: [500, 7_000] as [UInt64])
+  func operatorsLimit(maxMs: UInt64) {
+    var limit = WaitLimit(.owner, waitMaxNs: maxMs * Self.ms)
+    let waits: [UInt64] = [maxMs, maxMs + 1, maxMs, maxMs / 2]
+    #expect(admitted(waits, by: &limit, from: 20_000) == [true, false, false, true])
+  }
+
+  @Test("The time of an outage doesn't count")
+  func outage() {
+    var limit = WaitLimit(.owner)
+    let age = RequestAge(askedAt: 1_000 * Self.ms)
+    let admitted: [Bool] = [1_000, 7_000, 8_000].map { (ms: UInt64) in
+      limit.noteProgress(now: ms * Self.ms)
+      return limit.admits(age, deadline: 11_000 * Self.ms, now: ms * Self.ms)
+    }
+    #expect(admitted == [true, true, true])
+  }
+
+  @Test("An age survives its way to another machine, and any word is one")
+  func ages() {
+    var age = RequestAge(askedAt: 1_000 * Self.ms)
+    #expect(age.word(now: 1_010 * Self.ms) == 0)
+    age.isOfOverload = true
+    let read = RequestAge(word: age.word(now: 1_700 * Self.ms), readAt: 900 * Self.ms)
+    #expect(read.askedAt == 200 * Self.ms && read.isOfOverload)
+    #expect(RequestAge(word: .max, readAt: 900 * Self.ms).askedAt == 0)
   }
 
   @Test("A session's text tells whether its writes wait for the storage")

@@ -30,7 +30,6 @@ services:
       - --listen=0.0.0.0:7000
       - --session-listen=0.0.0.0:7100
       - --metrics-listen=0.0.0.0:9464
-      - --write-wait-max=500ms
       - --plaintext-off-loopback
     environment:
       PGPASSWORD: ${POSTGRES_PASSWORD}

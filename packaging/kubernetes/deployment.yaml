@@ -90,7 +90,6 @@ spec:
             - --session-listen=0.0.0.0:7100
             - --metrics-listen=0.0.0.0:9464
             - --join-within=10m
-            - --write-wait-max=500ms
             # Nodes and clients are authenticated, but not encrypted.
             - --plaintext-off-loopback
             - --store-plaintext=no

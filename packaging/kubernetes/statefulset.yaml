@@ -105,7 +105,6 @@ spec:
             # More than half of the replicas.
             - --expect=3
             - --join-within=10m
-            - --write-wait-max=500ms
             # Nodes and clients are authenticated, but nothing is encrypted.
             - --plaintext-off-loopback
             - --log=json

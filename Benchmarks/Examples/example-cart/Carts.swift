@@ -23,7 +23,6 @@ struct Carts: AsyncProgram {
     guard let port = ports.first else { return print("usage: cart NAME PORT [PORT-OF-ANOTHER]") }
     var options = NodeOptions(
       name: words[0], keys: [Array("a key that all nodes have".utf8)], data: "data-\(words[0])")
-    options.writeWaitMax = .milliseconds(500)
     options.listen = SocketAddress("127.0.0.1", port)
     options.seeds = ports.dropFirst().map { SocketAddress("127.0.0.1", $0) }
 

@@ -23,7 +23,6 @@ struct ChatCluster: AsyncProgram {
     options.seeds = number == 1 ? [] : [SocketAddress("127.0.0.1", ports[2])]
     if let store = setting("CHAT_STORE") { options = NodeOptions(keys: keys, store: store) }
     options.isStoreReplicated = options.store != nil
-    options.writeWaitMax = .milliseconds(500)
     options.listen = SocketAddress(host, ports[2])
     let runtime = try Runtime()
     let node: Node = try await runtime.join(options, onEvent: report)

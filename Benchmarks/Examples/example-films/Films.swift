@@ -34,7 +34,6 @@ struct Films: AsyncProgram {
     }
     var options = NodeOptions(
       name: words[0], keys: [Array("a key that all nodes have".utf8)], data: "data-\(words[0])")
-    options.writeWaitMax = .milliseconds(500)
     options.listen = SocketAddress("127.0.0.1", ports[1])
     options.seeds = ports.dropFirst(2).map { SocketAddress("127.0.0.1", $0) }
     let runtime = try Runtime()

@@ -60,7 +60,6 @@ struct Hub: AsyncProgram {
     let name: String = CommandLine.arguments.dropFirst().first ?? "a"
     var options = NodeOptions(name: name, keys: [Array("a key for all nodes".utf8)], data: name)
     options.seeds = CommandLine.arguments.dropFirst(2).compactMap { SocketAddress(text: $0) }
-    options.writeWaitMax = .milliseconds(500)
     options.timing = .relaxed  // Nodes on one machine delay each other.
     let runtime = try Runtime()
     let node = try await runtime.join(options)

@@ -17,7 +17,6 @@ struct ShoppingList: AsyncProgram {
     guard let port = ports.first else { return print("usage: list NAME PORT [PORT-OF-ANOTHER]") }
     var options = NodeOptions(
       name: words[0], keys: [Array("a key that all nodes have".utf8)], data: "data-\(words[0])")
-    options.writeWaitMax = .milliseconds(500)
     options.listen = SocketAddress("127.0.0.1", port)
     options.seeds = ports.dropFirst().map { SocketAddress("127.0.0.1", $0) }
 

@@ -1,5 +1,6 @@
 import AloftEngine
 import AloftMembership
+import AloftSession
 
 /// The kinds of messages between a client of sessions and a node. A message is a frame: its length
 /// in four bytes, little-endian, its kind, and the kind's fields. The length counts the bytes
@@ -54,6 +55,23 @@ package enum ClientQuery: UInt8 {
 package enum ClientWriteMark {
   /// Its upper bits when the key is the caller's own.
   package static let callersKey: UInt64 = 1
+  /// Its lowest four bytes are a `RequestAge`. They begin here in a request.
+  private static let ageOffset: Int = 16
+
+  /// Where a frame of that kind has them, counted from its kind; nil if it is no write.
+  static func ageOffset(in kind: ClientFrameKind) -> Int? {
+    // The kind, the number and the time limit come before the session's text.
+    let offset: Int = 9 + SessionKeys.textLength + ageOffset
+    return kind == .write ? offset : kind == .repeatedWrite ? offset + 8 : nil
+  }
+
+  /// 0 for any other frame.
+  package static func age(in frame: UnsafeRawBufferPointer) -> UInt32 {
+    guard let offset = unsafe frame.first.flatMap(ClientFrameKind.init).flatMap(ageOffset(in:)),
+      offset + 4 <= frame.count
+    else { return 0 }
+    return UInt32(littleEndian: unsafe frame.loadUnaligned(fromByteOffset: offset, as: UInt32.self))
+  }
 }
 
 /// Why a node refuses or closes a client's connection.

@@ -9,13 +9,6 @@ extension ClientListener {
     _ connection: ListenerConnection, _ kind: ClientFrameKind, _ reader: inout ByteReader,
     _ arrival: RequestArrival
   ) -> ClientRefusal? {
-    var arrival: RequestArrival = arrival
-    defer {
-      // Any other request than a write counts only while it waits.
-      if let ticket: Backlog.Ticket = arrival.ticket {
-        arrival.queue?.backlog.serve(ticket, now: loop.machine.now())
-      }
-    }
     let bytes = reader.remaining
     guard let number: UInt32 = try? reader.number() else { return .malformed }
     statistics.requests += 1
@@ -53,10 +46,10 @@ extension ClientListener {
       return nil
     }
     switch kind {
-    case .write: return write(call, id, sessions, keys, nil, &arrival, &reader)
+    case .write: return write(call, id, sessions, keys, nil, arrival, &reader)
     case .repeatedWrite:
       guard let since: UInt64 = try? reader.number() else { return .malformed }
-      return write(call, id, sessions, keys, since, &arrival, &reader)
+      return write(call, id, sessions, keys, since, arrival, &reader)
     case .query: return query(call, id, sessions, &reader)
     default: return subscribe(call, id, sessions, &reader)
     }
@@ -89,7 +82,7 @@ extension ClientListener {
 
   private func write(
     _ call: ClientCall, _ id: SessionID, _ sessions: ClusterSessions, _ keys: SessionKeys,
-    _ since: UInt64?, _ arrival: inout RequestArrival, _ reader: inout ByteReader
+    _ since: UInt64?, _ arrival: RequestArrival, _ reader: inout ByteReader
   ) -> ClientRefusal? {
     guard var request = try? SessionRequest(bytes: unsafe Array(reader.rest())) else {
       return .malformed
@@ -99,18 +92,21 @@ extension ClientListener {
     }
     request.hasCallersKey =
       request.id.high == ClientWriteMark.callersKey && request.key != 0
+    let readAt: UInt64 = call.readAt
+    var age = RequestAge(word: UInt32(truncatingIfNeeded: request.id.low), readAt: readAt)
+    if sessions.store.has(.agesForgotten) { age = RequestAge(askedAt: readAt) }
+    arrival.queue?.limit.mark(&age, deadline: call.deadline, now: readAt)
     // The client's principal was authenticated; the one in the request is ignored.
     request.id = id
     request.principal = call.connection.principal
-    let call: ClientCall = call.inBacklog(with: arrival.ticket.take(), now: loop.machine.now())
     begin(call)
     // A write that had to wait may have been done elsewhere meanwhile, if its client has changed to
     // another node. Any other wasn't sent before the client's welcome.
     let repeated: UInt64? = since ?? arrival.wait?.index
     // A client that gets the answer hasn't changed, so for it a refusal is certain.
     let changedFrom: UInt64 = repeated == nil ? ticks.earlier.at + Self.clientStaysNs : 0
-    sessions.write(
-      request, deadline: call.deadline,
+    sessions.requests.write(
+      request, deadline: call.deadline, age: age,
       repeatedSince: repeated ?? max(ticks.earlier.index, call.connection.welcomeIndex),
       doubtedFrom: since == nil ? changedFrom : nil
     ) { [weak self] outcome in
@@ -217,13 +213,12 @@ struct ClientCall {
   /// It counts there until its answer, also if its connection ends.
   let queue: PrincipalQueue?
   let number: UInt32
+  let readAt: UInt64
   let deadline: UInt64
   /// The size of the request, which the node partly keeps.
   let bytes: Int
   /// Its answer may be large.
   let isQuestion: Bool
-  /// A write's place in its queue's backlog.
-  private(set) var ticket: Backlog.Ticket?
 
   init(
     _ connection: ListenerConnection, _ number: UInt32, in queue: PrincipalQueue?, limitMs: UInt32,
@@ -232,19 +227,9 @@ struct ClientCall {
     self.connection = connection
     self.queue = queue
     self.number = number
+    self.readAt = readAt
     deadline = readAt + UInt64(limitMs) * 1_000_000
     self.bytes = bytes
     self.isQuestion = isQuestion
-  }
-
-  /// The call with the ticket that it has waited with, or a new one. A principal that sends one
-  /// request at a time needs none.
-  func inBacklog(with ticket: Backlog.Ticket?, now: UInt64) -> ClientCall {
-    var call: ClientCall = self
-    call.ticket = ticket
-    if ticket == nil, let queue, queue.requests > 0 {
-      call.ticket = queue.backlog.enter(cost: bytes, now: now)
-    }
-    return call
   }
 }

@@ -9,7 +9,7 @@ import AloftSession
 ///
 /// If a connection's answers aren't read yet, or its principal has its maximum number of requests
 /// under way, it isn't read from until there is room. Only writes wait in memory instead. That time
-/// counts against a request's limit, and one that would be late is refused.
+/// counts against a request's limit, and one that has waited too long is refused.
 extension ClientListener {
   // MARK: Connections
 
@@ -25,7 +25,8 @@ extension ClientListener {
 
   /// Adds an authenticated connection; returns false when its principal has its share.
   func enterShare(_ connection: ListenerConnection) -> Bool {
-    let share = shares[connection.principal] ?? PrincipalShare()
+    let waitMaxNs: UInt64? = sessions?.owner.limits.writeWaitMaxNs
+    let share = shares[connection.principal] ?? PrincipalShare(writeWaitMaxNs: waitMaxNs)
     guard share.connections < options.perPrincipalMax else { return false }
     if isFull {
       guard let other = largest(above: share.connections + 1) else { return false }
@@ -56,8 +57,6 @@ extension ClientListener {
     }
     held[connection.channel.id] = nil
     guard let share = connection.share else { return }
-    connection.ticket.take()?.drop()
-    connection.parked.ticket.take()?.drop()
     while !connection.parked.writes.isEmpty { unpark(connection) }
     share.connections -= 1
     if share.connections == 0 { shares[connection.principal] = nil }
@@ -71,7 +70,12 @@ extension ClientListener {
   ) -> FrameParser.Step? {
     let isBehindParked: Bool = queue.isForWrites && !connection.parked.writes.isEmpty
     let hasOwnRoom: Bool = hasRoom(connection)
-    if hasOwnRoom, !isBehindParked, hasRoom(queue) { return nil }
+    if hasOwnRoom, !isBehindParked, hasRoom(queue) {
+      guard connection.isQueued, let wait: RequestWait = connection.pause,
+        unsafe !admit(frame, of: connection, from: queue, wait)
+      else { return nil }
+      return connection.isOver ? .over : .taken
+    }
     let wait: RequestWait =
       connection.pause
       ?? RequestWait(
@@ -80,16 +84,13 @@ extension ClientListener {
       parkedBytes + queue.parkedBytes + frame.count <= ParkedWrites.bytesMax,
       sessions?.owner.store.has(.writesUnparked) == false
     {
-      connection.ticket.take()?.drop()
       park(ParkedWrites.Write(frame: unsafe Array(frame), wait: wait), of: connection, in: queue)
       return connection.isOver ? .over : .taken
     }
     if !hasOwnRoom || isBehindParked {
       connection.waits = .forItself
-      connection.ticket.take()?.drop()
     } else {
-      connection.ticket = unsafe connection.ticket ?? admit(frame, of: connection, to: queue, wait)
-      guard connection.ticket != nil else { return connection.isOver ? .over : .taken }
+      connection.isQueued = true
       connection.waits = .forOthers
       queue.waiting.append(connection)
     }
@@ -99,23 +100,16 @@ extension ClientListener {
     return .later
   }
 
-  /// Enters a request into the queue's backlog, or refuses it and returns nil.
+  /// Refuses a request whose turn has come too late, and returns false then.
   private func admit(
-    _ frame: UnsafeRawBufferPointer, of connection: ListenerConnection, to queue: PrincipalQueue,
+    _ frame: UnsafeRawBufferPointer, of connection: ListenerConnection, from queue: PrincipalQueue,
     _ wait: RequestWait
-  ) -> QueueTicket? {
-    let now: UInt64 = loop.machine.now()
-    if let call: ClientCall = unsafe call(in: frame, of: connection, wait),
-      let owner: SessionOwner = sessions?.owner, !owner.store.has(.queuesUnbounded),
-      !queue.backlog.admits(
-        deadline: call.deadline, now: now,
-        waitMaxNs: owner.waitMaxNs(isFilling: queue.isForWrites)?
-          .saturatingMinus(now.saturatingMinus(wait.time)))
-    {
-      shed(call, waiting: queue.requests)
-      return nil
-    }
-    return QueueTicket(queue: queue, ticket: queue.backlog.enter(cost: frame.count, now: now))
+  ) -> Bool {
+    guard let call: ClientCall = unsafe call(in: frame, of: connection, wait) else { return true }
+    let age = RequestAge(word: unsafe ClientWriteMark.age(in: frame), readAt: wait.time)
+    if queue.limit.admits(age, deadline: call.deadline, now: loop.machine.now()) { return true }
+    shed(call, waiting: queue.requests)
+    return false
   }
 
   /// Enough of a waiting request to refuse it; nil if it is malformed.
@@ -171,8 +165,10 @@ extension ClientListener {
     guard let queue: PrincipalQueue = call.queue else { return }
     queue.requests -= 1
     queue.bytes -= call.bytes
-    if let ticket: Backlog.Ticket = call.ticket {
-      queue.backlog.leave(ticket, with: outcome, deadline: call.deadline, now: loop.machine.now())
+    if queue.waiting.first != nil {
+      queue.limit.noteProgress(now: loop.machine.now())
+    } else if queue.requests == 0 {
+      queue.limit.noteIdle()
     }
     goOnSoon(queue)
   }
@@ -206,21 +202,15 @@ extension ClientListener {
   /// Begins those for which the queue has room. The connection then waits with the next one.
   private func beginParked(of connection: ListenerConnection, in queue: PrincipalQueue) {
     while !connection.isOver, let write: ParkedWrites.Write = connection.parked.writes.first {
-      if hasRoom(queue) {
-        let ticket: Backlog.Ticket? = connection.parked.ticket.take()?.ticket
-        let arrival = RequestArrival(queue: queue, wait: write.wait, ticket: ticket)
-        unpark(connection)
-        unsafe write.frame.withUnsafeBytes { unsafe take($0, of: connection, arrival) }
-        continue
-      }
-      connection.parked.ticket = unsafe write.frame.withUnsafeBytes {
-        unsafe admit($0, of: connection, to: queue, write.wait)
-      }
-      if connection.parked.ticket != nil {
+      guard hasRoom(queue) else {
         queue.waiting.append(connection)
         break
       }
-      if !connection.isOver { unpark(connection) }
+      unpark(connection)
+      unsafe write.frame.withUnsafeBytes {
+        guard unsafe admit($0, of: connection, from: queue, write.wait) else { return }
+        unsafe take($0, of: connection, RequestArrival(queue: queue, wait: write.wait))
+      }
     }
     if connection.waits == .forItself, !connection.isOver { goOnSoon(connection) }
   }
@@ -271,7 +261,7 @@ extension ClientListener {
     if connection.isOver { return }
     if !isWellFormed { return refuse(connection, .malformed) }
     if connection.waits == .no {
-      connection.pause = nil
+      (connection.pause, connection.isQueued) = (nil, false)
       held[connection.channel.id] = nil
       connection.channel.resumeReading()
     }

@@ -238,8 +238,7 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
   ) -> FrameParser.Step {
     let queue: PrincipalQueue? = unsafe connection.share?.queue(for: frame)
     if let queue, let step = unsafe holdOrRefuse(connection, frame, in: queue) { return step }
-    let arrival = RequestArrival(
-      queue: queue, wait: connection.pause, ticket: connection.ticket.take()?.ticket)
+    let arrival = RequestArrival(queue: queue, wait: connection.pause)
     unsafe take(frame, of: connection, arrival)
     return connection.isOver ? .over : .taken
   }

@@ -38,8 +38,8 @@ final class ListenerConnection: Turn {
   var waits = Wait.no
   /// Since when it hasn't been read.
   var pause: RequestWait?
-  /// Of the request at which it is paused, while that waits for others. A write takes it along.
-  var ticket: QueueTicket?
+  /// That pause has been one for other requests of its principal.
+  var isQueued = false
   var parked: ParkedWrites = .init()
   /// The index in its welcome: every write that is first sent here gets a higher one.
   var welcomeIndex: UInt64 = 0

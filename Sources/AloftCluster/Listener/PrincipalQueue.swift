@@ -9,8 +9,12 @@ final class PrincipalShare {
 
   var connections: Int = 0
   /// Writes that wait for the storage have their own queue, so that no read waits behind them.
-  private(set) lazy var writes: PrincipalQueue = .init(isForWrites: true)
+  private(set) lazy var writes: PrincipalQueue =
+    .init(isForWrites: true, waitMaxNs: writeWaitMaxNs)
   private lazy var others: PrincipalQueue = .init(isForWrites: false)
+  private let writeWaitMaxNs: UInt64?
+
+  init(writeWaitMaxNs: UInt64?) { self.writeWaitMaxNs = writeWaitMaxNs }
 
   /// Nil for a frame that is no request.
   func queue(for frame: UnsafeRawBufferPointer) -> PrincipalQueue? {
@@ -36,20 +40,12 @@ final class PrincipalQueue: @unchecked Sendable {
   var waiting: TurnQueue<ListenerConnection> = .init()
   /// Whether the loop is about to let them go on.
   var isDue: Bool = false
-  /// Those requests, and the writes under way. A write counts until its answer, so the estimate
-  /// outlasts the moments in which none waits, and learns of the storage's refusals.
-  var backlog: Backlog {
-    _read { yield box.backlog }
-    _modify { yield &box.backlog }
+  var limit: WaitLimit
+
+  init(isForWrites: Bool, waitMaxNs: UInt64? = nil) {
+    self.isForWrites = isForWrites
+    limit = WaitLimit(.node, waitMaxNs: waitMaxNs)
   }
-  private lazy var box: BacklogBox = .init()
-
-  init(isForWrites: Bool) { self.isForWrites = isForWrites }
-}
-
-/// Keeps a backlog apart from its queue, because few principals need one.
-private final class BacklogBox {
-  var backlog: Backlog = .init(sharesServer: true)
 }
 
 /// When a request was read that couldn't begin at once.
@@ -64,17 +60,6 @@ struct RequestArrival {
   let queue: PrincipalQueue?
   /// Nil unless it had to wait.
   let wait: RequestWait?
-  /// Its place in the queue's backlog, if it has waited for others.
-  var ticket: Backlog.Ticket?
-}
-
-/// A request's place in the backlog of a queue.
-struct QueueTicket {
-  let queue: PrincipalQueue
-  let ticket: Backlog.Ticket
-
-  /// For a request that no longer waits for others, and hasn't begun.
-  func drop() { queue.backlog.drop(ticket) }
 }
 
 /// Writes that wait for their principal's queue in the node's memory. In the socket they would hold
@@ -90,8 +75,6 @@ struct ParkedWrites {
   static let bytesMax: Int = 48 << 20
 
   private(set) var writes = FIFO<Write>()
-  /// Only the first one has a place in the queue.
-  var ticket: QueueTicket?
 
   mutating func append(_ write: Write) { writes.append(write) }
 

@@ -49,6 +49,8 @@ enum NodeKind {
   /// On the sessions' stream: a write that gives a loan back, and the IDs of copies to be dropped.
   static let holderWrite: UInt8 = 24
   static let recall: UInt8 = 25
+  /// From format 8 on: a write's `RequestAge` in four bytes, its kind, and its message.
+  static let agedWrite: UInt8 = 26
   /// A `MemberVersion`, at the start of each link.
   static let version: UInt8 = 39
   /// On the sessions' stream: the previous release asks whether the receiver reads proofs.

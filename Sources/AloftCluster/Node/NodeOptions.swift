@@ -128,11 +128,11 @@ public struct NodeOptions: Sendable {
   /// Connections of clients; nil for the listener's default.
   package var clientsMax: Int?
 
-  /// Keeps queues of writes short under overload; nil lets writes wait for up to half of their
-  /// callers' patience. From 100 ms to a minute, and the same for all nodes.
+  /// How long writes may wait before the principals that fill a queue get `busy`. From 100 ms to a
+  /// minute, and the same for all nodes. Nil allows two thirds of their callers' time limit, and a
+  /// thirtieth once that wasn't enough.
   ///
-  /// While writes would wait longer, those of the principals that fill the queue fail as `busy`,
-  /// and those of others don't. Choose at least five times the time that a write usually takes.
+  /// A short time also refuses imports. Choose at least five times a write's usual latency.
   public var writeWaitMax: Duration?
 
   /// Limits for each principal, for the cluster's sessions and this node's clients.
@@ -251,8 +251,8 @@ extension NodeOptions {
       return
     }
     throw NodeError(
-      "the longest wait of writes must be from 100 ms to a minute, not \(writeWaitMax): 500 ms "
-        + "suits most clusters")
+      "the longest wait of writes must be from 100 ms to a minute, not \(writeWaitMax): most "
+        + "clusters need none")
   }
 
   /// The role as members know it: its number is in the log.

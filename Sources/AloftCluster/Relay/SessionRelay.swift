@@ -11,7 +11,7 @@ import Synchronization
 /// Requests use the home loop's inbox. In a batch of their own they could be overtaken by a job
 /// that their thread sends later, and that writes to the same session.
 package final class SessionRelay: @unchecked Sendable {
-  // @unchecked: `sessions` and `backlog` are used on the home loop only; the rest is constant, or
+  // @unchecked: `sessions` and `limit` are used on the home loop only; the rest is constant, or
   // says how it is shared.
 
   /// Between the home loop and one other loop.
@@ -33,7 +33,7 @@ package final class SessionRelay: @unchecked Sendable {
 
   /// Nil after the node's end.
   @safe @exclusivity(unchecked) private(set) var sessions: ClusterSessions?
-  @safe @exclusivity(unchecked) private var backlog: Backlog = .init()
+  @safe @exclusivity(unchecked) private var limit: WaitLimit = .init(.node)
   private let own: ReadCache
   private let borrowed: ReadCache
   /// Never ahead of `SessionOwner.knownIndex`.
@@ -169,15 +169,16 @@ package final class SessionRelay: @unchecked Sendable {
   ) {
     let sentAt: UInt64 = home.machine.now()
     let write: HomeRequest.Request = { sessions, call in
-      let patienceNs: UInt64 = UInt64(milliseconds) * 1_000_000
+      let deadline: UInt64 = sentAt + UInt64(milliseconds) * 1_000_000
       let now: UInt64 = sessions.scheduler.now()
-      let waitedNs: UInt64 = now.saturatingMinus(sentAt)
-      guard sessions.relay.backlog.admits(waitedNs: waitedNs, patienceNs: patienceNs, now: now)
-      else {
+      var age = RequestAge(askedAt: sentAt)
+      sessions.relay.limit.noteProgress(now: now)
+      guard sessions.relay.limit.admits(age, deadline: deadline, now: now) else {
         let owner: SessionOwner = sessions.owner
         return call.finish(owner.shed.refuse(at: .loop, waiting: owner.pendingOperations))
       }
-      sessions.writeInOrder(request, deadline: sentAt + patienceNs) { call.finish($0) }
+      sessions.relay.limit.mark(&age, deadline: deadline, now: now)
+      sessions.requests.writeInOrder(request, deadline: deadline, age: age) { call.finish($0) }
     }
     call(write, answer: answer)
   }

@@ -25,6 +25,19 @@ final class OwnerService {
     let sender: NodeInstance
   }
 
+  /// What comes with another node's write.
+  private struct RemoteWrite {
+    let caller: Caller
+    /// For one that may have been done before.
+    let since: UInt64?
+    let node: NodeID
+    let timeout: UInt32
+    /// Nil unless it has had to wait.
+    var arrivedAt: UInt64?
+
+    func deadline(now: UInt64) -> UInt64 { (arrivedAt ?? now) + UInt64(timeout) * 1_000_000 }
+  }
+
   private enum Reply {
     case outcome(SessionOutcome)
     case outcomeForHolder(SessionOutcome, Target)
@@ -46,6 +59,7 @@ final class OwnerService {
   private static var refusalLeadNs: UInt64 { 20_000_000 }
 
   let recalls: Recalls
+  private let queue: FairQueue
   private let reader: OwnerReader
   private let links: LinkTable
   private unowned let requests: RequestDispatcher
@@ -72,6 +86,7 @@ final class OwnerService {
     self.links = links
     self.scheduler = scheduler
     recalls = Recalls(owner, links, scheduler)
+    queue = FairQueue(for: owner)
     machine = scheduler.loop.machine
   }
 
@@ -81,18 +96,8 @@ final class OwnerService {
   func serve(_ request: PendingRequest) {
     switch request.body {
     case .write(let write):
-      let outcome: SessionOutcome? = submit(.local(request)) { token, now in
-        guard let since: UInt64 = request.repeatedSince(now: now) else {
-          return owner.submit(
-            write, in: request.attempt, token: token, deadline: request.deadline, now: now)
-        }
-        return unsafe write.bytes.withUnsafeBytes {
-          unsafe owner.submit(
-            bytes: $0, repeatedSince: since, token: token, deadline: request.deadline, now: now)
-        }
-      }
-      guard let outcome else { return }
-      if outcome.isLent { hold(request, write) } else { requests.returned(request, outcome) }
+      if queue.isOpen || !queue.concerns(request.id) { return submit(request, write) }
+      enqueue(request, write)
     case .query(let query):
       let own = NodeInstance(owner.identity.id, owner.identity.incarnation)
       reader.answer(query, request.id, request.principal, from: own) {
@@ -102,10 +107,36 @@ final class OwnerService {
     }
   }
 
+  private func submit(_ request: PendingRequest, _ write: SessionRequest) {
+    let outcome: SessionOutcome? = submit(.local(request)) { token, now in
+      guard let since: UInt64 = request.repeatedSince(now: now) else {
+        return owner.submit(
+          write, in: request.attempt, token: token, deadline: request.deadline, now: now)
+      }
+      return unsafe write.bytes.withUnsafeBytes {
+        unsafe owner.submit(
+          bytes: $0, repeatedSince: since, token: token, deadline: request.deadline, now: now)
+      }
+    }
+    guard let outcome else { return }
+    if outcome.isLent { hold(request, write) } else { requests.returned(request, outcome) }
+  }
+
+  @inline(never)
+  private func enqueue(_ request: PendingRequest, _ write: SessionRequest) {
+    let queued = FairQueue.Write(
+      to: request.id, in: request.attempt, bytes: write.byteCount, age: request.age,
+      deadline: request.deadline
+    ) { [self] in
+      if let refusal = $0 { requests.returned(request, refusal) } else { submit(request, write) }
+    }
+    queue.add(queued, of: request.principal, now: machine.now())
+  }
+
   @inline(never)
   private func hold(_ request: PendingRequest, _ write: SessionRequest) {
     let held = Recalls.Write(deadline: request.deadline, bytes: write.byteCount) { [self] in
-      if let refusal = $0 { requests.returned(request, refusal) } else { serve(request) }
+      if let refusal = $0 { requests.returned(request, refusal) } else { submit(request, write) }
     }
     recalls.hold(held, of: request.id, from: owner.identity.id)
   }
@@ -114,11 +145,12 @@ final class OwnerService {
   func called(_ peer: LinkPeer, _ call: IncomingCall, _ message: UnsafeRawBufferPointer) {
     let sender = NodeInstance(peer.id, peer.incarnation)
     switch call.kind {
-    case NodeKind.write, NodeKind.repeatedWrite:
-      return unsafe write(message, kind: call.kind, returning: nil, for: call, from: sender)
-    case NodeKind.holderWrite:
-      guard let (loan, kind, inner) = unsafe LoanWire.write(message) else { break }
-      return unsafe write(inner, kind: kind, returning: loan, for: call, from: sender)
+    case NodeKind.write, NodeKind.repeatedWrite, NodeKind.holderWrite:
+      return unsafe write(message, kind: call.kind, age: 0, for: call, from: sender)
+    case NodeKind.agedWrite:
+      var reader = unsafe ByteReader(message)
+      guard let age: UInt32 = try? reader.number(), let kind = try? reader.byte() else { break }
+      return unsafe write(reader.rest(), kind: kind, age: age, for: call, from: sender)
     case NodeKind.query:
       guard let (query, id, principal) = unsafe SessionWire.query(message) else { break }
       let target = Target(id: id, principal: principal, sender: sender)
@@ -130,16 +162,19 @@ final class OwnerService {
   }
 
   private func write(
-    _ message: UnsafeRawBufferPointer, kind: UInt8, returning loan: UInt64?,
-    for call: IncomingCall, from sender: NodeInstance
+    _ message: UnsafeRawBufferPointer, kind: UInt8, age: UInt32, for call: IncomingCall,
+    from sender: NodeInstance
   ) {
-    var since: UInt64?
+    var (loan, since, kind): (UInt64?, UInt64?, UInt8) = (nil, nil, kind)
     var request: UnsafeRawBufferPointer = unsafe message
-    if kind == NodeKind.repeatedWrite {
-      guard let repeated = unsafe SessionWire.repeated(message) else {
-        return reply(.outcome(SessionOutcome(.malformed)), to: call)
-      }
-      unsafe (since, request) = (repeated.since, repeated.request)
+    if kind == NodeKind.holderWrite, let inner = unsafe LoanWire.write(request) {
+      unsafe (loan, kind, request) = (inner.loan, inner.kind, inner.message)
+    }
+    if kind == NodeKind.repeatedWrite, let repeated = unsafe SessionWire.repeated(request) {
+      unsafe (since, kind, request) = (repeated.since, NodeKind.write, repeated.request)
+    }
+    guard kind == NodeKind.write else {
+      return reply(.outcome(SessionOutcome(.malformed)), to: call)
     }
     var caller: Caller = .remote(call)
     if loan != nil || owner.store.has(.writeReturnsAnyLoan),
@@ -151,32 +186,44 @@ final class OwnerService {
       owner.lender.givenBack(id, number: loan, by: sender, at: owner)
       recalls.resumeWrites()
     }
-    unsafe write(request, repeatedSince: since, for: caller, call, from: sender.node)
+    let write = RemoteWrite(caller: caller, since: since, node: sender.node, timeout: call.timeout)
+    guard !queue.isOpen, let (id, principal) = unsafe SessionRequest.target(of: request),
+      queue.concerns(id)
+    else { return unsafe submit(request, write) }
+    let now: UInt64 = machine.now()
+    let word: UInt32 = owner.store.has(.agesForgotten) ? 0 : age
+    let held: Recalls.Write = unsafe keep(request, write, now: now)
+    let queued = FairQueue.Write(
+      to: id, in: unsafe SessionRequest.sequence(of: request), bytes: request.count,
+      age: RequestAge(word: word, readAt: now), deadline: held.deadline, resume: held.resume)
+    queue.add(queued, of: principal, now: now)
   }
 
-  private func write(
-    _ request: UnsafeRawBufferPointer, repeatedSince since: UInt64?, for caller: Caller,
-    _ call: IncomingCall, from node: NodeID
-  ) {
-    let outcome: SessionOutcome? = submit(caller) { token, now in
+  private func submit(_ request: UnsafeRawBufferPointer, _ write: RemoteWrite) {
+    let outcome: SessionOutcome? = submit(write.caller) { token, now in
       unsafe owner.submit(
-        bytes: request, repeatedSince: since, token: token,
-        deadline: now + UInt64(call.timeout) * 1_000_000, now: now)
+        bytes: request, repeatedSince: write.since, token: token,
+        deadline: write.deadline(now: now), now: now)
     }
     guard let outcome else { return }
     guard outcome.isLent, let (id, _) = unsafe SessionRequest.target(of: request) else {
-      return answer(caller, outcome)
+      return answer(write.caller, outcome)
     }
+    recalls.hold(unsafe keep(request, write, now: machine.now()), of: id, from: write.node)
+  }
+
+  /// Copies a write that has to wait.
+  private func keep(
+    _ request: UnsafeRawBufferPointer, _ write: RemoteWrite, now: UInt64
+  ) -> Recalls.Write {
     let bytes: [UInt8] = unsafe Array(request)
-    let deadline: UInt64 =
-      scheduler.deadline(inMs: call.timeout).saturatingMinus(Self.refusalLeadNs)
-    let held = Recalls.Write(deadline: deadline, bytes: bytes.count) { [self] refusal in
-      if let refusal { return answer(caller, refusal) }
-      unsafe bytes.withUnsafeBytes {
-        unsafe write($0, repeatedSince: since, for: caller, call, from: node)
-      }
+    var kept: RemoteWrite = write
+    kept.arrivedAt = write.arrivedAt ?? now
+    let deadline: UInt64 = kept.deadline(now: now).saturatingMinus(Self.refusalLeadNs)
+    return Recalls.Write(deadline: deadline, bytes: bytes.count) { [self, kept] refusal in
+      if let refusal { return answer(kept.caller, refusal) }
+      unsafe bytes.withUnsafeBytes { unsafe submit($0, kept) }
     }
-    recalls.hold(held, of: id, from: node)
   }
 
   /// Returns nil when the answer comes later.
@@ -214,6 +261,7 @@ final class OwnerService {
       freeTokens.append(token)
       self.answer(caller, answer.outcome)
     }
+    if queue.count > 0 { queue.release(now: machine.now()) }
     isDelivering = false
   }
 
@@ -227,15 +275,17 @@ final class OwnerService {
     }
   }
 
-  var needsEveryTick: Bool { !owedReplies.isEmpty || recalls.hasWaitingWrites }
+  var needsEveryTick: Bool { !owedReplies.isEmpty || recalls.hasWaitingWrites || queue.count > 0 }
 
   func tick(now: UInt64) {
     if now >= deadline { giveUp(until: now) }
+    queue.tick(now: now)
     sendOwedReplies()
   }
 
   func stop() {
     recalls.stop()
+    queue.stop()
     giveUp(until: .max)
     (callers, freeTokens, owedReplies) = ([], [], [:])
   }

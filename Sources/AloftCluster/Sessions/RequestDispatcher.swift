@@ -60,13 +60,15 @@ final class RequestDispatcher {
   /// `since` and `doubtedFrom`: for a write that may have been done before, or may be done
   /// elsewhere from that time on, as for `PendingRequest.doubt(since:from:)`.
   func write(
-    _ request: SessionRequest, deadline: UInt64, repeatedSince since: UInt64? = nil,
-    doubtedFrom: UInt64? = nil, _ answer: @escaping (SessionOutcome) -> Void
+    _ request: SessionRequest, deadline: UInt64, age: RequestAge? = nil,
+    repeatedSince since: UInt64? = nil, doubtedFrom: UInt64? = nil,
+    _ answer: @escaping (SessionOutcome) -> Void
   ) {
     scheduler.stir()
     let pending = PendingRequest(
       request.id, request.principal, .write(request), deadline: deadline
     ) { outcome, _ in answer(outcome) }
+    pending.age = age ?? RequestAge(askedAt: owner.now)
     if let since { pending.doubt(since: since, from: doubtedFrom) }
     carryOut(router.route(pending, at: owner))
   }
@@ -74,7 +76,7 @@ final class RequestDispatcher {
   /// A write that takes effect once, after all that this node has requested for the session before.
   /// Its key is the caller's own, or 0. `answer` is called once, possibly at once.
   func writeInOrder(
-    _ request: consuming SessionRequest, deadline: UInt64,
+    _ request: consuming SessionRequest, deadline: UInt64, age: RequestAge? = nil,
     _ answer: @escaping (SessionOutcome) -> Void
   ) {
     scheduler.stir()
@@ -89,6 +91,7 @@ final class RequestDispatcher {
       outcome, _ in answer(outcome)
     }
     pending.ownerTerm = ownerTerm
+    pending.age = age ?? RequestAge(askedAt: owner.now)
     carryOut(router.routeInOrder(pending, hasSequence: hasSequence, at: owner))
   }
 

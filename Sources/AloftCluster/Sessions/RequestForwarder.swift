@@ -62,9 +62,17 @@ final class RequestForwarder {
       return
     }
     var writer: ByteWriter = buffer.take()
+    let age: UInt32 = owner.formatVersion >= Forms.exact ? request.age.word(now: now) : 0
+    if age != 0 {
+      writer.put(age)
+      writer.put(0 as UInt8)
+    }
     let kind: UInt8 = put(request, now: now, &writer)
+    if age != 0 { writer.set(kind, at: MemoryLayout<UInt32>.size) }
+    let outerKind: UInt8 = age == 0 ? kind : NodeKind.agedWrite
     let bytes: Int = writer.count
-    let start: CallStart = call(node, kind, writer, request.deadline, now: now) { [self] reply in
+    let start: CallStart = call(node, outerKind, writer, request.deadline, now: now) {
+      [self] reply in
       var (outcome, view): (SessionOutcome, SessionView?) =
         read(reply, request.id, request.principal)
       if kind == NodeKind.holderWrite {

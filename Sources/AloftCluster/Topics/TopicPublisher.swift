@@ -11,7 +11,7 @@ final class TopicPublisher {
     let write: TopicWrite
     let byteCount: Int
     let deadline: UInt64
-    let ticket: Backlog.Ticket
+    let age: RequestAge
     /// Nil once it has been answered ahead of its turn.
     var answer: Answer?
   }
@@ -28,7 +28,7 @@ final class TopicPublisher {
   private let requests: RequestDispatcher
   private let ticket: TopicBacklog.Ticket
   private var queue = FIFO<Waiting>()
-  private var backlog: Backlog = .init()
+  private var limit: WaitLimit
   /// So many at the front of the queue may be stored already.
   private var sent: Int = 0
   /// The owner takes fewer at a time than the spec suggests if the topic has a shorter history.
@@ -44,23 +44,17 @@ final class TopicPublisher {
     self.owner = owner
     self.requests = requests
     ticket = topics.backlog.takeTicket()
+    limit = WaitLimit(.node, waitMaxNs: owner.limits.writeWaitMaxNs)
   }
 
   var count: Int { queue.count }
-  /// Whether more wait than the batch under way has. Fewer would only share the storage's wait.
-  private var isBatchWaiting: Bool { queue.count > 2 * sent + 8 }
 
   /// - Parameter bytes: what the node has counted for it.
   func add(_ write: TopicWrite, bytes: Int, deadline: UInt64, _ answer: @escaping Answer) {
-    let waitMaxNs: UInt64? = owner.waitMaxNs(isFilling: isBatchWaiting)
-    guard backlog.admits(deadline: deadline, now: owner.now, waitMaxNs: waitMaxNs) else {
-      topics.queuedBytes -= bytes
-      return answer(owner.shed.refuse(at: .topic, waiting: count), nil)
-    }
     self.deadline = min(self.deadline, deadline)
-    let ticket: Backlog.Ticket = backlog.enter(cost: max(1, bytes), now: owner.now)
+    let age = RequestAge(askedAt: owner.now)
     queue.append(
-      Waiting(write: write, byteCount: bytes, deadline: deadline, ticket: ticket, answer: answer))
+      Waiting(write: write, byteCount: bytes, deadline: deadline, age: age, answer: answer))
     advance()
   }
 
@@ -84,7 +78,11 @@ final class TopicPublisher {
     isAdvancing = true
     while !isBusy, let first = queue.first {
       if first.answer == nil {
-        _ = removeFirst(topics.unavailable)
+        _ = removeFirst()
+        continue
+      }
+      guard limit.admits(first.age, deadline: first.deadline, now: owner.now) else {
+        removeFirst().answer?(owner.shed.refuse(at: .topic, waiting: count), nil)
         continue
       }
       isBusy = true
@@ -123,7 +121,9 @@ final class TopicPublisher {
     let request = SessionRequest(
       id: address.id, principal: .anyone, key: requests.newKey(),
       operation: EventPublication.topicWrite(batch))
-    requests.write(request, deadline: deadline) { [self, batch] in
+    var age: RequestAge = queue[queue.startIndex].age
+    limit.mark(&age, deadline: deadline, now: owner.now)
+    requests.write(request, deadline: deadline, age: age) { [self, batch] in
       answered($0, to: batch, address, deadline: deadline)
     }
   }
@@ -133,6 +133,7 @@ final class TopicPublisher {
     deadline: UInt64
   ) {
     let count: Int = exchange(&sent, with: 0)
+    limit.noteProgress(now: owner.now)
     switch outcome.code {
     case .done, .repeated:
       let receipt: PublicationReceipt = outcome.result.receipt
@@ -176,7 +177,7 @@ final class TopicPublisher {
       let proof = CursorProof(key: one.key, fingerprint: one.fingerprint, lastEvent: number)
       return TopicCursor(epoch: epoch, number: number, proof: proof)
     }
-    let done: [Waiting] = stored.map { _ in removeFirst(outcome) }
+    let done: [Waiting] = stored.map { _ in removeFirst() }
     let deadline: UInt64 = done.reduce(.max) { min($0, $1.deadline) }
     var missing: Int = 1
     func answerAfterLast() {
@@ -199,7 +200,7 @@ final class TopicPublisher {
   }
 
   private func finish(failing count: Int, _ outcome: SessionOutcome) {
-    for _ in 0..<count { removeFirst(outcome).answer?(outcome, nil) }
+    for _ in 0..<count { removeFirst().answer?(outcome, nil) }
     finish()
   }
 
@@ -209,10 +210,9 @@ final class TopicPublisher {
     advance()
   }
 
-  private func removeFirst(_ outcome: SessionOutcome) -> Waiting {
+  private func removeFirst() -> Waiting {
     guard let first: Waiting = queue.popFirst() else { preconditionFailure("nothing waits") }
     topics.queuedBytes -= first.byteCount
-    backlog.leave(first.ticket, with: outcome, deadline: first.deadline, now: owner.now)
     return first
   }
 }

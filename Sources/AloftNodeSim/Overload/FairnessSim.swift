@@ -5,8 +5,9 @@ import AloftSim
 /// A history in which one principal overloads whole nodes, and reads meanwhile. Another writes
 /// little.
 ///
-/// Its law: no read waits, and the nodes count every refusal. With a limit for the wait of writes
-/// the capacity is still used, writes keep to about that limit, and the light principal's succeed.
+/// Its law: no read waits, the light principal's writes succeed within a second, and the nodes
+/// count every refusal. With a limit for the wait of writes the capacity is still used, and writes
+/// keep to about that limit.
 package final class FairnessSim {
   private static let shapes: [OverloadShape] =
     OverloadShape.all.filter { $0.window != nil } + [
@@ -40,7 +41,7 @@ package final class FairnessSim {
     var capacity: Int = 0
     let trial = OverloadScene(shape, seed: seed, options: unlimited)
     let first: NodeSimResult = trial.run { heavy in
-      try withLightPrincipal(in: trial.sim) { light in
+      try trial.withLightPrincipal { light in
         capacity = trial.measureCapacity(heavy, shape.window ?? 1) {
           Self.bystand(at: $0, heavy, light)
         }
@@ -49,17 +50,8 @@ package final class FairnessSim {
     guard first.violation == nil else { return first }
     let scene = OverloadScene(shape, seed: seed, options: options)
     return scene.run { heavy in
-      try withLightPrincipal(in: scene.sim) { overload(scene, heavy, $0, capacity: capacity) }
+      try scene.withLightPrincipal { overload(scene, heavy, $0, capacity: capacity) }
     }
-  }
-
-  private func withLightPrincipal(in sim: NodeSim, _ story: (SimWriters) -> Void) throws {
-    let light = try SimWriters(clients: 1, bytes: 200, principal: "bob", in: sim)
-    light.create(sessions: 20, prefix: "light")
-    story(light)
-    light.awaitAnswers()
-    light.audit()
-    light.end()
   }
 
   /// Twenty times a second, the heavy principal reads, and the light one writes.
@@ -80,13 +72,18 @@ package final class FairnessSim {
     light.awaitAnswers()
     // Clients report with their pings.
     sim.run(ms: 2_000)
-    let readMs: UInt64 = Self.p99Ms(heavy.readings)
+    let readMs: UInt64 = heavy.readings.p99Ms
     let unread: Int = heavy.readings.count { $0.code != .done }
     scene.require(
       readMs <= Self.readMaxMs && unread == 0, "reads take \(readMs) ms, and \(unread) fail")
     let refused: Int = (heavy.answers + light.answers).count { $0.code == .busy }
     let counted: UInt64 = RequestQueue.allCases.reduce(0) { $0 + scene.shed(at: $1) }
     scene.require(counted >= refused, "of \(refused) refusals, \(counted) are counted")
+    let lightMs: UInt64 = light.answers.p99Ms
+    let failed: Int = light.answers.count { $0.code != .done }
+    scene.require(
+      failed == 0 && lightMs <= 1_000 + 2 * shape.syncMs,
+      "a light principal suffers: its writes take \(lightMs) ms, and \(failed) fail")
     if let limitMs: Int = options.writeWaitMaxMs {
       judge(heavy, beside: light, during: learnt, capacity: capacity, limitMs: limitMs, scene)
     }
@@ -96,26 +93,17 @@ package final class FairnessSim {
     _ heavy: SimWriters, beside light: SimWriters, during time: Range<UInt64>, capacity: Int,
     limitMs: Int, _ scene: OverloadScene
   ) {
-    let done: Int = heavy.answers.count { $0.code == .done && time ~= $0.answeredAt }
-    let goodput: Int = done * 1_000_000_000 / max(1, time.count)
-    let heavyMs: UInt64 = Self.p99Ms(heavy.answers.filter { time ~= $0.askedAt })
-    let lightMs: UInt64 = Self.p99Ms(light.answers.filter { time ~= $0.askedAt })
-    let failed: Int = light.answers.count { $0.code != .done }
+    let goodput: Int = heavy.answers.goodput(during: time)
+    let heavyMs: UInt64 = heavy.answers.filter { time ~= $0.askedAt }.p99Ms
+    let lightMs: UInt64 = light.answers.filter { time ~= $0.askedAt }.p99Ms
     let figures: String =
       "\(goodput) of \(capacity) a second succeed, within \(heavyMs) ms; the light principal's "
-      + "take \(lightMs) ms, and \(failed) of \(light.answers.count) fail"
-    scene.require(100 * failed <= light.answers.count, "a light principal is refused: \(figures)")
+      + "take \(lightMs) ms"
     scene.require(5 * goodput >= 4 * capacity, "the capacity isn't used: \(figures)")
     // A write that is admitted at the limit may still wait for a sync, and then for its own. Each
     // owner may have one write beyond the limit.
     let beyondMs: Int = scene.sim.hosts.count * shape.bytes / OverloadShape.bytesPerMs
     let waitMaxMs: Int = 2 * limitMs + 2 * shape.syncMs + beyondMs
     scene.require(max(heavyMs, lightMs) <= waitMaxMs, "the queue is too long: \(figures)")
-  }
-
-  /// Of those that have succeeded.
-  private static func p99Ms(_ answers: [SimWriters.Answer]) -> UInt64 {
-    let times: [UInt64] = answers.filter { $0.code == .done }.map { $0.answeredAt - $0.askedAt }
-    return times.isEmpty ? 0 : times.sorted()[times.count * 99 / 100] / 1_000_000
   }
 }

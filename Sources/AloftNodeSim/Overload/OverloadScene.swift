@@ -7,6 +7,8 @@ import AloftSim
 final class OverloadScene {
   let sim: NodeSim
   let shape: OverloadShape
+  /// Whether a node that loses its lease is a violation.
+  var demandsLeases: Bool = true
 
   /// Of the options, the store, the limit of the wait and the seeded faults count.
   init(_ shape: OverloadShape, seed: UInt64, options given: NodeSimOptions) {
@@ -47,13 +49,24 @@ final class OverloadScene {
 
   private func slowDown() {
     let syncNs: Int = shape.syncMs * 1_000_000
-    let bandwidth: Int? = shape.window == nil ? nil : OverloadShape.bytesPerMs
-    for host in sim.hosts {
-      host.disk.delay = syncNs...syncNs + syncNs / 20
-      host.disk.bandwidth.bytesPerMs = bandwidth
-    }
+    for host in sim.hosts { host.disk.delay = syncNs...syncNs + syncNs / 20 }
     sim.database?.commitNs = syncNs
-    sim.database?.bandwidth.bytesPerMs = bandwidth
+    setBandwidth(shape.window == nil ? nil : OverloadShape.bytesPerMs)
+  }
+
+  func setBandwidth(_ bytesPerMs: Int?) {
+    for host in sim.hosts { host.disk.bandwidth.bytesPerMs = bytesPerMs }
+    sim.database?.bandwidth.bytesPerMs = bytesPerMs
+  }
+
+  /// Another principal, who writes little.
+  func withLightPrincipal(_ story: (SimWriters) -> Void) throws {
+    let light = try SimWriters(clients: 1, bytes: 200, principal: "bob", in: sim)
+    light.create(sessions: 20, prefix: "light")
+    story(light)
+    light.awaitAnswers()
+    light.audit()
+    light.end()
   }
 
   /// Writes a second in a closed loop, which must not be taken for an overload.
@@ -67,10 +80,7 @@ final class OverloadScene {
     writers.awaitAnswers()
     defer { writers.answers = [] }
     let failures: [SessionCode] = writers.answers.map(\.code).filter { $0 != .done }
-    // Queues extrapolate their latency up to eightfold, so only a long one can seem too long.
-    let isSlow: Bool = writers.answers.contains { $0.answeredAt - $0.askedAt > 1_000_000_000 }
-    let allowed: Int = isSlow && Set(failures) == [.busy] ? 3 : 0
-    require(failures.count <= allowed, "a closed loop gets \(failures.count) of \(Set(failures))")
+    require(failures.isEmpty, "a closed loop gets \(failures.count) of \(Set(failures))")
     let done: Int = writers.answers.count - failures.count
     return done * 1_000_000_000 / Int(max(1, sim.world.now - beganAt))
   }
@@ -83,7 +93,8 @@ final class OverloadScene {
       for _ in step * rate / 100..<(step + 1) * rate / 100 { writers.write() }
       beside(step)
       sim.run(ms: 10)
-      require(sim.hosts.allSatisfy { $0.node?.core.isAccepting == true }, "a lease is lost")
+      let haveLeases: Bool = sim.hosts.allSatisfy { $0.node?.core.isAccepting == true }
+      require(haveLeases || !demandsLeases, "a lease is lost")
     }
   }
 

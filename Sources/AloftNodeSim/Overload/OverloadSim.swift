@@ -4,16 +4,13 @@ import AloftSimRandom
 
 /// A history of whole nodes with slow storage, which are offered more writes than they can take.
 ///
-/// Its law: most of the capacity is still used, the rest is refused early, no lease is lost, and
-/// writes succeed again as soon as the overload is over.
+/// Its law: most of the capacity is still used, every write soon has its answer, no lease is lost,
+/// and writes succeed again as soon as the overload is over.
 package final class OverloadSim {
-  private static let overloadMs: Int = 24_000
-  /// A queue needs some results before it knows its rate. What it admits until then may be late.
-  private static let learningNs: UInt64 = 4_000_000_000
-  private static let refusalNs: UInt64 = 1_000_000_000
+  private static let overloadMs: Int = 25_000
+  private static let judgedNs: UInt64 = 8_000_000_000
+  private static let answerNs: UInt64 = 1_000_000_000
   private static let recoveryNs: UInt64 = 5_000_000_000
-  /// A queue lets a burst wait so long, and till then can't tell an overload from one.
-  private static let allowanceNs: UInt64 = UInt64(SimWriters.patienceMs) * 800_000
 
   private let scene: OverloadScene
   private var sim: NodeSim { scene.sim }
@@ -54,26 +51,25 @@ package final class OverloadSim {
   private func overload(_ writers: SimWriters, _ window: Int) {
     let capacity: Int = scene.measureCapacity(writers, window)
     let factor: Int = sim.world.random.in(2...4)
-    let learntAt: UInt64 = sim.world.now + Self.learningNs
-    // Owners' shares of the log even out as their windows shrink, so the busiest loses some of the
-    // rate by which it has admitted a burst. The wait grows by `factor - 1` seconds a second.
-    let settledAt: UInt64 = learntAt + (sharesLog ? Self.allowanceNs / UInt64(factor - 1) : 0)
     scene.offer(perSecond: factor * capacity, ms: Self.overloadMs, writers)
-    let lastHalf: Range<UInt64> = sim.world.now - UInt64(Self.overloadMs) * 500_000..<sim.world.now
+    // At twice the capacity, it takes over 13 s until a write has waited too long.
+    let end: Range<UInt64> = sim.world.now - Self.judgedNs..<sim.world.now
     writers.awaitAnswers()
-    let done: Int = writers.answers.count { $0.code == .done && lastHalf ~= $0.answeredAt }
-    let goodput: Int = done * 2_000 / Self.overloadMs
-    let failures: [SimWriters.Answer] = writers.answers.filter {
-      $0.code != .done && $0.askedAt >= learntAt
-    }
+    let goodput: Int = writers.answers.goodput(during: end)
+    let failures: [SimWriters.Answer] = writers.answers.filter { $0.code != .done }
     let uncertain: Int = failures.count { $0.code != .busy }
-    let settled: [SimWriters.Answer] = failures.filter { $0.askedAt >= settledAt }
-    let late: Int = settled.count { $0.answeredAt - $0.askedAt > Self.refusalNs }
+    let settled: [SimWriters.Answer] = writers.answers.filter { end ~= $0.askedAt }
+    // A write that is admitted at the last moment may wait for a sync, and then for its own.
+    // Entries have whole writes, so each of a few flights has at least one of each owner.
+    let roundMs: Int = sim.hosts.count * shape.bytes / OverloadShape.bytesPerMs
+    let lateNs: UInt64 = Self.answerNs + UInt64(2 * shape.syncMs + 4 * roundMs) * 1_000_000
+    let late: Int = settled.count { $0.answeredAt - $0.askedAt > lateNs }
     let figures: String =
-      "at \(factor) times \(capacity) a second, \(goodput) succeed; of \(failures.count) failures "
-      + "\(uncertain) aren't busy, and of the last \(settled.count), \(late) are late"
-    scene.require(5 * goodput >= 4 * capacity && 100 * uncertain < failures.count, figures)
-    scene.require((sharesLog ? 50 : 100) * late < settled.count, figures)
+      "at \(factor) times \(capacity) a second, \(goodput) succeed within \(settled.p99Ms) ms; of "
+      + "\(failures.count) failures \(uncertain) aren't busy; of the last \(settled.count) writes, "
+      + "\(late) are late"
+    scene.require(5 * goodput >= 4 * capacity && uncertain == 0, figures)
+    scene.require(100 * late < settled.count, figures)
     writers.answers = []
     scene.offer(perSecond: capacity / 2, ms: 1_000, writers)
     writers.awaitAnswers()

@@ -157,3 +157,16 @@ final class SimWriters {
     }
   }
 }
+
+extension [SimWriters.Answer] {
+  /// Of those that have succeeded.
+  var p99Ms: UInt64 {
+    let times: [UInt64] = filter { $0.code == .done }.map { $0.answeredAt - $0.askedAt }
+    return times.isEmpty ? 0 : times.sorted()[times.count * 99 / 100] / 1_000_000
+  }
+
+  /// The successes a second.
+  func goodput(during time: Range<UInt64>) -> Int {
+    count { $0.code == .done && time ~= $0.answeredAt } * 1_000_000_000 / Swift.max(1, time.count)
+  }
+}

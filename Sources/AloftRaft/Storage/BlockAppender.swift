@@ -33,6 +33,8 @@ struct BlockAppender: Sendable {
   /// The end of the records, and that of the zeros.
   private(set) var end: Int = 0
   private var length: Int = 0
+  /// Until the records reach this, a large batch is too recent for more zeros.
+  private var zerosFrom: Int = 0
   /// The records' bytes in their last block, unless that is full.
   private var tail: [UInt8] = []
 
@@ -56,7 +58,9 @@ struct BlockAppender: Sendable {
     }
     var limit: Int = end + (layout.blockBytes - tailBytes) % layout.blockBytes
     // Zeros double the bytes that are written, which pays only if several batches fit into them.
-    if limit > length, records.count <= layout.aheadBytes / 8 { limit += layout.aheadBytes }
+    // A disk at its limit gets large batches and small ones in turn.
+    if records.count > layout.aheadBytes / 8 { zerosFrom = end + layout.aheadBytes }
+    if limit > length, end >= zerosFrom { limit += layout.aheadBytes }
     length = max(length, limit)
     let offset: Int = start - kept.count
     precondition(offset.isMultiple(of: layout.blockBytes), "a write begins within a block")

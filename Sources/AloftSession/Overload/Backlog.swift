@@ -1,7 +1,7 @@
 internal import AloftAtomics
 
-/// The account of a queue's unfinished work, which bounds that queue by time. It estimates how long
-/// new work would take, and refuses what would be late. Times are in nanoseconds.
+/// The account of a queue's unfinished work, which estimates how long new work would take. Entities
+/// refuse by that, because a handler can't be taken back. Times are in nanoseconds.
 ///
 /// Only slow progress is overload. A queue that has just been empty or quick gives no estimate,
 /// because its rate is not its capacity. That stays so if it then stands still, as in a failover.
@@ -47,17 +47,14 @@ package struct Backlog {
   private var recent: Progress = .init()
   private var latest: Progress = .init()
   /// Of the last piece that was served.
-  private(set) var latencyNs: UInt64 = 0
+  private var latencyNs: UInt64 = 0
   private var ahead: Int = 1
   private var overloadedUntil: UInt64 = 0
   /// The greatest patience that this overload has refused. Far more patient callers have none.
   private var refusedPatienceNs: UInt64 = 0
-  private let sharesServer: Bool
 
   /// An empty queue.
-  /// - Parameter sharesServer: whether its rate depends on others whose load it can't see, as a
-  ///   client's does. The estimate is less certain, so a burst gets two thirds of the patience.
-  package init(sharesServer: Bool = false) { self.sharesServer = sharesServer }
+  package init() {}
 
   /// Whether work is waiting, and has made slow progress for a while.
   package var isCongested: Bool { batches >= Self.batchesMin }
@@ -72,13 +69,6 @@ package struct Backlog {
   /// latency errs after a pause.
   package var waitNs: UInt64 { waitNs(margin: 1) }
 
-  /// The cost that it serves in some time, at its recent rate; nil unless it is congested.
-  func cost(servedIn timeNs: UInt64) -> Double? {
-    guard isCongested else { return nil }
-    let spanNs = Double(max(1, latest.time.saturatingMinus(earlier.time)))
-    return Double(latest.served - earlier.served) * Double(timeNs) / spanNs
-  }
-
   private func waitNs(margin: Double) -> UInt64 {
     guard isCongested else { return 0 }
     let served = Double(max(1, latest.served - earlier.served))
@@ -91,55 +81,21 @@ package struct Backlog {
   ///
   /// A burst may use four fifths of the patience. Once that wasn't enough, the queue is kept at
   /// half of it, which leaves room for errors of the estimate.
-  /// - Parameters:
-  ///   - otherNs: the time that the work needs outside this queue.
-  ///   - waitMaxNs: nil unless an operator limits the wait of writes. That limit then keeps the
-  ///     queue short. It applies to work that fills the queue, and other work has `.max` here.
+  /// - Parameter otherNs: the time that the work needs outside this queue.
   @inline(__always)
-  package mutating func admits(
-    deadline: UInt64, now: UInt64, otherNs: UInt64 = 0, waitMaxNs: @autoclosure () -> UInt64? = nil
-  ) -> Bool {
+  package mutating func admits(deadline: UInt64, now: UInt64, otherNs: UInt64 = 0) -> Bool {
     guard isCongested, count > 1 else { return true }
-    let patienceNs: UInt64 = deadline.saturatingMinus(now)
-    if let most: UInt64 = waitMaxNs() { return waitNs + otherNs <= min(most, patienceNs) / 5 * 4 }
-    return admits(patienceNs: patienceNs, now: now, otherNs: otherNs)
+    return admits(patienceNs: deadline.saturatingMinus(now), now: now, otherNs: otherNs)
   }
 
   @inline(never)
   private mutating func admits(patienceNs: UInt64, now: UInt64, otherNs: UInt64) -> Bool {
-    let margin: Double = isOverloaded(for: patienceNs, now: now) ? Self.latencyMargin : 1
-    let expectedNs: UInt64 = waitNs(margin: margin) + otherNs
-    return allows(expectedNs, of: patienceNs, overloadedNs: patienceNs / 2, now: now)
-  }
-
-  /// The same for a queue that can refuse only at its exit, and keeps no tickets. There a refusal
-  /// waits as long as the work, so an overload keeps the queue at a twentieth of the patience.
-  @inline(__always)
-  package mutating func admits(waitedNs: UInt64, patienceNs: UInt64, now: UInt64) -> Bool {
-    if waitedNs > Self.quickNs {
-      return allows(waitedNs, of: patienceNs, overloadedNs: patienceNs / 20, now: now)
-    }
-    overloadedUntil = 0
-    return true
-  }
-
-  @inline(never)
-  private mutating func allows(
-    _ waitNs: UInt64, of patienceNs: UInt64, overloadedNs: UInt64, now: UInt64
-  ) -> Bool {
-    let burstNs: UInt64 = sharesServer ? patienceNs / 3 * 2 : patienceNs / 5 * 4
-    if waitNs <= (isOverloaded(for: patienceNs, now: now) ? overloadedNs : burstNs) { return true }
-    noteRefusal(patienceNs: patienceNs, now: now)
-    return false
-  }
-
-  private func isOverloaded(for patienceNs: UInt64, now: UInt64) -> Bool {
-    now < overloadedUntil && patienceNs / 2 <= refusedPatienceNs
-  }
-
-  private mutating func noteRefusal(patienceNs: UInt64, now: UInt64) {
+    let isOverloaded: Bool = now < overloadedUntil && patienceNs / 2 <= refusedPatienceNs
+    let expectedNs: UInt64 = waitNs(margin: isOverloaded ? Self.latencyMargin : 1) + otherNs
+    if expectedNs <= (isOverloaded ? patienceNs / 2 : patienceNs / 5 * 4) { return true }
     refusedPatienceNs = max(now < overloadedUntil ? refusedPatienceNs : 0, patienceNs)
     overloadedUntil = now + Self.calmNs
+    return false
   }
 
   /// Adds work, whose cost is in any unit that is the same for the whole queue.
@@ -188,18 +144,5 @@ package struct Backlog {
     assert(1...ticket.cost ~= rest)
     cost -= ticket.cost - rest
     ticket.cost = rest
-  }
-
-  /// Removes a request that has its answer. If a later queue has refused it, this one shortens
-  /// itself, so that the next ones needn't wait here for their refusal.
-  @inline(__always)
-  package mutating func leave(
-    _ ticket: Ticket, with outcome: SessionOutcome, deadline: UInt64, now: UInt64
-  ) {
-    guard outcome.code.isInconclusive else { return serve(ticket, now: now) }
-    if case .queueFull? = outcome.reason {
-      noteRefusal(patienceNs: deadline.saturatingMinus(ticket.enteredAt), now: now)
-    }
-    drop(ticket)
   }
 }

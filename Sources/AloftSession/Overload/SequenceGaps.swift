@@ -1,24 +1,23 @@
-/// The writes that an owner has dropped from its queue. A session applies a pipelined write only
-/// directly after its predecessor, so those behind them would pass through the log in vain.
+/// The writers of which an owner has dropped a write from its queue. A session applies a pipelined
+/// write only directly after its predecessor, so those behind would pass through the log in vain.
 struct SequenceGaps {
-  private struct Write: Hashable {
+  private struct Writer: Hashable {
     let id: SessionID
     let writer: UInt64
-    let number: UInt64
   }
 
-  private var dropped: Set<Write> = []
+  private var broken: Set<Writer> = []
 
-  mutating func insert(_ head: OperationHead) {
-    guard head.sequence.isSet else { return }
-    dropped.insert(Write(id: head.id, writer: head.sequence.writer, number: head.sequence.number))
+  mutating func insert(_ sequence: WriteSequence, of id: SessionID) {
+    if sequence.isSet { broken.insert(Writer(id: id, writer: sequence.writer)) }
   }
 
-  /// Whether the write has to follow one that was dropped.
-  func precede(_ head: OperationHead) -> Bool {
-    let sequence: WriteSequence = head.sequence
-    guard sequence.unanswered != 0 else { return false }
-    let predecessor = Write(id: head.id, writer: sequence.writer, number: sequence.number &- 1)
-    return dropped.contains(predecessor)
+  /// Whether the next write of the queue follows one that was dropped. Its writer begins again
+  /// with one that isn't pipelined.
+  mutating func precede(_ sequence: WriteSequence, of id: SessionID) -> Bool {
+    guard !broken.isEmpty, sequence.isSet else { return false }
+    let writer = Writer(id: id, writer: sequence.writer)
+    if sequence.unanswered == 0 { broken.remove(writer) }
+    return broken.contains(writer)
   }
 }

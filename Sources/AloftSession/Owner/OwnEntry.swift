@@ -12,8 +12,6 @@ package struct PendingOperation {
   var bytes: UInt32
   /// The maximum number of bytes that the principal's total may grow by.
   var growth: UInt32 = 0
-  /// Its place in ``FairShares``; 0 for none.
-  var share: UInt32 = 0
   var isCreate: Bool
   /// A caller waits for the answer: it isn't an operation of the owner's own.
   package var isAwaited: Bool
@@ -33,6 +31,7 @@ package struct OwnEntry {
   var ticket: Backlog.Ticket
   /// When it last went to the log or the journal. From the first time on it must not change.
   var sentAt: UInt64?
+  var load: EntryWindow.Load = .init()
   /// The leader's verdict, which is kept until all entries before it have results.
   var verdict: SessionVerdict?
 

@@ -19,7 +19,8 @@ extension SessionOwner {
     lastSequence += 1
     building.set(UInt32(buildingOperations.count), at: SessionEntryHeader.operationsOffset)
     building.set(lastSequence, at: SessionEntryHeader.sequenceOffset)
-    let ticket: Backlog.Ticket = backlog.enter(cost: building.count, now: now)
+    let askedAt: UInt64 = now.saturatingMinus(queuedNs)
+    let ticket: Backlog.Ticket = backlog.enter(cost: building.count, now: askedAt)
     entries.append(
       OwnEntry(
         sequence: lastSequence, bytes: building.take(), operations: buildingOperations,
@@ -39,13 +40,33 @@ extension SessionOwner {
   /// there is none, or the maximum is in flight.
   package func takeEntry(now: UInt64) -> SessionEntry? {
     self.now = now
-    guard nextToSend < window.size, now >= retryAt else { return nil }
+    guard nextToSend < limits.entriesInFlightMax, now >= retryAt, fitsWindow else { return nil }
     if nextToSend == entries.count { closeEntry() }
     guard nextToSend < entries.count else { return nil }
-    entries[nextToSend].sentAt = now
+    noteSending(at: nextToSend)
     nextToSend += 1
     let entry = entries[nextToSend - 1]
     return SessionEntry(sequence: entry.sequence, bytes: entry.bytes)
+  }
+
+  /// Whether the next entry may follow those in flight.
+  private var fitsWindow: Bool {
+    let next: Int = nextToSend < entries.count ? entries[nextToSend].bytes.count : building.count
+    return nextToSend == 0 || window.admits(load(ofFirst: nextToSend).bytes + next)
+  }
+
+  func noteSending(at position: Int) {
+    entries[position].sentAt = now
+    entries[position].load = load(ofFirst: position + 1)
+  }
+
+  private func load(ofFirst count: Int) -> EntryWindow.Load {
+    var load = EntryWindow.Load(windowBytes: window.bytes)
+    for position in 0..<count {
+      load.bytes += entries[position].bytes.count
+      load.operations += entries[position].operations.count
+    }
+    return load
   }
 
   /// The log hasn't got the entry, or may not have it: `takeEntry` returns it again, with those
@@ -68,24 +89,20 @@ extension SessionOwner {
 
   // MARK: Dropping what waits
 
-  /// Drops the writes whose callers won't see their result, or that have waited beyond the
-  /// operator's limit, unless the log may have them. Those that are pipelined behind them go back
-  /// to their writers now, which send them again.
+  /// Drops the writes whose callers won't see their result, unless the log may have them. Those
+  /// that are pipelined behind them go back to their writers now, which send them again.
   func dropOverdue() {
     guard pendingOperations > 0, !store.has(.queuesUnbounded) else { return }
     let doneAt: UInt64 = backlog.isCongested ? now + window.flight.usualNs : now
-    let isOverdue: (OwnEntry) -> Bool = { [self] in
-      $0.sentAt == nil && ($0.deadline < doneAt || fairShares?.hasExcess(in: $0, now: now) == true)
-    }
+    let isOverdue: (OwnEntry) -> Bool = { $0.sentAt == nil && $0.deadline < doneAt }
     guard buildingDeadline < doneAt || entries.contains(where: isOverdue) else { return }
     closeEntry()
     var gaps = SequenceGaps()
     dropOperations(from: isOverdue) { operation, head in
-      let isExcess: Bool = fairShares?.isExcess(operation.share, now: now) == true
-      guard operation.deadline < doneAt || isExcess || gaps.precede(head) else { return nil }
-      gaps.insert(head)
-      guard operation.deadline < doneAt || isExcess else { return SessionOutcome(.behind) }
-      guard doneAt > now || isExcess else { return SessionOutcome(.notAccepting) }
+      let isBehind: Bool = gaps.precede(head.sequence, of: head.id)
+      guard operation.deadline < doneAt else { return isBehind ? SessionOutcome(.behind) : nil }
+      gaps.insert(head.sequence, of: head.id)
+      guard doneAt > now else { return SessionOutcome(.notAccepting) }
       return shed.refuse(at: .storage, waiting: pendingOperations)
     }
   }
@@ -206,7 +223,9 @@ extension SessionOwner {
     if isStored {
       backlog.serve(entry.ticket, now: now)
       let flightNs: UInt64 = now.saturatingMinus(entry.sentAt ?? now)
-      if !store.has(.entriesRepeated) { window.note(flightNs: flightNs) }
+      window.note(
+        flightNs: flightNs, under: entry.load, queuedNs: queuedNs, clusterNowMs: clusterNowMs,
+        now: now)
     } else {
       backlog.drop(entry.ticket)
     }
@@ -253,9 +272,7 @@ extension SessionOwner {
       room.give(
         operation.room, sessions: operation.isCreate ? 1 : 0, bytes: Int(operation.growth))
     }
-    if operation.share != 0 {
-      fairShares?.leave(operation.share, with: evaluation.outcome, now: now)
-    }
+    if operation.isAwaited { awaitedBytes &-= Int(operation.bytes) }
     if operation.isUpkeep { return upkeep.returned(operation, at: self) }
     if operation.number != 0 {
       if !operation.isAwaited { store.records[operation.number].flags &= ~SessionRecord.ending }

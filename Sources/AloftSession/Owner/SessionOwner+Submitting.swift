@@ -97,39 +97,11 @@ extension SessionOwner {
       number = 0
     }
     if head.id.isLocal { return unsafe performLocal(head, body, number) }
-    guard pendingBytes + body.count <= limits.queuedBytesMax,
-      !hasFairShares || isWithinShare(head.principal, bytes: body.count),
-      !backlog.isCongested || hasTime(until: deadline, isPipelined: head.sequence.unanswered != 0)
-    else { return shed.refuse(at: .storage, waiting: pendingOperations) }
+    guard pendingBytes + body.count <= limits.queuedBytesMax else {
+      return shed.refuse(at: .storage, waiting: pendingOperations)
+    }
     unsafe add(head, body, number, token: token, deadline: deadline, isAwaited: true)
     return nil
-  }
-
-  /// Whether a new write is likely to be stored by then.
-  @inline(never)
-  private func hasTime(until deadline: UInt64, isPipelined: Bool) -> Bool {
-    // The storage has room as long as no entry waits for it.
-    if entries.last?.sentAt != nil || store.has(.queuesUnbounded) { return true }
-    // Its router has admitted it. A refusal here makes all writes behind it go round again.
-    if isPipelined { return now + backlog.waitNs < deadline }
-    return backlog.admits(deadline: deadline, now: now, waitMaxNs: waitMaxNs(isFilling: false))
-  }
-
-  @inline(never)
-  private func isWithinShare(_ principal: Principal?, bytes: Int) -> Bool {
-    fairShares?.admits(principal ?? .anyone, bytes: bytes, now: now) != false
-  }
-
-  /// For the operation that was added last.
-  @inline(never)
-  private func enterShare(of principal: Principal?, bytes: Int) {
-    buildingOperations[buildingOperations.count - 1].share =
-      fairShares?.enter(principal ?? .anyone, bytes: bytes, now: now) ?? 0
-  }
-
-  /// For ``Backlog/admits(deadline:now:otherNs:waitMaxNs:)``.
-  package func waitMaxNs(isFilling: Bool) -> UInt64? {
-    limits.writeWaitMaxNs.map { isFilling ? $0 : .max }
   }
 
   /// The same operation for the topic that has the twin of its ID; nil if that isn't meant.
@@ -343,7 +315,7 @@ extension SessionOwner {
   /// Whether the entry that is being built lacks the room for these.
   @inline(__always)
   func isEntryFull(operations: Int, bytes: Int) -> Bool {
-    building.count + bytes > limits.entryBytesMax
+    building.count + bytes > window.entryBytes
       || buildingOperations.count + operations > limits.entryOperationsMax
   }
 
@@ -376,7 +348,7 @@ extension SessionOwner {
         principal, sessions: operation.isCreate ? 1 : 0, bytes: Int(operation.growth))
     }
     buildingOperations.append(operation)
-    if hasFairShares, isAwaited { enterShare(of: head.principal, bytes: body.count) }
+    if isAwaited { (awaitedBytes, lastBytes) = (awaitedBytes &+ bytes, bytes) }
     buildingDeadline = min(buildingDeadline, deadline)
     pendingBytes &+= bytes
     pendingOperations &+= 1

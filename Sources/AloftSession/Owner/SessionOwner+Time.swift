@@ -65,6 +65,7 @@ extension SessionOwner {
     self.now = now
     settleSlots()
     dropOverdue()
+    window.tick(now: now)
     armSome()
     if store.isInheriting { inheritSome() }
     let expired: [UInt32] = store.timers.takeDue(at: nowMs, limit: Self.expiredAtATime)

@@ -85,10 +85,11 @@ package final class SessionOwner {
   @safe @exclusivity(unchecked) package internal(set) var pendingOperations = 0
   @safe @exclusivity(unchecked) var pendingCreates = 0
   @safe @exclusivity(unchecked) var room = PrincipalRoom()
-  /// Nil unless the wait of writes is limited.
-  let fairShares: FairShares?
-  /// Spares each write the counting of that reference.
-  let hasFairShares: Bool
+  /// Of the pending bytes, those that callers wait for, and those of the last such write.
+  @safe @exclusivity(unchecked) var awaitedBytes: Int = 0
+  @safe @exclusivity(unchecked) var lastBytes: Int = 0
+  /// How long the last write has waited in the ``FairQueue``; 0 while that is empty.
+  @safe @exclusivity(unchecked) package internal(set) var queuedNs: UInt64 = 0
 
   @safe @exclusivity(unchecked) var answers = FIFO<SessionAnswer>()
   @safe @exclusivity(unchecked) var news = FIFO<SessionNews>()
@@ -123,9 +124,15 @@ package final class SessionOwner {
     self.limits = limits
     self.wallOffsetMs = wallOffsetMs
     self.lease = lease
-    window = EntryWindow(sizeMax: limits.entriesInFlightMax)
-    fairShares = FairShares(limits, refusesAll: store.has(.sharesUnequal))
-    hasFairShares = fairShares != nil
+    window = EntryWindow(limits, for: store)
+  }
+
+  /// Whether its entries have room for another write like the last. Others wait in a
+  /// ``FairQueue``.
+  @inline(__always)
+  package var hasRoom: Bool {
+    awaitedBytes &+ lastBytes <= window.roomBytes || awaitedBytes == 0
+      || store.has(.queuesUnbounded)
   }
 
   /// Call it until it returns nil, after every other call.

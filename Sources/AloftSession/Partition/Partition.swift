@@ -81,6 +81,7 @@ package final class Partition {
     self.owner = owner
     random = SplitMix64(seed: seed)
     owner.slots.isPartitioned = true
+    owner.window = EntryWindow(owner.limits, lease: owner.lease, for: owner.store)
     owner.store.usage = usage
   }
 

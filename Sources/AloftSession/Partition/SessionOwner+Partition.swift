@@ -5,7 +5,7 @@ extension SessionOwner {
   /// The oldest entry without a result, which is about to be sent.
   package func takeFirstEntry() -> [UInt8]? {
     if entries.isEmpty { closeEntry() }
-    if !entries.isEmpty { entries[0].sentAt = now }
+    if !entries.isEmpty { noteSending(at: 0) }
     return entries.first?.bytes
   }
 

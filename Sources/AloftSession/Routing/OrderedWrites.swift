@@ -12,8 +12,10 @@ struct OrderedWrites {
   private(set) var queues: [SessionID: WriteQueue] = [:]
   /// By place, so that a single write needn't hash its ID.
   private var queueCounts: [Int32] = Array(repeating: 0, count: places)
+  /// Each queue begins with it.
+  private let limit: WaitLimit
 
-  init(writer: UInt64) { self.writer = writer }
+  init(writer: UInt64, limit: WaitLimit) { (self.writer, self.limit) = (writer, limit) }
 
   var isEmpty: Bool { singleCount == 0 && queues.isEmpty }
 
@@ -40,7 +42,7 @@ struct OrderedWrites {
   @inline(never)
   private mutating func enqueue(_ single: PendingRequest) {
     remove(single: single)
-    queues[single.id] = WriteQueue(single)
+    queues[single.id] = WriteQueue(single, limit: limit)
     queueCounts[Self.place(single.id)] += 1
   }
 

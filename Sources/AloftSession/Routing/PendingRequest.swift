@@ -39,8 +39,10 @@ package final class PendingRequest {
   @safe @exclusivity(unchecked) var waits: Int = 0
   /// It is a read that has waited behind a write, which it does only once.
   @safe @exclusivity(unchecked) var wasHeld: Bool = false
-  /// Its place in a backlog of the router: that of an owner, or without one that of its session.
-  @safe @exclusivity(unchecked) var admission: (ticket: Backlog.Ticket, owner: NodeID?)?
+  /// Set for a write.
+  @safe @exclusivity(unchecked) package var age: RequestAge = .init(askedAt: .max)
+  /// Its place in the router's backlog of an owner.
+  @safe @exclusivity(unchecked) var admission: (ticket: Backlog.Ticket, owner: NodeID)?
   /// Its bytes, while it waits for room on the link to the owner.
   var bytesHeld: Int = 0
   /// The time from which on another node may have done it.

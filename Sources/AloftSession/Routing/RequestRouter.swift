@@ -32,9 +32,9 @@ package struct RequestRouter: ~Copyable {
 
   private let heldBytesMax: Int
   private let forgetsAttempts: Bool
-  private let admitsAll: Bool
-  /// By the owner's ID: the writes that are forwarded, or follow others of their session.
+  /// By the owner's ID: the writes that are forwarded, and the limit of their wait for a link.
   private var backlogs: [Backlog] = Array(repeating: Backlog(), count: 256)
+  private var linkLimits: [WaitLimit]
   private var waiting: WaitingRequests = .init()
   private var ordered: OrderedWrites
   private var queuedBytes: Int = 0
@@ -49,8 +49,9 @@ package struct RequestRouter: ~Copyable {
   package init(for owner: SessionOwner, writer: UInt64) {
     heldBytesMax = owner.limits.queuedBytesMax
     forgetsAttempts = owner.store.has(.repetitionUnmarked)
-    admitsAll = owner.store.has(.queuesUnbounded)
-    ordered = OrderedWrites(writer: writer)
+    let limit = WaitLimit(.node, waitMaxNs: owner.limits.writeWaitMaxNs)
+    linkLimits = Array(repeating: limit, count: 256)
+    ordered = OrderedWrites(writer: writer, limit: limit)
   }
 
   /// Whether all writes in order have been answered.
@@ -78,11 +79,9 @@ package struct RequestRouter: ~Copyable {
     request.server = server
     guard let server else { return hold(request, SessionOutcome(.notAccepting)) }
     if server == owner.identity.id { return .serve(request) }
-    if case .write(let write) = request.body, request.admission == nil, request.waits == 0,
-      let refusal = admit(
-        request, bytes: write.byteCount + Backlog.overheadBytes, to: server, owner)
-    {
-      return finish(request, refusal)
+    if case .write(let write) = request.body, request.admission == nil, request.waits == 0 {
+      let cost: Int = write.byteCount + Backlog.overheadBytes
+      request.admission = (backlogs[Int(server.rawValue)].enter(cost: cost, now: now), server)
     }
     return .forward(request, to: server)
   }
@@ -121,9 +120,9 @@ package struct RequestRouter: ~Copyable {
     return returned(read, outcome)
   }
 
-  /// The link to the owner has no room. The request waits for it, unless too many wait already.
+  /// The link to the owner has no room. The request waits for it, unless that is too long.
   package mutating func blocked(_ request: PendingRequest, bytes: Int) -> Action? {
-    guard waiting.bytes + bytes <= heldBytesMax else {
+    guard waiting.bytes + bytes <= heldBytesMax, mayAwaitLink(request) else {
       return finish(request, SessionOutcome(.busy))
     }
     if !request.isPipelined { request.bytesHeld = bytes }
@@ -204,45 +203,28 @@ package struct RequestRouter: ~Copyable {
     queuedDeadline = .max
     for queue in ordered.queues.values {
       for (write, outcome) in queue.takeOverdue(now: now, next: &queuedDeadline, shed: &shed) {
-        release(write, outcome, from: queue)
+        release(write, outcome)
         steps.append(.answer(write, outcome))
       }
     }
   }
 
-  // MARK: Admission
+  // MARK: Forwarded writes
 
-  /// Enters a write into that owner's backlog, or returns its refusal.
-  /// - Parameter isHeld: whether it has to wait here for earlier writes to its session.
-  private mutating func admit(
-    _ write: PendingRequest, bytes: Int, to server: NodeID, _ owner: SessionOwner,
-    isHeld: Bool = false
-  ) -> SessionOutcome? {
-    let index = Int(server.rawValue)
-    guard
-      admitsAll
-        || backlogs[index].admits(
-          deadline: write.deadline, now: now, waitMaxNs: owner.waitMaxNs(isFilling: isHeld))
-    else {
-      let queue: RequestQueue = server == owner.identity.id ? .storage : .owner
-      return owner.shed.refuse(at: queue, waiting: backlogs[index].count)
-    }
-    write.admission = (backlogs[index].enter(cost: bytes, now: now), server)
-    return nil
+  private mutating func mayAwaitLink(_ request: PendingRequest) -> Bool {
+    guard let server: NodeID = request.server else { return true }
+    return linkLimits[Int(server.rawValue)].admits(
+      request.age, deadline: request.deadline, now: now)
   }
 
   @inline(never)
-  private mutating func release(
-    _ write: PendingRequest, _ outcome: SessionOutcome, from queue: WriteQueue? = nil
-  ) {
-    guard let (ticket, owner) = write.admission else { return }
-    write.admission = nil
-    if let owner {
-      backlogs[Int(owner.rawValue)].leave(ticket, with: outcome, deadline: write.deadline, now: now)
-    } else {
-      assert(queue != nil)
-      queue?.backlog.leave(ticket, with: outcome, deadline: write.deadline, now: now)
-    }
+  private mutating func release(_ write: PendingRequest, _ outcome: SessionOutcome) {
+    guard let (ticket, owner) = write.admission.take() else { return }
+    let index = Int(owner.rawValue)
+    if backlogs[index].count == 1 { linkLimits[index].noteIdle() }
+    guard !outcome.code.isInconclusive else { return backlogs[index].drop(ticket) }
+    backlogs[index].serve(ticket, now: now)
+    linkLimits[index].noteProgress(now: now)
   }
 
   // MARK: Queues of writes
@@ -254,18 +236,8 @@ package struct RequestRouter: ~Copyable {
     guard case .write(let request) = write.body else { preconditionFailure("a queued query") }
     if hasStopped { return .answer(write, SessionOutcome(.notAccepting)) }
     let bytes: Int = request.byteCount + Backlog.overheadBytes
-    guard queuedBytes + bytes <= 2 * heldBytesMax,
-      admitsAll
-        || queue.backlog.admits(
-          deadline: write.deadline, now: now, waitMaxNs: owner.waitMaxNs(isFilling: true))
-    else { return .answer(write, owner.shed.refuse(at: .session, waiting: queue.count)) }
-    // One busy session must not make its owner look slow.
-    if queue.count < WriteSequence.windowMax, let server: NodeID = owner.server(of: write.id) {
-      if let refusal = admit(write, bytes: bytes, to: server, owner, isHeld: queue.isFull) {
-        return .answer(write, refusal)
-      }
-    } else {
-      write.admission = (queue.backlog.enter(cost: bytes, now: now), nil)
+    guard queuedBytes + bytes <= 2 * heldBytesMax else {
+      return .answer(write, owner.shed.refuse(at: .session, waiting: queue.count))
     }
     queuedBytes += bytes
     queuedDeadline = min(queuedDeadline, write.deadline)
@@ -282,7 +254,7 @@ package struct RequestRouter: ~Copyable {
     guard let queue: WriteQueue = ordered.queues[write.id] else {
       preconditionFailure("a queued write without a queue")
     }
-    queue.returned(write, outcome)
+    queue.returned(write, outcome, now: now)
     schedule(queue)
     return nil
   }
@@ -294,12 +266,14 @@ package struct RequestRouter: ~Copyable {
   /// One action at a time, because its result decides on the next.
   private mutating func advance(_ queue: WriteQueue, at owner: SessionOwner) -> Action? {
     queue.isScheduled = false
-    if let action: WriteQueue.Action = queue.nextAction(queuedBytes: &queuedBytes) {
+    if let action: WriteQueue.Action = queue.nextAction(
+      queuedBytes: &queuedBytes, shed: &owner.shed, now: now)
+    {
       schedule(queue)
       switch action {
       case .send(let write): return route(write, at: owner)
       case .answer(let write, let outcome):
-        release(write, outcome, from: queue)
+        release(write, outcome)
         return .answer(write, outcome)
       }
     }

@@ -32,8 +32,12 @@ package enum SessionFault: String, Hashable, CaseIterable, Sendable {
   case entriesRepeated
   /// A node's queues are bounded by size alone.
   case queuesUnbounded
-  /// An owner whose queue is at the operator's limit refuses every principal.
+  /// An owner has one queue for all principals.
   case sharesUnequal
+  /// An owner's entries are as large as they may be, however long they take.
+  case entriesUnsized
+  /// A write's wait doesn't count in later queues.
+  case agesForgotten
   /// A client has one window for reads and writes.
   case windowShared
   /// A node doesn't read a connection whose next write has to wait.

@@ -121,7 +121,7 @@ package struct SessionLimits: Hashable, Sendable {
   package var stateMax: UInt32 = 1 << 20
   package var outboxBytesMax: UInt32 = 1 << 20
   package var keysMax: UInt8 = 32
-  /// An entry is closed once it has this number of bytes; one operation may make it longer.
+  /// An entry is closed at this number of bytes at the latest; one operation may make it longer.
   package var entryBytesMax = 256 << 10
   /// Below 65,536: a version has 16 bits for the place in its entry.
   package var entryOperationsMax = 16_384
@@ -129,7 +129,7 @@ package struct SessionLimits: Hashable, Sendable {
   package var entriesInFlightMax = 8
   /// Bytes of operations that wait: beyond that, because the log is too slow, the answer is `busy`.
   package var queuedBytesMax = 8 << 20
-  /// An operator's limit for the time that writes wait: see ``FairShares``.
+  /// An operator's limit for the time that writes wait: see ``WaitLimit``.
   package var writeWaitMaxNs: UInt64?
   /// Maximum number of attachments of one session. All subscriptions at a node are one, and a
   /// cluster has up to 254 nodes. Only the session's owner applies it.

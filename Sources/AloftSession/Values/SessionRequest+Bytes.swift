@@ -127,6 +127,12 @@ extension SessionRequest {
     return (try? OperationView(&reader)).map { ($0.head.id, $0.head.principal ?? .anyone) }
   }
 
+  /// Its sequence, which isn't set if the bytes are malformed.
+  package static func sequence(of bytes: UnsafeRawBufferPointer) -> WriteSequence {
+    var reader = unsafe ByteReader(bytes)
+    return (try? OperationView(&reader))?.head.sequence ?? WriteSequence()
+  }
+
   package init(bytes: [UInt8]) throws(MalformedBytes) {
     self = try ByteReader.read(bytes) { reader throws(MalformedBytes) in
       let view = try OperationView(&reader)

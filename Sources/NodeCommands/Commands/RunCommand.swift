@@ -131,8 +131,8 @@ struct RunCommand: AsyncParsableCommand {
   var sessionMemory: String?
   @Option(
     help: """
-      Refuses the writes of those who fill a queue while it is longer than this time, such as \
-      500ms. Default: writes wait for up to half of their time limit.
+      Refuses the writes of those who fill a queue once they have waited this long, such as 500ms. \
+      Default: two thirds of their time limit, and a thirtieth once that wasn't enough.
       """)
   var writeWaitMax: String?
   @Option(help: "Logs to standard error as text or json. Default: \(RunDefaults.log).")

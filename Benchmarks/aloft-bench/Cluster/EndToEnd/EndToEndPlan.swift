@@ -48,8 +48,6 @@ package struct EndToEndPlan: Hashable {
   /// Whether the servers have a delay between them. Each process of clients then has one request
   /// under way, so that latency isn't that of a queue.
   var isDistant: Bool = false
-  /// The nodes' limit for the wait of writes.
-  var writeWaitMaxMs: Int?
   /// The speed of the logs' disks; nil for the machine's own.
   var diskBytesPerSecond: Int?
 
@@ -86,7 +84,6 @@ package struct EndToEndPlan: Hashable {
   var nodeOptions: [String] {
     ["--connections", "\(min(capacity, clients + 4_096))", "--loops", "\(loops)"]
       + (hasPrivateDescriptors ? ["--private-descriptors"] : [])
-      + (writeWaitMaxMs.map { ["--write-wait-max", "\($0)"] } ?? [])
   }
 
   /// The same plan with one property changed.

@@ -1,5 +1,6 @@
 import BenchHarness
 import BenchSupport
+import Foundation
 
 /// Writes in an open loop, from half of a system's capacity to four times as many.
 package struct OverloadScenario: Scenario {
@@ -9,13 +10,22 @@ package struct OverloadScenario: Scenario {
   package static let title: String = "Writes that arrive faster than a cluster can take them"
 
   private typealias Step = OverloadCapacity.Step
+  private typealias Result = (step: String, lines: [Line])
 
   /// An overload outlasts the default patience, so that a system which only queues times out.
-  private static let steps: [Step] = [(0.5, 3_000), (1, 3_000), (2, 14_000), (4, 14_000)]
-  private static let quickSteps: [Step] = [(0.5, 200), (2, 200)]
-  /// With a limit no write waits for long, so a shorter overload will do.
-  private static let limitedSteps: [Step] = [(1, 3_000), (2, 10_000)]
-  private static let writeWaitMaxMs: Int = 500
+  private static let twice: Step = .init(load: 2, milliseconds: 40_000)
+  private static let steps: [Step] = [
+    Step(load: 0.5, milliseconds: 3_000), Step(load: 1, milliseconds: 3_000), twice,
+    Step(load: 4, milliseconds: 22_000),
+  ]
+  private static let quickSteps: [Step] = [0.5, 2].map { Step(load: $0, milliseconds: 200) }
+  /// Twelve clients make most refusals themselves. The windows of so many overload the nodes.
+  private static let crowd: Int = 300
+  /// The writes of an import wait so long, which is a quarter of their time limit.
+  private static let importWaitSeconds: Double = 2.5
+  private static let agingRoundMs: Int = 10_000
+  /// Figures of which no round may hide any.
+  private static let counts: [String] = ["leases_lost", "unaccounted"]
 
   private struct Part {
     let system: OverloadRig.System
@@ -31,56 +41,85 @@ package struct OverloadScenario: Scenario {
   package func run(_ context: RunContext) throws -> [Figure] {
     var all: [Part] = OverloadRig.System.allCases.map { Part(system: $0, bottleneck: .processor) }
     all += [Part(system: .embedded, bottleneck: .disk), Part(system: .postgres, bottleneck: .disk)]
+    all.append(Part(system: .postgres, bottleneck: .aging))
     if !context.hasTimeForSlowPeers { all = [all[0]] }
     var charts = OverloadCharts()
     defer { for chart in charts.all { context.charts?.add(chart) } }
     return try measureEach(context.chosen(all, name: \.name), name: \.name) { part in
-      let (figures, capacity): ([Figure], OverloadCapacity?) = try measure(part, context, &charts)
-      guard let capacity, part.system != .redis, context.hasTimeForSlowPeers else { return figures }
-      return try figures + measureWithLimit(part, capacity: capacity, context)
+      guard let rig = try OverloadRig(part.system, part.bottleneck, context) else { return [] }
+      let results: [Result] =
+        try part.bottleneck == .aging ? [age(rig, context)] : measure(part, rig, context, &charts)
+      return results.flatMap { figures("\($0.step) \(rig.config)", $0.lines, of: part, context) }
     }
   }
 
-  /// At the default options. Returns the capacity, too, if it could be measured.
   private func measure(
-    _ part: Part, _ context: RunContext, _ charts: inout OverloadCharts
-  ) throws -> ([Figure], OverloadCapacity?) {
-    guard let rig = try OverloadRig(part.system, part.bottleneck, context) else { return ([], nil) }
+    _ part: Part, _ rig: OverloadRig, _ context: RunContext, _ charts: inout OverloadCharts
+  ) throws -> [Result] {
+    let isAloft: Bool = part.system != .redis
+    var all: [Result] = isAloft ? [try burst(rig, context)] : []
+    if part.system == .postgres {
+      _ = try rig.offer(perSecond: 0, milliseconds: context.size(Self.agingRoundMs, quick: 200))
+      try rig.checkpoint()
+    }
     let closed: [Line] = try bestClosedLoop(rig, context)
-    var all: [Figure] = figures("closed-loop \(rig.config)", closed, of: part, context)
+    all.append(("closed-loop", closed))
     let capacity = OverloadCapacity(closed[figure: "goodput_per_s"], isQuick: context.quick)
     guard capacity.first >= 2 else {
       context.progress.note("\(part.name): the machine was too slow to measure a capacity")
-      return (all, nil)
+      return all
     }
-    guard part.bottleneck == .processor else { return (all, capacity) }
-    let steps: [Step] = context.size(Self.steps, quick: Self.quickSteps)
+    if isAloft { all.append(try importAll(rig, capacity: capacity.first, context)) }
+    var steps: [Step] = context.size(
+      part.bottleneck == .processor ? Self.steps : [Self.twice], quick: Self.quickSteps)
+    let crowdMs: Int = context.size(Self.twice.milliseconds, quick: 200)
+    if isAloft { steps.append(Step(load: 2, milliseconds: crowdMs, clients: Self.crowd)) }
     for (step, lines) in try zip(steps, capacity.offer(steps, to: rig)) {
-      charts.add(lines, of: part.system)
-      let config: String = "open-loop load=\(Int(100 * step.load))% \(rig.config)"
-      all += figures(config, lines, of: part, context)
+      if part.bottleneck == .processor, step.clients == 0 { charts.add(lines, of: part.system) }
+      let clients: String = step.clients == 0 ? "" : " clients=\(step.clients)"
+      all.append(("open-loop load=\(Int(100 * step.load))%\(clients)", lines))
     }
-    return (all, capacity)
+    return all
   }
 
-  /// The load follows from the capacity without the limit, which might lower it.
-  private func measureWithLimit(
-    _ part: Part, capacity: OverloadCapacity, _ context: RunContext
-  ) throws -> [Figure] {
-    guard
-      let rig = try OverloadRig(
-        part.system, part.bottleneck, writeWaitMaxMs: Self.writeWaitMaxMs, context)
-    else { return [] }
-    var firstReadMs: Double?
-    let steps: [Step] = context.size(Self.limitedSteps, quick: Self.quickSteps)
-    return try zip(steps, capacity.offer(steps, to: rig)).flatMap { step, measured in
-      var lines: [Line] = measured
-      let readMs: Double = lines[figure: "read_p99_ms"]
-      if let firstReadMs { lines.append(("read_p99_ratio_to_capacity", readMs / firstReadMs, "1")) }
-      firstReadMs = firstReadMs ?? readMs
-      let load: String = step.load > 1 ? "overloaded" : "at-capacity"
-      return figures("open-loop \(load) \(rig.config)", lines, of: part, context)
+  /// The whole load meets an idle cluster at once, whose leases are short again.
+  private func burst(_ rig: OverloadRig, _ context: RunContext) throws -> Result {
+    Thread.sleep(forTimeInterval: context.size(10, quick: 0))
+    let milliseconds: Int = context.size(OverloadCapacity.closedLoopMs, quick: 100)
+    return ("burst", try rig.offer(perSecond: 0, milliseconds: milliseconds))
+  }
+
+  private func importAll(_ rig: OverloadRig, capacity: Double, _ context: RunContext) throws
+    -> Result
+  {
+    let window = Int(capacity * context.size(Self.importWaitSeconds, quick: 0.1)) + 1
+    let lines: [Line] = try rig.offer(
+      perSecond: 0, milliseconds: context.size(10_000, quick: 100), window: window)
+    let errors: Double = ["busy", "uncertain", "failed"].reduce(0) { $0 + lines[figure: $1] }
+    return ("import", lines + [("errors", errors, "1")])
+  }
+
+  /// Three closed loops on a new database, and three after each of two checkpoints.
+  private func age(_ rig: OverloadRig, _ context: RunContext) throws -> Result {
+    let milliseconds: Int = context.size(Self.agingRoundMs, quick: 200)
+    var rounds: [[Line]] = []
+    var sizes: [Double] = []
+    for period in 0..<3 {
+      if period > 0 { try rig.checkpoint() }
+      for _ in 0..<3 { rounds.append(try rig.offer(perSecond: 0, milliseconds: milliseconds)) }
+      sizes.append(try rig.databaseMebibytes())
     }
+    func sum(_ name: String, _ rounds: ArraySlice<[Line]>) -> Double {
+      rounds.reduce(0) { $0 + $1[figure: name] }
+    }
+    let new: Double = sum("goodput_per_s", rounds[..<3]) / 3
+    let aged: Double = sum("goodput_per_s", rounds[3...]) / 6
+    let lines: [Line] = [
+      ("new_per_s", new, "1/s"), ("aged_per_s", aged, "1/s"),
+      ("aged_rate_pct", 100 * aged / new, "%"), ("new_database_mib", sizes[0], "MiB"),
+      ("aged_database_mib", sizes[2], "MiB"),
+    ]
+    return ("aging", lines + Self.counts.map { ($0, sum($0, rounds[...]), "1") })
   }
 
   private func figures(
@@ -99,7 +138,7 @@ package struct OverloadScenario: Scenario {
     let best: [Line] =
       rounds.max { $0[figure: "goodput_per_s"] < $1[figure: "goodput_per_s"] } ?? []
     return best.map { line in
-      guard ["leases_lost", "unaccounted"].contains(line.name) else { return line }
+      guard Self.counts.contains(line.name) else { return line }
       return (line.name, rounds.reduce(0) { $0 + $1[figure: line.name] }, line.unit)
     }
   }

@@ -6,8 +6,14 @@ import BenchSupport
 /// A shared processor's speed drifts, so its overload is compared with the mean of the closed loops
 /// just before and after it. The better of the two would mostly measure the noise.
 final class OverloadCapacity {
-  /// A multiple of the first capacity, and for how long it is offered.
-  typealias Step = (load: Double, milliseconds: Int)
+  /// An open loop.
+  struct Step {
+    /// A multiple of the first capacity.
+    let load: Double
+    let milliseconds: Int
+    /// 0 for the usual twelve.
+    var clients: Int = 0
+  }
 
   static let closedLoopMs: Int = 2_000
 
@@ -26,8 +32,8 @@ final class OverloadCapacity {
       let isInTurn: Bool = step.load > 1 && rig.bottleneck == .processor && !isQuick
       if isInTurn, !isCurrent { try measure(rig) }
       let before: Double = latest
-      var lines: [Line] =
-        try rig.offer(perSecond: Int(step.load * first), milliseconds: step.milliseconds)
+      var lines: [Line] = try rig.offer(
+        perSecond: Int(step.load * first), milliseconds: step.milliseconds, clients: step.clients)
       if isInTurn { try measure(rig) }
       isCurrent = isInTurn
       let present: Double = isInTurn ? (before + latest) / 2 : first
@@ -38,7 +44,7 @@ final class OverloadCapacity {
     }
   }
 
-  /// A loop that refusals have narrowed, or a lost lease has slowed, would flatter the shares.
+  /// A loop that refusals or a lost lease have slowed would flatter the shares.
   private func measure(_ rig: OverloadRig) throws {
     let lines: [Line] = try rig.offer(perSecond: 0, milliseconds: Self.closedLoopMs)
     guard lines[figure: "unaccounted"] == 0 else { throw BenchError("writes got no answer") }

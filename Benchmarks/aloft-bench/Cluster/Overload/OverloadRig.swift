@@ -9,26 +9,28 @@ final class OverloadRig {
   enum System: String, CaseIterable { case embedded, postgres, redis }
 
   /// What bounds the servers' rate.
-  enum Bottleneck: String, CaseIterable { case processor, disk }
+  enum Bottleneck: String, CaseIterable {
+    case processor, disk
+    /// A disk that is quick enough for a database to grow old within minutes.
+    case aging
+
+    var diskMegabytesPerSecond: Int? { self == .disk ? 2 : self == .aging ? 9 : nil }
+  }
 
   /// With this share of a core the servers are slow enough for one core to offer them four times
   /// what they can do.
   private static let corePercent: Int = 25
-  private static let diskMegabytesPerSecond: Int = 2
 
   let bottleneck: Bottleneck
   private let system: System
-  private let writeWaitMaxMs: Int?
   private var nodes: SessionNodes?
   private var redis: ServerGroup?
   private let generator: Child
   private var throttle: Child?
 
   /// Nil where its programs aren't installed.
-  init?(
-    _ system: System, _ bottleneck: Bottleneck, writeWaitMaxMs: Int? = nil, _ context: RunContext
-  ) throws {
-    (self.system, self.bottleneck, self.writeWaitMaxMs) = (system, bottleneck, writeWaitMaxMs)
+  init?(_ system: System, _ bottleneck: Bottleneck, _ context: RunContext) throws {
+    (self.system, self.bottleneck) = (system, bottleneck)
     let machine: Machine = context.machine
     let name: String = system == .redis ? "open-redis" : "open-aloft"
     let path: String = "\(machine.peers)/\(name)"
@@ -44,8 +46,7 @@ final class OverloadRig {
     } else {
       var plan = try EndToEndPlan(clients: 64, descriptorsMax: machine.descriptorsMax, nodesMin: 3)
       plan.store = system == .postgres ? .postgres : .embedded
-      plan.writeWaitMaxMs = writeWaitMaxMs
-      if bottleneck == .disk { plan.diskBytesPerSecond = Self.diskMegabytesPerSecond * 1_000_000 }
+      plan.diskBytesPerSecond = bottleneck.diskMegabytesPerSecond.map { $0 * 1_000_000 }
       let cluster = try SessionNodes(plan, context)
       nodes = cluster
       arguments = try [String(decoding: RoleNode.key, as: UTF8.self)] + cluster.sessionAddresses()
@@ -65,8 +66,16 @@ final class OverloadRig {
   var config: String {
     (system == .redis ? "" : "store=\(system.rawValue) ") + "nodes=3 bytes=256"
       + (throttle == nil ? "" : " core=\(Self.corePercent)%")
-      + (bottleneck == .disk ? " disk=\(Self.diskMegabytesPerSecond)MB/s" : "")
-      + (writeWaitMaxMs.map { " write-wait-max=\($0)ms" } ?? "")
+      + (bottleneck.diskMegabytesPerSecond.map { " disk=\($0)MB/s" } ?? "")
+  }
+
+  /// From now on, the database logs each page that it changes whole, as one in service does.
+  func checkpoint() throws { try nodes?.database?.query("checkpoint") }
+
+  /// NaN without a database.
+  func databaseMebibytes() throws -> Double {
+    let sql: String = "select pg_database_size(current_database()) >> 20"
+    return try nodes?.database?.query(sql).first.flatMap { Double($0) } ?? .nan
   }
 
   private var servers: [pid_t] {
@@ -88,8 +97,10 @@ final class OverloadRig {
   }
 
   /// Returns when all writes are answered. A rate of 0 makes it a closed loop.
-  func offer(perSecond rate: Int, milliseconds: Int) throws -> [Line] {
-    let order: String = "offer \(rate) \(milliseconds)"
+  func offer(perSecond rate: Int, milliseconds: Int, clients: Int = 0, window: Int = 0) throws
+    -> [Line]
+  {
+    let order: String = "offer \(rate) \(milliseconds) \(clients) \(window)"
     let groups: [(name: String, processes: [pid_t])] = [
       ("servers_cpu_pct", servers), ("load_cpu_pct", [generator.pid]),
     ]

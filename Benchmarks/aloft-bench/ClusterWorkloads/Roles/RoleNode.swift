@@ -44,8 +44,6 @@ package struct RoleNode: ParsableCommand {
   var certificate: String?
   @Option(help: "PEM file of its key.")
   var certificateKey = ""
-  @Option(help: "The limit for the wait of writes, in milliseconds.")
-  var writeWaitMax: Int?
 
   package init() {}
 
@@ -86,7 +84,6 @@ package struct RoleNode: ParsableCommand {
     if plaintext, isFirst, Self.store == nil { try Node.initializeCluster(in: data) }
     options.snapshotEntries = snapshotEntries
     options.weight = weight
-    options.writeWaitMax = writeWaitMax.map { .milliseconds($0) }
     if standby { options.role = .standby }
     let all = options
     let node = try waitFor { try await runtime.join(all) { work.happened($0) } }

@@ -231,25 +231,19 @@ private let doorRows: [Expectation] = [
   .init(scenario: "13-door", config: "topic", figure: "bytes_per_reader", bar: .atMost(1_024)),
 ]
 
+// A share of a processor drifts too much for a bar, so there only the counts have one.
 private let overloadRows: [Expectation] = [
-  .init(scenario: "14-overload", config: "load=200%", figure: "goodput_pct", bar: .atLeast(80)),
-  .init(scenario: "14-overload", config: "load=400%", figure: "goodput_pct", bar: .atLeast(60)),
-  .init(scenario: "14-overload", config: "load=400%", figure: "offered_pct", bar: .atLeast(390)),
-  // Neither an overload nor the limit of the wait may cost the capacity that the share refers to.
-  bar("14-overload", "core=25%", "capacity_pct", .atLeast(70)),
-  bar("14-overload", "overloaded core=25%", "goodput_pct", .atLeast(80)),
-  bar("14-overload", "overloaded", "goodput_pct", .atLeast(90)),
-  bar("14-overload", "overloaded", "p99_ms", .atMost(1_000)),
-  bar("14-overload", "overloaded disk=2MB/s", "read_p99_ms", .atMost(50)),
-  bar("14-overload", "overloaded core=25%", "read_p99_ratio_to_capacity", .atMost(3)),
-  bar("14-overload", "overloaded", "login_p99_ms", .atMost(1_000)),
-  bar("14-overload", "overloaded", "login_failed_pct", .atMost(1)),
-  .init(scenario: "14-overload", figure: "refusal_p99_ms", bar: .atMost(1_000)),
-  // The whole load meets an idle database, which then takes as long for a heartbeat as a lease
-  // lasts. A longer lease has to go through the same database. The goal is 0.
-  bar("14-overload", "closed-loop store=postgres", "leases_lost", .atMost(12)),  // 8
-  bar("14-overload", "store=postgres write-wait-max=500ms", "leases_lost", .atMost(12)),  // 8
-  .init(scenario: "14-overload", figure: "leases_lost", bar: .exactly(0)),
+  bar("14-overload", "aging", "aged_rate_pct", .atLeast(95)),
+  bar("14-overload", "load=200% disk=2MB/s", "goodput_pct", .atLeast(95)),
+  bar("14-overload", "load=200% disk=2MB/s", "p99_ms", .atMost(1_000)),
+  bar("14-overload", "load=200% disk=2MB/s", "refusal_p99_ms", .atMost(1_000)),
+  bar("14-overload", "load=200% disk=2MB/s", "read_p99_ms", .atMost(50)),
+  bar("14-overload", "disk=2MB/s", "login_p99_ms", .atMost(1_000)),
+  bar("14-overload", "load=400%", "offered_pct", .atLeast(390)),
+  bar("14-overload", "", "login_failed_pct", .exactly(0)),
+  bar("14-overload", "import", "errors", .exactly(0)),
+  bar("14-overload", "disk=2MB/s", "uncertain", .exactly(0)),
+  bar("14-overload", "", "leases_lost", .exactly(0)),
 ]
 
 private let slowDripRows: [Expectation] = [

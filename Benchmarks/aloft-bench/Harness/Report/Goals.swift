@@ -80,11 +80,11 @@ private let goalRows: KeyValuePairs<String, [GoalRow]> = [
     ("topic", "server_cpu_ratio_to_nchan", .atMost(1)),
   ],
   "14-overload": [
-    ("load=200%", "goodput_pct", .atLeast(80)),
+    ("load=200% core=25%", "goodput_pct", .atLeast(95)),
+    ("load=200% core=25%", "p99_ms", .atMost(1_000)),
     ("load=400%", "goodput_pct", .atLeast(80)),
-    ("overloaded core=25%", "goodput_pct", .atLeast(90)),
-    ("closed-loop store=postgres", "leases_lost", .exactly(0)),
-    ("store=postgres write-wait-max=500ms", "leases_lost", .exactly(0)),
+    ("core=25%", "login_p99_ms", .atMost(1_000)),
+    ("core=25%", "capacity_pct", .atLeast(70)),
   ],
   "async": [
     ("call worker=plain", "cpu_ratio_to_go", .atMost(1.2)),
