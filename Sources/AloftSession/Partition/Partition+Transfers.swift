@@ -139,8 +139,11 @@ extension Partition {
 
   // MARK: Images
 
+  /// The leader's heartbeats wait behind any commit, so one may be only as large as an entry.
+  private var commitBytes: Int { owner.window.bytes }
+
   private func nextSweep(now: UInt64) -> JournalCall? {
-    now >= sweepAt ? .sweep(segmentBytes: journalBytesMin, stepBytes: Self.stepBytes) : nil
+    now >= sweepAt ? .sweep(segmentBytes: journalBytesMin, stepBytes: commitBytes) : nil
   }
 
   /// One byte of images is written for two of the journal.
@@ -162,7 +165,7 @@ extension Partition {
       var current: Pass = pass.take()
     else { return nil }
     defer { pass = current }
-    return advance(&current, at: stream.position, isWhole: true, bytesMax: bytes)
+    return advance(&current, at: stream.position, isWhole: true, bytesMax: min(bytes, commitBytes))
   }
 
   /// - Parameter position: up to which the slots in memory have their operations.
