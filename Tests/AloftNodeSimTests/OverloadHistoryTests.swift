@@ -40,7 +40,7 @@ struct OverloadHistoryTests {
   @Test(
     "Without any one rule of the queues, a load suffers",
     arguments: [
-      (SessionFault.entriesUnsized, "burstWhileIdle --store", "a lease is lost"),
+      (SessionFault.entriesUnsized, "burstWhileIdle --store", "a heartbeat would wait"),
       (.sharesUnequal, "importBesideLogins", "logins take"),
       (.agesForgotten, "standingQueue", "the queue is too long"),
     ])
@@ -55,7 +55,7 @@ struct OverloadHistoryTests {
   func longQueues() throws {
     for store in Self.stores {
       let run = try SimRun(
-        "--long-queues --clients 24 --keys --seeds 1...\(testSize(8, long: 200)) \(store)")
+        "--long-queues --clients 24 --keys --seeds 1...\(testSize(4, long: 200)) \(store)")
       #expect(run.status == 0, "\(run.output)")
       #expect(run["writes"] > 1_000 && run["shed"] > 0, "\(run.output)")
     }

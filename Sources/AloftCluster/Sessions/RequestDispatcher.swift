@@ -10,6 +10,7 @@ import AloftSession
 /// ``RequestForwarder``. Both report back when an attempt is over.
 final class RequestDispatcher {
   private static let touchPatienceNs: UInt64 = 5_000_000_000
+  private static let recentNs: UInt64 = 1_000_000_000
 
   /// Whether this node has a copy of every stored session, which may be behind the owner's.
   let hasAllSessions: Bool
@@ -25,6 +26,7 @@ final class RequestDispatcher {
   @safe @exclusivity(unchecked) private var randomWords: [UInt64] = []
   /// The router's actions are being carried out further up the stack.
   @safe @exclusivity(unchecked) private var isRouting: Bool = false
+  @safe @exclusivity(unchecked) private var lastArrival: (ageNs: UInt64, at: UInt64) = (0, 0)
 
   init(_ owner: SessionOwner, _ scheduler: SessionScheduler, hasAllSessions: Bool) {
     self.owner = owner
@@ -33,6 +35,9 @@ final class RequestDispatcher {
     store = owner.store
     router = RequestRouter(for: owner, writer: max(1, scheduler.loop.machine.randomWord()))
   }
+
+  /// How long writes have waited when they arrive here, as in their clients.
+  var earlierWaitNs: UInt64 { owner.now < lastArrival.at + Self.recentNs ? lastArrival.ageNs : 0 }
 
   /// Must precede the first request.
   func begin(_ links: LinkTable, _ reader: OwnerReader, _ borrower: Borrower) {
@@ -69,6 +74,7 @@ final class RequestDispatcher {
       request.id, request.principal, .write(request), deadline: deadline
     ) { outcome, _ in answer(outcome) }
     pending.age = age ?? RequestAge(askedAt: owner.now)
+    lastArrival = (owner.now.saturatingMinus(pending.age.askedAt), owner.now)
     if let since { pending.doubt(since: since, from: doubtedFrom) }
     carryOut(router.route(pending, at: owner))
   }

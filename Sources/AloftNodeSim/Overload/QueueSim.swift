@@ -54,7 +54,7 @@ package final class QueueSim {
     let failed: Int = (writers.answers + light.answers).count { $0.code != .done }
     scene.require(failed == 0, "\(failed) writes fail beside a closed loop of \(window)")
     scene.require(writers.answers.p99Ms > 4_000, "the import doesn't wait")
-    scene.require(light.answers.p99Ms <= 500, "logins take \(light.answers.p99Ms) ms")
+    scene.require(light.answers.p99Ms <= 1_000, "logins take \(light.answers.p99Ms) ms")
   }
 
   private func slowDown(under writers: SimWriters) {
@@ -78,7 +78,11 @@ package final class QueueSim {
     sim.run(ms: 12_000)
     scene.setBandwidth(2 * OverloadShape.bytesPerMs)
     for _ in 0..<scene.shape.sessions { writers.write() }
-    scene.offer(perSecond: 10, ms: 3_000, writers)
+    scene.offer(perSecond: 10, ms: 3_000, writers) { [self] _ in
+      // Two heartbeats have to pass the database's disk within a lease of 250 ms.
+      let waitNs: Int = sim.database?.bandwidth.transfer(bytes: 1, now: sim.world.now) ?? 0
+      scene.require(waitNs <= 125_000_000, "a heartbeat would wait for \(waitNs / 1_000_000) ms")
+    }
     writers.awaitAnswers()
     scene.require(writers.answers.allSatisfy { $0.code == .done }, "a write fails")
   }

@@ -63,7 +63,7 @@ struct EntryWindow {
     self.limits = limits
     entriesMax = lease == nil ? limits.entriesInFlightMax : 1
     firstBytes = lease == nil ? 128 << 10 : 32 << 10
-    slackNs = min((lease ?? .max) / 4, Self.slackMaxNs)
+    slackNs = min((lease ?? .max) / 4, (limits.writeWaitMaxNs ?? .max) / 5, Self.slackMaxNs)
     bytes = firstBytes
     resize(to: firstBytes)
   }
@@ -129,7 +129,7 @@ struct EntryWindow {
 
   /// An entry may have to wait for a sync that is under way, before it gets its own.
   private func target(for latencyNs: UInt64, slackNs: UInt64) -> UInt64 {
-    let wantedNs: UInt64 = latencyNs + max(slackNs, latencyNs / 4 * 5)
+    let wantedNs: UInt64 = latencyNs + max(slackNs, latencyNs / 2 * 3)
     return max(min(wantedNs, Self.flightMaxNs), latencyNs / 4 * 5)
   }
 
@@ -145,8 +145,8 @@ struct EntryWindow {
       smallFlightNs = nil
       return shortestNs
     }
-    // The flight of one large write is partly that of its bytes.
-    let measuredNs: UInt64 = isSmall ? flightNs : flightNs / 2
+    // The flight of a large write is partly that of its bytes, which a heartbeat has to wait for.
+    let measuredNs: UInt64 = isSmall || entriesMax > 1 ? flightNs : flightNs / 2
     guard let formerNs: UInt64 = smallFlightNs.take() else {
       smallFlightNs = measuredNs
       return shortestNs

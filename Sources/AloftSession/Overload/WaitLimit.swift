@@ -39,7 +39,7 @@ package struct WaitLimit {
   @inline(__always)
   package func isMoving(now: UInt64) -> Bool {
     guard let movedAt else { return false }
-    return now < movedAt + min(Self.outageNs, max(Self.outageMinNs, (waitMaxNs ?? .max) / 2))
+    return now < movedAt + min(Self.outageNs, max(Self.outageMinNs, waitMaxNs ?? .max))
   }
 
   /// What the requests wait for has finished a piece of work.
