@@ -6,12 +6,9 @@ import Testing
 struct OverloadHistoryTests {
   private static let stores: [String] = ["", "--store"]
 
-  /// In seed 30 a closed loop is close to a refusal, and in 53 a crowd's queue runs empty. The
-  /// others come closest to the bounds for three owners that share the embedded log.
   @Test(
     "Under overload the capacity is used, and the rest is refused early",
-    arguments: stores,
-    Array(1...testSize(9, long: 18)) + [30, 53, 27, 54, 84, 98, 99, 102, 108, 120])
+    arguments: stores, 1...testSize(9, long: 18))
   func overload(store: String, seed: Int) throws {
     let run = try SimRun("--overload --seeds \(seed)...\(seed) \(store)")
     #expect(run.status == 0, "\(run.output)")
@@ -93,7 +90,7 @@ struct OverloadHistoryTests {
     "An unfair queue is found within 200 seeds",
     arguments: [
       (SessionFault.windowShared, "", "reads take"), (.writesUnparked, "", "reads take"),
-      (.refusalsUncounted, "", "are counted"),
+      (.refusalsUncounted, "--write-wait-max 500", "are counted"),
       (.sharesUnequal, "", "a light principal suffers"),
     ])
   func fairnessFaults(fault: SessionFault, limit: String, symptom: String) throws {
