@@ -434,6 +434,7 @@ let examples: [Target] = [
   example("example-farm", ["Aloft"]),
   example("example-counter", ["Aloft", "AloftDistributed", "AloftNode"]),
   example("example-hub", ["Aloft", "AloftNode"]),
+  example("example-shop", ["Aloft", "AloftNode", "AloftNodeJSON"]),
   example("example-list", ["Aloft", "AloftNode"]),
   example("example-notes", ["Aloft", "AloftHTTP", "AloftNode"]),
   example("example-service", ["Aloft", "AloftHTTP", "AloftNode"]),

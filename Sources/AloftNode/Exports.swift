@@ -4,6 +4,8 @@
 @_exported public import struct AloftClientCore.SessionCalls
 @_exported public import struct AloftClientCore.SessionDetails
 @_exported public import struct AloftClientCore.SessionFailure
+@_exported public import struct AloftCluster.EffectFailure
+@_exported public import struct AloftCluster.EffectRetry
 @_exported public import struct AloftCluster.EntityDescription
 @_exported public import struct AloftCluster.EntityOptions
 @_exported public import enum AloftCluster.EntityFlush

@@ -138,13 +138,47 @@ public func aloft_entity_has_alarm(_ entity: OpaquePointer!) -> Int32 {
 public func aloft_entity_send(
   _ entity: OpaquePointer!, _ kind: UnsafePointer<CChar>!, _ name: UnsafePointer<CChar>!,
   _ data: UnsafeRawPointer!, _ length: Int, _ afterMs: UInt64
+) -> Int32 { unsafe aloft_entity_send_with_id(entity, kind, name, data, length, afterMs, nil) }
+
+@c @implementation
+public func aloft_entity_send_with_id(
+  _ entity: OpaquePointer!, _ kind: UnsafePointer<CChar>!, _ name: UnsafePointer<CChar>!,
+  _ data: UnsafeRawPointer!, _ length: Int, _ afterMs: UInt64, _ id: UnsafePointer<CChar>!
 ) -> Int32 {
   unsafe EntityHandle.with(entity) {
     let receiver = unsafe try EntityName(
       kind: givenText(kind, "kind"), name: givenText(name, "name"))
     let bytes = unsafe try Array(readBytes(data, length, max: OutgoingMessage.bytesMax))
-    try $0.worker.send(OutgoingMessage(to: receiver, bytes, delayMs: afterMs))
+    let id: String? = unsafe try text(id, "id")
+    try $0.worker.send(OutgoingMessage(to: receiver, bytes, delayMs: afterMs, id: id))
   }
+}
+
+@c @implementation
+public func aloft_entity_cancel(_ entity: OpaquePointer!, _ id: UnsafePointer<CChar>!) -> Int32 {
+  unsafe EntityHandle.with(entity) {
+    unsafe try $0.worker.send(OutgoingMessage(cancelling: givenText(id, "id")))
+  }
+}
+
+@c @implementation
+public func aloft_entity_publish(
+  _ entity: OpaquePointer!, _ topic: UnsafePointer<CChar>!, _ data: UnsafeRawPointer!, _ length: Int
+) -> Int32 {
+  unsafe EntityHandle.with(entity) {
+    let bytes = unsafe try Array(readBytes(data, length, max: OutgoingMessage.partBytesMax))
+    unsafe try $0.worker.send(OutgoingMessage(event: bytes, topic: givenText(topic, "topic")))
+  }
+}
+
+@c @implementation
+public func aloft_entity_message_id(_ entity: OpaquePointer!) -> UInt64 {
+  unsafe (try? EntityHandle.of(entity))?.worker.message?.id ?? 0
+}
+
+@c @implementation
+public func aloft_entity_message_attempt(_ entity: OpaquePointer!) -> Int32 {
+  unsafe EntityHandle.ask(entity) { $0.worker.message?.attempt ?? 0 }
 }
 
 @c @implementation

@@ -49,9 +49,11 @@ final class EntityHandle: OpaqueObject, EntityBehavior, @unchecked Sendable {
 
   /// On the node's loop.
   func finish(_ status: Int32) {
+    let full: EntityError? = status == ALOFT_ELIMIT ? worker.fullOutbox : nil
     let answer: EntityAnswer =
       status == 0
-      ? .success(reply) : .failure(EntityError(.thrown, "the entity's step has returned \(status)"))
+      ? .success(reply)
+      : .failure(full ?? EntityError(.thrown, "the entity's step has returned \(status)"))
     reply = []
     worker.finish(answer)
   }

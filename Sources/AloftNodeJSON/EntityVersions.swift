@@ -33,13 +33,28 @@ extension TypedEntity {
 
   /// - Throws: `EntityFailure`.
   static func request(from bytes: [UInt8]) throws -> Request {
+    try whole(bytes, "a request", "migrate(request:from:)", migrate(request:from:))
+  }
+
+  /// The value of a stored state.
+  static func stored(_ state: [UInt8]) throws -> Self {
+    if state.isEmpty { return Self() }
+    return try JSONCoding.storedValue(Self.self, current(state, migrate(state:from:)))
+  }
+
+  /// Decodes what must not be understood only in part.
+  /// - Throws: `EntityFailure`.
+  static func whole<Value: Codable>(
+    _ bytes: [UInt8], _ what: StaticString, _ method: StaticString,
+    _ migrate: (inout StoredJSON, Int) throws -> Void
+  ) throws -> Value {
     do {
-      return try JSONCoding.request(Request.self, current(bytes, migrate(request:from:)))
+      return try JSONCoding.request(Value.self, current(bytes, migrate))
     } catch {
       throw EntityFailure(
-        "the \(kind) hasn't run a request that it can't decode: \(codingText(error)). If a newer "
+        "the \(kind) hasn't run \(what) that it can't decode: \(codingText(error)). If a newer "
           + "release has sent it, deploy that. If an older one has, raise the type's version, and "
-          + "convert it in migrate(request:from:)")
+          + "convert it in \(method)")
     }
   }
 }

@@ -15,16 +15,32 @@ extension Node {
   ///   - idleAfter: the time without work after which an entity leaves memory. Its state stays.
   ///   - options: its durability and limits.
   /// - Throws: `SessionFailure` with `invalid` if the type's first value has changed while its
-  ///   `version` hasn't, or if the cluster can't store versions yet; `EncodingError`; otherwise as
-  ///   `entities(_:idleAfter:options:_:)` does.
+  ///   `version` hasn't, if the cluster can't store versions yet, or if its effects need an
+  ///   environment; `EncodingError`; otherwise as `entities(_:idleAfter:options:_:)` does.
   @discardableResult
   public func host<Value: TypedEntity>(
     _ type: Value.Type, idleAfter: Duration = .seconds(60), options: EntityOptions = EntityOptions()
   ) async throws -> TypedEntities<Value> {
+    guard let none = () as? Value.PerformedEffect.Environment else {
+      throw SessionFailure(
+        .invalid,
+        "the effects of the \(Value.kind) need a \(Value.PerformedEffect.Environment.self): pass "
+          + "it as host(_:environment:)")
+    }
+    return try await host(type, environment: none, idleAfter: idleAfter, options: options)
+  }
+
+  /// Hosts a kind whose effects get `environment`, such as the program's clients and pools.
+  /// - Throws: as ``host(_:idleAfter:options:)`` does, whose other parameters these are.
+  @discardableResult
+  public func host<Value: TypedEntity>(
+    _ type: Value.Type, environment: Value.PerformedEffect.Environment,
+    idleAfter: Duration = .seconds(60), options: EntityOptions = EntityOptions()
+  ) async throws -> TypedEntities<Value> {
     let first: FirstValue<Value> = try await FirstValue(checkedAt: self)
     let all: Entities = try await hostEntities(
-      Value.kind, idleAfter: idleAfter, options, sharesCommits: true
-    ) { RecordingBehavior($0, first) }
+      Value.kind, idleAfter: idleAfter, options, sharesCommits: true,
+      startEffect: { Value.start($0, in: environment, $1) }, { RecordingBehavior($0, first) })
     return TypedEntities(untyped: all)
   }
 
@@ -44,8 +60,10 @@ public struct TypedEntities<Value: TypedEntity>: Sendable {
     TypedEntityReference(untyped: untyped[name])
   }
 
-  /// The names of those that are stored, as `Entities.list()` returns them.
-  public func list() async throws -> [String] { try await untyped.list() }
+  /// The names of those that are stored, as `Entities.list(prefix:overdue:)` returns them.
+  public func list(prefix: String = "", overdue: Bool = false) async throws -> [String] {
+    try await untyped.list(prefix: prefix, overdue: overdue)
+  }
 }
 
 /// A typed entity, whichever node serves it. **Threads**: any.
@@ -69,9 +87,7 @@ public struct TypedEntityReference<Value: TypedEntity>: Sendable {
   /// - Throws: `DecodingError`, also for a state of a higher version; otherwise as
   ///   `EntityReference.describe()` does.
   public func state() async throws -> Value {
-    let stored: [UInt8] = try await untyped.describe()?.state ?? []
-    if stored.isEmpty { return Value() }
-    return try JSONCoding.storedValue(Value.self, Value.current(stored, Value.migrate(state:from:)))
+    try Value.stored(await untyped.describe()?.state ?? [])
   }
 
   /// Removes its state and its outbox, as `EntityReference.remove()` does.

@@ -1,6 +1,4 @@
-internal import AloftCluster
-internal import AloftJSON
-internal import AloftNode
+public import AloftCluster
 
 /// An entity whose state, requests and replies are values, which are stored and sent as JSON.
 ///
@@ -15,7 +13,7 @@ internal import AloftNode
 ///   }
 /// }
 /// ```
-/// The handler must act only through its own value and its messages, because it may run more than
+/// The handler must act only through its own value and its context, because it may run more than
 /// once for a request. In return, the requests that wait for an entity share one commit.
 ///
 /// An entity whose value equals `init()` takes no storage, so `self = Self()` deletes it. You can
@@ -28,6 +26,9 @@ public protocol TypedEntity: Codable, Sendable {
   associatedtype Request: Codable & Sendable
   /// What a caller gets.
   associatedtype Reply: Codable & Sendable
+
+  /// What it asks of the world outside. It is inferred from `finished`.
+  associatedtype PerformedEffect: Effect = NoEffect
 
   /// The name of its kind, of 1 to 48 bytes.
   static var kind: String { get }
@@ -52,6 +53,13 @@ public protocol TypedEntity: Codable, Sendable {
 
   /// Handles a call or a message. An error undoes what this request has changed and sent.
   mutating func handle(_ request: Request, _ context: inout EntityContext) throws -> Reply
+
+  /// Gets the result of an effect, exactly once. That is a message, so it comes again after an
+  /// error. It also comes to an entity that has deleted itself meanwhile.
+  mutating func finished(
+    _ effect: PerformedEffect, _ result: Result<PerformedEffect.Output, EffectFailure>,
+    _ context: inout EntityContext
+  ) throws
 }
 
 extension TypedEntity {
@@ -65,45 +73,9 @@ extension TypedEntity {
   public static func migrate(request: inout StoredJSON, from version: Int) throws {}
 }
 
-/// A typed entity's name, and the messages that it sends for one request. A test can make its own,
-/// and needs no node.
-public struct EntityContext: Sendable {
-  /// The entity's name within its kind.
-  public let name: String
-  var sending: Sending = .init()
-
-  /// For an entity with an empty outbox.
-  public init(name: String) { self.name = name }
-
-  /// Sends a request that is stored with the entity's new state, or not at all. It changes its
-  /// receiver exactly once. Requests to one receiver arrive in the order in which they are due.
-  /// - Parameters:
-  ///   - request: up to 64 KiB as JSON.
-  ///   - type: the receiver's type.
-  ///   - name: the receiver's name, which may be this entity's own.
-  ///   - delay: counts from when the change is stored.
-  /// - Throws: `EncodingError`; `SessionFailure` with `limit` if the outbox is full, and with
-  ///   `invalid` for a name that isn't possible.
-  public mutating func send<Receiver: TypedEntity>(
-    _ request: Receiver.Request, to type: Receiver.Type, _ name: String,
-    after delay: Duration = .zero
-  ) throws {
-    let bytes: [UInt8] = try Receiver.versioned(JSONCoding.storedBytes(request))
-    do throws(EntityError) {
-      let receiver = try EntityName(kind: Receiver.kind, name: name)
-      try sending.send(OutgoingMessage(to: receiver, bytes, after: delay))
-    } catch {
-      throw error.thrown
-    }
-  }
-
-  /// What was sent to entities of that type, in order.
-  /// - Throws: `EntityFailure` for a message that this type can't decode.
-  public func sent<Receiver: TypedEntity>(
-    to type: Receiver.Type
-  ) throws -> [(name: String, request: Receiver.Request, delay: Duration)] {
-    try sending.messages.filter { $0.receiver.kindName == Receiver.kind }.map {
-      ($0.receiver.name, try Receiver.request(from: $0.body), .milliseconds($0.delayMs))
-    }
-  }
+extension TypedEntity where PerformedEffect == NoEffect {
+  /// Can't be called.
+  public func finished(
+    _ effect: NoEffect, _ result: Result<Never, EffectFailure>, _ context: inout EntityContext
+  ) {}
 }

@@ -88,15 +88,37 @@ package struct TypedHandler<Value: TypedEntity>: PureEntity {
   }
 
   package mutating func handle(_ message: [UInt8], _ sending: inout Sending) throws -> [UInt8] {
-    let request: Value.Request = try Value.request(from: message)
+    guard let result = EffectResult(message) else {
+      let request: Value.Request = try Value.request(from: message)
+      return try JSONCoding.storedBytes(change(&sending) { try $0.handle(request, &$1) })
+    }
+    let effect: Value.PerformedEffect = try Value.effect(from: result.effect)
+    let outcome: Result<Value.PerformedEffect.Output, EffectFailure> =
+      switch result.outcome {
+      case .success(let output): .success(try Value.output(from: output))
+      case .failure(let failure): .failure(failure)
+      }
+    try change(&sending) { try $0.finished(effect, outcome, &$1) }
+    return []
+  }
+
+  private mutating func change<Reply>(
+    _ sending: inout Sending, _ body: (inout Value, inout EntityContext) throws -> Reply
+  ) throws -> Reply {
     var context = EntityContext(name: name)
-    context.sending = sending
-    let (reply, isSame) = try Self.watch(&value) { try $0.handle(request, &context) }
+    (context.sending, context.owner) = (sending, Value.self)
+    let (reply, isSame): (Reply, Bool)
+    do {
+      (reply, isSame) = try Self.watch(&value) { try body(&$0, &context) }
+    } catch let failure as SessionFailure where failure.code == .limit {
+      if let full: EntityError = context.sending.refusal { throw full }
+      throw failure
+    }
     if !isSame || saved.hasInstances || blank == nil && saved.stored.isEmpty {
       isTouched = true
     }
     sending = context.sending
-    return try JSONCoding.storedBytes(reply)
+    return reply
   }
 
   /// Tells whether a value's bytes in memory are the same after `body`. While a copy lives, a

@@ -96,6 +96,9 @@ struct AloftSimCommand: ParsableCommand {
   @Flag(help: "Simulate entities that pay each other through a deploy, faults and an outage.")
   var bank: Bool = false
 
+  @Flag(help: "Simulate orders with timers, events and effects through the same.")
+  var shop: Bool = false
+
   @Flag(help: "Simulate the replicated log by itself, with its storage.")
   var log = false
 

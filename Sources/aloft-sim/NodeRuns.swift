@@ -10,7 +10,7 @@ extension AloftSimCommand {
 
   /// Faults that the simulator of membership makes by itself are simulated there, without sessions.
   func runsWholeNodes() throws -> Bool {
-    if departures || overload || fairness || entities || bank { return true }
+    if departures || overload || fairness || entities || bank || shop { return true }
     guard badLink == nil || sessions > 0 && nodes ?? 3 >= 3 else {
       throw ValidationError("--bad-link needs three nodes or more, and sessions: add --sessions 20")
     }
@@ -36,6 +36,7 @@ extension AloftSimCommand {
     if fairness { return FairnessSim(seed: seed, options: options).run() }
     if entities { return EntitySim(seed: seed, options: options).run() }
     if bank { return BankSim(seed: seed, options: options).run() }
+    if shop { return ShopSim(seed: seed, options: options).run() }
     if let refusal { return RefusalSim(seed: seed, options: options, refusal: refusal).run() }
     guard departures else { return NodeSim(seed: seed, options: options).run() }
     return DepartureSim(seed: seed, options: options, fault: departureFault).run()

@@ -10,10 +10,17 @@ import Testing
 /// - `long` has the reply filled to 1,000 bytes.
 /// - `NAME<WORDS`, `NAME@MS<WORDS` and `NAME*TIMES<WORDS` send words, which commas separate.
 /// - `again` sends the message to `a` again, in two seconds.
+/// - `NAME@MS#ID<WORDS` gives the timer an ID, and `-ID` cancels it.
+/// - `!TEXT` publishes to the topic `t`, and `?TEXT` is an effect with three attempts of a second.
+///   Its result is appended to the state.
 struct EntityNotebook: PureEntity {
   var state: [UInt8]
 
   mutating func handle(_ message: [UInt8], _ sending: inout Sending) throws -> [UInt8] {
+    if let result = EffectResult(message) {
+      state += (try? result.outcome.get()) ?? Array("failed".utf8)
+      return []
+    }
     var length: Int = 0
     for word in String(decoding: message, as: UTF8.self).split(separator: " ") {
       let parts: [Substring] = word.split(separator: "<", maxSplits: 1)
@@ -21,6 +28,7 @@ struct EntityNotebook: PureEntity {
         let body = String(parts[1].map { $0 == "," && !parts[1].contains("<") ? " " : $0 })
         try send(Array(body.utf8), to: parts[0], &sending)
       }
+      if parts.count == 1 { try act(on: word, &sending) }
       if word == "again" { try send(message, to: "a@2000", &sending) }
       if word.hasPrefix("+") { state += word.utf8.dropFirst() }
       if word == "pad" { state += Array(repeating: 46, count: 300_000) }
@@ -31,13 +39,26 @@ struct EntityNotebook: PureEntity {
     return state.prefix(100) + Array(repeating: 46, count: max(0, length - state.count))
   }
 
-  private func send(_ body: [UInt8], to address: Substring, _ sending: inout Sending) throws {
+  private func act(on word: Substring, _ sending: inout Sending) throws {
+    let rest = String(word.dropFirst())
+    let retry = EffectRetry(attempts: 3, timeLimit: .seconds(1), pause: .seconds(20))
+    switch word.first {
+    case "-": try sending.send(OutgoingMessage(cancelling: rest))
+    case "!": try sending.send(OutgoingMessage(event: Array(rest.utf8), topic: "t"))
+    case "?": try sending.send(OutgoingMessage(effect: Array(rest.utf8), retry: retry))
+    default: break
+    }
+  }
+
+  private func send(_ body: [UInt8], to whole: Substring, _ sending: inout Sending) throws {
+    let address: Substring = whole.prefix { $0 != "#" }
+    let id: String? = whole.split(separator: "#").dropFirst().first.map(String.init)
     func number(after sign: Character) -> UInt64? {
       address.split(separator: sign).dropFirst().first.flatMap { UInt64($0) }
     }
     let name = try EntityName(kind: "k", name: String(address.prefix { $0 != "@" && $0 != "*" }))
     for _ in 0..<(number(after: "*") ?? 1) {
-      try sending.send(OutgoingMessage(to: name, body, delayMs: number(after: "@") ?? 0))
+      try sending.send(OutgoingMessage(to: name, body, delayMs: number(after: "@") ?? 0, id: id))
     }
   }
 }

@@ -34,6 +34,7 @@ final class EntityScene {
   var isHosting: Bool = true
   /// Set for a kind that shares commits, instead of a script.
   var makeBehavior: ((EntityWorker) -> any EntityBehavior)?
+  var startEffect: EffectAttempt.Start?
   private var script: Script = { _, worker, _ in worker.finish(.success([])) }
   private var open: Int = 0
   /// By host: the node that has the kind.
@@ -82,7 +83,8 @@ final class EntityScene {
   private func addKind(to node: ClusterNode, at host: SimHost) {
     #expect(throws: Never.self) {
       let hosted = try EntityKind(
-        kind, idleAfter: .seconds(600), options, sharesCommits: makeBehavior != nil
+        kind, idleAfter: .seconds(600), options, sharesCommits: makeBehavior != nil,
+        startEffect: startEffect
       ) { [self] worker in
         makeBehavior?(worker)
           ?? Behavior(queuesSteps: queuesSteps) { [self] in script($0, worker, host) }
@@ -156,9 +158,16 @@ final class EntityScene {
     return try administer { $0.remove(full, message: message, $1) }
   }
 
-  func list(_ kind: String? = "k") throws -> [String] {
+  @discardableResult
+  func retry(_ name: String) throws -> Bool {
+    let full = try EntityName(kind: "k", name: name)
+    return try administer { $0.retry(full, $1) }
+  }
+
+  func list(_ kind: String? = "k", prefix: String = "", overdue: Bool = false) throws -> [String] {
     var names: [String] = []
-    try administer { $0.list(kind: kind, { names += $0.map(\.name) }, $1) }
+    let list = EntityListCursor(kind: kind, prefix: prefix, isOverdue: overdue)
+    try administer { $0.list(from: list, { names += $0.map(\.name) }, $1) }
     return names.sorted()
   }
 

@@ -54,6 +54,16 @@ struct HistoryTests {
     #expect(twin.output.contains("a transfer twice"), "\(twin.output)")
   }
 
+  @Test("A shop charges each order under one key", arguments: ["", "--store"])
+  func shop(store: String) throws {
+    let run = try SimRun("--shop --seeds 1...\(testSize(2, long: 200)) \(store)")
+    #expect(run.status == 0, "\(run.output)")
+    #expect(run["writes"] > 0 && run["deliveries"] > 0, "\(run.output)")
+    let twin: SimRun = try SimRun(
+      "--shop --seeds 1...20 --stop-at-failure --session-fault effectsRenamed \(store)")
+    #expect(twin.output.contains("under two keys"), "\(twin.output)")
+  }
+
   @Test("And with hung disks, distance and throttling", arguments: ["", "--store"])
   func hardships(store: String) throws {
     let seeds: Int = testSize(2, long: 40)

@@ -354,6 +354,11 @@ static void use_entity(aloft_entity *e) {
   EXPECT(ALOFT_ENODE, aloft_entity_set_alarm(e, 1));
   EXPECT(ALOFT_ENODE, aloft_entity_cancel_alarm(e));
   EXPECT(ALOFT_ENODE, aloft_entity_send(e, "k", "e", "m", 1, 0));
+  EXPECT(ALOFT_ENODE, aloft_entity_send_with_id(e, "k", "e", "m", 1, 0, "id"));
+  EXPECT(ALOFT_ENODE, aloft_entity_cancel(e, "id"));
+  EXPECT(ALOFT_ENODE, aloft_entity_publish(e, "t", "m", 1));
+  CHECK(aloft_entity_message_id(e) == 0);
+  EXPECT(0, aloft_entity_message_attempt(e));
   EXPECT(ALOFT_ENODE, aloft_entity_flush_ending(e, failed, NULL));
   EXPECT(ALOFT_ENODE, aloft_entity_flush_resumable(e, failed, NULL));
   EXPECT(0, aloft_entity_is_resuming(e));

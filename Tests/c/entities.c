@@ -66,6 +66,44 @@ static int on_relay(aloft_entity *entity, const void *data, size_t length, void 
   return aloft_entity_save(entity, data, length);
 }
 
+// A call sets two timers, cancels one, and publishes. The other fails at its first attempt.
+static int on_timers(aloft_entity *entity, const void *data, size_t length, void *first_id) {
+  static char large[(32 << 10) + 1];
+  const char command = *(const char *)data;
+  const uint64_t id = aloft_entity_message_id(entity);
+  if (command == 'l') {
+    int status = 0;
+    while (status == 0) status = aloft_entity_publish(entity, "news", large, sizeof large - 1);
+    return status;
+  }
+  if (command == 't') {
+    CHECK(id == 0 && aloft_entity_message_attempt(entity) == 0);
+    EXPECT(ALOFT_EINVAL, aloft_entity_send_with_id(entity, "timers", "x", "c", 1, 1, ""));
+    OK(aloft_entity_send_with_id(entity, "timers", "x", "c", 1, 1, "cancelled"));
+    OK(aloft_entity_send_with_id(entity, "timers", "x", "r", 1, 1, "replaced"));
+    OK(aloft_entity_send_with_id(entity, "timers", "x", "k", 1, 2, "replaced"));
+    OK(aloft_entity_cancel(entity, "cancelled"));
+    EXPECT(ALOFT_EINVAL, aloft_entity_cancel(entity, NULL));
+    EXPECT(ALOFT_EMSGSIZE, aloft_entity_publish(entity, "news", large, sizeof large));
+    EXPECT(ALOFT_EINVAL, aloft_entity_publish(entity, "", data, length));
+    return aloft_entity_publish(entity, "news", data, length);
+  }
+  CHECK(command == 'k' && id != 0);
+  if (*(uint64_t *)first_id == 0) {
+    EXPECT(1, aloft_entity_message_attempt(entity));
+    *(uint64_t *)first_id = id;
+    return ALOFT_EINVAL;
+  }
+  CHECK(id == *(uint64_t *)first_id && aloft_entity_message_attempt(entity) == 2);
+  sem_post(&rung);
+  return 0;
+}
+
+static void on_failure(const char *name, const char *reason, void *context) {
+  (void)context;
+  CHECK(strcmp(name, "x") == 0 && strstr(reason, "the message"));
+}
+
 static int on_alarm(aloft_entity *entity, void *context) {
   (void)context;
   sem_post(&rung);
@@ -228,6 +266,19 @@ static void messages(void) {
   EXPECT(ALOFT_EINVAL, aloft_entity_describe(node, "relay", "x", NULL, NULL));
 }
 
+static void timers(void) {
+  static uint64_t first_id;
+  const aloft_entity_options durable = {.struct_size = sizeof durable,
+                                        .durability = ALOFT_DURABILITY_DURABLE};
+  const aloft_entity_callbacks callbacks = {sizeof callbacks, on_timers, 0, 0, 0, on_failure};
+  OK(aloft_node_host_entities(node, "timers", &durable, &callbacks, &first_id));
+  begin("timers", "l", NULL);
+  EXPECT(ALOFT_ELIMIT, status_of(0));
+  begin("timers", "t", NULL);
+  OK(status_of(0));
+  sem_wait(&rung);
+}
+
 static int remove_one(const char *path, const struct stat *status, int kind, struct FTW *walk) {
   (void)status, (void)kind, (void)walk;
   return remove(path);
@@ -258,6 +309,7 @@ int main(void) {
   EXPECT(ALOFT_EFAILED, call("F", NULL));
   EXPECT(117, call("+", NULL));
   messages();
+  timers();
   stop();
   CHECK(nftw(root, remove_one, 8, FTW_DEPTH | FTW_PHYS) == 0);
   puts("entities: ok");

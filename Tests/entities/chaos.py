@@ -3,6 +3,7 @@ an outage of all of them.
 
 No count may be given out twice or be lost, every alarm must run, and a deploy must fail no call.
 The money must be whole, each transfer must arrive once and in order, and no cursor may be left.
+Each order must be charged under one key and get one result, and each sale must be one event.
 It changes the network, so script/chaos runs it in a namespace of its own. With ALOFT_TEST_STORE
 the cluster is in PostgreSQL.
 """
@@ -157,16 +158,20 @@ def outage(machines: list[Machine], seconds: int) -> None:
     count_on()
 
 
-def audit(machine: Machine) -> None:
-    """The accounts aren't read at one moment, so two readings in a row must agree."""
+def calm_reading(machine: Machine, question: str) -> list:
+    """The entities aren't read at one moment, so two readings in a row must agree."""
     readings = ["busy"]
 
     def is_calm() -> bool:
-        readings.append(machine.node.ask("audit"))
+        readings.append(machine.node.ask(question))
         return readings[-1] == readings[-2] != "busy"
 
-    until(is_calm, "the end of all messages and cursors")
-    accounts = json.loads(readings[-1])
+    until(is_calm, "the end of all outboxes and cursors")
+    return json.loads(readings[-1])
+
+
+def audit(machine: Machine) -> None:
+    accounts = calm_reading(machine, "audit")
     money = sum(each["balance"] for each in accounts)
     require(money == 0, f"the money is off by {money}")
     paid, tried = (Counter(int(words[0]) for words in lines(kind)) for kind in ("paid", "paying"))
@@ -177,6 +182,22 @@ def audit(machine: Machine) -> None:
         require(paid[number] <= sum(arrived) <= tried[number], f"{number} has made {sum(arrived)}")
     made = sum(sum(each["sent"]) for each in accounts)
     print(f"ok  {made} transfers have arrived once and in order, and no cursor is left")
+
+
+def audit_orders(machine: Machine) -> None:
+    orders, sales = calm_reading(machine, "orders")
+    keys = {tuple(words) for words in lines("asked", "charged")}
+    require(sorted(name for name, _ in keys) == sorted(orders), "an order hasn't just one key")
+    require(all(name in orders for (name,) in lines("placed")), "an order that was placed is lost")
+    charged = {tuple(words) for words in lines("charged")}
+    for name, order in orders.items():
+        is_over = order["status"] in ("confirmed", "lapsed", "abandoned")
+        require(is_over and order["results"] == 1, f"the order {name} is {order}")
+        is_paid = (name, order["key"]) in charged
+        require(is_paid == (order["status"] == "confirmed"), f"the order {name} is {order}")
+    ends = Counter(order["status"] for order in orders.values())
+    require(sales == ends["confirmed"] > 0, f"{ends} have led to {sales} events")
+    print(f"ok  {len(orders)} orders have one key and one result each: {dict(ends)}")
 
 
 def greatest(*kinds: str) -> Counter[str]:
@@ -237,6 +258,7 @@ def main() -> None:
     outage(machines, options.outage)
     judge(machines)
     audit(machines[0])
+    audit_orders(machines[0])
 
 
 if __name__ == "__main__":

@@ -160,6 +160,31 @@ def broken_answers(commands: Commands) -> None:
     print("ok  a part of an answer is a failure")
 
 
+def stuck(commands: Commands) -> None:
+    """Two effects have failed, and pause for an hour."""
+
+    def said(words: str) -> str:
+        return commands.run("entities", *words.split()).stdout
+
+    def effect() -> dict:
+        return json.loads(said("show show fail0 --json"))["outbox"][0]
+
+    commands.owner.ask("try", "sell", 1, 1)
+    commands.owner.ask("try", "fail", 1, 2)
+    until(lambda: said("list --overdue") == "show fail0\nshow fail1\n", "the overdue entities")
+    require(said("list --prefix se") == "show sell\n", "a list by a prefix")
+    require(said("list show --overdue --prefix fail1") == "show fail1\n", "a list by both")
+    until(lambda: "last_error" in effect(), "the effect's error")
+    first = effect()
+    require(first["role"] == "effect" and first["last_error"] == "the provider is down", first)
+    require(f"error {first['id']} the provider is down" in said("show show fail0"), "no error")
+    require(commands.run("entities", "retry", "show", "fail0").returncode == 0, "a retry fails")
+    until(lambda: (now := effect())["id"] != first["id"] and now["due_in_ms"] > 0, "an attempt")
+    require(effect()["name"] == first["name"], "a retry changes the effect's ID")
+    require(commands.run("entities", "retry", "show", "none").returncode > 0, "a retry of nothing")
+    print("ok  what is stuck is listed, shown and retried")
+
+
 def lost_owner(commands: Commands) -> None:
     commands.owner.kill()
     done = commands.run("entities", "list")
@@ -173,7 +198,7 @@ def main() -> None:
     parser.add_argument("--count", type=int, default=1_000_000, help="the number of entities")
     options = parser.parse_args()
     commands = Commands(options.programs.resolve(), options.count)
-    for check in long_list, slow_reader, lost_output, broken_answers, lost_owner:
+    for check in long_list, slow_reader, lost_output, broken_answers, stuck, lost_owner:
         check(commands)
 
 

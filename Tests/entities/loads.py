@@ -1,5 +1,5 @@
 """Measures entities under load on one node with two loops: an overloaded one, a hot one, many that
-are due together, the bytes of a keyed call, and a million timers.
+are due together, the bytes of a keyed call, a million timers, events and effects.
 """
 
 import argparse
@@ -45,6 +45,37 @@ def hot(node: Child) -> bool:
     ours, theirs = (median(rates) for rates in zip(*rounds, strict=True))
     text = f"64 callers: {ours:.0f} keyed saves/s of a typed entity; of a session: {theirs:.0f}"
     return verdict(ratio >= 0.5, f"{text}; {ratio:.2f} ({low:.2f}-{high:.2f}) times (at least 0.5)")
+
+
+def published(node: Child) -> bool:
+    """A call that is refused ends the probe. The rounds sell 100,352 seats with events."""
+    rounds = [
+        [64 * 224 / float(node.ask("try", workload, 64, 224)) for workload in ("publish", "sell")]
+        for _ in range(ROUNDS)
+    ]
+    sales = ROUNDS * 64 * 224
+    until(lambda: int(node.ask("try", "published")) == sales, "an event for each sale")
+    low, ratio, high = quantiles([ours / plain for ours, plain in rounds])
+    text = f"{sales} sales with events: {median(ours for ours, _ in rounds):.0f}/s, {ratio:.2f}"
+    return verdict(ratio >= 0.7, f"{text} ({low:.2f}-{high:.2f}) of those without (at least 0.7)")
+
+
+def cancelled(node: Child) -> bool:
+    seconds = float(node.ask("try", "hold", 50, 2000))
+    left = int(node.ask("try", "held"))
+    text = f"an entity starts 100000 timers in {seconds:.1f} s, and cancels all but {left} (100)"
+    return verdict(left == 100, text)
+
+
+def hanging(node: Child) -> bool:
+    def rate() -> float:
+        return median(64 * 300 / float(node.ask("try", "spread", 64, 300)) for _ in range(ROUNDS))
+
+    before = rate()
+    node.ask("try", "hang", 100, 100)
+    share = rate() / before
+    text = f"beside 10000 effects that hang, calls keep {share:.2f} of {before:.0f}/s"
+    return verdict(share >= 0.8, f"{text} (at least 0.8)")
 
 
 def written_bytes(node: Child) -> int:
@@ -115,10 +146,11 @@ def main() -> None:
     parser.add_argument("--alarms", type=int, default=500_000)
     parser.add_argument("--timers", type=int, default=1_000_000)
     parser.add_argument("--due", type=int, default=75, help="seconds for setting them")
-    parser.add_argument("--only", choices=["overload", "hot", "keyed", "alarms", "timers"])
+    parts = overload, hot, keyed, published, cancelled, hanging
+    parser.add_argument("--only", choices=[each.__name__ for each in (*parts, alarms, timers)])
     options = parser.parse_args()
     met = []
-    for part in overload, hot, keyed:
+    for part in parts:
         if options.only in (None, part.__name__):
             node = start(options.probe, part.__name__)
             met.append(part(node))

@@ -53,13 +53,14 @@ extension Activation {
     let isDraining: Bool = host.drainingSince != nil
     if isDraining {
       isAlarmDue = false
+      effects?.cancelAll()
       storage?.forgetOwnRuns()
       inbox?.dropReady(of: self)
     }
     if worker != nil, storage?.handoverEnd != nil || isDraining && queue.isEmpty {
       perform(.stop, .stop(.handOver), now: now)
     } else if queue.isEmpty, !isAlarmDue, !hasMessages {
-      guard worker != nil, now >= usedAt + kind.idleNs else { return false }
+      guard worker != nil, now >= usedAt + kind.idleNs, !hasEffects else { return false }
       perform(.stop, .stop(.idle), now: now)
     } else if worker == nil && storage?.unsettledCount ?? 0 > 0 || isGatheringBatch() {
       return false
@@ -119,7 +120,8 @@ extension Activation {
       _ = batch.note([.success([])]) { _ in }
       return perform(
         .batch(batch), .call(first.bytes), room: outboxRoom.left(for: first),
-        isResuming: batch.solePull?.isResuming(in: storage.record) == true, now: now)
+        isResuming: batch.solePull?.isResuming(in: storage.record) == true,
+        message: (first.number, first.attempt), now: now)
     }
     perform(.batch(batch), .batch(BatchInput(items: inputs, room: outboxRoom)), now: now)
   }
@@ -208,7 +210,7 @@ extension Activation {
   }
 
   /// The same for a worker.
-  private func prepareWorker(now: UInt64) -> EntityError? {
+  func prepareWorker(now: UInt64) -> EntityError? {
     switch prepareStorage(now: now) {
     case .failure(let error): return error
     case .success(let storage) where worker == nil:
@@ -222,13 +224,14 @@ extension Activation {
   }
 
   func perform(
-    _ next: Work, _ step: EntityStep, room: OutboxRoom? = nil, isResuming: Bool = false, now: UInt64
+    _ next: Work, _ step: EntityStep, room: OutboxRoom? = nil, isResuming: Bool = false,
+    message: EntityWorker.MessageRun? = nil, now: UInt64
   ) {
     assert(work == nil && worker != nil)
     work = next
     usedAt = now
     if case .stop = next { kind.workerCount -= 1 }
-    worker?.perform(step, room: room ?? outboxRoom, isResuming: isResuming)
+    worker?.perform(step, room: room ?? outboxRoom, isResuming: isResuming, message: message)
   }
 
   private var outboxRoom: OutboxRoom {

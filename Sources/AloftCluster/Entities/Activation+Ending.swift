@@ -127,7 +127,9 @@ extension Activation {
       record.alarmRuns = nil
     }
     if changes.messages.isEmpty { return }
-    record.outbox.add(changes.messages, nowMs: nowMs) { host.randomWord() }
+    var handled: UInt64?
+    if case .batch(let batch) = work, !kind.sharesCommits { handled = batch.solePull?.firstNumber }
+    record.outbox.add(changes.messages, nowMs: nowMs, handled: handled) { host.randomWord() }
   }
 
   private func succeed(_ reply: [UInt8]) {
@@ -171,6 +173,11 @@ extension Activation {
   func discardStorage() {
     guard let former: EntityStorage = storage.take() else { return }
     former.giveUp()
+    if let cutOff: EntityEffects = effects.take() {
+      cutOff.cancelAll()
+      host.alarms.note(host.clockMs(at: host.scheduler.now()) + 1_000, of: id)
+    }
+    publisher = nil
     discardWorker(.lost)
   }
 

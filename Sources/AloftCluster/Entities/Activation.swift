@@ -49,6 +49,8 @@ final class Activation {
   /// A handler has begun the alarm since it last succeeded or was replaced.
   var hasAlarmRun: Bool = false
   @safe @exclusivity(unchecked) var inbox: EntityInbox?
+  @safe @exclusivity(unchecked) var effects: EntityEffects?
+  @safe @exclusivity(unchecked) var publisher: EntityPublisher?
   /// Calls and messages take turns.
   var prefersMessages: Bool = false
   /// A batch begins after the loop's other work, which may bring more calls for it.
@@ -65,6 +67,7 @@ final class Activation {
 
   var isBusy: Bool { work != nil || !queue.isEmpty || hasMessages }
   var hasMessages: Bool { inbox?.readyCount ?? 0 > 0 }
+  var hasEffects: Bool { effects?.isIdle == false }
 
   /// Whether this node has seen the end of the alarm's last run, so that it wasn't lost.
   var hasAlarmFailed: Bool { alarmFailures > 0 && hasAlarmRun }
@@ -78,6 +81,8 @@ final class Activation {
   func isSpent(now: UInt64) -> Bool {
     worker == nil && !isBusy && (alarmFailures == 0 || now > alarmRetryAt + 10 * Self.alarmPauseNs)
       && storage?.isWriting != true && inbox?.isSpent(now: now) != false
+      && storage?.isAmended != true && !hasEffects && publisher?.isIdle != false
+      && (effects == nil || !kind.effectPlaces.isAwaited(by: id))
   }
 
   /// For the calls that the worker makes.
@@ -144,7 +149,7 @@ final class Activation {
 
   /// Idle entities make room for others.
   func evict(now: UInt64) {
-    if worker != nil, !isBusy { perform(.stop, .stop(.idle), now: now) }
+    if worker != nil, !isBusy, !hasEffects { perform(.stop, .stop(.idle), now: now) }
   }
 
   /// The node ends, or can't wait any longer.
@@ -205,5 +210,6 @@ final class Activation {
         ($0.state, $0.alarmMs, $0.alarmRuns, $0.outbox) = ([], nil, nil, EntityOutbox())
         $0.forgetFlushOfAlarm()
       }, done: done)
+    if effects != nil { dispatch() }
   }
 }

@@ -14,14 +14,37 @@ package protocol PureEntity: Sendable {
 /// The messages that a ``PureEntity`` has sent.
 package struct Sending: Sendable {
   package private(set) var messages: [OutgoingMessage] = []
-  fileprivate var room: OutboxRoom = .init()
+  /// Why the outbox has last refused one.
+  package private(set) var refusal: EntityError?
+  var room: OutboxRoom = .init()
 
   /// For an empty outbox.
   package init() {}
 
   package mutating func send(_ message: OutgoingMessage) throws(EntityError) {
-    try room.take(message)
-    messages.append(message)
+    do {
+      if try room.take(message) { messages.append(message) }
+    } catch {
+      refusal = error
+      throw error
+    }
+  }
+}
+
+extension PureEntity {
+  /// Handles a request. If that deletes the entity, it ends the timers with IDs that this had set
+  /// for itself before.
+  mutating func run(_ message: [UInt8], _ sending: inout Sending) throws -> [UInt8] {
+    guard sending.room.hasOwnTimers, try !state.isEmpty else {
+      return try handle(message, &sending)
+    }
+    let reply: [UInt8] = try handle(message, &sending)
+    guard try state.isEmpty else { return reply }
+    let renewed = Set(sending.messages.compactMap(\.timerID))
+    for id in sending.room.ownTimers where !renewed.contains(id) {
+      try sending.send(OutgoingMessage(cancelling: id))
+    }
+    return reply
   }
 }
 
@@ -30,9 +53,14 @@ package struct BatchInput: Sendable {
   struct Item: Sendable {
     let bytes: [UInt8]
     /// Nil for a call. After a message's failure, the later ones of its sender don't run.
-    let sender: Int?
+    var sender: Int?
+    /// A message's, in its sender's outbox.
+    var number: UInt64 = 0
+    var attempt: Int = 1
     /// What it takes of the entity's own outbox.
     var freedBytes: Int = 0
+    /// Set if it is a timer in that outbox.
+    var timerID: String?
   }
 
   let items: [Item]
@@ -132,11 +160,15 @@ package final class BatchBehavior<Handler: PureEntity>: EntityBehavior, @uncheck
     for (index, item) in input.items.prefix(countMax).enumerated() {
       if index > 0, loop.machine.now() >= end { break }
       if let sender: Int = item.sender, failed.contains(sender) { continue }
+      guard !room.isWithdrawn(item) else {
+        output.answers[index] = .success([])
+        continue
+      }
       var next: Handler = handler
       var sending = Sending()
       sending.room = room.left(for: item)
       do {
-        let reply: [UInt8] = try next.handle(item.bytes, &sending)
+        let reply: [UInt8] = try next.run(item.bytes, &sending)
         if item.sender == nil { try EntityCall.check(reply: reply) }
         (handler, room) = (next, sending.room)
         output.messages += sending.messages

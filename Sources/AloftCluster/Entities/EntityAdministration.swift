@@ -5,11 +5,24 @@ import AloftSession
 
 /// What is stored of an entity.
 public struct EntityDescription: Hashable, Sendable {
-  /// A message that it has sent, and whose receiver hasn't acknowledged it yet.
+  /// A message that it has sent, and whose receiver hasn't acknowledged it yet; or events or an
+  /// effect.
   public struct Message: Hashable, Sendable {
+    /// What something in an outbox is.
+    public enum Role: String, Hashable, Sendable {
+      /// For an entity. The result of an effect is one, too.
+      case message
+      /// Its `name` is that of their topic, and its `bytes` have a line for each.
+      case events
+      /// Its `name` is the effect's ID. Its `id` changes with each attempt.
+      case effect
+    }
+
     /// Identifies it in this outbox, and in the reports of its failures.
     public let id: UInt64
-    /// The kind of its receiver.
+    /// What it is.
+    public let role: Role
+    /// The kind of its receiver; empty unless it is a message.
     public let kind: String
     /// The name of its receiver.
     public let name: String
@@ -17,6 +30,23 @@ public struct EntityDescription: Hashable, Sendable {
     public let bytes: [UInt8]
     /// The time until it is due, which is negative afterwards.
     public let dueIn: Duration
+    /// The ID that its sender has given to this timer.
+    public let timerID: String?
+    /// Why its last attempt has failed. That of a message is lost when the sender's node stops,
+    /// until the next failure.
+    public let lastError: String?
+
+    fileprivate init(_ stored: EntityOutbox.Message, dueIn: Duration) {
+      let sent: OutgoingMessage = stored.sent
+      (id, self.dueIn, timerID, lastError) = (stored.number, dueIn, sent.timerID, sent.error)
+      (role, kind, name, bytes) =
+        switch sent.role {
+        case .events: (.events, "", sent.topic, Array(sent.events.joined(separator: [10])))
+        case .effect: (.effect, "", sent.id ?? "", sent.body)
+        case .message, .cancellation:
+          (.message, sent.receiver.kindName, sent.receiver.name, sent.body)
+        }
+    }
   }
 
   /// What it has saved.
@@ -37,11 +67,7 @@ public struct EntityDescription: Hashable, Sendable {
     }
     let record = unsafe try EntityRecord(reader.rest())
     (state, alarmIn, senderCount) = (record.state, record.alarmMs.map(left), record.senders.count)
-    outbox = record.outbox.messages.map {
-      Message(
-        id: $0.number, kind: $0.sent.receiver.kindName, name: $0.sent.receiver.name,
-        bytes: $0.sent.body, dueIn: left($0.dueMs))
-    }
+    outbox = record.outbox.messages.map { Message($0, dueIn: left($0.dueMs)) }
   }
 }
 
@@ -72,6 +98,11 @@ package struct EntityAdministration {
     }
   }
 
+  /// Ends the pauses of the entity's alarm and of all in its outbox. Tells whether it is there.
+  package func retry(_ name: EntityName, _ done: @escaping Done<Bool>) {
+    ask(.retry, name, [], done) { reader throws(MalformedBytes) in try reader.byte() != 0 }
+  }
+
   /// Passes the entities of a kind, or for nil those of all kinds, some at a time.
   package func list(
     kind: String?, _ page: @escaping ([EntityName]) -> Void, _ done: @escaping Done<Void>
@@ -79,7 +110,7 @@ package struct EntityAdministration {
     list(from: EntityListCursor(kind: kind), page, done)
   }
 
-  private func list(
+  package func list(
     from cursor: EntityListCursor, _ page: @escaping ([EntityName]) -> Void,
     _ done: @escaping Done<Void>
   ) {
@@ -106,10 +137,15 @@ package struct EntityAdministration {
     func server(_ slot: UInt16) -> NodeID? {
       host.owner.server(of: SessionID(high: 0, low: 0, slot: Slot(rawValue: slot)))
     }
+    let isFiltered: Bool = cursor.isOverdue || !cursor.prefix.isEmpty
     let first: UInt16 = slots[0]
     let owner: NodeID? = server(first)
     let asked: [UInt16] = Array(slots.lazy.filter { server($0) == owner }.prefix(1_024))
     let bytes: [UInt8] = ByteWriter.array(capacity: 64 + 2 * asked.count) { writer in
+      if isFiltered {
+        writer.put(UInt8(cursor.isOverdue ? 1 : 0))
+        writer.put(counted: Array(cursor.prefix.utf8.prefix(255)))
+      }
       writer.put(UInt8(kind.count))
       writer.put(raw: kind)
       for slot in asked { writer.put(slot) }
@@ -117,7 +153,7 @@ package struct EntityAdministration {
     let goOn: Done<(count: Int, names: [EntityName])> = { result in
       done(result.map { ($0.names, cursor.after(asked.prefix($0.count))) })
     }
-    ask(.list, EntityName(bytes: []), at: Slot(rawValue: first), bytes, goOn) {
+    ask(isFiltered ? .find : .list, EntityName(bytes: []), at: Slot(rawValue: first), bytes, goOn) {
       reader throws(MalformedBytes) in
       let count = Int(try reader.short())
       var names: [EntityName] = []
@@ -131,6 +167,11 @@ package struct EntityAdministration {
     _ done: @escaping Done<Value>,
     read: @escaping (inout ByteReader) throws(MalformedBytes) -> Value
   ) {
+    // A node that hasn't read its log yet has a format version that is never served.
+    let isOld: Bool = (Forms.oldestServed..<Forms.exact).contains(host.owner.formatVersion)
+    guard !isOld || operation != .find && operation != .retry else {
+      return done(.failure(.tooOld("a retry, and a list by a prefix or of what is overdue,")))
+    }
     let deadline: UInt64 = host.scheduler.deadline(inMs: Self.limitMs)
     host.calls.start(EntityCall(operation, name, at: slot, bytes, deadline: deadline)) { answer in
       done(

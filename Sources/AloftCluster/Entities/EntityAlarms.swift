@@ -87,13 +87,15 @@ final class EntityAlarms {
   }
 
   /// The record is stored, or may be. The receivers of its due messages have been told.
-  func note(_ record: EntityRecord, of id: SessionID, nowMs: UInt64) {
+  func note(_ record: EntityRecord, of id: SessionID, nowMs: UInt64, againInMs: UInt64? = nil) {
     let due: EntitySchedule = record.schedule
     if let ms: UInt64 = due.alarmMs ?? (due.deliveryMs == nil ? due.endMs : nil) {
       note(ms, of: id)
     }
     guard let ms: UInt64 = due.deliveryMs else { return }
-    if ms <= nowMs { note(nowMs + recheckMs(for: record, of: id, nowMs: nowMs), of: id) }
+    if ms <= nowMs {
+      note(nowMs + (againInMs ?? recheckMs(for: record, of: id, nowMs: nowMs)), of: id)
+    }
     if let next = record.outbox.messages.first(where: { $0.dueMs > nowMs }) {
       note(next.dueMs, of: id)
     }
@@ -201,15 +203,15 @@ final class EntityAlarms {
     guard let record = unsafe owner.store.withState(ref, { try? unsafe EntityRecord($0) }) else {
       return
     }
-    note(record, of: id, nowMs: nowMs)
+    let isAttended: Bool = host.activation(id)?.attends(to: record, nowMs: nowMs) == true
+    let againInMs: UInt64 =
+      isAttended ? 10 * Self.recheckMs : recheckMs(for: record, of: id, nowMs: nowMs)
+    note(record, of: id, nowMs: nowMs, againInMs: againInMs)
     let name = EntityName(bytes: owner.store.info(ref).name)
     let delayMs: UInt64 = nowMs.saturatingMinus(record.outbox.messages.first?.dueMs ?? nowMs)
-    if delayMs > messageDelay.ms {
-      messageDelay = (
-        delayMs, nowMs + recheckMs(for: record, of: id, nowMs: nowMs) + Self.recheckMs
-      )
-    }
-    host.delivery.announce(record.outbox.messages, of: name, nowMs: nowMs)
+    if delayMs > messageDelay.ms { messageDelay = (delayMs, nowMs + againInMs + Self.recheckMs) }
+    if isAttended { return }
+    host.delivery.announce(record.outbox.messages, of: name, id, nowMs: nowMs)
     for sender in record.senders { host.delivery.add(from: sender, to: name, id) }
   }
 

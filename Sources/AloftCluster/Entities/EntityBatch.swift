@@ -4,7 +4,7 @@ final class EntityBatch {
   private enum Item {
     case call(EntityRequest)
     /// The index is that of its pull.
-    case message([UInt8], pull: Int)
+    case message(BatchInput.Item, pull: Int)
   }
 
   /// The record keeps the replies of so many calls.
@@ -31,12 +31,8 @@ final class EntityBatch {
   var inputs: [BatchInput.Item] {
     items.map { item in
       switch item {
-      case .call(let request): BatchInput.Item(bytes: request.message, sender: nil)
-      case .message(let bytes, let pull):
-        BatchInput.Item(
-          bytes: bytes, sender: pull,
-          freedBytes: pulls[pull].sender == name
-            ? OutgoingMessage.byteCount(of: bytes, to: name) : 0)
+      case .call(let request): BatchInput.Item(bytes: request.message)
+      case .message(let input, _): input
       }
     }
   }
@@ -50,8 +46,11 @@ final class EntityBatch {
     items.append(.call(request))
   }
 
-  func add(_ messages: [[UInt8]], of pull: MessagePull) {
-    for bytes in messages { items.append(.message(bytes, pull: pulls.count)) }
+  func add(_ messages: [BatchInput.Item], of pull: MessagePull) {
+    for var input in messages {
+      input.sender = pulls.count
+      items.append(.message(input, pull: pulls.count))
+    }
     pulls.append(pull)
   }
 

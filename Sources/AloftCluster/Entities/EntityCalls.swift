@@ -188,7 +188,7 @@ package final class EntityCalls {
     guard case .failure(let error) = answer else { return finish(call, answer) }
     switch error.code {
     case .unhosted, .unavailable: hold(call, error)
-    case .interrupted where call.operation?.onlyReads == true: hold(call, .unavailable)
+    case .interrupted where call.operation?.isRepeatable == true: hold(call, .unavailable)
     case .interrupted where call.key != nil:
       call.doubtedSince = call.doubtedSince ?? call.attemptedAt
       hold(call, error)

@@ -7,13 +7,23 @@ final class EntityFailures {
     let description: String
   }
 
+  private struct Subject: Hashable {
+    let sender: EntityName
+    let number: UInt64
+  }
+
   static let lostRun: String = "its last run has never ended, as when it ends its process"
   /// What can't begin is found again by every scan. One such wait is reported in this time, and
   /// only if it is that long, because a node that starts needs a moment to host its kinds.
   private static var waitMs: UInt64 { 10_000 }
 
+  /// Of each of the two tables of errors, which so take a few megabytes at most.
+  private static var errorsMax: Int { 4_096 }
+
   private unowned let host: EntityHost
   private var waitReportedMs: UInt64 = 0
+  /// What is stuck fails again and again, so older errors can be dropped.
+  private var errors: (recent: [Subject: String], older: [Subject: String]) = ([:], [:])
 
   init(for host: EntityHost) { self.host = host }
 
@@ -22,6 +32,17 @@ final class EntityFailures {
     if let onFailure = kind?.options.onFailure { return onFailure(name.name, reason) }
     host.scheduler.loop.uncaught?.report(
       UncaughtFailure(.entity, of: 0, named: name.description, Reason(description: reason)))
+  }
+
+  /// Keeps why something in an outbox has failed.
+  func remember(_ reason: String, of number: UInt64, at sender: EntityName) {
+    if errors.recent.count >= Self.errorsMax { errors = ([:], errors.recent) }
+    errors.recent[Subject(sender: sender, number: number)] = OutgoingMessage.shortened(reason)
+  }
+
+  func lastError(of number: UInt64, at sender: EntityName) -> String? {
+    let subject = Subject(sender: sender, number: number)
+    return errors.recent[subject] ?? errors.older[subject]
   }
 
   /// The entity's alarm, or a message that it has sent, can't begin.

@@ -27,6 +27,7 @@ package final class EntityHost {
   let handovers: EntityHandovers
   let alarms: EntityAlarms
   let writes: EntityWrites
+  let topics: NodeTopics
   let isUnfenced: Bool
   @safe @exclusivity(unchecked) package private(set) var calls: EntityCalls!
   private(set) var operations: EntityOperations!
@@ -60,11 +61,12 @@ package final class EntityHost {
 
   init(
     _ owner: SessionOwner, _ reader: OwnerReader, _ requests: RequestDispatcher,
-    _ secret: ClusterSecret, _ links: LinkTable, _ scheduler: SessionScheduler
+    _ topics: NodeTopics, _ secret: ClusterSecret, _ links: LinkTable, _ scheduler: SessionScheduler
   ) {
     self.owner = owner
     self.reader = reader
     self.requests = requests
+    self.topics = topics
     self.links = links
     self.scheduler = scheduler
     isUnfenced = owner.store.has(.entitiesUnfenced)

@@ -32,6 +32,8 @@ final class MessagePull {
       && (cursor != nil || storage.draft.cursors.count < EntityRecord.cursorsMax)
   }
 
+  var firstNumber: UInt64? { messages.first?.position.number }
+
   /// Whether an earlier run of its first message has made a resumable flush.
   func isResuming(in record: EntityRecord) -> Bool {
     record.hasFlushed(message: messages.first?.position.number, of: sender)
@@ -63,7 +65,7 @@ final class EntityInbox {
   private struct Failure {
     let number: UInt64
     let count: Int
-    let retryAt: UInt64
+    var retryAt: UInt64
   }
 
   /// Further senders get their turn by a later notice.
@@ -141,7 +143,10 @@ final class EntityInbox {
     let lost: AlarmRuns? = cursor?.next == first.number ? cursor?.runs : nil
     if let lost {
       let seed: UInt64 = first.life &* 0x9E37_79B9_7F4A_7C15
-      guard nowMs >= lost.resumptionMs(seed: seed) else { return end(pull, of: entity) }
+      guard nowMs >= lost.resumptionMs(seed: seed) else {
+        host.delivery.tell(pull.sender, EntityFailures.lostRun, of: first.number)
+        return end(pull, of: entity)
+      }
       report(EntityFailures.lostRun, ofFirstOf: pull, at: entity)
     } else if cursor != nil, !waiting.isEmpty, !pull.isResuming(in: storage.draft) {
       // It has had its turn.
@@ -205,12 +210,44 @@ final class EntityInbox {
       // After a lost run, the messages ahead of the broken one must be stored before it runs.
       let taken: ArraySlice<FetchedMessage> = pull.messages.prefix(
         pull.runs?.count ?? 0 > 1 ? 1 : left)
-      left -= taken.count
-      batch.add(taken.map(\.body), of: pull)
+      let inputs: [BatchInput.Item] = inputs(taken, of: pull, at: entity, storage)
+      guard !inputs.isEmpty else {
+        pull.isOutdated = true
+        end(pull, of: entity)
+        continue
+      }
+      left -= inputs.count
+      batch.add(inputs, of: pull)
       pull.isReady = false
       readyCount -= 1
     }
   }
+
+  /// Those to the entity itself end before the first one that it has cancelled since the fetch.
+  private func inputs(
+    _ messages: ArraySlice<FetchedMessage>, of pull: MessagePull, at entity: Activation,
+    _ storage: EntityStorage
+  ) -> [BatchInput.Item] {
+    var own: ArraySlice<EntityOutbox.Message> = storage.record.outbox.messages[...]
+    var all: [BatchInput.Item] = []
+    for message in messages {
+      var item = BatchInput.Item(bytes: message.body, number: message.position.number)
+      if let failure: Failure = failures[pull.sender], failure.number == item.number {
+        item.attempt += failure.count
+      } else if all.isEmpty {
+        item.attempt += Int(pull.runs?.count ?? 0)
+      }
+      if pull.sender == entity.name {
+        own = own.drop { $0.number != item.number }
+        guard let sent: OutgoingMessage = own.first?.sent else { break }
+        (item.freedBytes, item.timerID) = (sent.byteCount, sent.timerID)
+      }
+      all.append(item)
+    }
+    return all
+  }
+
+  func endPause(of sender: EntityName) { failures[sender]?.retryAt = 0 }
 
   /// A step is over, which has stored so many of the pull's messages, and may have failed at the
   /// next one.
@@ -247,6 +284,7 @@ final class EntityInbox {
   private func report(_ reason: String, ofFirstOf pull: MessagePull, at entity: Activation) {
     let number: UInt64 = pull.messages.first?.position.number ?? 0
     host.delivery.failureCount += 1
+    host.delivery.tell(pull.sender, reason, of: number)
     host.failures.report(
       "the message \(number) of \(pull.sender): \(reason)", of: entity.name, entity.kind)
   }

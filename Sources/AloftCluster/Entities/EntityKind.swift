@@ -13,8 +13,10 @@ public struct EntityOptions: Sendable {
   /// The number of entities in one node's memory, above which idle ones leave it early. It also
   /// limits the alarms under way, but to no fewer than 256.
   public var activeMax: Int
-  /// Gets the failures that have no caller: those of an alarm, of a message, of `stopping`, and of
-  /// their saves. It runs on the node's loop, and must not block. Without it, they are the
+  /// The number of the kind's effects that one node runs at once. Further ones wait.
+  public var effectsMax: Int = 1_024
+  /// Gets the failures that have no caller: those of an alarm, a message, an effect or `stopping`,
+  /// and of their saves. It runs on the node's loop, and must not block. Without it, they are the
   /// runtime's uncaught errors, which go to standard error by default.
   public var onFailure: (@Sendable (_ name: String, _ reason: String) -> Void)?
 
@@ -40,6 +42,9 @@ package final class EntityKind {
   let sharesCommits: Bool
   /// Nil for the stand-in of all kinds that the node doesn't host, whose records it still serves.
   let makeBehavior: ((EntityWorker) -> any EntityBehavior)?
+  /// Nil if its entities have no effects.
+  let startEffect: EffectAttempt.Start?
+  let effectPlaces: EffectPlaces
   /// Without those that are stopping.
   var workerCount: Int = 0
   /// The alarms that are under way.
@@ -53,11 +58,13 @@ package final class EntityKind {
   /// Makes that stand-in.
   init() {
     (name, options, idleNs, limitNs) = ([], EntityOptions(), 0, 0)
-    (sharesCommits, makeBehavior) = (false, nil)
+    (sharesCommits, makeBehavior, startEffect) = (false, nil, nil)
+    effectPlaces = EffectPlaces(count: 1)
   }
 
   package init(
     _ name: String, idleAfter: Duration, _ options: EntityOptions, sharesCommits: Bool = false,
+    startEffect: EffectAttempt.Start? = nil,
     _ makeBehavior: @escaping (EntityWorker) -> any EntityBehavior
   ) throws(EntityError) {
     try EntityName.check(kind: name)
@@ -70,19 +77,23 @@ package final class EntityKind {
         "queueMax and activeMax must be at least 1, not \(options.queueMax) and "
           + "\(options.activeMax)")
     }
+    guard options.effectsMax > 0 else {
+      throw EntityError(.invalid, "effectsMax must be at least 1, not \(options.effectsMax)")
+    }
+    (self.startEffect, effectPlaces) = (startEffect, EffectPlaces(count: options.effectsMax))
     self.name = Array(name.utf8)
     self.options = options
     self.sharesCommits = sharesCommits
     self.makeBehavior = makeBehavior
-    idleNs = try Self.nanoseconds(idleAfter, "idleAfter")
-    limitNs = try Self.nanoseconds(options.timeLimit, "timeLimit")
+    idleNs = try UInt64(Self.milliseconds(idleAfter, "idleAfter")) * 1_000_000
+    limitNs = try UInt64(Self.milliseconds(options.timeLimit, "timeLimit")) * 1_000_000
   }
 
-  private static func nanoseconds(_ time: Duration, _ name: String) throws(EntityError) -> UInt64 {
+  static func milliseconds(_ time: Duration, _ name: String) throws(EntityError) -> UInt32 {
     guard time > .zero, let milliseconds: UInt32 = time.shortLimitMilliseconds else {
       throw EntityError(.invalid, "\(name) must be more than 0 and at most 49 days, not \(time)")
     }
-    return UInt64(milliseconds) * 1_000_000
+    return milliseconds
   }
 }
 

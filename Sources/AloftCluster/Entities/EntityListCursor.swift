@@ -7,11 +7,16 @@ package struct EntityListCursor: Sendable {
 
   /// Nil for all kinds.
   let kind: String?
+  /// With which their names begin.
+  let prefix: String
+  let isOverdue: Bool
   /// Those that are still to be read, in order; never empty.
   private(set) var slots: [UInt16] = Array(0..<UInt16(Slot.count))
 
   /// The beginning of a list.
-  package init(kind: String?) { self.kind = kind }
+  package init(kind: String?, prefix: String = "", isOverdue: Bool = false) {
+    (self.kind, self.prefix, self.isOverdue) = (kind, prefix, isOverdue)
+  }
 
   /// - Parameter read: some of ``slots``, in order.
   func after(_ read: ArraySlice<UInt16>) -> EntityListCursor? {

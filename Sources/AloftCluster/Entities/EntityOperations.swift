@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftMembership
 import AloftSession
 
@@ -15,17 +16,28 @@ enum EntityOperation: UInt64 {
   case removeMessage
   /// `[ kind ] [ slots, 2 each ]`. The answer is `[ slots that were read 2 ] [ names ]`.
   case list
+  // The others need format version 8.
+  /// `[ overdue only 1 ] [ prefix ]`, and then as for `list`.
+  case find
+  /// Ends the pauses of all that the entity waits for. The answer is as for `remove`.
+  case retry
+  /// `[ sender ]`: the entity is to end its pause after that sender's message.
+  case resume
+  /// `[ number 8 ] [ reason ]`: this message of the entity has failed.
+  case noteFailure
 
   /// It isn't repeated, because the scan leads to another one.
-  var isOfDelivery: Bool { self == .notify || self == .fetch }
+  var isOfDelivery: Bool { [.notify, .fetch, .resume, .noteFailure].contains(self) }
   /// It is repeated even if it may have run.
-  var onlyReads: Bool { self == .describe || self == .list }
+  var isRepeatable: Bool { [.describe, .list, .find, .retry].contains(self) }
 }
 
 /// Carries out ``EntityOperation``s at the owner. Used on the node's home loop only.
 struct EntityOperations {
   /// An answer of a list is complete when it has this size.
   private static var listBytes: Int { 256 << 10 }
+  /// Delivery takes far less, unless something is wrong.
+  private static var overdueMs: UInt64 { 5_000 }
   private static let crowded = EntityError(.busy, "too many messages wait at its node")
 
   unowned let host: EntityHost
@@ -67,7 +79,7 @@ struct EntityOperations {
       let receiver = try EntityName(&reader)
       let position: EntityOutbox.Position? = reader.remaining == 0 ? nil : try .init(&reader)
       open { fetch(from: $0, $1, for: receiver, after: position, answer) }
-    case .describe: open { answer(.success(description(of: $1.record))) }
+    case .describe: open { answer(.success(description(of: name, $1.record))) }
     case .remove: open { $0.remove($1, done: Self.removal(!$1.draft.isVacant, answer)) }
     case .removeMessage:
       let number: UInt64 = try reader.long()
@@ -78,8 +90,28 @@ struct EntityOperations {
         entity.change(
           storage, by: .delivery, { $0.outbox.removeAll { $0.number == number } },
           done: Self.removal(true, answer))
+        if entity.effects != nil { entity.dispatch() }
       }
     case .list: answer(.success(try list(&reader)))
+    case .find:
+      let isOverdue: Bool = try reader.byte() != 0
+      let prefix: [UInt8] = try reader.counted() ?? []
+      answer(.success(try list(&reader, prefix: prefix, isOverdue: isOverdue)))
+    case .retry:
+      open { entity, storage in
+        guard !storage.draft.isVacant else { return answer(.success([0])) }
+        entity.retry(storage) { answer($0.map { .failure($0) } ?? .success([1])) }
+      }
+    case .resume:
+      let sender = try EntityName(&reader)
+      open { entity, storage in
+        entity.resume(sender, storage)
+        answer(.success([]))
+      }
+    case .noteFailure:
+      let (number, reason): (UInt64, [UInt8]?) = try (reader.long(), reader.counted())
+      host.failures.remember(String(decoding: reason ?? [], as: UTF8.self), of: number, at: name)
+      answer(.success([]))
     }
   }
 
@@ -107,18 +139,37 @@ struct EntityOperations {
       { $0.outbox.removeAll(where: $0.outbox.isHandled(by: receiver, at: position)) }, done: reply)
   }
 
-  private func description(of stored: EntityRecord) -> [UInt8] {
+  private func description(of name: EntityName, _ stored: EntityRecord) -> [UInt8] {
     var record: EntityRecord = stored
     record.receipts = EntityReceipts()
     if record.isEmpty { return [] }
+    if host.owner.formatVersion >= Forms.exact {
+      record.outbox.note { host.failures.lastError(of: $0, at: name) }
+    }
     return ByteWriter.array(capacity: record.byteCount) { writer in
       writer.put(host.clockMs(at: host.scheduler.now()))
       writer.put(raw: record.journalBytes(since: nil))
     }
   }
 
+  /// Whether its alarm or something in its outbox has long been due, or an effect has failed.
+  private func isOverdue(_ ref: SessionRef) -> Bool {
+    let store: SessionStore = host.owner.store
+    guard let due = unsafe store.withState(ref, { try? unsafe EntitySchedule($0) }) else {
+      return false
+    }
+    let longAgoMs: UInt64 = host.clockMs(at: host.scheduler.now()).saturatingMinus(Self.overdueMs)
+    if due.alarmMs ?? .max <= longAgoMs { return true }
+    guard due.deliveryMs != nil,
+      let record = unsafe store.withState(ref, { try? unsafe EntityRecord($0) })
+    else { return false }
+    return record.outbox.messages.contains { $0.dueMs <= longAgoMs || $0.sent.error != nil }
+  }
+
   /// Reads slots until it comes to one that it doesn't serve, or has had its share of the turn.
-  private func list(_ reader: inout ByteReader) throws(MalformedBytes) -> [UInt8] {
+  private func list(
+    _ reader: inout ByteReader, prefix: [UInt8] = [], isOverdue wantsOverdue: Bool = false
+  ) throws(MalformedBytes) -> [UInt8] {
     let kind: ArraySlice<UInt8> = try reader.array(Int(reader.byte()))[...]
     let store: SessionStore = host.owner.store
     var writer = ByteWriter()
@@ -134,7 +185,11 @@ struct EntityOperations {
           unsafe store.withState(ref, { (try? unsafe EntitySchedule($0))?.endMs == nil })
         else { continue }
         let name = EntityName(bytes: store.info(ref).name)
-        if kind.isEmpty || name.kind == kind { name.write(to: &writer) }
+        guard kind.isEmpty || name.kind == kind,
+          prefix.isEmpty || name.bytes.dropFirst(name.kind.count + 2).starts(with: prefix),
+          !wantsOverdue || isOverdue(ref)
+        else { continue }
+        name.write(to: &writer)
       }
       return true
     }

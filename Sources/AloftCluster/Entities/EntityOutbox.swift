@@ -1,89 +1,27 @@
-import AloftAtomics
-import AloftEngine
 import AloftMembership
 
-/// A message that a step has sent, before it is stored.
-package struct OutgoingMessage: Sendable {
-  /// The first one of a fetch has to fit into its answer, whatever that has room for.
-  package static var bytesMax: Int { 64 << 10 }
-
-  package let receiver: EntityName
-  package let body: [UInt8]
-  package let delayMs: UInt64
-
-  package init(to receiver: EntityName, _ body: [UInt8], delayMs: UInt64) throws(EntityError) {
-    guard body.count <= Self.bytesMax else {
-      throw EntityError(
-        .limit, "a message that is sent must have at most \(Self.bytesMax) bytes, not \(body.count)"
-      )
-    }
-    // Thousands of years are as good as more, and their sum with the time doesn't overflow.
-    (self.receiver, self.body, self.delayMs) = (receiver, body, min(delayMs, 1 << 48))
-  }
-
-  package init(to receiver: EntityName, _ body: [UInt8], after: Duration) throws(EntityError) {
-    try self.init(to: receiver, body, delayMs: UInt64(max(0, after.milliseconds)))
-  }
-
-  /// What it takes of an outbox.
-  var byteCount: Int { Self.byteCount(of: body, to: receiver) }
-
-  static func byteCount(of body: [UInt8], to receiver: EntityName) -> Int {
-    21 + receiver.bytes.count + body.count
-  }
-}
-
-/// What a step may still add to its entity's outbox.
-package struct OutboxRoom: Sendable {
-  private static var bytesMax: Int { 128 << 10 }
-  /// With the largest state, the receipts and the cursors, this fits into the largest session.
-  private static var reserveBytesMin: Int { 80 << 10 }
-
-  private var usedBytes: Int = 0
-  private var stateBytes: Int = 0
-  /// The limits of the request that is being handled.
-  private var bytesMax: (atOnce: Int, delayed: Int) = (Self.bytesMax, Self.bytesMax)
-
-  /// That of an empty outbox.
-  package init() {}
-
-  init(usedBytes: Int, stateBytes: Int) {
-    (self.usedBytes, self.stateBytes) = (usedBytes, stateBytes)
-  }
-
-  /// A message that is handled frees room in its sender's outbox. So its answers may use all that
-  /// the record has room for, and two entities whose outboxes calls have filled don't wait for each
-  /// other. A timer may always replace itself.
-  func left(for item: BatchInput.Item) -> OutboxRoom {
-    var room: OutboxRoom = self
-    room.bytesMax = (Self.bytesMax, Self.bytesMax)
-    guard item.sender != nil else { return room }
-    room.bytesMax.atOnce += Self.reserveBytesMin + EntityRecord.stateBytesMax - stateBytes
-    room.bytesMax.delayed = max(Self.bytesMax, usedBytes)
-    room.usedBytes -= item.freedBytes
-    return room
-  }
-
-  package mutating func take(_ message: OutgoingMessage) throws(EntityError) {
-    let most: Int = message.delayMs == 0 ? bytesMax.atOnce : bytesMax.delayed
-    guard usedBytes + message.byteCount <= most else {
-      throw EntityError(
-        .limit,
-        "the entity's outbox has \(usedBytes) of at most \(most) bytes, and no room for "
-          + "\(message.byteCount) more: try again when messages have arrived, or remove some")
-    }
-    usedBytes += message.byteCount
-  }
-}
-
-/// The messages that an entity has sent, until their receivers have acknowledged them.
+/// The messages that an entity has sent, until their receivers have acknowledged them, and its
+/// events and effects.
 struct EntityOutbox {
   struct Message {
     let number: UInt64
     let dueMs: UInt64
     let sent: OutgoingMessage
+    /// It has events, and no former owner can have published them. This isn't stored.
+    fileprivate var isOpen: Bool = false
 
     var order: (UInt64, UInt64) { (dueMs, number) }
+  }
+
+  /// A message with an ID.
+  struct Timer {
+    let number: UInt64
+    let receiver: EntityName
+    let byteCount: Int
+
+    init(_ message: OutgoingMessage, number: UInt64) {
+      (self.number, receiver, byteCount) = (number, message.receiver, message.byteCount)
+    }
   }
 
   /// A fetched message, and with it all that came before it for its receiver.
@@ -95,6 +33,9 @@ struct EntityOutbox {
     let number: UInt64
   }
 
+  /// An eighth of a usual history, so that a batch is no gap for a topic's readers.
+  private static var batchEventsMax: Int { 512 }
+
   /// In the order in which they are due.
   private(set) var messages: [Message] = []
   /// The number of its first message, or 0 while it is empty. It is random, so that an outbox that
@@ -104,34 +45,155 @@ struct EntityOutbox {
   /// Of the last message. A new owner's clock may be a little behind it.
   private var sentMs: UInt64 = 0
   private(set) var byteCount: Int = 0
+  private(set) var timers: [String: Timer] = [:]
 
   var isEmpty: Bool { messages.isEmpty }
 
-  mutating func add(_ sent: [OutgoingMessage], nowMs: UInt64, random: () -> UInt64) {
+  /// - Parameters:
+  ///   - handled: a timer whose handler is running, which its ID no longer names.
+  ///   - roundingMs: by how much the present may be later than `nowMs`.
+  mutating func add(
+    _ given: [OutgoingMessage], nowMs: UInt64, handled: UInt64? = nil, roundingMs: UInt64 = 1,
+    random: () -> UInt64
+  ) {
+    var sent: [OutgoingMessage] = given
+    if !given.allSatisfy(\.isPlain) {
+      sent = replacingTimers(given.filter { $0.role != .events }, handled: handled)
+      sent += batching(given.filter { $0.role == .events })
+    }
     guard !sent.isEmpty else { return }
     if isEmpty {
       // Readers of JSON keep numbers of this size exact.
       life = random() >> 13 | 1
       nextNumber = life
     }
-    sentMs = max(sentMs, nowMs)
-    for each in sent {
-      let dueMs: UInt64 = sentMs + (each.delayMs == 0 ? 0 : each.delayMs + 1)
-      append(Message(number: nextNumber, dueMs: dueMs, sent: each))
-      nextNumber += 1
+    for var each in sent {
+      if each.role == .effect {
+        each.id = [random(), random()].map { String($0 | 1 << 63, radix: 16) }.joined()
+      }
+      if each.delayMs > 0 { each.delayMs += roundingMs }
+      append(each, nowMs: nowMs)
     }
     messages.sort { $0.order < $1.order }
+  }
+
+  /// Removes the timers whose IDs these have, and returns what is left to be added.
+  private mutating func replacingTimers(
+    _ sent: [OutgoingMessage], handled: UInt64?
+  ) -> [OutgoingMessage] {
+    var last: [String: Int] = [:]
+    for (index, each) in sent.enumerated() { if let id: String = each.timerID { last[id] = index } }
+    if last.isEmpty { return sent }
+    let replaced = Set(last.keys.compactMap { timers[$0]?.number })
+    if !replaced.isEmpty { removeAll { replaced.contains($0.number) && $0.number != handled } }
+    return sent.enumerated().filter { index, each in
+      each.role != .cancellation && each.timerID.map { last[$0] == index } != false
+    }.map(\.element)
+  }
+
+  /// Joins single events to batches. A topic's last batch takes more, unless it may be under way.
+  private mutating func batching(_ events: [OutgoingMessage]) -> [OutgoingMessage] {
+    if events.isEmpty { return [] }
+    var tails: [EntityName: Message?] = [:]
+    for stored in messages where stored.sent.role == .events {
+      let isFirst: Bool = tails[stored.sent.receiver] == nil
+      tails.updateValue(isFirst || !stored.isOpen ? nil : stored, forKey: stored.sent.receiver)
+    }
+    var batches: [(sent: OutgoingMessage, count: Int)] = []
+    var lasts: [EntityName: Int] = [:]
+    var reopened: Set<UInt64> = []
+    func fits(_ event: OutgoingMessage, _ batch: (sent: OutgoingMessage, count: Int)) -> Bool {
+      batch.count < Self.batchEventsMax
+        && batch.sent.body.count + event.body.count <= OutgoingMessage.partBytesMax
+    }
+    for event in events {
+      // Most events follow one for the same topic, and need no look-up.
+      let topic: EntityName = event.receiver
+      var last: Int? = batches.last?.sent.receiver == topic ? batches.count - 1 : lasts[topic]
+      if last == nil, case let tail?? = tails[topic],
+        case let batch = (tail.sent, tail.sent.events.count), fits(event, batch)
+      {
+        reopened.insert(tail.number)
+        (last, lasts[topic]) = (batches.count, batches.count)
+        batches.append(batch)
+      }
+      if let last, fits(event, batches[last]) {
+        batches[last].sent.body += event.body
+        batches[last].count += 1
+      } else {
+        lasts[topic] = batches.count
+        batches.append((event, 1))
+      }
+    }
+    if !reopened.isEmpty { removeAll { reopened.contains($0.number) } }
+    return batches.map(\.sent)
+  }
+
+  /// Any of its batches may have been published.
+  mutating func closeBatches() {
+    for index in messages.indices where messages[index].isOpen { messages[index].isOpen = false }
+  }
+
+  /// Returns the new number. A journal has no changes within a message.
+  @discardableResult
+  mutating func replace(_ number: UInt64, by next: OutgoingMessage, nowMs: UInt64) -> UInt64 {
+    assert(messages.contains { $0.number == number })
+    append(next, nowMs: nowMs)
+    removeAll { $0.number == number }
+    messages.sort { $0.order < $1.order }
+    return nextNumber - 1
+  }
+
+  /// The effect is due now, and has lost no runs.
+  mutating func renew(_ effect: Message, nowMs: UInt64) {
+    var next: OutgoingMessage = effect.sent
+    next.progress?.runs = nil
+    replace(effect.number, by: next, nowMs: nowMs)
+  }
+
+  private mutating func append(_ sent: OutgoingMessage, nowMs: UInt64) {
+    sentMs = max(sentMs, nowMs)
+    var stored: OutgoingMessage = sent
+    stored.delayMs = 0
+    let dueMs: UInt64 = sentMs + sent.delayMs
+    append(Message(number: nextNumber, dueMs: dueMs, sent: stored, isOpen: sent.role == .events))
+    nextNumber += 1
   }
 
   private mutating func append(_ message: Message) {
     messages.append(message)
     byteCount += message.sent.byteCount
+    if let id: String = message.sent.timerID, timers[id]?.number ?? 0 < message.number {
+      timers[id] = Timer(message.sent, number: message.number)
+    }
   }
 
   mutating func removeAll(where isRemoved: (Message) -> Bool) {
-    messages.removeAll(where: isRemoved)
-    byteCount = messages.reduce(0) { $0 + $1.sent.byteCount }
-    if isEmpty { self = EntityOutbox() }
+    var removed: [Message] = []
+    messages.removeAll { message in
+      guard isRemoved(message) else { return false }
+      removed.append(message)
+      return true
+    }
+    guard !isEmpty else {
+      self = EntityOutbox()
+      return
+    }
+    for message in removed {
+      byteCount -= message.sent.byteCount
+      if let id: String = message.sent.timerID, timers[id]?.number == message.number {
+        timers[id] = nil
+      }
+    }
+  }
+
+  /// For a description, which has the errors that only the owner's memory knows.
+  mutating func note(errors: (_ number: UInt64) -> String?) {
+    messages = messages.map { message in
+      var sent: OutgoingMessage = message.sent
+      sent.note(error: errors(message.number))
+      return Message(number: message.number, dueMs: message.dueMs, sent: sent)
+    }
   }
 
   /// Tells the messages that the receiver has handled when it is at that position.
@@ -164,8 +226,7 @@ struct EntityOutbox {
     for message in added {
       writer.put(message.number)
       writer.put(message.dueMs)
-      message.sent.receiver.write(to: &writer)
-      writer.put(counted: message.sent.body)
+      message.sent.write(to: &writer)
     }
   }
 
@@ -179,11 +240,7 @@ struct EntityOutbox {
     for _ in 0..<(try reader.short()) { removed.insert(try reader.long()) }
     for _ in 0..<(try reader.short()) {
       let (number, dueMs): (UInt64, UInt64) = try (reader.long(), reader.long())
-      let receiver = try EntityName(&reader)
-      guard let body: [UInt8] = try reader.counted(),
-        let sent = try? OutgoingMessage(to: receiver, body, delayMs: 0)
-      else { throw MalformedBytes() }
-      append(Message(number: number, dueMs: dueMs, sent: sent))
+      append(Message(number: number, dueMs: dueMs, sent: try OutgoingMessage(&reader)))
     }
   }
 

@@ -48,6 +48,7 @@ final class EntityStorage {
   private static var skewMs: UInt64 { 250 }
   /// Fewer bytes of receipts are cheaper to write again than to keep in a journal.
   private static var plainReceiptBytesMax: Int { 2 << 10 }
+  private static var amendmentMs: UInt64 { 50 }
 
   /// As it is stored.
   @safe @exclusivity(unchecked) private(set) var record: EntityRecord
@@ -67,6 +68,11 @@ final class EntityStorage {
   @safe @exclusivity(unchecked) private(set) var unsettledCount: Int = 0
   /// The length of the stored journal; nil if the record has its plain form.
   @safe @exclusivity(unchecked) private var journalLength: Int?
+  /// The draft has a change for which no write has been asked.
+  @safe @exclusivity(unchecked) private(set) var isAmended: Bool = false
+  /// It has stored something, so no write that an earlier copy has given up can follow.
+  @safe @exclusivity(unchecked) private(set) var hasWritten: Bool = false
+  private var awaitsStep: Bool = false
   /// The time of the first ``AlarmRuns`` that it has stored. This node knows their fate.
   private var countingSinceMs: UInt64?
   private let id: SessionID
@@ -105,7 +111,28 @@ final class EntityStorage {
   var hasLease: Bool { leasePeriod == host.leasePeriod || host.isUnfenced }
 
   var outboxRoom: OutboxRoom {
-    OutboxRoom(usedBytes: record.outbox.byteCount, stateBytes: record.state.count)
+    OutboxRoom(of: name, record, isExtended: host.owner.formatVersion >= Forms.exact)
+  }
+
+  /// Whether this message of the draft is in the record.
+  func isStored(_ message: EntityOutbox.Message) -> Bool {
+    message.number >= record.outbox.life && message.number < record.outbox.nextNumber
+  }
+
+  /// A change that may be lost. It waits a moment to share the write of a step, which would
+  /// otherwise have to wait for it.
+  func amend(_ body: (inout EntityRecord) -> Void) {
+    if isGivenUp { return }
+    body(&draft)
+    if exchange(&isAmended, with: true) || exchange(&awaitsStep, with: true) { return }
+    host.scheduler.after(milliseconds: Self.amendmentMs) { [self] in
+      awaitsStep = false
+      if isAmended, !isGivenUp {
+        change(by: .delivery) { _, _ in
+        } done: { _ in
+        }
+      }
+    }
   }
 
   /// Takes part in the node's hand-over, if the slot has moved as planned.
@@ -124,17 +151,24 @@ final class EntityStorage {
   /// It is about to store that a run begins.
   func noteCount(nowMs: UInt64) { countingSinceMs = countingSinceMs ?? nowMs }
 
-  /// The entity goes to another owner, who must not take this node's runs for crashes.
+  /// The entity goes to another owner, who must not take this node's runs for crashes, nor
+  /// repeat what it has published.
   func forgetOwnRuns() {
-    guard let sinceMs: UInt64 = countingSinceMs.take(), !isGivenUp, hasLease,
-      !host.scheduler.hasStopped
-    else { return }
-    func isOwn(_ runs: AlarmRuns?) -> Bool { runs.map { $0.beganMs >= sinceMs } ?? false }
-    guard isOwn(draft.alarmRuns) || draft.cursors.contains(where: { isOwn($0.runs) }) else {
+    let sinceMs: UInt64 = countingSinceMs.take() ?? .max
+    guard sinceMs != .max || isAmended, !isGivenUp, hasLease, !host.scheduler.hasStopped else {
       return
     }
+    func isOwn(_ runs: AlarmRuns?) -> Bool { runs.map { $0.beganMs >= sinceMs } ?? false }
+    let effects: [EntityOutbox.Message] = draft.outbox.messages.filter {
+      isOwn($0.sent.progress?.runs)
+    }
+    guard
+      isAmended || isOwn(draft.alarmRuns) || !effects.isEmpty
+        || draft.cursors.contains(where: { isOwn($0.runs) })
+    else { return }
     host.forgettingCount += 1
-    change(by: .delivery) { record, _ in
+    change(by: .delivery) { record, nowMs in
+      for effect in effects { record.outbox.renew(effect, nowMs: nowMs) }
       if isOwn(record.alarmRuns) { record.alarmRuns = nil }
       for index in record.cursors.indices where isOwn(record.cursors[index].runs) {
         record.cursors[index].runs = nil
@@ -198,6 +232,7 @@ final class EntityStorage {
   ) {
     let nowMs: UInt64 = host.clockMs(at: host.scheduler.now())
     body(&draft, nowMs)
+    isAmended = false
     draft.receipts.trim(nowMs: nowMs)
     waiting?.others.append(Commit.Waiter(done: done))
     let commit: Commit = waiting ?? Commit(Commit.Waiter(done: done))
@@ -256,9 +291,10 @@ final class EntityStorage {
     let added: [EntityOutbox.Message]? =
       hasPost ? commit.record.outbox.added(since: record.outbox) : nil
     swap(&record, &commit.record)
+    hasWritten = true
     (version, journalLength) = (record.isEmpty ? 0 : outcome.version, commit.length)
     if !record.receipts.droppedKeys.isEmpty { record.receipts.droppedKeys = [] }
-    if let added, !added.isEmpty { host.delivery.announce(added, of: name, nowMs: nowMs) }
+    if let added, !added.isEmpty { host.delivery.announce(added, of: name, id, nowMs: nowMs) }
     finish(commit, nil)
   }
 
@@ -266,7 +302,8 @@ final class EntityStorage {
     // After a failure the later changes fail, too, because they rest on these.
     let later: Commit? = error == nil ? nil : waiting.take()
     if let error {
-      draft = record
+      (draft, isAmended) = (record, false)
+      draft.outbox.closeBatches()
       if error.code != .limit, error.code != .weaker { isGivenUp = true }
     }
     unsettledCount -= commit.visibleCount + (later?.visibleCount ?? 0)

@@ -57,6 +57,9 @@ package final class EntityWorker: @unchecked Sendable {
     var isEmpty: Bool { state == nil && alarm == nil && messages.isEmpty }
   }
 
+  /// A message's number in its sender's outbox, and that of this run.
+  package typealias MessageRun = (id: UInt64, attempt: Int)
+
   private struct Flush {
     let form: EntityFlush
     let changes: Changes
@@ -71,11 +74,24 @@ package final class EntityWorker: @unchecked Sendable {
     var isInStep: Bool = false
     var isInAlarm: Bool = false
     var isResuming: Bool = false
+    var message: MessageRun?
+    /// Why the outbox has last refused something in this step.
+    var refusal: EntityError?
     /// A flush has ended the step's message, alarm or call.
     var isEnded: Bool = false
     var isFenced: Bool = false
     /// Those that the home loop has yet to begin.
     var flushes: [Flush] = []
+
+    mutating func send(_ message: OutgoingMessage) -> EntityError? {
+      do {
+        if try room.take(message) { changes.messages.append(message) }
+        return nil
+      } catch {
+        refusal = error
+        return error
+      }
+    }
 
     mutating func takeFlushes() -> [Flush] {
       defer { flushes = [] }
@@ -131,10 +147,19 @@ package final class EntityWorker: @unchecked Sendable {
   package var state: [UInt8] { draft.withLock { $0.state } }
   package var hasAlarm: Bool { draft.withLock { $0.hasAlarm } }
   package var isResuming: Bool { draft.withLock { $0.isResuming } }
+  /// Nil unless the step handles a message.
+  package var message: MessageRun? { draft.withLock { $0.message } }
+  /// What a step fails with whose handler passes on that its outbox is full.
+  package var fullOutbox: EntityError? {
+    draft.withLock { $0.refusal?.code == .limit ? $0.refusal : nil }
+  }
 
   package func save(_ state: [UInt8]) throws(EntityError) {
     try EntityRecord.check(state: state)
     try change { draft in
+      if state.isEmpty, !draft.state.isEmpty {
+        for id in draft.room.ownTimers { _ = draft.send(OutgoingMessage(cancelling: id)) }
+      }
       draft.state = state
       draft.changes.state = state
     }
@@ -151,14 +176,7 @@ package final class EntityWorker: @unchecked Sendable {
 
   package func send(_ message: OutgoingMessage) throws(EntityError) {
     var refusal: EntityError?
-    try change { draft in
-      do throws(EntityError) {
-        try draft.room.take(message)
-        draft.changes.messages.append(message)
-      } catch {
-        refusal = error
-      }
-    }
+    try change { refusal = $0.send(message) }
     if let refusal { throw refusal }
   }
 
@@ -236,13 +254,16 @@ package final class EntityWorker: @unchecked Sendable {
 
   var queuesSteps: Bool { behavior?.queuesSteps == true }
 
-  func perform(_ step: EntityStep, room: OutboxRoom = .init(), isResuming: Bool = false) {
+  func perform(
+    _ step: EntityStep, room: OutboxRoom = .init(), isResuming: Bool = false,
+    message: MessageRun? = nil
+  ) {
     assert(!isPerforming && !isStopping)
     isPerforming = true
     if case .stop = step { isStopping = true }
     draft.withLock { draft in
       draft.isInStep = true
-      draft.room = room
+      (draft.room, draft.message, draft.refusal) = (room, message, nil)
       (draft.isInAlarm, draft.isResuming, draft.isEnded) = (false, isResuming, false)
       if case .alarm = step { (draft.isInAlarm, draft.hasAlarm) = (true, false) }
     }

@@ -7,7 +7,8 @@ import AloftSession
 /// repeated: the scan of ``EntityAlarms`` gives it again while a message is due.
 final class MessageDelivery {
   private struct Notice: Hashable {
-    let sender: EntityName
+    /// Nil if the entity is to see to its own effects and events.
+    let sender: EntityName?
     let receiver: EntityName
     let id: SessionID
   }
@@ -39,19 +40,26 @@ final class MessageDelivery {
 
   // MARK: At the sender
 
-  /// Tells the receivers of the messages that are due.
-  func announce(_ messages: [EntityOutbox.Message], of sender: EntityName, nowMs: UInt64) {
+  /// Tells the receivers of the messages that are due, and the sender of its effects and events.
+  func announce(
+    _ messages: [EntityOutbox.Message], of sender: EntityName, _ id: SessionID, nowMs: UInt64
+  ) {
     var told: Set<EntityName> = []
     let bytes: [UInt8] = ByteWriter.array(capacity: 256) { sender.write(to: &$0) }
     for message in messages {
       guard message.dueMs <= nowMs, sentCount < Self.noticesMax else { return }
       guard told.insert(message.sent.receiver).inserted else { continue }
+      guard message.sent.role == .message else {
+        addDispatch(of: sender, id)
+        continue
+      }
       sentCount += 1
       start(.notify, message.sent.receiver, bytes) { [self] answer in
         sentCount -= 1
         guard case .failure(let error) = answer else { return }
         if error.code == .busy { restsUntil = host.scheduler.now() + Self.restNs }
         guard error.code == .unhosted || error.code == .weaker else { return }
+        host.failures.remember(error.text, of: message.number, at: sender)
         host.failures.noteWait(
           "its message \(message.number) to \(message.sent.receiver)", of: sender,
           sinceMs: message.dueMs, for: error)
@@ -59,11 +67,35 @@ final class MessageDelivery {
     }
   }
 
+  func addDispatch(of entity: EntityName, _ id: SessionID) { add(from: nil, to: entity, id) }
+
+  /// Has the receivers of the messages that are due end their pauses.
+  func resume(_ messages: [EntityOutbox.Message], of sender: EntityName, nowMs: UInt64) {
+    var told: Set<EntityName> = []
+    let bytes: [UInt8] = ByteWriter.array(capacity: 256) { sender.write(to: &$0) }
+    for message in messages where message.dueMs <= nowMs && message.sent.role == .message {
+      if told.insert(message.sent.receiver).inserted {
+        start(.resume, message.sent.receiver, bytes) { _ in }
+      }
+    }
+  }
+
   // MARK: At the receiver
+
+  /// The sender's owner keeps why its message has failed, for those who ask.
+  func tell(_ sender: EntityName, _ reason: String, of number: UInt64) {
+    guard host.owner.formatVersion >= Forms.exact, sentCount < Self.noticesMax else { return }
+    let bytes: [UInt8] = ByteWriter.array(capacity: 512) { writer in
+      writer.put(number)
+      writer.put(counted: Array(OutgoingMessage.shortened(reason).utf8))
+    }
+    sentCount += 1
+    start(.noteFailure, sender, bytes) { [self] _ in sentCount -= 1 }
+  }
 
   /// The entity is to pull from the sender. Returns false if too many wait to do so.
   @discardableResult
-  func add(from sender: EntityName, to receiver: EntityName, _ id: SessionID) -> Bool {
+  func add(from sender: EntityName?, to receiver: EntityName, _ id: SessionID) -> Bool {
     guard notices.count < Self.noticesMax else { return false }
     let notice = Notice(sender: sender, receiver: receiver, id: id)
     if noticed.insert(notice).inserted { notices.append(notice) }
@@ -91,7 +123,12 @@ final class MessageDelivery {
       guard host.drainingSince == nil, notice.id.slot.map(host.owner.isReady) == true else {
         return true
       }
-      host.activate(notice.id, notice.receiver).pull(from: notice.sender)
+      let entity: Activation = host.activate(notice.id, notice.receiver)
+      if let sender: EntityName = notice.sender {
+        entity.pull(from: sender)
+      } else {
+        entity.dispatch()
+      }
       return true
     }
     if notices.isEmpty { noticed = [] } else if hasRoom { host.scheduleWork() }

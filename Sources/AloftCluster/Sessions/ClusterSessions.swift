@@ -107,7 +107,7 @@ package final class ClusterSessions: @unchecked Sendable {
     feeds = SharedFeeds(followers)
     topics = NodeTopics(owner, requests, followers, secret, waiters, membership, scheduler)
     census = CensusTaker(owner, reader, requests, backend, links, membership, scheduler)
-    entities = EntityHost(owner, reader, requests, secret, links, scheduler)
+    entities = EntityHost(owner, reader, requests, topics, secret, links, scheduler)
     scheduler.begin { [unowned self] in turnEnds() }
     scheduler.onStir = { [unowned self] in stirred() }
     relay.begin(self)

@@ -3,7 +3,7 @@ package import AloftSession
 
 /// A topic's name, and the options with which its first use creates it.
 package struct TopicSpec: Sendable {
-  private static let nameBytesMax: Int = 255 - TopicName.prefix.count
+  static let nameBytesMax: Int = 255 - TopicName.prefix.count
 
   package let name: String
   let sessionName: [UInt8]
@@ -27,6 +27,13 @@ package struct TopicSpec: Sendable {
     options = SessionOptions(
       durability: durability, idleTimeoutMs: idleTimeoutMs, stateMax: 0,
       outboxEventsMax: history.events, outboxBytesMax: history.bytes, keysMax: TopicName.keysMax)
+  }
+
+  /// With the history and the idle time-out that a topic has by default; nil for a wrong name.
+  package init?(usual name: String, durability: SessionDurability) {
+    try? self.init(
+      name, events: 4_096, bytes: 1 << 20, durability: durability,
+      idleTimeoutMs: TopicName.usualIdleTimeoutMs)
   }
 
   /// Checks the limits of a history. The age is rounded up to seconds; 0 is none.

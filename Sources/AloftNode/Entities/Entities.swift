@@ -30,13 +30,17 @@ extension Node {
 
   package func hostEntities(
     _ kind: String, idleAfter: Duration, _ options: EntityOptions, sharesCommits: Bool,
+    startEffect: (
+      @Sendable (EffectAttempt, @escaping @Sendable (EntityAnswer) -> Void) -> () -> Void
+    )? = nil,
     _ makeBehavior: @escaping @Sendable (EntityWorker) -> any EntityBehavior
   ) async throws -> Entities {
     let added: Result<Void, EntityError>? = await sessions.here { inner in
       Result { () throws(EntityError) in
         try inner.entities.add(
           EntityKind(
-            kind, idleAfter: idleAfter, options, sharesCommits: sharesCommits, makeBehavior))
+            kind, idleAfter: idleAfter, options, sharesCommits: sharesCommits,
+            startEffect: startEffect, makeBehavior))
       }
     }
     if case .failure(let error) = added ?? .failure(.ended) { throw error.thrown }
@@ -46,12 +50,11 @@ extension Node {
   /// The entities of a kind, only to call them.
   public func entities(_ kind: String) -> Entities { Entities(node: self, kind: kind) }
 
-  /// Passes those of a kind, or for nil of all kinds, some at a time. The next ones are read only
-  /// when `take` has returned.
+  /// Passes some at a time. The next ones are read only when `take` has returned.
   package func listEntities(
-    kind: String?, _ take: ([EntityName]) async throws -> Void
+    _ list: EntityListCursor, _ take: ([EntityName]) async throws -> Void
   ) async throws {
-    var next: EntityListCursor? = EntityListCursor(kind: kind)
+    var next: EntityListCursor? = list
     while let cursor: EntityListCursor = next {
       let page: EntityListCursor.Page = try await administerEntities { $0.readPage(at: cursor, $1) }
       try await take(page.names)
@@ -89,10 +92,15 @@ public struct Entities: Sendable {
 
   /// The names of those that have a state, an alarm or unsent messages, in no order. No handler
   /// runs for this, and the kind needn't be hosted.
+  /// - Parameters:
+  ///   - prefix: with which the names begin.
+  ///   - overdue: only those with an effect that has failed, or whose alarm or anything in whose
+  ///     outbox has been due for five seconds.
   /// - Throws: ``SessionFailure`` with `notAccepting` if an owner doesn't answer for ten seconds.
-  public func list() async throws -> [String] {
+  public func list(prefix: String = "", overdue: Bool = false) async throws -> [String] {
     var names: [String] = []
-    try await node.listEntities(kind: kind) { names += $0.map(\.name) }
+    let list = EntityListCursor(kind: kind, prefix: prefix, isOverdue: overdue)
+    try await node.listEntities(list) { names += $0.map(\.name) }
     return names
   }
 }
@@ -162,6 +170,15 @@ public struct EntityReference: Sendable {
   /// - Throws: as ``remove()`` does.
   @discardableResult
   public func remove(message id: UInt64) async throws -> Bool { try await remove(id) }
+
+  /// Ends the pauses after failures of its alarm, and of the messages, events and effects in its
+  /// outbox, as after a repair. Returns false if nothing is stored of it.
+  /// - Throws: as ``describe()`` does.
+  @discardableResult
+  public func retry() async throws -> Bool {
+    let name: EntityName = try name.mapError(\.thrown).get()
+    return try await node.administerEntities { $0.retry(name, $1) }
+  }
 
   private func remove(_ message: UInt64?) async throws -> Bool {
     let name: EntityName = try name.mapError(\.thrown).get()

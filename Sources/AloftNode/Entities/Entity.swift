@@ -58,6 +58,9 @@ public struct Entity: Sendable {
   /// Whether an earlier run of this message, alarm or call with a key has made a resumable flush,
   /// and hasn't returned. What it had flushed is stored, and other work may have followed.
   public var isResuming: Bool { worker.isResuming }
+  /// Set while it handles a message. The ID is the same in each attempt, and names the message in
+  /// its sender's outbox. Attempts count from 1, and may begin again at another node.
+  public var message: (id: UInt64, attempt: Int)? { worker.message }
 
   /// Replaces the state. An entity with an empty state and no alarm is deleted.
   /// - Throws: ``SessionFailure``: `limit` above 512 KiB; `notAccepting` if another worker may
@@ -90,12 +93,15 @@ public struct Entity: Sendable {
   ///   - message: up to 64 KiB.
   ///   - receiver: any entity of the cluster, also this one.
   ///   - delay: counts from when the change is stored.
+  ///   - id: 1 to 200 bytes, for ``cancel(id:)``. It replaces this entity's timer with that ID. If
+  ///     it is for this entity, emptying the state cancels it.
   /// - Throws: as `save` does; also `limit` if the outbox is full.
   public func send(
-    _ message: [UInt8], to receiver: EntityReference, after delay: Duration = .zero
+    _ message: [UInt8], to receiver: EntityReference, after delay: Duration = .zero,
+    id: String? = nil
   ) throws {
     do throws(EntityError) {
-      try worker.send(OutgoingMessage(to: receiver.name.get(), message, after: delay))
+      try worker.send(OutgoingMessage(to: receiver.name.get(), message, after: delay, id: id))
     } catch {
       throw error.thrown
     }
@@ -103,8 +109,23 @@ public struct Entity: Sendable {
 
   /// Sends a text, as UTF-8.
   public func send(
-    _ text: String, to receiver: EntityReference, after delay: Duration = .zero
-  ) throws { try send(Array(text.utf8), to: receiver, after: delay) }
+    _ text: String, to receiver: EntityReference, after delay: Duration = .zero, id: String? = nil
+  ) throws { try send(Array(text.utf8), to: receiver, after: delay, id: id) }
+
+  /// Removes this entity's timer with that ID, if there is one. One for this entity never arrives
+  /// then. One for another entity still may, if it is due already.
+  /// - Throws: as `save` does.
+  public func cancel(id: String) throws {
+    do { try worker.send(OutgoingMessage(cancelling: id)) } catch { throw error.thrown }
+  }
+
+  /// Publishes an event of up to 32 KiB once this step's changes are stored. An entity's events
+  /// reach a topic once and in order. A topic that doesn't exist is created with the default
+  /// history, and the entity's durability.
+  /// - Throws: as `send` does.
+  public func publish(_ event: [UInt8], to topic: String) throws {
+    do { try worker.send(OutgoingMessage(event: event, topic: topic)) } catch { throw error.thrown }
+  }
 
   /// Stores the changes so far, for a handler that is about to tell others of them. The messages
   /// that it has sent so far go out, whatever follows.

@@ -70,7 +70,9 @@ final class EntityTask: EntityBehavior, @unchecked Sendable {
         case .stop(let reason): try await handler?.stopping(entity, reason)
         }
       } catch {
-        answer = .failure(EntityError(.thrown, "\(error)"))
+        let isLimit: Bool = (error as? SessionFailure)?.code == .limit
+        let full: EntityError? = isLimit ? entity.worker.fullOutbox : nil
+        answer = .failure(full ?? EntityError(.thrown, "\(error)"))
       }
       if case .stop = step {
         handler = nil

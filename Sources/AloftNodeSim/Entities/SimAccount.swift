@@ -48,7 +48,7 @@ struct SimAccount: PureEntity {
     Array(numbers.map(String.init).joined(separator: " ").utf8)
   }
 
-  private static func numbers(in bytes: [UInt8]) -> [Int] {
+  static func numbers(in bytes: [UInt8]) -> [Int] {
     bytes.split(separator: 32).compactMap { Int(String(decoding: $0, as: UTF8.self)) }
   }
 

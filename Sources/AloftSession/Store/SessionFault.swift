@@ -74,6 +74,8 @@ package enum SessionFault: String, Hashable, CaseIterable, Sendable {
   case entitiesUnfenced
   /// An entity forgets which messages it has handled, although their sender hasn't answered.
   case messagesRepeated
+  /// An entity's effect gets another ID in each attempt.
+  case effectsRenamed
   /// An owner doesn't log the last use of a dormant session.
   case usesUnmarked
 }

@@ -39,13 +39,24 @@ struct EntityAnswers {
     return (["entities", verb] + words.map { $0.utf8.hexadecimal }).joined(separator: " ")
   }
 
+  /// The request for a list. With a prefix, an empty word stands for all kinds.
+  static func line(_ verb: String, kind: String?, prefix: String?) throws -> String {
+    let start: String = try line(verb, kind.map { [$0] } ?? [])
+    guard let prefix, !prefix.isEmpty else { return start }
+    return start + (kind == nil ? "  " : " ") + Terminal.name(ofArgument: prefix).utf8.hexadecimal
+  }
+
   /// The answer's last lines. A list writes all of its own to `reply` before, as it gets them.
   func text(at node: Node?, _ reply: ControlReply) async -> String {
     guard let node else { return "error: the node isn't a member of a cluster yet, or no longer" }
     do {
       switch (verb, words.count) {
-      case ("list", 0...1) where !isJSON:
-        try await node.listEntities(kind: words.first) { names in
+      case ("list", 0...2) where !isJSON, ("overdue", 0...2) where !isJSON:
+        let list = EntityListCursor(
+          kind: words.first.flatMap { $0.isEmpty ? nil : $0 },
+          prefix: words.dropFirst().first ?? "",
+          isOverdue: verb == "overdue")
+        try await node.listEntities(list) { names in
           let lines: [String] = names.map { EntityList.line(kind: $0.kindName, name: $0.name) }
           try await reply.write(Array(lines.joined().utf8))
         }
@@ -53,6 +64,7 @@ struct EntityAnswers {
       case ("show", 2):
         guard let found: EntityDescription = try await entity(at: node).describe() else { break }
         return isJSON ? Self.json(of: found).description : Self.lines(of: found)
+      case ("retry", 2): if try await entity(at: node).retry() { return "done" }
       case ("remove", 2): if try await entity(at: node).remove() { return "done" }
       case ("remove", 3):
         if try await entity(at: node).remove(message: UInt64(words[2]) ?? 0) { return "done" }
@@ -61,15 +73,17 @@ struct EntityAnswers {
       default: return "error: unknown command: entities \(Terminal.word(String(verb)))"
       }
     } catch {
-      return "error: "
-        + "\(error)".split(separator: " ").map { Terminal.word(String($0)) }
-        .joined(separator: " ")
+      return "error: " + Self.sentence("\(error)")
     }
     return "error: there is no entity \(Terminal.word(words[0])) \(Terminal.word(words[1])): "
       + "`entities list` lists them"
   }
 
   private func entity(at node: Node) -> EntityReference { node.entities(words[0])[words[1]] }
+
+  private static func sentence(_ text: String) -> String {
+    text.split(separator: " ").map { Terminal.word(String($0)) }.joined(separator: " ")
+  }
 
   private static func milliseconds(_ time: Duration) -> Int64 {
     Int64((time / .milliseconds(1)).rounded())
@@ -86,11 +100,16 @@ struct EntityAnswers {
     let state: (name: String, text: String) = field("state", found.state)
     let outbox: [JSONOutput] = found.outbox.map { message in
       let body: (name: String, text: String) = field("message", message.bytes)
-      return .object([
-        ("id", .whole(Int64(message.id))), ("kind", .text(message.kind)),
-        ("name", .text(message.name)), ("due_in_ms", .whole(milliseconds(message.dueIn))),
-        (body.name, .text(body.text)),
-      ])
+      let role: String? = message.role == .message ? nil : message.role.rawValue
+      let more: [(String, JSONOutput)] = [
+        ("role", role), ("timer_id", message.timerID), ("last_error", message.lastError),
+      ].compactMap { name, text in text.map { (name, .text($0)) } }
+      return .object(
+        [
+          ("id", .whole(Int64(message.id))), ("kind", .text(message.kind)),
+          ("name", .text(message.name)), ("due_in_ms", .whole(milliseconds(message.dueIn))),
+          (body.name, .text(body.text)),
+        ] + more)
     }
     return .object([
       (state.name, .text(state.text)),
@@ -105,7 +124,8 @@ struct EntityAnswers {
     }
     let rows: [[String]] = found.outbox.map {
       [
-        "\($0.id)", Terminal.argument($0.kind), Terminal.argument($0.name),
+        "\($0.id)", $0.role == .message ? Terminal.argument($0.kind) : "(\($0.role))",
+        Terminal.argument($0.name),
         "\(milliseconds($0.dueIn))", shown($0.bytes),
       ]
     }
@@ -115,6 +135,11 @@ struct EntityAnswers {
       "alarm-in-ms \(found.alarmIn.map { "\(milliseconds($0))" } ?? "none")",
       "senders \(found.senderCount)", "outbox \(rows.count)",
     ]
-    return (facts + Terminal.table(head + rows)).joined(separator: "\n")
+    let notes: [String] = found.outbox.flatMap { message in
+      [("timer", message.timerID), ("error", message.lastError)].compactMap { name, text in
+        text.map { "\(name) \(message.id) \(sentence($0))" }
+      }
+    }
+    return (facts + Terminal.table(head + rows) + notes).joined(separator: "\n")
   }
 }

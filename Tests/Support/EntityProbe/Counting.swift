@@ -24,17 +24,20 @@ private struct Counter: EntityHandler {
 actor Counting {
   private let counters: Entities
   private let bank: Bank
+  private let shop: Shop
   private var callers: [Task<Void, Never>] = []
   private var isCalling: Bool = false
 
-  init(_ node: Node) async throws {
+  init(_ node: Node, _ shop: Shop) async throws {
+    self.shop = shop
     counters = try await node.entities(
       "counter", idleAfter: .seconds(1), options: EntityOptions(durability: .durable)
     ) { Counter(count: Int($0.text) ?? 0) }
     bank = try await Bank(node)
   }
 
-  /// `load SECONDS` with each call's limit, `pay`, `halt`, `audit`, `read NAME` or `arm NAME`.
+  /// `load SECONDS` with each call's limit, `pay`, `halt`, `audit`, `orders`, `read NAME` or
+  /// `arm NAME`.
   func obey(_ words: [String]) async -> String {
     switch words[0] {
     case "load":
@@ -44,6 +47,8 @@ actor Counting {
       callers += (0..<2).map { _ in
         Task { while isCalling { await bank.pay(within: .seconds(10)) } }
       }
+      callers.append(Task { while isCalling { await shop.place() } })
+    case "orders": return (try? await shop.audit()) ?? "busy"
     case "audit": return (try? await bank.audit()) ?? "busy"
     case "halt":
       isCalling = false

@@ -54,14 +54,15 @@ private struct Worker: EntityHandler {
 /// The workloads of Tests/entities/loads.py.
 struct Loads: Sendable {
   private let node: Node
+  private let shop: Shop
   private let workers: Entities
   private let totals: TypedEntities<Total>
   /// When all alarms and timers are due.
   private let due: ContinuousClock.Instant
 
-  init(_ node: Node, dueIn delay: Duration) async throws {
+  init(_ node: Node, _ shop: Shop, dueIn delay: Duration) async throws {
     let (options, due) = (EntityOptions(durability: .durable), ContinuousClock.now + delay)
-    (self.node, self.due) = (node, due)
+    (self.node, self.shop, self.due) = (node, shop, due)
     totals = try await node.host(Total.self, options: options)
     workers = try await node.entities("worker", idleAfter: .seconds(1), options: options) { _ in
       Worker(due: due)
@@ -86,6 +87,13 @@ struct Loads: Sendable {
     case "serial": return try await timed(numbers) { _ in try await call("slow", .sleep) }
     case "slow": return await paced(numbers) { _ in try await call("slow", .sleep, seconds: 2) }
     case "others": return await paced(numbers) { try await call("o\($0)", .save) }
+    case "sell", "publish", "hold":
+      return try await timed(numbers) { _ in try await shop.sell(workload, at: workload) }
+    case "published": return "\(try await shop.published(by: "publish") ?? -1)"
+    case "held": return "\(try await node.entities("show")["hold"].describe()?.outbox.count ?? 0)"
+    case "hang", "fail":
+      return try await timed(numbers) { try await shop.sell(workload, at: "\(workload)\($0)") }
+    case "spread": return try await timed(numbers) { try await shop.sell("", at: "s\($0 % 256)") }
     case "left": return "\((due - .now) / .seconds(1))"
     default: return "\(handled.load(ordering: .relaxed))"
     }

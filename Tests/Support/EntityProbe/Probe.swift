@@ -24,10 +24,11 @@ struct Probe: AsyncProgram {
     let node = try await runtime.join(options, within: .seconds(120)) { [name = options.name] in
       say("event \(name) \($0)")
     }
-    let counting = try await Counting(node)
+    let shop = try await Shop(node)
+    let counting = try await Counting(node, shop)
     let rates = try await Rates(node)
     let delay: Int = setting("DUE").flatMap { Int($0) } ?? 0
-    let loads = try await Loads(node, dueIn: .seconds(delay))
+    let loads = try await Loads(node, shop, dueIn: .seconds(delay))
     say("= \(await node.address)")
     for await words in input() {
       switch words[0] {
