@@ -10,7 +10,8 @@ extension AloftSimCommand {
 
   /// Faults that the simulator of membership makes by itself are simulated there, without sessions.
   func runsWholeNodes() throws -> Bool {
-    if departures || overload || fairness || entities || bank || queueStory != nil { return true }
+    if departures || overload || fairness || queueStory != nil { return true }
+    if entities || bank || shop { return true }
     guard badLink == nil || sessions > 0 && nodes ?? 3 >= 3 else {
       throw ValidationError("--bad-link needs three nodes or more, and sessions: add --sessions 20")
     }
@@ -37,6 +38,7 @@ extension AloftSimCommand {
     if let queueStory { return QueueSim(seed: seed, options: options, story: queueStory).run() }
     if entities { return EntitySim(seed: seed, options: options).run() }
     if bank { return BankSim(seed: seed, options: options).run() }
+    if shop { return ShopSim(seed: seed, options: options).run() }
     if let refusal { return RefusalSim(seed: seed, options: options, refusal: refusal).run() }
     guard departures else { return NodeSim(seed: seed, options: options).run() }
     return DepartureSim(seed: seed, options: options, fault: departureFault).run()
