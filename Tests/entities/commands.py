@@ -4,6 +4,7 @@ import argparse
 import json
 import os
 import re
+import signal
 import socket
 import subprocess
 import threading
@@ -28,7 +29,7 @@ class Commands:
     def __init__(self, programs: Path, count: int):
         self.program = programs / "aloft-node"
         self.owner = Child([programs / "entity-probe"], NAME="a", DATA="a", TIMING="relaxed")
-        seed = self.owner.answer()
+        self.seed = seed = self.owner.answer()
         each = count // CALLERS
         self.names = sorted(f"{one}-{other}" for one in range(CALLERS) for other in range(each))
         print("measure entities", CALLERS, each, file=self.owner.process.stdin)
@@ -185,6 +186,25 @@ def stuck(commands: Commands) -> None:
     print("ok  what is stuck is listed, shown and retried")
 
 
+def operator_leaves(commands: Commands) -> None:
+    """The guide's node for commands is no member once it is interrupted."""
+    control = FOLDER / "operator"
+    options = f"--name c --data c --key-file key --seeds {commands.seed} --timing relaxed"
+    options += f" --weight 0 --role standby --leave-at-stop --control {control} --log-level error"
+    node = Child([commands.program, "run", *options.split(), f"--join-within={PATIENCE_S}"])
+    show = "entities", "show", "idle", "0-0"
+    until(lambda: commands.run(*show, control=control).returncode == 0, "the operator's node")
+    node.process.send_signal(signal.SIGINT)
+    require(node.process.wait(PATIENCE_S) == 0, "the operator's node hasn't stopped cleanly")
+
+    def has_left() -> bool:
+        rows = [line.split() for line in commands.run("members").stdout.splitlines()]
+        return bool(rows) and all(row[0] != "c" or "left" in row for row in rows)
+
+    until(has_left, "the operator's node has left")
+    print("ok  the operator's node leaves no member behind")
+
+
 def lost_owner(commands: Commands) -> None:
     commands.owner.kill()
     done = commands.run("entities", "list")
@@ -198,7 +218,8 @@ def main() -> None:
     parser.add_argument("--count", type=int, default=1_000_000, help="the number of entities")
     options = parser.parse_args()
     commands = Commands(options.programs.resolve(), options.count)
-    for check in long_list, slow_reader, lost_output, broken_answers, stuck, lost_owner:
+    checks = long_list, slow_reader, lost_output, broken_answers, stuck, operator_leaves, lost_owner
+    for check in checks:
         check(commands)
 
 
