@@ -21,6 +21,7 @@ struct EntityEffectStories {
       case "down": done(.failure(EntityError(.thrown, "it is down")))
       case "new": done(.failure(EntityError(.invalid, "it is unknown")))
       case "big": done(.success(Array(repeating: 46, count: 17_000)))
+      case "wide": done(.success(Array(repeating: 46, count: 16_000)))
       case "hang":
         hangingCount += 1
         return { [self] in
@@ -76,6 +77,23 @@ struct EntityEffectStories {
     scene.run(ms: 80_000)
     #expect(provider.attempts.map(\.number) == [1, 2, 3] && provider.hangingCount == 0)
     #expect(try scene.text(of: "a") == "sfailed" && Set(provider.attempts.map(\.id)).count == 1)
+    scene.end()
+  }
+
+  @Test("Large results leave room for the effects that their handlers perform")
+  func followed() throws {
+    let scene: EntityScene = try makeScene()
+    scene.ask("a", Array(repeating: "?wide", count: 100).joined(separator: " "))
+    scene.run(ms: 60_000)
+    #expect(try scene.text(of: "a") == String(repeating: "n", count: 100))
+    scene.end()
+  }
+
+  @Test("A call can't pose as a result")
+  func forged() throws {
+    let scene: EntityScene = try makeScene()
+    #expect(scene.ask("a", "done\nx\npaid") == "invalid")
+    #expect(try scene.describe("a") == nil)
     scene.end()
   }
 
@@ -219,6 +237,22 @@ struct EntityEffectStories {
     #expect(try scene.remove("a", message: stuck.id))
     scene.run(ms: 11_000)
     #expect(scene.sim.events(of: "t") == [[54], [55], [56]])
+    scene.end()
+  }
+
+  @Test("What was published of a divided batch has left the outbox, and the rest outlasts it")
+  func divided() throws {
+    let scene: EntityScene = try makeScene()
+    let spec = try TopicSpec("t", events: 9, bytes: 100, durability: .durable, idleTimeoutMs: 0)
+    scene.sim.hosts[0].perform { $0.sessions.topics.open(spec, milliseconds: 5_000) { _, _ in } }
+    scene.run(ms: 200)
+    scene.ask("a", "!1 !\(String(repeating: "x", count: 101)) !2")
+    scene.run(ms: 500)
+    let stuck = try #require(scene.describe("a")?.outbox.first)
+    #expect(try scene.remove("a", message: stuck.id))
+    scene.restart()
+    scene.run(ms: 11_000)
+    #expect(scene.sim.events(of: "t") == [[49], [50]])
     scene.end()
   }
 }

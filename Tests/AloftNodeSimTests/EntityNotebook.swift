@@ -12,12 +12,16 @@ import Testing
 /// - `again` sends the message to `a` again, in two seconds.
 /// - `NAME@MS#ID<WORDS` gives the timer an ID, and `-ID` cancels it.
 /// - `!TEXT` publishes to the topic `t`, and `?TEXT` is an effect with three attempts of a second.
-///   Its result is appended to the state.
+///   Its result is appended to the state, but that of `wide` leads to the effect `n`.
 struct EntityNotebook: PureEntity {
   var state: [UInt8]
 
   mutating func handle(_ message: [UInt8], _ sending: inout Sending) throws -> [UInt8] {
     if let result = EffectResult(message) {
+      guard result.effect != Array("wide".utf8) else {
+        try act(on: "?n", &sending)
+        return []
+      }
       state += (try? result.outcome.get()) ?? Array("failed".utf8)
       return []
     }

@@ -23,6 +23,7 @@ struct Show: TypedEntity {
 
 enum Payment: Effect, Equatable {
   case charge(cents: Int), refund(charge: String)
+  var retry: EffectRetry { if case .refund = self { .init(attempts: .max) } else { .init() } }
 
   func run(_ run: EffectRun<Provider>) async throws -> String? {
     switch self {

@@ -168,6 +168,9 @@ package final class BatchBehavior<Handler: PureEntity>: EntityBehavior, @uncheck
       var sending = Sending()
       sending.room = room.left(for: item)
       do {
+        guard item.sender != nil || EffectResult(item.bytes) == nil else {
+          throw EntityError(.invalid, "a call can't be an effect's result: send a request")
+        }
         let reply: [UInt8] = try next.run(item.bytes, &sending)
         if item.sender == nil { try EntityCall.check(reply: reply) }
         (handler, room) = (next, sending.room)

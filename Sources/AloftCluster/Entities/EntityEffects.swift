@@ -24,6 +24,9 @@ final class EntityEffects {
   /// An effect that this program can't run waits for another release, as such a message does.
   private static var unknownPauseMs: UInt64 { 8_000 }
 
+  /// A result that has no room yet stays in memory, so this bounds those, too.
+  private static var runsMax: Int { 64 }
+
   private let host: EntityHost
   private let storage: EntityStorage
   /// By the number of their effects.
@@ -65,7 +68,7 @@ final class EntityEffects {
       if let run: Run = runs[effect.number] {
         if now >= run.deadline { expire(run, of: entity) }
         store(run, of: entity)
-      } else if hasRoom {
+      } else if hasRoom, runs.count < Self.runsMax {
         hasRoom = entity.kind.effectPlaces.hasRoom(for: entity) && entity.dispatches(for: storage)
         if hasRoom, isCounted(effect, of: entity, nowMs: nowMs) { begin(effect, of: entity) }
       }
@@ -174,15 +177,24 @@ final class EntityEffects {
       return end(run)
     }
     let growth: Int = next.byteCount - run.effect.sent.byteCount
-    let most: Int = OutboxRoom.bytesMax(stateBytes: storage.draft.state.count)
+    var most: Int = OutboxRoom.bytesMax(stateBytes: storage.draft.state.count)
+    let nowMs: UInt64 = host.clockMs(at: host.scheduler.now())
+    // The handler of a result that waits already needs room for what it sends.
+    if outbox.byteCount + growth > most / 2,
+      outbox.messages.contains(where: { $0.sent.receiver == entity.name && $0.dueMs <= nowMs })
+    {
+      most /= 2
+    }
     guard growth <= 0 || outbox.byteCount + growth <= most else { return }
     run.isStoring = true
-    let nowMs: UInt64 = host.clockMs(at: host.scheduler.now())
     entity.change(storage, by: .delivery) {
       $0.outbox.replace(run.effect.number, by: next, nowMs: nowMs)
     } done: { [self] error in
       run.isStoring = false
-      if error == nil { end(run) }
+      guard error == nil else { return }
+      let hasKeptOthers: Bool = runs.count >= Self.runsMax
+      end(run)
+      if hasKeptOthers { host.delivery.addDispatch(of: entity.name, entity.id) }
     }
   }
 

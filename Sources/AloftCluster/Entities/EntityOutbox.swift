@@ -129,6 +129,25 @@ struct EntityOutbox {
     return batches.map(\.sent)
   }
 
+  /// Divides a topic's first batch. The later ones get new numbers, so that they stay behind it.
+  mutating func halve(_ number: UInt64, nowMs: UInt64) {
+    guard let first: OutgoingMessage = messages.first(where: { $0.number == number })?.sent else {
+      return
+    }
+    let batches: [Message] = messages.filter {
+      $0.sent.role == .events && $0.sent.receiver == first.receiver
+    }
+    let events: [[UInt8]] = first.events
+    let length: Int = events.prefix(events.count / 2).reduce(0) { $0 + 4 + $1.count }
+    var halves: [OutgoingMessage] = [first, first]
+    halves[0].body.removeSubrange(length...)
+    halves[1].body.removeSubrange(..<length)
+    for sent in halves + batches.dropFirst().map(\.sent) { append(sent, nowMs: nowMs) }
+    let former = Set(batches.map(\.number))
+    removeAll { former.contains($0.number) }
+    messages.sort { $0.order < $1.order }
+  }
+
   /// Any of its batches may have been published.
   mutating func closeBatches() {
     for index in messages.indices where messages[index].isOpen { messages[index].isOpen = false }

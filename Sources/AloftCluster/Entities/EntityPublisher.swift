@@ -10,16 +10,13 @@ import AloftSession
 final class EntityPublisher {
   private final class Batch {
     let stored: EntityOutbox.Message
-    let events: [[UInt8]]
-    /// What is left of it, the next one last. A part that the topic's history can't hold is halved,
-    /// so all owners come to the same parts.
-    var parts: [Range<Int>]
+    /// Empty once they are published.
+    var events: [[UInt8]]
     var isSending: Bool = false
     var retryAt: UInt64 = 0
 
     init(_ stored: EntityOutbox.Message) {
       (self.stored, events) = (stored, stored.sent.events)
-      parts = events.isEmpty ? [] : [events.indices]
     }
   }
 
@@ -60,21 +57,18 @@ final class EntityPublisher {
 
   private func send(_ batch: Batch, of entity: Activation) {
     guard !storage.isGivenUp else { return }
-    guard let part: Range<Int> = batch.parts.last else {
-      return remove(batch, of: entity)
-    }
+    guard !batch.events.isEmpty else { return remove(batch, of: entity) }
     guard let spec = TopicSpec(usual: batch.stored.sent.topic, durability: storage.durability)
     else { return }
     let key: [UInt8] = ByteWriter.array(capacity: 48) { writer in
       writer.put(UInt8(0xFF))  // No caller's key has this byte.
       for word in [entity.id.high, entity.id.low, batch.stored.number] { writer.put(word) }
-      for bound in [part.lowerBound, part.upperBound] { writer.put(UInt16(bound)) }
     }
     batch.isSending = true
-    let write = TopicWrite(Array(batch.events[part]), key: key)
+    let write = TopicWrite(batch.events, key: key)
     host.topics.publish(write, to: spec, milliseconds: Self.limitMs) { [self] outcome, _ in
       batch.isSending = false
-      if !host.scheduler.hasStopped { answered(outcome, to: part, of: batch, entity) }
+      if !host.scheduler.hasStopped { answered(outcome, to: batch, of: entity) }
     }
   }
 
@@ -98,26 +92,35 @@ final class EntityPublisher {
     goOn(nil)
   }
 
-  private func answered(
-    _ outcome: SessionOutcome, to part: Range<Int>, of batch: Batch, _ entity: Activation
-  ) {
+  /// The halves are stored before either is sent, so that all owners use the same keys.
+  private func halve(_ batch: Batch, of entity: Activation) {
+    guard !storage.isGivenUp else { return }
+    batch.isSending = true
+    let nowMs: UInt64 = host.clockMs(at: host.scheduler.now())
+    entity.change(storage, by: .delivery) {
+      $0.outbox.halve(batch.stored.number, nowMs: nowMs)
+    } done: { [self] error in
+      batch.isSending = false
+      if error == nil { return host.delivery.addDispatch(of: entity.name, entity.id) }
+      batch.retryAt = host.scheduler.deadline(inMs: Self.pauseMs)
+    }
+  }
+
+  private func answered(_ outcome: SessionOutcome, to batch: Batch, of entity: Activation) {
     // A topic that has only the key left of a write has stored that.
     if outcome.isDone || outcome.reason == .outcomeForgotten {
-      batch.parts.removeLast()
-    } else if outcome.code == .tooLarge, part.count > 1 {
-      let middle: Int = part.lowerBound + part.count / 2
-      batch.parts.removeLast()
-      batch.parts += [middle..<part.upperBound, part.lowerBound..<middle]
+      batch.events = []
+      send(batch, of: entity)
+    } else if outcome.code == .tooLarge, batch.events.count > 1 {
+      halve(batch, of: entity)
     } else {
       batch.retryAt = host.scheduler.deadline(inMs: Self.pauseMs)
       let reason: String = outcome.sentence(durable: "the durability `durable`") ?? ""
       host.delivery.failureCount += 1
       host.failures.remember(reason, of: batch.stored.number, at: entity.name)
-      return host.failures.noteWait(
+      host.failures.noteWait(
         "its event for the topic '\(batch.stored.sent.topic)'", of: entity.name,
         sinceMs: batch.stored.dueMs, for: EntityError(.unavailable, reason))
     }
-    if batch.parts.isEmpty { return send(batch, of: entity) }
-    host.delivery.addDispatch(of: entity.name, entity.id)
   }
 }
