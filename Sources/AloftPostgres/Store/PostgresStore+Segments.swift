@@ -5,7 +5,7 @@ extension PostgresStore {
   /// A segment's needed entries are moved when they have at most this part of its bytes.
   private static var evacuatedPart: Int { 16 }
 
-  /// Whether the schema has segments, and the role may empty them. Otherwise trims delete entries.
+  /// Whether the schema has segments, and the role may empty them.
   func usesSegments() throws -> Bool {
     if try verify().usesSegments { return true }
     let names: String = (["journal"] + StoreSchema.segmentTables).joined(separator: ",")
@@ -27,8 +27,14 @@ extension PostgresStore {
     return isAllowed
   }
 
+  /// A dump on a standby can hold up the replay of a truncation, for which `remote_apply` waits.
+  func mayTruncate() throws -> Bool {
+    let awaitsReplay: String = "current_setting('synchronous_commit') = 'remote_apply'"
+    return try usesSegments() && select(awaitsReplay)[0].number == 0
+  }
+
   package func sweep(segmentBytes: Int, stepBytes: Int) throws -> JournalOutcome {
-    guard try usesSegments() else { return .stored(index: 0) }
+    guard try mayTruncate() else { return .stored(index: 0) }
     let table: String = "\(schema.quoted).journal_segments"
     if try survey().isVacuumDue {
       try connection.execute("vacuum (freeze, skip_locked) \(table)")
@@ -48,7 +54,7 @@ extension PostgresStore {
   private struct Survey {
     let used: Int
     let spent: Int
-    /// Only the table's owner may vacuum it. Other roles wait for autovacuum.
+    /// The owner of the table or of the database may vacuum it. Other roles wait for autovacuum.
     let isVacuumDue: Bool
     let openBytes: Int
     /// Of the closed segments.
@@ -62,8 +68,8 @@ extension PostgresStore {
     let row: PostgresConnection.Row = try select(
       """
       (select count(*) from \(table)), (select count(spent) from \(table)),
-      (select pg_has_role(relowner, 'usage') from pg_class
-        where oid = to_regclass($1::text || '.journal_segments')),
+      (select pg_has_role(relowner, 'usage') or pg_has_role('pg_database_owner', 'usage')
+        from pg_class where oid = to_regclass($1::text || '.journal_segments')),
       (select \(size) from \(table) where closed is null limit 1),
       (select number from \(table) order by closed limit 1),
       (select \(size) from \(table) where closed is not null order by closed limit 1)

@@ -24,7 +24,7 @@ extension PostgresStore {
             and bit_count(slots & $1::varbit) > 0
           order by id for update of streams))
       """
-    let deletes: Bool = try !usesSegments()
+    let deletes: Bool = try !mayTruncate()
     if isWhole, !deletes {
       release += """
         , trimmed as (

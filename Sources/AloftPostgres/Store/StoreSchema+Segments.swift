@@ -45,19 +45,21 @@ extension StoreSchema {
       """
   }
 
-  /// Inserts alone need no vacuum. Images are replaced faster than the default budget cleans them.
+  /// Inserts alone need no vacuum. Images, and entries that are deleted, leave more dead rows than
+  /// the default budget cleans.
   private static var vacuumSettings: String {
+    let budget: String =
+      "autovacuum_vacuum_cost_limit = 2000, toast.autovacuum_vacuum_cost_limit = 2000"
     let settings: [String] = segments.map { name in
       """
       alter table \(name) set (
         autovacuum_vacuum_insert_threshold = -1, toast.autovacuum_vacuum_insert_threshold = -1,
-        autovacuum_analyze_threshold = 2000000000);
+        autovacuum_analyze_threshold = 2000000000, \(budget));
       """
     }
     return """
       \(settings.joined(separator: "\n"))
-      alter table images set (
-        autovacuum_vacuum_cost_limit = 2000, toast.autovacuum_vacuum_cost_limit = 2000);
+      alter table images set (\(budget));
       """
   }
 

@@ -103,7 +103,8 @@ package struct WaitLimit {
   /// This queue or a later one has refused a request.
   package mutating func noteRefusal(_ age: RequestAge, deadline: UInt64, now: UInt64) {
     let limitNs: UInt64 = deadline.saturatingMinus(age.askedAt)
-    refusedLimitNs = max(hasRefused(now: now) ? refusedLimitNs : 0, limitNs)
+    // Otherwise the overload would spread to ever more patient callers.
+    if !isOverloaded(for: limitNs, now: now) { refusedLimitNs = limitNs }
     overloadedUntil = now + Self.calmNs
   }
 }
