@@ -5,6 +5,7 @@ import subprocess
 
 from harness import PATIENCE_S, until
 from store_cluster import RELAXED, expect
+from store_maintenance import open_transaction
 from store_schema import FIRST_REVISION, fails
 from store_servers import Bouncer, Server, private_file, program, run, url
 from store_sessions import Sessions, spread
@@ -139,6 +140,20 @@ def quiet_owner(cluster):
     Sessions(cluster).verify(ids, b"a" * written)
 
 
+def awaited_replay(cluster):
+    """With remote_apply, a standby's lock on the journal holds up no commit."""
+    server = Server(synchronous_commit="remote_apply")
+    standby = server.add_standby(1)
+    standby.set("max_standby_streaming_delay", "-1")
+    cluster.start(url(server), RELAXED, count=1)
+    churn = Churn(cluster)
+    psql = open_transaction(standby, "begin; lock aloft.journal in access share mode")
+    churn.write(24)
+    psql.communicate(timeout=PATIENCE_S)
+    expect(psql.returncode == 0, "the standby has ended its transaction")
+    churn.client.verify(churn.ids, churn.state)
+
+
 def aged_journal(cluster):
     """The owner's migration waits for a decision about subscribers, and copies the grants. The
     space that deletions have left comes back, also for a role that may not vacuum."""
@@ -148,6 +163,7 @@ def aged_journal(cluster):
         create role reader; grant usage on schema aloft to aloft, reader;
         grant update on aloft.indexes to aloft; grant select on aloft.journal to reader;
         grant select, insert, update, delete on all tables in schema aloft to aloft;
+        alter database aloft owner to admin;
         alter table aloft.journal set (toast.autovacuum_enabled = false)""")
     cluster.start(url(server), RELAXED, count=1)
     churn = Churn(cluster)
@@ -203,4 +219,4 @@ def half_restored_journal(cluster):
 
 
 BUSY = [journal_levels_off, older_snapshots, dump_under_way, quiet_owner, aged_journal]
-ALL = [published_journal, half_restored_journal]
+ALL = [published_journal, half_restored_journal, awaited_replay]
