@@ -49,7 +49,7 @@ package final class TokenCache<Value: Sendable>: Sendable {
     var hash: Hash = .zero
     let status: Int32 = unsafe withUnsafeMutableBytes(of: &hash) { digest in
       let target = unsafe digest.assumingMemoryBound(to: UInt8.self).baseAddress
-      return unsafe token.withUTF8 {
+      return token.withUTF8 {
         unsafe EVP_Digest($0.baseAddress, $0.count, target, nil, EVP_sha256(), nil)
       }
     }
