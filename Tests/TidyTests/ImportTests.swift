@@ -38,7 +38,7 @@ struct ImportTests {
     "AloftMCP/Foundation": [
       "AloftAtomics", "AloftMCPCore", "FoundationEssentials", "Synchronization",
     ],
-    "AloftJWT": ["COpenSSL", "FoundationEssentials"],
+    "AloftJWT": ["COpenSSL", "FoundationEssentials", "Synchronization"],
     "AloftMCPHTTPTypes": ["AloftHTTP", "AloftMCP", "HTTPTypes"],
     "AloftMCPTelemetry": ["AloftMCP", "AloftSystem", "Logging", "Metrics", "Tracing"],
   ]

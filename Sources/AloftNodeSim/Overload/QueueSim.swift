@@ -51,10 +51,10 @@ package final class QueueSim {
     scene.offer(perSecond: 20, ms: 10_000, light)
     writers.awaitAnswers()
     light.awaitAnswers()
+    scene.require(light.answers.p99Ms <= 1_000, "logins take \(light.answers.p99Ms) ms")
     let failed: Int = (writers.answers + light.answers).count { $0.code != .done }
     scene.require(failed == 0, "\(failed) writes fail beside a closed loop of \(window)")
     scene.require(writers.answers.p99Ms > 4_000, "the import doesn't wait")
-    scene.require(light.answers.p99Ms <= 1_000, "logins take \(light.answers.p99Ms) ms")
   }
 
   private func slowDown(under writers: SimWriters) {

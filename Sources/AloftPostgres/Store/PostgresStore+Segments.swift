@@ -102,7 +102,7 @@ extension PostgresStore {
       set local lock_timeout = '10ms';
       for segment in
         select number, \(segmentName) as name, spent,
-          now() - marked - greatest('1s', marked - spent - '30s') as overdue,
+          age(now(), marked) - greatest('1s', marked - spent - '30s') as overdue,
           age(s.xmin) > age(relfrozenxid) as is_frozen
         from journal_segments s join pg_class c on c.oid = s.tableoid where closed is not null
       loop

@@ -106,7 +106,10 @@ struct EntryWindow {
       probeEndsAt = now + Self.probeFlights * flightNs
     }
     let latencyNs: UInt64 = latency(after: flightNs, under: load, isUsed: isUsed)
-    self.latencyNs = latencyNs
+    // The window has grown for a latency that was mostly the wait behind other entries.
+    if exchange(&self.latencyNs, with: latencyNs) ?? 0 > 2 * latencyNs + slackNs / 2 {
+      return resize(to: min(bytes, firstBytes))
+    }
     // The longer its queue, the greater an owner's share of the storage. With equal shares, a
     // closed loop would gather at the busiest owner, and wait there several times as long.
     let waitNs: UInt64 = now < overloadedUntil ? Self.longNs : min(queuedNs, Self.longNs)
@@ -120,11 +123,13 @@ struct EntryWindow {
       let fitting = Int(UInt64(load.bytes) * targetNs / flight.usualNs)
       return resize(to: max(fitting, min(bytes, load.windowBytes / 2)) + Self.stepBytes)
     }
-    // With a long latency, doubling would take seconds.
-    let growth: Int = latencyNs > slackNs / 2 ? 4 : 2
+    // With a long latency, doubling would take seconds. One in doubt may be others' queue.
+    let growth: Int = isLatencyInDoubt ? 1 : latencyNs > slackNs / 2 ? 4 : 2
     let most: Int = growth * max(load.bytes, queuedNs > 0 ? load.windowBytes : 0)
     let fitting: UInt64 = UInt64(load.bytes) * (targetNs - latencyNs) / max(1, flightNs - latencyNs)
-    resize(to: max(bytes, min(Int(clamping: fitting), most) + Self.stepBytes))
+    // Two syncs say nothing against more bytes, and writes that have waited long need them soon.
+    let hurries: Bool = flightNs <= 2 * latencyNs && queuedNs > Self.flightMaxNs
+    resize(to: max(bytes, min(hurries ? most : Int(clamping: fitting), most) + Self.stepBytes))
   }
 
   /// An entry may have to wait for a sync that is under way, before it gets its own.

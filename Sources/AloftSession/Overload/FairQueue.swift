@@ -134,8 +134,12 @@ package final class FairQueue {
     if hasRefused || write.age.isOfOverload { owner.window.noteOverload(now: now) }
     // The entry that it joins has to wait for those in flight.
     let neededNs: UInt64 = 2 * owner.window.flight.usualNs
+    // The slower flight may have been a pause, so it costs at most a fifth of the time limit.
+    let limitNs: UInt64 = write.deadline.saturatingMinus(write.age.askedAt)
+    let hasTime: Bool = write.deadline >= now + min(2 * owner.window.flight.slowNs, limitNs / 5)
     let inRound = RequestAge(askedAt: write.enteredAt)
     if lane.limit.admits(write.age, deadline: write.deadline, neededNs: neededNs, now: now),
+      hasTime,
       !write.isFirst
         || roundLimit.admits(inRound, deadline: write.deadline, neededNs: neededNs, now: now)
     {

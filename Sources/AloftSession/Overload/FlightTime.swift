@@ -5,6 +5,8 @@ package struct FlightTime {
 
   /// The shorter of the last two times.
   package private(set) var usualNs: UInt64 = 0
+  /// The longer of them.
+  package private(set) var slowNs: UInt64 = 0
   private var lastNs: UInt64 = 0
 
   /// Nothing is known yet.
@@ -13,6 +15,7 @@ package struct FlightTime {
   /// A piece of work has taken so many nanoseconds.
   package mutating func note(_ tookNs: UInt64) {
     usualNs = min(lastNs, tookNs, Self.usualMaxNs)
+    slowNs = max(lastNs, tookNs)
     lastNs = tookNs
   }
 }
