@@ -37,7 +37,7 @@ LIMITS: dict[str, dict[str, str]] = {
         "not authenticated yet | #": "ClientListener.greetingsMax",
         "of a connection and of one principal | #": "ClientListener.requestsMax",
         "in flight to one session | #": "WriteSequence.windowMax",
-        "at an owner | $; $": "2*SessionOptions.queuedBytesMax SessionOptions.queuedBytesMax",
+        "at an owner | $; $": "2*SessionOptions.queuedBytesMax FairQueue.costMax",
         "a connection is attached | #": "ClientListener.subscriptionsMax",
         "a frame | $: a state of $": "ClientListener.frameMax SessionOptions.stateMax[1]",
         "attachments to one session | #": "SessionOptions.attachmentsMax",
