@@ -86,7 +86,7 @@ package final class BatchBehavior<Handler: PureEntity>: EntityBehavior, @uncheck
   private let worker: EntityWorker
   private let loop: EventLoop
   private let load: @Sendable (_ name: String, _ state: [UInt8]) throws -> Handler
-  private var current: (handler: Handler, state: [UInt8])?
+  @safe @exclusivity(unchecked) private var current: (handler: Handler, state: [UInt8])?
 
   /// - Parameter load: makes the handler from its stored state.
   package init(

@@ -11,13 +11,13 @@ final class EntityBatch {
   static var countMax: Int { EntityReceipts.countMax }
 
   /// The first of its calls' deadlines.
-  private(set) var deadline: UInt64 = .max
+  @safe @exclusivity(unchecked) private(set) var deadline: UInt64 = .max
   private let name: EntityName
-  private var items: [Item] = []
-  private var pulls: [MessagePull] = []
-  private var keys: Set<UInt64> = []
+  @safe @exclusivity(unchecked) private var items: [Item] = []
+  @safe @exclusivity(unchecked) private var pulls: [MessagePull] = []
+  @safe @exclusivity(unchecked) private var keys: Set<UInt64> = []
   /// By item, once the handler has run. Nil for those that it hasn't begun.
-  private var answers: [EntityAnswer?] = []
+  @safe @exclusivity(unchecked) private var answers: [EntityAnswer?] = []
 
   var count: Int { items.count }
   var hasMessages: Bool { !pulls.isEmpty }
