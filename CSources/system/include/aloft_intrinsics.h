@@ -40,8 +40,8 @@ static inline bool aloft__has_thread_sanitizer(void) { return __tsan_acquire != 
 static inline void aloft__sanitizer_acquire(uintptr_t address) { __tsan_acquire((void *)address); }
 
 #ifdef __clang__
-// Swift's Task.isCancelled without its three locked instructions: two count a reference to the task,
-// and one loads all 16 bytes of its status. Swift 6.3 has the flag at this place on 64-bit systems.
+// Swift's Task.isCancelled without its three locked instructions: two count a reference to the
+// task, and one loads its whole status. Swift 6.3 has the flag at this place on 64-bit systems.
 static inline bool aloft__task_is_cancelled(void) {
   extern __attribute__((swiftcall)) void *swift_task_getCurrent(void);
   enum { status_offset = 96, cancelled_flag = 0x100 };
