@@ -106,10 +106,7 @@ struct EntryWindow {
       probeEndsAt = now + Self.probeFlights * flightNs
     }
     let latencyNs: UInt64 = latency(after: flightNs, under: load, isUsed: isUsed)
-    // The window has grown for a latency that was mostly the wait behind other entries.
-    if exchange(&self.latencyNs, with: latencyNs) ?? 0 > 2 * latencyNs + slackNs / 2 {
-      return resize(to: min(bytes, firstBytes))
-    }
+    self.latencyNs = latencyNs
     // The longer its queue, the greater an owner's share of the storage. With equal shares, a
     // closed loop would gather at the busiest owner, and wait there several times as long.
     let waitNs: UInt64 = now < overloadedUntil ? Self.longNs : min(queuedNs, Self.longNs)
@@ -128,7 +125,8 @@ struct EntryWindow {
     let most: Int = growth * max(load.bytes, queuedNs > 0 ? load.windowBytes : 0)
     let fitting: UInt64 = UInt64(load.bytes) * (targetNs - latencyNs) / max(1, flightNs - latencyNs)
     // Two syncs say nothing against more bytes, and writes that have waited long need them soon.
-    let hurries: Bool = flightNs <= 2 * latencyNs && queuedNs > Self.flightMaxNs
+    let isSlowLog: Bool = entriesMax > 1 && latencyNs > slackNs / 2
+    let hurries: Bool = isSlowLog && flightNs <= 2 * latencyNs && queuedNs > Self.flightMaxNs
     resize(to: max(bytes, min(hurries ? most : Int(clamping: fitting), most) + Self.stepBytes))
   }
 
