@@ -325,9 +325,9 @@ let modules: [Target] = [
     dependencies: [
       "Aloft", "AloftAtomics", "AloftHTTP", "AloftHTTPCodec", "AloftJSONCodec", "AloftSystem",
     ],
-    path: "Sources/AloftMCP", exclude: ["Foundation"], swiftSettings: strict),
+    path: "Sources/MCP/AloftMCP", exclude: ["Foundation"], swiftSettings: strict),
   .target(
-    name: "AloftMCP", dependencies: ["AloftMCPCore"], path: "Sources/AloftMCP/Foundation",
+    name: "AloftMCP", dependencies: ["AloftMCPCore"], path: "Sources/MCP/AloftMCP/Foundation",
     swiftSettings: strict),
   module("AloftJWT", ["COpenSSL"]),
   module("AloftMCPHTTPTypes", ["AloftHTTP", "AloftMCP", httpTypes]),
@@ -369,6 +369,35 @@ let modules: [Target] = [
       "AloftJWT", "AloftOperations", "CCurl",
     ]),
 ]
+
+let folders: [String: [String]] = [
+  "Runtime": [
+    "Aloft", "AloftAtomics", "AloftC", "AloftDeflate", "AloftEngine", "AloftFigures", "AloftHTTP",
+    "AloftHTTPCodec", "AloftJSONCodec", "AloftPool", "AloftQueue", "AloftRegistry",
+    "AloftSupervision", "AloftSystem", "AloftTLS", "AloftTLSC", "AloftTLSSession", "AloftUV",
+  ],
+  "Simulation": [
+    "AloftSim", "AloftSimRandom", "AloftClusterSim", "AloftJournalSim", "AloftNodeSim", "aloft-sim",
+  ],
+  "MCP": [
+    "AloftMCP", "AloftMCPC", "AloftMCPHTTPTypes", "AloftMCPTelemetry", "AloftNodeMCP",
+    "AloftNodeMCPC", "aloft-mcp", "AloftJWT",
+  ],
+  "Integrations": [
+    "AloftConfiguration", "AloftDistributed", "AloftJSON", "AloftNodeJSON", "AloftRuntimeService",
+    "AloftService", "AloftTracing",
+  ],
+  "Cluster": [
+    "AloftClientCore", "AloftCluster", "AloftLinks", "AloftLog", "AloftMembership", "AloftNode",
+    "AloftNodeC", "AloftNodeHTTP", "AloftOperations", "AloftPostgres", "AloftRaft", "AloftSession",
+    "AloftSessionClient", "AloftTopicStream", "NodeCommands", "aloft-node",
+  ],
+]
+for target in modules where target.path == nil {
+  target.path = folders.first { $0.value.contains(target.name) }.map {
+    "Sources/\($0.key)/\(target.name)"
+  }
+}
 
 // MARK: Benchmarks
 

@@ -1,6 +1,6 @@
 // The two entry points of Swift's runtime behind withTaskCancellationHandler. They are part of its
 // ABI, because that function is compiled into programs for older systems, but Swift code may not
-// name them. Sources/Aloft/Suspension.swift is the only caller.
+// name them. Sources/Runtime/Aloft/Suspension.swift is the only caller.
 #ifndef ALOFT_PUBLIC_TASK_API
 #define SWIFTCALL __attribute__((swiftcall))
 

@@ -22,7 +22,7 @@ struct ClockTests {
   ]
 
   static func subtractions(_ file: TextFile) -> [Offence] {
-    let module: Substring = file.path.split(separator: "/")[1]
+    let module: Substring = file.path.split(separator: "/")[2]
     let times: [String] = modules.contains(module) ? readings + variables : readings
     return file.lines.indices.compactMap { (index: Int) -> Offence? in
       guard file.lines[index].has("- ") else { return nil }
@@ -68,6 +68,6 @@ struct ClockTests {
       ("AloftMCP", "let age: Duration = ContinuousClock.now - began", 0),
     ])
   func seeded(module: String, line: String, count: Int) {
-    #expect(Self.subtractions(TextFile("Sources/\(module)/A.swift", line)).count == count)
+    #expect(Self.subtractions(TextFile("Sources/A/\(module)/A.swift", line)).count == count)
   }
 }

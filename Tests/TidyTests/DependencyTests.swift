@@ -159,10 +159,10 @@ struct DependencyTests {
   @Test(
     "script/test --changed chooses what a file concerns",
     arguments: [
-      ("Sources/AloftPool/Deleted.swift", "AloftPoolTests"),
-      ("Sources/AloftMCP/Server/ToolCall.swift", "AloftMCPTests"),
-      ("Sources/AloftMCP/Foundation/A.swift", "AloftMCPTests ToolAuthorTests"),
-      ("Sources/Aloft/Aloft.docc/Threads.md", "TidyTests"),
+      ("Sources/Runtime/AloftPool/Deleted.swift", "AloftPoolTests"),
+      ("Sources/MCP/AloftMCP/Server/ToolCall.swift", "AloftMCPTests"),
+      ("Sources/MCP/AloftMCP/Foundation/A.swift", "AloftMCPTests ToolAuthorTests"),
+      ("Sources/Runtime/Aloft/Aloft.docc/Threads.md", "TidyTests"),
       ("Package.swift", "TidyTests"),
       ("include/aloft/pool.h", "AloftCTests AloftMCPCTests AloftNodeCTests"),
       ("Tests/c/errors.c", "AloftCTests AloftMCPCTests AloftNodeCTests"),

@@ -87,7 +87,7 @@ struct DocumentTests {
     arguments: [("Working", "Benchmarks/Examples/example-workers/Workers.swift")])
   func pages(page: String, path: String) throws {
     let example = try Checkout.current.text(path).text
-    let file = try Checkout.current.text("Sources/Aloft/Aloft.docc/\(page).md")
+    let file = try Checkout.current.text("Sources/Runtime/Aloft/Aloft.docc/\(page).md")
     #expect(Self.blocks("swift", in: file).contains(example), "\(page).md has no \(path)")
   }
 

@@ -142,16 +142,16 @@ struct ImportTests {
 
   static func forbidden(_ file: TextFile) -> [Offence] {
     let folders = file.path.split(separator: "/")
-    guard folders.count > 2, folders[0] == "Sources" else { return [] }
-    let folder: String = folders.dropFirst().dropLast().joined(separator: "/")
-    guard let allowed = toolExtras[folder] ?? allowed(folders[1]) else {
-      return [file.offence(line: 0, "\(folders[1]) has no floor; give it one in ImportTests")]
+    guard folders.count > 3, folders[0] == "Sources" else { return [] }
+    let folder: String = folders.dropFirst(2).dropLast().joined(separator: "/")
+    guard let allowed = toolExtras[folder] ?? allowed(folders[2]) else {
+      return [file.offence(line: 0, "\(folders[2]) has no floor; give it one in ImportTests")]
     }
     return file.lines.indices.compactMap { index in
       guard let module = importedModule(file.lines[index]), !allowed.contains(module) else {
         return nil
       }
-      return file.offence(line: index, "\(folders[1]) imports \(module)")
+      return file.offence(line: index, "\(folders[2]) imports \(module)")
     }
   }
 
@@ -174,7 +174,7 @@ struct ImportTests {
 
   /// The logic floor is handed time and randomness.
   static func impure(_ file: TextFile) -> [Offence] {
-    guard logic.contains(where: { file.path.hasPrefix("Sources/\($0)/") }) else { return [] }
+    guard logic.contains(where: { file.path.contains("/\($0)/") }) else { return [] }
     return file.lines.indices.compactMap { index in
       guard impure.contains(where: file.lines[index].has) else { return nil }
       // A message is freed on any thread, and its `deinit` can't be handed that thread's pool.
@@ -212,7 +212,7 @@ struct ImportTests {
     var (found, left) = (Set<String>(), [module])
     while let next = left.popLast() {
       guard found.insert(next).inserted else { continue }
-      for file in files where file.path.hasPrefix("Sources/\(next)/") {
+      for file in files where file.path.contains("/\(next)/") {
         left += file.lines.compactMap(importedModule)
       }
     }
@@ -240,16 +240,16 @@ struct ImportTests {
   @Test(
     "The check sees each kind of forbidden import",
     arguments: [
-      ("Sources/Aloft/A.swift", "import Foundation"),
-      ("Sources/AloftUV/A.swift", "import AloftSim"),
-      ("Sources/AloftCluster/A.swift", "package import CAloftLoop"),
-      ("Sources/AloftEngine/A.swift", "internal import AloftUV"),
-      ("Sources/AloftEngine/A.swift", "import Glibc"),
-      ("Sources/AloftQueue/A.swift", "import AloftSystem"),
-      ("Sources/AloftQueue/A.swift", "import struct AloftPool.Pool"),
-      ("Sources/AloftAtomics/A.swift", "@testable import AloftEngine"),
-      ("Sources/AloftNew/A.swift", "import AloftEngine"),
-      ("Sources/AloftNode/A.swift", "import AloftJSON"),
+      ("Sources/Runtime/Aloft/A.swift", "import Foundation"),
+      ("Sources/Runtime/AloftUV/A.swift", "import AloftSim"),
+      ("Sources/Cluster/AloftCluster/A.swift", "package import CAloftLoop"),
+      ("Sources/Runtime/AloftEngine/A.swift", "internal import AloftUV"),
+      ("Sources/Runtime/AloftEngine/A.swift", "import Glibc"),
+      ("Sources/Runtime/AloftQueue/A.swift", "import AloftSystem"),
+      ("Sources/Runtime/AloftQueue/A.swift", "import struct AloftPool.Pool"),
+      ("Sources/Runtime/AloftAtomics/A.swift", "@testable import AloftEngine"),
+      ("Sources/Runtime/AloftNew/A.swift", "import AloftEngine"),
+      ("Sources/Cluster/AloftNode/A.swift", "import AloftJSON"),
     ])
   func seeded(path: String, line: String) {
     #expect(Self.forbidden(TextFile(path, "// A.\n\(line)\n")).count == 1)
@@ -258,9 +258,9 @@ struct ImportTests {
   @Test("The check lets pass what is allowed, and sees a clock in the logic")
   func seededPure() {
     let fine = "package import AloftEngine\nimport CAloftLoop\n/// Why import Foundation?\n"
-    #expect(Self.forbidden(TextFile("Sources/AloftUV/A.swift", fine)).isEmpty)
+    #expect(Self.forbidden(TextFile("Sources/Runtime/AloftUV/A.swift", fine)).isEmpty)
     let clock = "let now = ContinuousClock.now\n"
-    #expect(Self.impure(TextFile("Sources/AloftPool/A.swift", clock)).count == 1)
-    #expect(Self.impure(TextFile("Sources/AloftSim/A.swift", clock)).isEmpty)
+    #expect(Self.impure(TextFile("Sources/Runtime/AloftPool/A.swift", clock)).count == 1)
+    #expect(Self.impure(TextFile("Sources/Simulation/AloftSim/A.swift", clock)).isEmpty)
   }
 }

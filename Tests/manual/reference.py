@@ -132,7 +132,7 @@ def declared(*modules: str) -> dict[str, list[str]]:
     """The same from the sources, for the metrics that a plain process lacks."""
     found: dict[str, list[str]] = {}
     for module in modules:
-        for path in sorted((ROOT / "Sources" / module).rglob("*.swift")):
+        for path in sorted(ROOT.glob(f"Sources/*/{module}/**/*.swift")):
             for kind, name, meaning, rest in READING.findall(path.read_text()):
                 labels = re.findall(r'\("(\w+)",', rest)
                 if re.match(r",\s*labels\b", rest):

@@ -20,7 +20,7 @@ READERS: dict[str, str] = {
     "Benchmarks/Examples": "ExampleTests",
 }
 # Suites that take long, and whose subject is only a part of a module.
-PARTS: dict[str, str] = {"Sources/AloftSession/Cache/": "AloftReadCacheModelTests"}
+PARTS: dict[str, str] = {"Sources/Cluster/AloftSession/Cache/": "AloftReadCacheModelTests"}
 # It checks the manifest, the documents and the scripts.
 TIDY: str = "TidyTests"
 

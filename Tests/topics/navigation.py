@@ -11,7 +11,7 @@ from page import POST, ROWS, post, sign_in, start_proxy
 
 COPIES: dict[str, str] = {
     "Benchmarks/Examples/example-chat-cluster/chat.html": "  ",
-    "Sources/AloftOperations/Page/live.html": "",
+    "Sources/Cluster/AloftOperations/Page/live.html": "",
 }
 # Counts the tab's open streams at the moment when it makes one, which polling would miss.
 COUNTER: str = """EventSource = class extends EventSource {

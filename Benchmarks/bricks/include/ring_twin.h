@@ -1,7 +1,7 @@
 #ifndef RING_TWIN_H
 #define RING_TWIN_H
 
-// The rings of Sources/AloftAtomics, written in C11: the same algorithms, layouts and orders, so
+// The rings of AloftAtomics, written in C11: the same algorithms, layouts and orders, so
 // that the bench can hold the Swift ones against them, in turn, in one run.
 
 #include <stddef.h>
