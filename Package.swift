@@ -55,14 +55,6 @@ let integrations: Trait = Trait(
   .product(name: name, package: package, condition: .when(traits: [integrations.name]))
 }
 
-// Programs without a cluster neither build nor link the logic of clusters.
-let loopLogic: [Dependency] = [
-  "AloftQueue", "AloftRegistry", "AloftPool", "AloftSupervision",
-]
-let clusterLogic: [Dependency] = ["AloftMembership", "AloftSession"]
-let nodeParts: [Dependency] = ["AloftClientCore", "AloftLinks", "AloftLog"]
-let topicStream: [Dependency] = ["AloftHTTP", "AloftHTTPCodec", "AloftTopicStream"]
-
 let argumentParser: Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
 let configuration = integration("Configuration", of: "swift-configuration")
 // On a Mac, SwiftPM would complain of its minimum version before Aloft can say what to do.
@@ -145,10 +137,21 @@ func support(
     swiftSettings: settings + ownIndex)
 }
 
-// MARK: Modules and programs
+/// Puts a target into one of the folders of Sources.
+@MainActor func placed(in folder: String) -> (Target) -> Target {
+  { target in
+    target.path = "Sources/\(folder)/\(target.path ?? target.name)"
+    return target
+  }
+}
 
-let modules: [Target] = [
-  // Floor 0: the system.
+// MARK: Tier runtime
+
+// `script/test` builds and tests one tier after the other. No target depends on a higher tier, and
+// the runtime's depend on no other package. A target names only the highest modules that it needs,
+// because the end of this file adds those below them.
+
+let shims: [Target] = [
   .systemLibrary(
     name: "CUV", path: "CSources/uv", pkgConfig: "libuv", providers: [.apt(["libuv1-dev"])]),
   .systemLibrary(
@@ -156,8 +159,6 @@ let modules: [Target] = [
     providers: [.apt(["libssl-dev"])]),
   .systemLibrary(
     name: "CZlib", path: "CSources/zlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"])]),
-  // A header of our own: the gateway loads libcurl when it is used.
-  .systemLibrary(name: "CCurl", path: "CSources/curl"),
   .target(
     name: "CAloft", path: ".",
     exclude: [
@@ -167,244 +168,223 @@ let modules: [Target] = [
       "CSources/system", "CSources/uv", "CSources/zlib", "CSources/curl",
       "CSources/version",
       "Adapters", "LICENSE", "README.md", "Sources", "Tests", "docs", "packaging", "script",
-    ],
-    sources: ["CSources/abi"], publicHeadersPath: "include", cSettings: strictC),
-
-  // Floor 1: bricks.
+    ], sources: ["CSources/abi"], publicHeadersPath: "include", cSettings: strictC),
   cModule("CAloftSystem", in: "CSources/system", [], strictC + taskAPIInC),
-  cModule("CAloftVersion", in: "CSources/version"),
+  .target(
+    name: "CAloftLoop", dependencies: ["CUV"], path: "CSources/loop", publicHeadersPath: "include",
+    cSettings: strictC,  // Also where there is no pkg-config to name it.
+    linkerSettings: [.linkedLibrary("uv")]),
+]
+
+let runtime: [Target] = [
   // libc, with clocks, locks and threads; texts, values and files as people write them.
   module("AloftSystem", ["CAloftSystem"]),
-  module("AloftAtomics", ["AloftSystem", "CAloftSystem"]),
-  .target(
-    name: "CAloftLoop", dependencies: ["CUV"], path: "CSources/loop",
-    publicHeadersPath: "include", cSettings: strictC,
-    // Also where there is no pkg-config to name it.
-    linkerSettings: [.linkedLibrary("uv")]),
-
-  // Floor 2: logic, pure and synchronous: events in, actions out.
+  module("AloftAtomics", ["AloftSystem"]),
   module("AloftQueue", ["AloftAtomics"], spans),
   module("AloftRegistry", ["AloftAtomics"]),
   module("AloftPool", ["AloftAtomics"]),
   module("AloftSupervision", ["AloftAtomics"]),
-  module("AloftMembership", ["AloftAtomics"]),
-  module("AloftSession", ["AloftAtomics", "AloftMembership"]),
-  // Raft and its storage, as it runs in nodes and in the simulator.
-  module("AloftRaft", ["AloftMembership", "CAloftSystem"]),
   // HTTP/1.1 and WebSocket, as bytes in and events out.
   module("AloftHTTPCodec"),
   // JSON and its `Codable` coders, for the tool server, stored values and operators' pages.
   module("AloftJSONCodec", ["AloftAtomics", "AloftHTTPCodec"]),
-
-  // Floor 3: the engine.
-  module("AloftEngine", ["AloftAtomics", "AloftSystem"] + loopLogic),
+  module("AloftEngine", ["AloftPool", "AloftQueue", "AloftRegistry", "AloftSupervision"]),
   // Certificates, and one encrypted connection, by OpenSSL: for programs, links and nodes' clients.
-  module("AloftTLSSession", ["AloftEngine", "AloftSystem", "COpenSSL"]),
+  module("AloftTLSSession", ["AloftEngine", "COpenSSL"]),
+  module("AloftUV", ["AloftEngine", "CAloftLoop"]),
+  module("Aloft", ["AloftFigures", "AloftUV"], spans + builtins),
+  module("AloftHTTP", ["Aloft", "AloftHTTPCodec"]),
+  module("AloftDeflate", ["AloftHTTP", "CZlib"]),
+  module("AloftTLS", ["Aloft", "AloftTLSSession", "COpenSSL"]),
+  module("AloftC", ["AloftHTTP", "CAloft", "CUV"]),
+  module("AloftTLSC", ["AloftC", "AloftTLS"]),
+  // Figures of runtimes and pools, under the names by which operators know them.
+  module("AloftFigures", ["AloftEngine"]),
+].map(placed(in: "Runtime"))
 
-  // Floor 4: wings, which never import each other, and the parts that a node is made of.
-  module("AloftUV", ["AloftAtomics", "AloftEngine", "AloftSystem", "CAloftLoop"]),
+let loopSimulation: [Target] = [
   // Simulators: of a loop's sockets and clock; of membership and Raft; of the storage that owners
   // of sessions share. Each is a module of its own, so that a suite builds only its subject.
   module("AloftSimRandom", ["AloftAtomics"]),
-  module("AloftSim", ["AloftAtomics", "AloftEngine", "AloftSimRandom", "AloftSystem"]),
-  module("AloftClusterSim", ["AloftAtomics", "AloftMembership", "AloftRaft", "AloftSimRandom"]),
-  module("AloftJournalSim", clusterLogic),
-  // A cluster's log and sessions in PostgreSQL. It loads libpq when it is used.
-  module("AloftPostgres", ["AloftMembership", "AloftSession", "AloftSystem"]),
-  // Authenticated connections between nodes, with streams and calls.
-  module(
-    "AloftLinks",
-    [
-      "AloftAtomics", "AloftEngine", "AloftMembership", "AloftQueue",
-      "AloftSystem", "AloftTLSSession", "COpenSSL",
-    ]),
-  // The replicated log in a data directory, and its backups.
-  module(
-    "AloftLog",
-    [
-      "AloftAtomics", "AloftEngine", "AloftMembership", "AloftRaft", "AloftSession", "AloftSystem",
-      "CAloftSystem",
-    ]),
-  // A client of sessions, and what nodes share with it: the protocol and the calls. It has no log.
-  module(
-    "AloftClientCore",
-    [
-      "AloftAtomics", "AloftEngine", "AloftLinks", "AloftMembership",
-      "AloftSession", "AloftSystem", "AloftTLSSession", "COpenSSL",
-    ]),
-  module(
-    "AloftCluster",
-    [
-      "AloftAtomics", "AloftEngine", "AloftPostgres", "AloftQueue", "AloftRegistry", "AloftSystem",
-      "CAloftVersion",
-    ] + nodeParts + clusterLogic),
-  // Whole nodes and their clients in a simulated world, with simulated disks or a database.
-  module(
-    "AloftNodeSim",
-    [
-      "AloftClientCore", "AloftCluster", "AloftClusterSim", "AloftEngine", "AloftJournalSim",
-      "AloftLinks", "AloftLog", "AloftPostgres", "AloftQueue", "AloftRaft", "AloftRegistry",
-      "AloftSim", "AloftSimRandom", "AloftSystem",
-    ] + clusterLogic),
-  // Simulates clusters from seeds, and replays one.
-  program(
-    "aloft-sim",
-    ["AloftClusterSim", "AloftNodeSim", "AloftRaft", "AloftSession", "AloftSystem", argumentParser]
-  ),
+  module("AloftSim", ["AloftEngine", "AloftSimRandom"]),
+].map(placed(in: "Simulation"))
 
-  // Floor 5: the rim.
-  module(
-    "Aloft", ["AloftAtomics", "AloftEngine", "AloftFigures", "AloftSystem", "AloftUV"] + loopLogic,
-    spans + builtins),
-  module("AloftHTTP", ["Aloft", "AloftAtomics", "AloftHTTPCodec", "AloftSystem"]),
-  module("AloftDeflate", ["AloftHTTP", "AloftHTTPCodec", "CZlib"]),
-  module(
-    "AloftTLS",
-    [
-      "Aloft", "AloftAtomics", "AloftEngine", "AloftSystem", "AloftTLSSession",
-      "COpenSSL",
-    ]),
-  module(
-    "AloftC",
-    [
-      "Aloft", "AloftAtomics", "AloftEngine", "AloftHTTP", "AloftHTTPCodec", "AloftSystem",
-      "AloftUV", "CAloft",
-      "CUV",
-    ] + loopLogic),
-  module("AloftTLSC", ["Aloft", "AloftC", "AloftEngine", "AloftTLS", "CAloft"]),
+// The suites, and what they use and start.
+let runtimeTests: [Target] = [
+  suite(
+    "AloftAtomicsTests", of: ["AloftAtomics", "AloftSystem", "CAloftSystem"],
+    ["Histories", "TestSupport"], tested),
+  suite("AloftAtomicsModelTests", of: ["AloftAtomics"], ["Histories", "ModelChecker"], tested),
+  suite("AloftQueueTests", of: ["AloftQueue"], ["Histories", "TestSupport"]),
+  suite("AloftRegistryTests", of: ["AloftRegistry"], ["Histories", "TestSupport"]),
+  suite("AloftPoolTests", of: ["AloftPool"], ["Histories", "TestSupport"]),
+  suite("AloftSupervisionTests", of: ["AloftSupervision"]),
+  suite("AloftEngineTests", of: ["AloftEngine", "AloftSim"], ["TestSupport"]),
+  // Their programs are in Tests/c, and link the libraries.
+  suite("AloftCTests", of: ["AloftC", "AloftTLSC", "CAloft"], ["TestSupport"]),
+  suite("AloftUVTests", of: ["AloftUV", "CAloftLoop"], ["TestSupport"]),
+  suite("AloftTests", of: ["Aloft"], ["RuntimeSupport"]),
+  suite("AloftConnectionTests", of: ["Aloft"], ["RuntimeSupport"]),
+  suite("AloftLeaseTests", of: ["Aloft"], ["RuntimeSupport"]),
+  suite("AloftWorkerTests", of: ["Aloft", "process-worker"], ["RuntimeSupport"]),
+  suite(
+    "AloftHTTPTests", of: ["AloftDeflate", "AloftHTTP", "AloftHTTPCodec", "example-chat"],
+    ["TestSupport"], excluding: ["ChatClusterStories.swift"]),
+  suite("AloftTLSTests", of: ["AloftTLS", "AloftTLSSession"], ["AloftHTTP", "TestSupport"]),
+  suite("AloftRobustnessTests", of: ["robust-helper"], ["Aloft", "TestSupport"]),
+  cModule("ModelFibers", in: "Tests/ModelFibers"),
+  probe("robust-helper", in: "RobustHelper", ["Aloft"]),
+  // Threads, locked state, seeded random numbers and free ports, for tests of all modules.
+  support("TestSupport", ["AloftAtomics"], tested),
+  // Records operations of many threads and judges whether their history is linearizable.
+  support("Histories", [], tested),
+  // Runs threads through every execution that the memory model allows.
+  support("ModelChecker", ["AloftAtomics", "ModelFibers"], tested),
+  // Workers, waits and plain sockets, for the suites of `Aloft`.
+  support("RuntimeSupport", ["Aloft", "TestSupport"]),
+  example("example-chat", ["AloftHTTP"], page: "chat.html"),
+  cProgram("process-worker", in: "Benchmarks/process-worker"),
+]
+
+let runtimeTier: [Target] = shims + runtime + loopSimulation + runtimeTests
+
+// MARK: Tier cluster
+
+let clusterShims: [Target] = [
+  cModule("CAloftVersion", in: "CSources/version")
+]
+
+let cluster: [Target] = [
+  module("AloftMembership", ["AloftAtomics"]),
+  module("AloftSession", ["AloftMembership"]),
+  // Raft and its storage, as it runs in nodes and in the simulator.
+  module("AloftRaft", ["AloftMembership"]),
+  // A cluster's log and sessions in PostgreSQL. It loads libpq when it is used.
+  module("AloftPostgres", ["AloftSession"]),
+  // Authenticated connections between nodes, with streams and calls.
+  module("AloftLinks", ["AloftMembership", "AloftTLSSession", "COpenSSL"]),
+  // The replicated log in a data directory, and its backups.
+  module("AloftLog", ["AloftEngine", "AloftRaft", "AloftSession"]),
+  // A client of sessions, and what nodes share with it: the protocol and the calls. It has no log.
+  module("AloftClientCore", ["AloftLinks", "AloftSession", "COpenSSL"]),
+  module("AloftCluster", ["AloftClientCore", "AloftLog", "AloftPostgres", "CAloftVersion"]),
   // AloftTLSC is for its library's users, and not for itself.
-  module(
-    "AloftNodeC",
-    ["AloftAtomics", "AloftC", "AloftCluster", "AloftEngine", "AloftSystem", "AloftTLSC", "CAloft"]
-      + ["AloftQueue"] + topicStream + nodeParts + clusterLogic),
-  module(
-    "AloftNode",
-    ["Aloft", "AloftAtomics", "AloftCluster", "AloftEngine", "AloftQueue", "AloftSystem"]
-      + nodeParts + clusterLogic),
+  module("AloftNodeC", ["AloftTLSC", "AloftTopicStream"]),
+  module("AloftNode", ["Aloft", "AloftCluster"]),
   // Topics as server-sent events. The C library links the first of these alone.
-  module(
-    "AloftTopicStream",
-    [
-      "Aloft", "AloftAtomics", "AloftClientCore", "AloftCluster", "AloftEngine", "AloftHTTP",
-      "AloftHTTPCodec", "AloftSession",
-    ]),
-  module("AloftNodeHTTP", ["AloftCluster", "AloftNode"] + topicStream),
-  // Figures of runtimes and pools, under the names by which operators know them.
-  module("AloftFigures", ["AloftEngine", "AloftPool"]),
+  module("AloftTopicStream", ["AloftCluster", "AloftHTTP"]),
+  module("AloftNodeHTTP", ["AloftNode", "AloftTopicStream"]),
   // What operators look at over HTTP: figures, health, a live page.
   .target(
-    name: "AloftOperations",
-    dependencies: [
-      "Aloft", "AloftAtomics", "AloftCluster", "AloftFigures", "AloftHTTPCodec", "AloftNode",
-      "AloftHTTP", "AloftJSONCodec", "AloftSession", "AloftSystem",
-    ] + nodeParts,
+    name: "AloftOperations", dependencies: ["AloftHTTP", "AloftJSONCodec", "AloftNode"],
     resources: [.embedInCode("Page/live.html")], swiftSettings: strict),
   // Uses a cluster's sessions from outside of it.
-  module(
-    "AloftSessionClient",
-    ["Aloft", "AloftAtomics", "AloftClientCore", "AloftEngine", "AloftMembership", "AloftSession"]),
-  // Runtimes and nodes in the ecosystem's own terms: who links Aloft alone pays for none of it.
-  module("AloftRuntimeService", ["Aloft", "AloftFigures", logging, metrics, serviceLifecycle]),
-  module(
-    "AloftService",
-    [
-      "Aloft", "AloftNode", "AloftOperations", "AloftRuntimeService", logging, metrics,
-      serviceLifecycle,
-    ]),
-  // Spans that go from node to node, by swift-distributed-tracing.
-  module("AloftTracing", ["Aloft", "AloftNode", instrumentation, tracing]),
-  // Options from files, variables and all else that swift-configuration reads.
-  module("AloftConfiguration", ["Aloft", "AloftLinks", "AloftNode", "AloftSystem", configuration]),
-  // Distributed actors that live on nodes.
-  module("AloftDistributed", ["Aloft", "AloftNode"]),
-  // `Codable` values as JSON. Nothing else depends on these, for they load Foundation.
-  module("AloftJSON", ["Aloft", "AloftJSONCodec"]),
-  // The tool server. The C libraries link the core alone, which is free of Foundation.
-  .target(
-    name: "AloftMCPCore",
-    dependencies: [
-      "Aloft", "AloftAtomics", "AloftHTTP", "AloftHTTPCodec", "AloftJSONCodec", "AloftSystem",
-    ],
-    path: "Sources/MCP/AloftMCP", exclude: ["Foundation"], swiftSettings: strict),
-  .target(
-    name: "AloftMCP", dependencies: ["AloftMCPCore"], path: "Sources/MCP/AloftMCP/Foundation",
-    swiftSettings: strict),
-  module("AloftJWT", ["COpenSSL"]),
-  module("AloftMCPHTTPTypes", ["AloftHTTP", "AloftMCP", httpTypes]),
-  module("AloftMCPTelemetry", ["AloftMCP", "AloftSystem", logging, metrics, tracing]),
-  // The same server on a cluster, whose nodes take each other's tasks over.
-  module("AloftNodeMCP", ["AloftAtomics", "AloftMCPCore", "AloftNode", "AloftSession"]),
-  module(
-    "AloftNodeJSON",
-    [
-      "Aloft", "AloftAtomics", "AloftCluster", "AloftJSON", "AloftJSONCodec", "AloftMembership",
-      "AloftNode", "AloftSessionClient",
-    ]),
-  module(
-    "AloftMCPC",
-    [
-      "Aloft", "AloftAtomics", "AloftC", "AloftEngine", "AloftHTTP", "AloftMCPCore", "AloftSystem",
-      "CAloft",
-    ]),
-  module(
-    "AloftNodeMCPC",
-    [
-      "Aloft", "AloftC", "AloftMCPC", "AloftMCPCore", "AloftNode", "AloftNodeC", "AloftNodeMCP",
-      "CAloft",
-    ]),
+  module("AloftSessionClient", ["Aloft", "AloftClientCore"]),
   // A node as a program of its own, and questions to it.
   program("aloft-node", ["NodeCommands"]),
-  module(
-    "NodeCommands",
-    [
-      "Aloft", "AloftAtomics", "AloftCluster", "AloftMembership", "AloftNode", "AloftOperations",
-      "AloftPostgres", "AloftSystem", "CAloft", argumentParser,
-    ] + nodeParts),
+  module("NodeCommands", ["AloftOperations", "CAloft", argumentParser]),
+].map(placed(in: "Cluster"))
+
+let clusterSimulation: [Target] = [
+  module("AloftClusterSim", ["AloftRaft", "AloftSimRandom"]),
+  module("AloftJournalSim", ["AloftSession"]),
+  // Whole nodes and their clients in a simulated world, with simulated disks or a database.
+  module("AloftNodeSim", ["AloftCluster", "AloftClusterSim", "AloftJournalSim", "AloftSim"]),
+  // Simulates clusters from seeds, and replays one.
+  program("aloft-sim", ["AloftNodeSim", argumentParser]),
+].map(placed(in: "Simulation"))
+
+let clusterTests: [Target] = [
+  suite("AloftReadCacheModelTests", of: [], ["AloftSession", "ModelChecker"], tested),
+  suite("AloftMembershipTests", of: ["AloftClusterSim", "AloftMembership", "AloftSimRandom"]),
+  suite("AloftSessionTests", of: ["AloftSession"], ["SessionSupport", "TestSupport"]),
+  suite("AloftSessionOwnerTests", of: ["AloftSession"], ["SessionSupport", "TestSupport"]),
+  suite("AloftSessionHistoryTests", of: ["AloftSession"], ["SessionSupport", "TestSupport"]),
+  suite(
+    "AloftPartitionTests", of: ["AloftJournalSim", "AloftPostgres", "AloftSession"],
+    ["SessionSupport", "TestSupport"]),
+  suite(
+    "AloftNodeSimTests",
+    of: ["AloftClientCore", "AloftCluster", "AloftNodeSim", "AloftPostgres", "aloft-sim"],
+    ["TestSupport"]),
+  suite("AloftRaftCoreTests", of: ["AloftClusterSim", "AloftRaft"], [], tested),
+  suite("AloftRaftTests", of: ["AloftLog", "log-writer"], ["AloftUV", "TestSupport"]),
+  suite(
+    "AloftClusterTests", of: ["AloftClientCore", "AloftCluster", "AloftLinks", "AloftTLSSession"],
+    ["AloftUV", "TestSupport"]),
+  suite("AloftNodeCTests", of: ["AloftNodeC", "CAloft"], ["AloftCTests"]),
+  suite("ChatClusterTests", of: ["example-chat-cluster"], ["TestSupport"]),
+  suite("AloftNodeTests", of: ["AloftNode"], ["AloftHTTP", "NodeSupport"]),
+  suite(
+    "AloftNodeSessionTests", of: ["AloftNode", "AloftNodeHTTP", "AloftTopicStream"], ["NodeSupport"]
+  ),
+  suite(
+    "AloftNodeProgramTests", of: ["NodeCommands", "aloft-node"],
+    ["AloftSessionClient", "NodeSupport"]),
+  suite(
+    "AloftOperationsTests", of: ["AloftFigures", "AloftOperations"], ["AloftTLS", "TestSupport"]),
+  suite(
+    "AloftSessionClientTests", of: ["AloftSessionClient"],
+    ["AloftNode", "AloftNodeC", "TestSupport"]),
+  // Writes a log until it is killed.
+  probe("log-writer", in: "LogWriter", ["AloftLog", "AloftUV"]),
+  // Owners of sessions on one log, in virtual time.
+  support("SessionSupport", ["AloftSession", "AloftSimRandom"]),
+  // Clusters of real nodes in the tests' process.
+  support("NodeSupport", ["AloftNode", "TestSupport"]),
+  example("example-chat-cluster", ["AloftNodeHTTP", "AloftTLS"], page: "chat.html"),
+]
+
+let clusterTier: [Target] = clusterShims + cluster + clusterSimulation + clusterTests
+
+// MARK: Tier rest
+
+let mcpShims: [Target] = [
+  // A header of our own: the gateway loads libcurl when it is used.
+  .systemLibrary(name: "CCurl", path: "CSources/curl")
+]
+
+let mcp: [Target] = [
+  // The tool server. The C libraries link the core alone, which is free of Foundation.
+  .target(
+    name: "AloftMCPCore", dependencies: ["AloftHTTP", "AloftJSONCodec"], path: "AloftMCP",
+    exclude: ["Foundation"], swiftSettings: strict),
+  .target(
+    name: "AloftMCP", dependencies: ["AloftMCPCore"], path: "AloftMCP/Foundation",
+    swiftSettings: strict),
+  module("AloftJWT", ["COpenSSL"]),
+  module("AloftMCPHTTPTypes", ["AloftMCP", httpTypes]),
+  module("AloftMCPTelemetry", ["AloftMCP", logging, metrics, tracing]),
+  // The same server on a cluster, whose nodes take each other's tasks over.
+  module("AloftNodeMCP", ["AloftMCPCore", "AloftNode"]),
+  module("AloftMCPC", ["AloftC", "AloftMCPCore"]),
+  module("AloftNodeMCPC", ["AloftMCPC", "AloftNodeC", "AloftNodeMCP"]),
   // Puts a server of the Model Context Protocol that speaks on standard streams behind HTTP.
   program(
     "aloft-mcp",
     [
-      "Aloft", "AloftHTTP", "AloftMCP", "AloftNode", "AloftNodeMCP", "NodeCommands",
-      "AloftFigures", "AloftSystem", "AloftTLS", "CAloftLoop", argumentParser, unixSignals,
-      "AloftJWT", "AloftOperations", "CCurl",
+      "AloftJWT", "AloftMCP", "AloftNodeMCP", "AloftTLS", "CCurl", "NodeCommands", argumentParser,
+      unixSignals,
     ]),
-]
+].map(placed(in: "MCP"))
 
-let folders: [String: [String]] = [
-  "Runtime": [
-    "Aloft", "AloftAtomics", "AloftC", "AloftDeflate", "AloftEngine", "AloftFigures", "AloftHTTP",
-    "AloftHTTPCodec", "AloftJSONCodec", "AloftPool", "AloftQueue", "AloftRegistry",
-    "AloftSupervision", "AloftSystem", "AloftTLS", "AloftTLSC", "AloftTLSSession", "AloftUV",
-  ],
-  "Simulation": [
-    "AloftSim", "AloftSimRandom", "AloftClusterSim", "AloftJournalSim", "AloftNodeSim", "aloft-sim",
-  ],
-  "MCP": [
-    "AloftMCP", "AloftMCPC", "AloftMCPHTTPTypes", "AloftMCPTelemetry", "AloftNodeMCP",
-    "AloftNodeMCPC", "aloft-mcp", "AloftJWT",
-  ],
-  "Integrations": [
-    "AloftConfiguration", "AloftDistributed", "AloftJSON", "AloftNodeJSON", "AloftRuntimeService",
-    "AloftService", "AloftTracing",
-  ],
-  "Cluster": [
-    "AloftClientCore", "AloftCluster", "AloftLinks", "AloftLog", "AloftMembership", "AloftNode",
-    "AloftNodeC", "AloftNodeHTTP", "AloftOperations", "AloftPostgres", "AloftRaft", "AloftSession",
-    "AloftSessionClient", "AloftTopicStream", "NodeCommands", "aloft-node",
-  ],
-]
-for target in modules where target.path == nil {
-  target.path = folders.first { $0.value.contains(target.name) }.map {
-    "Sources/\($0.key)/\(target.name)"
-  }
-}
+let integrationModules: [Target] = [
+  // Runtimes and nodes in the ecosystem's own terms: who links Aloft alone pays for none of it.
+  module("AloftRuntimeService", ["Aloft", logging, metrics, serviceLifecycle]),
+  module(
+    "AloftService", ["AloftOperations", "AloftRuntimeService", logging, metrics, serviceLifecycle]),
+  // Spans that go from node to node, by swift-distributed-tracing.
+  module("AloftTracing", ["AloftNode", instrumentation, tracing]),
+  // Options from files, variables and all else that swift-configuration reads.
+  module("AloftConfiguration", ["AloftNode", configuration]),
+  // Distributed actors that live on nodes.
+  module("AloftDistributed", ["AloftNode"]),
+  // `Codable` values as JSON. Nothing else depends on these, for they load Foundation.
+  module("AloftJSON", ["Aloft", "AloftJSONCodec"]),
+  module("AloftNodeJSON", ["AloftJSON", "AloftNode", "AloftSessionClient"]),
+].map(placed(in: "Integrations"))
 
 // MARK: Benchmarks
-
-let harness: [Dependency] = ["BenchHarness", "BenchSupport", "CBenchLoad", argumentParser]
-let scenarios: [Dependency] = [
-  "BenchCluster", "BenchClusterWorkloads", "BenchCore", "BenchCoreWorkloads", "BenchStructures",
-]
 
 @MainActor
 func benchModule(_ folder: String, _ needs: [Dependency], _ settings: [SwiftSetting]) -> Target {
@@ -417,65 +397,60 @@ let bench: [Target] = [
   // The bench, the plain C servers that it holds itself against, and its load generator.
   cProgram("floor-epoll", in: "Benchmarks/peers/floor-epoll"),
   cProgram("floor-uv", in: "Benchmarks/peers/floor-uv", ["CUV"]),
-  cProgram("process-worker", in: "Benchmarks/process-worker"),
   .executableTarget(
-    name: "login-server", dependencies: ["Aloft", "AloftHTTP", "AloftNode"],
-    path: "Benchmarks/login-server", swiftSettings: tested),
+    name: "login-server", dependencies: ["AloftHTTP", "AloftNode"], path: "Benchmarks/login-server",
+    swiftSettings: tested),
   cModule("CBenchLoad", in: "Benchmarks/load"),
   cModule("CBenchBricks", in: "Benchmarks/bricks", ["CUV"]),
   // Only what runs while time is measured is optimised.
   benchModule("Support", ["CBenchLoad", histogram], tested),
-  benchModule("Harness", ["BenchSupport", "CBenchLoad", argumentParser], tested + unoptimised),
-  benchModule("CoreWorkloads", harness + ["Aloft"], tested),
-  benchModule("Core", harness + ["BenchCoreWorkloads"], tested + unoptimised),
-  benchModule("Structures", harness + ["Aloft", "AloftAtomics", "CBenchBricks"], tested),
+  benchModule("Harness", ["BenchSupport", argumentParser], tested + unoptimised),
+  benchModule("CoreWorkloads", ["Aloft", "BenchHarness", argumentParser], tested),
+  benchModule("Core", ["BenchCoreWorkloads", argumentParser], tested + unoptimised),
+  benchModule("Structures", ["Aloft", "BenchHarness", "CBenchBricks", argumentParser], tested),
   benchModule(
     "ClusterWorkloads",
-    harness + [
-      "Aloft", "AloftHTTP", "AloftMCP", "AloftNode", "AloftSession", "AloftSessionClient",
-      "AloftTLS", "AloftNodeHTTP", "BenchCoreWorkloads",
+    [
+      "AloftMCP", "AloftNodeHTTP", "AloftSessionClient", "AloftTLS", "BenchCoreWorkloads",
+      argumentParser,
     ], tested),
-  benchModule(
-    "Cluster",
-    harness + ["AloftNode", "AloftSystem", "BenchClusterWorkloads"], tested + unoptimised),
+  benchModule("Cluster", ["BenchClusterWorkloads", argumentParser], tested + unoptimised),
   // What script/stress runs before the rest is built, with the programs that it starts.
   .executableTarget(
     name: "aloft-bench-core",
-    dependencies: harness + [
-      "BenchCore", "BenchCoreWorkloads", "CAloft", "floor-epoll", "floor-uv", "process-worker",
+    dependencies: [
+      "BenchCore", "CAloft", "floor-epoll", "floor-uv", "process-worker", argumentParser,
     ], path: "Benchmarks/aloft-bench/CoreMain", swiftSettings: tested + unoptimised),
   .executableTarget(
     name: "aloft-bench",
-    dependencies: harness + scenarios + ["CAloft", "login-server", "process-worker"],
-    path: "Benchmarks/aloft-bench/Main", swiftSettings: tested + unoptimised),
+    dependencies: [
+      "BenchCluster", "BenchCore", "BenchStructures", "CAloft", "login-server", "process-worker",
+      argumentParser,
+    ], path: "Benchmarks/aloft-bench/Main", swiftSettings: tested + unoptimised),
 ]
 
 // MARK: Examples
 
 let examples: [Target] = [
   example("example-echo", ["Aloft"]),
-  example("example-calculator", ["Aloft", "AloftHTTP", "AloftMCP"]),
+  example("example-calculator", ["AloftMCP"]),
   example("example-tools", ["AloftMCP"]),
-  example("example-films", ["Aloft", "AloftHTTP", "AloftMCP", "AloftNode", "AloftNodeMCP"]),
+  example("example-films", ["AloftMCP", "AloftNodeMCP"]),
   example("example-workers", ["Aloft"]),
   example("example-pool", ["Aloft"]),
   example("example-lines", ["Aloft"]),
   example("example-farm", ["Aloft"]),
-  example("example-counter", ["Aloft", "AloftDistributed", "AloftNode"]),
-  example("example-hub", ["Aloft", "AloftNode"]),
-  example("example-shop", ["Aloft", "AloftNode", "AloftNodeJSON"]),
-  example("example-list", ["Aloft", "AloftNode"]),
-  example("example-notes", ["Aloft", "AloftHTTP", "AloftNode"]),
-  example("example-service", ["Aloft", "AloftHTTP", "AloftNode"]),
+  example("example-counter", ["AloftDistributed"]),
+  example("example-hub", ["AloftNode"]),
+  example("example-shop", ["AloftNodeJSON"]),
+  example("example-list", ["AloftNode"]),
+  example("example-notes", ["AloftHTTP", "AloftNode"]),
+  example("example-service", ["AloftHTTP", "AloftNode"]),
   example("example-room", ["Aloft"]),
-  example("example-chat", ["Aloft", "AloftHTTP"], page: "chat.html"),
-  example(
-    "example-chat-cluster", ["Aloft", "AloftHTTP", "AloftNode", "AloftNodeHTTP", "AloftTLS"],
-    page: "chat.html"),
   example("example-jobs", ["Aloft"]),
   example("example-crowd", ["Aloft"]),
-  example("example-cart", ["Aloft", "AloftNode", "AloftNodeJSON"]),
-  example("example-session", ["Aloft", "AloftNode", "AloftSessionClient"]),
+  example("example-cart", ["AloftNodeJSON"]),
+  example("example-session", ["AloftNode", "AloftSessionClient"]),
 ]
 
 // MARK: What tests use and start
@@ -483,34 +458,16 @@ let examples: [Target] = [
 let probes: [Target] = [
   // What the official conformance suite of tool servers wants to be served.
   .executableTarget(
-    name: "example-fixture", dependencies: ["Aloft", "AloftHTTP", "AloftMCP"],
-    path: "Tests/Support/example-fixture", packageAccess: false, swiftSettings: strict + unoptimised
-  ),
-  probe(
-    "tool-probe", in: "ToolProbe", ["Aloft", "AloftHTTP", "AloftMCP", "AloftNode", "AloftNodeMCP"]),
+    name: "example-fixture", dependencies: ["AloftMCP"], path: "Tests/Support/example-fixture",
+    packageAccess: false, swiftSettings: strict + unoptimised),
+  probe("tool-probe", in: "ToolProbe", ["AloftMCP", "AloftNodeMCP"]),
   .systemLibrary(name: "CTutorialSQLite", path: "Tests/Support/CSQLite"),
-  cModule("ModelFibers", in: "Tests/ModelFibers"),
   // A server for other people's clients, and a client of their servers: script/check clients.
-  probe("web-probe", in: "WebProbe", ["Aloft", "AloftDeflate", "AloftHTTP", "AloftTLS"]),
-  // Writes a log until it is killed.
-  probe("log-writer", in: "LogWriter", ["AloftEngine", "AloftLog", "AloftMembership", "AloftUV"]),
-  probe("robust-helper", in: "RobustHelper", ["Aloft"]),
-  // Threads, locked state, seeded random numbers and free ports, for tests of all modules.
-  support("TestSupport", ["AloftAtomics"], tested),
-  // Records operations of many threads and judges whether their history is linearizable.
-  support("Histories", [], tested),
-  // Runs threads through every execution that the memory model allows.
-  support("ModelChecker", ["AloftAtomics", "ModelFibers"], tested),
+  probe("web-probe", in: "WebProbe", ["AloftDeflate", "AloftTLS"]),
   // The files of this checkout, and programs that are run on them.
   support("Repository"),
   // Requests of tools' clients, as bytes.
   support("ToolWeb", ["Aloft"]),
-  // Workers, waits and plain sockets, for the suites of `Aloft`.
-  support("RuntimeSupport", ["Aloft", "TestSupport"]),
-  // Owners of sessions on one log, in virtual time.
-  support("SessionSupport", ["AloftSimRandom"] + clusterLogic),
-  // Clusters of real nodes in the tests' process.
-  support("NodeSupport", ["Aloft", "AloftNode", "TestSupport"]),
 ]
 
 // Only script/measure and script/check run these. They are built in CI, and where ALOFT_TARGETS
@@ -522,132 +479,33 @@ let checkPrograms: [Target] = [
   // What operations cost in instructions: script/measure instructions.
   cModule("InstructionMarks", in: "Tests/Support/InstructionMarks"),
   probe(
-    "instruction-probe", in: "InstructionProbe",
-    [
-      "Aloft", "AloftAtomics", "AloftHTTP", "AloftMCP", "AloftNode", "AloftNodeMCP",
-      "InstructionMarks",
-    ]),
-  probe("async-probe", in: "AsyncProbe", ["Aloft", "AloftSystem", "InstructionMarks"]),
+    "instruction-probe", in: "InstructionProbe", ["AloftMCP", "AloftNodeMCP", "InstructionMarks"]),
+  probe("async-probe", in: "AsyncProbe", ["Aloft", "InstructionMarks"]),
   probe(
     "guide-probe", in: "GuideProbe",
-    [
-      "Aloft", "AloftHTTP", "AloftJWT", "AloftMCP", "AloftNode", "AloftNodeHTTP", "AloftNodeJSON",
-      "AloftTLS", "InstructionMarks",
-    ]),
+    ["AloftJWT", "AloftMCP", "AloftNodeHTTP", "AloftNodeJSON", "AloftTLS", "InstructionMarks"]),
   // A node with entities: script/chaos entities, and script/measure entities.
-  probe("entity-probe", in: "EntityProbe", ["Aloft", "AloftNode", "AloftNodeJSON"]),
+  probe("entity-probe", in: "EntityProbe", ["AloftNodeJSON"]),
   // A runtime with more and more event loops: script/measure loops.
   probe("loops-probe", in: "LoopsProbe", ["Aloft"]),
   // Messages over a link between two loops, as fast as they go: script/measure link.
-  probe(
-    "link-probe", in: "LinkProbe",
-    ["AloftEngine", "AloftLinks", "AloftMembership", "AloftUV", "CallCounters"]),
+  probe("link-probe", in: "LinkProbe", ["AloftLinks", "AloftUV", "CallCounters"]),
   // What sessions cost on a core of their own: script/measure sessions.
-  probe(
-    "session-probe", in: "SessionProbe",
-    ["Aloft", "AloftMembership", "AloftNode", "AloftSession", "InstructionMarks"]),
+  probe("session-probe", in: "SessionProbe", ["AloftNode", "InstructionMarks"]),
 ]
 
 // MARK: Test suites
 
-let sessionWorld: [Dependency] = [
-  "AloftMembership", "AloftSimRandom", "SessionSupport", "TestSupport",
-]
-let runtimeRig: [Dependency] = ["RuntimeSupport", "TestSupport"]
-let nodeRig: [Dependency] = ["Aloft", "NodeSupport", "TestSupport"]
-
 let suites: [Target] = [
-  suite(
-    "AloftAtomicsTests", of: ["AloftAtomics", "AloftSystem", "CAloftSystem"],
-    ["Histories", "TestSupport"], tested),
-  suite(
-    "AloftAtomicsModelTests", of: ["AloftAtomics"], ["Histories", "ModelChecker", "ModelFibers"],
-    tested),
-  suite(
-    "AloftReadCacheModelTests", of: [],
-    ["AloftAtomics", "ModelChecker", "ModelFibers"] + clusterLogic, tested),
-  suite("AloftQueueTests", of: ["AloftQueue"], ["AloftAtomics", "Histories", "TestSupport"]),
-  suite("AloftRegistryTests", of: ["AloftRegistry"], ["AloftAtomics", "Histories", "TestSupport"]),
-  suite("AloftPoolTests", of: ["AloftPool"], ["AloftAtomics", "Histories", "TestSupport"]),
-  suite("AloftSupervisionTests", of: ["AloftSupervision"]),
-  suite(
-    "AloftMembershipTests", of: ["AloftClusterSim", "AloftMembership", "AloftSimRandom"],
-    ["AloftAtomics"]),
-  suite("AloftSessionTests", of: ["AloftSession"], sessionWorld),
-  suite("AloftSessionOwnerTests", of: ["AloftSession"], sessionWorld),
-  suite("AloftSessionHistoryTests", of: ["AloftSession"], sessionWorld),
-  suite(
-    "AloftPartitionTests", of: ["AloftJournalSim", "AloftPostgres", "AloftSession"],
-    sessionWorld),
-  suite(
-    "AloftNodeSimTests",
-    of: ["AloftClientCore", "AloftCluster", "AloftNodeSim", "AloftPostgres", "aloft-sim"],
-    ["AloftEngine", "AloftLog", "AloftSim", "TestSupport"] + clusterLogic),
-  suite(
-    "AloftRaftCoreTests", of: ["AloftClusterSim", "AloftRaft"],
-    ["AloftMembership", "AloftSimRandom", "CAloftSystem"], tested),
-  suite(
-    "AloftEngineTests", of: ["AloftEngine", "AloftSim"],
-    ["AloftAtomics", "AloftSimRandom", "TestSupport"] + loopLogic),
-  suite(
-    "AloftRaftTests", of: ["AloftLog", "log-writer"],
-    ["AloftEngine", "AloftMembership", "AloftRaft", "AloftUV", "TestSupport"]),
-  suite(
-    "AloftClusterTests", of: ["AloftClientCore", "AloftCluster", "AloftLinks", "AloftTLSSession"],
-    ["AloftAtomics", "AloftEngine", "AloftLog", "AloftQueue", "AloftSystem", "AloftUV"]
-      + ["TestSupport"] + clusterLogic),
-  // Their programs are in Tests/c, and link the libraries.
-  suite("AloftCTests", of: ["AloftC", "AloftTLSC", "CAloft"], ["TestSupport"]),
-  suite("AloftNodeCTests", of: ["AloftNodeC", "CAloft"], ["AloftCTests"]),
   suite("AloftMCPCTests", of: ["AloftMCPC", "AloftNodeMCPC", "CAloft"], ["AloftCTests"]),
   suite(
-    "AloftUVTests", of: ["AloftUV", "CAloftLoop"], ["AloftAtomics", "AloftEngine", "TestSupport"]),
-  suite("AloftTests", of: ["Aloft"], ["AloftAtomics"] + runtimeRig),
-  suite("AloftConnectionTests", of: ["Aloft"], ["AloftEngine", "AloftUV"] + runtimeRig),
-  suite("AloftLeaseTests", of: ["Aloft"], ["AloftSystem"] + runtimeRig),
-  suite("AloftWorkerTests", of: ["Aloft", "process-worker"], runtimeRig),
-  suite(
-    "AloftHTTPTests", of: ["AloftDeflate", "AloftHTTP", "AloftHTTPCodec", "example-chat"],
-    ["Aloft", "TestSupport"], excluding: ["ChatClusterStories.swift"]),
-  suite("ChatClusterTests", of: ["example-chat-cluster"], ["TestSupport"]),
-  suite(
-    "AloftTLSTests", of: ["AloftTLS", "AloftTLSSession"], ["Aloft", "AloftHTTP", "TestSupport"]),
-  suite(
-    "AloftNodeTests", of: ["AloftNode"],
-    ["AloftCluster", "AloftHTTP", "AloftMembership"] + nodeRig),
-  suite(
-    "AloftNodeSessionTests", of: ["AloftNode", "AloftNodeHTTP", "AloftTopicStream"],
-    ["AloftClientCore", "AloftCluster", "AloftHTTP", "AloftLog", "AloftSystem"] + clusterLogic
-      + nodeRig),
-  suite(
-    "AloftNodeProgramTests", of: ["NodeCommands", "aloft-node"],
-    ["AloftNode", "AloftSessionClient"] + nodeRig),
-  suite(
-    "AloftOperationsTests", of: ["AloftFigures", "AloftOperations"],
-    ["Aloft", "AloftHTTP", "AloftHTTPCodec", "AloftNode", "AloftTLS", "TestSupport"]),
-  suite(
-    "AloftSessionClientTests", of: ["AloftSessionClient"],
-    [
-      "Aloft", "AloftClientCore", "AloftCluster", "AloftEngine", "AloftNode", "AloftNodeC",
-      "AloftSession", "CAloft", "TestSupport",
-    ]),
-  suite(
     "AloftServiceTests", of: ["AloftRuntimeService", "AloftService"],
-    [
-      "Aloft", "AloftNode", logging, metrics, metricsTestKit, serviceLifecycle,
-      serviceLifecycleTestKit,
-    ]),
+    [logging, metrics, metricsTestKit, serviceLifecycle, serviceLifecycleTestKit]),
+  suite("AloftTracingTests", of: ["AloftTracing"], [inMemoryTracing, tracing]),
+  suite("AloftConfigurationTests", of: ["AloftConfiguration"], [configuration]),
   suite(
-    "AloftTracingTests", of: ["AloftTracing"], ["Aloft", "AloftNode", inMemoryTracing, tracing]),
-  suite(
-    "AloftConfigurationTests", of: ["AloftConfiguration"], ["Aloft", "AloftNode", configuration]),
-  suite(
-    "AloftMCPTests",
-    of: ["AloftJWT", "AloftMCP", "AloftMCPCore", "aloft-mcp", "example-fixture"],
-    [
-      "Aloft", "AloftAtomics", "AloftHTTP", "AloftSystem", "AloftTLS", "COpenSSL",
-      "example-calculator", "TestSupport", "ToolWeb", argumentParser,
-    ]),
+    "AloftMCPTests", of: ["AloftJWT", "AloftMCP", "AloftMCPCore", "aloft-mcp", "example-fixture"],
+    ["COpenSSL", "TestSupport", "ToolWeb", "example-calculator", argumentParser]),
   // Tools as their authors write them: with nothing but the public API.
   .testTarget(
     name: "ToolAuthorTests",
@@ -658,61 +516,24 @@ let suites: [Target] = [
       ], packageAccess: false, swiftSettings: tested + unoptimised + ownIndex),
   suite(
     "AloftNodeMCPTests", of: ["AloftNodeMCP", "example-films", "tool-probe"],
-    [
-      "Aloft", "AloftClusterSim", "AloftHTTP", "AloftMCP", "AloftMembership", "AloftNode",
-      "TestSupport", "ToolWeb",
-    ]),
+    ["AloftClusterSim", "AloftMCP", "TestSupport", "ToolWeb"]),
   suite(
     "AloftJSONTests", of: ["AloftJSON", "AloftJSONCodec", "AloftNodeJSON"],
-    [
-      "Aloft", "AloftCluster", "AloftEngine", "AloftNode", "AloftNodeSim", "AloftSessionClient",
-      "AloftSim", "TestSupport",
-    ]),
-  suite("AloftDistributedTests", of: ["AloftDistributed"], ["Aloft", "AloftNode"]),
+    ["AloftNodeSim", "TestSupport"]),
+  suite("AloftDistributedTests", of: ["AloftDistributed"]),
   suite(
     "BenchTests",
     of: [
       "BenchCluster", "BenchClusterWorkloads", "BenchCore", "BenchCoreWorkloads", "BenchHarness",
       "BenchStructures", "BenchSupport", "CBenchLoad", "aloft-bench",
-    ], ["AloftSystem", "TestSupport", argumentParser]),
-  suite("AloftRobustnessTests", of: ["robust-helper"], ["Aloft", "TestSupport"]),
+    ], ["TestSupport", argumentParser]),
   suite(
-    "ExampleTests", of: examples.map(\.name),
-    ["AloftC", "AloftNodeC", "Repository", "TestSupport"]),
+    "ExampleTests", of: examples.map(\.name) + ["example-chat", "example-chat-cluster"],
+    ["AloftNodeC", "Repository", "TestSupport"]),
   suite("TidyTests", of: [], ["Repository", "TestSupport"]),
 ]
 
-// MARK: Tiers
-
-// `script/test` builds and tests one tier after the other. No target depends on a higher tier, and
-// the runtime's depend on no other package. A target that neither list names is in the rest.
-let runtimeTier: Set<String> = [
-  "CUV", "COpenSSL", "CZlib", "CAloft", "CAloftLoop", "CAloftSystem",
-  "AloftSystem", "AloftAtomics", "AloftQueue", "AloftRegistry", "AloftPool", "AloftSupervision",
-  "AloftEngine", "AloftUV", "AloftSim", "AloftSimRandom", "AloftFigures", "Aloft", "AloftC",
-  "AloftHTTP", "AloftHTTPCodec", "AloftDeflate", "AloftTLS", "AloftTLSC", "AloftTLSSession",
-  // Its suites, and what they use and start.
-  "AloftAtomicsTests", "AloftAtomicsModelTests", "AloftQueueTests", "AloftRegistryTests",
-  "AloftPoolTests", "AloftSupervisionTests", "AloftEngineTests", "AloftUVTests", "AloftTests",
-  "AloftConnectionTests", "AloftLeaseTests", "AloftWorkerTests", "AloftRobustnessTests",
-  "AloftHTTPTests", "AloftTLSTests", "AloftCTests",
-  "Histories", "ModelChecker", "ModelFibers", "RuntimeSupport", "TestSupport",
-  "example-chat", "process-worker", "robust-helper",
-]
-let clusterTier: Set<String> = [
-  "CAloftVersion", "AloftMembership", "AloftSession", "AloftRaft",
-  "AloftLinks", "AloftLog", "AloftPostgres", "AloftClientCore", "AloftCluster", "AloftNode",
-  "AloftNodeC", "AloftNodeHTTP", "AloftTopicStream", "AloftSessionClient", "AloftOperations",
-  "AloftJSONCodec",
-  "NodeCommands", "aloft-node", "AloftClusterSim", "AloftJournalSim", "AloftNodeSim", "aloft-sim",
-  // Its suites, and what they use and start.
-  "AloftMembershipTests", "AloftRaftCoreTests", "AloftRaftTests", "AloftSessionTests",
-  "AloftSessionOwnerTests", "AloftSessionHistoryTests", "AloftReadCacheModelTests",
-  "AloftPartitionTests", "AloftNodeSimTests", "AloftClusterTests", "AloftNodeTests",
-  "AloftNodeSessionTests", "AloftNodeProgramTests", "AloftSessionClientTests",
-  "AloftOperationsTests", "AloftNodeCTests", "ChatClusterTests",
-  "NodeSupport", "SessionSupport", "example-chat-cluster", "log-writer",
-]
+let restTier: [Target] = mcpShims + mcp + integrationModules + bench + examples + probes + suites
 
 // MARK: The package
 
@@ -777,7 +598,7 @@ let package = Package(
     .package(url: "https://github.com/apple/swift-metrics", from: "2.5.0"),
     .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.6.0"),
   ],
-  targets: modules + bench + examples + probes + suites
+  targets: runtimeTier + clusterTier + restTier
 )
 
 // ALOFT_TARGETS="AloftPoolTests AloftUVTests" leaves those targets and what they need: that builds
@@ -849,8 +670,8 @@ if let targets = chosenTargets {
 // ALOFT_TIER leaves a tier and those below it. It changes no flag, so a later build of more tiers
 // compiles nothing again.
 switch Context.environment["ALOFT_TIER"] {
-case "runtime": keep(runtimeTier)
-case "cluster": keep(runtimeTier.union(clusterTier))
+case "runtime": keep(Set(runtimeTier.map(\.name)))
+case "cluster": keep(Set((runtimeTier + clusterTier).map(\.name)))
 default: break
 }
 
