@@ -148,8 +148,7 @@ func support(
 // MARK: Tier runtime
 
 // `script/test` builds and tests one tier after the other. No target depends on a higher tier, and
-// the runtime's depend on no other package. A target names only the highest modules that it needs,
-// because the end of this file adds those below them.
+// the runtime's depend on no other package. The end of this file adds indirect dependencies.
 
 let shims: [Target] = [
   .systemLibrary(
@@ -203,8 +202,7 @@ let runtime: [Target] = [
 ].map(placed(in: "Runtime"))
 
 let loopSimulation: [Target] = [
-  // Simulators: of a loop's sockets and clock; of membership and Raft; of the storage that owners
-  // of sessions share. Each is a module of its own, so that a suite builds only its subject.
+  // Each simulator is a module of its own, so that a suite builds only its subject.
   module("AloftSimRandom", ["AloftAtomics"]),
   module("AloftSim", ["AloftEngine", "AloftSimRandom"]),
 ].map(placed(in: "Simulation"))
@@ -539,16 +537,13 @@ let restTier: [Target] = mcpShims + mcp + integrationModules + bench + examples 
 
 let package = Package(
   name: "aloft",
+  // docs/start/CHOOSING.md says what each is for.
   products: [
     .library(name: "Aloft", targets: ["Aloft"]),
-    // HTTP/1.1 and WebSocket, for browsers and all who speak like them.
     .library(name: "AloftHTTP", targets: ["AloftHTTP"]),
-    // Compressed messages of WebSockets, by zlib.
     .library(name: "AloftDeflate", targets: ["AloftDeflate"]),
-    // Encrypted connections, by OpenSSL.
     .library(name: "AloftTLS", targets: ["AloftTLS"]),
     .library(name: "AloftNode", targets: ["AloftNode"]),
-    // A cluster's topics for browsers.
     .library(name: "AloftNodeHTTP", targets: ["AloftNodeHTTP"]),
     .library(name: "AloftOperations", targets: ["AloftOperations"]),
     // A client of sessions, for a program that also runs a node.
@@ -561,15 +556,10 @@ let package = Package(
     .library(name: "AloftConfiguration", targets: ["AloftConfiguration"]),
     .library(name: "AloftTracing", targets: ["AloftTracing"]),
     .library(name: "AloftDistributed", targets: ["AloftDistributed"]),
-    // `Codable` values as JSON, for messages and connections; and for clusters, too. These
-    // need Foundation.
     .library(name: "AloftJSON", targets: ["AloftJSON"]),
     .library(name: "AloftMCP", targets: ["AloftMCP", "AloftMCPCore"]),
-    // A tool server as a route of another web framework, by swift-http-types.
     .library(name: "AloftMCPHTTPTypes", targets: ["AloftMCPHTTPTypes"]),
-    // Its calls in swift-log, swift-metrics and swift-distributed-tracing.
     .library(name: "AloftMCPTelemetry", targets: ["AloftMCPTelemetry"]),
-    // Verifies JSON Web Tokens, by OpenSSL.
     .library(name: "AloftJWT", targets: ["AloftJWT"]),
     .library(name: "AloftNodeMCP", targets: ["AloftNodeMCP", "AloftMCP", "AloftMCPCore"]),
     .library(name: "AloftNodeJSON", targets: ["AloftNodeJSON"]),

@@ -1,45 +1,37 @@
-import Foundation
 import Repository
 import Testing
 
-/// The picture in ARCHITECTURE.md and the manifest name the same modules.
+/// The table of folders in ARCHITECTURE.md agrees with the manifest.
 struct ArchitectureTests {
-  /// The targets that the manifest declares under "Modules and programs".
-  private static func declared(in manifest: TextFile) -> [String] {
-    let section: ArraySlice<Substring> = manifest.lines
-      .drop { $0 != "// MARK: Modules and programs" }
-      .prefix { $0 != "// MARK: Benchmarks" }
-    let code: [String] = section.map(\.trimmed).filter { !$0.hasPrefix("//") }
-    let text: String = code.joined()
-    let pieces: [String] = text.components(separatedBy: "\"")
-    let openings: [String] = ["module(", "cModule(", "program(", "name: "]
-    var names: [String] = []
-    for (before, name) in zip(pieces, pieces.dropFirst())
-    where openings.contains(where: { before.hasSuffix($0) }) {
-      names.append(name)
+  private typealias Target = DependencyTests.Manifest.Target
+
+  /// The folder of each target that ships, with the target's name.
+  private static func declared(among targets: [Target]) -> [String] {
+    targets.compactMap { target in
+      let parts: [Substring] = target.folder.split(separator: "/")
+      if parts[0] == "Sources" { return "Sources/\(parts[1]) \(target.name)" }
+      return parts[0] == "CSources" || parts[0] == "." ? "CSources \(target.name)" : nil
     }
-    return names
   }
 
-  /// The words of the picture, without its first row and first column, which are headings.
-  private static func pictured(in picture: String) -> [String] {
-    var names: [String] = []
-    for row in picture.components(separatedBy: "\n").dropFirst() {
-      for cell in row.components(separatedBy: "|").dropFirst() {
-        names += cell.components(separatedBy: " ").filter { !$0.isEmpty }
+  /// The same, from the table's first and last columns.
+  private static func shown(in page: TextFile) -> [String] {
+    let rows: ArraySlice<Substring> = page.lines.drop { !$0.hasPrefix("| folder |") }
+      .prefix { $0.hasPrefix("|") }.dropFirst(2)
+    return rows.flatMap { row -> [String] in
+      let cells: [[Substring]] = row.split(separator: "|").map { cell in
+        cell.matches(of: /`([^`]+)`/).map(\.output.1)
       }
+      return (cells.last ?? []).map { "\(cells[0].joined()) \($0)" }
     }
-    return names
   }
 
-  @Test("The picture of the architecture shows each module of the manifest once")
+  @Test("The table of the architecture shows each module once, in its folder")
   func modules() throws {
     let page: TextFile = try Checkout.current.text("docs/internals/ARCHITECTURE.md")
-    let manifest: TextFile = try Checkout.current.text("Package.swift")
-    let picture: String = DocumentTests.blocks("text", in: page).first ?? ""
-    let shown: [String] = Self.pictured(in: picture).sorted()
-    let targets: [String] = Self.declared(in: manifest).sorted()
-    #expect(targets.contains("AloftEngine"))
-    #expect(shown == targets)
+    let targets: [Target] = Array(try DependencyTests.graph.get().targets.values)
+    let declared: [String] = Self.declared(among: targets).sorted()
+    #expect(declared.contains("Sources/Runtime AloftEngine"))
+    #expect(Self.shown(in: page).sorted() == declared)
   }
 }

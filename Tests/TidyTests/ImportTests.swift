@@ -1,8 +1,8 @@
 import Repository
 import Testing
 
-/// Each shipped module imports what its floor allows, and nothing else. SwiftPM holds modules to
-/// their declared dependencies; this holds the system's modules, and the manifest, to the floors.
+/// Each shipped module imports what is allowed here, and nothing else. SwiftPM holds modules to
+/// their declared dependencies; this also holds the system's modules, and the manifest.
 struct ImportTests {
   private static let logic: Set = [
     "AloftHTTPCodec", "AloftRegistry", "AloftPool", "AloftQueue", "AloftRaft", "AloftSession",
@@ -49,7 +49,7 @@ struct ImportTests {
     "CAloft",
   ]
 
-  /// Nil for a module without a floor.
+  /// Nil for a module without a list.
   static func allowed(_ module: Substring) -> Set<String>? {
     switch module {
     case "AloftAtomics": system.union(["CAloftSystem"])
@@ -145,7 +145,7 @@ struct ImportTests {
     guard folders.count > 3, folders[0] == "Sources" else { return [] }
     let folder: String = folders.dropFirst(2).dropLast().joined(separator: "/")
     guard let allowed = toolExtras[folder] ?? allowed(folders[2]) else {
-      return [file.offence(line: 0, "\(folders[2]) has no floor; give it one in ImportTests")]
+      return [file.offence(line: 0, "\(folders[2]) has no list; give it one in ImportTests")]
     }
     return file.lines.indices.compactMap { index in
       guard let module = importedModule(file.lines[index]), !allowed.contains(module) else {
@@ -172,7 +172,7 @@ struct ImportTests {
     "ContinuousClock", "SuspendingClock", ".random(", "RandomNumberGenerator", "Thread", "Task",
   ]
 
-  /// The logic floor is handed time and randomness.
+  /// Logic is handed time and randomness.
   static func impure(_ file: TextFile) -> [Offence] {
     guard logic.contains(where: { file.path.contains("/\($0)/") }) else { return [] }
     return file.lines.indices.compactMap { index in
@@ -185,7 +185,7 @@ struct ImportTests {
     }
   }
 
-  @Test("Shipped modules import what their floors allow: no Foundation, no wing another wing")
+  @Test("Shipped modules import what is allowed: no Foundation, and no driver another one")
   func imports() throws {
     let files = try Checkout.current.files([".swift"], in: ["Sources"])
     let offences = files.flatMap(Self.forbidden) + files.flatMap(Self.impure)

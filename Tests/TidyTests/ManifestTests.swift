@@ -11,7 +11,7 @@ struct ManifestTests {
       file.lines.indices.drop { file.lines[$0] != "let \(name): [SwiftSetting] = [" }
         .prefix { file.lines[$0] != "]" }
     }
-    let shipped = file.lines.indices.drop { file.lines[$0] != "// MARK: Modules and programs" }
+    let shipped = file.lines.indices.drop { file.lines[$0] != "// MARK: Tier runtime" }
       .prefix { file.lines[$0] != "// MARK: Benchmarks" }
     return file.lines.indices.filter { index in
       let line = file.lines[index]

@@ -30,7 +30,7 @@ struct NameTests {
   static func repeated(in files: [TextFile]) -> [String] {
     var modules: [String: Set<Substring>] = [:]
     for file in files {
-      let module = file.path.split(separator: "/")[1]
+      let module = file.path.split(separator: "/")[2]
       for name in file.lines.compactMap(declared) { modules[name, default: []].insert(module) }
     }
     return modules.filter { $0.value.count > 1 && shared[$0.key] == nil }.keys.sorted()
@@ -44,10 +44,11 @@ struct NameTests {
 
   @Test("The check sees a repeated name, and no extension, import or private type")
   func seeded() {
-    let first = TextFile("Sources/A/A.swift", "public struct Ring<Core> {\n}\nclass Other {}\n")
-    let again = TextFile("Sources/B/A.swift", "final class Ring: Sendable {}\n")
+    let first = TextFile("Sources/F/A/A.swift", "public struct Ring<Core> {\n}\nclass Other {}\n")
+    let again = TextFile("Sources/F/B/A.swift", "final class Ring: Sendable {}\n")
     let fine = TextFile(
-      "Sources/B/B.swift", "import struct A.Other\nprivate struct Other {}\nextension Other {}\n")
+      "Sources/F/B/B.swift",
+      "import struct A.Other\nprivate struct Other {}\nextension Other {}\n")
     #expect(Self.repeated(in: [first, again]) == ["Ring"])
     #expect(Self.repeated(in: [first, fine]) == [])
   }

@@ -46,7 +46,7 @@ struct PublicTests {
     let sources = Checkout.current.root.appendingPathComponent("CSources")
     let system = "../../checkouts/swift-system/Sources/CSystem/include"
     let places =
-      (["Modules", system] + ["Loop", "Raft", "System", "Version"].map { "CAloft\($0).build" })
+      (["Modules", system] + ["Loop", "System", "Version"].map { "CAloft\($0).build" })
       .map { products.appendingPathComponent($0).path }
       + ["uv", "openssl", "zlib"].map { sources.appendingPathComponent($0).path }
     return places.flatMap { ["-I", $0] }

@@ -8,12 +8,15 @@ struct TierTests {
 
   private static let tiers: [String] = ["runtime", "cluster", "rest"]
 
-  /// The names in one of the manifest's lists. They are read from its text, because SwiftPM refuses
-  /// to print a tier that needs a higher one.
+  /// The targets that the manifest declares in a tier. They are read from its text, because SwiftPM
+  /// refuses to print a tier that needs a higher one.
   private static func members(of tier: String, in manifest: TextFile) -> Set<String> {
     let lines: ArraySlice<Substring> = manifest.lines
-      .drop { !$0.hasPrefix("let \(tier)Tier: ") }.prefix { $0 != "]" }
-    return Set(lines.flatMap { $0.matches(of: /"([^"]+)"/) }.map { String($0.output.1) })
+      .drop { $0 != "// MARK: Tier \(tier)" }.prefix { !$0.hasPrefix("let \(tier)Tier: ") }
+    let code: String = lines.map(\.trimmed).filter { !$0.hasPrefix("//") }.joined()
+    let declaration: Regex<(Substring, Substring)> =
+      /(?:[mM]odule|[pP]rogram|suite|support|probe|example|[tT]arget|Library)\((?:name: )?"([^"]+)/
+    return Set(code.matches(of: declaration).map { String($0.output.1) })
   }
 
   private static func offences(of targets: [String: Manifest.Target], in manifest: TextFile)
@@ -22,7 +25,6 @@ struct TierTests {
     let lists: [Set<String>] = tiers.dropLast().map { members(of: $0, in: manifest) }
     func rank(_ name: String) -> Int { lists.firstIndex { $0.contains(name) } ?? lists.count }
     var found: [String] = lists.joined().filter { targets[$0] == nil }.map { "\($0) is no target" }
-    found += lists[0].intersection(lists[1]).map { "\($0) is in two tiers" }
     for (name, target) in targets {
       for needed in target.listed where rank(needed) > rank(name) {
         found.append("\(name) (\(tiers[rank(name)])) needs \(needed) (\(tiers[rank(needed)]))")
@@ -42,7 +44,7 @@ struct TierTests {
     #expect(Self.offences(of: targets, in: manifest) == [])
   }
 
-  @Test("The check sees a higher tier, another package, and a list that is out of date")
+  @Test("The check sees a higher tier, another package, and a name that is no target")
   func seeded() throws {
     let manifest: TextFile = try Checkout.current.text("Package.swift")
     var targets: [String: Manifest.Target] = try DependencyTests.graph.get().targets
