@@ -92,7 +92,7 @@ def documented(page):
 def broken_flags(built, command, promised):
     """Pairs of a name for breaks.txt and what is wrong."""
     today = run(built, command, "--help")[1]
-    if " " in command and not re.search(rf"USAGE: (\S+ )*{command.split()[-1]}\b", today):
+    if " " in command and not re.search(rf"USAGE: {command}\b", today):
         yield command, "the command is gone"
         return
     known = flags(today)

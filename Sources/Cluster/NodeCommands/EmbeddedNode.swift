@@ -16,7 +16,8 @@ package struct EmbeddedNode: Sendable {
     let arguments: [String] = given.compactMap { name, value in value.map { "--\(name)=\($0)" } }
     // The node shares its processors with the program's children. While those start it is paused
     // for longer than the standard lease, and a node that is declared dead loses its calls.
-    let options = try RunCommand.parse(arguments).checked(timingOnStore: .relaxed, defaultLoops: 1)
+    let options = try RunArguments.parse(arguments)
+      .checked(timingOnStore: .relaxed, defaultLoops: 1)
       .resolved()
     guard !options.leavesAtStop || options.node.store != nil else {
       throw UserError(

@@ -11,6 +11,20 @@ struct RunCommand: AsyncParsableCommand {
     commandName: "run",
     abstract: "Runs a node until SIGTERM, SIGINT or `leave`. SIGHUP does the same as `reload`.")
 
+  @OptionGroup var arguments: RunArguments
+
+  func run() async throws {
+    let (options, signals) = (try arguments.checked().resolved(), Signals())
+    try signals.trap(leavesFirst: options.leavesAtStop)
+    let process = try NodeProcess(options, signals)
+    process.limitTimeToStop()
+    try await process.run()
+  }
+}
+
+/// The options of `run` and `check-config`. A command that included the other would be taken for
+/// its subcommand in the help.
+struct RunArguments: ParsableArguments {
   @Option(help: "Reads options from this file.") var config: String?
   @Option(
     help: "Sets the node's unique name. Default with --store: the host name and a random suffix.")
@@ -148,16 +162,6 @@ struct RunCommand: AsyncParsableCommand {
   var joinWithin: String?
   @Flag(help: "Allows unencrypted connections with other machines.") var plaintextOffLoopback =
     false
-
-  func run() async throws {
-    let (options, signals) = (try checked().resolved(), Signals())
-    try signals.trap(leavesFirst: options.leavesAtStop)
-    let process = try NodeProcess(options, signals)
-    process.limitTimeToStop()
-    try await process.run()
-  }
-
-  // MARK: Options
 
   /// - Throws: ``UserError`` for an invalid option, with its name.
   func checked(
@@ -416,7 +420,7 @@ struct CheckConfigCommand: ParsableCommand {
     commandName: "check-config",
     abstract: "Reads the options as `run` does, prints the resulting settings, and starts nothing.")
 
-  @OptionGroup var options: RunCommand
+  @OptionGroup var options: RunArguments
 
   func run() throws {
     let checked = try options.checked()
