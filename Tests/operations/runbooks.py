@@ -169,8 +169,7 @@ class Stories:
         for machine in reversed(self.machines):
             machine.run(self.upgrading.block("apt install"))
             self.wait_until_whole()
-        # These nodes have no log of libraft to convert.
-        for command in re.findall(r"`(aloft-node (?!convert-log)[^`]+)`", self.upgrading.text):
+        for command in re.findall(r"`(aloft-node [^`]+)`", self.upgrading.text):
             self.machines[0].run(command)
         self.verify(self.machines)
         self.tell("upgraded")
