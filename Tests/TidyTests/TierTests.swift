@@ -15,7 +15,7 @@ struct TierTests {
       .drop { $0 != "// MARK: Tier \(tier)" }.prefix { !$0.hasPrefix("let \(tier)Tier: ") }
     let code: String = lines.map(\.trimmed).filter { !$0.hasPrefix("//") }.joined()
     let declaration: Regex<(Substring, Substring)> =
-      /(?:[mM]odule|[pP]rogram|suite|support|probe|example|[tT]arget|Library)\((?:name: )?"([^"]+)/
+      /(?:\(name: |(?:module|cModule|program|cProgram|suite|support|probe|example)\()"([^"]+)/
     return Set(code.matches(of: declaration).map { String($0.output.1) })
   }
 
