@@ -16,6 +16,11 @@ CUT_CONNECTION: re.Pattern = re.compile(
     r"client \d+: (its callbacks|steps of its transaction)"
     r"|the report's connections|connections in the report, although nothing was lost"
 )
+# The lines that show a wait for a lease which the time limit has ended.
+REFUSED_LEASE: set[tuple[str, str]] = {
+    ("lost", "leases that end with ECLOSED"),
+    ("fact", "the report's leases"),
+}
 
 
 def has(program: Program, part: str, **values: object) -> bool:
@@ -46,6 +51,14 @@ def drains_when_quiet(program: Program, fault: Fault) -> bool:
     return is_tight and bool(CUT_CONNECTION.fullmatch(fault.subject))
 
 
+def refuses_a_late_lease(program: Program, fault: Fault) -> bool:
+    """The release overran its limit to stop workers, and an open could end in that time."""
+    if fault[:2] not in REFUSED_LEASE or not has(program, "client", route="pool"):
+        return False
+    is_busy = any(worker["backlog"] for worker in program.parts.get("worker", []))
+    return is_busy and program.parts["pool"][0]["open_ms"] > program.parts["runtime"][0]["limit_ms"]
+
+
 def closes_a_dropped_lease(program: Program, fault: Fault) -> bool:
     is_its_line = fault[:2] == ("cost", "connections to the upstream")
     return is_its_line and has(program, "borrower", ending="drop")
@@ -57,6 +70,7 @@ CHANGES: dict[str, Callable[[Program, Fault], bool]] = {
     "a shutdown waits for the answers of a process that was sent messages": waits_for_a_process,
     "a shutdown waits for a lease that isn't bound to its connection": waits_for_a_kept_lease,
     "connections drain after the other work, so a shutdown needs twice its time": drains_when_quiet,
+    "workers stop within the limit, so no lease is granted after it": refuses_a_late_lease,
     "a lease that ends with its scope closes its resource": closes_a_dropped_lease,
 }
 
