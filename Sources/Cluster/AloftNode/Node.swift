@@ -85,6 +85,8 @@ public final class Node: Sendable {
     ClusterSessions?
   /// The same for any thread. Set once, before `join` returns.
   @safe @exclusivity(unchecked) nonisolated(unsafe) private(set) var relay: SessionRelay!
+  /// The handlers of its sessions, for code on its loop. They end with those sessions.
+  @safe nonisolated(unsafe) weak var served: Sessions.Known?
   let calls: NodeCalls
   let channels = NodeChannels()
   let updates = UpdateTurns()

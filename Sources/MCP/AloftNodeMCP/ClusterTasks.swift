@@ -16,18 +16,15 @@ final class ClusterTasks: Sendable {
   weak let server: ToolServer?
   let peers: Peers
   let runs: RunSupervisor
-  private let others: (any SessionHandler)?
+  private let programsHandler: Mutex<(any SessionHandler)?> = Mutex(nil)
+  private var others: (any SessionHandler)? { programsHandler.withLock { $0 } }
   /// Sessions of clients that are served here, of which nothing has to be done.
   private let clients = Mutex(ShardedDictionary<SessionID, Void>())
 
-  init(
-    of server: ToolServer, _ node: Node, _ durability: SessionDurability,
-    _ others: (any SessionHandler)?
-  ) {
+  init(of server: ToolServer, _ node: Node, _ durability: SessionDurability) {
     self.server = server
     self.node = node
     self.durability = durability
-    self.others = others
     peers = Peers(of: node)
     runs = RunSupervisor(of: server, node, peers)
   }
@@ -44,7 +41,9 @@ final class ClusterTasks: Sendable {
   }
 }
 
-extension ClusterTasks: SessionHandler {
+extension ClusterTasks: SessionFilter {
+  func passOthers(to handler: (any SessionHandler)?) { programsHandler.withLock { $0 = handler } }
+
   func started(_ session: Session, _ contents: Session.Contents, isNew: Bool) {
     if ClientRecord.isClient(contents.state) {
       clients.withLock { $0[session.id] = () }

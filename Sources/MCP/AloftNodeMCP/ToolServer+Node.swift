@@ -15,16 +15,17 @@ extension ToolServer {
   /// - Parameters:
   ///   - durability: what an acknowledged task survives. `replicated` needs three nodes that may
   ///     vote; `durable` is for a node by itself, whose tasks survive its restart.
-  ///   - otherSessions: serves the cluster's sessions that aren't this server's, in place of
-  ///     `Sessions.serve(_:)`, of which a node has one.
+  ///   - otherSessions: serves the cluster's sessions that aren't this server's, as it would by
+  ///     `Sessions.serve(_:)`. With nil the node keeps the handler that it has.
   public func join(
     _ node: Node, durability: SessionDurability = .replicated,
     otherSessions: (any SessionHandler)? = nil
   ) async {
-    let tasks = ClusterTasks(of: self, node, durability, otherSessions)
+    let tasks = ClusterTasks(of: self, node, durability)
     keepTasksAndSessions(with: tasks)
     tasks.answerPeers()
     tasks.runs.start()
-    await node.sessions.serve(tasks)
+    await node.sessions.serve(through: tasks)
+    if let otherSessions { await node.sessions.serve(otherSessions) }
   }
 }

@@ -47,21 +47,44 @@ extension SessionHandler {
   public func stopped(_ session: Session) {}
 }
 
+/// A handler of Aloft's own, which keeps some sessions and passes the others to the program's.
+package protocol SessionFilter: SessionHandler {
+  /// Called on the node's loop, while the filter has no session.
+  func passOthers(to handler: (any SessionHandler)?)
+}
+
 extension Sessions {
   /// Calls `handler` for each session that this node serves, beginning with those that it serves
   /// already. There is one handler at a time: `stopped` of the previous one is called for all
-  /// sessions. Nil removes the handler. Returns when this has taken effect.
+  /// sessions. Nil removes the handler. Returns when this has taken effect. The sessions of the
+  /// node's tool server stay with that.
   public func serve(_ handler: (any SessionHandler)?) async {
-    let sessions = self
-    _ = await here { inner in
-      guard let handler else { return inner.serve(nil) }
-      let known = Known()
-      inner.serve { [owner = inner.owner] in sessions.notify(handler, $0, known, owner) }
-    }
+    _ = await here { install(handler, behind: node.served?.filter, in: $0) }
   }
 
-  /// What each session was started with, also for events of those that don't exist any more.
-  private final class Known {
+  /// Puts a filter before this and all later handlers of the program.
+  package func serve(through filter: any SessionFilter) async {
+    _ = await here { install(node.served?.handler, behind: filter, in: $0) }
+  }
+
+  private func install(
+    _ handler: (any SessionHandler)?, behind filter: (any SessionFilter)?, in inner: ClusterSessions
+  ) {
+    inner.serve(nil)
+    node.served = nil
+    filter?.passOthers(to: handler)
+    guard let first: any SessionHandler = filter ?? handler else { return }
+    let known = Known()
+    (known.handler, known.filter) = (handler, filter)
+    node.served = known
+    inner.serve { [owner = inner.owner] in notify(first, $0, known, owner) }
+  }
+
+  /// The handlers, and what each session was started with, also for events of those that don't
+  /// exist any more.
+  final class Known {
+    var handler: (any SessionHandler)?
+    var filter: (any SessionFilter)?
     var starts = ShardedDictionary<SessionID, (principal: Principal, term: UInt64)>()
   }
 
