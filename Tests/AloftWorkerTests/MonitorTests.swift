@@ -121,7 +121,7 @@ import Testing
     try await Runtime.with(.init(eventLoops: 2)) { runtime in
       let journal = Journal<String>()
       let loops = runtime.eventLoops
-      let supervisor = try await runtime.supervise(.init(intensity: .init(minimum: 10))) {
+      let supervisor = try await runtime.supervise {
         try .worker("a", on: loops[0]) { Actor("a", journal) }
         try .worker("b", on: loops[1]) { Actor("b", journal) }
         try .worker("c") { Trapper(journal) }

@@ -524,6 +524,7 @@ static void test_bad_input(void) {
   EXPECT(ALOFT_ENOENT, aloft_supervisor_create(runtime, 2, NULL, NULL, NULL, &made));
   EXPECT(ALOFT_EINVAL, create((aloft_supervisor_options){.strategy = 3}));
   EXPECT(ALOFT_EINVAL, create((aloft_supervisor_options){.restarts_percent = 100001}));
+  EXPECT(ALOFT_EINVAL, create((aloft_supervisor_options){.restarts_min = 3}));
   EXPECT(ALOFT_EINVAL, create((aloft_supervisor_options){.in_a_row_max = 256}));
   EXPECT(ALOFT_EINVAL, create((aloft_supervisor_options){.children_max = (1 << 24) + 1}));
   EXPECT(ALOFT_EINVAL, create((aloft_supervisor_options){.struct_size = 3}));

@@ -33,7 +33,7 @@ public struct SupervisorOptions: Sendable {
     /// By default 16 restarts for each child within five seconds, which is more than a child can
     /// reach with the default back-off. So an upstream may be gone for a minute without ending the
     /// supervisor, unless `consecutiveMax` is set. A lower limit needs both `minimum` and
-    /// `fraction`, because the larger counts.
+    /// `fraction`, because the larger counts. A supervisor refuses a lower `minimum` alone.
     public init(
       minimum: Int = 16, fraction: Double = 16, window: Duration = .seconds(5),
       consecutiveMax: Int? = nil
@@ -42,6 +42,16 @@ public struct SupervisorOptions: Sendable {
       self.fraction = fraction
       self.window = window
       self.consecutiveMax = consecutiveMax
+    }
+
+    /// Refuses a lowered `minimum` that the default `fraction` would leave without effect.
+    func checkEffect() throws(AloftError) {
+      let usual = Intensity()
+      guard minimum < usual.minimum, fraction == usual.fraction else { return }
+      throw AloftError(
+        .invalidOption,
+        "intensity.minimum of \(minimum) has no effect while intensity.fraction allows "
+          + "\(usual.minimum) restarts for each child: lower that, too")
     }
   }
 
@@ -93,6 +103,7 @@ public struct SupervisorOptions: Sendable {
     limits.strategy = strategy
     try AloftError.check(intensity.minimum, 0...Int(Int32.max), "intensity.minimum")
     try AloftError.check(intensity.fraction, 0...1_000, "intensity.fraction")
+    try intensity.checkEffect()
     try AloftError.check(
       intensity.consecutiveMax ?? 1, 1...255, "intensity.consecutiveMax")
     limits.intensity = RestartIntensity(
