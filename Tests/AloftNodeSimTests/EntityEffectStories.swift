@@ -89,11 +89,13 @@ struct EntityEffectStories {
     scene.end()
   }
 
-  @Test("A call can't pose as a result")
+  @Test("Neither a call nor another entity's message can pose as a result")
   func forged() throws {
     let scene: EntityScene = try makeScene()
     #expect(scene.ask("a", "done\nx\npaid") == "invalid")
-    #expect(try scene.describe("a") == nil)
+    scene.ask("b", "a<done\nx\npaid")
+    scene.run(ms: 2_000)
+    #expect(try scene.describe("a") == nil && scene.describe("b")?.outbox.count == 1)
     scene.end()
   }
 

@@ -110,9 +110,8 @@ package struct TypedHandler<Value: TypedEntity>: PureEntity {
     let (reply, isSame): (Reply, Bool)
     do {
       (reply, isSame) = try Self.watch(&value) { try body(&$0, &context) }
-    } catch let failure as SessionFailure where failure.code == .limit {
-      if let full: EntityError = context.sending.refusal { throw full }
-      throw failure
+    } catch {
+      throw context.sending.refusal?.passedOn(as: error) ?? error
     }
     if !isSame || saved.hasInstances || blank == nil && saved.stored.isEmpty {
       isTouched = true

@@ -61,6 +61,9 @@ package struct BatchInput: Sendable {
     var freedBytes: Int = 0
     /// Set if it is a timer in that outbox.
     var timerID: String?
+
+    /// Whether it is from the entity's own outbox, as the results of its effects are.
+    var isOwn: Bool { freedBytes > 0 }
   }
 
   let items: [Item]
@@ -168,8 +171,8 @@ package final class BatchBehavior<Handler: PureEntity>: EntityBehavior, @uncheck
       var sending = Sending()
       sending.room = room.left(for: item)
       do {
-        guard item.sender != nil || EffectResult(item.bytes) == nil else {
-          throw EntityError(.invalid, "a call can't be an effect's result: send a request")
+        guard item.isOwn || EffectResult(item.bytes) == nil else {
+          throw EntityError(.invalid, "only an entity's own effects have results: send a request")
         }
         let reply: [UInt8] = try next.run(item.bytes, &sending)
         if item.sender == nil { try EntityCall.check(reply: reply) }

@@ -188,4 +188,9 @@ extension EntityError {
     case .cancelled: CancellationError()
     }
   }
+
+  /// This refusal of a full outbox, if it is what a handler has thrown.
+  package func passedOn(as error: any Error) -> EntityError? {
+    code == .limit && error as? SessionFailure == SessionFailure(.limit, text) ? self : nil
+  }
 }

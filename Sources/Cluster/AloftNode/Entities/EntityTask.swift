@@ -70,8 +70,7 @@ final class EntityTask: EntityBehavior, @unchecked Sendable {
         case .stop(let reason): try await handler?.stopping(entity, reason)
         }
       } catch {
-        let isLimit: Bool = (error as? SessionFailure)?.code == .limit
-        let full: EntityError? = isLimit ? entity.worker.fullOutbox : nil
+        let full: EntityError? = entity.worker.fullOutbox?.passedOn(as: error)
         answer = .failure(full ?? EntityError(.thrown, "\(error)"))
       }
       if case .stop = step {
