@@ -40,6 +40,8 @@ struct GuideProbe {
       work = try await found.prepare(rig)
     } else if let found = EntityCase(rawValue: word) {
       work = try await found.prepare(rig)
+    } else if let found = OutboxCase(rawValue: word) {
+      work = try await found.prepare(rig)
     } else if let found = MessageCase(rawValue: word) {
       work = try await found.prepare(rig)
     } else if let found = ToolCase(rawValue: word) {
