@@ -43,8 +43,8 @@ func readTopic(
 }
 
 extension aloft_topic_options {
-  var eventsMax: Int { events_max == 0 ? 4_096 : Int(events_max) }
-  var bytesMax: Int { bytes_max == 0 ? 1 << 20 : Int(bytes_max) }
+  var eventsMax: Int { events_max == 0 ? TopicName.usualEventCount : Int(events_max) }
+  var bytesMax: Int { bytes_max == 0 ? TopicName.usualByteCount : Int(bytes_max) }
 }
 
 /// The bytes of a caller's key for a write of a topic; nil for NULL.

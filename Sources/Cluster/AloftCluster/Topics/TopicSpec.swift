@@ -32,8 +32,8 @@ package struct TopicSpec: Sendable {
   /// With the history and the idle time-out that a topic has by default; nil for a wrong name.
   package init?(usual name: String, durability: SessionDurability) {
     try? self.init(
-      name, events: 4_096, bytes: 1 << 20, durability: durability,
-      idleTimeoutMs: TopicName.usualIdleTimeoutMs)
+      name, events: TopicName.usualEventCount, bytes: TopicName.usualByteCount,
+      durability: durability, idleTimeoutMs: TopicName.usualIdleTimeoutMs)
   }
 
   /// Checks the limits of a history. The age is rounded up to seconds; 0 is none.

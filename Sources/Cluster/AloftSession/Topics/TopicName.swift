@@ -13,6 +13,10 @@ package enum TopicName {
   package static let keysMax: UInt8 = 32
   /// The idle time-out of a topic whose creator has chosen none.
   package static let usualIdleTimeoutMs: UInt32 = 86_400_000
+  /// The events in the history of such a topic.
+  package static let usualEventCount: Int = 4_096
+  /// Their bytes together.
+  package static let usualByteCount: Int = 1 << 20
 
   /// The operation that creates a topic at the twin of its name's ID.
   package static func creation(
