@@ -139,8 +139,8 @@ extension Partition {
 
   // MARK: Images
 
-  /// The leader's heartbeats wait behind any commit, so one may be only as large as an entry.
-  private var commitBytes: Int { owner.window.bytes }
+  /// The leader's heartbeats wait behind any commit, and this one comes on top of an entry.
+  private var commitBytes: Int { owner.window.bytes / 2 }
 
   private func nextSweep(now: UInt64) -> JournalCall? {
     now >= sweepAt ? .sweep(segmentBytes: journalBytesMin, stepBytes: commitBytes) : nil
