@@ -27,7 +27,11 @@ struct OverloadHistoryTests {
 
   @Test(
     "Each kind of load gets its due at the default options",
-    arguments: stores, ["importBesideLogins", "fallingCapacity", "burstWhileIdle", "standingQueue"])
+    arguments: stores,
+    [
+      "importBesideLogins", "fallingCapacity", "burstWhileIdle", "standingQueue",
+      "competingPrincipals",
+    ])
   func queues(store: String, story: String) throws {
     let run = try SimRun("--queue-story \(story) --seeds 2...\(testSize(2, long: 9)) \(store)")
     #expect(run.status == 0, "\(run.output)")

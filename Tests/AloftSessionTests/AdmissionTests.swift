@@ -25,8 +25,11 @@ struct AdmissionTests {
     #expect(first == [true, false, false, false, true])
     #expect(admitted([6_600], by: &limit, from: 40_000) == [true])
     #expect(admitted([6_700, 400], by: &limit, from: 60_000) == [false, false])
-    limit.noteIdle()
-    #expect(admitted([6_600], by: &limit, from: 60_000) == [true])
+    // Its refusals have emptied it, which is no rest.
+    limit.noteIdle(now: 60_000 * Self.ms)
+    #expect(admitted([400], by: &limit, from: 60_100) == [false])
+    limit.noteIdle(now: 60_100 * Self.ms)
+    #expect(!limit.hasRefused(now: 61_100 * Self.ms))
   }
 
   @Test("The refusal of an impatient caller doesn't concern a patient one")

@@ -31,9 +31,9 @@ final class SendWindow {
   /// The connection has ended.
   func reset() { (unsent, onTheirWay, size) = (FIFO(), 0, Self.sizeMax) }
 
-  /// All requests have their answers, so the next ones are a new load.
-  func noteIdle() {
-    limit.noteIdle()
+  /// All requests have their answers.
+  func noteIdle(now: UInt64) {
+    limit.noteIdle(now: now)
     size = Self.sizeMax
   }
 

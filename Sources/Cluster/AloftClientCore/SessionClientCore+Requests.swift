@@ -334,7 +334,7 @@ extension SessionClientCore {
       heldCount -= 1
       turns[session]?.waiting.noteOver()
     }
-    if window.count == 0 { window.noteIdle() }
+    if window.count == 0 { window.noteIdle(now: now) }
     unsafe request.answer(outcome, rest)
     pump()
   }

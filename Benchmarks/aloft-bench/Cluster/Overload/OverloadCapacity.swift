@@ -1,5 +1,6 @@
 import BenchHarness
 import BenchSupport
+import Foundation
 
 /// A system's rate in a closed loop, to which the loads and their results refer.
 ///
@@ -16,6 +17,8 @@ final class OverloadCapacity {
   }
 
   static let closedLoopMs: Int = 2_000
+  /// Without a rest, a load would be a part of the overload before it.
+  private static let restSeconds: Double = 1.5
 
   let first: Double
   private var latest: Double
@@ -31,6 +34,7 @@ final class OverloadCapacity {
     return try steps.map { step in
       let isInTurn: Bool = step.load > 1 && rig.bottleneck == .processor && !isQuick
       if isInTurn, !isCurrent { try measure(rig) }
+      if !isQuick { Thread.sleep(forTimeInterval: Self.restSeconds) }
       let before: Double = latest
       var lines: [Line] = try rig.offer(
         perSecond: Int(step.load * first), milliseconds: step.milliseconds, clients: step.clients)
@@ -46,6 +50,7 @@ final class OverloadCapacity {
 
   /// A loop that refusals or a lost lease have slowed would flatter the shares.
   private func measure(_ rig: OverloadRig) throws {
+    Thread.sleep(forTimeInterval: Self.restSeconds)
     let lines: [Line] = try rig.offer(perSecond: 0, milliseconds: Self.closedLoopMs)
     guard lines[figure: "unaccounted"] == 0 else { throw BenchError("writes got no answer") }
     if lines[figure: "busy"] > 0 || lines[figure: "leases_lost"] > 0 { return }

@@ -168,7 +168,7 @@ extension ClientListener {
     if queue.waiting.first != nil {
       queue.limit.noteProgress(now: loop.machine.now())
     } else if queue.requests == 0 {
-      queue.limit.noteIdle()
+      queue.limit.noteIdle(now: loop.machine.now())
     }
     goOnSoon(queue)
   }

@@ -21,8 +21,10 @@ struct EntryWindow {
   /// So few bytes hardly lengthen a flight.
   private static var smallBytes: Int { 4 * stepBytes }
   private static var slackMaxNs: UInt64 { 250_000_000 }
-  /// An owner whose writes wait so long gets the whole slack.
-  private static var longNs: UInt64 { 5_000_000_000 }
+  /// An owner whose writes wait so long, which is almost too long, gets the greatest share.
+  private static var longNs: UInt64 { 6_500_000_000 }
+  /// It accepts so many times the delay of an owner with as many bytes, whose writes don't wait.
+  private static var urgencyMax: Double { 2.5 }
   /// Half the time after which a disk may count as hung.
   private static var flightMaxNs: UInt64 { 1_000_000_000 }
   /// A window that wasn't needed for so long says nothing of the storage any more.
@@ -50,7 +52,8 @@ struct EntryWindow {
   private var smallFlightNs: UInt64?
   /// It was measured outside a probe, and so perhaps behind the entries of others.
   private var isLatencyInDoubt: Bool = false
-  private var overloadedUntil: UInt64 = 0
+  /// The longest recent wait of a write, since its call.
+  private var wait: (ns: UInt64, until: UInt64) = (0, 0)
   private var usedAt: UInt64 = 0
   private var period: UInt64 = 0
   /// The owner's own operations may keep a probe from succeeding.
@@ -80,8 +83,12 @@ struct EntryWindow {
 
   private var bytesMax: Int { entriesMax * limits.entryBytesMax }
 
-  /// Refusals keep the owner's queue short, which mustn't cost it its share of the storage.
-  mutating func noteOverload(now: UInt64) { overloadedUntil = now + Self.unusedNs }
+  /// A write leaves the owner's queue. Refusals keep that short, which mustn't cost the owner its
+  /// share of the storage.
+  mutating func noteWait(ns: UInt64, isOverloaded: Bool, now: UInt64) {
+    let ns: UInt64 = isOverloaded ? Self.longNs : min(ns, Self.longNs)
+    if ns >= wait.ns || now >= wait.until { wait = (ns, now + Self.unusedNs) }
+  }
 
   /// Time has passed.
   mutating func tick(now: UInt64) {
@@ -107,12 +114,7 @@ struct EntryWindow {
     }
     let latencyNs: UInt64 = latency(after: flightNs, under: load, isUsed: isUsed)
     self.latencyNs = latencyNs
-    // The longer its queue, the greater an owner's share of the storage. With equal shares, a
-    // closed loop would gather at the busiest owner, and wait there several times as long.
-    let waitNs: UInt64 = now < overloadedUntil ? Self.longNs : min(queuedNs, Self.longNs)
-    let leastNs: UInt64 = min(slackNs / 2, Self.slackMaxNs / 4)
-    let allowedNs: UInt64 = leastNs + (slackNs - leastNs) * waitNs / Self.longNs
-    let targetNs: UInt64 = target(for: latencyNs, slackNs: allowedNs)
+    let targetNs: UInt64 = target(for: latencyNs, slackNs: slack(under: load, now: now))
     guard flightNs <= targetNs else {
       // One slow flight may be a pause, and a light load isn't the cause of any.
       guard flight.usualNs > targetNs, !isProbing else { return resize(to: bytes) }
@@ -123,11 +125,27 @@ struct EntryWindow {
     // With a long latency, doubling would take seconds. One in doubt may be others' queue.
     let growth: Int = isLatencyInDoubt ? 1 : latencyNs > slackNs / 2 ? 4 : 2
     let most: Int = growth * max(load.bytes, queuedNs > 0 ? load.windowBytes : 0)
-    let fitting: UInt64 = UInt64(load.bytes) * (targetNs - latencyNs) / max(1, flightNs - latencyNs)
+    // One quick flight may only have passed between those of other owners.
+    let delayNs: UInt64 = max(1, flight.slowNs - latencyNs)
+    let fitting: UInt64 = UInt64(load.bytes) * (targetNs - latencyNs) / delayNs
     // Two syncs say nothing against more bytes, and writes that have waited long need them soon.
     let isSlowLog: Bool = entriesMax > 1 && latencyNs > slackNs / 2
     let hurries: Bool = isSlowLog && flightNs <= 2 * latencyNs && queuedNs > Self.flightMaxNs
     resize(to: max(bytes, min(hurries ? most : Int(clamping: fitting), most) + Self.stepBytes))
+  }
+
+  /// The delay that this owner accepts. All owners see the same one, so whichever accepted more
+  /// would take the whole storage. The slack therefore falls with the root of the bytes in flight,
+  /// which evens the shares out.
+  ///
+  /// It rises with the wait. With equal shares, a closed loop would gather at the busiest owner,
+  /// and wait there several times as long.
+  private func slack(under load: Load, now: UInt64) -> UInt64 {
+    let waitNs: UInt64 = now < wait.until ? wait.ns : 0
+    let urgency: Double = 1 + (Self.urgencyMax - 1) * Double(waitNs) / Double(Self.longNs)
+    let scale: Double = (Double(firstBytes / 2) / Double(max(1, load.bytes))).squareRoot()
+    let usualNs = Double(min(slackNs / 2, Self.slackMaxNs / 4))
+    return min(slackNs, UInt64(usualNs * urgency * scale))
   }
 
   /// An entry may have to wait for a sync that is under way, before it gets its own.

@@ -131,7 +131,9 @@ package final class FairQueue {
     roundLimit.noteProgress(now: now)
     if gaps.precede(write.sequence, of: write.id) { return SessionOutcome(.behind) }
     let hasRefused: Bool = lane.limit.hasRefused(now: now) || roundLimit.hasRefused(now: now)
-    if hasRefused || write.age.isOfOverload { owner.window.noteOverload(now: now) }
+    owner.window.noteWait(
+      ns: now.saturatingMinus(write.age.askedAt),
+      isOverloaded: hasRefused || write.age.isOfOverload, now: now)
     // The entry that it joins has to wait for those in flight.
     let neededNs: UInt64 = 2 * owner.window.flight.usualNs
     // The slower flight may have been a pause, so it costs at most a fifth of the time limit.
@@ -168,10 +170,12 @@ package final class FairQueue {
 
   /// Returns the writes whose time is over, or whose slots have moved.
   package func tick(now: UInt64) {
-    if count == 0, owner.awaitedBytes == 0, !lanes.isEmpty {
-      lanes = [:]
-      roundLimit.noteIdle()
-    } else if !lanes.isEmpty, now >= cleanupAt {
+    let isIdle: Bool = count == 0 && owner.awaitedBytes == 0
+    if !lanes.isEmpty, isIdle || now >= cleanupAt {
+      if isIdle {
+        roundLimit.noteIdle(now: now)
+        for lane in lanes.values { lane.limit.noteIdle(now: now) }
+      }
       cleanupAt = now + Self.cleanupPeriodNs
       lanes = lanes.filter { !$1.writes.isEmpty || $1.limit.hasRefused(now: now) }
     }

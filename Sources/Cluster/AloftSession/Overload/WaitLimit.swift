@@ -4,7 +4,7 @@ internal import AloftAtomics
 ///
 /// Requests may wait for two thirds of their time limit, so a burst or an import gets back-pressure
 /// and no errors. Once one has really waited longer, the queue is overloaded. It then refuses
-/// those that have waited for a thirtieth, until it is idle or has long refused none.
+/// those that have waited for a thirtieth, until it has rested or has long refused none.
 package struct WaitLimit {
   /// Where the queue is. In an overload it allows so many quarters of the wait, so that most
   /// refusals come early on the way, where they cost least.
@@ -16,6 +16,8 @@ package struct WaitLimit {
 
   /// The overload is over when nothing was refused for so long.
   private static var calmNs: UInt64 { 3_000_000_000 }
+  /// It is also over after so long without work. Its refusals alone can empty it for a moment.
+  private static var restNs: UInt64 { 1_000_000_000 }
   /// A queue that stands still for so long has an outage, whose time says nothing of its load.
   private static var outageNs: UInt64 { 2_000_000_000 }
   /// The same with the shortest limits of an operator.
@@ -27,6 +29,8 @@ package struct WaitLimit {
   private var movedAt: UInt64?
   private var resumedAt: UInt64 = 0
   private var overloadedUntil: UInt64 = 0
+  /// When it will have rested, unless it makes progress before.
+  private var restedAt: UInt64 = .max
   /// The longest time limit that this overload has refused. Far more patient callers have none.
   private var refusedLimitNs: UInt64 = 0
 
@@ -47,6 +51,7 @@ package struct WaitLimit {
   package mutating func noteProgress(now: UInt64) {
     if !isMoving(now: now) { resumedAt = now }
     movedAt = now
+    if now >= exchange(&restedAt, with: .max) { overloadedUntil = 0 }
   }
 
   /// Whether a request whose turn has come may go on. If not, the caller must refuse it.
@@ -68,8 +73,12 @@ package struct WaitLimit {
     let longNs: UInt64 = waitMaxNs.map { min($0, limitNs / 5 * 4) } ?? limitNs / 3 * 2
     var shortNs: UInt64 = waitMaxNs.map { min($0 / 5 * 4, limitNs / 2) } ?? limitNs / 30
     shortNs = shortNs / 4 * stage.rawValue
-    // A storage that takes its writes in rare batches needs a queue that lasts until the next.
-    if stage == .owner { shortNs = min(max(shortNs, neededNs / 2), longNs) }
+    if stage == .owner {
+      // Even a write within its share waits for the next entry, and a refusal would shrink its
+      // client's window. A storage that takes rare batches needs a queue that lasts until the next.
+      let flightNs: UInt64 = neededNs / 2
+      shortNs = min(max(shortNs + min(flightNs, shortNs / 2), flightNs), longNs)
+    }
     let waitedNs: UInt64 = now.saturatingMinus(max(age.askedAt, resumedAt))
     let isOverloaded: Bool = isOverloaded(for: limitNs, now: now)
     if waitedNs > (isOverloaded ? shortNs : longNs)
@@ -89,11 +98,11 @@ package struct WaitLimit {
     }
   }
 
-  /// Nothing waits or is under way, so what comes next is a new load.
-  package mutating func noteIdle() { overloadedUntil = 0 }
+  /// Nothing waits or is under way, so what comes after a rest is a new load.
+  package mutating func noteIdle(now: UInt64) { restedAt = min(restedAt, now + Self.restNs) }
 
   /// Whether it has an overload to remember.
-  package func hasRefused(now: UInt64) -> Bool { now < overloadedUntil }
+  package func hasRefused(now: UInt64) -> Bool { now < min(overloadedUntil, restedAt) }
 
   @inline(__always)
   private func isOverloaded(for limitNs: UInt64, now: UInt64) -> Bool {
@@ -105,6 +114,6 @@ package struct WaitLimit {
     let limitNs: UInt64 = deadline.saturatingMinus(age.askedAt)
     // Otherwise the overload would spread to ever more patient callers.
     if !isOverloaded(for: limitNs, now: now) { refusedLimitNs = limitNs }
-    overloadedUntil = now + Self.calmNs
+    (overloadedUntil, restedAt) = (now + Self.calmNs, .max)
   }
 }

@@ -221,7 +221,7 @@ package struct RequestRouter: ~Copyable {
   private mutating func release(_ write: PendingRequest, _ outcome: SessionOutcome) {
     guard let (ticket, owner) = write.admission.take() else { return }
     let index = Int(owner.rawValue)
-    if backlogs[index].count == 1 { linkLimits[index].noteIdle() }
+    defer { if backlogs[index].count == 0 { linkLimits[index].noteIdle(now: now) } }
     guard !outcome.code.isInconclusive else { return backlogs[index].drop(ticket) }
     backlogs[index].serve(ticket, now: now)
     linkLimits[index].noteProgress(now: now)

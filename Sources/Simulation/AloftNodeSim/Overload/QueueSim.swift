@@ -11,6 +11,8 @@ package enum QueueStory: String, CaseIterable, Sendable {
   case burstWhileIdle
   /// Each of three clients has its whole window at the owners, and ever more writes behind it.
   case standingQueue
+  /// Six principals with ten clients each offer twice the capacity, and compete for it.
+  case competingPrincipals
 }
 
 /// A history of whole nodes at the default options, with one such load. None may cost a lease.
@@ -38,7 +40,8 @@ package final class QueueSim {
       case .importBesideLogins: try scene.withLightPrincipal { importAll(writers, beside: $0) }
       case .fallingCapacity: slowDown(under: writers)
       case .burstWhileIdle: burst(writers)
-      case .standingQueue: overload(writers)
+      case .standingQueue: overload([writers], capacity: scene.measureCapacity(writers, 256))
+      case .competingPrincipals: try compete(capacity: scene.measureCapacity(writers, 256))
       }
     }
   }
@@ -87,13 +90,31 @@ package final class QueueSim {
     scene.require(writers.answers.allSatisfy { $0.code == .done }, "a write fails")
   }
 
-  private func overload(_ writers: SimWriters) {
-    let capacity: Int = scene.measureCapacity(writers, 256)
-    scene.offer(perSecond: 2 * capacity, ms: 22_000, writers)
+  private func compete(capacity: Int) throws {
+    let all: [SimWriters] = try (0..<6).map { (number: Int) in
+      let writers = try SimWriters(
+        clients: 10, bytes: scene.shape.bytes, principal: "p\(number)", in: sim)
+      writers.create(sessions: 300, prefix: "p\(number)")
+      return writers
+    }
+    overload(all, capacity: capacity, ms: 30_000)
+    for writers in all { writers.audit() }
+    for writers in all { writers.end() }
+  }
+
+  /// Together they offer twice the capacity.
+  private func overload(_ all: [SimWriters], capacity: Int, ms: Int = 22_000) {
+    let rate: Int = 2 * capacity / all.count
+    scene.offer(perSecond: rate, ms: ms, all[0]) { (step: Int) in
+      for _ in step * rate / 100..<(step + 1) * rate / 100 {
+        for writers in all.dropFirst() { writers.write() }
+      }
+    }
     let time: Range<UInt64> = sim.world.now - 6 * Self.secondNs..<sim.world.now
-    writers.awaitAnswers()
-    let goodput: Int = writers.answers.goodput(during: time)
-    let p99Ms: UInt64 = writers.answers.filter { time ~= $0.askedAt }.p99Ms
+    for writers in all { writers.awaitAnswers() }
+    let answers: [SimWriters.Answer] = all.flatMap(\.answers)
+    let goodput: Int = answers.goodput(during: time)
+    let p99Ms: UInt64 = answers.filter { time ~= $0.askedAt }.p99Ms
     let figures: String = "\(goodput) of \(capacity) a second succeed, within \(p99Ms) ms"
     scene.require(100 * goodput >= 95 * capacity, "the capacity isn't used: \(figures)")
     scene.require(p99Ms <= 1_000, "the queue is too long: \(figures)")
