@@ -42,6 +42,9 @@ struct Probe {
     if words.count == 2, words[0].hasSuffix("writes") {
       NodeWrites.main(in: words[1], isCounted: words[0] == "counted-writes")
     }
+    if words.count == 2, words[0].hasSuffix("readers") {
+      TopicReaders.main(in: words[1], isCounted: words[0] == "counted-readers")
+    }
     if words.count == 2, words[0] == "ticks" { NodeTicks.main(in: words[1]) }
     if words.count == 2, words[0].hasSuffix("-reads") {
       NodeReads.main(in: words[1], isAtHome: words[0] == "home-reads")

@@ -36,6 +36,8 @@ package final class TopicFeed: @unchecked Sendable {
   private let window: Mutex<Window>
   private let home: EventLoop
   private let groups = Mutex<[ObjectIdentifier: WeakGroup]>([:])
+  /// By `ThreadLocal.eventLoop`.
+  private let tasks = Mutex<[UInt: WaitingTasks]>([:])
 
   init(
     name: String, _ bounds: TopicBounds, from start: UInt64, _ keys: SessionKeys, home: EventLoop
@@ -62,6 +64,16 @@ package final class TopicFeed: @unchecked Sendable {
       let group = ReaderGroup(self, on: loop)
       groups[ObjectIdentifier(loop)] = WeakGroup(group: group)
       return group
+    }
+  }
+
+  /// Where a task on the calling thread waits.
+  package var waitingTasks: WaitingTasks {
+    tasks.withLock { tasks in
+      if let known = tasks[ThreadLocal.eventLoop] { return known }
+      let made = WaitingTasks(home: home)
+      tasks[ThreadLocal.eventLoop] = made
+      return made
     }
   }
 
@@ -96,8 +108,10 @@ package final class TopicFeed: @unchecked Sendable {
     window.withLock { $0.lastDoubt >= position }
   }
 
-  /// Suspends until a read that has found nothing is worth repeating, or the task is cancelled.
-  package func wait(for position: UInt64) async { await events.wait(for: position) }
+  /// As many events as a task takes at a time.
+  package func readForTask(from position: UInt64) -> EventFeed.Reading {
+    read(from: position, bytesMax: EventFeed.taskBatchBytes)
+  }
 
   // MARK: On the home loop
 
@@ -132,7 +146,6 @@ package final class TopicFeed: @unchecked Sendable {
     // Only the next event would tell those who wait that they have missed some.
     if isLost == true { return end(.closed) }
     guard isLost != nil, !batch.events.events.isEmpty else { return }
-    events.wakeAll()
     wakeGroups()
   }
 
@@ -156,5 +169,6 @@ package final class TopicFeed: @unchecked Sendable {
 
   private func wakeGroups() {
     for group in groups.withLock({ $0.values.compactMap(\.group) }) { group.wake() }
+    for waiting in tasks.withLock({ Array($0.values) }) { waiting.wake(from: self) }
   }
 }
