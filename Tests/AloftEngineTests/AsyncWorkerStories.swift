@@ -18,6 +18,8 @@ struct AsyncWorkerStories {
     let isGentle: Bool
     var handlers: Int = 0
     var stepsUnderWay: Int = 0
+    /// Messages that have followed another in its step.
+    var passedOn: Int = 0
     var delivered: [UInt64] = []
     var handled: [UInt64] = []
     var outcomes: [UInt64: [Result<UInt64, any Error>]] = [:]
@@ -30,8 +32,9 @@ struct AsyncWorkerStories {
 
     func below(_ bound: Int) -> Int { scene.world.random.below(bound) }
 
-    /// Completes the step after a while, whether or not it is cancelled meanwhile.
-    func run(_ step: WorkerStep, mayFail: Bool, _ success: @escaping () -> Void = {}) {
+    /// Completes the step after a while, whether or not it is cancelled meanwhile. If it succeeds,
+    /// `success` does that instead.
+    func run(_ step: WorkerStep, mayFail: Bool, _ success: (() -> Void)? = nil) {
       stepsUnderWay += 1
       #expect(stepsUnderWay == 1, "seed \(scene.world.seed): two steps at a time")
       var isOver: Bool = false
@@ -45,8 +48,27 @@ struct AsyncWorkerStories {
       scene.world.after(nanoseconds: delay) { [self] in
         if !isOver { stepsUnderWay -= 1 }
         isOver = true
-        if !fails { success() }
+        if !fails, let success { return success() }
         step.complete(fails ? Refusal() : nil)
+      }
+    }
+
+    /// Half of the time it then asks for the next message, as a task does.
+    func handle(_ worker: Worker, _ message: consuming Message, _ step: WorkerStep) {
+      let (number, ticket): (UInt64, CallTicket?) = (message.number, message.block.ticket)
+      delivered.append(number)
+      run(step, mayFail: true) { [self] in
+        handled.append(number)
+        let reply: MessageBlock = Message.carrying(number).take()
+        if ticket?.reply(reply) != true { MessageBlock.release(reply) }
+        guard below(2) == 0 else { return step.complete(nil) }
+        worker.core.loop.executeUnrefused { [self] in
+          guard let next: MessageBlock = step.passToNextMessage(of: worker, in: 8) else {
+            return step.complete(nil)
+          }
+          passedOn += 1
+          handle(worker, Message(adopting: next), step)
+        }
       }
     }
 
@@ -79,13 +101,28 @@ struct AsyncWorkerStories {
     func linkEnded(_ worker: Worker, _ id: MailboxID) -> Bool { false }
 
     func handle(_ worker: Worker, _ message: consuming Message, _ step: WorkerStep) {
-      let (number, ticket): (UInt64, CallTicket?) = (message.number, message.block.ticket)
-      story.delivered.append(number)
-      story.run(step, mayFail: true) { [story] in
-        story.handled.append(number)
-        let reply: MessageBlock = Message.carrying(number).take()
-        if ticket?.reply(reply) != true { MessageBlock.release(reply) }
-      }
+      story.handle(worker, message, step)
+    }
+  }
+
+  /// Keeps its step, for a test to pass on.
+  final class Holder: AsyncWorkerBehavior {
+    var held: (worker: Worker, step: WorkerStep)?
+    var isCancelled: Bool = false
+
+    func start(_ worker: Worker, _ step: WorkerStep) { step.complete(nil) }
+    func stop(_ worker: Worker, _ step: WorkerStep) { step.complete(nil) }
+    func linkEnded(_ worker: Worker, _ id: MailboxID) -> Bool { false }
+
+    func handle(_ worker: Worker, _ message: consuming Message, _ step: WorkerStep) {
+      guard held == nil else { return step.complete(nil) }
+      held = (worker, step)
+      step.onCancel = { [self] in isCancelled = true }
+    }
+
+    func next() -> UInt64? {
+      guard let (worker, step) = held else { return nil }
+      return step.passToNextMessage(of: worker, in: 8).map { Message(adopting: $0).number }
     }
   }
 
@@ -121,10 +158,45 @@ struct AsyncWorkerStories {
   }
 
   @Test func histories() throws {
-    for seed in 0..<UInt64(90) { try Self.history(seed: seed) }
+    let passedOn: [Int] = try (0..<UInt64(90)).map(Self.history)
+    #expect(passedOn.reduce(0, +) > 90)
   }
 
-  private static func history(seed: UInt64) throws {
+  @Test("Each message of a run has the whole time limit, and no more", arguments: [false, true])
+  func limitsOfRun(isPerMessage: Bool) throws {
+    let scene = try Scene(seed: 1, loops: 1)
+    var options = WorkerOptions()
+    options.messageLimit = isPerMessage ? .milliseconds(15) : nil
+    options.progressLimit = isPerMessage ? nil : .milliseconds(15)
+    let holder = Holder()
+    let worker = AsyncMailboxWorker(name: nil, on: scene.loop, options: try options.validated()) {
+      holder
+    }
+    let supervisor = Supervisor(on: scene.loop, options: SupervisorLimits(), seed: 1)
+    scene.on(scene.loop, run: 2) {
+      supervisor.begin()
+      _ = try? supervisor.add(worker, ChildKind(stopLimit: 10))
+    }
+    let mailbox: MailboxID = try #require(worker.mailbox)
+    scene.on(scene.loop, run: 10) {
+      for number in 0..<UInt64(6) { #expect(send(number, to: mailbox) == .accepted) }
+    }
+    for number in 1..<UInt64(6) {
+      scene.on(scene.loop, run: 10) { #expect(holder.next() == number) }
+    }
+    #expect(!holder.isCancelled && worker.counts.failures == 0)
+    scene.run(8)
+    #expect(holder.isCancelled && worker.counts.failures == 1 && worker.counts.dropped == 1)
+    scene.on(scene.loop, run: 1) {
+      #expect(send(6, to: mailbox) == .accepted)
+      #expect(holder.next() == nil)
+    }
+    holder.held = nil
+    scene.end()
+  }
+
+  /// Returns how many messages have followed another in its step.
+  private static func history(seed: UInt64) throws -> Int {
     let story = try Story(seed: seed)
     let scene: Scene = story.scene
     let (worker, kind): (AsyncMailboxWorker, ChildKind) = try makeWorker(story)
@@ -159,5 +231,6 @@ struct AsyncWorkerStories {
       #expect(reply == number || reply == nil && !story.isGentle, "seed \(seed): \(told)")
     }
     if story.isGentle { #expect(story.handled == Array(0..<UInt64(calls)), "seed \(seed)") }
+    return story.passedOn
   }
 }

@@ -10,16 +10,7 @@ internal import AloftQueue
 final class WorkerTask: StepTask, @unchecked Sendable {
   // @unchecked: the variables belong to the loop's thread. After the loop's end a task is never
   // idle, so it gets no work but its first.
-  private struct Work: @unchecked Sendable {
-    // @unchecked: the worker begins a handler's step only when the one before is complete.
-    let handler: any AsyncWorkerHandler
-    let worker: Worker
-    /// The work owns a reference to it.
-    let block: MessageBlock
-    let step: WorkerStep
-  }
-
-  @safe @exclusivity(unchecked) private var work: Work?
+  @safe @exclusivity(unchecked) private var work: MessageRun?
   @safe @exclusivity(unchecked) private var sleeper: UnsafeContinuation<Void, Never>?
   @safe @exclusivity(unchecked) private var task: Task<Void, Never>?
   @safe @exclusivity(unchecked) private var address: UInt = 0
@@ -32,7 +23,7 @@ final class WorkerTask: StepTask, @unchecked Sendable {
     let assigned: AnyObject = step.assignTask { WorkerTask() }
     let runner: WorkerTask = unsafe unsafeDowncast(assigned, to: WorkerTask.self)
     assert(runner.work == nil, "an idle task has no work")
-    runner.work = Work(handler: handler, worker: worker, block: block, step: step)
+    runner.work = MessageRun(handler: handler, worker: worker, first: block, step: step)
     if runner.task == nil { runner.start(on: worker.core.loop) } else { runner.wake() }
   }
 
@@ -62,12 +53,14 @@ final class WorkerTask: StepTask, @unchecked Sendable {
   /// Returns the step if it has succeeded, and holds its handler no longer.
   @inline(__always)
   private nonisolated(nonsending) func handle() async -> WorkerStep? {
-    guard let taken: Work = work.take() else { return nil }
+    guard let taken: MessageRun = work.take() else { return nil }
     do {
-      let message = Message(adopting: taken.block)
-      if CurrentTask.isCancelled { throw CancellationError() }
+      guard !CurrentTask.isCancelled else {
+        MessageBlock.release(taken.first)
+        throw CancellationError()
+      }
       taken.step.claim(address)
-      try await taken.handler.received(taken.worker, message)
+      try await taken.handleAll(in: address)
       return taken.step
     } catch {
       taken.step.complete(error)

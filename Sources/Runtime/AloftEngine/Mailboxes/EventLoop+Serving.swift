@@ -247,20 +247,24 @@ extension EventLoop {
 
   /// The same, but the message keeps its room in the mailbox, and holds up the end of a drain,
   /// until `endLoan`. One at a time.
-  func lendMessage(_ id: MailboxID) -> MessageBlock? {
-    guard let state = unsafe findMailbox(id), let block = unsafe state.pointee.queue.pop() else {
-      return nil
-    }
+  @inline(__always)
+  func lendMessage(_ slot: UInt32, _ state: UnsafeMutablePointer<MailboxState>) -> MessageBlock? {
+    guard unsafe !state.pointee.flags.contains(.dead), let block = unsafe state.pointee.queue.pop()
+    else { return nil }
     assert(unsafe state.pointee.queue.lent == 0, "a mailbox lends one message at a time")
     unsafe state.pointee.queue.lent = 1
-    countHandled(1, id.slot)
+    countHandled(1, slot)
     return block
   }
 
   func endLoan(_ id: MailboxID) {
-    guard let state = unsafe findMailbox(id) else { return }
+    if let state = unsafe findMailbox(id) { unsafe endLoan(id.slot, state) }
+  }
+
+  @inline(__always)
+  func endLoan(_ slot: UInt32, _ state: UnsafeMutablePointer<MailboxState>) {
     unsafe state.pointee.queue.lent = 0
-    unsafe madeRoom(id.slot, state, 1)
+    unsafe madeRoom(slot, state, 1)
   }
 
   /// Whether the mailbox is open or draining.

@@ -36,6 +36,8 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
   @safe @exclusivity(unchecked) private var incarnation: UInt32 = 0
   @safe @exclusivity(unchecked) private var course: Course = .run
   @safe @exclusivity(unchecked) private var step: WorkerStep?
+  /// That of an earlier message, which nobody uses any more.
+  @safe @exclusivity(unchecked) var spareStep: WorkerStep?
   @safe @exclusivity(unchecked) private var loan: Loan?
   @safe @exclusivity(unchecked) private var watch: ProgressWatch?
   /// The messages that it has taken since the loop last served its mailbox.
@@ -134,28 +136,58 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
     loop.suspendMailbox(batch.mailbox)
     guard let handler else { return course == .drain ? launch() : () }
     runLength = 0
-    if let block = loop.lendMessage(batch.mailbox) { accept(block, of: batch.mailbox, by: handler) }
+    guard let state = unsafe loop.findMailbox(batch.mailbox),
+      let block: MessageBlock = unsafe borrowMessage(of: batch.mailbox, state)
+    else { return }
+    handle(Message(adopting: block), by: handler)
   }
 
-  /// Takes the next message without a round of the loop, if that round would do nothing else. So
-  /// whatever one message has caused on the loop still runs before the next.
-  private func continueRun() {
-    guard step == nil, loan == nil, course == .run, let handler, let mailbox,
-      runLength < options.mailbox.turnMax, !loop.hasJobs, unsafe !loop.hot.pointee.endsTurnEarly,
-      unsafe !loop.hot.pointee.clock.isOver, !loop.isTimeUp(after: TurnClock.jobWeight),
-      let block: MessageBlock = loop.lendMessage(mailbox)
-    else { return advance() }
-    accept(block, of: mailbox, by: handler)
+  /// The message of the present step is handled. Returns the next one for the same step, if a round
+  /// of the loop would do nothing else. So whatever one message has caused on the loop still runs
+  /// before the next. After nil the step has to be completed.
+  @inline(__always)
+  func continueRun(_ done: WorkerStep, in task: UInt) -> MessageBlock? {
+    // Behind its last message a drain ends the mailbox, which must not find a step under way.
+    guard step === done, runLength < options.mailbox.turnMax, let lender: MailboxID = loan?.mailbox,
+      let state = unsafe loop.findMailbox(lender), unsafe !state.pointee.queue.isEmpty
+    else { return nil }
+    // These may call the program, which may end the step. The slot stays until the turn's end.
+    forgetLoan()
+    if unsafe !state.pointee.flags.contains(.dead) { unsafe loop.endLoan(lender.slot, state) }
+    guard step === done, course == .run, !loop.hasJobs, unsafe !loop.hot.pointee.endsTurnEarly,
+      unsafe !loop.hot.pointee.clock.isOver, !loop.isTimeUp(after: TurnClock.stepWeight),
+      options.messageLimit == 0 || renewLimit(of: done)
+    else { return nil }
+    watch?.noteProgress()
+    loop.taskOwners.claim(task, for: LoopCall(.message, lender.rawValue))
+    return unsafe borrowMessage(of: lender, state)
   }
 
-  private func accept(
-    _ block: MessageBlock, of mailbox: MailboxID, by handler: any AsyncWorkerBehavior
-  ) {
+  /// Gives the step its whole time again, unless it has exceeded that.
+  @inline(never)
+  private func renewLimit(of step: WorkerStep) -> Bool {
+    guard !isOverdue(step), let timer: TimerID = step.timer else { return false }
+    step.began = loop.driver.now()
+    return loop.rearmTimer(timer, afterMilliseconds: UInt64(options.messageLimit))
+  }
+
+  /// The caller gets a reference to it.
+  @inline(__always)
+  private func borrowMessage(
+    of mailbox: MailboxID, _ state: UnsafeMutablePointer<MailboxState>
+  ) -> MessageBlock? {
+    guard let block: MessageBlock = unsafe loop.lendMessage(mailbox.slot, state) else { return nil }
     runLength += 1
     let message = Message(adopting: block)
     let kept: MessageBlock? = options.keepsMessages ? message.share().take() : nil
     loan = Loan(mailbox: mailbox, kept: kept, ticket: block.ticket)
-    handle(message, by: handler)
+    return message.take()
+  }
+
+  /// Releases what it has of the message in hand, which is handled.
+  @inline(__always)
+  private func forgetLoan() {
+    if let kept: MessageBlock = loan.take()?.kept { MessageBlock.release(kept) }
   }
 
   private func handle(_ message: consuming Message, by handler: any AsyncWorkerBehavior) {
@@ -166,9 +198,11 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
   /// - Parameter limit: milliseconds; 0 for none.
   private func begin(_ kind: WorkerStep.Kind, limit: UInt32) -> WorkerStep {
     if let mailbox { loop.suspendMailbox(mailbox) }
-    let next = WorkerStep(kind, of: self)
+    let next: WorkerStep = (kind == .message ? spareStep.take() : nil) ?? WorkerStep(kind, on: loop)
+    next.attach(to: self)
     step = next
     if kind == .stop { watch.take()?.end() }
+    if limit > 0 { next.began = loop.driver.now() }
     guard limit > 0 || kind == .stop, loop.isRunning else { return next }
     next.timer = loop.startTimer(afterMilliseconds: UInt64(limit)) { [self] in
       next.timer = nil
@@ -183,18 +217,23 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
     loop.driver.now().saturatingMinus(step.began) / nanosecondsPerTick
   }
 
+  /// A handler that holds the loop up keeps the timer from firing.
+  private func isOverdue(_ step: WorkerStep) -> Bool {
+    options.messageLimit > 0 && milliseconds(of: step) > UInt64(options.messageLimit)
+  }
+
   private func tooLong(_ step: WorkerStep) -> WorkerFailure {
     let limit = UInt64(options.messageLimit)
     return WorkerFailure(.messageTookTooLong(milliseconds: milliseconds(of: step), limit: limit))
   }
 
-  func completed(_ done: WorkerStep, _ error: (any Error)?, continuesRun: Bool = false) {
+  func completed(_ done: WorkerStep, _ error: (any Error)?) {
     assert(step === done, "a cancelled step isn't reported")
     step = nil
     switch (done.kind, error) {
     case (.start, nil): started()
     case (.start, let error?): failed(error, how: .startFailure)
-    case (.message, nil): handled(done, continuesRun: continuesRun)
+    case (.message, nil): handled(done)
     case (.message, let error?):
       abandonHandler()
       let isTold: Bool = settleLoan(after: error, mayRedeliver: true)
@@ -217,17 +256,13 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
     advance()
   }
 
-  private func handled(_ done: WorkerStep, continuesRun: Bool) {
-    if let loan = loan.take() {
-      if let kept = loan.kept { MessageBlock.release(kept) }
-      loop.endLoan(loan.mailbox)
+  private func handled(_ done: WorkerStep) {
+    if let lender: MailboxID = loan?.mailbox {
+      forgetLoan()
+      loop.endLoan(lender)
     }
     watch?.noteProgress()
-    // A handler that holds the loop up keeps the timer from firing.
-    if options.messageLimit > 0, milliseconds(of: done) > UInt64(options.messageLimit) {
-      return failed(tooLong(done), how: .failure)
-    }
-    if continuesRun { continueRun() } else { advance() }
+    if isOverdue(done) { failed(tooLong(done), how: .failure) } else { advance() }
   }
 
   // MARK: Ends

@@ -19,8 +19,8 @@ package protocol StepTask: AnyObject {
   func cancel()
 }
 
-/// One call of an async worker's handler, from its beginning until it is complete. The worker may
-/// cancel it and go on without it; its completion then has no effect.
+/// One call of an async worker's handler, from its beginning until it is complete or passes to the
+/// next message. The worker may cancel it and go on without it; its completion then has no effect.
 @safe
 package final class WorkerStep: @unchecked Sendable {
   // @unchecked: the variables belong to the worker's loop.
@@ -30,8 +30,8 @@ package final class WorkerStep: @unchecked Sendable {
   private static var idleTasksMax: Int { 256 }
 
   let kind: Kind
-  /// Nanoseconds.
-  let began: UInt64
+  /// Nanoseconds; set only if it has a time limit.
+  @safe @exclusivity(unchecked) var began: UInt64 = 0
   /// For its time limit.
   @safe @exclusivity(unchecked) var timer: TimerID?
   /// Set by the behaviour. Called on the loop if the worker gives the step up.
@@ -44,13 +44,18 @@ package final class WorkerStep: @unchecked Sendable {
   /// Nil once it is complete or cancelled.
   @safe @exclusivity(unchecked) private var worker: AsyncMailboxWorker?
   /// Its place in `WorkerRoom.steps`, while it has a worker.
-  @safe @exclusivity(unchecked) private var index: Int
+  @safe @exclusivity(unchecked) private var index: Int = 0
 
-  init(_ kind: Kind, of worker: AsyncMailboxWorker) {
+  init(_ kind: Kind, on loop: EventLoop) {
     self.kind = kind
+    self.loop = loop
+  }
+
+  /// It begins.
+  @inline(__always)
+  func attach(to worker: AsyncMailboxWorker) {
+    assert(self.worker == nil && task == nil && timer == nil, "the step is under way")
     self.worker = worker
-    loop = worker.loop
-    began = loop.driver.now()
     index = loop.workers.steps.count
     loop.workers.steps.append(self)
   }
@@ -78,8 +83,17 @@ package final class WorkerStep: @unchecked Sendable {
     loop.taskOwners.claim(task, for: LoopCall(.message, mailbox.rawValue))
   }
 
-  /// Instead of `complete(nil)`, by the step's task. Returns whether the loop keeps the task, which
-  /// may then have got its next step from within this call.
+  /// By the task that runs the step, on any thread, when the handler has returned: the next message
+  /// of `owner`, with a reference, whose step this now is. After nil the task completes the step.
+  package func passToNextMessage(of owner: Worker, in task: UInt) -> MessageBlock? {
+    guard loop.isCurrent, loop.isRunning else { return nil }
+    let worker: AsyncMailboxWorker = unsafe unsafeDowncast(owner.core, to: AsyncMailboxWorker.self)
+    return worker.continueRun(self, in: task)
+  }
+
+  /// Instead of `complete(nil)`, by the task of a message's step, which must not use the step
+  /// afterwards. Returns whether the loop keeps the task, which may then have got another step from
+  /// within this call.
   package func completeAndIdle() -> Bool {
     guard loop.isCurrent, loop.isRunning, loop.workers.idleTasks.count < Self.idleTasksMax,
       task != nil
@@ -88,7 +102,9 @@ package final class WorkerStep: @unchecked Sendable {
       return false
     }
     if let idle: any StepTask = task.take() { loop.workers.idleTasks.append(idle) }
-    detach()?.completed(self, nil, continuesRun: true)
+    guard let worker: AsyncMailboxWorker = detach() else { return true }
+    worker.completed(self, nil)
+    worker.spareStep = self
     return true
   }
 
