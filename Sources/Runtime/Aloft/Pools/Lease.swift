@@ -72,10 +72,12 @@ struct LeaseClaim<Resource: Sendable>: ~Copyable, Sendable {
     let (store, lease, isLoops) = unsafe (store, lease, isLoops)
     discard self
     let isCancelled: Bool = CurrentTask.isCancelled
-    let wasLent: Bool = unsafe store._withUnsafeGuaranteedRef {
-      if _slowPath(isCancelled) { return $0.drop(lease) }
-      return isLoops ? $0.giveBack(lease) : $0.giveBackShared(lease)
+    // A closure would be inlined only into small callers.
+    @inline(__always) func giveBack(to pool: PoolStore<Resource>) -> Bool {
+      if _slowPath(isCancelled) { return pool.drop(lease) }
+      return isLoops ? pool.keep(lease) || pool.giveBack(lease) : pool.giveBackShared(lease)
     }
+    let wasLent: Bool = unsafe store._withUnsafeGuaranteedRef(giveBack)
     if _slowPath(!wasLent) { throw Self.stale(lease) }
   }
 

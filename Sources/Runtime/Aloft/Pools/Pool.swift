@@ -153,17 +153,48 @@ public final class Pool<Resource: Sendable>: Sendable {
     let store: Unmanaged<PoolStore<Resource>> = unsafe unretainedStore
     defer { extendLifetime(self) }
     let position: Int = unsafe store._withUnsafeGuaranteedRef { $0.position() }
-    let lease: UInt64 = unsafe store._withUnsafeGuaranteedRef { $0.tryTake(position) }
+    if position >= 0 {
+      // Such a body stays on its thread, so the return needs to look nothing up.
+      let slice: LeaseSliceCore<HardwareMemory> = unsafe store._withUnsafeGuaranteedRef {
+        $0.core.slice(of: position)
+      }
+      if let own: LeaseSliceCore<HardwareMemory>.Own = slice.take() {
+        let value: Value = try lend(own.handle.rawValue, to: body)
+        if _slowPath(CurrentTask.isCancelled || !slice.keep(own)) {
+          end(held: tagged(own.handle.rawValue), error: nil)
+        }
+        return value
+      }
+    }
+    @inline(__always) func take(from pool: PoolStore<Resource>) -> UInt64 {
+      pool.takeUnkept(position, mayOpen: true)
+    }
+    let lease: UInt64 = unsafe store._withUnsafeGuaranteedRef(take)
     guard _fastPath(lease != 0) else { return try await withAwaitedLease(waitMax, body) }
-    do {
-      let value = try body(unsafe store._withUnsafeGuaranteedRef { $0.resource(of: lease) })
+    let value: Value = try lend(lease, to: body)
+    if _fastPath(position < 0 && !CurrentTask.isCancelled) {
+      _ = unsafe store._withUnsafeGuaranteedRef { $0.giveBackShared(lease | $0.tag) }
+    } else {
       // Such a body can't wait for another lease, so it isn't noted as a holder.
-      unsafe end(vouched: lease, from: position, store, isNoted: false)
-      return value
+      unsafe end(vouched: tagged(lease), from: position, store, isNoted: false)
+    }
+    return value
+  }
+
+  /// Ends the lease, which lacks the pool's number, only if `body` throws.
+  @inlinable @inline(__always)
+  func lend<Value>(_ lease: UInt64, to body: (Resource) throws -> Value) throws -> Value {
+    do {
+      return try body(unsafe unretainedStore._withUnsafeGuaranteedRef { $0.resource(of: lease) })
     } catch {
-      end(held: lease, error: error)
+      end(held: tagged(lease), error: error)
       throw error
     }
+  }
+
+  @inlinable @inline(__always)
+  func tagged(_ lease: UInt64) -> UInt64 {
+    unsafe unretainedStore._withUnsafeGuaranteedRef { lease | $0.tag }
   }
 
   @inlinable @inline(never)

@@ -112,9 +112,16 @@ public final class PoolStore<Resource>: @unchecked Sendable {
   /// `mayOpen`: a resource may be opened for the loop's later requests.
   @inlinable @inline(__always)
   func takeIdle(_ position: Int, mayOpen: Bool) -> UInt64 {
-    var lease: UInt64 = position >= 0 ? core.takeKept(by: position) : core.takeShared(start())
-    if lease == 0 { lease = takeShared(preferring: position, mayOpen: mayOpen) }
+    var lease: UInt64 = position >= 0 ? core.takeKept(by: position) : 0
+    if lease == 0 { lease = takeUnkept(position, mayOpen: mayOpen) }
     return lease == 0 ? 0 : lease | tag
+  }
+
+  /// A lease, without the pool's number, for a thread that keeps no resource; 0 when there is none.
+  @inlinable @inline(__always)
+  public func takeUnkept(_ position: Int, mayOpen: Bool) -> UInt64 {
+    let lease: UInt64 = position >= 0 ? 0 : core.takeShared(start())
+    return lease != 0 ? lease : takeShared(preferring: position, mayOpen: mayOpen)
   }
 
   /// The same for a caller that won't wait. If other loops keep idle resources, it can't have them
