@@ -14,6 +14,7 @@ enum Operation: String, CaseIterable {
   case queueWait = "queue-wait"
   case withLease = "with-lease"
   case withAsyncLease = "with-lease-async"
+  case tryLease = "try-lease"
   case echoAsync = "echo-async"
   case framesAsync = "frames-async"
 
@@ -65,19 +66,32 @@ enum Operation: String, CaseIterable {
         }
       }
     case .queueWait: return { try await Self.passBackAndForth(waits: $0) }
-    case .withLease, .withAsyncLease: return try leases(runtime)
+    case .withLease, .withAsyncLease, .tryLease: return try leases(runtime)
     case .echoAsync: return try await Self.echo(bytes, runtime, framesPerWrite: 1)
     case .framesAsync: return try await Self.echo(bytes, runtime, framesPerWrite: 16)
     }
   }
 
   private func leases(_ runtime: Runtime) throws -> Work {
-    guard self == .withLease else {
+    guard self != .withAsyncLease else {
       let pool = try Pool(runtime, size: 16) { 1 }
       return { for _ in 0..<$0 { _ = try await pool.withLease { each async in each } } }
     }
     let pool = try Pool(runtime, size: 16) { Countdown() }
-    return { for _ in 0..<$0 { _ = try await pool.withLease { $0.isOver } } }
+    guard self == .tryLease else {
+      return { for _ in 0..<$0 { _ = try await pool.withLease { $0.isOver } } }
+    }
+    return { count in
+      for _ in 0..<count {
+        guard let lease = pool.tryLease() else {
+          // `tryLease` opens nothing.
+          try await pool.withLease { _ in }
+          continue
+        }
+        precondition(lease.resource.isOver, "the resource was used")
+        try lease.end()
+      }
+    }
   }
 
   /// Two tasks pass one message between two queues, so each pop waits, with a time limit.

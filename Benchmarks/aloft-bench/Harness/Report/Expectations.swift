@@ -20,9 +20,11 @@ private let clusterRows: [Expectation] = [
 ]
 
 private let poolRows: [Expectation] = [
-  bar("2-pool", "callers=64 call=withLease foreign-tasks", "ratio_to_go", .atLeast(0.75)),  // 0.83
-  bar("2-pool", "call=withLease foreign-tasks", "ratio_to_go", .atLeast(0.55)),  // 0.66
-  bar("2-pool", "call=withLease", "ratio_to_go", .atLeast(0.45)),  // 0.49
+  bar("2-pool", "call=withLease body=async", "ratio_to_go", .atLeast(0.45)),  // 0.49
+  bar("2-pool", "call=withLease body=async", "ratio_to_floor_mutex", .atLeast(0.28)),  // 0.36
+  bar("2-pool", "call=withLease", "ratio_to_go", .atLeast(1.5)),  // 2.48
+  bar("2-pool", "call=withLease foreign-tasks", "ratio_to_floor_mutex", .atLeast(1)),  // 1.64
+  bar("2-pool", "call=withLease", "ratio_to_floor_mutex", .atLeast(1.2)),  // 1.43
   bar("2-pool", "call=aloft_pool_lease", "ratio_to_go", .atLeast(1.2)),  // 1.5
   bar("2-pool", "owner-loops", "ratio_to_go", .atLeast(4)),  // 5.6
   bar("2-pool", "foreign-threads", "ratio_to_go", .atLeast(1.2)),  // 1.5
@@ -256,6 +258,7 @@ private let readRows: [Expectation] = [
   bar("reads", "", "async_to_callback", .atMost(3)),  // 1.36
   bar("async", "call worker=plain", "cpu_ratio_to_go", .atMost(1.3)),  // 1.1
   bar("async", "call worker=async", "cpu_ratio_to_go", .atMost(2.8)),  // 2.56
+  bar("async", "send worker=async", "ratio_to_go", .atLeast(0.3)),  // 0.40
   bar("async", "echo", "cpu_ratio_to_callbacks", .atMost(1.45)),  // 1.35
   bar("async", "echo conns=1", "ratio_to_swiftnio", .atLeast(1)),  // 1.04
   bar("async", "echo", "ratio_to_swiftnio", .atLeast(1.6)),  // 1.66

@@ -12,6 +12,8 @@ private let goalRows: KeyValuePairs<String, [GoalRow]> = [
     ("SIGSTOP", "detect_p99_ms", .atMost(250)),
   ],
   "2-pool": [
+    ("call=withLease body=async", "ratio_to_floor_mutex", .atLeast(0.6)),
+    ("callers=64 call=withLease loops=2", "ratio_to_floor_mutex", .atLeast(2.5)),
     ("call=aloft_pool_lease", "ratio_to_go", .atLeast(1.5)),
     ("owner-loops", "ratio_to_floor_mutex", .atLeast(4)),
     ("foreign-threads", "ratio_to_floor_mutex", .atLeast(2)),
@@ -89,6 +91,7 @@ private let goalRows: KeyValuePairs<String, [GoalRow]> = [
   ],
   "async": [
     ("call worker=plain", "cpu_ratio_to_go", .atMost(1.2)),
+    ("send worker=async", "ratio_to_go", .atLeast(0.5)),
     ("echo", "cpu_ratio_to_callbacks", .atMost(1.3)),
     ("echo", "ratio_to_swiftnio", .atLeast(1.3)),
   ],
