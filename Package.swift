@@ -478,7 +478,7 @@ let checkPrograms: [Target] = [
   cModule("InstructionMarks", in: "Tests/Support/InstructionMarks"),
   probe(
     "instruction-probe", in: "InstructionProbe", ["AloftMCP", "AloftNodeMCP", "InstructionMarks"]),
-  probe("async-probe", in: "AsyncProbe", ["Aloft", "InstructionMarks"]),
+  probe("async-probe", in: "AsyncProbe", ["Aloft", "AloftEngine", "InstructionMarks"]),
   probe(
     "guide-probe", in: "GuideProbe",
     ["AloftJWT", "AloftMCP", "AloftNodeHTTP", "AloftNodeJSON", "AloftTLS", "InstructionMarks"]),

@@ -197,6 +197,9 @@ void aloft__descriptor_limit_restore(void);
 void aloft__unpin(void);
 // Makes room for `entries` in this thread's table of descriptors. `descriptor` is any open one.
 void aloft__descriptor_table_grow(int descriptor, uint64_t entries);
+// 0 if this thread is known to have no seccomp filter, else a negative errno value. A filter may
+// kill for a call that it doesn't list, even for prctl(), and can't be asked beforehand.
+int aloft__check_unfiltered(void);
 
 // socket_file.c
 // Whether it is a Unix-domain socket's path.

@@ -218,3 +218,13 @@ int aloft__may_pin_thread(int cpu) {
 const char *aloft__error_name(int status) { return uv_err_name(status); }
 
 const char *aloft__error_text(int status) { return uv_strerror(status); }
+
+int aloft__check_unfiltered(void) {
+  int file = open("/proc/thread-self/status", O_RDONLY | O_CLOEXEC);
+  if (file < 0) return -errno;
+  char text[4096];
+  ssize_t length = read(file, text, sizeof text - 1);
+  close(file);
+  text[length > 0 ? length : 0] = '\0';
+  return strstr(text, "\nSeccomp:\t0\n") != NULL ? 0 : -EPERM;
+}

@@ -4,11 +4,11 @@
 #include <assert.h>
 #include <dlfcn.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+#include "internal.h"
 
 #if __has_include(<liburing.h>)
 #include <liburing.h>
@@ -65,20 +65,8 @@ void aloft__uring_allow(uring *u) {
   if (liburing.is_loaded) u->state = URING_ALLOWED;
 }
 
-// 0 if this thread is known to have no seccomp filter, else a negative errno value. A filter may
-// kill for a call that it doesn't list, even for prctl(), and can't be asked beforehand.
-static int check_unfiltered(void) {
-  int file = open("/proc/thread-self/status", O_RDONLY | O_CLOEXEC);
-  if (file < 0) return -errno;
-  char text[4096];
-  ssize_t length = read(file, text, sizeof text - 1);
-  close(file);
-  text[length > 0 ? length : 0] = '\0';
-  return strstr(text, "\nSeccomp:\t0\n") != NULL ? 0 : -EPERM;
-}
-
 static int open_ring(liburing_ring *ring) {
-  int status = liburing.is_forced ? 0 : check_unfiltered();
+  int status = liburing.is_forced ? 0 : aloft__check_unfiltered();
   if (status == 0) status = liburing.queue_init(URING_SENDS_MAX, ring, SETUP_SUBMIT_ALL);
   if (status != 0) return status;
   if (liburing.register_ring_fd(ring) != 1) {

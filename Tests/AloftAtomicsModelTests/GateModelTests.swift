@@ -56,11 +56,11 @@ struct GateModelTests {
     word.storeBytes(of: 0, as: UInt.self)
     let gate = MailboxGate(at: word)
     #expect(gate.nextGeneration == 1)
-    gate.open(generation: 1, capacity: 5, shareLog2: 0)
+    gate.open(generation: 1, capacity: 5, shareLog2: 0, laneShareLog4: 0)
     #expect(gate.load().isOpen(1) && gate.load().isBounded && gate.load().credits == 5)
     #expect(!gate.close(generation: 1) && gate.nextGeneration == 3)
     #expect(!gate.load().isOpen(1) && !gate.load().isOpen(3))
-    gate.open(generation: 0xFF_FFFF, capacity: nil, shareLog2: 0)
+    gate.open(generation: 0xFF_FFFF, capacity: nil, shareLog2: 0, laneShareLog4: 0)
     #expect(gate.watch(generation: 0xFF_FFFF) && gate.close(generation: 0xFF_FFFF))
     #expect(gate.nextGeneration == nil)
   }

@@ -16,7 +16,7 @@ struct ProgramTests {
     ]
     // Theirs are the exits and the signals, too, and a fork copies their threads' state.
     + (Workbench.sanitizer == nil
-      ? ["quiet", "fork", "children", "guest", "limits", "sends", "crash"] : [])
+      ? ["quiet", "fork", "children", "guest", "limits", "sends", "barrier", "crash"] : [])
 
   @Test(
     "C programs do what the header says",

@@ -53,7 +53,12 @@ final class MailboxHistory {
     world = SimWorld(seed: seed, options: SimOptions())
     random = SimRandom(seed: ~seed)
     self.fault = fault
-    loops = try world.makeLoops(random.in(1...3))
+    var options = EventLoopOptions()
+    (options.timersMax, options.connectionsMax) = (256, 4_096)
+    (options.laneCapacity, options.inboxCapacity) = (64, 64)
+    // In every other history the thread soon gets a lane.
+    if seed % 2 == 0 { options.threadBacklogMin = 1 }
+    loops = try world.makeLoops(random.in(1...3), options: options)
     handler = HistoryHandler(self)
     for loop in loops {
       if fault == .lostWake { world.driver(of: loop).losesWakes = 60 }

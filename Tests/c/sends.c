@@ -2,18 +2,15 @@
 // under seccomp filters that refuse it or kill for it. Each case has a process of its own.
 #include <dlfcn.h>
 #include <errno.h>
-#include <linux/filter.h>
 #include <linux/io_uring.h>
-#include <linux/seccomp.h>
 #include <signal.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
 #include <uv/version.h>
-#include "check.h"
+#include "forbid.h"
 
 // More peers than one submission takes. The slow ones get more than their sockets hold.
 enum { PEERS = 80, SLOW_PEERS = 3, SLOW_BYTES = 40000, LEAVER = 7 };
@@ -137,18 +134,6 @@ static void exchange(int uses_ring) {
   }
   latch_wait(&leaver_closed);
   OK(aloft_runtime_destroy(runtime));
-}
-
-static void forbid(unsigned call, unsigned action) {
-  struct sock_filter steps[] = {
-      BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
-      BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, call, 0, 1),
-      BPF_STMT(BPF_RET | BPF_K, action),
-      BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
-  };
-  struct sock_fprog filter = {sizeof steps / sizeof steps[0], steps};
-  CHECK(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0);
-  CHECK(prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter) == 0);
 }
 
 // `call`: the system call that a filter answers with `action`, or 0 for no filter.

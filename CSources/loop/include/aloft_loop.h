@@ -263,6 +263,12 @@ int aloft__descriptor_limit(uint64_t wanted, uint64_t *limit, uint64_t *in_use);
 // Zeroed pages straight from the system, so that freeing them gives them back. NULL: no memory.
 void *aloft__pages_allocate(size_t bytes);
 void aloft__pages_free(void *pages, size_t bytes);
+// A memory barrier on all threads of the process. Whether the calling thread may try the other two:
+// not under a seccomp filter, unless ALOFT_MEMBARRIER is 1, and never if that is 0.
+int aloft__barrier_is_allowed(void);
+// Once before the first barrier. It blocks for milliseconds.
+int aloft__barrier_register(void);
+int aloft__barrier(void);
 int aloft__pin_thread(int cpu);
 // 0 if a thread of this process can be pinned there. The caller stays as it is.
 int aloft__may_pin_thread(int cpu);

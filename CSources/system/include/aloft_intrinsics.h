@@ -11,6 +11,7 @@
 typedef struct aloft__thread_state {
   uintptr_t event_loop;
   uintptr_t message_pool;
+  uintptr_t lane_seats;
 } aloft__thread_state;
 
 // In the default model: initial-exec could keep the library from being loaded by dlopen. In a
@@ -23,6 +24,11 @@ static inline uintptr_t aloft__event_loop(void) { return aloft__thread.event_loo
 static inline void aloft__set_event_loop(uintptr_t loop) { aloft__thread.event_loop = loop; }
 static inline uintptr_t aloft__message_pool(void) { return aloft__thread.message_pool; }
 static inline void aloft__set_message_pool(uintptr_t pool) { aloft__thread.message_pool = pool; }
+static inline uintptr_t aloft__lane_seats(void) { return aloft__thread.lane_seats; }
+static inline void aloft__set_lane_seats(uintptr_t seats) { aloft__thread.lane_seats = seats; }
+
+// Keeps the compiler from moving memory accesses across it, and emits no instruction.
+static inline void aloft__compiler_fence(void) { __atomic_signal_fence(__ATOMIC_SEQ_CST); }
 
 static inline uintptr_t aloft__thread_pointer(void) {
   return (uintptr_t)__builtin_thread_pointer();

@@ -58,6 +58,10 @@ package protocol Driver: AnyObject {
   func wake()
   /// Ends the driver's run at the end of this turn.
   func stop()
+  /// Whether `passBarrier` may be relied on from now on. It may take a while to become so.
+  func offersBarrier() -> Bool
+  /// A sequential fence on this thread and on all others of the process, which it interrupts.
+  func passBarrier()
   /// Zeroed memory in whole pages, which freeing gives back to the system.
   func allocatePages(bytes: Int) -> UnsafeMutableRawPointer?
   func freePages(_ pages: UnsafeMutableRawPointer, bytes: Int)

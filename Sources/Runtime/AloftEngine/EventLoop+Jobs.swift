@@ -148,6 +148,7 @@ extension EventLoop {
   @inline(__always)
   var hasJobs: Bool {
     unsafe hasOwnJobs || hot.pointee.mail.ready.count > 0 || !inbox.isEmpty || !overflow.isEmpty
+      || hasThreadLanes
   }
 
   @inline(__always)
@@ -236,7 +237,7 @@ extension EventLoop {
       mark = inbox.foreignMark
       received += drainInbox(atMost: limit)
       // Only a claim between the two marks can make the loop itself wait.
-      while !inbox.hasTakenForeign(upTo: mark) {
+      while !hasTakenFromThreads(upTo: mark) {
         usleep(50)
         received += drainInbox(atMost: limit)
       }
@@ -261,16 +262,57 @@ extension EventLoop {
   }
 
   @inline(__always)
-  private var isOrdering: Bool { unsafe hot.pointee.jobs.ordered > 0 || hot.pointee.parcel != nil }
+  var isOrdering: Bool { unsafe hot.pointee.jobs.ordered > 0 || hot.pointee.parcel != nil }
 
   private func drainInbox(atMost limit: Int) -> Int {
+    if hasThreadLanes { return drainInboxAndThreadLanes(atMost: limit) }
+    var inlineCount: Int = 0
+    let received: Int = unsafe drain(atMost: limit) { words in
+      unsafe takeWords(into: words) {
+        inlineCount &+= 1
+        return messages.allocate(count: $0)
+      }
+    }
+    noteInlineMessages(inlineCount)
+    return received
+  }
+
+  /// The siblings and the threads each have their share.
+  @inline(never)
+  private func drainInboxAndThreadLanes(atMost limit: Int) -> Int {
+    var received: Int = unsafe drain(atMost: limit) { unsafe inbox.drainSiblings(into: $0) }
+    var (inlineCount, ofRing, ringWords): (Int, Int, Int) = (0, 0, 0)
+    received += drainThreadLanes(atMost: limit) { most in
+      // A word may be a packet of many messages.
+      guard ofRing < limit else { return 0 }
+      var count: Int = 0
+      ofRing += unsafe drain(atMost: 0) { words in
+        count = unsafe inbox.drainForeign(into: .init(rebasing: words.prefix(most))) {
+          resolve($0, at: $1) {
+            inlineCount &+= 1
+            return messages.allocate(count: $0)
+          }
+        }
+        return count
+      }
+      ringWords += count
+      return count
+    }
+    noteInlineMessages(inlineCount)
+    return received + ofRing - ringWords
+  }
+
+  /// Takes in what `take` fills a buffer with, at least once, until it has no more or the limit is
+  /// reached.
+  @inline(__always)
+  private func drain(
+    atMost limit: Int, _ take: (UnsafeMutableBufferPointer<UInt>) -> Int
+  ) -> Int {
     unsafe withUnsafeTemporaryAllocation(of: UInt.self, capacity: Self.drainMax) { words in
       var received = 0
       repeat {
         let most = unsafe hot.pointee.getsPackets ? Self.packetsMax : Self.drainMax
-        let count = unsafe takeWords(into: .init(rebasing: words[..<most])) {
-          messages.allocate(count: $0)
-        }
+        let count = unsafe take(.init(rebasing: words[..<most]))
         let items = unsafe sort(words, count)
         if count > 0 { unsafe hot.pointee.getsPackets = items > count }
         received += items

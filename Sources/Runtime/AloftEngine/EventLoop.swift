@@ -13,6 +13,8 @@ package struct EventLoopOptions: Sendable {
   /// Words that wait from each sibling loop, and from all foreign threads together.
   package var laneCapacity = 1_024
   package var inboxCapacity = 4_096
+  /// Small messages of threads that a loop must find at once to count as behind; see `ThreadLane`.
+  package var threadBacklogMin: Int = 128
   /// Threads for blocking work, as many as libuv has by default, and jobs that wait for them.
   package var blockingThreadsMax: Int = 4
   package var blockingQueueMax: Int = 4_096
@@ -105,6 +107,9 @@ package final class EventLoop: @unchecked Sendable {
   private let generationBefore: UInt32
   private let timerGenerationFirst: UInt32
   let inlineCells: InlineCells
+  /// The address of the thread lanes, from the first grant on, and of a seat that asks for one.
+  let threadLaneMemory = Atomic<UInt>(0)
+  let threadLaneApplicant = Atomic<UInt>(0)
   package private(set) lazy var descriptorWatches = DescriptorWatches(self)
   package private(set) lazy var blockingJobs = BlockingJobs(self)
   package private(set) lazy var connectionTimers = ConnectionTimers(self)
@@ -163,6 +168,7 @@ package final class EventLoop: @unchecked Sendable {
     unsafe entry.pointee.generation = unsafe hot.pointee.lastGeneration
     unsafe entry.pointee.timerGeneration = unsafe hot.pointee.timers.unusedGeneration
     endArena()
+    freeThreadLanes()
     unsafe hot.deinitialize(count: 1)
     unsafe hot.deallocate()
     messages.end()
@@ -188,6 +194,7 @@ package final class EventLoop: @unchecked Sendable {
   private func closeClientListener() {
     unsafe entry.pointee.receiver.store(0, ordering: .sequentiallyConsistent)
     ForeignThread.waitUntilGone(from: number)
+    endThreadLanes()
   }
 
   // MARK: The thread
@@ -283,6 +290,7 @@ package final class EventLoop: @unchecked Sendable {
     roomLine.loopEnded()
     // What timers keep often keeps this loop in turn.
     for case .deadline(let call) in unsafe hot.pointee.timers.removeAll() { call.homeEnded() }
+    endThreadLanes()
     // Nobody else serves what comes late before this thread is through with its own.
     _ = servingLate.exchange(true, ordering: .sequentiallyConsistent)
     ended.store(true, ordering: .sequentiallyConsistent)
@@ -447,7 +455,9 @@ package final class EventLoop: @unchecked Sendable {
     sleep = boundedByTrim(sleep)
     if options.busyPollMax > 0, keepsPolling() { return 0 }
     if pollsForAnswer() { return 0 }
-    guard inbox.prepareToSleep() else { return 0 }
+    guard hasThreadLanes ? prepareToSleepWithThreadLanes() : inbox.prepareToSleep() else {
+      return 0
+    }
     if !overflow.isEmpty || isHeldUp && !askForRoom() {
       inbox.awake()
       return 0

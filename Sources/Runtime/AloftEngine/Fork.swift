@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftSystem
 import Synchronization
 
@@ -23,6 +24,7 @@ package enum Fork {
     child.store(true, ordering: .relaxed)
     LoopTable.abandonAll()
     EventLoop.forgetCurrent()
+    ThreadLocal.laneSeats = 0
   }
 }
 

@@ -64,6 +64,7 @@ package struct HotState: ~Copyable {
   var poolBefore: UInt = 0
   /// Among the last words from the inbox were packets of messages.
   var getsPackets = false
+  var threadLanes = ThreadLaneAccounts()
   /// Bytes that tasks have read and written since one last went through the loop's queue for it.
   var unpassed = 0
   /// Pools whose home this is.

@@ -38,6 +38,9 @@ package final class SimDriver: Driver {
   package var logsOperations = false
   /// Percentage of wake-ups that get lost: a seeded fault.
   package var losesWakes = 0
+  /// Whether the system has a process-wide barrier, and how often the loop has passed it.
+  package var hasBarrier: Bool = true
+  package private(set) var barriers: Int = 0
 
   /// Called once, between a poll and its turn: the thread has no processor meanwhile.
   package var whileHeld: (() -> Void)?
@@ -213,6 +216,10 @@ package final class SimDriver: Driver {
   }
 
   package func stop() { stopAsked = true }
+
+  package func offersBarrier() -> Bool { hasBarrier }
+
+  package func passBarrier() { barriers += 1 }
 
   package func allocatePages(bytes: Int) -> UnsafeMutableRawPointer? {
     let pages = UnsafeMutableRawBufferPointer.allocate(byteCount: bytes, alignment: 4_096)

@@ -9,6 +9,7 @@ enum Operation: String, CaseIterable {
   case worker
   case asyncWorker = "async-worker"
   case sendWithin = "send-within"
+  case threadSend = "thread-send"
   case inbox
   case queue
   case queueWait = "queue-wait"
@@ -24,7 +25,7 @@ enum Operation: String, CaseIterable {
   private static let burst: Int = 50
 
   /// An echo's client blocks a thread of its own.
-  var isOnLoop: Bool { self != .echoAsync && self != .framesAsync }
+  var isOnLoop: Bool { self != .echoAsync && self != .framesAsync && self != .threadSend }
 
   func prepare(_ runtime: Runtime) async throws -> Work {
     let bytes: [UInt8] = Array(repeating: 7, count: 64)
@@ -51,6 +52,9 @@ enum Operation: String, CaseIterable {
           await countdown.wait(for: Self.burst)
         }
       }
+    case .threadSend:
+      let sends: ThreadSends = try await ThreadSends(runtime)
+      return { try sends.run($0) }
     case .inbox:
       let inbox: AsyncMailbox = try await runtime.mailbox()
       Task(executorPreference: inbox.eventLoop.executor) {

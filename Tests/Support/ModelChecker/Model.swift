@@ -66,6 +66,9 @@ package final class Model {
   /// next time, though what it read last was the newest.
   package var looksTwice = false
   package var weakening: Weakening?
+  /// Whether a thread's sequential fences stand for process-wide barriers. Light fences then count
+  /// as sequential ones, so only one thread may pass those. Otherwise they order nothing.
+  package var hasBarrier: Bool = false
 
   /// What words hold before the first step, where that isn't 0.
   package var initial: [Int: UInt] = [:]

@@ -59,6 +59,7 @@ package struct ModelMemory: AtomicMemory {
   }
 
   package func fenceSequential() { model.fence(.sequential) }
+  package func fenceLight() { if model.hasBarrier { model.fence(.sequential) } }
 
   // MARK: Any order, for litmus tests
 

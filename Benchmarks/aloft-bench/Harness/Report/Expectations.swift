@@ -52,7 +52,7 @@ private let registryRows: [Expectation] = [
 
 private let queueRows: [Expectation] = [
   bar("4-queue", "on-loops", "ratio_to_go", .atLeast(0.9)),  // 1.04
-  bar("4-queue", "on-threads batch=1", "ratio_to_go", .atLeast(0.65)),  // 0.72
+  bar("4-queue", "on-threads batch=1", "ratio_to_go", .atLeast(1)),  // 1.15
   bar("4-queue", "on-threads", "ratio_to_go", .atLeast(0.75)),  // 0.84
   bar("4-queue", "producers=2 from=tasks", "ratio_to_go", .atLeast(0.5)),  // 0.62
   bar("4-queue", "producers=100 from=tasks", "ratio_to_go", .atLeast(0.7)),  // 0.88

@@ -24,6 +24,7 @@ private let goalRows: KeyValuePairs<String, [GoalRow]> = [
   ],
   "4-queue": [
     ("", "ratio_to_two_threads", .atLeast(0.7)),
+    ("on-threads batch=1", "ratio_to_go", .atLeast(1.3)),
     ("receivers=100", "ratio_to_go", .atLeast(1)),
     ("on-loops", "p99_ratio_to_go", .atMost(0.1)),
     ("receivers=100", "p99_ratio_to_go", .atMost(1)),

@@ -3,7 +3,7 @@ public import AloftQueue
 internal import AloftUV
 
 /// Sends to mailboxes from a thread of the application's, and gathers messages: up to 256 for an
-/// event loop are handed over at once, which costs a fraction of as many single sends.
+/// event loop are handed over at once, which saves locked instructions and wake-ups.
 ///
 /// ```swift
 /// let sender = runtime.makeSender()

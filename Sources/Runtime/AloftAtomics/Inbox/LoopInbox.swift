@@ -18,7 +18,7 @@
 /// The memory is freed with the owner: end the siblings first.
 public struct LoopInbox: ~Copyable, Sendable {
   @usableFromInline let block: WordBlock
-  @usableFromInline let core: LoopInboxCore<HardwareMemory>
+  @usableFromInline package let core: LoopInboxCore<HardwareMemory>
   @usableFromInline let owner: Int
 
   /// The inbox of loop `owner` out of `loops`: a lane for each of the others. The capacities, in
@@ -127,6 +127,22 @@ public struct LoopInbox: ~Copyable, Sendable {
   ) -> Int {
     guard let target = buffer.baseAddress else { return 0 }
     return unsafe core.drain(into: target, limit: buffer.count, resolve: resolve)
+  }
+
+  /// Owner. Drains the siblings' lanes alone.
+  @inlinable
+  package func drainSiblings(into buffer: UnsafeMutableBufferPointer<UInt>) -> Int {
+    guard let target = buffer.baseAddress else { return 0 }
+    return unsafe core.drain(into: target, limit: buffer.count, takesForeign: false)
+  }
+
+  /// Owner. Drains the foreign ring alone, with `resolve` as above.
+  @inlinable @inline(__always)
+  package func drainForeign(
+    into buffer: UnsafeMutableBufferPointer<UInt>, resolve: (_ item: UInt, _ index: UInt) -> UInt
+  ) -> Int {
+    guard let target = buffer.baseAddress else { return 0 }
+    return unsafe core.foreign.pop(into: target, limit: buffer.count, resolve: resolve)
   }
 
   /// Owner. Whether nothing is left or under way.

@@ -96,28 +96,29 @@ public struct LoopInboxCore<Memory: AtomicMemory> {
   // MARK: Owner
 
   /// Fair: each source first gets an equal share of the buffer, then what others left of theirs,
-  /// and the source that begins moves on by one with every call.
+  /// and the source that begins moves on by one with every call. Without `takesForeign` it leaves
+  /// the foreign ring alone.
   @inlinable @inline(__always)
   public func drain(
-    into target: UnsafeMutablePointer<UInt>, limit: Int,
+    into target: UnsafeMutablePointer<UInt>, limit: Int, takesForeign: Bool = true,
     resolve: (_ item: UInt, _ index: UInt) -> UInt = { item, _ in item }
   ) -> Int {
     let sources = lanes &+ 1
     let first = Int(bitPattern: memory.read(Self.cursor))
     memory.write(Self.cursor, UInt(bitPattern: first &+ 1 == sources ? 0 : first &+ 1))
     let share = sources == 1 ? limit : max(1, limit / sources)
-    let count = unsafe sweep(from: first, target, 0, limit, share: share, resolve)
+    let count = unsafe sweep(from: first, target, 0, limit, share: share, takesForeign, resolve)
     // A source that was cut short by its share shows in a full share; looking again at empty
     // ones is a load each, and only when the buffer has room left.
     if count < share || count == limit { return count }
-    return unsafe sweep(from: first, target, count, limit, share: limit, resolve)
+    return unsafe sweep(from: first, target, count, limit, share: limit, takesForeign, resolve)
   }
 
   /// One look at each source in turn; the answer is how many items `target` then holds.
   @inlinable @inline(__always)
   func sweep(
     from first: Int, _ target: UnsafeMutablePointer<UInt>, _ held: Int, _ limit: Int, share: Int,
-    _ resolve: (_ item: UInt, _ index: UInt) -> UInt
+    _ takesForeign: Bool, _ resolve: (_ item: UInt, _ index: UInt) -> UInt
   ) -> Int {
     var count = held
     var source = first
@@ -125,7 +126,9 @@ public struct LoopInboxCore<Memory: AtomicMemory> {
       if count == limit { break }
       let most = min(share, limit &- count)
       if source == lanes {
-        count &+= unsafe foreign.pop(into: target + count, limit: most, resolve: resolve)
+        if takesForeign {
+          count &+= unsafe foreign.pop(into: target + count, limit: most, resolve: resolve)
+        }
         source = 0
       } else {
         count &+= unsafe lane(source).pop(into: target + count, limit: most)

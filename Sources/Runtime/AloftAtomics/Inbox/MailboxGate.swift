@@ -14,8 +14,10 @@ public struct MailboxGate: Sendable {
 
   /// Owner. `capacity` nil: unbounded.
   @inlinable
-  public func open(generation: UInt32, capacity: UInt32?, shareLog2: UInt) {
-    core.open(generation: generation, capacity: capacity, shareLog2: shareLog2)
+  public func open(generation: UInt32, capacity: UInt32?, shareLog2: UInt, laneShareLog4: UInt) {
+    core.open(
+      generation: generation, capacity: capacity, shareLog2: shareLog2,
+      laneShareLog4: laneShareLog4)
   }
 
   /// Owner. Whether somebody wants to hear of the end.

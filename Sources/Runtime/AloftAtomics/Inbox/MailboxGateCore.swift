@@ -25,7 +25,9 @@ public struct MailboxGateCore<Memory: AtomicMemory> {
   @usableFromInline static var isWatched: UInt { 1 << 33 }
   @usableFromInline static var isRetired: UInt { 1 << 34 }
   /// How many credits to take at a time, as a power of two.
-  @usableFromInline static var shareShift: UInt { 36 }
+  @usableFromInline static var shareShift: UInt { 35 }
+  /// The same for a thread's lane, as a power of four.
+  @usableFromInline static var laneShareShift: UInt { 38 }
 
   @usableFromInline let memory: Memory
 
@@ -35,10 +37,13 @@ public struct MailboxGateCore<Memory: AtomicMemory> {
   // MARK: Owner
 
   /// `capacity` nil: unbounded. `shareLog2` of the credits that a sender takes at a time: 0...6.
+  /// `laneShareLog4` of those that a thread's lane takes: 0...3.
   @inlinable
-  public func open(generation: UInt32, capacity: UInt32?, shareLog2: UInt) {
-    memory.storeRelease(
-      Self.gate, Self.word(generation: generation, capacity: capacity, shareLog2: shareLog2))
+  public func open(
+    generation: UInt32, capacity: UInt32?, shareLog2: UInt, laneShareLog4: UInt = 0
+  ) {
+    let word: UInt = Self.word(generation: generation, capacity: capacity, shareLog2: shareLog2)
+    memory.storeRelease(Self.gate, word | (laneShareLog4 & 3) &<< Self.laneShareShift)
   }
 
   /// An open gate of which nobody holds a credit.
@@ -135,7 +140,10 @@ public struct MailboxGateWord: Sendable {
   public var credits: UInt32 { UInt32(truncatingIfNeeded: word) }
   /// Credits to take at a time.
   @inlinable @inline(__always)
-  public var share: UInt32 { 1 &<< UInt32(truncatingIfNeeded: word &>> 36 & 7) }
+  public var share: UInt32 { 1 &<< UInt32(truncatingIfNeeded: word &>> 35 & 7) }
+  /// The same for a thread's lane.
+  @inlinable @inline(__always)
+  package var laneShare: UInt32 { 1 &<< UInt32(truncatingIfNeeded: (word &>> 38 & 3) &* 2) }
 }
 
 /// What came of taking credits.

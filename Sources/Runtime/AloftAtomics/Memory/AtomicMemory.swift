@@ -7,7 +7,7 @@
 /// and so walks through all executions of a small case.
 ///
 /// The order is part of each operation's name, so an algorithm reads as its own proof. What is
-/// not here is not used: no consume, no 128-bit words, and of fences the one that nothing replaces.
+/// not here is not used: no consume, no 128-bit words, and of fences the sequential ones.
 ///
 /// `word` counts 8-byte words from the start of the block.
 ///
@@ -60,9 +60,15 @@ public protocol AtomicMemory {
 
   /// Orders what the thread did before with all that it does afterwards, among all such fences.
   func fenceSequential()
+  /// The same, but only towards a thread that passes a process-wide barrier, such as `membarrier`.
+  func fenceLight()
 }
 
 extension AtomicMemory {
+  /// A full fence will do.
+  @inlinable @inline(__always)
+  public func fenceLight() { fenceSequential() }
+
   /// Loads and compares the words one by one.
   @inlinable @inline(__always)
   public func matchLowHalves(_ word: Int, _ value: UInt32) -> UInt {

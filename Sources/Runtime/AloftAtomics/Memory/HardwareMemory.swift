@@ -1,8 +1,5 @@
+public import CAloftSystem
 public import Synchronization
-
-#if arch(x86_64)
-  public import CAloftSystem
-#endif
 
 /// The real memory: each operation is one load, store or locked instruction.
 ///
@@ -162,4 +159,7 @@ public struct HardwareMemory: AtomicMemory, @unchecked Sendable {
 
   @inlinable @inline(__always)
   public func fenceSequential() { atomicMemoryFence(ordering: .sequentiallyConsistent) }
+
+  @inlinable @inline(__always)
+  public func fenceLight() { aloft__compiler_fence() }
 }

@@ -21,4 +21,11 @@ package enum ThreadLocal {
     get { aloft__message_pool() }
     set { aloft__set_message_pool(newValue) }
   }
+
+  /// This thread's seats (``LaneSeatCore``), by the number of the loop.
+  @inlinable @inline(__always)
+  package static var laneSeats: UInt {
+    get { aloft__lane_seats() }
+    set { aloft__set_lane_seats(newValue) }
+  }
 }

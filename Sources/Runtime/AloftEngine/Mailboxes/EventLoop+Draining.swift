@@ -39,7 +39,7 @@ extension EventLoop {
   /// The same with all threads that are no sibling's. One that has found the gate open may be about
   /// to push still; when none is with this loop any more, what they sent lies before this word.
   private func fenceThreads() {
-    if !ForeignThread.isAnybody(with: number) {
+    if closeThreadLanes(), !ForeignThread.isAnybody(with: number) {
       let job = unsafe Unmanaged.passRetained(Job { [unowned self] in fenceAnswered() })
       let word = unsafe UInt(bitPattern: job.toOpaque())
       // Accepted messages may wait there.

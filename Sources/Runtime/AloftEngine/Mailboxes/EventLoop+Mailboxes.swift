@@ -36,7 +36,8 @@ extension EventLoop {
     unsafe hot.pointee.mail.gates.depth(slot).pointee.store(0, ordering: .relaxed)
     unsafe hot.pointee.mail.gates.gate(slot).open(
       generation: generation, capacity: flags.contains(.bounded) ? options.capacity : nil,
-      shareLog2: options.shareLog2(loops: max(siblings.count, 1)))
+      shareLog2: options.shareLog2(loops: max(siblings.count, 1)),
+      laneShareLog4: options.laneShareLog4(loops: max(siblings.count, 1)))
     mailStatistics.opened.add(1)
     return MailboxID(loop: number, slot: slot, generation: generation)
   }

@@ -11,20 +11,52 @@ extension MailboxID {
     guard let current = unsafe EventLoop.unretainedCurrent else {
       return unsafe sendFromThread(bytes, priority: priority)
     }
-    return unsafe current._withUnsafeGuaranteedRef {
-      unsafe loop == $0.number
-        ? $0.sendHere(bytes, to: self, priority: priority)
-        : $0.sendAway(bytes, to: self, priority: priority)
+    // Both are tail calls, which leave the registers to a thread's way.
+    return unsafe loop == current._withUnsafeGuaranteedRef { $0.number }
+      ? sendHere(bytes, priority: priority, on: current)
+      : sendAway(bytes, priority: priority, from: current)
+  }
+
+  @inline(never)
+  private func sendHere(
+    _ bytes: UnsafeRawBufferPointer, priority: UInt8, on current: Unmanaged<EventLoop>
+  ) -> SendResult {
+    unsafe current._withUnsafeGuaranteedRef {
+      unsafe $0.sendHere(bytes, to: self, priority: priority)
+    }
+  }
+
+  @inline(never)
+  private func sendAway(
+    _ bytes: UnsafeRawBufferPointer, priority: UInt8, from current: Unmanaged<EventLoop>
+  ) -> SendResult {
+    unsafe current._withUnsafeGuaranteedRef {
+      unsafe $0.sendAway(bytes, to: self, priority: priority)
     }
   }
 
   /// From a thread that is no loop's: inline, if the bytes are few.
-  @inline(never)
+  @inline(__always)
   private func sendFromThread(_ bytes: UnsafeRawBufferPointer, priority: UInt8) -> SendResult {
     guard bytes.count <= InlineMessage.bytesMax else {
       return unsafe sendElsewhere(bytes, priority: priority)
     }
+    guard let seat = ThreadLane.Seat.current(atLoop: loop) else {
+      return unsafe sendThroughRing(bytes, priority: priority)
+    }
+    let lane: UInt = seat.enter()
+    guard lane != 0 else {
+      seat.leave()
+      return unsafe sendThroughRing(bytes, priority: priority)
+    }
+    return unsafe ThreadLane(address: lane).send(bytes, to: self, priority: priority, leaving: seat)
+  }
+
+  /// From a thread that has no lane to the mailbox's loop.
+  @inline(never)
+  private func sendThroughRing(_ bytes: UnsafeRawBufferPointer, priority: UInt8) -> SendResult {
     let result: SendResult = EventLoop.admitForeign(to: self) {
+      $0.applyForThreadLane()
       unsafe $0.pushInline(bytes, to: self, priority: priority)
     }
     if result == .full { countRefusals() }
@@ -66,7 +98,7 @@ extension EventLoop {
   }
 
   /// To a mailbox of this loop.
-  @inline(never)
+  @inline(__always)
   fileprivate func sendHere(
     _ bytes: UnsafeRawBufferPointer, to id: MailboxID, priority: UInt8
   ) -> SendResult {
@@ -82,7 +114,7 @@ extension EventLoop {
 
   /// To a mailbox of another loop: by value, unless the bytes are many, or the first for a sibling,
   /// or the loop is none.
-  @inline(never)
+  @inline(__always)
   fileprivate func sendAway(
     _ bytes: UnsafeRawBufferPointer, to id: MailboxID, priority: UInt8
   ) -> SendResult {

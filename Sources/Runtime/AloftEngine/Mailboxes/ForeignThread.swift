@@ -1,3 +1,4 @@
+import AloftAtomics
 import AloftSystem
 import Synchronization
 
@@ -15,6 +16,8 @@ final class ForeignThread: @unchecked Sendable {
   private let isTaken = Atomic<Bool>(true)
   private let padding: (UInt64, UInt64, UInt64, UInt64, UInt64, UInt64) = (0, 0, 0, 0, 0, 0)
   private var next: Unmanaged<ForeignThread>?
+  /// The address of its `ThreadLane.Seat`s, or 0. A later thread takes them over with their lanes.
+  private let seats = Atomic<UInt>(0)
 
   private init() {}
 
@@ -25,6 +28,7 @@ final class ForeignThread: @unchecked Sendable {
     var key = pthread_key_t()
     let status = unsafe pthread_key_create(&key) { record in
       guard let record = unsafe record else { return }
+      ThreadLocal.laneSeats = 0
       unsafe Unmanaged<ForeignThread>.fromOpaque(record)._withUnsafeGuaranteedRef {
         $0.isTaken.store(false, ordering: .releasing)
       }
@@ -77,6 +81,21 @@ final class ForeignThread: @unchecked Sendable {
       if done { return unsafe kept }
       first = seen
     }
+  }
+
+  /// The address of the calling thread's seat at a loop; 0 without memory.
+  @inline(never)
+  static func seatAddress(atLoop number: Int) -> UInt {
+    let bytes: Int = ThreadLane.Seat.words * MemoryLayout<UInt>.stride
+    let seats: UInt = unsafe current._withUnsafeGuaranteedRef { record in
+      if record.seats.load(ordering: .relaxed) == 0 {
+        let fresh = unsafe UInt(bitPattern: calloc(ConnectionID.loopsMax, bytes))
+        record.seats.store(fresh, ordering: .relaxed)
+      }
+      return record.seats.load(ordering: .relaxed)
+    }
+    ThreadLocal.laneSeats = seats
+    return seats == 0 ? 0 : seats + UInt(number * bytes)
   }
 
   /// Calls `body` with the loop of that number, which stays until it returns; nil without one.

@@ -28,6 +28,10 @@ struct InlineMessage {
     self.word = word
   }
 
+  /// For a word that is known to be one.
+  @inline(__always)
+  init(unchecked word: UInt) { self.word = word }
+
   var count: Int { Int(word &>> 8 & 0xFF) }
   var priority: UInt8 { UInt8(word &>> 4 & 3) }
 
@@ -66,13 +70,18 @@ extension EventLoop {
   /// A locked instruction waits for earlier stores, so a sender asks for a cell this far ahead.
   private static var cellsAhead: UInt { 4 }
 
-  /// Any thread: `pushMessage` for a copy of up to `InlineMessage.bytesMax` bytes.
+  /// Any thread: `pushMessage` for a copy of up to `InlineMessage.bytesMax` bytes. `claimed` is
+  /// told the index in the ring, if the message gets a cell.
   @inline(__always)
-  func pushInline(_ bytes: UnsafeRawBufferPointer, to id: MailboxID, priority: UInt8) {
+  func pushInline(
+    _ bytes: UnsafeRawBufferPointer, to id: MailboxID, priority: UInt8,
+    claimed: (_ index: UInt) -> Void = { _ in }
+  ) {
     guard overflow.isEmpty else { return unsafe pushInBlock(bytes, to: id, priority: priority) }
     let cells: InlineCells = inlineCells
     let message = InlineMessage(to: id, count: bytes.count, priority: priority)
     let result: PushResult = inbox.pushForeign(message.word, cells: cells.count) { index in
+      claimed(index)
       unsafe Prefetch.bytes(
         1, at: UInt(bitPattern: cells[index &+ Self.cellsAhead]), forWriting: true)
       guard let start: UnsafeRawPointer = bytes.baseAddress else { return }
@@ -93,15 +102,19 @@ extension EventLoop {
   func takeWords(
     into words: UnsafeMutableBufferPointer<UInt>, allocate: (_ count: Int) -> MessageBlock
   ) -> Int {
-    let cells: InlineCells = inlineCells
-    return unsafe inbox.drain(into: words) { word, index in
-      guard let message = InlineMessage(word: word) else { return word }
-      let block: MessageBlock = allocate(message.count)
-      unsafe block.header.pointee.bytes.copyShort(from: cells[index], count: message.count)
-      unsafe Prefetch.evictFromOtherCores(1, at: cells[index])
-      unsafe block.header.pointee.target = message.target(onLoop: number)
-      unsafe block.header.pointee.priority = message.priority
-      return block.word | Tag.message
-    }
+    unsafe inbox.drain(into: words) { resolve($0, at: $1, allocate) }
+  }
+
+  /// The word for an item of the shared ring: a block's, if the item is an inline message.
+  @inline(__always)
+  func resolve(_ word: UInt, at index: UInt, _ allocate: (_ count: Int) -> MessageBlock) -> UInt {
+    guard let message = InlineMessage(word: word) else { return word }
+    let cell: UnsafeMutableRawPointer = unsafe inlineCells[index]
+    let block: MessageBlock = allocate(message.count)
+    unsafe block.header.pointee.bytes.copyShort(from: cell, count: message.count)
+    unsafe Prefetch.evictFromOtherCores(1, at: cell)
+    unsafe block.header.pointee.target = message.target(onLoop: number)
+    unsafe block.header.pointee.priority = message.priority
+    return block.word | Tag.message
   }
 }

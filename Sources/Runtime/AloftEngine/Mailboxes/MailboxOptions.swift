@@ -14,9 +14,9 @@ public struct MailboxOptions: Sendable, Hashable {
 
   /// Maximum number of waiting messages, including those on their way. Nil for no limit.
   ///
-  /// It is never exceeded. A sender may get `full` early, because busy event loops reserve up to an
-  /// eighth of the capacity, which they return before they sleep. Below 16 messages for each loop
-  /// of the runtime nothing is reserved.
+  /// It is never exceeded. A sender may get `full` early, because busy event loops and threads
+  /// together reserve up to an eighth of the capacity. Below 16 messages for each loop of the
+  /// runtime nothing is reserved.
   public var capacity: Int?
   /// The effect of a send when `capacity` messages wait.
   public var overflow = Overflow.refuse
@@ -76,6 +76,14 @@ package struct MailboxLimits: Hashable, Sendable {
     let share = Int(capacity) / (8 * loops)
     if share >= 64 { return 6 }
     return share < 2 ? 0 : UInt(Int.bitWidth - 1 - share.leadingZeroBitCount)
+  }
+
+  /// Credits that a thread's lane takes at a time, as a power of four. All lanes together keep only
+  /// what the loops leave of that eighth.
+  func laneShareLog4(loops: Int) -> UInt {
+    let ofLoop: Int = 1 << shareLog2(loops: loops)
+    let share: Int = min(ofLoop, (Int(capacity) / 8 - loops * ofLoop) / ThreadLane.countMax)
+    return share < 4 ? 0 : UInt(Int.bitWidth - 1 - share.leadingZeroBitCount) / 2
   }
 }
 

@@ -146,7 +146,8 @@ extension RuntimeSnapshot.Loop {
       isStalled: isStalled, stalls: stalls.count, lastStall: stalls.last,
       statistics: Statistics(of: [loop]), pausedConnections: census.pausedConnections,
       queuedBytes: census.queuedBytes, mailboxes: Int(opened.saturatingMinus(closed)),
-      waitingMessages: census.waitingMessages, inboxDepth: loop.inbox.depth,
+      waitingMessages: census.waitingMessages,
+      inboxDepth: loop.inbox.depth + loop.threadLaneDepth,
       restarts: loop.notes.restarts.value.count)
   }
 }

@@ -59,6 +59,7 @@ extension EventLoop {
       unsafe refuseWaiters(slot, state)
     }
     // A thread that has found a gate open may be about to push still.
+    closeThreadLanesAndWait()
     ForeignThread.waitUntilGone(from: number)
   }
 }
