@@ -138,6 +138,7 @@ public struct HTTPFields: Sendable {
 
   /// Reads the line that begins at `start`, and notes it relative to `base`.
   /// - Returns: the field, and where the next line begins; nil while the line has no end.
+  @inline(__always)
   static func readLine(
     _ bytes: RawSpan, at start: Int
   ) throws(HTTPError) -> (name: Range<Int>, value: Range<Int>, next: Int)? {
@@ -157,9 +158,14 @@ public struct HTTPFields: Sendable {
     return (start..<nameEnd, bytes.trimmed(nameEnd + 1..<end), end + 2)
   }
 
+  @inline(__always)
   mutating func note(_ name: Range<Int>, _ value: Range<Int>, base: Int) {
+    assert(base <= name.lowerBound && name.upperBound <= value.lowerBound)
+    precondition(value.upperBound &- base <= UInt32.max, "fields of more than 4 GiB")
     func relative(_ range: Range<Int>) -> Range<UInt32> {
-      UInt32(range.lowerBound - base)..<UInt32(range.upperBound - base)
+      let start = UInt32(truncatingIfNeeded: range.lowerBound &- base)
+      let end = UInt32(truncatingIfNeeded: range.upperBound &- base)
+      return unsafe Range(uncheckedBounds: (start, end))
     }
     marks.append(Mark(name: relative(name), value: relative(value)))
   }

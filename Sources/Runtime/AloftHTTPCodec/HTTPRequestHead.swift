@@ -110,8 +110,7 @@ extension HTTPRequestHead {
     }
     guard methodEnd < bytes.byteCount else { return nil }
     guard methodEnd > start, bytes.byte(methodEnd) == .space else { throw Self.noRequestLine }
-    var at = methodEnd + 1
-    while at < bytes.byteCount, 0x21...0x7E ~= bytes.byte(at) { at += 1 }
+    let at: Int = bytes.endOfVisible(from: methodEnd + 1)
     guard at < bytes.byteCount else { return nil }
     guard bytes.byte(at) == .space else {
       throw bytes.byte(at) < 0x80 ? Self.noRequestLine : Self.beyondASCII
@@ -200,9 +199,8 @@ extension HTTPRequestHead {
       authorityRange = relative(authority.lowerBound, authority.upperBound)
       pathAt = authority.upperBound
     }
-    var pathEnd = pathAt
-    while pathEnd < range.upperBound, bytes.byte(pathEnd) != UInt8(ascii: "?") { pathEnd += 1 }
-    for at in pathAt..<range.upperBound where bytes.byte(at) == UInt8(ascii: "#") {
+    let pathEnd: Int = bytes.first(UInt8(ascii: "?"), from: pathAt, to: range.upperBound)
+    if bytes.first(UInt8(ascii: "#"), from: pathAt, to: range.upperBound) < range.upperBound {
       throw HTTPError(.badRequest, "a target has no fragment (#), which is the client's own")
     }
     pathRange = relative(pathAt, pathEnd)
@@ -218,8 +216,7 @@ extension HTTPRequestHead {
       guard schemeEnd < range.upperBound, bytes.holds(scheme, at: start..<schemeEnd) else {
         continue
       }
-      var end = schemeEnd
-      while end < range.upperBound, bytes.byte(end).isHost { end += 1 }
+      let end: Int = bytes.endOfHost(in: schemeEnd..<range.upperBound)
       let isWhole =
         end == range.upperBound || bytes.byte(end) == UInt8(ascii: "/")
         || bytes.byte(end) == UInt8(ascii: "?")
@@ -230,7 +227,7 @@ extension HTTPRequestHead {
   }
 
   private static func isHost(_ bytes: RawSpan, _ range: Range<Int>) -> Bool {
-    range.allSatisfy { bytes.byte($0).isHost }
+    bytes.endOfHost(in: range) == range.upperBound
   }
 
   // MARK: Fields that frame the request

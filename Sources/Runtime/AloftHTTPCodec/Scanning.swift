@@ -2,80 +2,134 @@
 
 extension RawSpan {
   @inline(__always)
-  func byte(_ at: Int) -> UInt8 { unsafe unsafeLoad(fromByteOffset: at, as: UInt8.self) }
+  func byte(_ at: Int) -> UInt8 {
+    // One comparison, where a checked load has two.
+    precondition(UInt(bitPattern: at) < UInt(bitPattern: byteCount), "no such byte")
+    return unsafe unsafeLoad(fromUncheckedByteOffset: at, as: UInt8.self)
+  }
 
+  private typealias Block = SIMD16<UInt8>
+
+  /// The first place from `start` on whose byte the test marks; `end` if none is before that. It
+  /// tests sixteen bytes at a time.
   @inline(__always)
-  private func word(_ at: Int) -> UInt64 {
-    unsafe UInt64(littleEndian: unsafeLoadUnaligned(fromByteOffset: at, as: UInt64.self))
+  private func first(
+    from start: Int, to end: Int, where test: (Block) -> SIMDMask<Block.MaskStorage>
+  ) -> Int {
+    precondition(start >= 0 && end <= byteCount, "a search goes beyond its bytes")
+    let last: Int = byteCount &- Block.scalarCount
+    var at: Int = start
+    while at < end {
+      let block: Block =
+        at <= last
+        ? unsafe unsafeLoadUnaligned(fromUncheckedByteOffset: at, as: Block.self) : rest(from: at)
+      let marks = UInt128(littleEndian: unsafe unsafeBitCast(test(block), to: UInt128.self))
+      if marks != 0 { return min(at &+ marks.trailingZeroBitCount &>> 3, end) }
+      at &+= Block.scalarCount
+    }
+    return end
+  }
+
+  /// The last bytes, which are fewer than a block, followed by zeroes.
+  @inline(never)
+  private func rest(from start: Int) -> Block {
+    var bytes: UInt128 = 0
+    let last: Int = byteCount - Block.scalarCount
+    if last < 0 {
+      for at in (start..<byteCount).reversed() { bytes = bytes &<< 8 | UInt128(byte(at)) }
+    } else {
+      bytes = unsafe unsafeLoadUnaligned(fromByteOffset: last, as: UInt128.self).littleEndian
+      bytes &>>= UInt128(truncatingIfNeeded: 8 &* (start &- last))
+    }
+    return unsafe unsafeBitCast(bytes.littleEndian, to: Block.self)
   }
 
   /// The first place from `start` on whose byte is no part of a token; the end if there is none.
-  func endOfToken(from start: Int) -> Int {
-    var at = start
-    while at < byteCount {
-      let byte: UInt8 = byte(at)
-      // Most are letters.
-      guard (byte | 0x20) &- 0x61 < 26 || byte.isToken else { break }
+  @inline(__always)
+  package func endOfToken(from start: Int) -> Int {
+    var at: Int = start
+    while true {
+      // Most are letters and hyphens.
+      at = first(from: at, to: byteCount) {
+        let letter: Block = ($0 | Block(repeating: 0x20)) &- Block(repeating: UInt8(ascii: "a"))
+        return letter .>= Block(repeating: 26) .& $0 .!= Block(repeating: UInt8(ascii: "-"))
+      }
+      guard at < byteCount, byte(at) != UInt8(ascii: ":"), byte(at).isToken else { return at }
       at += 1
     }
-    return at
   }
 
   /// The first place from `start` on whose byte is a control character other than a tab.
-  func endOfText(from start: Int) -> Int {
-    var at = start
+  @inline(__always)
+  package func endOfText(from start: Int) -> Int {
+    var at: Int = start
     while true {
-      // Eight bytes at a time: a high bit in `found` for each that is below 0x20, or 0x7F. Only the
-      // lowest one counts, for a subtraction may borrow from the bytes above it.
-      while byteCount - at >= 8 {
-        let word = word(at)
-        let deletes = word ^ 0x7F7F_7F7F_7F7F_7F7F
-        let low = (word &- 0x2020_2020_2020_2020) & ~word
-        let found = (low | (deletes &- 0x0101_0101_0101_0101) & ~deletes) & 0x8080_8080_8080_8080
-        if found != 0 {
-          at += found.trailingZeroBitCount / 8
-          break
-        }
-        at += 8
+      at = first(from: at, to: byteCount) {
+        $0 .< Block(repeating: .space) .| $0 .== Block(repeating: 0x7F)
       }
-      while at < byteCount, byte(at).isText { at += 1 }
       guard at < byteCount, byte(at) == .tab else { return at }
       at += 1
     }
   }
 
-  /// The place of the next line feed from `start` on.
-  func lineFeed(from start: Int) -> Int? { first(.lineFeed, from: start) }
-
-  /// The place of the next such byte from `start` on.
-  @inline(__always)
-  func first(_ wanted: UInt8, from start: Int) -> Int? {
-    var at = start
-    while byteCount - at >= 8 {
-      let others = word(at) ^ (0x0101_0101_0101_0101 &* UInt64(wanted))
-      let found = (others &- 0x0101_0101_0101_0101) & ~others & 0x8080_8080_8080_8080
-      if found != 0 { return at + found.trailingZeroBitCount / 8 }
-      at += 8
+  /// The first place from `start` on whose byte is no visible character of ASCII.
+  package func endOfVisible(from start: Int) -> Int {
+    first(from: start, to: byteCount) {
+      $0 &- Block(repeating: 0x21) .> Block(repeating: 0x7E - 0x21)
     }
-    while at < byteCount {
-      if byte(at) == wanted { return at }
-      at += 1
-    }
-    return nil
   }
 
-  /// Whether the bytes of a range are those of `text`, which is in lower case, in any case.
+  /// The first place in the range whose byte is no part of a host or its port; the range's end if
+  /// there is none.
+  package func endOfHost(in range: Range<Int>) -> Int {
+    var at: Int = range.lowerBound
+    while true {
+      // Most are small letters, digits and colons, or hyphens and dots.
+      at = first(from: at, to: range.upperBound) {
+        let letter: Block = $0 &- Block(repeating: UInt8(ascii: "a"))
+        let digit: Block = $0 &- Block(repeating: UInt8(ascii: "0"))
+        let sign: Block = $0 &- Block(repeating: UInt8(ascii: "-"))
+        let isNeither = letter .>= Block(repeating: 26) .& digit .>= Block(repeating: 11)
+        return isNeither .& sign .>= Block(repeating: 2)
+      }
+      guard at < range.upperBound, byte(at).isHost else { return at }
+      at += 1
+    }
+  }
+
+  /// The place of the next line feed from `start` on.
+  func lineFeed(from start: Int) -> Int? {
+    let at: Int = first(.lineFeed, from: start, to: byteCount)
+    return at < byteCount ? at : nil
+  }
+
+  /// The place of the next such byte from `start` on; `end` if none is before that.
   @inline(__always)
-  func holds(_ text: StaticString, at range: Range<Int>) -> Bool {
-    guard range.count == text.utf8CodeUnitCount else { return false }
-    for index in 0..<range.count {
-      let wanted = unsafe text.utf8Start[index]
-      if byte(range.lowerBound + index).lowercased != wanted { return false }
+  package func first(_ wanted: UInt8, from start: Int, to end: Int) -> Int {
+    first(from: start, to: end) { $0 .== Block(repeating: wanted) }
+  }
+
+  /// Whether the bytes of a range are those of `text`, in any case. That has at least four bytes:
+  /// small letters, and signs that come before the capitals in ASCII.
+  @inline(__always)
+  package func holds(_ text: StaticString, at range: Range<Int>) -> Bool {
+    let count: Int = text.utf8CodeUnitCount
+    precondition(count >= 4, "a text is shorter than a word")
+    guard range.upperBound &- range.lowerBound == count else { return false }
+    let bytes: RawSpan = extracting(range)
+    for step in 0..<(count &+ 3) / 4 {
+      let at: Int = min(4 &* step, count &- 4)
+      let wanted: UInt32 =
+        unsafe UnsafeRawPointer(text.utf8Start).loadUnaligned(fromByteOffset: at, as: UInt32.self)
+      let found: UInt32 = unsafe bytes.unsafeLoadUnaligned(fromByteOffset: at, as: UInt32.self)
+      // Only its letters have the bit 0x40, and only there the bit of the case is ignored.
+      if found | (wanted & 0x4040_4040) >> 1 != wanted { return false }
     }
     return true
   }
 
   /// The range without blanks at either end.
+  @inline(__always)
   func trimmed(_ range: Range<Int>) -> Range<Int> {
     var (start, end) = (range.lowerBound, range.upperBound)
     while start < end, byte(start).isBlank { start += 1 }
@@ -85,13 +139,13 @@ extension RawSpan {
 
   /// Calls `body` with each element of a list that commas separate; empty ones don't count (RFC
   /// 9110, 5.6.1). For lists without quoted texts.
+  @inline(__always)
   func forEachElement<Failure: Error>(
     of range: Range<Int>, _ body: (Range<Int>) throws(Failure) -> Void
   ) throws(Failure) {
     var start = range.lowerBound
     while start <= range.upperBound {
-      var end = start
-      while end < range.upperBound, byte(end) != UInt8(ascii: ",") { end += 1 }
+      let end: Int = first(UInt8(ascii: ","), from: start, to: range.upperBound)
       let element = trimmed(start..<end)
       if !element.isEmpty { try body(element) }
       start = end + 1
