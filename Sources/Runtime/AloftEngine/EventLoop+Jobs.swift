@@ -194,7 +194,7 @@ extension EventLoop {
   }
 
   /// Runs the jobs that wait at this moment; returns how many.
-  private func runRound(atMost limit: Int) -> Int {
+  func runRound(atMost limit: Int) -> Int {
     if let parcel = unsafe hot.pointee.parcel.take() {
       deliver(parcel)
       if unsafe hot.pointee.parcel != nil { return 1 }

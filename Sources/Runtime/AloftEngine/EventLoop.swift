@@ -378,8 +378,10 @@ package final class EventLoop: @unchecked Sendable {
     readClock()
     if activity.beginTurn() { notes.wakeMonitor() }
     defer { activity.endTurn() }
-    if count > 0 { eventsCame() }
-    for index in 0..<count { unsafe dispatch(events + index) }
+    if count > 0 {
+      eventsCame()
+      unsafe dispatch(events, count: count)
+    }
     if final, unsafe !hot.pointee.arrivals.waiting.isEmpty { admitArrivals() }
     // Answers leave before anything else is seen to: somebody waits for them.
     notifyTurnEnds()
