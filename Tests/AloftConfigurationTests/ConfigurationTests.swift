@@ -40,7 +40,7 @@ struct ConfigurationTests {
     let more = [
       "LISTEN": "10.0.0.1:7000", "ADVERTISE": "[::1]:7001", "SEEDS": "10.0.0.2:1,10.0.0.3:2",
       "CLUSTER": "shop", "ZONE": "eu-1", "WEIGHT": "50", "ROLE": "witness", "TIMING": "relaxed",
-      "PLAINTEXT_OFF_LOOPBACK": "true", "WRITE_WAIT_MAX": "500 ms",
+      "PLAINTEXT_OFF_LOOPBACK": "true", "WRITE_WAIT_MAX": "500 ms", "LEND_ONLY_ATTACHED": "true",
     ]
     options = try NodeOptions(reader(Self.least.merging(more) { $1 }))
     #expect(options.listen == SocketAddress("10.0.0.1", 7_000))
@@ -49,6 +49,7 @@ struct ConfigurationTests {
     #expect(options.cluster == "shop" && options.zone == "eu-1" && options.weight == 50)
     #expect(options.role == .witness && options.timing == .relaxed)
     #expect(options.plaintextOffLoopback && options.writeWaitMax == .milliseconds(500))
+    #expect(options.lendsOnlyAttached)
   }
 
   @Test("A store's options")

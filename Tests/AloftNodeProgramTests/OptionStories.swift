@@ -29,6 +29,7 @@ struct OptionStories {
       ("  zone=east # rack 4", "zone east"), ("zone = \"east\" # the \"old\" one", "zone east"),
       ("write-wait-max = 500 ms", "write-wait-max 500ms"),
       ("write-wait-max = 2", "write-wait-max 2000ms"),
+      ("lend-only-attached = true", "lend-only-attached yes"),
       ("zone = rack#4", "zone rack#4"), ("zone = a", "connections 131072"),
       ("connections = 500", "connections 500"), ("session-memory = 2GiB", "session-memory 2048MiB"),
       ("Session_Listen = 127.0.0.1:7", "session-listen 127.0.0.1:7"),

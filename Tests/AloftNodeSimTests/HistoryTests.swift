@@ -158,7 +158,7 @@ struct HistoryTests {
     arguments: [
       SessionFault.writtenWithoutRecall, .lentDuringWrite, .copyOutlivesWrite, .writeReturnsAnyLoan,
       .answerReturnsAnyLoan, .linkEndsLoans, .copiesOutliveMove, .formerOwnerLends,
-      .holderNotAwaited,
+      .holderNotAwaited, .timeEndsLoan,
     ])
   func loans(fault: SessionFault) throws {
     let run = try SimRun(
@@ -176,6 +176,7 @@ struct HistoryTests {
       (.endUntold, "", "next session|isn't told|ends after . of"),
       (.endUntold, "--store", "next session|isn't told|ends after . of"),
       (.reportsAreChanges, "--store", "ends without a cause"),
+      (.loanIsNoUse, "", "a login is .* idle ms"),
       (.servedTooEarly, "", "serves slot"),
       (.servedTooEarly, "--store", "serves slot"),
       (.retryNotDeduplicated, "", "twice|as its event|is told|free name"),

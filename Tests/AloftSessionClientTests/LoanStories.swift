@@ -5,7 +5,7 @@ import AloftSession
 import AloftSessionClient
 import Testing
 
-/// Reads at a node that is attached to another node's session. The simulator has the races.
+/// Reads at a node that keeps using another node's session. The simulator has the races.
 struct LoanStories {
   /// Two nodes with slots, and a session at the first.
   private struct Pair {
@@ -51,8 +51,11 @@ struct LoanStories {
     }
   }
 
-  private static func withPair(_ body: (Pair) async throws -> Void) async throws {
-    try await withClientListener(eventLoops: 1) { nodes in
+  private static func withPair(
+    lendsOnlyAttached: Bool = false, _ body: (Pair) async throws -> Void
+  ) async throws {
+    let change: (inout NodeOptions) -> Void = { $0.lendsOnlyAttached = lendsOnlyAttached }
+    try await withClientListener(eventLoops: 1, change) { nodes in
       try await nodes.add("b", eventLoops: 2)
       for node in nodes.nodes {
         try await eventually("both have their slots") {
@@ -90,6 +93,34 @@ struct LoanStories {
       #expect(await failure { _ = try await stranger.read() } == .forbidden)
       attachment.detach()
       try await pair.expectNoLoans()
+    }
+  }
+
+  @Test("A node that keeps reading needs no message, and sees a logout elsewhere at once")
+  func unattached() async throws {
+    try await Self.withPair { pair in
+      let session: Session = try await pair.session()
+      try await pair.expect(trips: 0, "it has a copy") { _ = try await session.read() }
+      try await pair.expect(trips: 1, "an update and a read take one trip") {
+        try await session.update { $0 = [2] }
+        let contents: Session.Contents = try await session.read()
+        #expect(contents.state == [2])
+      }
+      try await pair.atOwner(session).close()
+      #expect(await failure { _ = try await session.read() } == .closed)
+      try await pair.expectNoLoans()
+    }
+  }
+
+  @Test("With the option, only an attached node gets a copy")
+  func onlyAttached() async throws {
+    try await Self.withPair(lendsOnlyAttached: true) { pair in
+      let session: Session = try await pair.session()
+      for _ in 0..<10 { _ = try await session.read() }
+      #expect(await pair.holder.sessions.statistics()?.loans == 0)
+      let attachment: SessionAttachment = try await session.attach()
+      try await pair.expect(trips: 0, "it has a copy") { _ = try await session.read() }
+      attachment.detach()
     }
   }
 

@@ -71,15 +71,17 @@ package struct NodeOptionsGiven {
 
   private mutating func readNumbers(_ given: aloft_node_options) throws(AloftError) {
     let (role, timing, flags) = unsafe (given.role, given.timing, given.flags)
-    let known = UInt32(ALOFT_PLAINTEXT_OFF_LOOPBACK | ALOFT_FOUND | ALOFT_JOIN_ONLY)
+    let known = UInt32(
+      ALOFT_PLAINTEXT_OFF_LOOPBACK | ALOFT_FOUND | ALOFT_JOIN_ONLY | ALOFT_LEND_ONLY_ATTACHED)
     guard flags & ~known == 0 else {
       throw AloftError(
         ALOFT_EINVAL,
         "flags has an unknown bit, \(flags): use ALOFT_PLAINTEXT_OFF_LOOPBACK, ALOFT_FOUND, "
-          + "ALOFT_JOIN_ONLY"
+          + "ALOFT_JOIN_ONLY, ALOFT_LEND_ONLY_ATTACHED"
       )
     }
     cluster.plaintextOffLoopback = flags & UInt32(ALOFT_PLAINTEXT_OFF_LOOPBACK) != 0
+    cluster.lendsOnlyAttached = flags & UInt32(ALOFT_LEND_ONLY_ATTACHED) != 0
     switch (flags & UInt32(ALOFT_FOUND) != 0, flags & UInt32(ALOFT_JOIN_ONLY) != 0) {
     case (false, false): cluster.founding = .withoutSeeds
     case (true, false): cluster.founding = .asked

@@ -3,7 +3,7 @@ enum OptionNames {
   static let all: [String] = [
     "name", "listen", "advertise", "seeds", "key-file", "data", "cluster", "zone", "weight", "role",
     "timing", "control", "session-listen", "loops", "certificate", "private-key", "authorities",
-    "connections", "session-memory", "write-wait-max",
+    "connections", "session-memory", "write-wait-max", "lend-only-attached",
     "plaintext-off-loopback", "metrics-listen", "log", "log-level", "join-within",
     "found", "join-only", "principal-limits", "log-engine",
     "expect", "leave-at-stop", "forget-after", "store", "store-replicated",

@@ -91,6 +91,7 @@ struct RunOptions: Sendable {
     if let time: Duration = node.writeWaitMax {
       rows.append(("write-wait-max", "\(Int(time / .milliseconds(1)))ms"))
     }
+    if node.lendsOnlyAttached { rows.append(("lend-only-attached", "yes")) }
     rows.append(("keys", String(node.keys.count)))
     rows.append(("encrypted", node.tls == nil ? "no" : "yes"))
     rows.append(("plaintext-off-loopback", node.plaintextOffLoopback ? "yes" : "no"))

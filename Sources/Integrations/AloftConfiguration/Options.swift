@@ -30,10 +30,10 @@ extension Runtime.Options {
 extension NodeOptions {
   /// Options from the keys `name`, `data` and `keys`, which are required, and `listen`,
   /// `advertise`, `seeds`, `cluster`, `zone`, `weight`, `role`, `timing`, `formatVersionMax`,
-  /// `writeWaitMax` and `plaintextOffLoopback`. Addresses are texts such as `10.0.0.1:7000`; seeds
-  /// may also be `nodes.example:7000`. With `store` there is no `data`, and `name`,
-  /// `storeReplicated`, `storePasswordFile` and `storePlaintext` are optional. `keys` and `store`
-  /// are read as secrets.
+  /// `writeWaitMax`, `lendOnlyAttached` and `plaintextOffLoopback`. Addresses are texts such as
+  /// `10.0.0.1:7000`; seeds may also be `nodes.example:7000`. With `store` there is no `data`, and
+  /// `name`, `storeReplicated`, `storePasswordFile` and `storePlaintext` are optional. `keys` and
+  /// `store` are read as secrets.
   ///
   /// ```swift
   /// let node = try await runtime.join(NodeOptions(config.scoped(to: "aloft.node")))
@@ -94,6 +94,7 @@ extension NodeOptions {
       }
       self.timing = timing
     }
+    lendsOnlyAttached = try values.flag("lendOnlyAttached") ?? false
     plaintextOffLoopback = try values.flag("plaintextOffLoopback") ?? false
   }
 

@@ -21,7 +21,7 @@ package struct NodeSimOptions: Sendable {
   package var clients: Int = 4
   /// How long those bear a silent node; nil for the default or, by chance, the least.
   package var clientSilenceMs: UInt32?
-  /// The number of programs that keep using a session to which they are attached.
+  /// The number of programs that keep using a session at one node.
   package var holders: Int = 0
   /// Callers also repeat writes of all kinds with their own idempotency keys.
   package var hasKeyedWrites: Bool = false

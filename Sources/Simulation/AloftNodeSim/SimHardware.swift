@@ -26,6 +26,7 @@ final class SimHardware: NodeSimulation, @unchecked Sendable {
     var limits = SessionLimits()
     limits.recordsPerPageMax = 4
     limits.wastedBytesMax = 0
+    if sim.options.hasSmallSizes { limits.timedLoanMaxMs = 150 }
     if sim.options.hasLongQueues { limits.entryBytesMax = 1 }
     return limits
   }

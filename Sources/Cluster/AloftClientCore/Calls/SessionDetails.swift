@@ -12,6 +12,7 @@ public struct SessionDetails: Hashable, Sendable {
   public let createdAt: Duration?
   /// When it was last read, written, touched or attached. After a change of its owner, this is the
   /// last use that was stored, which for a principal's session is at most 16 minutes earlier.
+  /// A session counts as used while it is lent to a node that reads it, up to a minute longer.
   public let lastUsedAt: Duration
   /// It ends when it hasn't been used for this long; nil for never.
   public let idleTimeout: Duration?

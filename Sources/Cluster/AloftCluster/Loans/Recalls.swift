@@ -100,6 +100,7 @@ final class Recalls {
       ) { [self] reply in
         guard !scheduler.hasStopped else { return }
         guard case .reply = reply else { return lender.failed(recalls, of: holder) }
+        owner.note(now: scheduler.now())
         lender.answered(recalls, by: holder, at: owner)
         resumeWrites()
       }

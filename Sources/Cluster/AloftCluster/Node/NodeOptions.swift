@@ -135,6 +135,11 @@ public struct NodeOptions: Sendable {
   /// A short time also refuses imports. Choose at least five times a write's usual latency.
   public var writeWaitMax: Duration?
 
+  /// Lends this node's sessions only to nodes that are attached to them, and not to those that keep
+  /// reading them. Those reads then take a round trip, but writes at other nodes don't wait for a
+  /// recall, or for the lease of a reader that has died. It should be the same for all nodes.
+  public var lendsOnlyAttached: Bool = false
+
   /// Limits for each principal, for the cluster's sessions and this node's clients.
   public var principalLimits = PrincipalLimits()
 
@@ -268,6 +273,7 @@ extension NodeOptions {
     var limits: SessionLimits = simulation?.sessionLimits ?? SessionLimits()
     limits.memoryBytesMax = sessionMemoryInUse
     limits.writeWaitMaxNs = writeWaitMax.map { UInt64($0 / .milliseconds(1)) * 1_000_000 }
+    if lendsOnlyAttached { limits.timedLoanMaxMs = 0 }
     limits.sessionsPerPrincipalMax = principalLimits.sessions
     limits.bytesPerPrincipalMax = principalLimits.bytes
     return limits

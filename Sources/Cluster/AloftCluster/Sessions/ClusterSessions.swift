@@ -304,7 +304,7 @@ package final class ClusterSessions: @unchecked Sendable {
   func linkDown(to id: NodeID) {
     usageReports?.linkDown(to: id)
     guard store.has(.linkEndsLoans) else { return }
-    owner.lender.forgetLoans(of: id)
+    owner.lender.forgetLoans(of: id, at: owner)
     requests.service.recalls.resumeWrites()
   }
 

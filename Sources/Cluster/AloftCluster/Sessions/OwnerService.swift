@@ -183,6 +183,7 @@ final class OwnerService {
       if loan != nil {
         caller = .holder(call, Target(id: id, principal: principal, sender: sender))
       }
+      owner.note(now: machine.now())
       owner.lender.givenBack(id, number: loan, by: sender, at: owner)
       recalls.resumeWrites()
     }
@@ -342,12 +343,16 @@ final class OwnerService {
     case .outcome(let outcome): put(outcome, nil, &writer)
     case .outcomeForHolder(let outcome, let target):
       reader.answer(.peek, target.id, target.principal, from: target.sender) { _, view in
-        let isLent: Bool = lend(view, target, outcome, bytesMax: Self.returnedBytesMax, &writer)
+        let isLent: Bool = lend(
+          view, target, outcome, on: .holderWrite, bytesMax: Self.returnedBytesMax, &writer)
         if !isLent { put(outcome, nil, &writer) }
       }
     case .query(let query, let target, let bytesMax):
       reader.answer(query, target.id, target.principal, from: target.sender) { outcome, view in
-        if let bytesMax, lend(view, target, outcome, bytesMax: bytesMax, &writer) { return }
+        let occasion: Lender.Occasion = if case .read = query { .read } else { .attach }
+        if let bytesMax, lend(view, target, outcome, on: occasion, bytesMax: bytesMax, &writer) {
+          return
+        }
         put(outcome, view, &writer)
       }
     }
@@ -364,11 +369,12 @@ final class OwnerService {
 
   /// Writes the answer with a loan of the session that has just been read, or returns false.
   private func lend(
-    _ view: SessionView?, _ target: Target, _ outcome: SessionOutcome, bytesMax: Int,
-    _ writer: inout ByteWriter
+    _ view: SessionView?, _ target: Target, _ outcome: SessionOutcome, on occasion: Lender.Occasion,
+    bytesMax: Int, _ writer: inout ByteWriter
   ) -> Bool {
     guard let view,
-      let loan = owner.lender.lend(target.id, to: target.sender, stateBytesMax: bytesMax, at: owner)
+      let loan = owner.lender.lend(
+        target.id, to: target.sender, on: occasion, stateBytesMax: bytesMax, at: owner)
     else { return false }
     LoanWire.put(LoanWire.Answer(outcome: outcome, loan: loan, copy: view), &writer)
     return true

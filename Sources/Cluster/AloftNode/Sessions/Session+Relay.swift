@@ -12,7 +12,7 @@ extension Session: ReadableSession {
   /// `atLeast` it may be older, and costs less.
   ///
   /// At the session's owner it doesn't wait for another thread, once the session is attached or
-  /// has been read. Nor does it at the one node that is attached, while the owner lends it a copy.
+  /// has been read. Nor does it at a node that keeps using it, while the owner lends it a copy.
   /// It then suspends only now and then, to let other tasks run.
   nonisolated(nonsending) public func read(
     _ consistency: Consistency = .linearizable

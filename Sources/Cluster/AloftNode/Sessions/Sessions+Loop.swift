@@ -64,7 +64,7 @@ extension Sessions {
   /// serves the session, the closure is called before the call returns, and nothing is allocated.
   /// Off the node's loop that holds once the session is attached or has been read, for states of
   /// up to 64 KiB; those above 1 KiB take one allocation. The same holds on any loop for the copy
-  /// that an owner lends to the one node that is attached.
+  /// that an owner lends to a node that is attached, or keeps reading.
   public func read(
     _ id: SessionID, principal: Principal = .anyone,
     _ answer: @escaping (_ state: RawSpan, _ version: UInt64, _ failure: SessionFailure?) -> Void

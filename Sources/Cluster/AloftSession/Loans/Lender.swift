@@ -9,7 +9,16 @@ package import AloftMembership
 /// - A loan ends when the holder names its number, in a write or in the answer to a recall. It also
 ///   ends with the holder's incarnation and lease, and with the owner's term. A broken link doesn't
 ///   end it, because the holder may still be reading.
+/// - A loan without an attachment is *timed*: it is recalled when its time is over, and its session
+///   counts as used until it has ended. So no read depends on the holder's view of that time.
 package final class Lender {
+  /// What the answer that may carry a loan is for.
+  package enum Occasion {
+    case attach, read
+    /// A write that has given a loan back.
+    case holderWrite
+  }
+
   /// A loan that its holder is asked to give back.
   package struct Recall: Hashable, Sendable {
     /// The session.
@@ -20,7 +29,7 @@ package final class Lender {
   private struct Loan {
     enum Stage {
       case out
-      /// It is recalled because its holder isn't attached any more.
+      /// It is recalled because its holder isn't attached any more, or its time is over.
       case unused
       /// It is recalled, and ends only by way of ``Lender/nextEnded()``, so that no later write
       /// overtakes those that wait.
@@ -31,6 +40,10 @@ package final class Lender {
     let term: UInt64
     let holder: NodeInstance
     var stage: Stage = .out
+    /// By the owner's clock; 0 unless it is timed.
+    let recallAtMs: UInt64
+
+    var isTimed: Bool { recallAtMs != 0 }
   }
 
   /// So that neither growing nor sweeping holds up the loop when there are a million.
@@ -38,6 +51,12 @@ package final class Lender {
   /// A session that another node has written isn't lent for once to twice this time, because each
   /// of that node's writes would take a further round trip.
   private static var pauseMs: UInt64 { 2_000 }
+  /// A shorter loan would hardly save the message that recalls it.
+  private static var timeMinMs: UInt64 { 100 }
+  /// Of the limit for sessions, for each timed loan. They then take at most a tenth as much.
+  private static var memoryBytesPerLoan: Int { 2_048 }
+  /// Between two looks at a session whose timed loan is recalled.
+  private static var recheckMs: UInt64 { 100 }
 
   /// The number of loans, including some that are over.
   @safe @exclusivity(unchecked) package private(set) var count: Int = 0
@@ -51,6 +70,7 @@ package final class Lender {
   @safe @exclusivity(unchecked) private var ended: FIFO<SessionID> = .init()
   @safe @exclusivity(unchecked) private var paused: (new: Set<LoanKey>, old: Set<LoanKey>) =
     ([], [])
+  @safe @exclusivity(unchecked) private var lastReaders: LastReaders = .init()
   private var pausesAgeAtMs: UInt64 = 0
   /// The changes of slots and incarnations that the last review has seen.
   private var reviewed: (epoch: UInt64, endings: UInt64) = (0, 0)
@@ -73,35 +93,60 @@ package final class Lender {
   // MARK: Lending
 
   /// Lends a session that the owner has just read for that node, if that node alone is attached to
-  /// it. The loan replaces an earlier one of the same holder.
+  /// it, or if none is and that node keeps using it. The loan replaces an earlier one of the same
+  /// holder.
   package func lend(
-    _ id: SessionID, to holder: NodeInstance, stateBytesMax: Int, at owner: SessionOwner
+    _ id: SessionID, to holder: NodeInstance, on occasion: Occasion, stateBytesMax: Int,
+    at owner: SessionOwner
   ) -> SessionLoan? {
     let store: SessionStore = owner.store
     let number: UInt32 = store.number(of: id)
-    guard number != 0, store.records[number].attachment != 0, !id.isLocal else { return nil }
+    guard number != 0, !id.isLocal else { return nil }
     let record: SessionRecord = store.records[number]
+    var recallAtMs: UInt64 = 0
+    switch record.attachment == 0 ? .none : Self.users(of: number, in: store) {
+    case .only(holder): break
+    case .only, .several: return nil
+    case .none:
+      guard occasion != .attach,
+        lastReaders.note(holder.node, of: record, number: number) || occasion == .holderWrite,
+        let timeMs: UInt64 = timeMs(for: record, at: owner)
+      else { return nil }
+      recallAtMs = owner.nowMs + timeMs
+    }
     // The record doesn't count the writes that were accepted while its creation was in flight.
     guard owner.slotInFlight[Int(id.place)] == 0 || store.has(.lentDuringWrite),
       Int(record.stateLength) <= stateBytesMax, !record.isDormant, record.phase != .closed,
       store.histories[number] == nil,
-      Self.users(of: number, in: store) == .only(holder),
       store.fence.isCurrent(holder.node, holder.incarnation), !isOver(holder, at: owner),
       !paused.new.contains(LoanKey(id)), !paused.old.contains(LoanKey(id))
     else { return nil }
     if let former: Loan = self[id] {
       if former.stage == .awaited { return nil }
       guard former.holder == holder || isOver(former, of: id, at: owner) else {
-        recallIfUnused(id, at: owner)
+        // The owner doesn't see a holder's reads, so two readers would keep taking it in turn.
+        if recallAtMs == 0 { recallIfUnused(id, at: owner) }
         return nil
       }
     }
     lastNumber += 1
     let term: UInt64 = owner.term(of: id)
-    self[id] = Loan(number: lastNumber, term: term, holder: holder)
+    self[id] = Loan(number: lastNumber, term: term, holder: holder, recallAtMs: recallAtMs)
+    if recallAtMs != 0 { owner.advanceTimer(number, to: recallAtMs) }
     return SessionLoan(
       number: lastNumber, term: term, holder: holder.incarnation,
       endsAtMs: record.isFirm ? record.deadline : .max)
+  }
+
+  /// The time of a loan without an attachment; nil if the session gets none.
+  private func timeMs(for record: SessionRecord, at owner: SessionOwner) -> UInt64? {
+    // A lifetime that isn't firm would wait for the loan.
+    guard owner.formatVersion >= Forms.exact, record.deadline == 0 || record.isFirm,
+      count < owner.limits.memoryBytesMax / Self.memoryBytesPerLoan
+    else { return nil }
+    let shareMs: UInt64 = record.idleMs == 0 ? .max : UInt64(record.idleMs) / 8
+    let timeMs: UInt64 = min(owner.limits.timedLoanMaxMs, shareMs)
+    return timeMs >= Self.timeMinMs ? timeMs : nil
   }
 
   private enum Users: Equatable {
@@ -140,7 +185,7 @@ package final class Lender {
   private func isListed(_ id: SessionID, at owner: SessionOwner) -> Bool {
     guard let loan: Loan = self[id], !owner.store.has(.writtenWithoutRecall) else { return false }
     if loan.stage == .awaited || !isOver(loan, of: id, at: owner) { return true }
-    self[id] = nil
+    end(loan, of: id, at: owner)
     return false
   }
 
@@ -158,10 +203,30 @@ package final class Lender {
 
   /// An attachment has ended. Without one, a copy's reads wouldn't keep the session from expiring.
   func recallIfUnused(_ id: SessionID, at owner: SessionOwner) {
-    guard var loan: Loan = self[id], loan.stage == .out, let ref = owner.store.find(id),
+    guard let loan: Loan = self[id], loan.stage == .out, let ref = owner.store.find(id),
       Self.users(of: ref.number, in: owner.store) != .only(loan.holder)
     else { return }
-    guard !isOver(loan, of: id, at: owner) else { return end(loan, of: id) }
+    recallUnused(loan, of: id, at: owner)
+  }
+
+  /// When the session's timer has to fire for its timed loan; nil without one.
+  func nextCheckMs(of id: SessionID, nowMs: UInt64) -> UInt64? {
+    guard let loan: Loan = self[id], loan.isTimed else { return nil }
+    return loan.stage == .out ? loan.recallAtMs : nowMs + Self.recheckMs
+  }
+
+  /// The session's timer has fired.
+  func recallIfDue(_ id: SessionID, at owner: SessionOwner) {
+    guard let loan: Loan = self[id], loan.isTimed, loan.stage == .out,
+      loan.recallAtMs <= owner.nowMs
+    else { return }
+    if owner.store.has(.timeEndsLoan) { return end(loan, of: id, at: owner) }
+    recallUnused(loan, of: id, at: owner)
+  }
+
+  private func recallUnused(_ loan: Loan, of id: SessionID, at owner: SessionOwner) {
+    guard !isOver(loan, of: id, at: owner) else { return end(loan, of: id, at: owner) }
+    var loan: Loan = loan
     ask(for: loan, of: id)
     loan.stage = .unused
     self[id] = loan
@@ -199,7 +264,8 @@ package final class Lender {
   package func answered(_ recalls: [Recall], by holder: NodeInstance, at owner: SessionOwner) {
     let isHasty: Bool = owner.store.has(.answerReturnsAnyLoan)
     for recall in recalls {
-      returned(recall.id, number: isHasty ? self[recall.id]?.number : recall.number, by: holder)
+      let number: UInt64? = isHasty ? self[recall.id]?.number : recall.number
+      returned(recall.id, number: number, by: holder, at: owner)
     }
   }
 
@@ -208,24 +274,34 @@ package final class Lender {
     _ id: SessionID, number: UInt64?, by holder: NodeInstance, at owner: SessionOwner
   ) {
     let isHasty: Bool = owner.store.has(.writeReturnsAnyLoan)
-    returned(id, number: isHasty ? self[id]?.number : number, by: holder)
+    returned(id, number: isHasty ? self[id]?.number : number, by: holder, at: owner)
   }
 
-  private func returned(_ id: SessionID, number: UInt64?, by holder: NodeInstance) {
+  private func returned(
+    _ id: SessionID, number: UInt64?, by holder: NodeInstance, at owner: SessionOwner
+  ) {
     guard let loan: Loan = self[id], loan.number == number, loan.holder == holder else { return }
-    end(loan, of: id)
+    end(loan, of: id, at: owner)
   }
 
-  private func end(_ loan: Loan, of id: SessionID) {
+  /// The owner's time must not be older than the news of the end.
+  private func end(_ loan: Loan, of id: SessionID, at owner: SessionOwner) {
     self[id] = nil
+    if loan.isTimed, loan.term == owner.term(of: id), !owner.store.has(.loanIsNoUse),
+      let ref: SessionRef = owner.store.find(id)
+    {
+      owner.touched(ref.number)
+    }
     guard loan.stage == .awaited else { return }
     awaited.remove(LoanKey(id))
     ended.append(id)
   }
 
   /// For the seeded fault alone: ends all loans of that node.
-  package func forgetLoans(of node: NodeID) {
-    for (key, loan) in shards.joined() where loan.holder.node == node { end(loan, of: key.id) }
+  package func forgetLoans(of node: NodeID, at owner: SessionOwner) {
+    for (key, loan) in shards.joined() where loan.holder.node == node {
+      end(loan, of: key.id, at: owner)
+    }
   }
 
   /// A session whose waiting writes may go on. Call it until it returns nil, before any other write
@@ -251,13 +327,13 @@ package final class Lender {
       unswept = count == 0 ? 0..<0 : 0..<Self.shardCount
       for key in awaited {
         guard let loan: Loan = self[key.id] else { preconditionFailure("no loan is awaited") }
-        if isOver(loan, of: key.id, at: owner) { end(loan, of: key.id) }
+        if isOver(loan, of: key.id, at: owner) { end(loan, of: key.id, at: owner) }
       }
       unsent = unsent.filter { !isOver($0.key, at: owner) }
     }
     guard let shard: Int = unswept.popFirst() else { return }
     for (key, loan) in shards[shard] where isOver(loan, of: key.id, at: owner) {
-      end(loan, of: key.id)
+      end(loan, of: key.id, at: owner)
     }
   }
 }

@@ -18,6 +18,9 @@ struct DueTable {
 
   mutating func reserve(_ number: UInt32) { times.reserve(number) }
 
+  /// `UInt64.max` if the record has none.
+  func time(of number: UInt32) -> UInt64 { times[number] }
+
   /// Nil removes the record's time.
   mutating func set(_ number: UInt32, to time: UInt64?) {
     guard let time else { return times.reset(number) }

@@ -51,6 +51,7 @@ extension SessionOwner {
   }
 
   func arm(_ number: UInt32) {
+    if armForLoan(number) { return }
     guard let end = end(number) else { return }
     arm(number, at: isMarkable(number) ? min(end, nextIdleCheck(number)) : end)
   }
@@ -58,6 +59,20 @@ extension SessionOwner {
   func arm(_ number: UInt32, at end: UInt64) {
     store.timers.set(number, to: max(end, nowMs + 1))
     store.records[number].hasTimer = true
+  }
+
+  /// Has the session's timer fire at this time at the latest.
+  func advanceTimer(_ number: UInt32, to timeMs: UInt64) {
+    if timeMs < store.timers.time(of: number) { arm(number, at: timeMs) }
+  }
+
+  /// Returns false unless a timed loan is out, during which only a lifetime ends the session.
+  private func armForLoan(_ number: UInt32) -> Bool {
+    guard lender.count > 0,
+      let checkMs: UInt64 = lender.nextCheckMs(of: store.records[number].id, nowMs: nowMs)
+    else { return false }
+    arm(number, at: min(checkMs, lifeEnd(number) ?? .max))
+    return true
   }
 
   /// Handles time-outs. Returns the latest time for the next call; nil when there are none.
@@ -129,6 +144,10 @@ extension SessionOwner {
     // The timer is set again when that operation has come back.
     if record.flags & SessionRecord.ending != 0 { return }
     if record.isFirm, endIfOverdue(number) { return arm(number, at: nowMs + 100) }
+    lender.recallIfDue(record.id, at: self)
+    if armForLoan(number) { return }
+    // Its timer was that of a loan.
+    if record.flags & SessionRecord.timeless != 0, record.phase != .closed { return }
     if isInUse(number) {
       if record.isDormant { wake(number) }
       // The node of an attachment may end without a word.

@@ -64,6 +64,10 @@ package enum SessionFault: String, Hashable, CaseIterable, Sendable {
   case formerOwnerLends
   /// A node borrows although new owners don't wait for it, because it has never had slots.
   case holderNotAwaited
+  /// A timed loan ends at its time, without a recall.
+  case timeEndsLoan
+  /// The time of a timed loan counts as idle time.
+  case loanIsNoUse
   /// A node joins with one of its three connections to the database.
   case connectionsUnsecured
   /// A starting node keeps the connections that it has got while it waits for the others.

@@ -54,7 +54,8 @@ extension SessionOwner {
   /// idle time counts, a change of owner doesn't move it.
   func knownUse(_ number: UInt32) -> UInt64? {
     let record: SessionRecord = store.records[number]
-    if store.isKeptAlive(number) { return clusterNowMs }
+    let hasTimedLoan: Bool = lender.nextCheckMs(of: record.id, nowMs: nowMs) != nil
+    if hasTimedLoan || store.isKeptAlive(number) { return clusterNowMs }
     if let usedAtMs: UInt64 = idle.marks[record.id]?.usedAtMs { return wallOffsetMs &+ usedAtMs }
     // While an operation of the owner's own is in flight, the record has the time of that.
     if record.isDormant || record.flags & SessionRecord.ending != 0 { return nil }

@@ -139,6 +139,9 @@ package struct SessionLimits: Hashable, Sendable {
   /// How long clients may take to find another node when theirs has died or hangs: no session to
   /// which one was attached ends before that. A client tries another node after two seconds.
   package var graceMs: UInt64 = 10_000
+  /// The longest time of a loan without an attachment, and so of uses that the owner doesn't see.
+  /// With 0 there are none.
+  package var timedLoanMaxMs: UInt64 = 60_000
   /// The longest entry that the log accepts: the largest state, and its overhead.
   package var logEntryBytesMax = (1 << 20) + (64 << 10)
   /// The time after which an entry that wasn't accepted is sent again.

@@ -149,6 +149,8 @@ struct RunArguments: ParsableArguments {
       Default: two thirds of their time limit, and a thirtieth once that wasn't enough.
       """)
   var writeWaitMax: String?
+  @Flag(help: "Lends sessions only to attached nodes, and not to those that keep reading them.")
+  var lendOnlyAttached: Bool = false
   @Option(help: "Logs to standard error as text or json. Default: \(RunDefaults.log).")
   var log: String?
   @Option(
@@ -310,6 +312,7 @@ struct RunArguments: ParsableArguments {
       try plaintextOffLoopback || flag(settings, "plaintext-off-loopback")
     options.tls = try secrets.tls()
     try readLimits(settings, into: &options)
+    options.lendsOnlyAttached = try lendOnlyAttached || flag(settings, "lend-only-attached")
     let limits = principalLimits ?? settings["principal-limits"]
     if let limits {
       do {

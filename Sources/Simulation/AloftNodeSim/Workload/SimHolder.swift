@@ -4,7 +4,7 @@ import AloftSession
 import AloftSim
 import AloftSimRandom
 
-/// A program that is attached to a ledger, and uses it all the time, so that its node holds a
+/// A program that uses a ledger all the time, mostly attached to it, so that its node holds a
 /// copy. After a while someone writes from elsewhere. That suspends the ledger's loans, so
 /// the program soon goes on with a new one.
 final class SimHolder {
@@ -19,6 +19,8 @@ final class SimHolder {
 
   private let era: Era
   private let ledger: SimLedger
+  /// Otherwise its loans are timed.
+  private let attaches: Bool
   private var attachment: AnyObject?
   private var stage: Stage
   /// The latest term of the ledger's owner that any node has known.
@@ -29,6 +31,7 @@ final class SimHolder {
   init(_ era: Era) {
     (self.era, ledger) = (era, era.sim.workload.addLedger())
     stage = era.sim.chance(30) ? .reading : .busy
+    attaches = era.sim.chance(70)
     create()
   }
 
@@ -75,7 +78,7 @@ final class SimHolder {
   }
 
   private func attach(at caller: SimCaller) {
-    guard era.isActive else { return }
+    guard era.isActive, attaches else { return }
     let call: SimCaller.Call = caller.begin("attaching a holder", patienceMs: 1_000)
     attachment = caller.access(as: ledger.principal).attach(
       ledger.text ?? "", from: nil, milliseconds: 1_000, { outcome, _ in _ = call.end(outcome) },

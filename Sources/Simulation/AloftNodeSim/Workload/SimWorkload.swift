@@ -109,6 +109,7 @@ final class SimWorkload {
     activities = [ReusedName(0, era), ReusedName(1, era), SimTopic(era), IdleSessions(era)]
     if sim.options.hasKeyedWrites { activities.append(SimKeys(era)) }
     for _ in 0..<sim.options.holders { SimHolder(era) }
+    if sim.options.holders > 0 { SimLogin(era) }
   }
 
   /// A ledger that is audited with the others, and used by its maker alone.
