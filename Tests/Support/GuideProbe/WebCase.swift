@@ -7,6 +7,8 @@ import AloftTLS
 enum WebCase: String {
   case frame, http, https, post, browser, cookie, notes
   case loggedIn = "login"
+  /// At a node that doesn't own the login.
+  case loggedInElsewhere = "login-lent"
   case httpHandler = "http-handler"
   case webSocket = "ws"
   case webSocketHandler = "ws-handler"
@@ -74,14 +76,33 @@ enum WebCase: String {
     case .post:
       let head: String = "POST /echo HTTP/1.1\r\nHost: a\r\nContent-Length: 64\r\n\r\n"
       return (Self.first(), head + String(decoding: Rig.payload, as: UTF8.self))
-    case .loggedIn:
-      let sessions: Sessions = try await rig.join().sessions
-      let cookie: String = try await logIn("ann", sessions)
+    case .loggedIn, .loggedInElsewhere:
+      let node: Node = try await rig.join()
+      let sessions: Sessions = node.sessions
+      let cookie: String =
+        try await self == .loggedInElsewhere
+        ? Self.logInElsewhere(than: node, rig) : logIn("ann", sessions)
       return (Self.account(sessions), Self.browserRequest(sid: cookie))
     case .notes:
       let sessions: Sessions = try await rig.join().sessions
       _ = try await sessions.create(name: "/", options: Rig.durable)
       return (HTTPServer { try await Self.notes($0, sessions) }, short)
+    }
+  }
+
+  /// Returns the cookie of a login that a second node owns.
+  private static func logInElsewhere(than node: Node, _ rig: Rig) async throws -> String {
+    let owner: Node = try await rig.joinPeer(to: node)
+    while await node.status()?.members.count(where: { $0.slots > 0 }) != 2 {
+      try await Task.sleep(for: .milliseconds(100))
+    }
+    // What follows a join must not fall into the count.
+    try await Task.sleep(for: .seconds(2))
+    let number: Int? = await owner.status()?.node
+    while true {
+      let cookie: String = try await logIn("ann", owner.sessions)
+      let slot = try await login(of: cookie, owner.sessions)?.session.id.slot
+      if let slot, node.owners[Int(slot.rawValue)] == number { return cookie }
     }
   }
 
