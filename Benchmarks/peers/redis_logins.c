@@ -4,7 +4,7 @@
 //
 // Reads and writes have a pipeline each, and a batch of writes has one WAIT. An update reads, and
 // then writes by a script if nobody else has meanwhile. A read doesn't renew the login's time-out,
-// which would make it a write.
+// which would make it a write. Requests are parsed by picohttpparser, as H2O's are.
 #include <hiredis/hiredis.h>
 #include <signal.h>
 #include <strings.h>
@@ -12,7 +12,19 @@
 
 #include "peer_logins.h"
 
-enum { SOCKETS_MAX = 1 << 15, EVENTS_MAX = 256, REQUEST_BYTES = 4096 };
+enum { SOCKETS_MAX = 1 << 15, EVENTS_MAX = 256, REQUEST_BYTES = 4096, FIELDS_MAX = 100 };
+
+// H2O's library exports the parser, but Debian doesn't install its header.
+typedef struct field {
+  const char *name;
+  size_t name_length;
+  const char *value;
+  size_t value_length;
+} field;
+// Returns the head's length, -1 for a malformed one, and -2 for an incomplete one.
+int phr_parse_request(const char *bytes, size_t length, const char **method, size_t *method_length,
+                      const char **target, size_t *target_length, int *minor_version, field *fields,
+                      size_t *fields_count, size_t length_before);
 
 typedef enum request_kind { NONE, LOG_IN, READ, UPDATE, CONFLICT } request_kind;
 
@@ -66,16 +78,17 @@ static void log_in(int fd, const char *user) {
           (size_t[]){3, ID_BYTES, STATE_BYTES, 2, 7});
 }
 
-// The value of the cookie `sid` among the fields of a head, if it has the right length.
-static const char *find_cookie(const char *head) {
-  for (const char *line = head; (line = strchr(line, '\n')) != NULL;) {
-    if (strncasecmp(++line, "cookie:", 7) != 0) continue;
-    for (const char *pair = line + 7; *pair != '\r' && *pair != 0;) {
-      pair += strspn(pair, "; ");
-      size_t length = strcspn(pair, ";\r");
-      if (length == 4 + COOKIE_BYTES && memcmp(pair, "sid=", 4) == 0) return pair + 4;
-      pair += length;
-    }
+static bool is_named(const field *f, const char *name) {
+  return f->name_length == strlen(name) && strncasecmp(f->name, name, f->name_length) == 0;
+}
+
+// The value of the cookie `sid` in a field, if it has the right length.
+static const char *find_cookie(const field *f) {
+  for (const char *pair = f->value, *last = pair + f->value_length, *end; pair < last;
+       pair = end + 1) {
+    if ((end = memchr(pair, ';', (size_t)(last - pair))) == NULL) end = last;
+    while (pair < end && *pair == ' ') pair++;
+    if (end - pair == 4 + COOKIE_BYTES && memcmp(pair, "sid=", 4) == 0) return pair + 4;
   }
   return NULL;
 }
@@ -83,17 +96,27 @@ static const char *find_cookie(const char *head) {
 // A request comes in one short write, which loopback doesn't cut, and has no body.
 static void serve(int fd) {
   static char in[REQUEST_BYTES];
-  ssize_t got = recv(fd, in, sizeof in - 1, 0);
+  ssize_t got = recv(fd, in, sizeof in, 0);
   if (got < 0 && errno == EAGAIN) return;
   if (clients[fd].kind != NONE) peer_fail("a client hasn't waited for its answer");
   if (got <= 0) return (void)close(fd);
-  in[got] = 0;
-  if (got < 32 || memcmp(in + got - 4, "\r\n\r\n", 4) != 0) peer_fail("a request is cut");
-  if (memcmp(in, "POST /login?", 12) == 0) return log_in(fd, in + 12);
-  const char *cookie = find_cookie(in);
+  const char *method, *target, *cookie = NULL;
+  size_t method_length, target_length, count = FIELDS_MAX, hosts = 0;
+  field fields[FIELDS_MAX];
+  int version, length = phr_parse_request(in, (size_t)got, &method, &method_length, &target,
+                                          &target_length, &version, fields, &count, 0);
+  if (length == -1) return respond(fd, "400 Bad Request", "", 0);
+  if (length != got) peer_fail("a request is cut, or has a body");
+  for (const field *f = fields; f < fields + count; f++) {
+    hosts += is_named(f, "host");
+    if (cookie == NULL && is_named(f, "cookie")) cookie = find_cookie(f);
+  }
+  if (hosts != 1) return respond(fd, "400 Bad Request", "", 0);
+  if (target_length == 7 + USER_BYTES && memcmp(target, "/login?", 7) == 0)
+    return log_in(fd, target + 7);
   if (cookie == NULL) return respond(fd, "401 Unauthorized", "", 0);
   memcpy(clients[fd].cookie, cookie, COOKIE_BYTES);
-  get(fd, memcmp(in, "GET ", 4) == 0 ? READ : UPDATE);
+  get(fd, method_length == 3 && memcmp(method, "GET", 3) == 0 ? READ : UPDATE);
 }
 
 static void was_read(const redisReply *reply) {

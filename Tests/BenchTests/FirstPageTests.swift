@@ -47,8 +47,9 @@ struct FirstPageTests {
     let config: String = "recovery-anywhere connections=100000 store="
     add("11-endtoend", config + "embedded", ["recovery_p99_ms": 1_000])
     add("11-endtoend", config + "embedded", ["recovery_p99_ms": 3_000], system: "redis")
+    add("11-endtoend", config + "embedded", ["recovery_p99_ms": 800], system: "floor-durable")
     add("11-endtoend", config + "postgres", ["recovery_p99_ms": postgres])
-    #expect(tables == [[["1000 ms", "\(Int(postgres)) ms", "3000 ms", verdict]]])
+    #expect(tables == [[["1000 ms", "\(Int(postgres)) ms", "3000 ms", "800 ms", verdict]]])
   }
 
   @Test mutating func fewerClientsMeetNoRequirement() {

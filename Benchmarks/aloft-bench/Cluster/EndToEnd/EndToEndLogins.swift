@@ -6,6 +6,16 @@ import Foundation
 /// servers with redis. `ALOFT_BENCH_FORMER` names the same server of an earlier release, which then
 /// takes turns too, and whose idle nodes are compared with ours.
 struct EndToEndLogins {
+  /// How a balancer spreads the requests. The value is the first word of the row's config.
+  private enum Balancing: String, CaseIterable {
+    /// Each user stays at one node.
+    case byUser = "logins"
+    /// Each request goes to another node than its user's last one.
+    case byRequest = "logins-singly"
+
+    var order: String { self == .byUser ? "run" : "deal" }
+  }
+
   /// Three servers with their users logged in.
   private struct Site {
     let processIDs: [pid_t]
@@ -13,10 +23,10 @@ struct EndToEndLogins {
     /// The processes end with it.
     let servers: Any
 
-    func turn(milliseconds: Int) throws -> [Line] {
-      let warmUp: [Line] = try load.measure("run \(milliseconds / 6)")
+    func turn(_ balancing: Balancing, milliseconds: Int) throws -> [Line] {
+      let warmUp: [Line] = try load.measure("\(balancing.order) \(milliseconds / 6)")
       let before = ThreadTimes(of: processIDs)
-      let lines: [Line] = try load.measure("run \(milliseconds)")
+      let lines: [Line] = try load.measure("\(balancing.order) \(milliseconds)")
       let used: Double = ThreadTimes(of: processIDs).microseconds(since: before).reduce(0, +)
       let answered: Double = lines[figure: "answered"]
       return lines.filter { $0.name != "answered" } + Self.faults(warmUp)
@@ -60,8 +70,7 @@ struct EndToEndLogins {
   }
 
   private func measureRequests() throws -> [Figure] {
-    let title: String = "\(EndToEndScenario.id) logins"
-    context.progress.step(title)
+    context.progress.step("\(EndToEndScenario.id) logins")
     var sites: [(name: String, site: Site)] = []
     for store in stores where store.isInstalled(context) {
       sites.append((store.rawValue, try site(server, on: store)))
@@ -69,23 +78,35 @@ struct EndToEndLogins {
     }
     let ours: Int = sites.count
     if context.hasTimeForSlowPeers, let redis: Site = try redis() { sites.append(("redis", redis)) }
+    // One after the other, because each leaves loans, or pauses in lending, that the other hasn't.
+    return try Balancing.allCases.flatMap { try measure($0, at: sites, ours: ours) }
+  }
+
+  private func measure(
+    _ balancing: Balancing, at sites: [(name: String, site: Site)], ours: Int
+  ) throws -> [Figure] {
     let milliseconds: Int = context.size(1_000, quick: 200)
     var turns = try Turns(
-      title, context, rounds: context.size(7, quick: 1), ours: ours, isHeadline: true,
+      "\(EndToEndScenario.id) \(balancing.rawValue)", context, rounds: context.size(7, quick: 1),
+      ours: ours, isHeadline: balancing == .byUser,
       sites.map { name, site in
-        Contender(name: name) { try site.turn(milliseconds: milliseconds) }
+        Contender(name: name) { try site.turn(balancing, milliseconds: milliseconds) }
       })
     for (name, site) in sites where !turns.lines(of: name).isEmpty {
       turns.add(Site.faults(try site.load.measure("verify")), of: name)
     }
-    return stores.filter { !turns.lines(of: $0.rawValue).isEmpty }.flatMap { figures($0, turns) }
+    return stores.filter { !turns.lines(of: $0.rawValue).isEmpty }
+      .flatMap { figures(balancing, $0, turns) }
   }
 
-  private func figures(_ store: EndToEndPlan.Store, _ turns: Turns) -> [Figure] {
+  private func figures(
+    _ balancing: Balancing, _ store: EndToEndPlan.Store, _ turns: Turns
+  ) -> [Figure] {
     let updates: UInt32 = EndToEndScenario.updatesPercent
     let config: String =
-      "logins connections=\(plan.clients) nodes=3 store=\(store.rawValue) reads=\(100 - updates)% "
-      + "updates=\(updates)% bytes=\(EndToEndScenario.stateBytes) in-flight=\(inFlight) closed-loop"
+      "\(balancing.rawValue) connections=\(plan.clients) nodes=3 store=\(store.rawValue) "
+      + "reads=\(100 - updates)% updates=\(updates)% bytes=\(EndToEndScenario.stateBytes) "
+      + "in-flight=\(inFlight) closed-loop"
     var lines: [Line] = turns.lines(of: store.rawValue)
     var theirs: [Figure] = []
     for (system, name) in [("redis", "redis"), ("former", "former \(store.rawValue)")] {

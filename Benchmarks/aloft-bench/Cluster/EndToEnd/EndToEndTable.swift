@@ -106,9 +106,8 @@ struct EndToEndTable {
       Row(part: "anywhere", plan: $0)
     }
     if context.isAbridged || !isWanted("rates", "three-nodes", "await", "anywhere", "balancer") {
-      return try compare(headline, counting: context.isAbridged ? [headline[0]] : []) {
-        [Row(part: "rates", plan: try redis(beside: $0.plan))]
-      }
+      let peers: [Row] = try headlinePeers(beside: headline.map(\.plan))
+      return try compare(headline, counting: context.isAbridged ? [headline[0]] : []) { _ in peers }
     }
     var ours: [Row] = !isBrief && isWanted("headline", "anywhere", "balancer") ? headline : []
     if isBrief {
@@ -145,6 +144,19 @@ struct EndToEndTable {
           turns.ratio("\($0)_ratio_to_owners", "\($0)_per_op", of: row.name, to: owners.name)
         }
     }
+  }
+
+  /// Redis, and the floor behind as many servers if the machine has room for its clients, too.
+  private func headlinePeers(beside ours: [EndToEndPlan]) throws -> [Row] {
+    var plans: [EndToEndPlan] = [try redis(beside: ours[0])]
+    let floor: EndToEndPlan = plans[0].with(\.system, .floor)
+    do {
+      try CapacityForecast(ours + plans + [floor]).check(context)
+      plans.append(floor)
+    } catch let shortage as CapacityForecast.Shortage {
+      context.progress.note("without the durable floor: \(shortage)")
+    }
+    return plans.map { Row(part: "rates", plan: $0) }
   }
 
   private func measureLogins() throws -> [Figure] {

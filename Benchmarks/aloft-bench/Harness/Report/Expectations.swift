@@ -168,9 +168,12 @@ private let endToEndRows: [Expectation] = [
   endToEnd("anywhere", "wakeups_per_op", .atMost(0.14)),  // 0.079
   endToEnd("rates", "syscalls_per_op", .atMost(0.7)),  // 0.5
   endToEnd("rates", "wakeups_per_op", .atMost(0.12)),  // 0.066
-  endToEnd("logins store=embedded", "cpu_ratio_to_redis", .atMost(1.6)),  // 1.43
-  endToEnd("logins store=postgres", "cpu_ratio_to_redis", .atMost(1.75)),  // 1.54
+  endToEnd("logins store=embedded", "cpu_ratio_to_redis", .atMost(1.25)),  // 1
+  endToEnd("logins store=postgres", "cpu_ratio_to_redis", .atMost(1.45)),  // 1.11
   endToEnd("logins", "refused", .exactly(0)),
+  endToEnd("logins-singly store=embedded", "cpu_ratio_to_redis", .atMost(1.55)),  // 1.2
+  endToEnd("logins-singly store=postgres", "cpu_ratio_to_redis", .atMost(1.7)),  // 1.41
+  endToEnd("logins-singly", "refused", .exactly(0)),
   endToEnd("cookie store=embedded", "cpu_ratio_to_redis", .atMost(1.95)),  // 1.61
   endToEnd("cookie store=postgres", "cpu_ratio_to_redis", .atMost(2.2)),  // 1.79
   endToEnd("cookie-callback", "cpu_ratio_to_redis", .atMost(1.5)),  // 1.32

@@ -66,7 +66,7 @@ package struct Report {
   package func firstPage(_ rows: [Row]) -> [Table] {
     let required = Table(
       title: "The original test's requirements, with 100,000 clients at any node",
-      columns: Requirement.columns, widths: [-37, 12, 10, 12, -6],
+      columns: Requirement.columns, widths: [-37, 12, 10, 12, 10, -6],
       lines: Requirement.all.compactMap { $0.line(rows, system: system) })
     let scenarios = [false, true].map { isShared in
       Table(

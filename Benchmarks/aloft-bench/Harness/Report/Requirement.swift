@@ -19,7 +19,9 @@ package struct Requirement: Sendable {
       scenario: "11-endtoend", config: config + " connections=100000", figure: figure, bar: bar)
   }
 
-  static let columns: [String] = ["required", "embedded log", "PostgreSQL", "C with Redis", ""]
+  static let columns: [String] = [
+    "required", "embedded log", "PostgreSQL", "C with Redis", "C, durable", "",
+  ]
 
   /// The cells under `columns`; nil if nothing was measured. Each measured store must meet it.
   func line(_ rows: [Report.Row], system: String) -> [String]? {
@@ -31,7 +33,8 @@ package struct Requirement: Sendable {
     let stores: [Report.Row?] = ["store=embedded", "store=postgres"].map { row(system, $0) }
     let verdicts: [Bool] = stores.compactMap { $0.flatMap { expectation.bar.isMet(by: $0.median) } }
     if verdicts.isEmpty { return nil }
-    return [text] + (stores + [row("redis", "")]).map { $0.map(Self.value) ?? "-" }
+    let peers: [Report.Row?] = ["redis", "floor-durable"].map { row($0, "") }
+    return [text] + (stores + peers).map { $0.map(Self.value) ?? "-" }
       + [verdicts.contains(false) ? "MISSED" : "met"]
   }
 
