@@ -80,6 +80,18 @@ struct TimedLoanStories {
     #expect(!scene.isOpen)
   }
 
+  @Test("A recalled loan ends with its holder's lease, without waiting for a sweep")
+  func deadHolder() throws {
+    let scene = try Scene(.init(idleTimeoutMs: 8_000))
+    #expect([scene.read(), scene.read()] == [false, true])
+    scene.world.sleep(ms: 2_000)
+    scene.world.propose(.declareDead(scene.readers[0].incarnation))
+    scene.world.sleep(ms: 4_000)
+    #expect(scene.isOpen && scene.owner.lender.count == 0)
+    scene.world.sleep(ms: 8_000)
+    #expect(!scene.isOpen)
+  }
+
   @Test("A lifetime recalls it, and doesn't wait for its time")
   func lifetime() throws {
     let scene = try Scene(.init(lifetimeMs: 3_000))

@@ -217,9 +217,10 @@ package final class Lender {
 
   /// The session's timer has fired.
   func recallIfDue(_ id: SessionID, at owner: SessionOwner) {
-    guard let loan: Loan = self[id], loan.isTimed, loan.stage == .out,
-      loan.recallAtMs <= owner.nowMs
-    else { return }
+    guard let loan: Loan = self[id], loan.isTimed, loan.recallAtMs <= owner.nowMs else { return }
+    // The session would count as used until a sweep has reached the loan.
+    if loan.stage == .unused, isOver(loan, of: id, at: owner) { end(loan, of: id, at: owner) }
+    guard loan.stage == .out else { return }
     if owner.store.has(.timeEndsLoan) { return end(loan, of: id, at: owner) }
     recallUnused(loan, of: id, at: owner)
   }
