@@ -6,17 +6,21 @@ import AloftNodeJSON
 /// answer to each charge.
 actor Provider {
   private(set) var charges: [String: Int] = [:]
+  private var voided: Set<String> = []
 
   /// Returns the key of the charge, or nil if it is declined.
   func charge(_ cents: Int, key: String) async throws -> String? {
     try await Task.sleep(for: .milliseconds(20))
-    guard cents <= 10_000 else { return nil }
+    guard cents <= 10_000, !voided.contains(key) else { return nil }
     guard charges.updateValue(cents, forKey: key) != nil else { throw EntityFailure("no answer") }
     return key
   }
 
-  /// Returns the key of the charge, or nil if there was none.
-  func refund(_ key: String) throws -> String? { charges.removeValue(forKey: key).map { _ in key } }
+  /// Returns the key of the charge, or nil if there was none. One that comes later is declined.
+  func refund(_ key: String) throws -> String? {
+    voided.insert(key)
+    return charges.removeValue(forKey: key).map { _ in key }
+  }
 }
 
 /// `example-shop DATA` sells two seats with a node in that directory, which should be empty.
