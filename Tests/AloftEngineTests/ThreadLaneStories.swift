@@ -141,6 +141,15 @@ struct ThreadLaneStories {
     stage.scene.end()
   }
 
+  @Test("A loop that nothing wakes closes its lanes within a second")
+  func forgotten() throws {
+    let stage: Stage = try Self.flooded(capacity: 8_192)
+    stage.copy(1)
+    stage.scene.run(1_000)
+    #expect(stage.loop.threadLaneCount == 0)
+    stage.scene.end()
+  }
+
   @Test(
     "What an idle thread keeps of a mailbox is within the eighth", arguments: [100, 600, 8_192])
   func reserved(capacity: Int) throws {

@@ -148,7 +148,7 @@ extension EventLoop {
   @inline(__always)
   var hasJobs: Bool {
     unsafe hasOwnJobs || hot.pointee.mail.ready.count > 0 || !inbox.isEmpty || !overflow.isEmpty
-      || hasThreadLanes
+      || hasThreadLanes && hasThreadLaneEntries()
   }
 
   @inline(__always)

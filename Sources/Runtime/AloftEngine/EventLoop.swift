@@ -464,6 +464,7 @@ package final class EventLoop: @unchecked Sendable {
       inbox.awake()
       return 0
     }
+    if hasThreadLanes { sleep = min(sleep < 0 ? .max : sleep, ThreadLaneAccounts.sleepMax) }
     leaveEpoch()
     statistics.sleeps.add(1)
     unsafe hot.pointee.slept = true

@@ -12,6 +12,8 @@ struct ThreadLaneAccounts {
   static var balanceMax: Int { 8 * barrierCost }
   /// Backlogs of the least size between two grants. So lanes that go unused cost little.
   static var backlogsPerGrant: Int { 16 }
+  /// Milliseconds of a sleep with lanes. So an idle loop closes them, and returns their credits.
+  static var sleepMax: Int64 { 100 }
 
   /// All lanes from this number on are free.
   var count: Int = 0
@@ -27,6 +29,10 @@ struct ThreadLaneAccounts {
 extension EventLoop {
   @inline(__always)
   var hasThreadLanes: Bool { unsafe hot.pointee.threadLanes.count > 0 }
+
+  /// Whether a message waits in a lane. Only while the loop has lanes.
+  @inline(never)
+  func hasThreadLaneEntries() -> Bool { !threadLanes.isEmpty }
 
   /// The number of thread lanes that are granted, or not yet emptied.
   package var threadLaneCount: Int {
