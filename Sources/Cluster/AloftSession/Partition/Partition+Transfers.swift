@@ -139,8 +139,8 @@ extension Partition {
 
   // MARK: Images
 
-  /// The leader's heartbeats wait behind any commit, and this one comes on top of an entry.
-  private var commitBytes: Int { owner.window.bytes / 2 }
+  /// The leader's heartbeats wait behind any commit, so one may be only as large as an entry.
+  private var commitBytes: Int { owner.window.bytes }
 
   private func nextSweep(now: UInt64) -> JournalCall? {
     now >= sweepAt ? .sweep(segmentBytes: journalBytesMin, stepBytes: commitBytes) : nil
@@ -173,6 +173,7 @@ extension Partition {
     _ pass: inout Pass, at position: StreamPosition, isWhole: Bool, bytesMax: Int = stepBytes
   ) -> JournalCall? {
     precondition(pass.position.index <= position.index, "a trim is ahead of its images")
+    precondition(bytesMax > 0, "a step without images would trim what they don't cover")
     var images: [SlotImage] = []
     var bytes: Int = 0
     while bytes < bytesMax, let slot: Slot = pass.rest.popLast() {
