@@ -31,18 +31,18 @@ final class EntityWrites {
   private static let alarmsMax: Int = 512
 
   /// When a write last succeeded.
-  private(set) var progressAt: UInt64 = 0
+  @safe @exclusivity(unchecked) private(set) var progressAt: UInt64 = 0
   private let owner: SessionOwner
   private let requests: RequestDispatcher
   private let scheduler: SessionScheduler
-  private var waiting: ChunkedQueue<Waiting> = .init()
+  @safe @exclusivity(unchecked) private var waiting: ChunkedQueue<Waiting> = .init()
   /// The sessions had no room for these. No write is sent until the next tick.
-  private var refused: [Waiting] = []
-  private var sentBytes: Int = 0
+  @safe @exclusivity(unchecked) private var refused: [Waiting] = []
+  @safe @exclusivity(unchecked) private var sentBytes: Int = 0
   /// Of all that have no outcome yet.
-  private var bytes: Int = 0
-  private var backlog: Backlog = .init()
-  private var isAdvancing: Bool = false
+  @safe @exclusivity(unchecked) private var bytes: Int = 0
+  @safe @exclusivity(unchecked) private var backlog: Backlog = .init()
+  @safe @exclusivity(unchecked) private var isAdvancing: Bool = false
 
   init(_ owner: SessionOwner, _ requests: RequestDispatcher, _ scheduler: SessionScheduler) {
     self.owner = owner
