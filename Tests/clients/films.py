@@ -12,6 +12,7 @@ import tempfile
 
 PROGRAMS = os.environ.get("PROGRAMS", ".build/release")
 NAMES = ["a", "b", "c", "d"]
+CLAIMS = []
 
 
 def check(holds, what):
@@ -38,12 +39,14 @@ async def until(what, holds, limit=60):
 
 
 def free_ports(count):
-    """Ports that were free a moment ago, below those that the kernel gives to clients."""
+    """Ports that were free a moment ago, below those that the kernel gives to clients. No test
+    beside this one gets them, because this process keeps an abstract socket with each number."""
     ports = set()
     while len(ports) < count:
         port = random.randrange(20_000, 32_000)
         try:
             socket.create_server(("127.0.0.1", port)).close()
+            CLAIMS.append(socket.create_server(f"\0aloft-port-{port}", family=socket.AF_UNIX))
             ports.add(port)
         except OSError as error:
             if error.errno != errno.EADDRINUSE:
