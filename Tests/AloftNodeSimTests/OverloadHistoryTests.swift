@@ -30,7 +30,7 @@ struct OverloadHistoryTests {
     arguments: stores,
     [
       "importBesideLogins", "fallingCapacity", "burstWhileIdle", "standingQueue",
-      "competingPrincipals",
+      "competingPrincipals", "bulkWriters",
     ])
   func queues(store: String, story: String) throws {
     let run = try SimRun("--queue-story \(story) --seeds 2...\(testSize(2, long: 9)) \(store)")

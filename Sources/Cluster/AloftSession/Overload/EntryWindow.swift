@@ -21,10 +21,10 @@ struct EntryWindow {
   /// So few bytes hardly lengthen a flight.
   private static var smallBytes: Int { 4 * stepBytes }
   private static var slackMaxNs: UInt64 { 250_000_000 }
-  /// An owner whose writes wait so long, which is almost too long, gets the greatest share.
-  private static var longNs: UInt64 { 6_500_000_000 }
+  /// An owner whose writes wait so long gets the greatest share.
+  private static var longNs: UInt64 { 5_000_000_000 }
   /// It accepts so many times the delay of an owner with as many bytes, whose writes don't wait.
-  private static var urgencyMax: Double { 2.5 }
+  private static var urgencyMax: Double { 4 }
   /// Half the time after which a disk may count as hung.
   private static var flightMaxNs: UInt64 { 1_000_000_000 }
   /// A window that wasn't needed for so long says nothing of the storage any more.
@@ -52,8 +52,7 @@ struct EntryWindow {
   private var smallFlightNs: UInt64?
   /// It was measured outside a probe, and so perhaps behind the entries of others.
   private var isLatencyInDoubt: Bool = false
-  /// The longest recent wait of a write, since its call.
-  private var wait: (ns: UInt64, until: UInt64) = (0, 0)
+  private var overloadedUntil: UInt64 = 0
   private var usedAt: UInt64 = 0
   private var period: UInt64 = 0
   /// The owner's own operations may keep a probe from succeeding.
@@ -83,12 +82,8 @@ struct EntryWindow {
 
   private var bytesMax: Int { entriesMax * limits.entryBytesMax }
 
-  /// A write leaves the owner's queue. Refusals keep that short, which mustn't cost the owner its
-  /// share of the storage.
-  mutating func noteWait(ns: UInt64, isOverloaded: Bool, now: UInt64) {
-    let ns: UInt64 = isOverloaded ? Self.longNs : min(ns, Self.longNs)
-    if ns >= wait.ns || now >= wait.until { wait = (ns, now + Self.unusedNs) }
-  }
+  /// Refusals keep the owner's queue short, which mustn't cost it its share of the storage.
+  mutating func noteOverload(now: UInt64) { overloadedUntil = now + Self.unusedNs }
 
   /// Time has passed.
   mutating func tick(now: UInt64) {
@@ -114,7 +109,8 @@ struct EntryWindow {
     }
     let latencyNs: UInt64 = latency(after: flightNs, under: load, isUsed: isUsed)
     self.latencyNs = latencyNs
-    let targetNs: UInt64 = target(for: latencyNs, slackNs: slack(under: load, now: now))
+    let waitNs: UInt64 = now < overloadedUntil ? Self.longNs : min(queuedNs, Self.longNs)
+    let targetNs: UInt64 = target(for: latencyNs, slackNs: slack(under: load, waitNs: waitNs))
     guard flightNs <= targetNs else {
       // One slow flight may be a pause, and a light load isn't the cause of any.
       guard flight.usualNs > targetNs, !isProbing else { return resize(to: bytes) }
@@ -138,12 +134,11 @@ struct EntryWindow {
   /// would take the whole storage. The slack therefore falls with the root of the bytes in flight,
   /// which evens the shares out.
   ///
-  /// It rises with the wait. With equal shares, a closed loop would gather at the busiest owner,
-  /// and wait there several times as long.
-  private func slack(under load: Load, now: UInt64) -> UInt64 {
-    let waitNs: UInt64 = now < wait.until ? wait.ns : 0
+  /// It rises with the wait in this owner's queue. With equal shares, a closed loop would gather at
+  /// the busiest owner, and wait there several times as long.
+  private func slack(under load: Load, waitNs: UInt64) -> UInt64 {
     let urgency: Double = 1 + (Self.urgencyMax - 1) * Double(waitNs) / Double(Self.longNs)
-    let scale: Double = (Double(firstBytes / 2) / Double(max(1, load.bytes))).squareRoot()
+    let scale: Double = (Double(firstBytes / 5) / Double(max(1, load.bytes))).squareRoot()
     let usualNs = Double(min(slackNs / 2, Self.slackMaxNs / 4))
     return min(slackNs, UInt64(usualNs * urgency * scale))
   }

@@ -131,9 +131,7 @@ package final class FairQueue {
     roundLimit.noteProgress(now: now)
     if gaps.precede(write.sequence, of: write.id) { return SessionOutcome(.behind) }
     let hasRefused: Bool = lane.limit.hasRefused(now: now) || roundLimit.hasRefused(now: now)
-    owner.window.noteWait(
-      ns: now.saturatingMinus(write.age.askedAt),
-      isOverloaded: hasRefused || write.age.isOfOverload, now: now)
+    if hasRefused || write.age.isOfOverload { owner.window.noteOverload(now: now) }
     // The entry that it joins has to wait for those in flight.
     let neededNs: UInt64 = 2 * owner.window.flight.usualNs
     // The slower flight may have been a pause, so it costs at most a fifth of the time limit.

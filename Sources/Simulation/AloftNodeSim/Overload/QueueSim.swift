@@ -13,6 +13,8 @@ package enum QueueStory: String, CaseIterable, Sendable {
   case standingQueue
   /// Six principals with ten clients each offer twice the capacity, and compete for it.
   case competingPrincipals
+  /// Closed loops of large writes, and a burst, which all wait for almost half of their time limit.
+  case bulkWriters
 }
 
 /// A history of whole nodes at the default options, with one such load. None may cost a lease.
@@ -29,6 +31,7 @@ package final class QueueSim {
     var shape = OverloadShape(name: story.rawValue, clients: 3, sessions: 1_800, bytes: 2_000)
     shape.syncMs = 2
     if story == .importBesideLogins { shape.sessions *= 2 }
+    if story == .bulkWriters { (shape.sessions, shape.bytes) = (4_000, 4_000) }
     if story == .fallingCapacity || story == .burstWhileIdle { shape.clients = 12 }
     scene = OverloadScene(shape, seed: seed, options: options)
   }
@@ -38,6 +41,7 @@ package final class QueueSim {
     scene.run { writers in
       switch story {
       case .importBesideLogins: try scene.withLightPrincipal { importAll(writers, beside: $0) }
+      case .bulkWriters: writeInBulk(writers)
       case .fallingCapacity: slowDown(under: writers)
       case .burstWhileIdle: burst(writers)
       case .standingQueue: overload([writers], capacity: scene.measureCapacity(writers, 256))
@@ -58,6 +62,19 @@ package final class QueueSim {
     let failed: Int = (writers.answers + light.answers).count { $0.code != .done }
     scene.require(failed == 0, "\(failed) writes fail beside a closed loop of \(window)")
     scene.require(writers.answers.p99Ms > 4_000, "the import doesn't wait")
+  }
+
+  private func writeInBulk(_ writers: SimWriters) {
+    scene.setBandwidth(2 * OverloadShape.bytesPerMs)
+    for ms: UInt64 in [3_000, 3_000, 3_000, 3_000, 0] {
+      let endsAt: UInt64 = sim.world.now + ms * 1_000_000
+      func next() { if sim.world.now < endsAt { writers.write(then: next) } }
+      for _ in 0..<2_200 { writers.write(then: next) }
+      writers.awaitAnswers()
+    }
+    let failed: Int = writers.answers.count { $0.code != .done }
+    scene.require(failed == 0, "\(failed) of \(writers.answers.count) writes fail")
+    scene.require(writers.answers.p99Ms > 4_000, "the writes don't wait")
   }
 
   private func slowDown(under writers: SimWriters) {
