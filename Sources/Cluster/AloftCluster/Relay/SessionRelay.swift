@@ -57,7 +57,10 @@ package final class SessionRelay: @unchecked Sendable {
 
   // MARK: On the home loop
 
-  func begin(_ sessions: ClusterSessions) { self.sessions = sessions }
+  func begin(_ sessions: ClusterSessions) {
+    self.sessions = sessions
+    limit.waitMaxNs = sessions.owner.limits.writeWaitMaxNs
+  }
 
   /// A cluster has one secret for good.
   func publish(_ keys: SessionKeys) {
