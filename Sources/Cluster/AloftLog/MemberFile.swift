@@ -115,7 +115,7 @@ package struct MemberFile {
         + "has confirmed since then would be missing, and with its vote the cluster could lose "
         + "them: move the node's data directory aside, and it joins again; if the others are lost, "
         + "use `aloft-node recover`. Only if it was stopped "
-        + "before the copy was made, and hasn't run since, delete the line 'born' in \(name)"
-        + " there.")
+        + "before the copy was made, and hasn't run since, delete the line 'born' in "
+        + "\(path)/\(name).")
   }
 }

@@ -12,7 +12,7 @@ final class EntityFailures {
     let number: UInt64
   }
 
-  static let lostRun: String = "its last run has never ended, as when it ends its process"
+  static let lostRun: String = "its last run has never ended, as after a crash, so it is repeated"
   /// What can't begin is found again by every scan. One such wait is reported in this time, and
   /// only if it is that long, because a node that starts needs a moment to host its kinds.
   private static var waitMs: UInt64 { 10_000 }

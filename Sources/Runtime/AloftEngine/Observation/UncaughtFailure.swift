@@ -30,7 +30,7 @@ package struct UncaughtFailure: Sendable, CustomStringConvertible {
     case .worker: "\(call("worker")) has failed"
     case .supervisor: "\(call("supervisor")) has given up, and has stopped its children"
     case .delivery: "\(call(name == nil ? "mailbox" : "worker")) has lost messages"
-    case .entity: "an alarm, a message or the stop of \(call("entity")) has failed"
+    case .entity: "\(call("entity")) has failed"
     }
   }
 
