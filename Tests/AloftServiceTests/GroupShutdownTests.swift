@@ -21,16 +21,28 @@ struct GroupShutdownTests {
     }
   }
 
-  private func withNode(_ body: (Runtime, NodeOptions, NodeService) async throws -> Void)
-    async throws
-  {
+  /// Has work to do when it is told to shut down.
+  private struct Finisher: Service {
+    let finish: @Sendable () async throws -> Void
+
+    func run() async throws {
+      try await gracefulShutdown()
+      try await finish()
+    }
+  }
+
+  private func withNode(
+    waitsForRuntime: Bool = true, _ body: (Runtime, NodeOptions, NodeService) async throws -> Void
+  ) async throws {
     let data: URL = FileManager.default.temporaryDirectory.appending(path: "aloft-\(UUID())")
     defer { try? FileManager.default.removeItem(at: data) }
     var options = NodeOptions(
       name: "a", keys: [Array("a key for tests alone".utf8)], data: data.path)
     options.timing = .relaxed
     try await Runtime.with { runtime in
-      try await body(runtime, options, NodeService(joining: options, on: runtime, logger: logger))
+      let cluster = try await NodeService(
+        joining: options, on: runtime, waitsForRuntime: waitsForRuntime, logger: logger)
+      try await body(runtime, options, cluster)
     }
   }
 
@@ -48,7 +60,7 @@ struct GroupShutdownTests {
       let listener: Listener = try await runtime.listen(on: .init("127.0.0.1", 0)) { client in
         try await client.write("arrived")
         await #expect(throws: AloftError.self) { for try await _ in client.messages {} }
-        // Longer than a node's service waits for the runtime's to begin.
+        // Time for a node that doesn't wait to end.
         try await Task.sleep(for: .milliseconds(1_200))
         _ = try await cluster.node.sessions.create(options: .init(durability: .durable))
         try await client.write("stored")
@@ -66,6 +78,36 @@ struct GroupShutdownTests {
       }
       try await running.value
       #expect(runtime.shutdownReport?.isClean == true)
+    }
+  }
+
+  @Test("The node outlasts a slow service between its own and the runtime's")
+  func slowServiceBetween() async throws {
+    try await withNode { runtime, _, cluster in
+      let slow = Finisher {
+        // Time for a node that doesn't wait to end.
+        try await Task.sleep(for: .seconds(2))
+        _ = try await cluster.node.sessions.create(options: .init(durability: .durable))
+      }
+      let (group, running) = await start([RuntimeService(runtime), slow, cluster])
+      while !runtime.service.isRunning { try await Task.sleep(for: .milliseconds(1)) }
+      await group.triggerGracefulShutdown()
+      try await running.value
+      #expect(await cluster.node.status() == nil)
+    }
+  }
+
+  @Test("A node that doesn't wait for the runtime has ended with its own group")
+  func withoutWaiting() async throws {
+    try await withNode(waitsForRuntime: false) { runtime, _, cluster in
+      let (outer, serving) = await start([RuntimeService(runtime)])
+      let (inner, running) = await start([cluster])
+      while !runtime.service.isRunning { try await Task.sleep(for: .milliseconds(1)) }
+      await inner.triggerGracefulShutdown()
+      try await running.value
+      #expect(await cluster.node.status() == nil && !runtime.isShuttingDown)
+      await outer.triggerGracefulShutdown()
+      try await serving.value
     }
   }
 

@@ -17,6 +17,7 @@ public import ServiceLifecycle
 /// ```
 /// Beside a running `RuntimeService`, the node ends as a phase of the runtime's shutdown, so that
 /// requests in flight keep their sessions. The time of its ``Ending`` comes on top of that limit.
+/// The service returns before that, because its group tells the runtime's service only then.
 public struct NodeService: Service {
   /// What a graceful shutdown does with the node.
   public enum Ending: Sendable, Hashable {
@@ -32,21 +33,27 @@ public struct NodeService: Service {
   /// The node, which may be used once the service exists.
   public let node: Node
   private let ending: Ending
+  private let waitsForRuntime: Bool
   private let logger: Logger
   private let stopped: AsyncStream<String>
 
   /// Joins the cluster.
-  /// - Parameter onEvent: as for `Runtime.join`: called on the node's event loop; must not block.
+  /// - Parameters:
+  ///   - waitsForRuntime: whether the node stays until a running `RuntimeService` shuts down, or
+  ///     another node joins on the runtime. Pass false if the runtime outlives this service's
+  ///     group: the node then ends before the service returns.
+  ///   - onEvent: as for `Runtime.join`: called on the node's event loop; must not block.
   /// - Throws: `NodeFailure`, as `Runtime.join` does.
   public init(
     joining options: NodeOptions, on runtime: Runtime, within limit: Duration = .seconds(30),
-    ending: Ending = .drain(within: .seconds(20)), logger: Logger,
+    ending: Ending = .drain(within: .seconds(20)), waitsForRuntime: Bool = true, logger: Logger,
     onEvent: @escaping @Sendable (Node.Event) -> Void = { _ in }
   ) async throws {
     var named = logger
     named[metadataKey: "node"] = .string(options.name)
     self.logger = named
     self.ending = ending
+    self.waitsForRuntime = waitsForRuntime
     let (stream, stops) = AsyncStream.makeStream(of: String.self)
     stopped = stream
     runtime.logUncaughtErrors(to: logger)
@@ -92,23 +99,11 @@ public struct NodeService: Service {
       await node.runtime.loopsEnd()
       return await node.shutdown()
     }
-    guard node.runtime.service.isRunning else { return await end.wait() }
-    postpone(end)
-  }
-
-  /// The group tells the runtime's service only when this one has returned. If the runtime goes on
-  /// instead, because its service is in another group, the node ends without it.
-  private func postpone(_ end: SharedTask) {
-    let runtime: Runtime = node.runtime
-    runtime.service.postponeNodeEnd(
+    guard waitsForRuntime, node.runtime.service.isRunning else { return await end.wait() }
+    logger.info("the node stays until the runtime shuts down")
+    node.runtime.service.postponeNodeEnd(
       .init(graceful: { await end.wait() }, immediate: { await node.shutdownAtOnce() }))
-    Task {
-      try await Task.sleep(for: Self.runtimePatience)
-      if !runtime.isShuttingDown { end.start() }
-    }
   }
-
-  private static let runtimePatience: Duration = .seconds(1)
 
   private var endingLimit: Duration {
     switch ending {
