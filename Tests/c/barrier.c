@@ -1,5 +1,5 @@
-// A thread's bursts arrive whole and in order: with membarrier(), without it, and under seccomp
-// filters that refuse it or kill for it. Each case has a process of its own.
+// A thread's bursts arrive whole and in order: with each kind of barrier, without one, and under
+// seccomp filters that refuse or kill, from the start or later. Each case has a process of its own.
 #include <errno.h>
 #include <semaphore.h>
 #include <signal.h>
@@ -36,14 +36,23 @@ static void send_bursts(aloft_mailbox mailbox) {
   }
 }
 
-static void refuse_from_now_on(void *argument) {
+static void refuse_barriers(void *argument) {
   (void)argument;
   forbid(SYS_membarrier, SECCOMP_RET_ERRNO | EPERM);
+  forbid(SYS_mprotect, SECCOMP_RET_ERRNO | EPERM);
+}
+
+// Also for the calls by which a thread could ask whether it has a filter.
+static void kill_for_membarrier(void *argument) {
+  (void)argument;
+  forbid(SYS_membarrier, SECCOMP_RET_KILL_PROCESS);
+  forbid(SYS_openat, SECCOMP_RET_KILL_PROCESS);
+  forbid(SYS_prctl, SECCOMP_RET_KILL_PROCESS);
 }
 
 // `action`: what a filter answers to the call from the start, or SECCOMP_RET_ALLOW for no filter.
-// Returns the child's status.
-static int run_case(const char *setting, unsigned action) {
+// `later` installs the loop's filter after the first bursts. Returns the child's status.
+static int run_case(const char *setting, unsigned action, void (*later)(void *)) {
   int status;
   pid_t child = fork();
   CHECK(child >= 0);
@@ -65,19 +74,21 @@ static int run_case(const char *setting, unsigned action) {
   OK(aloft_mailbox_open(runtime, 0, NULL, &callbacks, NULL, &mailbox));
   send_bursts(mailbox);
   while (kills) pause();
-  on_loop(runtime, 0, refuse_from_now_on, NULL);
+  on_loop(runtime, 0, later, NULL);
   send_bursts(mailbox);
   OK(aloft_runtime_destroy(runtime));
   _exit(0);
 }
 
 int main(void) {
-  CHECK(run_case("", SECCOMP_RET_ALLOW) == 0);
-  CHECK(run_case("", SECCOMP_RET_KILL_PROCESS) == 0);
-  CHECK(run_case("0", SECCOMP_RET_KILL_PROCESS) == 0);
-  CHECK(run_case("1", SECCOMP_RET_ERRNO | EPERM) == 0);
+  CHECK(run_case("", SECCOMP_RET_ALLOW, refuse_barriers) == 0);
+  CHECK(run_case("", SECCOMP_RET_ALLOW, kill_for_membarrier) == 0);
+  CHECK(run_case("1", SECCOMP_RET_ALLOW, refuse_barriers) == 0);
+  CHECK(run_case("", SECCOMP_RET_KILL_PROCESS, refuse_barriers) == 0);
+  CHECK(run_case("0", SECCOMP_RET_KILL_PROCESS, refuse_barriers) == 0);
+  CHECK(run_case("1", SECCOMP_RET_ERRNO | EPERM, refuse_barriers) == 0);
   // So the bursts do make the library ask for it.
-  const int status = run_case("1", SECCOMP_RET_KILL_PROCESS);
+  const int status = run_case("1", SECCOMP_RET_KILL_PROCESS, refuse_barriers);
   CHECK(WIFSIGNALED(status) && WTERMSIG(status) == SIGSYS);
   printf("barrier: ok\n");
   return 0;

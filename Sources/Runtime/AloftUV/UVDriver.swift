@@ -14,8 +14,7 @@ package final class UVDriver: Driver, @unchecked Sendable {
   private var eventLoop: Unmanaged<EventLoop>?
   /// On a host's loop: called when the last handle is gone.
   private var onClosed: (() -> Void)?
-  /// Each thread may have a seccomp filter of its own.
-  private lazy var isBarrierAllowed: Bool = aloft__barrier_is_allowed() != 0
+  private lazy var barrier: ProcessBarrier = .init()
   package private(set) var arena: UnsafeRawBufferPointer
 
   /// Bytes that one receive takes at most, and the arena of one turn's receives.
@@ -278,9 +277,9 @@ package final class UVDriver: Driver, @unchecked Sendable {
       }, unsafe context)
   }
 
-  package func offersBarrier() -> Bool { isBarrierAllowed && ProcessBarrier.isReady() }
+  package func offersBarrier() -> Bool { barrier.isReady() }
 
-  package func passBarrier() { ProcessBarrier.pass() }
+  package func passBarrier() { barrier.pass() }
 
   package func allocatePages(bytes: Int) -> UnsafeMutableRawPointer? {
     unsafe aloft__pages_allocate(bytes)
