@@ -115,8 +115,7 @@ extension EventLoop {
       {
         push(word, from: from, unrefused: unrefused)
       } else {
-        // Not past a word of the same thread that found the inbox full.
-        overflow.isEmpty ? inbox.pushForeign(word) : .full
+        pushShared(word)
       }
     switch result {
     case .accepted: return true

@@ -1,8 +1,8 @@
 import Synchronization
 
-/// Words that found a loop's inbox full and may not be refused. Any thread pushes, the loop's
-/// takes; a node each, so only the rare case pays. Treiber's stack (IBM RJ 5118, 1986), taken
-/// whole, which leaves it no ABA problem.
+/// Words that found a loop's inbox full, or have to come behind all of it. Any thread pushes, the
+/// loop's takes; a node each, so only the rare case pays. Treiber's stack (IBM RJ 5118, 1986),
+/// taken whole, which leaves it no ABA problem.
 ///
 /// It doesn't count as empty before what was taken is handed out, or `reopen` is called: whoever
 /// has a word in here may not get the next one into the inbox and past it meanwhile.
@@ -17,6 +17,7 @@ final class OverflowStack: Sendable {
   /// end the list, for no node has such an address.
   private let head = Atomic<UInt>(0)
   private static let taken: UInt = 1
+  private let nodes: Atomic<Int> = .init(0)
 
   init() {}
 
@@ -26,7 +27,11 @@ final class OverflowStack: Sendable {
   /// regard to what it has pushed itself.
   var isEmpty: Bool { head.load(ordering: .sequentiallyConsistent) == 0 }
 
+  /// The words that haven't been handed out.
+  var count: Int { nodes.load(ordering: .relaxed) }
+
   func push(_ word: UInt) {
+    nodes.add(1, ordering: .relaxed)
     let node = UnsafeMutablePointer<Node>.allocate(capacity: 1)
     unsafe node.initialize(to: Node(word: word, next: head.load(ordering: .relaxed)))
     while true {
@@ -56,11 +61,14 @@ final class OverflowStack: Sendable {
     guard list != 0 else { return }
     var rest = list
     var reversed: UInt = 0
+    var count: Int = 0
     while rest > Self.taken, let node = unsafe UnsafeMutablePointer<Node>(bitPattern: rest) {
       rest = unsafe node.pointee.next
       unsafe node.pointee.next = reversed
       reversed = UInt(bitPattern: node)
+      count += 1
     }
+    nodes.subtract(count, ordering: .relaxed)
     while let node = unsafe UnsafeMutablePointer<Node>(bitPattern: reversed) {
       reversed = unsafe node.pointee.next
       body(unsafe node.pointee.word)

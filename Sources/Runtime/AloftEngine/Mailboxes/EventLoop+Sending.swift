@@ -261,7 +261,7 @@ extension EventLoop {
   @inline(__always)
   private func gathered(_ box: UnsafeMutablePointer<Outbox>) {
     if unsafe box.pointee.gathered >= hot.pointee.mail.gatherMax {
-      unsafe flushGathered(box)
+      unsafe flush(box)
     } else if unsafe !box.pointee.listed {
       unsafe list(box)
     }
@@ -270,7 +270,7 @@ extension EventLoop {
   /// Any word for a sibling, in order with the messages; nil when that loop is none.
   func gather(_ word: UInt, for number: Int) -> Bool? {
     guard let box = unsafe hot.pointee.mail.outboxes.find(number) else { return nil }
-    guard unsafe !box.pointee.isFull else { return false }
+    guard unsafe !box.pointee.isFull, unsafe !findsSharedQueueFull(box) else { return false }
     unsafe gather(word, box)
     return true
   }
@@ -281,21 +281,6 @@ extension EventLoop {
     let count = unsafe hot.pointee.mail.outboxes.pendingCount
     unsafe hot.pointee.mail.outboxes.pending[count] = UInt8(truncatingIfNeeded: number)
     unsafe hot.pointee.mail.outboxes.pendingCount = count + 1
-  }
-
-  @inline(never)
-  private func flushGathered(_ box: UnsafeMutablePointer<Outbox>) {
-    if unsafe hot.pointee.mail.gatherMax == 1 {
-      // The sibling is behind: what follows may as well be packed.
-      if unsafe box.pointee.isHeldUp && box.pointee.gathered < Outbox.gatherMax { return }
-      unsafe box.pointee.target._withUnsafeGuaranteedRef { target in
-        // Not past what is still in the lane.
-        if unsafe box.pointee.ringMark == nil, target.inbox.isDrained(fromLoop: position) {
-          unsafe box.pointee.ringMark = target.inbox.foreignMark
-        }
-      }
-    }
-    unsafe flush(box)
   }
 
   /// How many of `count` words go into the sibling's shared ring; nil if they take the lane. Half
@@ -314,6 +299,7 @@ extension EventLoop {
   /// Pushes what an outbox has gathered.
   private func push(_ box: UnsafeMutablePointer<Outbox>, to target: EventLoop) -> BulkPushResult {
     let words = unsafe box.pointee.pending
+    if unsafe sendsAsThread(box, to: target) { return unsafe pushAsThread(words, box, to: target) }
     guard let room = unsafe ringRoom(for: words.count, box, target) else {
       return unsafe target.inbox.push(contentsOf: words, fromLoop: position)
     }
@@ -325,8 +311,11 @@ extension EventLoop {
 
   /// One word for a sibling, for which nothing is gathered.
   func push(_ word: UInt, to target: EventLoop) -> PushResult {
-    guard let box = unsafe hot.pointee.mail.outboxes.find(target.number),
-      unsafe ringRoom(for: 1, box, target) != nil
+    let box = unsafe hot.pointee.mail.outboxes.find(target.number)
+    if let box = unsafe box, unsafe sendsAsThread(box, to: target) {
+      return unsafe pushAsThread(word, box, to: target)
+    }
+    guard let box = unsafe box, unsafe ringRoom(for: 1, box, target) != nil
     else { return target.inbox.push(word, fromLoop: position) }
     let result = target.inbox.pushForeign(word)
     if result != .full { unsafe box.pointee.ringMark = target.inbox.foreignMark }
@@ -356,8 +345,7 @@ extension EventLoop {
     }
     // No waiting for room: who would make it may be this thread, further up its stack.
     if hasEnded { unsafe moveToOverflow(box) }
-    unsafe box.pointee.isHeldUp = box.pointee.count > 0
-    if unsafe box.pointee.isHeldUp && !box.pointee.listed { unsafe list(box) }
+    if unsafe box.pointee.count > 0 && !box.pointee.listed { unsafe list(box) }
     return hasEnded
   }
 

@@ -266,7 +266,7 @@ extension EventLoop {
   /// False when there is no room. Not past a word of the same thread that found the inbox full and
   /// could not be refused.
   func pushForeign(_ word: UInt) -> Bool {
-    finishPush(overflow.isEmpty ? inbox.pushForeign(word) : .full)
+    finishPush(pushShared(word))
   }
 
   /// Has the loop see a word that a thread has pushed. False when there was no room for it.

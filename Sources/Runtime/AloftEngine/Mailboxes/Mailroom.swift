@@ -77,8 +77,8 @@ struct Outbox: ~Copyable {
   /// task's messages keep their order wherever it runs. The mark is behind the last of them. Nil
   /// while they take the lane.
   var ringMark: UInt?
-  /// The sibling had no room for all that was last handed over.
-  var isHeldUp = false
+  /// Some of its words may be in the sibling's overflow.
+  var hasSpilled: Bool = false
 
   init(_ target: EventLoop) {
     unsafe self.target = unsafe .passUnretained(target)

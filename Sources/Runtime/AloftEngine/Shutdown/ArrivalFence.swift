@@ -17,7 +17,6 @@ final class ArrivalFence: @unchecked Sendable {
     }
     let job = EventLoop.Job { fence.jobArrived() }
     let word: UInt = unsafe UInt(bitPattern: Unmanaged.passRetained(job).toOpaque())
-    // Other threads find the inbox full for as long as anything waits behind it.
     if !loop.pushForeign(word) { loop.spill(word) }
   }
 

@@ -1,0 +1,145 @@
+import Aloft
+import Dispatch
+import Synchronization
+import Testing
+
+/// A task sends from loops and from other threads in turn, while the receiving loop is held.
+@Suite struct TaskOrderTests {
+  private final class Receiver: MailboxHandler {
+    let numbers: Mutex<[Int]> = .init([])
+
+    func received(_ mailbox: Mailbox, _ message: consuming Message) {
+      let number: Int = message.withUnsafeBytes { $0.loadUnaligned(as: Int.self) }
+      numbers.withLock { $0.append(number) }
+    }
+  }
+
+  private actor Place {
+    private let loop: EventLoop
+    nonisolated var unownedExecutor: UnownedSerialExecutor { loop.unownedExecutor }
+
+    init(_ loop: EventLoop) { self.loop = loop }
+
+    func run(_ body: @Sendable () throws -> Void) rethrows { try body() }
+
+    /// `moving` is called on this loop when the task has asked to go on there.
+    func run(at next: Place, moving: @escaping @Sendable () -> Void, _ body: @Sendable () -> Void)
+      async throws
+    {
+      try loop.execute(moving)
+      await next.run(body)
+    }
+  }
+
+  private final class Scene: Sendable {
+    let runtime: Runtime
+    let places: [Place]
+    private let receiver: Receiver = .init()
+    private let mailbox: Mailbox
+    private let gate: DispatchSemaphore = .init(value: 0)
+    private let sent: Atomic<Int> = .init(0)
+
+    /// The mailbox is on the second loop, which is held. Each of its rounds begins with another
+    /// source, so `rounds` chooses the one that is read first.
+    init(rounds: Int) async throws {
+      runtime = try Runtime(.init(eventLoops: 2, connectionsMax: 16))
+      places = runtime.eventLoops.map(Place.init)
+      var options = MailboxOptions()
+      options.capacity = 100_000
+      mailbox = try await runtime.mailbox(options, on: runtime.eventLoops[1], handler: receiver)
+      for _ in 0..<rounds { await places[1].run {} }
+      await call(on: 1) { [gate] done in
+        done()
+        gate.wait()
+      }
+    }
+
+    /// Runs a callback on that loop, and returns when it calls `done`.
+    func call(on loop: Int, _ body: @escaping @Sendable (_ done: () -> Void) -> Void) async {
+      await withCheckedContinuation { waiting in
+        #expect(throws: Never.self) {
+          try runtime.eventLoops[loop].execute { body { waiting.resume() } }
+        }
+      }
+    }
+
+    func send(_ count: Int) {
+      for _ in 0..<count {
+        let number: Int = sent.add(1, ordering: .relaxed).oldValue
+        #expect(mailbox.send(withUnsafeBytes(of: number, Array.init)) == .accepted)
+      }
+    }
+
+    /// A callback of the first loop leaves a job in that loop's own ring.
+    func useLane() async {
+      await call(on: 0) { [runtime] done in
+        #expect(throws: Never.self) { try runtime.eventLoops[1].execute {} }
+        done()
+      }
+    }
+
+    func release() { gate.signal() }
+
+    func expectOrder() async throws {
+      let (count, end) = (sent.load(ordering: .relaxed), ContinuousClock.now + .seconds(120))
+      while receiver.numbers.withLock(\.count) < count {
+        try #require(ContinuousClock.now < end)
+        try await Task.sleep(for: .milliseconds(2))
+      }
+      #expect(receiver.numbers.withLock { $0.elementsEqual(0..<count) } == true)
+      await runtime.shutdown(within: .zero)
+    }
+  }
+
+  @Test(
+    "Its messages keep their order, however many of them wait",
+    arguments: [[1, 1, 1], [0, 3_000, 1], [0, 9_000, 1], [9_000, 1, 1]], 0..<4)
+  func inTurn(counts: [Int], rounds: Int) async throws {
+    let scene: Scene = try await Scene(rounds: rounds)
+    if rounds >= 2 { await scene.useLane() }
+    scene.send(counts[0])
+    await scene.places[0].run { scene.send(counts[1]) }
+    scene.send(counts[2])
+    scene.release()
+    try await scene.expectOrder()
+  }
+
+  @Test("It comes to the mailbox's loop behind its messages", arguments: 0..<4)
+  func arrival(rounds: Int) async throws {
+    let scene: Scene = try await Scene(rounds: rounds)
+    if rounds >= 2 { await scene.useLane() }
+    scene.send(3_000)
+    try await scene.places[0].run(at: scene.places[1], moving: scene.release) { scene.send(1) }
+    try await scene.expectOrder()
+  }
+
+  @Test("Its loop's callbacks stay behind it, and a few messages cost no thread its room")
+  func others() async throws {
+    let scene: Scene = try await Scene(rounds: 0)
+    await scene.useLane()
+    await scene.places[0].run { scene.send(1) }
+    await scene.call(on: 0) { done in
+      scene.send(100)
+      done()
+    }
+    #expect(throws: Never.self) { try scene.runtime.eventLoops[1].execute {} }
+    try await scene.places[0].run { try scene.runtime.eventLoops[1].execute {} }
+    scene.release()
+    try await scene.expectOrder()
+  }
+
+  @Test("Its jobs are refused when the inbox is full, also behind the overflow", arguments: 0..<2)
+  func bound(lanes: Int) async throws {
+    let scene: Scene = try await Scene(rounds: 0)
+    if lanes > 0 { await scene.useLane() }
+    await scene.places[0].run {
+      let room: Int = Runtime.Options().inboxCapacity
+      let taken: Int = (0..<2 * room).count { _ in
+        (try? scene.runtime.eventLoops[1].execute {}) != nil
+      }
+      #expect(taken == room - lanes)
+    }
+    scene.release()
+    try await scene.expectOrder()
+  }
+}
