@@ -154,13 +154,30 @@ struct TypedHandlerTests {
     #expect(try run(2, &handler) == #"{"amount":2}"#)
   }
 
-  @Test("Unknown members go with their entity, but not because the rest looks new")
+  @Test("An entity with unknown members isn't deleted when the rest looks new")
   func deletion() throws {
     let stored: String = #"{"amount":0,"isFrozen":true}"#
     var handler: TypedHandler<Price> = try load(Price.self, Array(stored.utf8))
     #expect(try run(nil, &handler) == stored)
     #expect(try run(1, &handler) == #"{"amount":1,"isFrozen":true}"#)
-    #expect(try run(0, &handler) == "")
-    #expect(try run(2, &handler) == #"{"amount":2}"#)
+    #expect(try run(0, &handler) == stored)
+    #expect(try run(2, &handler) == #"{"amount":2,"isFrozen":true}"#)
+  }
+
+  private struct Basket: TypedEntity {
+    static let kind: String = "basket"
+    var price: Price?
+
+    mutating func handle(_ request: Bool, _ context: inout EntityContext) -> Bool {
+      self = Self()
+      return true
+    }
+  }
+
+  @Test("An entity is deleted if its unknown members have gone with their object")
+  func emptied() throws {
+    let stored: String = #"{"price":{"amount":1,"isFrozen":true}}"#
+    var handler: TypedHandler<Basket> = try load(Basket.self, Array(stored.utf8))
+    #expect(try run(true, &handler) == "")
   }
 }

@@ -18,7 +18,8 @@ public import AloftCluster
 ///
 /// An entity whose value equals `init()` takes no storage, so `self = Self()` deletes it. You can
 /// add an optional property or a request at any time. An older program keeps the members of a state
-/// that it doesn't know, and refuses a request that has any. For other changes, raise ``version``.
+/// that it doesn't know, even if the rest equals `init()`, and refuses a request that has any. For
+/// other changes, raise ``version``.
 ///
 /// **Threads**: an event loop, so the handler must not block.
 public protocol TypedEntity: Codable, Sendable {

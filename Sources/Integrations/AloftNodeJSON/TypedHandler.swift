@@ -73,12 +73,13 @@ package struct TypedHandler<Value: TypedEntity>: PureEntity {
     let reuse = CollectionReuse(after: saved.collections, in: encoding)
     let json: [UInt8] = try encoding.bytes(of: value)
     var next = Saved(stored: [], json: json, hasInstances: encoding.hasInstances)
-    // One that only looks new to this release isn't deleted by a request that changes nothing.
-    if json == blank, saved.unknown == nil || json != saved.json { return next }
+    // One with unknown members only looks new to this release, and isn't deleted.
+    if json == blank, saved.unknown == nil { return next }
     next.collections = reuse.kept
     if json.isSame(as: saved.json) {
       (next.stored, next.unknown) = (saved.stored, saved.unknown)
     } else if let merged = try saved.unknown?.saving(value) {
+      if json == blank, merged.unknown == nil { return next }
       (next.stored, next.unknown) = (Value.versioned(merged.bytes), merged.unknown)
     } else {
       try encoding.readBack(json, as: Value.self)
