@@ -96,6 +96,24 @@ struct NodeStories {
     }
   }
 
+  @Test("A handler that would take the calls of another one ends the program, and says why")
+  func twoHandlers() async {
+    let result = await #expect(processExitsWith: .exitCode(7), observing: [\.standardErrorContent])
+    {
+      try await NodeStories().withNodes(["a"]) { _, nodes in
+        nodes[0].onCall(as: Int.self) { _, number in number }
+        nodes[0].onCall(as: Int.self) { _, number in number + 1 }
+        let answer: Int = try await nodes[0].call(1, json: 1)
+        await nodes[0].shutdown()
+        for number in [SIGILL, SIGTRAP] { signal(number) { _ in _exit(7) } }
+        if answer == 2 { nodes[0].onCall { call, _ in call.reply("1") } }
+      }
+    }
+    let said = String(decoding: result?.standardErrorContent ?? [], as: UTF8.self)
+    #expect(
+      said.contains("onCall(_:) would take the calls that are meant for onCall(as: Swift.Int"))
+  }
+
   @Test("Nodes call each other with values; what can't be understood or answered is refused")
   func calls() async throws {
     try await withNodes(["a", "b"]) { _, nodes in

@@ -30,15 +30,49 @@ package enum CallKind {
   package static let actor: UInt8 = 1
   /// Calls between tool servers.
   package static let tools: UInt8 = 2
+  /// Calls that begin with a tracing context. Release 0.6.0 sends them as `application`.
+  package static let traced: UInt8 = 5
+  /// The refusal of a call that is traced at only one of its sides.
+  package static let untracedCode: UInt8 = 3
 }
 
 extension Node {
   typealias CallHandler = @Sendable (IncomingCall, RawSpan) -> Void
 
   /// Calls `handler` for each call of another node, on the node's loop; it must not block. Without
-  /// a handler calls are refused.
+  /// a handler calls are refused. A later handler takes the place of this one.
+  /// - Precondition: the node doesn't use `onCall(as:_:)`, which would get the same calls.
   public func onCall(_ handler: @escaping @Sendable (IncomingCall, RawSpan) -> Void) {
-    calls.setHandler(handler, on: eventLoop)
+    setCallHandler(by: "onCall(_:)", handler)
+  }
+
+  /// - Parameter method: as the program has spelt it. It must be the same each time.
+  package func setCallHandler(
+    by method: String, _ handler: @escaping @Sendable (IncomingCall, RawSpan) -> Void
+  ) {
+    calls.setHandler(handler, by: method)
+  }
+
+  /// The same for traced calls. `mayBeTraced` tells whether other bytes could be those of one.
+  package func setTracedCallHandler(
+    mayBeTraced: @escaping @Sendable (RawSpan) -> Bool,
+    _ handler: @escaping @Sendable (IncomingCall, RawSpan) -> Void
+  ) {
+    calls.setTracedHandler(handler, mayBeTraced: mayBeTraced)
+  }
+
+  /// Makes a traced call, in the form that the other node's release understands.
+  package func call(_ node: Int, traced bytes: [UInt8], within limit: Duration) async throws
+    -> [UInt8]
+  {
+    do {
+      return try await call(node, kind: CallKind.traced, bytes, within: limit)
+    } catch NodeCallError.refused(code: 1) {
+      guard let version: Int = await status()?.formatVersion, version < Int(Forms.exact) else {
+        throw NodeCallError.refused(code: 1)
+      }
+      return try await call(node, bytes, within: limit)
+    }
   }
 
   /// The same for calls of distributed actors. `cancelled` is called for those whose callers no

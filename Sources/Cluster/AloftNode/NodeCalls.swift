@@ -1,4 +1,3 @@
-internal import Aloft
 internal import AloftCluster
 internal import AloftEngine
 internal import AloftLinks
@@ -20,7 +19,7 @@ final class NodeCalls: CallTaker, @unchecked Sendable {
   let loop: AloftEngine.EventLoop
   private let links: UnsafeMutablePointer<Unmanaged<LinkTable>?>
   private let handler: UnsafeMutablePointer<Handler?>
-  private let given = Mutex<Handler?>(nil)
+  private let given = Mutex(Given())
   /// The handlers for calls of distributed actors, and for cancelled ones.
   private let actors = Mutex<(called: Handler, cancelled: @Sendable (Key) -> Void)?>(nil)
   private let tools = Mutex<Handler?>(nil)
@@ -44,6 +43,14 @@ final class NodeCalls: CallTaker, @unchecked Sendable {
   /// A closure in a struct is passed unchanged; generic code would wrap a bare closure each time.
   private struct Handler: Sendable {
     let body: Node.CallHandler
+  }
+
+  /// The program's handlers.
+  private struct Given: Sendable {
+    var plain: Handler?
+    /// The method that has set `plain`.
+    var method: String?
+    var traced: (handler: Handler, mayBeTraced: @Sendable (RawSpan) -> Bool)?
   }
 
   init(on loop: AloftEngine.EventLoop) {
@@ -218,9 +225,25 @@ final class NodeCalls: CallTaker, @unchecked Sendable {
 
   /// Any thread. Sets the handler of the calls that arrive from now on; a call that is being
   /// handled keeps the old one.
-  func setHandler(_ handler: @escaping Node.CallHandler, on loop: Aloft.EventLoop) {
-    given.withLock { $0 = Handler(body: handler) }
-    loop.engineLoop.executeUnrefused { self.takeHandler() }
+  func setHandler(_ handler: @escaping Node.CallHandler, by method: String) {
+    given.withLock { given in
+      // Not a precondition, whose text is left out of a release build.
+      if let former: String = given.method, former != method {
+        fatalError(
+          "\(method) would take the calls that are meant for \(former), because a node has one "
+            + "handler for both: keep one of them, and make its requests the cases of an enum")
+      }
+      (given.plain, given.method) = (Handler(body: handler), method)
+    }
+    loop.executeUnrefused { self.takeHandler() }
+  }
+
+  /// Any thread. The same for traced calls.
+  func setTracedHandler(
+    _ handler: @escaping Node.CallHandler, mayBeTraced: @escaping @Sendable (RawSpan) -> Bool
+  ) {
+    given.withLock { $0.traced = (Handler(body: handler), mayBeTraced) }
+    loop.executeUnrefused { self.takeHandler() }
   }
 
   /// Any thread. The same for calls of distributed actors.
@@ -249,6 +272,13 @@ final class NodeCalls: CallTaker, @unchecked Sendable {
       return unsafe node.sessions.entities.called(call, bytes)
     }
     let outer = Node.IncomingCall(call, from: from, self)
+    if call.kind == CallKind.traced {
+      let given: Given = given.withLock { $0 }
+      guard let handler: Handler = given.traced?.handler else {
+        return outer.refuse(code: given.plain == nil ? 1 : CallKind.untracedCode)
+      }
+      return unsafe handler.body(outer, bytes.bytes)
+    }
     if call.kind == CallKind.tools, let handler: Handler = tools.withLock({ $0 }) {
       return unsafe handler.body(outer, bytes.bytes)
     }
@@ -280,7 +310,20 @@ final class NodeCalls: CallTaker, @unchecked Sendable {
 
   /// The handler was set, and the loop hasn't taken it over yet.
   @inline(never)
-  private func takeHandler() { unsafe handler.pointee = given.withLock { $0 } }
+  private func takeHandler() {
+    let given: Given = given.withLock { $0 }
+    unsafe handler.pointee = given.plain
+    guard let traced = given.traced else { return }
+    unsafe handler.pointee = Handler { [unowned self] call, bytes in
+      var taker: Handler? = given.plain
+      // A node of 0.6.0 sends traced calls like others, so with two handlers neither is certain.
+      if let node, node.core.state.forms < Forms.exact, traced.mayBeTraced(bytes) {
+        taker = given.plain == nil ? traced.handler : nil
+      }
+      guard let taker else { return call.refuse(code: CallKind.untracedCode) }
+      taker.body(call, bytes)
+    }
+  }
 
   /// Any thread.
   @inline(__always)

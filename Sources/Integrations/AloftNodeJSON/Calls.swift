@@ -26,8 +26,8 @@ extension Node {
     try JSONCoding.value(type, await call(node, JSONCoding.bytes(value), within: limit))
   }
 
-  /// Answers calls of other nodes by `handler`, each in a task of its own. Replaces the handler of
-  /// `onCall(_:)`, because a node has one.
+  /// Answers calls of other nodes by `handler`, each in a task of its own. A later handler for the
+  /// same type takes the place of this one.
   ///
   /// When the caller no longer waits, the task has ten seconds to finish, and is then cancelled.
   /// ``onCall(as:gracePeriod:_:)`` sets another time.
@@ -37,6 +37,8 @@ extension Node {
   /// ```
   /// - Parameter handler: gets the number of the calling node and the decoded value, and returns
   ///   the reply. When it throws, the call is refused with ``JSONCallRefusal/failed``.
+  /// - Precondition: the node uses neither `onCall(_:)` nor another type, which would get the same
+  ///   calls. For several kinds of requests, use an enum.
   public func onCall<Request: Decodable & Sendable, Answer: Encodable & SendableMetatype>(
     as type: Request.Type,
     _ handler: @escaping @Sendable (_ from: Int, _ request: Request) async throws -> Answer
@@ -56,7 +58,7 @@ extension Node {
     as type: Request.Type, gracePeriod: Duration,
     _ handler: @escaping @Sendable (_ from: Int, _ request: Request) async throws -> Answer
   ) {
-    onCall { call, bytes in
+    setCallHandler(by: "onCall(as: \(String(reflecting: type)).self)") { call, bytes in
       let text = unsafe bytes.withUnsafeBytes { unsafe Array($0) }
       guard let request = try? JSONCoding.request(type, text) else {
         return call.refuse(code: JSONCallRefusal.unreadable)

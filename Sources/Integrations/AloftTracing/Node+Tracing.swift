@@ -7,8 +7,9 @@ public import Tracing
 public enum TracedCallRefusal {
   /// The handler threw an error, which its span contains.
   public static let failed: UInt8 = 2
-  /// The bytes aren't those of a traced call: the caller used `call`.
-  public static let untraced: UInt8 = 3
+  /// Only one side traces: `call` has met a node with only `onTracedCall`, or `tracedCall` one with
+  /// only `onCall`.
+  public static let untraced: UInt8 = CallKind.untracedCode
 }
 
 extension Node {
@@ -30,12 +31,12 @@ extension Node {
       var fields: [String: String] = [:]
       tracer.inject(span.context, into: &fields, using: Fields())
       span.attributes["aloft.node.peer"] = node
-      return try await call(node, TraceEnvelope.bytes(fields, bytes), within: limit)
+      return try await call(node, traced: TraceEnvelope.bytes(fields, bytes), within: limit)
     }
   }
 
-  /// Answers calls of other nodes by `handler`, each in a task of its own and in a span that
-  /// belongs to the caller's. Replaces the handler of `onCall`, because a node has one.
+  /// Answers traced calls of other nodes by `handler`, each in a task of its own and in a span that
+  /// belongs to the caller's. Other calls go to the handler of `onCall`.
   ///
   /// ```swift
   /// node.onTracedCall("charge") { from, request in try await charge(request) }
@@ -48,9 +49,11 @@ extension Node {
     handler: @escaping @Sendable (_ from: Int, _ bytes: [UInt8]) async throws -> [UInt8]
   ) {
     let loop = eventLoop
-    onCall { call, bytes in
-      let received = unsafe bytes.withUnsafeBytes { unsafe Array($0) }
-      guard let envelope = TraceEnvelope(received) else {
+    let read: @Sendable (RawSpan) -> TraceEnvelope? = { bytes in
+      TraceEnvelope(unsafe bytes.withUnsafeBytes { unsafe Array($0) })
+    }
+    setTracedCallHandler(mayBeTraced: { read($0) != nil }) { call, bytes in
+      guard let envelope = read(bytes) else {
         return call.refuse(code: TracedCallRefusal.untraced)
       }
       var context = InstrumentationContext.topLevel
