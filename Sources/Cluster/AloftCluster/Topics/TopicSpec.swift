@@ -1,13 +1,14 @@
 package import AloftClientCore
 package import AloftSession
 
-/// A topic's name, and the options with which its first use creates it.
+/// A topic's name, and the options with which its first use creates it. A write has at least their
+/// durability, whatever the topic was created with.
 package struct TopicSpec: Sendable {
   static let nameBytesMax: Int = 255 - TopicName.prefix.count
 
   package let name: String
   let sessionName: [UInt8]
-  let options: SessionOptions
+  var options: SessionOptions
   /// 0 if its events don't age.
   let ageSeconds: UInt32
 

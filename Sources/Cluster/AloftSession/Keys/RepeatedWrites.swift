@@ -114,7 +114,7 @@ extension SessionOwner {
       let first: SessionOutcome = store.formerEvent(head, on: number),
       WriteFingerprint.mayHaveHadOtherOrder(unsafe Array(body))
     else { return nil }
-    return repeated(first, of: number)
+    return unsafe repeated(first, of: number, head.kind, body)
   }
 }
 
