@@ -166,6 +166,43 @@ struct TopicStories {
     }
   }
 
+  @Test("A stream whose beginning may hide the end of its user's streams has to return")
+  func removedMeanwhile() async throws {
+    try await withCluster(["a"]) { nodes, _ in
+      let sessions: Sessions = nodes[0].node.sessions
+      let room: Topic = sessions.topic("room", history: .init(events: 2), durability: .durable)
+      let ada: Principal = try await sessions.principal("ada")
+      let login: Session = try await sessions.create(
+        principal: ada, options: SessionOptions(durability: .durable))
+      func open(after cursor: String = "", from start: TopicStart = .latest) async throws -> Page {
+        let request = HTTPRequest(.get, "/?after=\(cursor)")
+        let page = Page(.events(of: [room], resuming: request, from: start, while: login))
+        try await page.shows("id: ")
+        return page
+      }
+      // The program has checked her rights by now.
+      let before: TopicCursor = try await room.cursor
+      try await room.endStreams(of: ada)
+      let behind: TopicCursor = try await room.cursor
+      let guessed = TopicCursor(epoch: behind.epoch, number: behind.number)
+      let early: [Page] = try await [open(), open(after: "\(guessed)")]
+      for text in ["one", "two"] { try await room.publish(Array(text.utf8)) }
+      // The history has dropped the call.
+      let late: [Page] = try await [open(from: .oldest), open(after: "\(before)")]
+      try await room.publish(Array("secret".utf8))
+      for page in early + late { try await page.task.value }
+      for page in early { #expect(page.lastID == "\(behind)" && !page.text.contains("data")) }
+      for page in late { #expect(!page.text.contains("secret")) }
+      // She is let in again.
+      let latest: Page = try await open()
+      try await latest.task.value
+      let again: Page = try await open(after: latest.lastID)
+      try await room.publish(Array("welcome".utf8))
+      try await again.shows("data: welcome")
+      again.task.cancel()
+    }
+  }
+
   @Test("A stream of two topics resumes at another node, and ends with its login")
   func stream() async throws {
     try await withVoters { nodes, _ in
@@ -178,7 +215,9 @@ struct TopicStories {
         return Page(.events(of: topics, resuming: request, while: there.session(login.id)))
       }
       try await sessions.topic("a").publish(Array("old".utf8))
-      let first: Page = open(at: 0)
+      let new: Page = open(at: 0)
+      try await new.task.value
+      let first: Page = open(at: 0, "/", ["last-event-id": new.lastID])
       try await first.shows("id: ")
       try await sessions.topic("a").publish(Array("x\r\ny\rid: z".utf8))
       try await first.shows("data: x\ndata: y\ndata: id: z\n\n")
@@ -192,7 +231,7 @@ struct TopicStories {
       for page in resumed { try await page.shows("data: missed\n\n") }
       try await login.close()
       for page in resumed + [first, lost] { try await page.task.value }
-      #expect(!first.text.contains("old"))
+      #expect(!(new.text + first.text).contains("old"))
       for page in resumed { #expect(page.text.ranges(of: "data: ").count == 1) }
       await #expect(throws: HTTPError.self) { try await open(at: 2).task.value }
     }

@@ -184,6 +184,10 @@ static void test_ended_stream(void) {
   end_streams("/team", "bob");
   end_streams("/team", NULL);
   CHECK(publish("/team", NULL, "before") == 4);
+  // A cursor without a proof could be a guess, so the browser has to return with its ID.
+  const char *id = strstr(receive(send_body(line, "")), "\nid: ");
+  CHECK(id != NULL && strstr(answer, "data: ") == NULL);
+  snprintf(line, sizeof line, "GET /team?after=%.*s", (int)strcspn(id + 5, "\n"), id + 5);
   const int connection = send_body(line, "");
   receive_until(connection, "data: before\n\n");
   CHECK(strstr(answer, "shown") == NULL && strstr(answer, "gap") == NULL);

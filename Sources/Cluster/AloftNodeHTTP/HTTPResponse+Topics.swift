@@ -19,7 +19,8 @@ extension HTTPResponse {
   ///   - request: its `Last-Event-ID`, or else `after=` in its query, says where to resume.
   ///   - start: where a client begins that has neither.
   ///   - login: the stream ends with this session, and doesn't keep it alive. It also ends when
-  ///     `Topic.endStreams(of:)` names the session's principal.
+  ///     `Topic.endStreams(of:)` names the session's principal. Without a cursor that a topic has
+  ///     given, it may end when it has caught up, and the browser returns with one.
   public static func events(
     of topics: [Topic], resuming request: HTTPRequest, from start: TopicStart = .latest,
     while login: Session? = nil

@@ -46,6 +46,11 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
   private var login: SessionEndWatch?
   /// That of the login.
   private var principal: Principal?
+  /// By epoch, the last event that a login's stream may get of a topic that it hasn't resumed.
+  ///
+  /// The program has checked the user's rights before the stream found its place, so a revocation
+  /// may lie before that place. The client has to return with a cursor, and is checked again.
+  private var ends: [UInt64: UInt64] = [:]
 
   init(_ response: TopicResponse, _ fields: HTTPFields, to output: Output) {
     self.output = output
@@ -54,6 +59,7 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
 
   /// Clients that lose their node together return spread over a second.
   private static var retry: String { "retry: \(Int.random(in: 200...1_200))\n" }
+  private static var promptRetry: String { "retry: 100\n" }
 
   // MARK: The beginning
 
@@ -81,6 +87,7 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
     guard !opening.awaitsLogin, opening.topics.allSatisfy({ $0 != nil }) else { return }
     var readers: [TopicReader] = []
     var gaps: [String] = []
+    var endsAtOnce: Bool = false
     let epochs: [UInt64?] = opening.topics.map { $0?.bounds.epoch }
     // If a page's cursors are all valid, any further topic is new to it, and has no gap.
     let isPartial: Bool =
@@ -95,16 +102,26 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
           ?? (isPartial ? nil : TopicCursor(epoch: 0, number: 0))
       }
       let first: TopicCursor = topic.bounds.resolve(given, else: opening.response.start)
-      if topic.bounds.hasGap(after: given) { gaps.append(feed.name) }
+      let hasGap: Bool = topic.bounds.hasGap(after: given)
+      if hasGap { gaps.append(feed.name) }
       readers.append(TopicReader(feed, after: first, on: loop, self))
+      guard principal != nil, first.number > 0 else { continue }
+      if given == nil || hasGap {
+        // A history goes first, because the cursor of its oldest event would soon be too old.
+        ends[feed.epoch] = topic.bounds.latest.number
+        if first == topic.bounds.latest { endsAtOnce = true }
+      } else if given?.proof == nil, first.proof != nil {
+        // The client may have guessed this cursor before its event was published.
+        endsAtOnce = true
+      }
     }
     state = readers.count == 1 ? .one(readers[0]) : .several(readers)
     // An ID at once, so that a quiet stream can be resumed, too.
     let id: String = readers.map(\.cursor.description).joined(separator: ".")
-    var out: [UInt8] = Array("\(Self.retry)id: \(id)\n".utf8)
+    var out: [UInt8] = Array("\(endsAtOnce ? Self.promptRetry : Self.retry)id: \(id)\n".utf8)
     if gaps.isEmpty { out.append(10) } else { Self.appendGap(gaps, to: &out) }
     guard output.begin(opening.fields) else { return closed() }
-    if output.send(out) { writable() } else { draining() }
+    if output.send(out), !endsAtOnce { writable() } else { draining() }
   }
 
   // MARK: Events
@@ -114,7 +131,12 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
   }
 
   func take(_ batch: TopicBatch, from reader: TopicReader) -> Bool {
-    let last: UInt64? = principal.flatMap { Self.lastNumber(for: $0, in: batch, of: reader) }
+    var last: UInt64? = principal.flatMap { Self.lastNumber(for: $0, in: batch, of: reader) }
+    if !ends.isEmpty, let end: UInt64 = ends[reader.cursor.epoch],
+      batch.events[batch.events.count - 1].number >= end
+    {
+      last = min(last ?? end, end)
+    }
     let bytes: [UInt8]
     switch state {
     case .one where last == nil:

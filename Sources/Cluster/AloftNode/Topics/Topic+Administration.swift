@@ -77,8 +77,8 @@ extension Topic {
   /// principal does. They get no event that is published after this has returned.
   ///
   /// Take the user's right away first: the browser returns by itself, and the program decides again
-  /// which topics it gets. A stream that is opened at that moment ends, too, if it has a cursor
-  /// from before. The call takes one number of the topic, which readers skip.
+  /// which topics it gets. A stream that is opened at that moment ends, too. The call takes one
+  /// number of the topic, which readers skip.
   public func endStreams(of principal: Principal) async throws {
     try await ask { sessions, spec, milliseconds, answer in
       TopicAdministration(sessions, milliseconds: milliseconds)
