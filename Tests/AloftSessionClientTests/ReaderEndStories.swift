@@ -232,6 +232,33 @@ struct ReaderEndStories {
     await runtime.shutdown(within: .seconds(1))
   }
 
+  @Test("A client fails if an event is acknowledged while it is between two nodes")
+  func overtaken() async throws {
+    let runtime = try Runtime(.init(eventLoops: 1, connectionsMax: 16))
+    try await withClientListeners { nodes in
+      let home: Sessions = nodes.nodes[0].sessions
+      let alice: Principal = try await home.principal("alice")
+      let (session, _) = try await home.open(named: "room", principal: alice, options: Self.stored)
+      let client = try HeldClient(
+        nodes.options("alice", at: [1, 2]), on: runtime.eventLoops[0], timesOut: false)
+      let reader = Transcript("the client")
+      client.subscribe(try await session.text, told: reader.add) {
+        reader.end(SessionFailure(SessionOutcome($0)))
+      }
+      try await eventually("the client is attached") { client.isAttached }
+      await nodes.end(await nodes.nodes[1].clientStatistics()?.connections == 1 ? 1 : 2)
+      try await eventually("the client has lost its node") { client.holds == 1 }
+      try await session.acknowledge(through: session.publish([1]))
+      try await session.publish([2])
+      client.goOn()
+      try await eventually("the client is connected") { client.holds == 2 }
+      client.goOn()
+      try await eventually("the client is told") { reader.hasEnded }
+      #expect(reader.all == ["end: limit"])
+    }
+    await runtime.shutdown(within: .seconds(1))
+  }
+
   @Test(
     "A client that returns for its last events takes nothing of the next session for its own",
     arguments: [false, true])

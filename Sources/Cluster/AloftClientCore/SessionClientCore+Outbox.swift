@@ -77,7 +77,10 @@ extension SessionClientCore {
       attached(subscription, outcome, isFirst: isFirst)
       // The session's creation and the offer of last events aren't for the caller.
       let plain = SessionOutcome(outcome.code, version: outcome.version)
-      unsafe Self.view(outcome.code.isOfNode ? outcome : plain, rest, answer)
+      unsafe Self.view(outcome.code.isOfNode ? outcome : plain, rest) { outcome, view in
+        if let view { self.begin(subscription, at: view.firstEvent, isFirst: isFirst) }
+        answer(outcome, view)
+      }
     }
     if !subscription.isOver { subscriptions[subscription.number] = subscription }
   }
@@ -104,6 +107,17 @@ extension SessionClientCore {
     case .closed, .forbidden: fetchLastEvents(subscription)
     case .unknown: over(subscription, .unknown)
     default: attachLater(subscription)
+    }
+  }
+
+  /// The node sends no event before that number, because they are acknowledged.
+  private func begin(_ subscription: ClientSubscription, at first: UInt64, isFirst: Bool) {
+    guard subscription.next < first, !subscription.isOver, !subscription.isEnding else { return }
+    if isFirst {
+      subscription.next = first
+    } else {
+      sendUnsubscribe(subscription.number)
+      over(subscription, .overtaken)
     }
   }
 

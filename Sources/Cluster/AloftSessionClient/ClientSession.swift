@@ -80,8 +80,9 @@ public struct ClientSession: ClusterSession {
   /// order, each once, even if connections fail. While the sequence is iterated, the client is
   /// attached and the session doesn't expire.
   ///
-  /// A subscriber that falls more than 4 MiB behind, because others acknowledge its events, fails
-  /// with `limit`. A number beyond the next event's is `invalid`: it is an earlier session's.
+  /// A subscriber that misses events, because others acknowledge them, fails with `limit`. A number
+  /// beyond the next event's is `invalid`: it is an earlier session's. So is a subscription during
+  /// which the store has lost commits.
   /// - Throws: `SessionFailure`; so does the sequence: `closed` or `unknown` when the session has
   ///   ended, `notAccepting` when the client has.
   public func subscribe(

@@ -35,6 +35,8 @@ final class ConnectionSink: OutboxSink {
     return batch.end
   }
 
+  func maySkip(to number: UInt64) -> Bool { false }
+
   func end(_ reason: SessionCode) {
     connection.subscriptions[number] = nil
     var frame = ByteWriter(.ended)

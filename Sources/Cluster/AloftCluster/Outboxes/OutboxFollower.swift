@@ -9,6 +9,9 @@ protocol OutboxSink: AnyObject {
   /// Takes at least one of the batch's events from that number on, if there are any, and returns
   /// the number behind the last one that it has taken.
   func take(_ batch: OutboxBatch, from number: UInt64) -> UInt64
+  /// Whether it goes on at that number if the events before it are gone: it doesn't need them, or
+  /// tells its readers by itself.
+  func maySkip(to number: UInt64) -> Bool
   /// The session or the node has ended. Not called after `unsubscribe`.
   func end(_ reason: SessionCode)
 }
@@ -60,6 +63,10 @@ enum EventTarget {
     }
   }
 
+  func maySkip(to number: UInt64) -> Bool {
+    if case .sink(let sink) = self { sink.maySkip(to: number) } else { false }
+  }
+
   func end(_ reason: SessionCode) {
     switch self {
     case .sink(let sink): sink.end(reason)
@@ -70,6 +77,8 @@ enum EventTarget {
 
 /// Fills a feed, which takes all events at once for its readers.
 final class FeedSink: OutboxSink {
+  /// No reader wants an earlier event.
+  var firstWanted: UInt64 = 0
   private let receive: (OutboxBatch) -> Void
   private let ended: (SessionCode) -> Void
 
@@ -86,6 +95,8 @@ final class FeedSink: OutboxSink {
     receive(batch)
     return max(number, batch.end)
   }
+
+  func maySkip(to number: UInt64) -> Bool { number <= firstWanted }
 
   func end(_ reason: SessionCode) { ended(reason) }
 }

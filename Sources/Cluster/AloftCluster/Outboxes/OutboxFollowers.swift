@@ -18,6 +18,8 @@ package final class OutboxFollowers {
     case restored
     /// Later attachments are to the sessions of that node's next process.
     case keeperEnded(NodeID, lastSerial: UInt64)
+    /// The store has lost commits, and may give the numbers of lost events out again.
+    case loss
     case cutOff
     case stopped
     /// Only for the followers of one attachment, whose session has news.
@@ -50,6 +52,8 @@ package final class OutboxFollowers {
   /// The number of followers that have begun and not ended.
   private var count: Int = 0
   private var restoreCount: UInt32 = 0
+  /// The cluster's, as the followers know it.
+  private var lossIndex: UInt64 = 0
   private var walks: [(purpose: Walk, cursor: UInt32?)] = []
   /// Attachments with more followers than a turn could visit.
   private var crowds: ChunkedQueue<(cursor: FollowerCursor, purpose: Walk)> = .init()
@@ -122,6 +126,7 @@ package final class OutboxFollowers {
     store.watched.isOn = true
     follower.attachment.add(follower)
     follower.restoreCount = restoreCount
+    if count == 0 { lossIndex = membership.lossIndex }
     count += 1
     if let keeper: NodeID = keeper(of: follower.key.id) { keepers[keeper] = scheduler.now() }
     schedule(follower)
@@ -205,6 +210,8 @@ package final class OutboxFollowers {
         endAll(localTo: keeper)
       }
     }
+    let index: UInt64 = membership.lossIndex
+    if exchange(&lossIndex, with: index) != index { begin(.loss) }
     refusingSince = reader.isInTime(now) ? nil : refusingSince ?? now
     if !isCutOff(now: now) {
       if !walks.isEmpty { walks.removeAll { $0.purpose == .cutOff } }
@@ -336,6 +343,11 @@ package final class OutboxFollowers {
     case .keeperEnded(let node, let lastSerial):
       guard id.localNode == node, follower.attachment.serial <= lastSerial else { return false }
       end(follower, .closed)
+    case .loss:
+      guard follower.next != .max, !id.isLocal, !follower.sink.maySkip(to: .max) else {
+        return false
+      }
+      end(follower, .badNumber)
     case .cutOff:
       guard refusingSince != nil else { return false }
       // An attachment that only keeps its session alive stays.
@@ -433,8 +445,13 @@ package final class OutboxFollowers {
     let isAhead: Bool = follower.next > batch.session.nextEvent && follower.next != .max
     if isAhead, !requests.hasAllSessions { return end(follower, .badNumber) }
     follower.version = max(follower.version, batch.session.version)
-    // Others may have acknowledged events meanwhile.
-    follower.next = max(follower.next, batch.events.first)
+    if batch.events.first > follower.next {
+      // Others have acknowledged events. The last ones of a closed session can't be had later.
+      guard batch.session.phase == .closed || follower.sink.maySkip(to: batch.events.first) else {
+        return end(follower, .overtaken)
+      }
+      follower.next = batch.events.first
+    }
     repeat {
       deliveries.events += 1
       follower.next = follower.sink.take(batch, from: follower.next)

@@ -14,6 +14,8 @@ final class SharedFeeds {
   fileprivate final class Source {
     /// Nil after its end.
     var follower: OutboxFollower?
+    /// That of the follower.
+    weak var sink: FeedSink?
     /// Nil until it is attached.
     var feed: EventFeed?
     var keepsOutbox: Bool = false
@@ -39,7 +41,7 @@ final class SharedFeeds {
     }
     let follower = OutboxFollower(key, from: from, to: sink)
     share.source = own
-    own.follower = follower
+    (own.follower, own.sink) = (follower, sink)
     followers.subscribe(follower, deadline: deadline) { [self] outcome, view in
       defer { answer(outcome) }
       guard outcome.isDone, let view else { return leave(share) }
@@ -48,6 +50,7 @@ final class SharedFeeds {
       }
       if let known, let feed: EventFeed = known.feed, reader.begin(feed, at: follower.next) {
         known.readers += 1
+        if let shared = known.sink { shared.firstWanted = min(shared.firstWanted, follower.next) }
         leave(share)
         share.source = known
         return
@@ -57,6 +60,7 @@ final class SharedFeeds {
       own.keepsOutbox = known != nil
       let start: UInt64 = own.keepsOutbox ? view.firstEvent : follower.next
       let feed = EventFeed(start: start)
+      sink.firstWanted = follower.next
       reader.begin(feed, at: exchange(&follower.next, with: start))
       own.feed = feed
       sources[key] = own

@@ -82,6 +82,9 @@ final class TopicFeeds {
       return max(number, batch.end)
     }
 
+    /// Its readers get a gap.
+    func maySkip(to number: UInt64) -> Bool { true }
+
     /// If the store has lost events, the readers open the topic again, and get a gap.
     func end(_ reason: SessionCode) { source?.feed?.end(reason == .badNumber ? .closed : reason) }
   }

@@ -112,8 +112,9 @@ public struct Session: ClusterSession {
   /// node: in order, each once. While the sequence is iterated, the session is attached and doesn't
   /// expire.
   ///
-  /// A subscriber that falls more than 4 MiB behind, because others acknowledge its events, fails
-  /// with `limit`. A number beyond the next event's is `invalid`: it is an earlier session's.
+  /// A subscriber that misses events, because others acknowledge them, fails with `limit`. A number
+  /// beyond the next event's is `invalid`: it is an earlier session's. So is a subscription during
+  /// which the store has lost commits.
   /// - Throws: ``SessionFailure``; so does the sequence: `closed` or `unknown` when the session has
   ///   ended, `notAccepting` when the node has ended or has been cut off for ten seconds.
   public func subscribe(

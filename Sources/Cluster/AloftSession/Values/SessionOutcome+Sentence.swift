@@ -16,7 +16,8 @@ extension SessionCode {
     case .forbidden: "the session belongs to another principal"
     case .notFields: "the session's state is not a list of fields"
     case .badTransition: "the session can't change from its present phase to that one"
-    case .badNumber: "the session never had an event with that number"
+    case .badNumber:
+      "the session never had an event with that number, or its store has lost commits"
     case .malformed: "the request is malformed"
     case .moved, .notReady, .notAccepting:
       "no node could answer for the session in time: check that enough nodes are up and reach "
@@ -42,6 +43,10 @@ extension SessionReason {
       "the outbox has \(limit) events or bytes, its maximum: acknowledge some first"
     case .principalFull(let limit): "the principal has reached its limit of \(limit)"
     case .storeFull(let limit): "the cluster has \(limit) sessions, the maximum"
+    // `SessionCode.overtaken`, which comes without a number.
+    case .attachmentsFull(limit: 0):
+      "the subscriber has missed events that were acknowledged before it got them: subscribe "
+        + "again for those that are left"
     case .attachmentsFull(let limit): "the session has \(limit) attachments, the maximum"
     case .weaker(voters: 0):
       "a replicated session needs a database with a synchronous standby: add one, declare that "

@@ -41,6 +41,10 @@ package enum SessionCode: UInt8, Hashable, Sendable, CaseIterable, BitwiseCopyab
   /// The requested version is later than what this node has.
   case behind
 
+  /// The end of a subscription whose next events were acknowledged before it got them. It travels
+  /// as a code that otherwise ends none, and that clients of 0.6.0 report as a limit, too.
+  package static var overtaken: SessionCode { .attachmentsFull }
+
   /// Not done because of the node's state: that says nothing about an earlier attempt.
   package var isOfNode: Bool {
     switch self {

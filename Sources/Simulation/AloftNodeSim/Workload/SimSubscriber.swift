@@ -1,4 +1,5 @@
 import AloftClientCore
+import AloftCluster
 import AloftMembership
 import AloftSession
 import AloftSim
@@ -163,7 +164,10 @@ final class SimSubscriber: Activity {
     guard seat === self.seat else { return }
     sim.trace("\(name) ends: \(code)")
     let hasCause: Bool = seat.caller.mayHaveDroppedReaders(since: since)
-    if seat.caller.isGone || code == .notAccepting && hasCause {
+    // The cluster may also assume a loss where there was none.
+    let isLoss: Bool =
+      code == .badNumber && sim.hosts.contains { $0.node?.core.state.lossIndex ?? 0 != 0 }
+    if seat.caller.isGone || code == .notAccepting && hasCause || isLoss {
       return move(afterMs: 0...20)
     }
     if !tenancy.isClosing || code != .closed && !mayMissEnd {

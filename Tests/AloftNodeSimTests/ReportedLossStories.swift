@@ -1,0 +1,149 @@
+import AloftClientCore
+import AloftCluster
+import AloftEngine
+import AloftMembership
+import AloftNodeSim
+import AloftSession
+import AloftSim
+import Testing
+
+/// On whole nodes, a writer that can't have its durability and a subscriber that misses events are
+/// told so.
+struct ReportedLossStories {
+  /// A callback and a feed at each node.
+  private final class Subscribers {
+    private(set) var numbers: [UInt64] = []
+    private var callbackEnds: [SessionCode] = []
+    private var readers: [OutboxReader] = []
+    private var attachments: [AnyObject?] = []
+
+    init(to id: SessionID, from: UInt64 = 0, in sim: NodeSim) {
+      var attached: Int = 0
+      for host in sim.hosts {
+        let reader = OutboxReader {}
+        readers.append(reader)
+        host.perform { [self] node in
+          let access = NodeSessionAccess(node.sessions, .anyone)
+          attachments += [
+            access.attach(
+              id, from: from, milliseconds: 10_000,
+              { outcome, _ in attached += outcome.isDone ? 1 : 0 },
+              told: { [weak self] number, _ in self?.numbers.append(number) },
+              ended: { [weak self] in self?.callbackEnds.append($0) }),
+            access.follow(id, from: from, countsAsUse: true, by: reader, milliseconds: 10_000) {
+              attached += $0.isDone ? 1 : 0
+            },
+          ]
+        }
+      }
+      #expect(sim.run(ms: 10_000) { attached == 2 * sim.hosts.count })
+    }
+
+    var ends: [SessionCode] { callbackEnds + readers.compactMap { $0.feed?.endReason } }
+  }
+
+  /// Publishes to one topic with each durability, in one turn.
+  private func publish(
+    _ durabilities: [SessionDurability], key: [UInt8]? = nil, in sim: NodeSim
+  ) throws -> [SessionCode] {
+    let specs: [TopicSpec] = try durabilities.map {
+      try #require(TopicSpec(usual: "room", durability: $0))
+    }
+    var codes: [SessionCode] = []
+    sim.hosts[0].perform { node in
+      for spec in specs {
+        node.sessions.topics.publish(TopicWrite([[1]], key: key), to: spec, milliseconds: 5_000) {
+          outcome, _ in codes.append(outcome.code)
+        }
+      }
+    }
+    sim.run(ms: 20_000) { codes.count == specs.count }
+    return codes
+  }
+
+  /// Makes the writes in one turn. All must succeed.
+  private func write(_ operations: [SessionOperation], to id: SessionID, in sim: NodeSim) {
+    var done: Int = 0
+    sim.hosts[0].perform { node in
+      for operation in operations {
+        NodeSessionAccess(node.sessions, .anyone).write(
+          id, operation, expected: nil, key: 0, milliseconds: 10_000
+        ) { done += $0.isDone ? 1 : 0 }
+      }
+    }
+    #expect(sim.run(ms: 10_000) { done == operations.count })
+  }
+
+  private func create(in sim: NodeSim) throws -> SessionID {
+    var minted: SessionID?
+    sim.hosts[0].perform { minted = $0.sessions.mint(isLocal: false) }
+    sim.run(ms: 1_000) { minted != nil }
+    let id: SessionID = try #require(minted)
+    write([.create(SessionOptions(durability: .durable), name: [], state: [])], to: id, in: sim)
+    return id
+  }
+
+  @Test(
+    "A durable topic takes a replicated write only if the cluster replicates it",
+    arguments: [nil, NodeSimOptions.Standby.asynchronous, .synchronous], [1, 3])
+  func durability(store: NodeSimOptions.Standby?, nodes: Int) throws {
+    let sim: NodeSim = try EntityScene(nodes: nodes, store: store).sim
+    let stronger: SessionCode =
+      store == .synchronous || store == nil && nodes == 3 ? .done : .weaker
+    #expect(try publish([.durable], in: sim) == [.done])
+    let codes: [SessionCode] = try publish([.durable, .durable, .replicated, .durable], in: sim)
+    #expect(codes == [.done, .done, stronger, .done])
+  }
+
+  @Test("At format version 7 a topic's own durability holds, as in 0.6.0")
+  func formerFormat() throws {
+    let sim: NodeSim = try EntityScene(formatVersionMax: Int(Forms.messaging)).sim
+    #expect(try publish([.durable, .replicated], in: sim) == [.done, .done])
+  }
+
+  @Test("A replicated write to a durable topic isn't acknowledged if its commit had no standby")
+  func lostStandby() throws {
+    let sim: NodeSim = try EntityScene(nodes: 3, store: .synchronous).sim
+    #expect(try publish([.durable], in: sim) == [.done])
+    sim.database?.isStandbyAway = true
+    #expect(try publish([.replicated], key: [1], in: sim) == [.uncertain])
+    #expect(try publish([.durable], key: [1], in: sim) == [.repeated])
+  }
+
+  @Test(
+    "A subscriber fails if an event is acknowledged before it has got it",
+    arguments: [nil, NodeSimOptions.Standby.synchronous])
+  func overtaken(store: NodeSimOptions.Standby?) throws {
+    let sim: NodeSim = try EntityScene(nodes: 3, store: store).sim
+    let id: SessionID = try create(in: sim)
+    write([.publish([1]), .publish([2]), .acknowledge(through: 1)], to: id, in: sim)
+    let subscribers = Subscribers(to: id, in: sim)
+    sim.run(ms: 500)
+    write([.acknowledge(through: 2)], to: id, in: sim)
+    sim.run(ms: 500)
+    #expect(subscribers.numbers == [2, 2, 2] && subscribers.ends.isEmpty)
+    write([.publish([3]), .publish([4]), .acknowledge(through: 3)], to: id, in: sim)
+    sim.run(ms: 500)
+    #expect(subscribers.numbers == [2, 2, 2])
+    #expect(subscribers.ends == Array(repeating: .overtaken, count: 6))
+    let failure: SessionFailure = try #require(SessionFailure(SessionOutcome(.overtaken)))
+    #expect(failure.code == .limit && failure.description.contains("subscribe again"))
+    let again = Subscribers(to: id, from: 3, in: sim)
+    sim.run(ms: 500)
+    #expect(again.numbers == [4, 4, 4] && again.ends.isEmpty)
+  }
+
+  @Test("When the database has lost commits, subscribers fail even if their numbers are possible")
+  func lostCommits() throws {
+    let sim: NodeSim = try EntityScene(nodes: 3, store: .asynchronous).sim
+    let ids: [SessionID] = try [create(in: sim), create(in: sim)]
+    let all: [Subscribers] = ids.map { Subscribers(to: $0, in: sim) }
+    sim.database?.beginLag()
+    write([.publish([1])], to: ids[0], in: sim)
+    sim.run(ms: 200)
+    #expect(all[0].numbers == [1, 1, 1])
+    sim.database?.promote(afterMs: 100)
+    sim.run(ms: 20_000) { all.allSatisfy { $0.ends.count == 6 } }
+    for subscribers in all { #expect(subscribers.ends == Array(repeating: .badNumber, count: 6)) }
+  }
+}
