@@ -191,7 +191,9 @@ struct TopicStories {
       let late: [Page] = try await [open(from: .oldest), open(after: "\(before)")]
       try await room.publish(Array("secret".utf8))
       for page in early + late { try await page.task.value }
-      for page in early { #expect(page.lastID == "\(behind)" && !page.text.contains("data")) }
+      for page in early {
+        #expect(page.text == "retry: 100\nid: \(behind)\nevent: cursor\ndata:\n\n")
+      }
       for page in late { #expect(!page.text.contains("secret")) }
       // She is let in again.
       let latest: Page = try await open()

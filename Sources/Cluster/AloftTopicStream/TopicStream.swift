@@ -60,6 +60,8 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
   /// Clients that lose their node together return spread over a second.
   private static var retry: String { "retry: \(Int.random(in: 200...1_200))\n" }
   private static var promptRetry: String { "retry: 100\n" }
+  /// Ends a stream's last ID, because Firefox takes only that of an event. Its data is empty.
+  private static var cursorEvent: String { "event: cursor\ndata:\n\n" }
 
   // MARK: The beginning
 
@@ -119,7 +121,11 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
     // An ID at once, so that a quiet stream can be resumed, too.
     let id: String = readers.map(\.cursor.description).joined(separator: ".")
     var out: [UInt8] = Array("\(endsAtOnce ? Self.promptRetry : Self.retry)id: \(id)\n".utf8)
-    if gaps.isEmpty { out.append(10) } else { Self.appendGap(gaps, to: &out) }
+    if gaps.isEmpty {
+      out += (endsAtOnce ? Self.cursorEvent : "\n").utf8
+    } else {
+      Self.appendGap(gaps, to: &out)
+    }
     guard output.begin(opening.fields) else { return closed() }
     if output.send(out), !endsAtOnce { writable() } else { draining() }
   }
@@ -197,7 +203,7 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
       if batch.revocations[event.number] == nil {
         EventFraming.appendData(event.bytes, to: &out)
       } else {
-        out.append(10)
+        out += (event.number == last ? Self.cursorEvent : "\n").utf8
       }
       expected = event.number + 1
     }
