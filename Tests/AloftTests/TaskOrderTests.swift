@@ -113,11 +113,11 @@ import Testing
     try await scene.expectOrder()
   }
 
-  @Test("Its loop's callbacks stay behind it, and a few messages cost no thread its room")
+  @Test("Its loop's callbacks stay behind it, and its messages cost no thread its room")
   func others() async throws {
     let scene: Scene = try await Scene(rounds: 0)
     await scene.useLane()
-    await scene.places[0].run { scene.send(1) }
+    await scene.places[0].run { scene.send(9_000) }
     await scene.call(on: 0) { done in
       scene.send(100)
       done()
@@ -137,7 +137,7 @@ import Testing
       let taken: Int = (0..<2 * room).count { _ in
         (try? scene.runtime.eventLoops[1].execute {}) != nil
       }
-      #expect(taken == room - lanes)
+      #expect(taken == room)
     }
     scene.release()
     try await scene.expectOrder()

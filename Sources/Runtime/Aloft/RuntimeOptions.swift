@@ -13,7 +13,7 @@ extension Runtime {
     public var connectionsMax: Int = LoopGroupOptions.connectionsUsual
     /// Timers that may run at a time on one loop, beside those of connections.
     public var timersMax = 1 << 20
-    /// Jobs that may wait for a loop from all foreign threads together.
+    /// Jobs that may wait for a loop from all tasks and foreign threads together.
     public var inboxCapacity = 4_096
     /// Threads of each loop for ``BlockingWork``, 1 to 1,024. They start on demand.
     public var blockingThreadsMax: Int = 4

@@ -10,6 +10,7 @@ import Synchronization
 final class OverflowStack: Sendable {
   private struct Node {
     let word: UInt
+    let isOfSibling: Bool
     var next: UInt
   }
 
@@ -17,7 +18,8 @@ final class OverflowStack: Sendable {
   /// end the list, for no node has such an address.
   private let head = Atomic<UInt>(0)
   private static let taken: UInt = 1
-  private let nodes: Atomic<Int> = .init(0)
+  private let ofSiblings: Atomic<Int> = .init(0)
+  private let ofThreads: Atomic<Int> = .init(0)
 
   init() {}
 
@@ -27,13 +29,20 @@ final class OverflowStack: Sendable {
   /// regard to what it has pushed itself.
   var isEmpty: Bool { head.load(ordering: .sequentiallyConsistent) == 0 }
 
-  /// The words that haven't been handed out.
-  var count: Int { nodes.load(ordering: .relaxed) }
+  /// The words from siblings' outboxes that haven't been handed out.
+  var siblingCount: Int { ofSiblings.load(ordering: .relaxed) }
+  /// All other such words.
+  var threadCount: Int { ofThreads.load(ordering: .relaxed) }
 
-  func push(_ word: UInt) {
-    nodes.add(1, ordering: .relaxed)
+  func push(_ word: UInt, isOfSibling: Bool = false) {
+    if isOfSibling {
+      ofSiblings.add(1, ordering: .relaxed)
+    } else {
+      ofThreads.add(1, ordering: .relaxed)
+    }
     let node = UnsafeMutablePointer<Node>.allocate(capacity: 1)
-    unsafe node.initialize(to: Node(word: word, next: head.load(ordering: .relaxed)))
+    let next: UInt = head.load(ordering: .relaxed)
+    unsafe node.initialize(to: Node(word: word, isOfSibling: isOfSibling, next: next))
     while true {
       // Releases the node's contents to the taker's acquiring exchange.
       let (done, seen) = unsafe head.weakCompareExchange(
@@ -61,14 +70,16 @@ final class OverflowStack: Sendable {
     guard list != 0 else { return }
     var rest = list
     var reversed: UInt = 0
-    var count: Int = 0
+    var (count, siblingCount): (Int, Int) = (0, 0)
     while rest > Self.taken, let node = unsafe UnsafeMutablePointer<Node>(bitPattern: rest) {
       rest = unsafe node.pointee.next
       unsafe node.pointee.next = reversed
       reversed = UInt(bitPattern: node)
       count += 1
+      if unsafe node.pointee.isOfSibling { siblingCount += 1 }
     }
-    nodes.subtract(count, ordering: .relaxed)
+    ofSiblings.subtract(siblingCount, ordering: .relaxed)
+    ofThreads.subtract(count - siblingCount, ordering: .relaxed)
     while let node = unsafe UnsafeMutablePointer<Node>(bitPattern: reversed) {
       reversed = unsafe node.pointee.next
       body(unsafe node.pointee.word)

@@ -92,13 +92,17 @@ public struct LoopInbox: ~Copyable, Sendable {
 
   /// Any thread: about how many words wait.
   package var depth: Int {
-    func count(_ ring: HardwareMemory) -> Int {
-      let tail = ring.loadRelaxed(RingLayout.tail)
-      return max(0, Int(bitPattern: tail &- ring.loadRelaxed(RingLayout.head)))
-    }
-    var all = count(core.foreign.memory)
-    for index in 0..<core.lanes { all += count(core.lane(index).memory) }
+    var all = foreignDepth
+    for index in 0..<core.lanes { all += Self.depth(of: core.lane(index).memory) }
     return all
+  }
+
+  /// Any thread: about how many of them are in the foreign ring.
+  package var foreignDepth: Int { Self.depth(of: core.foreign.memory) }
+
+  private static func depth(of ring: HardwareMemory) -> Int {
+    let tail = ring.loadRelaxed(RingLayout.tail)
+    return max(0, Int(bitPattern: tail &- ring.loadRelaxed(RingLayout.head)))
   }
 
   /// Any thread. Whether the owner has taken everything before such a mark.

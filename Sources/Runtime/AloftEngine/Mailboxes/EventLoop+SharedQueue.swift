@@ -12,16 +12,12 @@ extension EventLoop {
     overflow.isEmpty ? inbox.pushForeign(word) : pushBehindInbox(word)
   }
 
-  /// The overflow may hold a few words for their order alone, which says nothing of the room.
+  /// Siblings' messages are in the overflow for their order, and take none of the room.
   @inline(never)
   private func pushBehindInbox(_ word: UInt) -> PushResult {
-    if isOverflowFull { return .full }
+    guard overflow.threadCount + inbox.foreignDepth < inbox.foreignCapacity else { return .full }
     overflow.push(word)
     return inbox.mustWake() ? .acceptedMustWake : .accepted
-  }
-
-  private var isOverflowFull: Bool {
-    !overflow.isEmpty && overflow.count + inbox.depth >= inbox.foreignCapacity
   }
 
   // MARK: From a sibling
@@ -35,10 +31,10 @@ extension EventLoop {
     return unsafe box.pointee.hasSpilled
   }
 
-  /// Whether a word that may be refused would take the sibling's shared queue, and find no room.
+  /// Whether a word would take the sibling's shared queue, behind as many as an outbox holds.
   func findsSharedQueueFull(_ box: UnsafeMutablePointer<Outbox>) -> Bool {
     unsafe box.pointee.target._withUnsafeGuaranteedRef {
-      unsafe sendsAsThread(box, to: $0) && $0.isOverflowFull
+      unsafe sendsAsThread(box, to: $0) && $0.overflow.siblingCount >= Outbox.messagesMax
     }
   }
 
@@ -53,16 +49,20 @@ extension EventLoop {
     return result
   }
 
-  /// Adds all of the words to the sibling's shared queue.
+  /// Adds all of the words to the sibling's shared queue. Half of its ring stays free for others.
   @inline(never)
   func pushAsThread(
     _ words: UnsafeBufferPointer<UInt>, _ box: UnsafeMutablePointer<Outbox>, to target: EventLoop
   ) -> BulkPushResult {
     var ring = BulkPushResult(accepted: 0, mustWake: false)
     if target.overflow.isEmpty, unsafe hasLeftLane(box, to: target) {
-      ring = unsafe target.inbox.pushForeign(contentsOf: words)
+      let room: Int = target.inbox.foreignRoom(for: words.count)
+      let first = unsafe UnsafeBufferPointer(rebasing: words.prefix(room))
+      ring = unsafe target.inbox.pushForeign(contentsOf: first)
     }
-    for index in ring.accepted..<words.count { target.overflow.push(unsafe words[index]) }
+    for index in ring.accepted..<words.count {
+      target.overflow.push(unsafe words[index], isOfSibling: true)
+    }
     unsafe markSharedQueue(box, of: target)
     let mustWake: Bool = ring.mustWake || ring.accepted < words.count && target.inbox.mustWake()
     return BulkPushResult(accepted: words.count, mustWake: mustWake)

@@ -58,7 +58,7 @@ struct Outbox: ~Copyable {
   static let gatherMax = 64
   /// More than the lane takes waits here, in order. From about this many messages on, parcels count
   /// towards the sibling's backlog.
-  private static let messagesMax = 1 << 16
+  static let messagesMax = 1 << 16
 
   let target: Unmanaged<EventLoop>
   var words: UnsafeMutablePointer<UInt>
