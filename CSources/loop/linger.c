@@ -182,11 +182,12 @@ int aloft__linger_is_awaited(aloft__loop *loop) {
   return 0;
 }
 
-uint32_t aloft__linger_undelivered(aloft__loop *loop) {
+uint32_t aloft__linger_undelivered(aloft__loop *loop, int (*leaves_out)(uint32_t, void *),
+                                   void *context) {
   uint32_t count = loop->linger_lost;
   for (uint32_t at = loop->linger_first; at != NO_NEXT; at = slot_at(loop, at)->linger.next) {
     tcp_state state;
-    if (lacks_output(slot_at(loop, at), &state)) count++;
+    if (!leaves_out(at, context) && lacks_output(slot_at(loop, at), &state)) count++;
   }
   return count;
 }

@@ -289,6 +289,35 @@ struct ConservationStories {
     }
   }
 
+  @Test("A connection that lacks both its output and a later answer is reported once")
+  func lacksBoth() throws {
+    var options = SimOptions()
+    (options.lingers, options.shortCalls, options.delay) = (true, 0, 500_000_000...500_000_000)
+    let scene: Scene = try Scene(seed: 1, options)
+    let (server, endless) = (Script(scene.loop), MailScript(in: scene.world))
+    let mailbox: MailboxID = scene.mailbox(endless, on: scene.loop)
+    endless.onReceived = { [world = scene.world] _, order in
+      world.spend(nanoseconds: 300_000)
+      _ = send(order, to: mailbox)
+    }
+    server.onDraining = { id in
+      server.write(id, [1])
+      scene.loop.close(id)
+      _ = scene.loop.startTimer(afterMilliseconds: 5) { server.write(id, [2]) }
+    }
+    scene.listen(server)
+    let client: SimPeer = scene.world.connectPeer(to: scene.address)
+    scene.run(2_000)
+    scene.on(scene.loop, run: 400) {
+      #expect(send(1, to: mailbox) == .accepted)
+      RuntimeShutdown.begin(scene.loops, within: 100)
+    }
+    let report = ShutdownReport(of: scene.loops)
+    #expect(client.received.isEmpty && report.connections == 1, "\(report)")
+    server.onDraining = { _ in }
+    scene.end()
+  }
+
   @Test("A limit that comes between the mailboxes of an answer is reported", arguments: 2...4)
   func limitOnTheWay(mailboxes: Int) throws {
     var cleanEnds: Set<Bool> = []

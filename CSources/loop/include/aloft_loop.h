@@ -182,7 +182,9 @@ void aloft__linger_keep(aloft__loop *loop);
 // Whether the peer of a socket that was closed with a trailer lacks output, or may still read it.
 int aloft__linger_is_awaited(aloft__loop *loop);
 // How many of those peers lack output, including those given up since `aloft__linger_keep`.
-uint32_t aloft__linger_undelivered(aloft__loop *loop);
+// `leaves_out` is asked about the slot of each that still lingers.
+uint32_t aloft__linger_undelivered(aloft__loop *loop, int (*leaves_out)(uint32_t slot, void *),
+                                   void *context);
 
 // Asks for one READY when a descriptor of the program's is UV_READABLE or UV_WRITABLE. With
 // `is_new`, -EEXIST if the same file has been armed under this number and not removed.

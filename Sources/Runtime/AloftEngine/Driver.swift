@@ -44,7 +44,8 @@ package protocol Driver: AnyObject {
   /// Whether the peer of a closed socket with a `trailer` lacks output, or may still be reading it.
   func isLingering() -> Bool
   /// How many of those peers lack output, including those given up since `keepLingering`.
-  func countUndelivered() -> Int
+  /// - Parameter slots: the last connections that were closed in these are left out.
+  func countUndelivered(except slots: Set<UInt32>) -> Int
   /// Gives the slot of a connection that has ended in this turn to no other until `release`. It
   /// doesn't count as an open connection meanwhile. False if it is free already.
   func hold(_ slot: UInt32) -> Bool

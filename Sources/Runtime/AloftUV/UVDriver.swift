@@ -237,7 +237,17 @@ package final class UVDriver: Driver, @unchecked Sendable {
 
   package func isLingering() -> Bool { unsafe aloft__linger_is_awaited(loop) != 0 }
 
-  package func countUndelivered() -> Int { unsafe Int(aloft__linger_undelivered(loop)) }
+  package func countUndelivered(except slots: Set<UInt32>) -> Int {
+    var slots: Set<UInt32> = slots
+    return unsafe withUnsafeMutablePointer(to: &slots) { slots in
+      unsafe Int(
+        aloft__linger_undelivered(
+          loop,
+          { slot, context in
+            unsafe context?.load(as: Set<UInt32>.self).contains(slot) == true ? 1 : 0
+          }, slots))
+    }
+  }
 
   package func discard(descriptor: Int32) { aloft__discard(descriptor) }
 

@@ -58,7 +58,7 @@ extension SimDriver {
     closing.append(operation.slot)
     process.descriptorsUsed -= 1
     if world.options.lingers, wasOpen, operation.trailer != 0 {
-      return lingering.add(slot.socket)
+      return lingering.add(slot.socket, of: operation.slot)
     }
     world.close(slot.socket, reset: operation.kind == OperationKind.reset.rawValue || cutOff)
   }
@@ -166,9 +166,11 @@ extension SimDriver {
 
   package func keepLingering() {}
 
-  package func isLingering() -> Bool { countUndelivered() > 0 }
+  package func isLingering() -> Bool { countUndelivered(except: []) > 0 }
 
-  package func countUndelivered() -> Int { lingering.undelivered }
+  package func countUndelivered(except slots: Set<UInt32>) -> Int {
+    lingering.countUndelivered(except: slots)
+  }
 
   /// The link of a connection's slot, for faults and bookkeeping; nil before it is connected.
   package func link(of slot: UInt32) -> (link: SimLink, side: Int)? {

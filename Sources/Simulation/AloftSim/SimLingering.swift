@@ -2,15 +2,21 @@
 final class SimLingering {
   private unowned let world: SimWorld
   private var sockets: [SimSocket] = []
+  /// The last one of each slot.
+  private var newest: [UInt32: SimSocket] = [:]
 
   init(world: SimWorld) { self.world = world }
 
   /// How many of them have output that hasn't reached their peers.
-  var undelivered: Int {
-    sockets.count { socket in socket.outgoing.map { $0.held > $0.readable } ?? false }
+  func countUndelivered(except slots: Set<UInt32>) -> Int {
+    sockets.count { socket in
+      !slots.contains { newest[$0] === socket }
+        && socket.outgoing.map { $0.held > $0.readable } ?? false
+    }
   }
 
-  func add(_ socket: SimSocket) {
+  func add(_ socket: SimSocket, of slot: UInt32) {
+    newest[slot] = socket
     sockets.append(socket)
     _ = world.finish(socket)
     socket.changed = { [weak self, unowned socket] in self?.dropInput(of: socket) }
@@ -19,7 +25,7 @@ final class SimLingering {
 
   func closeAll() {
     for socket in sockets { world.close(socket, reset: false) }
-    sockets = []
+    (sockets, newest) = ([], [:])
   }
 
   private func dropInput(of socket: SimSocket) {

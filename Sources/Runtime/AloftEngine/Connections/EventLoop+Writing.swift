@@ -244,6 +244,7 @@ extension EventLoop {
       // TLS's close_notify takes up to 31 bytes, and any record before it makes that at least 45.
       let trailer: UInt8 = unsafe state.pointee.flags.contains(.secured) ? 32 : 1
       let name: ConnectionID = unsafe id(operation.slot, state.pointee.generation)
+      if isShuttingDown { shutdown.drain.noteClose(of: name) }
       let isCounted: Bool = isShuttingDown && shutdown.drain.isCounted(name)
       operation.trailer = unsafe state.pointee.isInternal || isCounted ? 0 : trailer
     }

@@ -35,6 +35,8 @@ final class ConnectionDrain {
   private var hurried: Set<ConnectionID> = []
   /// Those that are counted as cut off already.
   private var counted: Set<ConnectionID> = []
+  /// The last connection that was closed in each slot, whose socket may linger there.
+  private var closed: [UInt32: ConnectionID] = [:]
 
   init(_ loop: EventLoop) { self.loop = loop }
 
@@ -105,6 +107,14 @@ final class ConnectionDrain {
 
   /// Whether the report has it, so that its output needn't be counted again.
   func isCounted(_ id: ConnectionID) -> Bool { counted.contains(id) }
+
+  /// Its socket is closed, and may linger.
+  func noteClose(of id: ConnectionID) { closed[id.slot] = id }
+
+  /// The slots of closed connections that the report has, also if they were counted afterwards.
+  var countedSlots: Set<UInt32> {
+    Set(counted.lazy.filter { self.closed[$0.slot] == $0 }.map(\.slot))
+  }
 
   /// What ends a connection holds its handler, and that the loop.
   func forgetHeld() { (held, released) = ([:], [:]) }

@@ -28,11 +28,13 @@ final class OpenConnections: AcceptedWork {
     return !awaited.isEmpty
   }
 
-  /// Those that are still alive, without the runtime's own.
+  /// Those that are still alive, without the runtime's own and those that are counted already.
   func countUnfinished() -> Int {
     Self.list(scope, of: loop).count { id in
-      unsafe loop.find(id).map { unsafe $0.pointee.phase != .dead && !$0.pointee.isInternal }
-        ?? false
+      if loop.shutdown.drain.isCounted(id) { return false }
+      return unsafe loop.find(id).map {
+        unsafe $0.pointee.phase != .dead && !$0.pointee.isInternal
+      } ?? false
     }
   }
 
@@ -55,7 +57,9 @@ final class LingeringOutput: AcceptedWork {
 
   func isAwaited() -> Bool { loop.driver.isLingering() }
 
-  func countUnfinished() -> Int { loop.driver.countUndelivered() }
+  func countUnfinished() -> Int {
+    loop.driver.countUndelivered(except: loop.shutdown.drain.countedSlots)
+  }
 }
 
 extension ConnectionState {
