@@ -58,6 +58,7 @@ async def gateways(folder, stack, program):
 
     async def start(n):
         words = ["--command", SERVER, "--listen", f"127.0.0.1:{http[n]}", "--node", f"g{n}.conf"]
+        words.append("--stateless")
         log = stack.enter_context(open(f"{folder}/g{n}.log", "ab"))
         processes[n] = await asyncio.create_subprocess_exec(
             program, *words, cwd=folder, stdout=log, stderr=log
