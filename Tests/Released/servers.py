@@ -9,6 +9,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import traceback
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -250,6 +251,7 @@ def for_each_cluster(top, names, first_port, command, body):
             with Cluster(Path(top, name), first_port, command) as cluster:
                 return body(cluster)
         except Wrong as wrong:
+            traceback.print_exc()
             raise SystemExit(f"{name}: {wrong}") from None
 
     with ThreadPoolExecutor(len(names)) as pool:
