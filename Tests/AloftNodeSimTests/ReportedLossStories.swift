@@ -7,8 +7,7 @@ import AloftSession
 import AloftSim
 import Testing
 
-/// On whole nodes, a writer that can't have its durability and a subscriber that misses events are
-/// told so.
+/// On whole nodes, a subscriber that misses events is told so.
 struct ReportedLossStories {
   /// A callback and a feed at each node.
   private final class Subscribers {
@@ -42,25 +41,6 @@ struct ReportedLossStories {
     var ends: [SessionCode] { callbackEnds + readers.compactMap { $0.feed?.endReason } }
   }
 
-  /// Publishes to one topic with each durability, in one turn.
-  private func publish(
-    _ durabilities: [SessionDurability], key: [UInt8]? = nil, in sim: NodeSim
-  ) throws -> [SessionCode] {
-    let specs: [TopicSpec] = try durabilities.map {
-      try #require(TopicSpec(usual: "room", durability: $0))
-    }
-    var codes: [SessionCode] = []
-    sim.hosts[0].perform { node in
-      for spec in specs {
-        node.sessions.topics.publish(TopicWrite([[1]], key: key), to: spec, milliseconds: 5_000) {
-          outcome, _ in codes.append(outcome.code)
-        }
-      }
-    }
-    sim.run(ms: 20_000) { codes.count == specs.count }
-    return codes
-  }
-
   /// Makes the writes in one turn. All must succeed.
   private func write(_ operations: [SessionOperation], to id: SessionID, in sim: NodeSim) {
     var done: Int = 0
@@ -81,33 +61,6 @@ struct ReportedLossStories {
     let id: SessionID = try #require(minted)
     write([.create(SessionOptions(durability: .durable), name: [], state: [])], to: id, in: sim)
     return id
-  }
-
-  @Test(
-    "A durable topic takes a replicated write only if the cluster replicates it",
-    arguments: [nil, NodeSimOptions.Standby.asynchronous, .synchronous], [1, 3])
-  func durability(store: NodeSimOptions.Standby?, nodes: Int) throws {
-    let sim: NodeSim = try EntityScene(nodes: nodes, store: store).sim
-    let stronger: SessionCode =
-      store == .synchronous || store == nil && nodes == 3 ? .done : .weaker
-    #expect(try publish([.durable], in: sim) == [.done])
-    let codes: [SessionCode] = try publish([.durable, .durable, .replicated, .durable], in: sim)
-    #expect(codes == [.done, .done, stronger, .done])
-  }
-
-  @Test("At format version 7 a topic's own durability holds, as in 0.6.0")
-  func formerFormat() throws {
-    let sim: NodeSim = try EntityScene(formatVersionMax: Int(Forms.messaging)).sim
-    #expect(try publish([.durable, .replicated], in: sim) == [.done, .done])
-  }
-
-  @Test("A replicated write to a durable topic isn't acknowledged if its commit had no standby")
-  func lostStandby() throws {
-    let sim: NodeSim = try EntityScene(nodes: 3, store: .synchronous).sim
-    #expect(try publish([.durable], in: sim) == [.done])
-    sim.database?.isStandbyAway = true
-    #expect(try publish([.replicated], key: [1], in: sim) == [.uncertain])
-    #expect(try publish([.durable], key: [1], in: sim) == [.repeated])
   }
 
   @Test(

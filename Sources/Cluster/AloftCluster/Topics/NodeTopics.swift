@@ -102,7 +102,7 @@ package final class NodeTopics {
       let publisher: TopicPublisher =
         publishers[spec.sessionName] ?? TopicPublisher(spec, self, owner, requests)
       publishers[spec.sessionName] = publisher
-      publisher.add(write, spec.options.durability, bytes: bytes, deadline: deadline, answer)
+      publisher.add(write, bytes: bytes, deadline: deadline, answer)
     }
   }
 

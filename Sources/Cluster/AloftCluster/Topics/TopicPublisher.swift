@@ -9,7 +9,6 @@ final class TopicPublisher {
 
   private struct Waiting {
     let write: TopicWrite
-    let durability: SessionDurability
     let byteCount: Int
     let deadline: UInt64
     let age: RequestAge
@@ -22,8 +21,7 @@ final class TopicPublisher {
 
   /// No publish that waits has a deadline before this time.
   private(set) var deadline: UInt64 = .max
-  /// With the durability of the last batch.
-  private var spec: TopicSpec
+  private let spec: TopicSpec
   /// It retains this publisher in turn, until the queue is empty.
   private let topics: NodeTopics
   private let owner: SessionOwner
@@ -52,16 +50,11 @@ final class TopicPublisher {
   var count: Int { queue.count }
 
   /// - Parameter bytes: what the node has counted for it.
-  func add(
-    _ write: TopicWrite, _ durability: SessionDurability, bytes: Int, deadline: UInt64,
-    _ answer: @escaping Answer
-  ) {
+  func add(_ write: TopicWrite, bytes: Int, deadline: UInt64, _ answer: @escaping Answer) {
     self.deadline = min(self.deadline, deadline)
     let age = RequestAge(askedAt: owner.now)
     queue.append(
-      Waiting(
-        write: write, durability: durability, byteCount: bytes, deadline: deadline, age: age,
-        answer: answer))
+      Waiting(write: write, byteCount: bytes, deadline: deadline, age: age, answer: answer))
     advance()
   }
 
@@ -111,15 +104,11 @@ final class TopicPublisher {
     // A batch that overran the history would be a gap even for the quickest reader.
     let bytesMax: Int = min(Self.batchBytesMax, Int(spec.options.outboxBytesMax) / 8)
     let isExact: Bool = owner.formatVersion >= Forms.exact
-    let durability: SessionDurability = queue[queue.startIndex].durability
-    spec.options.durability = durability
     for waiting in queue.prefix(batchCountMax) {
       bytes += waiting.byteCount
       events += waiting.write.events.count
       let fits: Bool = bytes <= bytesMax && events <= spec.options.outboxEventsMax / 8
-      guard waiting.answer != nil, waiting.durability == durability, fits || batch.isEmpty else {
-        break
-      }
+      guard waiting.answer != nil, fits || batch.isEmpty else { break }
       batch.append(
         waiting.write.publication(
           keys, salt: topics.salt, isExact: isExact, ownKey: requests.newKey)
@@ -127,7 +116,6 @@ final class TopicPublisher {
       deadline = max(deadline, waiting.deadline)
     }
     guard !batch.isEmpty else { return finish() }
-    batch[0].needsReplica = isExact && durability == .replicated
     sent = batch.count
     let address: TopicAddress = topics.address(of: spec, keys)
     let request = SessionRequest(

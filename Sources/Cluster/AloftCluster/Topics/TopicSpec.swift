@@ -1,14 +1,13 @@
 package import AloftClientCore
 package import AloftSession
 
-/// A topic's name, and the options with which its first use creates it. A write has at least their
-/// durability, whatever the topic was created with.
+/// A topic's name, and the options with which its first use creates it.
 package struct TopicSpec: Sendable {
   static let nameBytesMax: Int = 255 - TopicName.prefix.count
 
   package let name: String
   let sessionName: [UInt8]
-  var options: SessionOptions
+  let options: SessionOptions
   /// 0 if its events don't age.
   let ageSeconds: UInt32
 

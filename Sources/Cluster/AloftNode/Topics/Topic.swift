@@ -11,8 +11,7 @@ extension Sessions {
   /// - Parameters:
   ///   - name: 1 to 249 bytes.
   ///   - history: how much it keeps.
-  ///   - durability: what the events survive that are published through the result, also if the
-  ///     topic exists with a weaker one. A cluster of fewer than three nodes needs `durable`.
+  ///   - durability: what its events survive. A cluster of fewer than three nodes needs `durable`.
   ///   - idleTimeout: it ends after this long without a publish or a reader, up to 49 days; nil for
   ///     never. A topic that gets a state loses the default of a day, and then never ends.
   public func topic(

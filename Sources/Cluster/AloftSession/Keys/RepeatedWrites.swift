@@ -114,7 +114,7 @@ extension SessionOwner {
       let first: SessionOutcome = store.formerEvent(head, on: number),
       WriteFingerprint.mayHaveHadOtherOrder(unsafe Array(body))
     else { return nil }
-    return unsafe repeated(first, of: number, head.kind, body)
+    return repeated(first, of: number)
   }
 }
 

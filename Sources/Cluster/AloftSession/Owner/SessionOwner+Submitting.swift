@@ -134,16 +134,16 @@ extension SessionOwner {
   ) -> SessionOutcome? {
     if number != 0 {
       if head.sequence.isSet, let former = store.formerOutcome(head.sequence, on: number) {
-        return unsafe repeated(former, of: number, head.kind, body)
+        return repeated(former, of: number)
       }
       if records[number].isFirm, endIfOverdue(number) { return SessionOutcome(.notReady) }
       if records[number].inFlight == 0 {
         if let refusal = unsafe store.refusal(head, body, on: number) {
-          return unsafe repeated(refusal, of: number, head.kind, body)
+          return repeated(refusal, of: number)
         }
         if !store.isNext(head.sequence, on: number) { return SessionOutcome(.behind) }
       } else if let answer = unsafe answered(head, body, number) {
-        return unsafe repeated(answer, of: number, head.kind, body)
+        return repeated(answer, of: number)
       }
       guard records[number].inFlight < .max else {
         return shed.refuse(at: .session, waiting: Int(UInt16.max))
@@ -175,20 +175,12 @@ extension SessionOwner {
       refusedForMemory &+= 1
       return SessionOutcome(because: .keysFull)
     }
-    if head.kind == .writeTopic, let refusal = unsafe checkTopicWrite(body, number) {
-      return refusal
+    if head.kind == .writeTopic, unsafe !store.hasRoomForStates(in: body, number) {
+      refusedForMemory &+= 1
+      return SessionOutcome(because: .statesFull)
     }
     let bytes: Int = growth(head, body.count, number)
     return unsafe checkMemory(head, body, number, growth: bytes) ?? checkRoom(head, bytes)
-  }
-
-  @inline(never)
-  private func checkTopicWrite(_ body: UnsafeRawBufferPointer, _ number: UInt32) -> SessionOutcome?
-  {
-    if voters < 2, unsafe PublicationView.needsReplica(body) { return weaker }
-    if unsafe store.hasRoomForStates(in: body, number) { return nil }
-    refusedForMemory &+= 1
-    return SessionOutcome(because: .statesFull)
   }
 
   /// Checks the limit for all sessions. Only the owner does, before it proposes: what is in the log

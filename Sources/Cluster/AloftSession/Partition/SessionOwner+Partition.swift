@@ -18,8 +18,7 @@ extension SessionOwner {
       changed.insert(Slot(rawValue: view.head.id.place))
       var evaluation: Evaluation = store.perform(view, version: version)
       if !isReplicated {
-        evaluation.outcome = unsafe unreplicated(
-          evaluation.outcome, of: store.number(of: view.head.id), view.head.kind, view.body)
+        evaluation.outcome = unreplicated(evaluation.outcome, of: store.number(of: view.head.id))
       }
       operationApplied(entry.operations[position], view.head.id, evaluation)
       position += 1
@@ -27,25 +26,17 @@ extension SessionOwner {
     precondition(position == entry.operations.count, "an own entry is malformed")
   }
 
-  /// A write that must be replicated, and that only one disk has, isn't acknowledged. The reason
-  /// tells the caller that a repetition won't help.
-  private func unreplicated(
-    _ outcome: SessionOutcome, of number: UInt32, _ kind: SessionOperationKind,
-    _ body: UnsafeRawBufferPointer
-  ) -> SessionOutcome {
-    guard outcome.isDone, number != 0 else { return outcome }
-    let isAsked: Bool = unsafe kind == .writeTopic && PublicationView.needsReplica(body)
-    guard isAsked || store.records[number].durability == .replicated else { return outcome }
+  /// A write to a replicated session that only one disk has isn't acknowledged. The reason tells
+  /// the caller that a repetition won't help.
+  private func unreplicated(_ outcome: SessionOutcome, of number: UInt32) -> SessionOutcome {
+    guard outcome.isDone, number != 0, store.records[number].durability == .replicated
+    else { return outcome }
     return SessionOutcome(because: .unresolvable)
   }
 
   /// The answer to a write that may have been done before, when the standby was gone already.
-  func repeated(
-    _ outcome: SessionOutcome, of number: UInt32, _ kind: SessionOperationKind,
-    _ body: UnsafeRawBufferPointer
-  ) -> SessionOutcome {
-    guard slots.isPartitioned, voters < 2 else { return outcome }
-    return unsafe unreplicated(outcome, of: number, kind, body)
+  func repeated(_ outcome: SessionOutcome, of number: UInt32) -> SessionOutcome {
+    slots.isPartitioned && voters < 2 ? unreplicated(outcome, of: number) : outcome
   }
 
   /// Whether no other node can still serve a slot.

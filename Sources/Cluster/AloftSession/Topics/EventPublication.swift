@@ -13,9 +13,6 @@ package struct EventPublication: Sendable {
   /// Whether an earlier publication with the key must have had the same contents, even if its
   /// fingerprint is from below format version 8.
   package var isStrict: Bool = false
-  /// Whether it must be replicated, even if its topic is only durable. The first publication of a
-  /// write says so for all. Needs format version 8.
-  package var needsReplica: Bool = false
   package var change: TopicChange?
   package var condition: TopicCondition?
 
@@ -59,7 +56,6 @@ package struct EventPublication: Sendable {
 
   private func writeRest(to writer: inout ByteWriter) {
     var traits: UInt8 = isStrict ? PublicationTraits.strict : 0
-    if needsReplica { traits |= PublicationTraits.replica }
     if condition != nil { traits |= PublicationTraits.condition }
     if let change { traits |= change.isPatch ? PublicationTraits.patch : PublicationTraits.state }
     writer.put(fingerprint)
@@ -80,8 +76,7 @@ private enum PublicationTraits {
   static let condition: UInt8 = 2
   static let state: UInt8 = 4
   static let patch: UInt8 = 8
-  static let replica: UInt8 = 16
-  static let all: UInt8 = 31
+  static let all: UInt8 = 15
 }
 
 /// A publication in a body, without a copy.
@@ -114,15 +109,6 @@ struct PublicationView {
       all.append(next)
     } while reader.remaining > 0
     return all
-  }
-
-  /// Whether a body of `writeTopic` asks to be replicated.
-  @inline(never)
-  static func needsReplica(_ body: UnsafeRawBufferPointer) -> Bool {
-    var reader = unsafe ByteReader(body)
-    guard var first = try? PublicationView(&reader), (try? first.readRest(&reader)) != nil
-    else { return false }
-    return first.traits & PublicationTraits.replica != 0
   }
 
   private init(_ reader: inout ByteReader) throws(MalformedBytes) {

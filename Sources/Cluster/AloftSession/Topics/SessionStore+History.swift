@@ -206,9 +206,7 @@ extension SessionOwner {
       store.answer(number, to: head.key) == nil,
       let all = unsafe PublicationView.all(in: body, of: head.kind)
     else { return nil }
-    if let earlier = store.earlierOutcome(of: all, number) {
-      return unsafe repeated(earlier, of: number, head.kind, body)
-    }
+    if let earlier = store.earlierOutcome(of: all, number) { return repeated(earlier, of: number) }
     let dropped: UInt64 = store.histories[number]?.keys.droppedVersion ?? 0
     if dropped >> SessionStore.versionShift > since {
       return SessionOutcome(because: .unresolvable)
