@@ -25,6 +25,8 @@ struct EntryWindow {
   private static var longNs: UInt64 { 5_000_000_000 }
   /// It accepts so many times the delay of an owner with as many bytes, whose writes don't wait.
   private static var urgencyMax: Double { 4 }
+  /// One that refuses writes counts as if they waited so long. More would delay the others.
+  private static var refusingNs: UInt64 { longNs / 3 }
   /// Half the time after which a disk may count as hung.
   private static var flightMaxNs: UInt64 { 1_000_000_000 }
   /// A window that wasn't needed for so long says nothing of the storage any more.
@@ -109,7 +111,8 @@ struct EntryWindow {
     }
     let latencyNs: UInt64 = latency(after: flightNs, under: load, isUsed: isUsed)
     self.latencyNs = latencyNs
-    let waitNs: UInt64 = now < overloadedUntil ? Self.longNs : min(queuedNs, Self.longNs)
+    let waitNs: UInt64 =
+      min(max(queuedNs, now < overloadedUntil ? Self.refusingNs : 0), Self.longNs)
     let targetNs: UInt64 = target(for: latencyNs, slackNs: slack(under: load, waitNs: waitNs))
     guard flightNs <= targetNs else {
       // One slow flight may be a pause, and a light load isn't the cause of any.
@@ -138,7 +141,7 @@ struct EntryWindow {
   /// the busiest owner, and wait there several times as long.
   private func slack(under load: Load, waitNs: UInt64) -> UInt64 {
     let urgency: Double = 1 + (Self.urgencyMax - 1) * Double(waitNs) / Double(Self.longNs)
-    let scale: Double = (Double(firstBytes / 5) / Double(max(1, load.bytes))).squareRoot()
+    let scale: Double = (Double(firstBytes) / Double(max(1, load.bytes))).squareRoot()
     let usualNs = Double(min(slackNs / 2, Self.slackMaxNs / 4))
     return min(slackNs, UInt64(usualNs * urgency * scale))
   }
