@@ -42,11 +42,14 @@ struct ReportedLossStories {
   }
 
   /// Makes the writes in one turn. All must succeed.
-  private func write(_ operations: [SessionOperation], to id: SessionID, in sim: NodeSim) {
+  private func write(
+    _ operations: [SessionOperation], to id: SessionID, as principal: Principal = .anyone,
+    in sim: NodeSim
+  ) {
     var done: Int = 0
     sim.hosts[0].perform { node in
       for operation in operations {
-        NodeSessionAccess(node.sessions, .anyone).write(
+        NodeSessionAccess(node.sessions, principal).write(
           id, operation, expected: nil, key: 0, milliseconds: 10_000
         ) { done += $0.isDone ? 1 : 0 }
       }
@@ -54,12 +57,13 @@ struct ReportedLossStories {
     #expect(sim.run(ms: 10_000) { done == operations.count })
   }
 
-  private func create(in sim: NodeSim) throws -> SessionID {
+  private func create(as principal: Principal = .anyone, in sim: NodeSim) throws -> SessionID {
     var minted: SessionID?
     sim.hosts[0].perform { minted = $0.sessions.mint(isLocal: false) }
     sim.run(ms: 1_000) { minted != nil }
     let id: SessionID = try #require(minted)
-    write([.create(SessionOptions(durability: .durable), name: [], state: [])], to: id, in: sim)
+    let options = SessionOptions(durability: .durable)
+    write([.create(options, name: [], state: [])], to: id, as: principal, in: sim)
     return id
   }
 
@@ -98,5 +102,26 @@ struct ReportedLossStories {
     sim.database?.promote(afterMs: 100)
     sim.run(ms: 20_000) { all.allSatisfy { $0.ends.count == 6 } }
     for subscribers in all { #expect(subscribers.ends == Array(repeating: .badNumber, count: 6)) }
+  }
+
+  @Test("A client that was away fails only if commits were lost", arguments: [false, true])
+  func awayDuringLoss(isLost: Bool) throws {
+    let sim: NodeSim = try EntityScene(nodes: 3, store: .asynchronous).sim
+    let keys: SessionKeys = try #require(sim.hosts[0].node?.sessions.keys)
+    let principal: Principal = keys.principal(named: AbsentClient.principal)
+    let id: SessionID = try create(as: principal, in: sim)
+    let client = try AbsentClient(of: keys.text(id), in: sim)
+    sim.run(ms: 1_000)
+    if isLost { sim.database?.beginLag() }
+    write([.publish([1])], to: id, as: principal, in: sim)
+    #expect(sim.run(ms: 1_000) { client.numbers == [1] })
+    client.setAway(true)
+    if isLost { sim.database?.promote(afterMs: 100) }
+    sim.run(ms: 20_000)
+    write([.publish([2]), .publish([3])], to: id, as: principal, in: sim)
+    client.setAway(false)
+    sim.run(ms: 20_000)
+    #expect(client.numbers == (isLost ? [1] : [1, 2, 3]))
+    #expect(client.end == (isLost ? .badNumber : nil))
   }
 }

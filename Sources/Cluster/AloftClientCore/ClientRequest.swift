@@ -91,6 +91,8 @@ package final class ClientSubscription {
   var number: UInt32 = 0
   /// The session's version when it was first attached.
   var version: UInt64 = .max
+  /// The store's, to which `next` belongs; nil until a node has told it.
+  var epoch: UInt64?
   /// Whether it is attached on the present connection.
   var isAttached = false
   var countsAsUse: Bool = true

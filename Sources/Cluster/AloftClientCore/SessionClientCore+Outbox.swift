@@ -165,6 +165,10 @@ extension SessionClientCore {
   func events(_ number: UInt32, _ reader: inout ByteReader) -> Bool {
     guard let first: UInt64 = try? reader.number() else { return false }
     guard let subscription = receiver(number) else { return true }
+    guard reader.remaining > 0 else {
+      noteEpoch(first, of: subscription)
+      return true
+    }
     var at = first
     while reader.remaining > 0 {
       guard let length: UInt32 = try? reader.number(), let event = try? reader.array(Int(length))
@@ -175,6 +179,14 @@ extension SessionClientCore {
       at += 1
     }
     return true
+  }
+
+  /// A store that has lost commits has another epoch, and gives the numbers of lost events out
+  /// again.
+  private func noteEpoch(_ epoch: UInt64, of subscription: ClientSubscription) {
+    guard exchange(&subscription.epoch, with: epoch) ?? epoch != epoch else { return }
+    sendUnsubscribe(subscription.number)
+    over(subscription, .badNumber)
   }
 
   /// Events that were reported on an earlier connection are skipped.

@@ -88,16 +88,9 @@ package final class PausedMachineSim {
   }
 
   private func connect(to host: SimHost) throws -> SimCaller {
-    guard let token = ClientToken(principal: Self.principal, expiry: 0, key: NodeSim.key) else {
-      preconditionFailure("the simulator's key is invalid")
-    }
-    var options = ClientOptions(addresses: [host.sessionAddress], token: token)
+    var options: ClientOptions = NodeSim.clientOptions(for: [host], as: Self.principal)
     options.silenceMs = 60_000
-    let loop: EventLoop = try sim.makeLoop(in: sim.makeProcess())
-    let client = try SessionClientCore(options, on: loop)
-    let caller = SimCaller("client", .client(client), on: loop, in: sim)
-    caller.perform { client.start() }
-    return caller
+    return try sim.startClient("client", options)
   }
 
   /// A session that the node owns, or for a loan one that it doesn't.

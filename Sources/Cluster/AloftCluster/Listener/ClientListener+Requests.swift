@@ -167,7 +167,8 @@ extension ClientListener {
       return nil
     }
     let key = Attachment.Key(id: id, principal: connection.principal, isPassive: isPassive)
-    let follower = OutboxFollower(key, from: from, to: ConnectionSink(call, at: self))
+    let sink = ConnectionSink(call, at: self)
+    let follower = OutboxFollower(key, from: from, to: sink)
     connection.subscriptions[call.number] = follower
     begin(call)
     sessions.followers.subscribe(follower, deadline: call.deadline) { [weak self] outcome, view in
@@ -183,8 +184,11 @@ extension ClientListener {
       }
       let result: SessionResult = .creation(follower.creation)
       self?.end(call, SessionOutcome(.done, version: view.version, result: result), view)
+      guard follower.stage != .over else { return }
       // Not as the answer: a client that has come from another node would repeat its request.
-      if !outcome.isDone, follower.stage != .over { follower.sink.end(outcome.code) }
+      guard outcome.isDone else { return sink.end(outcome.code) }
+      guard from != ClientSubscription.noEvents, !id.isLocal else { return }
+      if let epoch: UInt64 = self?.sessions?.topics.salt { sink.tell(epoch: epoch) }
     }
     return nil
   }

@@ -26,13 +26,20 @@ final class ConnectionSink: OutboxSink {
   func take(_ batch: OutboxBatch, from first: UInt64) -> UInt64 {
     guard first < batch.end else { return first }
     let events: ArraySlice<[UInt8]> = batch.events.events.suffix(Int(batch.end - first))
+    send(events, from: first)
+    return batch.end
+  }
+
+  /// Before the first event. A frame without events has the epoch in place of their number.
+  func tell(epoch: UInt64) { send([], from: epoch) }
+
+  private func send(_ events: ArraySlice<[UInt8]>, from first: UInt64) {
     var frame = ByteWriter(.events, capacity: events.reduce(32) { $0 + 4 + $1.count })
     frame.put(number)
     frame.put(first)
     SessionWire.put(events, &frame)
     listener.statistics.events += UInt64(events.count)
     listener.send(connection, frame.finish())
-    return batch.end
   }
 
   func maySkip(to number: UInt64) -> Bool { false }

@@ -53,7 +53,7 @@ package final class OutboxFollowers {
   private var count: Int = 0
   private var restoreCount: UInt32 = 0
   /// The cluster's, as the followers know it.
-  private var lossIndex: UInt64 = 0
+  package private(set) var lossIndex: UInt64 = 0
   private var walks: [(purpose: Walk, cursor: UInt32?)] = []
   /// Attachments with more followers than a turn could visit.
   private var crowds: ChunkedQueue<(cursor: FollowerCursor, purpose: Walk)> = .init()

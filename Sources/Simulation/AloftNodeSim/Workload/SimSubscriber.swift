@@ -16,8 +16,13 @@ final class SimSubscriber: Activity {
     var attachment: AnyObject?
     var reader: OutboxReader?
     var isAttached: Bool = false
+    /// The store's last loss that all nodes had acted on at its beginning.
+    let lossIndex: UInt64
 
-    init(_ caller: SimCaller) { self.caller = caller }
+    init(_ caller: SimCaller, in sim: NodeSim) {
+      self.caller = caller
+      lossIndex = sim.hosts.compactMap { $0.node?.sessions.followers.lossIndex }.min() ?? 0
+    }
   }
 
   private(set) var isOver: Bool = false
@@ -64,7 +69,7 @@ final class SimSubscriber: Activity {
         isOver = true
         return
       }
-      let seat = Seat(caller)
+      let seat = Seat(caller, in: sim)
       self.seat = seat
       subscribe(seat, caller.begin("attaching \(name) from \(next)", patienceMs: 1_000))
     }
@@ -166,7 +171,8 @@ final class SimSubscriber: Activity {
     let hasCause: Bool = seat.caller.mayHaveDroppedReaders(since: since)
     // The cluster may also assume a loss where there was none.
     let isLoss: Bool =
-      code == .badNumber && sim.hosts.contains { $0.node?.core.state.lossIndex ?? 0 != 0 }
+      code == .badNumber
+      && sim.hosts.contains { $0.node?.core.state.lossIndex ?? 0 > seat.lossIndex }
     if seat.caller.isGone || code == .notAccepting && hasCause || isLoss {
       return move(afterMs: 0...20)
     }
