@@ -1,5 +1,5 @@
 import Aloft
-import Dispatch
+import Foundation
 import Synchronization
 import Testing
 
@@ -31,6 +31,10 @@ import Testing
     }
   }
 
+  private actor Ordinary {
+    func run(_ body: @Sendable () -> Void) { body() }
+  }
+
   private final class Scene: Sendable {
     let runtime: Runtime
     let places: [Place]
@@ -41,13 +45,14 @@ import Testing
 
     /// The mailbox is on the second loop, which is held. Each of its rounds begins with another
     /// source, so `rounds` chooses the one that is read first.
-    init(rounds: Int) async throws {
+    init(rounds: Int, isHeld: Bool = true) async throws {
       runtime = try Runtime(.init(eventLoops: 2, connectionsMax: 16))
       places = runtime.eventLoops.map(Place.init)
       var options = MailboxOptions()
       options.capacity = 100_000
       mailbox = try await runtime.mailbox(options, on: runtime.eventLoops[1], handler: receiver)
       for _ in 0..<rounds { await places[1].run {} }
+      guard isHeld else { return }
       await call(on: 1) { [gate] done in
         done()
         gate.wait()
@@ -111,6 +116,66 @@ import Testing
     scene.send(3_000)
     try await scene.places[0].run(at: scene.places[1], moving: scene.release) { scene.send(1) }
     try await scene.expectOrder()
+  }
+
+  @Test("It sends behind them in a default actor on the mailbox's loop", arguments: [false, true])
+  func defaultActor(isFromLoop: Bool) async throws {
+    let scene: Scene = try await Scene(rounds: 0, isHeld: false)
+    let receiving: EventLoop = scene.runtime.eventLoops[1]
+    await Task(executorPreference: receiving.executor) {
+      await Ordinary().run {
+        // As if its caller had come from elsewhere while the actor was running.
+        let isSent = DispatchSemaphore(value: 0)
+        let send: @Sendable () -> Void = {
+          scene.send(100)
+          isSent.signal()
+        }
+        if isFromLoop {
+          Task(executorPreference: scene.runtime.eventLoops[0].executor) { send() }
+        } else {
+          Thread.detachNewThread(send)
+        }
+        isSent.wait()
+        scene.send(100)
+        #expect(!receiving.isCurrent && EventLoop.current == nil)
+      }
+      #expect(receiving.isCurrent)
+      scene.send(1)
+    }.value
+    try await scene.expectOrder()
+  }
+
+  @Test("One that begins within a callback leaves no message behind")
+  func immediate() async throws {
+    let scene: Scene = try await Scene(rounds: 0)
+    await scene.call(on: 0) { done in
+      let (mayGoOn, isSent) = (AsyncStream.makeStream(of: Void.self), DispatchSemaphore(value: 0))
+      Task.immediate {
+        scene.send(3)
+        for await _ in mayGoOn.stream {}
+        scene.send(1)
+        isSent.signal()
+      }
+      mayGoOn.continuation.finish()
+      isSent.wait()
+      done()
+    }
+    scene.release()
+    try await scene.expectOrder()
+  }
+
+  @Test("A runtime can be released in a default actor that has one of its threads")
+  func released() async throws {
+    let holder = Mutex<Runtime?>(try Runtime(.init(eventLoops: 1, connectionsMax: 16)))
+    let loop: EventLoop = try #require(holder.withLock { $0?.eventLoops[0] })
+    await withTaskExecutorPreference(loop.executor) {
+      await Ordinary().run { holder.withLock { $0 = nil } }
+    }
+    let end: ContinuousClock.Instant = .now + .seconds(120)
+    while (try? loop.execute {}) != nil {
+      try #require(ContinuousClock.now < end)
+      try await Task.sleep(for: .milliseconds(2))
+    }
   }
 
   @Test("Its loop's callbacks stay behind it, and its messages cost no thread its room")

@@ -12,6 +12,7 @@ typedef struct aloft__thread_state {
   uintptr_t event_loop;
   uintptr_t message_pool;
   uintptr_t lane_seats;
+  uintptr_t lending_loop;
 } aloft__thread_state;
 
 // In the default model: initial-exec could keep the library from being loaded by dlopen. In a
@@ -26,6 +27,8 @@ static inline uintptr_t aloft__message_pool(void) { return aloft__thread.message
 static inline void aloft__set_message_pool(uintptr_t pool) { aloft__thread.message_pool = pool; }
 static inline uintptr_t aloft__lane_seats(void) { return aloft__thread.lane_seats; }
 static inline void aloft__set_lane_seats(uintptr_t seats) { aloft__thread.lane_seats = seats; }
+static inline uintptr_t aloft__lending_loop(void) { return aloft__thread.lending_loop; }
+static inline void aloft__set_lending_loop(uintptr_t loop) { aloft__thread.lending_loop = loop; }
 
 // Keeps the compiler from moving memory accesses across it, and emits no instruction.
 static inline void aloft__compiler_fence(void) { __atomic_signal_fence(__ATOMIC_SEQ_CST); }
@@ -46,12 +49,26 @@ static inline bool aloft__has_thread_sanitizer(void) { return __tsan_acquire != 
 static inline void aloft__sanitizer_acquire(uintptr_t address) { __tsan_acquire((void *)address); }
 
 #ifdef __clang__
+// The address of Swift's task that runs on the calling thread; 0 for none.
+static inline uintptr_t aloft__current_task(void) {
+  extern __attribute__((swiftcall)) void *swift_task_getCurrent(void);
+  return (uintptr_t)swift_task_getCurrent();
+}
+
+// The address of the default actor whose calls a job of Swift's runs; 0 for any other job. The
+// function, the kind and a job's size are part of Swift's ABI. The actor follows the job.
+static inline uintptr_t aloft__job_actor(uintptr_t job) {
+  extern __attribute__((swiftcall)) size_t swift_task_getJobFlags(void *);
+  enum { kind_mask = 0xff, default_actor_kind = 193, job_words = 8 };
+  if ((swift_task_getJobFlags((void *)job) & kind_mask) != default_actor_kind) return 0;
+  return ((const uintptr_t *)job)[job_words];
+}
+
 // Swift's Task.isCancelled without its three locked instructions: two count a reference to the
 // task, and one loads its whole status. Swift 6.3 has the flag at this place on 64-bit systems.
 static inline bool aloft__task_is_cancelled(void) {
-  extern __attribute__((swiftcall)) void *swift_task_getCurrent(void);
   enum { status_offset = 96, cancelled_flag = 0x100 };
-  const char *task = (const char *)swift_task_getCurrent();
+  const char *task = (const char *)aloft__current_task();
   if (task == 0) return false;
   const uint32_t *flags = (const uint32_t *)(task + status_offset);
   return (__atomic_load_n(flags, __ATOMIC_RELAXED) & cancelled_flag) != 0;

@@ -183,7 +183,7 @@ final class ClusterHandle: OpaqueObject, @unchecked Sendable {
   }
 
   func destroy() throws {
-    if EventLoop.current != nil {
+    if EventLoop.ofThread != nil {
       guard hasStopped.load(ordering: .acquiring) else {
         throw AloftError(
           ALOFT_EBUSY,

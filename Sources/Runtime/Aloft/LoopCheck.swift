@@ -20,6 +20,9 @@ enum LoopCheck {
   }
 
   private static func mistake(_ call: String) -> String {
+    if EventLoop.current == nil, AloftEngine.EventLoop.ofThread != nil {
+      return "\(call) was called off its event loop, in an actor without a loop's executor"
+    }
     let place: String =
       EventLoop.current.map { "event loop \($0.index)" } ?? "a thread without an event loop"
     return "\(call) was called off its event loop, on \(place)"

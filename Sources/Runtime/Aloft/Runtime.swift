@@ -35,7 +35,7 @@ public final class Runtime: Sendable {
   deinit {
     guard !isShutDown.load(ordering: .acquiring) else { return }
     // A loop's thread can't wait for its own end.
-    guard let loop = AloftEngine.EventLoop.current, group.loops.contains(where: { $0 === loop })
+    guard let loop = AloftEngine.EventLoop.ofThread, group.loops.contains(where: { $0 === loop })
     else { return group.stopAndJoin() }
     group.requestStop()
     Task.detached { [group] in group.stopAndJoin() }

@@ -5,7 +5,7 @@ extension EventLoop {
   /// Refuses to block an event loop.
   /// - Parameter advice: what to do instead.
   package static func checkMayBlock(_ advice: StaticString = "") throws(AloftError) {
-    guard current != nil else { return }
+    guard ofThread != nil else { return }
     throw AloftError(
       .wrongThread, "the calling thread is an event loop, which must not block\(advice)")
   }

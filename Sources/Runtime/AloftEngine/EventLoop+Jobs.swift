@@ -381,12 +381,12 @@ extension EventLoop {
       job.body()
       activity.end()
     case Tag.executor, Tag.task:
-      unsafe hot.pointee.mail.gatherMax = 1
+      unsafe hot.pointee.mail.isInTaskJob = true
       taskOwners.noteRunning(word)
       activity.begin(taskCauses.take(word))
       runTaskJob(word)
       activity.end()
-      unsafe hot.pointee.mail.gatherMax = Outbox.gatherMax
+      unsafe hot.pointee.mail.isInTaskJob = false
     case Tag.message:
       let block = MessageBlock(address: word & ~Tag.mask)
       unsafe block.header.pointee.arrived = UInt32(truncatingIfNeeded: hot.pointee.tick)
@@ -442,7 +442,7 @@ extension EventLoop {
   private func runTaskJob(_ word: UInt) {
     let job = unsafe unsafeBitCast(word & ~Tag.mask, to: UnownedJob.self)
     if word & Tag.mask == Tag.task {
-      unsafe job.runSynchronously(on: asUnownedTaskExecutor())
+      unsafe run(job, on: asUnownedTaskExecutor())
     } else {
       actorJobs.run(job, on: self)
     }

@@ -59,6 +59,8 @@ package final class EventLoop: @unchecked Sendable {
   package let mailStatistics = MailStatistics()
   /// Touched on the loop's thread only.
   package let workers = WorkerRoom()
+  /// Touched on the loop's thread only.
+  package let handlerActors: HandlerActors = .init()
   package let shutdown: LoopShutdown = .init()
   /// Any thread. A runtime's holds are those of its first loop.
   package let holds: ShutdownHolds = .init()
@@ -100,7 +102,7 @@ package final class EventLoop: @unchecked Sendable {
   private let lateTasks = OverflowStack()
   package let hot: UnsafeMutablePointer<HotState>
   /// The loop's own, which the table would have to be asked for each time.
-  private let entry: UnsafeMutablePointer<LoopTable.Entry>
+  let entry: UnsafeMutablePointer<LoopTable.Entry>
   /// Memory of the messages that are made on the loop's thread.
   package let messages: MessagePool
   /// What IDs of earlier loops with this number end with, and what those of timers begin with.
@@ -234,6 +236,7 @@ package final class EventLoop: @unchecked Sendable {
     unsafe entry.pointee.thread.store(ThreadLocal.address, ordering: .releasing)
     ThreadLocal.eventLoop = unsafe UInt(bitPattern: Unmanaged.passUnretained(self).toOpaque())
     unsafe hot.pointee.poolBefore = MessageMemory.enter(messages.address)
+    unsafe hot.pointee.mail.drivingTask = CurrentTask.address
   }
 
   /// The thread is no loop's any more: it is a forked child's.

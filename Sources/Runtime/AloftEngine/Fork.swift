@@ -25,6 +25,7 @@ package enum Fork {
     LoopTable.abandonAll()
     EventLoop.forgetCurrent()
     ThreadLocal.laneSeats = 0
+    ThreadLocal.lendingLoop = 0
   }
 }
 

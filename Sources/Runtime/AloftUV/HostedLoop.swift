@@ -16,7 +16,7 @@ package final class HostedLoop: @unchecked Sendable {
     throws(AloftError)
   {
     let options = try LoopGroup.check(options)
-    guard EventLoop.current == nil else {
+    guard EventLoop.ofThread == nil else {
       throw AloftError(.wrongThread, "the calling thread runs an event loop already")
     }
     driver = unsafe try UVDriver(connectionsMax: options.connectionsMax, host: host)

@@ -7,7 +7,10 @@ extension Listeners {
   /// The loop whose thread this is; nil for a thread that may wait. On a loop of another runtime,
   /// that could be to wait for one that waits for us.
   private func callerLoop() throws(AloftError) -> EventLoop? {
-    guard let current = EventLoop.current else { return nil }
+    guard let current = EventLoop.current else {
+      try EventLoop.checkMayBlock()
+      return nil
+    }
     if loops.contains(where: { $0 === current }) { return current }
     throw AloftError(
       .wrongThread, "the calling thread is an event loop of another runtime, which can't wait")

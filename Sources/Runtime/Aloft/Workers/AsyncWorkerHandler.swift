@@ -73,6 +73,7 @@ private final class AsyncWorkerAdapter: AsyncWorkerBehavior, @unchecked Sendable
   init(_ handler: any AsyncWorkerHandler) { self.handler = handler }
 
   func start(_ worker: Worker, _ step: WorkerStep) {
+    worker.core.loop.handlerActors.insert(handler)
     run(step, of: worker) { [self] in try await handler.started(worker) }
   }
 

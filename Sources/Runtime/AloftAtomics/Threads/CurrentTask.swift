@@ -1,22 +1,20 @@
-#if !ALOFT_PUBLIC_TASK_API
-  public import CAloftSystem
-#endif
+public import CAloftSystem
 
 /// The task that runs on the calling thread.
 @usableFromInline
 package enum CurrentTask {
-  /// Only to be compared; 0 outside of tasks. Counts a reference. Swift's public calls give only a
-  /// hash of it, which is no job's address.
-  @usableFromInline
+  /// Only to be compared; 0 outside of tasks. Swift's public calls give only a hash of it, which is
+  /// no job's address.
+  @inlinable @inline(__always)
   package static var address: UInt {
-    unsafe withUnsafeCurrentTask { task in
-      guard let task = unsafe task else { return 0 }
-      #if ALOFT_PUBLIC_TASK_API
+    #if ALOFT_PUBLIC_TASK_API
+      unsafe withUnsafeCurrentTask { task in
+        guard let task = unsafe task else { return 0 }
         return unsafe UInt(bitPattern: task.hashValue) | 1
-      #else
-        return unsafe unsafeBitCast(task, to: UInt.self)
-      #endif
-    }
+      }
+    #else
+      aloft__current_task()
+    #endif
   }
 
   /// As `Task.isCancelled`, but counts no reference.
@@ -38,4 +36,10 @@ package enum CurrentTask {
       if aloft__has_thread_sanitizer() { aloft__sanitizer_acquire(address) }
     #endif
   }
+}
+
+extension UnownedJob {
+  /// The address of the default actor whose waiting calls it runs; 0 for any other job.
+  @inlinable @inline(__always)
+  package var defaultActor: UInt { aloft__job_actor(unsafe unsafeBitCast(self, to: UInt.self)) }
 }

@@ -11,6 +11,13 @@ package enum ThreadLocal {
     set { aloft__set_event_loop(newValue) }
   }
 
+  /// The event loop that has lent this thread to a default actor.
+  @inlinable @inline(__always)
+  package static var lendingLoop: UInt {
+    get { aloft__lending_loop() }
+    set { aloft__set_lending_loop(newValue) }
+  }
+
   /// libc's record of the thread, which lies at the top of its stack.
   @inlinable @inline(__always)
   package static var address: UInt { aloft__thread_pointer() }

@@ -257,10 +257,10 @@ extension EventLoop {
     unsafe gathered(box)
   }
 
-  /// Something was added.
+  /// Something was added. A task may go on with another thread, and send from there, at once.
   @inline(__always)
   private func gathered(_ box: UnsafeMutablePointer<Outbox>) {
-    if unsafe box.pointee.gathered >= hot.pointee.mail.gatherMax {
+    if unsafe box.pointee.gathered >= Outbox.gatherMax || isRunningTask {
       unsafe flush(box)
     } else if unsafe !box.pointee.listed {
       unsafe list(box)

@@ -25,7 +25,7 @@ extension EventLoop {
   /// Whether a task is sending, or other words would overtake those that one has spilled.
   @inline(__always)
   func sendsAsThread(_ box: UnsafeMutablePointer<Outbox>, to target: EventLoop) -> Bool {
-    if unsafe hot.pointee.mail.gatherMax == 1 { return true }
+    if isRunningTask { return true }
     guard unsafe box.pointee.hasSpilled else { return false }
     unsafe box.pointee.hasSpilled = !target.overflow.isEmpty
     return unsafe box.pointee.hasSpilled

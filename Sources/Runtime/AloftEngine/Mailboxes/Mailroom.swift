@@ -30,9 +30,10 @@ struct Mailroom: ~Copyable {
   var creditCache: CreditCache
   /// Marks that were crossed and not yet told.
   var pressed: [(MailboxID, Bool)] = []
-  /// Messages are handed over to a sibling when this number is gathered. It is 1 while a task runs,
-  /// which may go on with another thread, and send from there, before its job here returns.
-  var gatherMax = Outbox.gatherMax
+  /// Also while the task asks to go on elsewhere, when Swift has no current task any more.
+  var isInTaskJob: Bool = false
+  /// The `CurrentTask.address` with which the thread has entered the loop.
+  var drivingTask: UInt = 0
   /// Slots of mailboxes for which senders wait while others hold credits.
   var waited: Set<UInt32> = []
   var watchesWaiters = false
