@@ -104,8 +104,10 @@ struct ReportedLossStories {
     for subscribers in all { #expect(subscribers.ends == Array(repeating: .badNumber, count: 6)) }
   }
 
-  @Test("A client that was away fails only if commits were lost", arguments: [false, true])
-  func awayDuringLoss(isLost: Bool) throws {
+  @Test(
+    "A client that was away fails only if commits were lost", arguments: [false, true],
+    [false, true])
+  func awayDuringLoss(isLost: Bool, isClosed: Bool) throws {
     let sim: NodeSim = try EntityScene(nodes: 3, store: .asynchronous).sim
     let keys: SessionKeys = try #require(sim.hosts[0].node?.sessions.keys)
     let principal: Principal = keys.principal(named: AbsentClient.principal)
@@ -119,9 +121,10 @@ struct ReportedLossStories {
     if isLost { sim.database?.promote(afterMs: 100) }
     sim.run(ms: 20_000)
     write([.publish([2]), .publish([3])], to: id, as: principal, in: sim)
+    if isClosed { write([.close], to: id, as: principal, in: sim) }
     client.setAway(false)
     sim.run(ms: 20_000)
     #expect(client.numbers == (isLost ? [1] : [1, 2, 3]))
-    #expect(client.end == (isLost ? .badNumber : nil))
+    #expect(client.end == (isLost ? .badNumber : isClosed ? .closed : nil))
   }
 }

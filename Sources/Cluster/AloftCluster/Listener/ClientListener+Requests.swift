@@ -172,23 +172,22 @@ extension ClientListener {
     connection.subscriptions[call.number] = follower
     begin(call)
     sessions.followers.subscribe(follower, deadline: call.deadline) { [weak self] outcome, view in
+      let hasEnded: Bool = outcome.code == .closed || outcome.code == .forbidden
+      if view != nil || hasEnded, from != ClientSubscription.noEvents, !id.isLocal,
+        let epoch: UInt64 = self?.sessions?.topics.salt
+      {
+        sink.tell(epoch: epoch)
+      }
       guard let view else {
         if follower.stage != .over { connection.subscriptions[call.number] = nil }
-        var outcome: SessionOutcome = outcome
         // Clients of the previous release ask for the last events only after this offer.
-        if outcome.code == .closed || outcome.code == .forbidden {
-          outcome = outcome.offeringLastEvents
-        }
-        self?.end(call, outcome, nil)
+        self?.end(call, hasEnded ? outcome.offeringLastEvents : outcome, nil)
         return
       }
       let result: SessionResult = .creation(follower.creation)
       self?.end(call, SessionOutcome(.done, version: view.version, result: result), view)
-      guard follower.stage != .over else { return }
       // Not as the answer: a client that has come from another node would repeat its request.
-      guard outcome.isDone else { return sink.end(outcome.code) }
-      guard from != ClientSubscription.noEvents, !id.isLocal else { return }
-      if let epoch: UInt64 = self?.sessions?.topics.salt { sink.tell(epoch: epoch) }
+      if !outcome.isDone, follower.stage != .over { sink.end(outcome.code) }
     }
     return nil
   }

@@ -30,7 +30,7 @@ final class ConnectionSink: OutboxSink {
     return batch.end
   }
 
-  /// Before the first event. A frame without events has the epoch in place of their number.
+  /// Before the answer. A frame without events has the epoch in place of their number.
   func tell(epoch: UInt64) { send([], from: epoch) }
 
   private func send(_ events: ArraySlice<[UInt8]>, from first: UInt64) {
