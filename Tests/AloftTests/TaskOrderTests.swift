@@ -145,6 +145,21 @@ import Testing
     try await scene.expectOrder()
   }
 
+  @Test("A loop that can't read its inbox because it runs a default actor doesn't refuse that")
+  func lent() async throws {
+    let scene: Scene = try await Scene(rounds: 0, isHeld: false)
+    let loop: EventLoop = scene.runtime.eventLoops[1]
+    let count: Int = 3 * Runtime.Options().inboxCapacity
+    await Task(executorPreference: loop.executor) {
+      await Ordinary().run {
+        #expect((0..<count).allSatisfy { _ in (try? loop.execute { scene.send(1) }) != nil })
+      }
+      // It goes on behind those jobs.
+      scene.send(1)
+    }.value
+    try await scene.expectOrder()
+  }
+
   @Test("One that begins within a callback leaves no message behind")
   func immediate() async throws {
     let scene: Scene = try await Scene(rounds: 0)

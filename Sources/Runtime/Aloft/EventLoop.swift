@@ -22,10 +22,10 @@ public struct EventLoop: Sendable, Hashable {
   /// Its index in `Runtime.eventLoops`.
   public var index: Int { core.position }
 
-  /// The event loop that runs on this thread, or nil.
+  /// The event loop that runs on this thread, or nil, as in an actor without a loop's executor.
   public static var current: EventLoop? { AloftEngine.EventLoop.current.map { EventLoop($0) } }
 
-  /// Whether the calling thread is the loop's.
+  /// Whether the caller is on this loop; see ``current``.
   public var isCurrent: Bool { core.isCurrent }
 
   /// The loop as an actor's executor: return it from the actor's own `unownedExecutor`.

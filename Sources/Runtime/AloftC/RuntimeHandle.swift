@@ -162,7 +162,7 @@ package final class RuntimeHandle: OpaqueObject, @unchecked Sendable {
   /// Ends what still runs; the last reference of the application's goes.
   func destroy() throws(AloftError) {
     if let group {
-      guard here == nil, !isNotifier else {
+      guard !loops.contains(where: { $0 === EventLoop.ofThread }), !isNotifier else {
         throw AloftError(
           ALOFT_EWRONGTHREAD,
           "the calling thread is an event loop of this runtime: use another one")

@@ -9,7 +9,16 @@ extension EventLoop {
   /// Any thread: adds a word that may be refused.
   @inline(__always)
   func pushShared(_ word: UInt) -> PushResult {
-    overflow.isEmpty ? inbox.pushForeign(word) : pushBehindInbox(word)
+    let result: PushResult = overflow.isEmpty ? inbox.pushForeign(word) : pushBehindInbox(word)
+    return result == .full ? pushIfLent(word) : result
+  }
+
+  /// A loop never refuses its own thread, because it can make no room while that is lent.
+  @inline(never)
+  private func pushIfLent(_ word: UInt) -> PushResult {
+    guard !isCurrent, Self.ofThread === self else { return .full }
+    overflow.push(word)
+    return inbox.mustWake() ? .acceptedMustWake : .accepted
   }
 
   /// Siblings' messages are in the overflow for their order, and take none of the room.
