@@ -141,7 +141,7 @@ struct EntryWindow {
   /// the busiest owner, and wait there several times as long.
   private func slack(under load: Load, waitNs: UInt64) -> UInt64 {
     let urgency: Double = 1 + (Self.urgencyMax - 1) * Double(waitNs) / Double(Self.longNs)
-    let scale: Double = (Double(firstBytes) / Double(max(1, load.bytes))).squareRoot()
+    let scale: Double = (Double(firstBytes / 4 * 3) / Double(max(1, load.bytes))).squareRoot()
     let usualNs = Double(min(slackNs / 2, Self.slackMaxNs / 4))
     return min(slackNs, UInt64(usualNs * urgency * scale))
   }
