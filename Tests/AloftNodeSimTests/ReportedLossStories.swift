@@ -72,6 +72,7 @@ struct ReportedLossStories {
     arguments: [nil, NodeSimOptions.Standby.synchronous])
   func overtaken(store: NodeSimOptions.Standby?) throws {
     let sim: NodeSim = try EntityScene(nodes: 3, store: store).sim
+    defer { #expect(sim.end().violation == nil) }
     let id: SessionID = try create(in: sim)
     write([.publish([1]), .publish([2]), .acknowledge(through: 1)], to: id, in: sim)
     let subscribers = Subscribers(to: id, in: sim)
@@ -93,6 +94,7 @@ struct ReportedLossStories {
   @Test("When the database has lost commits, subscribers fail even if their numbers are possible")
   func lostCommits() throws {
     let sim: NodeSim = try EntityScene(nodes: 3, store: .asynchronous).sim
+    defer { #expect(sim.end().violation == nil) }
     let ids: [SessionID] = try [create(in: sim), create(in: sim)]
     let all: [Subscribers] = ids.map { Subscribers(to: $0, in: sim) }
     sim.database?.beginLag()
@@ -109,10 +111,12 @@ struct ReportedLossStories {
     [false, true])
   func awayDuringLoss(isLost: Bool, isClosed: Bool) throws {
     let sim: NodeSim = try EntityScene(nodes: 3, store: .asynchronous).sim
+    defer { #expect(sim.end().violation == nil) }
     let keys: SessionKeys = try #require(sim.hosts[0].node?.sessions.keys)
     let principal: Principal = keys.principal(named: AbsentClient.principal)
     let id: SessionID = try create(as: principal, in: sim)
     let client = try AbsentClient(of: keys.text(id), in: sim)
+    defer { client.close() }
     sim.run(ms: 1_000)
     if isLost { sim.database?.beginLag() }
     write([.publish([1])], to: id, as: principal, in: sim)

@@ -33,4 +33,12 @@ package final class AbsentClient {
     let fault: SimPathFault? = isAway ? .silent : nil
     for host in sim.hosts { sim.world.setPath(caller.process, host.process, fault) }
   }
+
+  /// Ends its process. Call it before the simulation's end.
+  package func close() {
+    caller.perform { [caller] in
+      caller.client?.close()
+      caller.loop.requestStop()
+    }
+  }
 }
