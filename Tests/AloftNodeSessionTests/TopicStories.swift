@@ -205,6 +205,24 @@ struct TopicStories {
     }
   }
 
+  @Test("Firefox alone gets a quiet stream's first ID with an event")
+  func firefox() async throws {
+    try await withCluster(["a"]) { nodes, _ in
+      let room: Topic = nodes[0].node.sessions.topic("room", durability: .durable)
+      let cursor: TopicCursor = try await room.cursor
+      for (agent, end) in [
+        ("Mozilla/5.0 (X11; rv:153.0) Gecko/20100101 Firefox/153.0", "event: cursor\ndata:\n\n"),
+        ("Mozilla/5.0 (X11) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/150.0.0.0", "\n"),
+      ] {
+        let fields: HTTPFields = ["Accept": "text/event-stream", "User-Agent": agent]
+        let page = Page(.events(of: [room], resuming: HTTPRequest(.get, "/", fields: fields)))
+        try await page.shows("id: ")
+        #expect(page.text.hasSuffix("id: \(cursor)\n\(end)"))
+        page.task.cancel()
+      }
+    }
+  }
+
   @Test("A stream of two topics resumes at another node, and ends with its login")
   func stream() async throws {
     try await withVoters { nodes, _ in

@@ -32,7 +32,7 @@ extension HTTPResponse {
       let response = try TopicResponse(
         topics.map { ($0.sessions.topicRoute, try $0.spec.get()) },
         lastEventID: request.fields["last-event-id"], query: request.query, start: start,
-        login: watched)
+        login: watched, ignoresBareEventIDs: request.fields.ignoresBareEventIDs)
       return .events(deferred: response)
     } catch {
       return HTTPResponse(HTTPError(.badRequest, "\(error)"))

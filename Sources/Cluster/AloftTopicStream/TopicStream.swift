@@ -60,7 +60,7 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
   /// Clients that lose their node together return spread over a second.
   private static var retry: String { "retry: \(Int.random(in: 200...1_200))\n" }
   private static var promptRetry: String { "retry: 100\n" }
-  /// Ends a stream's last ID, because Firefox takes only that of an event. Its data is empty.
+  /// Ends an ID that a client must return with, because Firefox takes only that of an event.
   private static var cursorEvent: String { "event: cursor\ndata:\n\n" }
 
   // MARK: The beginning
@@ -122,7 +122,7 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
     let id: String = readers.map(\.cursor.description).joined(separator: ".")
     var out: [UInt8] = Array("\(endsAtOnce ? Self.promptRetry : Self.retry)id: \(id)\n".utf8)
     if gaps.isEmpty {
-      out += (endsAtOnce ? Self.cursorEvent : "\n").utf8
+      out += (endsAtOnce || opening.response.ignoresBareEventIDs ? Self.cursorEvent : "\n").utf8
     } else {
       Self.appendGap(gaps, to: &out)
     }

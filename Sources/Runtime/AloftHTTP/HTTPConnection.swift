@@ -26,6 +26,7 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
     var isBodyPaused = false
     /// A write found no room.
     var isBlocked = false
+    var ignoresBareEventIDs: Bool = false
     var framing = HTTPResponseHead.Framing.none
     /// Of an event stream that is kept alive by comments.
     var events: EventStreamTail?
