@@ -164,11 +164,11 @@ extension SessionClientCore {
 
   func events(_ number: UInt32, _ reader: inout ByteReader) -> Bool {
     guard let first: UInt64 = try? reader.number() else { return false }
-    guard let subscription = receiver(number) else { return true }
     guard reader.remaining > 0 else {
-      noteEpoch(first, of: subscription)
+      if let subscription = subscriptions[number] { noteEpoch(first, of: subscription) }
       return true
     }
+    guard let subscription = receiver(number) else { return true }
     var at = first
     while reader.remaining > 0 {
       guard let length: UInt32 = try? reader.number(), let event = try? reader.array(Int(length))
