@@ -14,7 +14,7 @@ struct PoolExampleTests {
     let text = try Tool.output(example, ["\(server.port)"])
     let words = text.split(whereSeparator: { $0 == " " || $0 == "\n" })
     #expect(words.count == 6 && words[0] == "count" && words[1] == "1000", "\(text)")
-    // Never more than the pool's size and overflow.
+    // Never more than the pool's size.
     #expect(words.count == 6 && (1...10).contains(Int(words[3]) ?? 0), "\(text)")
   }
 }

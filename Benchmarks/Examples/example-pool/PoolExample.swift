@@ -77,7 +77,7 @@ struct PoolExample: AsyncProgram {
   static func run() async throws {
     let port = CommandLine.arguments.dropFirst().first.flatMap { UInt16($0) } ?? 6379
     let runtime = try Runtime(.init(eventLoops: 2))
-    var options = PoolOptions(size: 8, overflow: 2)
+    var options = PoolOptions(size: 10)
     options.lifetimeMax = .seconds(600)
     let pool = try Pool(runtime, options) {
       try await Redis.open(runtime, .init("127.0.0.1", port))
