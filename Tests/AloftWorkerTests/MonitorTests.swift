@@ -67,8 +67,11 @@ import Testing
       let failed = try await runtime.mailbox(on: loop, handler: Sink())
       let closed = try await runtime.mailbox(on: loop, handler: Sink())
       failed.send("crash".utf8.span.bytes)
+      // A closed one isn't open from the call on, but ends only when it is drained.
+      let ends = Journal<String>()
+      runtime.monitor(closed) { ends.add("\($0)") }
       closed.close()
-      try await until("both ends") { !failed.isOpen && !closed.isOpen }
+      try await until("both ends") { !failed.isOpen && ends.all.count == 1 }
       runtime.monitor(failed) { journal.add("\($0)") }
       try await until("the first answer") { journal.all.count == 1 }
       runtime.monitor(closed) { journal.add("\($0)") }
