@@ -55,6 +55,7 @@ package final class SessionClientCore: @unchecked Sendable {
   /// The last problem, for the message of a time-out.
   package private(set) var lastProblem: String?
   private var retryTimer: TimerID?
+  var keptWitness: KeptWitness?
   /// Its place in the window of `tls`.
   private enum Place { case none, waiting, taken }
   private var place = Place.none
@@ -124,6 +125,7 @@ package final class SessionClientCore: @unchecked Sendable {
       if let timer { loop.cancelTimer(timer) }
     }
     (retryTimer, beatTimer) = (nil, nil)
+    keptWitness.take()?.release()
     let last = connection
     connection = nil
     if refusalsUnreported > 0, last?.isUp == true { last?.report() }

@@ -55,6 +55,10 @@ final class NodeWatch {
     guard !isStopped, !living.contains(node), let connection: ClientConnection = client?.connection,
       let since: UInt64 = connection.unansweredSince, loop.machine.now() >= since + Self.pingWaitNs
     else { return }
+    client?.keptWitness?.release()
+    client?.keptWitness = witness.take().map {
+      KeptWitness($0, forMs: Self.witnessKeptNs / 1_000_000, on: loop)
+    }
     client?.abandon(connection, "the cluster has declared the node down")
   }
 
