@@ -212,7 +212,8 @@ static void test_burst(void) {
   peak = resident_mib();
   on_loop(runtime, 0, set_suspended, NULL);
   latch_wait(&done);
-  on_loop(runtime, 0, set_suspended, NULL);
+  // The loop gives the last ones back when its turn ends, which a job may precede.
+  for (int ms = 0; ms < 30000 && resident_mib() >= peak - 75; ms++) usleep(1000);
   CHECK(resident_mib() < peak - 75);
   stop();
 }
