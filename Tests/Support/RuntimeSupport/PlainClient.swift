@@ -1,5 +1,6 @@
 import Aloft
 import Glibc
+import TestSupport
 
 /// A plain blocking socket on this machine, no wait of which is longer than twenty seconds.
 package struct PlainClient: Sendable {
@@ -7,23 +8,24 @@ package struct PlainClient: Sendable {
 
   package struct Failure: Error { package let errno: Int32 }
 
-  package init(_ address: SocketAddress) throws {
+  package init(_ address: SocketAddress, profile: SocketProfile = .loopback) throws {
     var name = sockaddr_in()
     name.sin_family = sa_family_t(AF_INET)
     name.sin_port = (address.port ?? 0).bigEndian
     name.sin_addr.s_addr = UInt32(0x7F00_0001).bigEndian
-    try self.init(AF_INET, &name)
+    try self.init(AF_INET, &name, profile)
   }
 
   package init(unixPath: String) throws {
     var name = sockaddr_un()
     name.sun_family = sa_family_t(AF_UNIX)
     withUnsafeMutableBytes(of: &name.sun_path) { $0.copyBytes(from: unixPath.utf8) }
-    try self.init(AF_UNIX, &name)
+    try self.init(AF_UNIX, &name, .loopback)
   }
 
-  private init<Name>(_ family: Int32, _ name: inout Name) throws {
+  private init<Name>(_ family: Int32, _ name: inout Name, _ profile: SocketProfile) throws {
     descriptor = socket(family, Int32(SOCK_STREAM.rawValue), 0)
+    profile.apply(to: descriptor)
     var limit = timeval(tv_sec: 20, tv_usec: 0)
     setsockopt(
       descriptor, SOL_SOCKET, SO_RCVTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
@@ -68,6 +70,19 @@ package struct PlainClient: Sendable {
       let count = recv(descriptor, &buffer, buffer.count, 0)
       if count <= 0 { return total }
       total += count
+    }
+  }
+
+  /// Reads to the end, and says how the connection ended: `errno` is 0 after an orderly end,
+  /// `ECONNRESET` after a reset, and `EAGAIN` if nothing arrived for twenty seconds.
+  package func receiveToEnd() -> (bytes: [UInt8], errno: Int32) {
+    var buffer = [UInt8](repeating: 0, count: 1 << 16)
+    var bytes: [UInt8] = []
+    while true {
+      let count = recv(descriptor, &buffer, buffer.count, 0)
+      if count < 0 && errno == EINTR { continue }
+      if count <= 0 { return (bytes, count == 0 ? 0 : errno) }
+      bytes += buffer.prefix(count)
     }
   }
 

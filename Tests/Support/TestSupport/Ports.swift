@@ -9,8 +9,12 @@ public struct LocalSocket: Sendable {
   ///   - backlog: how many connections wait to be accepted; nil for a socket that doesn't listen.
   ///   - receiveBuffer: bytes that its connections receive before they are read; nil for the
   ///     system's default.
-  public init(backlog: Int32? = nil, receiveBuffer: Int32? = nil) throws {
+  ///   - profile: the segment size and buffers of its connections.
+  public init(
+    backlog: Int32? = nil, receiveBuffer: Int32? = nil, profile: SocketProfile = .loopback
+  ) throws {
     let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
+    profile.apply(to: descriptor)
     if var receiveBuffer {
       setsockopt(
         descriptor, SOL_SOCKET, SO_RCVBUF, &receiveBuffer, socklen_t(MemoryLayout<Int32>.size))
