@@ -63,6 +63,7 @@ extension Runtime {
   /// Any thread. Stalled loops are logged there, too. The last logger counts.
   package func logUncaughtErrors(to logger: Logger) {
     logStalls { logger.warning("an event loop is stalled", metadata: ["stall": "\($0)"]) }
+    logLimits { logger.warning("\($0)") }
     logUncaughtErrors { summary, error in
       logger.error("\(summary)", metadata: ["error": "\(error)"])
     }

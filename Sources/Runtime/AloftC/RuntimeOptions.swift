@@ -9,6 +9,7 @@ func readRuntimeOptions(
   let given = unsafe try read(source, or: aloft_runtime_options())
   var options = LoopGroupOptions()
   options.eventLoops = unsafe given.event_loops.or(1)
+  options.optionSpelling = withNamesOfC
   options.connectionsMax = unsafe given.connections_max.or(LoopGroupOptions.connectionsUsual)
   let timersMax = unsafe given.timers_max
   guard timersMax < 1 << 24 else {

@@ -71,6 +71,9 @@ package final class EventLoop: @unchecked Sendable {
   package var onMailboxFailed: ((MailboxID, any Error) -> Void)?
   /// The runtime's, set before the loop starts. A simulation needs none.
   package var uncaught: UncaughtErrors?
+  /// The runtime's log of enforced limits, set before the loop starts. A simulated loop keeps this
+  /// one, which discards its lines.
+  package var limits: LimitLog = .init(output: { _ in })
   let deadLetters: DeadLetters = .init()
   /// All loops of the runtime, this one included; set before any of them starts.
   package private(set) var siblings: [EventLoop] = []
@@ -318,6 +321,7 @@ package final class EventLoop: @unchecked Sendable {
     _ = servingLate.exchange(false, ordering: .sequentiallyConsistent)
     serveLateWords(runsTasks: true)
     uncaught?.flush()
+    limits.flush()
   }
 
   /// Called by a thread that has sent something and then finds the loop ended, so that no word

@@ -35,6 +35,7 @@ package final class HostedLoop: @unchecked Sendable {
     driver.attach(loop)
     loop.setSiblings([loop])
     loop.uncaught = UncaughtErrors()
+    loop.limits = LimitLog(spelling: options.optionSpelling)
     loop.notes.noteThread()
     loop.enterThread()
   }

@@ -22,6 +22,8 @@ package struct LoopGroupOptions: Sendable {
   /// After how many milliseconds in one turn a loop is reported; 0 for never.
   package var stallThresholdMs: UInt32 = 0
   package var onStall: StallMonitor.Report?
+  /// Translates an option's name in Swift for the log of limits.
+  package var optionSpelling: @Sendable (String) -> String = { $0 }
 
   package init() {}
 
@@ -39,6 +41,7 @@ package final class LoopGroup: @unchecked Sendable {
   package let names: Names
   package let monitor: StallMonitor?
   package let uncaught: UncaughtErrors = .init()
+  package let limits: LimitLog
   package let options: LoopGroupOptions
   /// Gets what a shutdown has to say, instead of standard error.
   package let shutdownLog: Locked<(@Sendable (ShutdownNotice) -> Void)?> = .init(nil)
@@ -61,6 +64,7 @@ package final class LoopGroup: @unchecked Sendable {
   package init(_ options: LoopGroupOptions) throws(AloftError) {
     let options = try Self.check(options)
     self.options = options
+    limits = LimitLog(spelling: options.optionSpelling)
     var loops: [EventLoop] = []
     var drivers: [UVDriver] = []
     let connectionsOpen = UnsafeMutablePointer<UInt32>.allocate(capacity: 1)
@@ -85,7 +89,7 @@ package final class LoopGroup: @unchecked Sendable {
       throw error
     }
     for loop in loops { loop.setSiblings(loops) }
-    for loop in loops { loop.uncaught = uncaught }
+    for loop in loops { (loop.uncaught, loop.limits) = (uncaught, limits) }
     names = Names(loops: loops)
     monitor = options.monitor(of: names)
     self.loops = loops

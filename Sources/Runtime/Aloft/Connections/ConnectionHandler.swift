@@ -37,7 +37,8 @@ public protocol ConnectionHandler: AnyObject, Sendable {
   /// Its names are free already. New connections wait for this call if it is late, so a client that
   /// returns isn't `opened` before it.
   func closed(_ connection: Connection, reason: CloseReason)
-  /// A listener had to refuse a connection. Reported once, until it accepts one again.
+  /// A listener had to refuse a connection. Reported once, until it accepts one again. The default
+  /// implementation logs the limit that was reached.
   func refused(_ error: AloftError)
 }
 
@@ -49,7 +50,7 @@ extension ConnectionHandler {
   public func writable(_ connection: Connection) -> Unimplemented { Unimplemented() }
   public func draining(_ connection: Connection) { connection.awaitAnswers() }
   public func closed(_ connection: Connection, reason: CloseReason) {}
-  public func refused(_ error: AloftError) {}
+  public func refused(_ error: AloftError) { EventLoop.current?.limits.reportRefusal(error) }
 }
 
 extension Connection {

@@ -82,8 +82,9 @@ final class CallbackHandler: ConnectionHandler, @unchecked Sendable {
   }
 
   override func refused(_ errno: Int32) {
+    guard let callback = unsafe app.functions.on_refused else { return super.refused(errno) }
     // ENOSPC is the engine's word for its own limit.
-    unsafe app.functions.on_refused?(errno == 28 ? Int32(ALOFT_ELIMIT) : -errno, app.context)
+    unsafe callback(errno == 28 ? Int32(ALOFT_ELIMIT) : -errno, app.context)
   }
 
   @inline(__always)

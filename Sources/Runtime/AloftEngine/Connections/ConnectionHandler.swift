@@ -59,6 +59,9 @@ open class ConnectionHandler: @unchecked Sendable {
   open func draining(_ id: ConnectionID) {}
   /// The last call for this connection.
   open func closed(_ id: ConnectionID, _ reason: CloseReason) {}
-  /// A connection was turned away: a positive errno value, told once per episode.
-  open func refused(_ errno: Int32) {}
+  /// A connection was turned away: a positive errno value, told once per episode. By default it is
+  /// logged.
+  open func refused(_ errno: Int32) {
+    EventLoop.current?.limits.reportRefusal(AloftError(refusal: errno))
+  }
 }

@@ -387,6 +387,12 @@ extension EventLoop {
     statistics.closed.add(1)
     let name = unsafe id(slot, state.pointee.generation)
     let reason = unsafe state.pointee.closeReason
+    switch reason {
+    case .local, .peer, .shutdown: break
+    default:
+      let isAnnounced: Bool = unsafe !state.pointee.flags.contains(.unannounced)
+      unsafe limits.reportEnd(reason, of: handler.takeUnretainedValue(), isAnnounced: isAnnounced)
+    }
     if unsafe state.pointee.flags.contains(.watched) {
       connectionTimers.cancelAll(of: name)
       workers.ends.failed(name, reason)

@@ -72,6 +72,7 @@ extension EventLoop {
       // One that is closing has got its answer.
       guard isOpen(mark.id) else { continue }
       reset(mark.id)
+      limits.reportEviction()
       left -= 1
     }
     tidyMarks()

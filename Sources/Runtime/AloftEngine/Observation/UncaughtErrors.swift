@@ -10,20 +10,19 @@ package final class UncaughtErrors: Sendable {
 
   /// The failures of one kind since its last line.
   private struct Tally {
-    var quietUntilMs: UInt64 = 0
-    var hasTimer: Bool = false
-    var last: UncaughtFailure?
+    let last: UncaughtFailure
     var earlier: Int = 0
     var earlierMessages: Int = 0
 
-    mutating func add(_ failure: UncaughtFailure) {
-      guard let before: UncaughtFailure = exchange(&last, with: failure) else { return }
-      earlier += 1
-      earlierMessages += (before.error as? DroppedMessages)?.count ?? 0
+    init(_ last: UncaughtFailure, after before: Tally?) {
+      self.last = last
+      guard let before else { return }
+      let messages: Int = (before.last.error as? DroppedMessages)?.count ?? 0
+      earlier = before.earlier + 1
+      earlierMessages = before.earlierMessages + messages
     }
 
-    var line: String? {
-      guard let last else { return nil }
+    var line: String {
       guard earlier > 0 else { return last.description }
       let messages: String = earlierMessages > 0 ? ", with \(earlierMessages) messages" : ""
       return "\(last) (and \(earlier) more before\(messages))"
@@ -34,47 +33,21 @@ package final class UncaughtErrors: Sendable {
 
   package let hook: Locked<Receiver?> = .init(nil)
   package let log: Locked<Receiver?> = .init(nil)
-  private let tallies: Locked<[UncaughtFailure.Kind: Tally]> = .init([:])
-  private let clockNs: @Sendable () -> UInt64
-  private let output: @Sendable (String) -> Void
+  private let throttle: LogThrottle<UncaughtFailure.Kind, Tally>
 
   package init(
     clockNs: @escaping @Sendable () -> UInt64 = BootClock.now,
     output: @escaping @Sendable (String) -> Void = ErrorOutput.writeLine
   ) {
-    self.clockNs = clockNs
-    self.output = output
+    throttle = LogThrottle(intervalMs: Self.pauseMs, clockNs: clockNs) { output($1.line) }
   }
-
-  deinit { flush() }
 
   package func report(_ failure: UncaughtFailure) {
     if let receiver: Receiver = hook.value ?? log.value { return receiver(failure) }
-    let kind: UncaughtFailure.Kind = failure.kind
-    let nowMs: UInt64 = clockNs() / 1_000_000
-    let waitMs: UInt64? = tallies.withLock { tallies in
-      tallies[kind, default: Tally()].add(failure)
-      guard let tally: Tally = tallies[kind], !tally.hasTimer else { return nil }
-      tallies[kind]?.hasTimer = true
-      return max(tally.quietUntilMs, nowMs) - nowMs
-    }
-    guard let waitMs else { return }
-    guard waitMs > 0 else { return writeTally(of: kind, nowMs: nowMs) }
-    // Without a timer it is written with the next one, or at the end.
     let loop: EventLoop? = EventLoop.current?.uncaught === self ? .current : nil
-    let timer: TimerID? = loop?.startTimer(afterMilliseconds: waitMs) { [self] in
-      writeTally(of: kind, nowMs: nowMs + waitMs)
-    }
-    if timer == nil { tallies.withLock { $0[kind]?.hasTimer = false } }
+    throttle.record(failure.kind, timedBy: loop) { Tally(failure, after: $0) }
   }
 
   /// Writes what was held back, because a loop has ended with its timers.
-  func flush() {
-    for tally in tallies.withLock({ exchange(&$0, with: [:]) }).values { tally.line.map(output) }
-  }
-
-  private func writeTally(of kind: UncaughtFailure.Kind, nowMs: UInt64) {
-    let next = Tally(quietUntilMs: nowMs + Self.pauseMs)
-    tallies.withLock { $0.updateValue(next, forKey: kind) }?.line.map(output)
-  }
+  func flush() { throttle.flush() }
 }
