@@ -42,7 +42,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
   /// Counts how often reading was resumed, and wraps.
   private var resumptions: UInt8 = 0
   /// Runs from a reset until the task ends, or is cancelled.
-  private var graceTimer: TimerID?
+  var graceTimer: LoopTimer?
 
   /// After a reset, a task that reads has this time for each message and for what follows the last.
   private static let readerGraceMs: UInt64 = 5_000
@@ -160,32 +160,26 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
 
   func taskEnded() {
     task = nil
-    if let timer = graceTimer.take() { AloftEngine.EventLoop.current?.cancelTimer(timer) }
+    graceTimer.take()?.cancel()
   }
 
   /// Changes with each read of the task.
-  private var readingMark: (Int, UInt8, Bool) { (backlog.byteCount, resumptions, hasReadEnd) }
+  var readingMark: Int { backlog.byteCount << 9 | Int(resumptions) << 1 | (hasReadEnd ? 1 : 0) }
 
-  private func cancelTaskUnlessItReads() {
-    guard task != nil, !hasCancelledTask, graceTimer == nil else { return }
-    let before: (Int, UInt8, Bool) = readingMark
-    let reads: Bool = backlog.byteCount > 0 || hasReadEnd || isAwaited
-    let graceMs: UInt64 = reads ? Self.readerGraceMs : Self.briefGraceMs
-    graceTimer = AloftEngine.EventLoop.current?.startTimer(afterMilliseconds: graceMs) { [self] in
-      graceTimer = nil
-      if readingMark == before, !isAwaited { cancelTask() } else { cancelTaskUnlessItReads() }
-    }
-    if graceTimer == nil, !isAwaited { cancelTask() }
+  var hasTaskToCancel: Bool { task != nil && !hasCancelledTask }
+
+  var graceMs: UInt64 {
+    backlog.byteCount > 0 || hasReadEnd || isAwaited ? Self.readerGraceMs : Self.briefGraceMs
   }
 
-  private func cancelTask() {
+  func cancelTask() {
     assert(!isAwaited, "a reader that waits would lose the messages that are still to come")
     guard let task, !hasCancelledTask else { return }
     hasCancelledTask = true
     task.cancel()
   }
 
-  private var isAwaited: Bool { reader != nil || lineReader != nil }
+  var isAwaited: Bool { reader != nil || lineReader != nil }
 
   /// The first end of the input is the one that counts.
   private func finish(_ cut: InputCut? = nil) {
@@ -397,3 +391,5 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
     }
   }
 }
+
+extension ConnectionStream: TaskInput {}
