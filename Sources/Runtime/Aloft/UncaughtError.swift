@@ -5,7 +5,8 @@ import AloftSystem
 public struct UncaughtError: Sendable, CustomStringConvertible {
   /// Where an error has happened.
   public enum Source: Sendable, Hashable {
-    /// The task that serves this connection, which is reset.
+    /// The task that serves this connection, which is reset. Also an HTTP request or a WebSocket on
+    /// this connection.
     case connection(Connection)
     /// This mailbox's handler, worker or process, or the messages that were sent to it. For a
     /// supervisor that has given up, a worker without a mailbox, and an entity, its `rawValue` is
@@ -21,12 +22,13 @@ public struct UncaughtError: Sendable, CustomStringConvertible {
 
   /// Where it has happened.
   public var source: Source {
-    failure.kind == .connection
+    [.connection, .request, .webSocket].contains(failure.kind)
       ? .connection(Connection(ConnectionID(rawValue: failure.subject)))
       : .mailbox(Mailbox(rawValue: failure.subject))
   }
 
-  /// The name of the worker or the supervisor, if it has one, or an entity's kind and name.
+  /// The name of the worker or the supervisor, if it has one, or an entity's kind and name. For an
+  /// HTTP request or a WebSocket it is the method and the path, such as `GET /orders`.
   public var name: String? { failure.name }
 
   /// One line for a log. Control characters are escaped, because an error may quote a client.
@@ -44,6 +46,17 @@ extension UncaughtErrors {
 
   func setHook(_ receiver: (@Sendable (UncaughtError) -> Void)?) {
     if let receiver { hook.value = { receiver(UncaughtError(failure: $0)) } }
+  }
+}
+
+extension EventLoop {
+  /// Any thread: reports an uncaught error of an HTTP request, or of the WebSocket that it opened.
+  package func reportUncaught(
+    _ error: any Error, ofRequest name: String?, on connection: Connection, isWebSocket: Bool
+  ) {
+    core.uncaught?.report(
+      UncaughtFailure(
+        isWebSocket ? .webSocket : .request, of: connection.rawValue, named: name, error))
   }
 }
 

@@ -3,12 +3,15 @@ import AloftSystem
 /// A failure that no caller is told of.
 package struct UncaughtFailure: Sendable, CustomStringConvertible {
   /// What has failed.
-  package enum Kind: Sendable { case connection, mailbox, worker, supervisor, delivery, entity }
+  package enum Kind: Sendable {
+    case connection, mailbox, worker, supervisor, delivery, entity, request, webSocket
+  }
 
   package let kind: Kind
   /// The raw ID of the connection, or of the mailbox that is concerned; 0 if there is none.
   package let subject: UInt64
-  /// That of the worker or the supervisor, or an entity's with its kind.
+  /// The name of a worker or a supervisor, an entity's kind and name, or a request's method and
+  /// path.
   package let name: String?
   package let error: any Error
 
@@ -31,6 +34,8 @@ package struct UncaughtFailure: Sendable, CustomStringConvertible {
     case .supervisor: "\(call("supervisor")) has given up, and has stopped its children"
     case .delivery: "\(call(name == nil ? "mailbox" : "worker")) has lost messages"
     case .entity: "\(call("entity")) has failed"
+    case .request: "\(call("request")) has failed"
+    case .webSocket: "\(call("WebSocket")) has failed"
     }
   }
 
