@@ -11,7 +11,7 @@ import Testing
 
   @Sendable private static func respond(_ request: HTTPRequest) async throws -> HTTPResponse {
     switch request.path {
-    case "/": return .webSocket { socket in for await _ in socket.messages {} }
+    case "/": return .webSocket { socket in for try await _ in socket.messages {} }
     case "/text": return .text("hello")
     case "/stream": return .stream { body in for _ in 0..<2 { try await body.write("abc") } }
     case "/large": return HTTPResponse(body: [UInt8](repeating: 65, count: largeBytes))
@@ -133,7 +133,7 @@ import Testing
     let kept = Guarded<HTTPRequest?>(nil)
     let server = HTTPServer { request in
       kept.with { $0 = request }
-      return upgrades ? .webSocket { socket in for await _ in socket.messages {} } : .text("ok")
+      return upgrades ? .webSocket { socket in for try await _ in socket.messages {} } : .text("ok")
     }
     try await Place.serving(loops: 2, server) { place in
       let client = try await Client(place)

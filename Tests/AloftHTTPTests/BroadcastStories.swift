@@ -11,14 +11,15 @@ import Testing
 
   /// One member, which echoes, and closes when it is told "close".
   private static func withMember(
-    skips: Bool = false, _ body: (SocketStories.Peer, Broadcast) async throws -> Void
+    _ profile: SocketProfile = .loopback, skips: Bool = false,
+    _ body: (SocketStories.Peer, Broadcast) async throws -> Void
   ) async throws {
     let member = Guarded<Connection?>(nil)
     let server = HTTPServer { _ in
       .webSocket { socket in
         member.with { $0 = socket.connection }
         try await socket.send("in")
-        for await message in socket.messages {
+        for try await message in socket.messages {
           if message == .text("close") { await socket.close(4_001) }
           try? await socket.send(message)
         }
@@ -26,7 +27,7 @@ import Testing
     }
     var options = ConnectionOptions()
     options.skipsWhenFull = skips
-    try await Place.serving(options: options, server) { place in
+    try await Place.serving(options: options, profile: profile, server) { place in
       let peer = try await SocketStories.Peer(place)
       #expect(try await peer.receive() == "in")
       let room = try place.runtime.registry.group("room")
@@ -63,9 +64,9 @@ import Testing
     }
   }
 
-  @Test("A member that reads nothing is closed, and sees no gap")
-  func slowMember() async throws {
-    try await Self.withMember { peer, broadcast in
+  @Test("A member that reads nothing is closed, and sees no gap", arguments: SocketProfile.allCases)
+  func slowMember(profile: SocketProfile) async throws {
+    try await Self.withMember(profile) { peer, broadcast in
       let count: Int = await Self.fill(broadcast)
       _ = await broadcast("behind the gap")
       var next: Int = 0
@@ -78,9 +79,9 @@ import Testing
     }
   }
 
-  @Test("With skipsWhenFull it misses messages, and stays")
-  func skipping() async throws {
-    try await Self.withMember(skips: true) { peer, broadcast in
+  @Test("With skipsWhenFull it misses messages, and stays", arguments: SocketProfile.allCases)
+  func skipping(profile: SocketProfile) async throws {
+    try await Self.withMember(profile, skips: true) { peer, broadcast in
       let count: Int = await Self.fill(broadcast)
       for number in 0..<count {
         let isNext: Bool = try await peer.receive() == Self.text(number)

@@ -1,6 +1,7 @@
 import Aloft
 import AloftHTTP
 import AloftHTTPCodec
+import TestSupport
 import Testing
 
 /// A client that says what it is told, byte for byte.
@@ -56,21 +57,37 @@ struct Place {
   let runtime: Runtime
   let clients: Runtime
   let listener: Listener
+  /// The uncaught errors of the server's runtime.
+  var uncaught: Guarded<[UncaughtError]> = Guarded([])
+  /// The lines about the limits that it has enforced.
+  var limits: Guarded<[String]> = Guarded([])
 
   func connect() async throws -> AsyncConnection {
     try await clients.connect(to: listener.address)
   }
 
   /// Serves for as long as `body` runs.
+  /// - Parameter profile: that of the listening socket, whose segment size clients adopt.
   static func serving(
-    loops: Int = 1, options: ConnectionOptions = .init(), _ server: HTTPServer,
-    _ body: (Place) async throws -> Void
+    loops: Int = 1, options: ConnectionOptions = .init(), profile: SocketProfile = .loopback,
+    _ server: HTTPServer, _ body: (Place) async throws -> Void
   ) async throws {
+    let (uncaught, limits) = (Guarded<[UncaughtError]>([]), Guarded<[String]>([]))
+    var settings: Runtime.Options = Runtime.Options(eventLoops: loops)
+    settings.onUncaughtError = { error in uncaught.with { $0.append(error) } }
     try await Runtime.with { clients in
-      try await Runtime.with(.init(eventLoops: loops), drain: .seconds(60)) { runtime in
-        let listener = try await runtime.listen(
-          on: .init("127.0.0.1", 0), options: options, handler: server)
-        try await body(Place(runtime: runtime, clients: clients, listener: listener))
+      try await Runtime.with(settings, drain: .seconds(60)) { runtime in
+        runtime.limits.log.value = { line in limits.with { $0.append(line) } }
+        let listener: Listener =
+          profile == .loopback
+          ? try await runtime.listen(on: .init("127.0.0.1", 0), options: options, handler: server)
+          : try await runtime.listen(
+            inherited: LocalSocket(backlog: 128, profile: profile).descriptor, options: options,
+            handler: server)
+        try await body(
+          Place(
+            runtime: runtime, clients: clients, listener: listener, uncaught: uncaught,
+            limits: limits))
       }
     }
   }

@@ -17,8 +17,10 @@ import Testing
     }
   }
 
-  @Test("A download without a length that is cut off is reset", arguments: [false, true])
-  func download(isIdle: Bool) async throws {
+  @Test(
+    "A download without a length that is cut off is reset", arguments: SocketProfile.allCases,
+    [false, true])
+  func download(profile: SocketProfile, isIdle: Bool) async throws {
     var options: ConnectionOptions = ConnectionOptions()
     options.idleTimeout = isIdle ? .seconds(1) : nil
     let server: HTTPServer = HTTPServer { _ in
@@ -27,7 +29,7 @@ import Testing
         try await Task.sleep(for: .seconds(600))
       }
     }
-    try await Place.serving(options: options, server) { place in
+    try await Place.serving(options: options, profile: profile, server) { place in
       let client: Client = try await Client(place)
       try await client.send("GET / HTTP/1.0||")
       _ = try await client.receive("row\n")
@@ -71,10 +73,12 @@ import Testing
     func received(_ socket: WebSocket, text: RawSpan) { pour { socket.send(part) } }
   }
 
-  @Test("Without writable, a stream or a WebSocket that finds no room is reset")
-  func refused() async throws {
+  @Test(
+    "Without writable, a stream or a WebSocket that finds no room is reset",
+    arguments: SocketProfile.allCases)
+  func refused(profile: SocketProfile) async throws {
     let flood: Flood = Flood()
-    try await Place.serving(HTTPServer(handler: flood)) { place in
+    try await Place.serving(profile: profile, HTTPServer(handler: flood)) { place in
       let client: Client = try await Client(place)
       try await client.send("GET /stream HTTP/1.1|host: a||")
       let peer: SocketStories.Peer = try await SocketStories.Peer(place)
@@ -98,9 +102,11 @@ import Testing
     }
   }
 
-  @Test("A WebSocket's messages wait while its output is behind, and all are answered in order")
-  func pipelined() async throws {
-    try await Place.serving(HTTPServer(handler: Records())) { place in
+  @Test(
+    "A WebSocket's messages wait while its output is behind, and all are answered in order",
+    arguments: SocketProfile.allCases)
+  func pipelined(profile: SocketProfile) async throws {
+    try await Place.serving(profile: profile, HTTPServer(handler: Records())) { place in
       let peer: SocketStories.Peer = try await SocketStories.Peer(place)
       let letters: [UInt8] = (0..<60).map { 0x41 + $0 }
       try await peer.client.write(letters.flatMap { [0x81, 0x81, 0, 0, 0, 0, $0] })

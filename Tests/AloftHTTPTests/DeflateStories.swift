@@ -76,7 +76,7 @@ import Testing
     let server = HTTPServer { [options] _ in
       .webSocket(options) { socket in
         var count = 0
-        for await _ in socket.messages {
+        for try await _ in socket.messages {
           count += 1
           try await socket.send("\(count)")
         }
@@ -230,7 +230,7 @@ import Testing
     let server = HTTPServer { [options] request in
       guard request.path == "/socket" else { return .html("<title>deflate</title>") }
       return .webSocket(options) { socket in
-        for await message in socket.messages { try await socket.send(message) }
+        for try await message in socket.messages { try await socket.send(message) }
       }
     }
     let folder = FileManager.default.temporaryDirectory

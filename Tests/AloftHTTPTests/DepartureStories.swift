@@ -122,7 +122,9 @@ import Testing
     let server = HTTPServer { [options] _ in
       .webSocket(options) { socket in
         await Self.wait(began, cancelled)
-        for await message in socket.messages { messages.with { $0.append(message) } }
+        await #expect(throws: HTTPConnectionClosed.self) {
+          for try await message in socket.messages { messages.with { $0.append(message) } }
+        }
         await ended.raise()
       }
     }
@@ -144,13 +146,13 @@ import Testing
         let executor: (any TaskExecutor)? = isOnLoop ? socket.socket.eventLoop.executor : nil
         for turn in 0..<count {
           let reader = Task.detached(executorPreference: executor) {
-            await socket.messages.first { _ in true }
+            try? await socket.messages.first { _ in true }
           }
           try await socket.send("go")
           for _ in 0..<turn % 8 { await Task.yield() }
           reader.cancel()
           var message: WebSocketMessage? = await reader.value
-          if message == nil { message = await socket.messages.first { _ in true } }
+          if message == nil { message = try await socket.messages.first { _ in true } }
           try await socket.send(message ?? .text("lost"))
         }
       }

@@ -15,13 +15,17 @@ import Testing
         let body: [UInt8] = try await request.body.collect(upTo: 100)
         throw ErrorLineTests.Quoting(description: String(decoding: body, as: UTF8.self))
       }
-      try await Place.serving(server) { place in
-        let head: String = "POST / HTTP/1.1|Host: x|Connection: close|Content-Length: 7||"
+      try await Runtime.with { runtime in
+        let listener: Listener = try await runtime.listen(
+          on: .init("127.0.0.1", 0), handler: server)
+        let place: Place = Place(runtime: runtime, clients: runtime, listener: listener)
+        let head: String =
+          "POST /orders?key=1 HTTP/1.1|Host: x|Connection: close|Content-Length: 7||"
         _ = try await Client.ask(head + "a\n\u{1B}[2Jb", place)
       }
     }
     let text = String(decoding: result?.standardErrorContent ?? [], as: UTF8.self)
-    let wanted: Substring = #"aloft: what answers a request has thrown: a\n\u{1B}[2Jb"#
+    let wanted: Substring = #"aloft: request "POST /orders" has failed: a\n\u{1B}[2Jb"#
     #expect(text.split(separator: "\n").contains(wanted), "\(text)")
   }
 }

@@ -17,10 +17,12 @@ import struct Foundation.Data
     }
   }
 
-  @Test("A large body arrives whole, also twice in a row, and isn't copied to the queue")
-  func download() async throws {
+  @Test(
+    "A large body arrives whole, also twice in a row, and isn't copied to the queue",
+    arguments: SocketProfile.allCases)
+  func download(profile: SocketProfile) async throws {
     let handler = Download()
-    try await Place.serving(HTTPServer(handler: handler)) { place in
+    try await Place.serving(profile: profile, HTTPServer(handler: handler)) { place in
       let client = try await Client(place)
       try await client.send("GET / HTTP/1.1|Host: x||GET / HTTP/1.1|Host: x|Connection: close||")
       var all: [UInt8] = []
@@ -38,10 +40,12 @@ import struct Foundation.Data
     }
   }
 
-  @Test("A client that sends all of a large request before it reads gets a large early response")
-  func early() async throws {
+  @Test(
+    "A client that sends all of a large request before it reads gets a large early response",
+    arguments: SocketProfile.allCases)
+  func early(profile: SocketProfile) async throws {
     let handler = Download()
-    try await Place.serving(HTTPServer(handler: handler)) { place in
+    try await Place.serving(profile: profile, HTTPServer(handler: handler)) { place in
       let client = try await Client(place)
       try await client.send("POST / HTTP/1.1|Host: x|Content-Length: 16000000||")
       let part = [UInt8](repeating: 0, count: 100_000)

@@ -1,6 +1,7 @@
 import Aloft
 import AloftHTTP
 import Synchronization
+import TestSupport
 import Testing
 
 /// What clients see of a server, on real sockets.
@@ -210,8 +211,9 @@ import Testing
     }
   }
 
-  @Test("A stream waits for a slow client, and all of it arrives")
-  func backPressure() async throws {
+  @Test(
+    "A stream waits for a slow client, and all of it arrives", arguments: SocketProfile.allCases)
+  func backPressure(profile: SocketProfile) async throws {
     let (parts, part) = (200, [UInt8](repeating: 0x61, count: 50_000))
     let queued = Atomic<Int>(0)
     let hasBegun = Signal()
@@ -225,7 +227,7 @@ import Testing
         }
       }
     }
-    try await Place.serving(loops: 2, server) { place in
+    try await Place.serving(loops: 2, profile: profile, server) { place in
       let client = try await place.connect()
       try await client.write("GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
       await hasBegun.wait()
@@ -264,8 +266,9 @@ import Testing
   }
 
   @Test(
-    "A large upload passes through to its end, and a client that stops half way ends its reader")
-  func uploads() async throws {
+    "A large upload passes through to its end, and a client that stops half way ends its reader",
+    arguments: SocketProfile.allCases)
+  func uploads(profile: SocketProfile) async throws {
     let hasFailed = Signal()
     let server = HTTPServer { request in
       var sum = 0
@@ -277,7 +280,7 @@ import Testing
       }
       return .text("\(sum)")
     }
-    try await Place.serving(loops: 2, server) { place in
+    try await Place.serving(loops: 2, profile: profile, server) { place in
       let client = try await Client(place)
       try await client.send("POST / HTTP/1.1|Host: x|Content-Length: 3000000||")
       for _ in 0..<30 { try await client.connection.write([UInt8](repeating: 1, count: 100_000)) }
@@ -288,15 +291,15 @@ import Testing
     }
   }
 
-  @Test("Events are text of any lines, and end with the runtime")
-  func events() async throws {
+  @Test("Events are text of any lines, and end with the runtime", arguments: SocketProfile.allCases)
+  func events(profile: SocketProfile) async throws {
     let server = HTTPServer { _ in
       .events { events in
         try await events.send("a\nb", event: "x\ndata: y", id: "7")
         while true { try await Task.sleep(for: .seconds(60)) }
       }
     }
-    try await Place.serving(server) { place in
+    try await Place.serving(profile: profile, server) { place in
       let client = try await Client(place)
       try await client.send("GET / HTTP/1.1|Host: x||")
       let text = try await client.receive("\n\n")
@@ -404,11 +407,13 @@ import Testing
     }
   }
 
-  @Test("At shutdown a connection ends behind a download that its client was slow to take")
-  func slowDownload() async throws {
+  @Test(
+    "At shutdown a connection ends behind a download that its client was slow to take",
+    arguments: SocketProfile.allCases)
+  func slowDownload(profile: SocketProfile) async throws {
     let size: Int = 16 << 20
     let server = HTTPServer { _ in HTTPResponse(body: [UInt8](repeating: 0x61, count: size)) }
-    try await Place.serving(server) { place in
+    try await Place.serving(profile: profile, server) { place in
       let client: AsyncConnection = try await place.connect()
       try await client.write("GET / HTTP/1.1\r\nHost: x\r\n\r\n")
       var count: Int = try await client.withNextMessage { $0.byteCount } ?? 0

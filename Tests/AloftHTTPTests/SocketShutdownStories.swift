@@ -1,6 +1,7 @@
 import Aloft
 import AloftHTTP
 import AloftHTTPCodec
+import TestSupport
 import Testing
 
 /// A shutdown closes no WebSocket that may be owed an answer. Its limit is an hour unless a story
@@ -10,6 +11,8 @@ struct SocketShutdownStories {
   private typealias Peer = SocketStories.Peer
 
   private static let goodbye: String = "close 1001 the server is being shut down"
+  private static let cutOff: String =
+    "close 1012 the server was shut down before its answer was complete"
 
   /// Upgrades each request, and leaves the socket to a handler.
   private final class Upgrade<Handler: WebSocketHandler>: HTTPHandler {
@@ -46,12 +49,14 @@ struct SocketShutdownStories {
     return heard
   }
 
-  @Test("A task answers the messages that it has got, also by children", arguments: [false, true])
-  func task(inChildren: Bool) async throws {
+  @Test(
+    "A task answers the messages that it has got, also by children",
+    arguments: SocketProfile.allCases, [false, true])
+  func task(profile: SocketProfile, inChildren: Bool) async throws {
     let server = HTTPServer { _ in
       .webSocket { socket in
         try await withThrowingDiscardingTaskGroup { group in
-          for await message in socket.messages {
+          for try await message in socket.messages {
             let answer: @Sendable () async throws -> Void = {
               try await Task.sleep(for: .milliseconds(500))
               try await socket.send(message)
@@ -62,7 +67,7 @@ struct SocketShutdownStories {
         }
       }
     }
-    try await Place.serving(server) { place in
+    try await Place.serving(profile: profile, server) { place in
       let peer: Peer = try await Peer(place)
       try await peer.send("order")
       #expect(try await peer.receive() == "begun")
@@ -79,14 +84,65 @@ struct SocketShutdownStories {
     }
   }
 
-  @Test("Without that, or a task that reads, it has half of the limit", arguments: [false, true])
-  func defaultDraining(isTask: Bool) async throws {
+  @Test(
+    "Without that, or a task that reads, it has half of the limit, and is then cut off",
+    arguments: zip(SocketProfile.allCases, [false, true]))
+  func defaultDraining(profile: SocketProfile, isTask: Bool) async throws {
     let byTask = HTTPServer { _ in .webSocket { _ in try await Task.sleep(for: .seconds(3_600)) } }
-    try await Place.serving(isTask ? byTask : HTTPServer(handler: Upgrade(Silent()))) { place in
+    let server: HTTPServer = isTask ? byTask : HTTPServer(handler: Upgrade(Silent()))
+    try await Place.serving(profile: profile, server) { place in
       let peer: Peer = try await Peer(place)
       let began: ContinuousClock.Instant = .now
-      #expect(try await shutDown(place, within: .seconds(6), peer) == [Self.goodbye])
+      #expect(try await shutDown(place, within: .seconds(6), peer) == [Self.cutOff])
       #expect(began.duration(to: .now) > .milliseconds(2_900))
+      #expect(place.runtime.shutdownReport?.connections == 1)
+    }
+  }
+
+  @Test("An export that finishes in time arrives whole", arguments: SocketProfile.allCases)
+  func export(profile: SocketProfile) async throws {
+    let row: String = String(repeating: "x", count: 100_000)
+    let server = HTTPServer { _ in
+      .webSocket { socket in
+        for _ in 0..<20 {
+          try await socket.send(row)
+          try await Task.sleep(for: .milliseconds(10))
+        }
+      }
+    }
+    try await Place.serving(profile: profile, server) { place in
+      let heard: [String] = try await shutDown(place, within: .seconds(3_600), Peer(place))
+      #expect(heard.count { $0 == row } == 20 && heard.count == 21)
+      #expect(place.runtime.shutdownReport?.isClean == true)
+    }
+  }
+
+  /// What the task of an endless socket does.
+  enum Feed: CaseIterable { case waits, ticks, reads }
+
+  @Test(
+    "An endless socket is closed at once, also if its peer doesn't answer",
+    arguments: SocketProfile.allCases, Feed.allCases)
+  func endless(profile: SocketProfile, feed: Feed) async throws {
+    var options: WebSocketOptions = WebSocketOptions()
+    options.closeTimeout = .seconds(3_600)
+    let server = HTTPServer { [options] _ in
+      .endlessWebSocket(options) { socket in
+        if feed == .reads { for try await _ in socket.messages {} }
+        while true {
+          try await Task.sleep(for: feed == .ticks ? .milliseconds(1) : .seconds(3_600))
+          try await socket.send("tick")
+        }
+      }
+    }
+    try await Place.serving(profile: profile, server) { place in
+      let peer: Peer = try await Peer(place)
+      async let end: Void = place.runtime.shutdown(within: .seconds(3_600))
+      var last: String?
+      while let message: String = try await peer.receive() { last = message }
+      await end
+      #expect(last == Self.goodbye)
+      #expect(place.runtime.shutdownReport?.isClean == true && place.uncaught.now.isEmpty)
     }
   }
 }

@@ -2,6 +2,7 @@ import Aloft
 import AloftHTTP
 import AloftHTTPCodec
 import Synchronization
+import TestSupport
 import Testing
 
 /// WebSockets between a server and a client that this test makes, frame by frame.
@@ -12,6 +13,8 @@ import Testing
     var parser = WebSocketParser(fromClient: false, messageMax: 10 << 20)
     /// The server's answer to the request for a socket.
     private(set) var head = ""
+    /// The number of the server's own pings, which `receive` answers.
+    private(set) var keepAlivePings: Int = 0
     private var bytes: [UInt8] = []
     private var at = 0
 
@@ -65,7 +68,9 @@ import Testing
         case .text: return String(decoding: parser.payload, as: UTF8.self)
         case .binary: return "\(parser.payload)"
         // One without content is the server's own look at whether somebody is there.
-        case .ping where parser.control.isEmpty: try await send(.pong, [])
+        case .ping where parser.control.isEmpty:
+          keepAlivePings += 1
+          try await send(.pong, [])
         case .ping: return "ping"
         case .pong: return "pong " + String(decoding: parser.control, as: UTF8.self)
         case .close(let code):
@@ -81,7 +86,7 @@ import Testing
   static func echo(_ options: WebSocketOptions = .init()) -> HTTPServer {
     HTTPServer { _ in
       .webSocket(options) { socket in
-        for await message in socket.messages { try await socket.send(message) }
+        for try await message in socket.messages { try await socket.send(message) }
       }
     }
   }
@@ -107,14 +112,15 @@ import Testing
     }
   }
 
-  @Test("More than may wait is held up, and is all there in the end")
-  func backPressure() async throws {
+  @Test(
+    "More than may wait is held up, and is all there in the end", arguments: SocketProfile.allCases)
+  func backPressure(profile: SocketProfile) async throws {
     let isSent = Signal()
     let server = HTTPServer { _ in
       .webSocket { socket in
         await isSent.wait()
         var (count, isInOrder) = (0, true)
-        for await message in socket.messages {
+        for try await message in socket.messages {
           if message == .text("end") { break }
           isInOrder = isInOrder && message == .text("\(count)")
           count += 1
@@ -122,7 +128,7 @@ import Testing
         try await socket.send("\(count) \(isInOrder)")
       }
     }
-    try await Place.serving(server) { place in
+    try await Place.serving(profile: profile, server) { place in
       let peer = try await Peer(place)
       for number in 0..<5_000 { try await peer.send("\(number)") }
       await isSent.raise()
@@ -193,8 +199,10 @@ import Testing
     }
   }
 
-  @Test("One frame goes to a whole group; an end at shutdown says so")
-  func groups() async throws {
+  @Test(
+    "One frame goes to a whole group; an end at shutdown says so", arguments: SocketProfile.allCases
+  )
+  func groups(profile: SocketProfile) async throws {
     let room = Mutex<Registry.Group?>(nil)
     let server = HTTPServer { request in
       .webSocket { socket in
@@ -202,13 +210,13 @@ import Testing
         try room.join(socket.connection)
         try await socket.ping()
         try await socket.send("in")
-        for await message in socket.messages {
+        for try await message in socket.messages {
           guard case .text(let text) = message else { continue }
-          room.broadcast(WebSocket.frame(text))
+          try await room.broadcast(WebSocket.frame(text), within: .seconds(60))
         }
       }
     }
-    try await Place.serving(loops: 2, server) { place in
+    try await Place.serving(loops: 2, profile: profile, server) { place in
       let group = try place.runtime.registry.group("room")
       room.withLock { $0 = group }
       var peers: [Peer] = []
@@ -231,7 +239,8 @@ import Testing
     }
   }
 
-  @Test("A program, or a peer, that takes its time keeps its socket")
+  @Test(
+    "A program, or a peer, that takes its time keeps its socket")
   func patience() async throws {
     var options = WebSocketOptions()
     options.pingInterval = .seconds(2)
@@ -242,7 +251,7 @@ import Testing
       .webSocket(shape) { socket in
         if request.path == "/slow" {
           var count = 0
-          for await message in socket.messages {
+          for try await message in socket.messages {
             // More than may wait comes meanwhile, so that nothing is read, and no answer to a ping.
             if count == 0 { await isRested.wait() }
             if message == .text("end") { break }
@@ -287,10 +296,11 @@ import Testing
     func writable(_ socket: WebSocket) {}
   }
 
-  @Test("A close waits for room, and comes behind all that was sent")
-  func closeWithoutRoom() async throws {
+  @Test(
+    "A close waits for room, and comes behind all that was sent", arguments: SocketProfile.allCases)
+  func closeWithoutRoom(profile: SocketProfile) async throws {
     let hasty = Hasty()
-    try await Place.serving(HTTPServer(handler: hasty)) { place in
+    try await Place.serving(profile: profile, HTTPServer(handler: hasty)) { place in
       let peer = try await Peer(place)
       await hasty.hasClosed.wait()
       var count = 0
@@ -313,7 +323,7 @@ import Testing
     let (isOver, code) = (Signal(), Code())
     let server = HTTPServer { _ in
       .webSocket(shape) { socket in
-        for await _ in socket.messages {}
+        await #expect(throws: HTTPConnectionClosed.self) { for try await _ in socket.messages {} }
         await code.set(await socket.closeCode)
         await isOver.raise()
       }

@@ -102,7 +102,7 @@ import Testing
       await #expect(throws: AloftError.self) { try await kept.events?.send("late") }
       await #expect(throws: AloftError.self) { try await socket.send("late") }
       await #expect(throws: AloftError.self) { try await socket.ping() }
-      for await message in socket.messages { Issue.record("\(message) was never sent") }
+      await #expect(throws: AloftError.self) { try await socket.messages.first { _ in true } }
       await socket.close()
       _ = await socket.closeCode
     }

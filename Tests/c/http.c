@@ -125,6 +125,11 @@ static void on_request(aloft_exchange exchange, const aloft_http_request *reques
     OK(aloft_http_write(exchange, "one", 3));
     OK(aloft_http_write(exchange, "two", 3));
     OK(aloft_http_finish(exchange));
+  } else if (strcmp(request->path, "/short") == 0) {
+    aloft_http_response response = {.struct_size = sizeof response, .length = 5};
+    OK(aloft_http_begin(exchange, &response));
+    OK(aloft_http_write(exchange, "one", 3));
+    OK(aloft_http_finish(exchange));
   } else if (strcmp(request->path, "/events") == 0) {
     aloft_http_field type = {"content-type", "text/event-stream"};
     aloft_http_response response = {.struct_size = sizeof response, .fields_count = 1,
@@ -263,6 +268,21 @@ static void test_late(void) {
   latch_wait(&left);
 }
 
+static void on_wrong_length(const char *text, uint64_t dropped, void *reported) {
+  CHECK(dropped == 0 && strstr(text, "\"GET /short\"") != NULL);
+  CHECK(strstr(text, "length of 5 bytes") != NULL && strstr(text, "has 3 bytes") != NULL);
+  latch_down(reported);
+}
+
+static void test_wrong_length(void) {
+  static latch reported = LATCH_INIT(1);
+  OK(aloft_runtime_on_uncaught_error(runtime, on_wrong_length, &reported));
+  left = (latch)LATCH_INIT(1);
+  ask("GET /short?key=1 HTTP/1.1\r\n" LAST "\r\n");
+  latch_wait(&reported);
+  latch_wait(&left);
+}
+
 static void test_socket(void) {
   static const char request[] =
       "GET /socket HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
@@ -343,6 +363,7 @@ int main(void) {
   test_answers();
   test_stream();
   test_late();
+  test_wrong_length();
   test_socket();
   test_options(callbacks);
   OK(aloft_runtime_shutdown(runtime, 10000, NULL, NULL));

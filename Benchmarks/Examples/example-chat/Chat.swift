@@ -40,16 +40,21 @@ struct Chat: AsyncProgram {
     async throws
   {
     var messages = socket.messages.makeAsyncIterator()
-    guard case .text(let name) = await messages.next() else { return }
+    guard case .text(let name) = try await messages.next() else { return }
     try room.join(socket.connection)
-    room.broadcast(WebSocket.frame("\(name) is here"))
-    while case .text(let text) = await messages.next() {
-      // One frame for all: a server's frames are the same for each client.
-      room.broadcast(WebSocket.frame("\(name): \(text)"))
+    try await say("\(name) is here", in: room)
+    // Reading throws if the connection breaks. Then this member has left, too.
+    while case .text(let text) = try? await messages.next() {
+      try await say("\(name): \(text)", in: room)
     }
     // All leave at a shutdown, so nobody needs to be told.
     if runtime.isShuttingDown { return }
     try? room.leave(socket.connection)
-    room.broadcast(WebSocket.frame("\(name) has left"))
+    try await say("\(name) has left", in: room)
+  }
+
+  /// Sends one frame to all members. It waits for slow ones, which slows a fast talker down.
+  static func say(_ text: String, in room: Registry.Group) async throws {
+    try await room.broadcast(WebSocket.frame(text), within: .seconds(30))
   }
 }

@@ -42,13 +42,18 @@ public final class AsyncWebSocket: Sendable {
   /// The connection below, as a member of groups; see `WebSocket.frame`.
   public var connection: Connection { socket.connection }
 
-  /// What the peer sends. Ends when the socket does, for whatever reason, or the task is cancelled.
-  /// One task at a time iterates. A shutdown ends it after the messages that have arrived, and the
-  /// socket can still be written to. An unfinished message is dropped.
+  /// What the peer sends. One task at a time iterates.
+  ///
+  /// The sequence ends normally after the peer's close frame, or when the program or a shutdown
+  /// closes the socket in order. After a shutdown's end the socket can still be written to. If the
+  /// socket ends in any other way, the sequence throws `HTTPConnectionClosed` after the messages
+  /// that have arrived, so a part of an upload never looks complete. In a cancelled task it throws
+  /// `CancellationError`.
   public var messages: Messages { Messages(inbox: inbox, loop: socket.eventLoop) }
 
   /// Sends a text, suspending while the peer is slow.
-  /// - Throws: `HTTPConnectionClosed` when the socket is closed or closing; `CancellationError`.
+  /// - Throws: `HTTPConnectionClosed` when the socket is closed or closing, or its peer has gone;
+  ///   `CancellationError`.
   @inlinable @inline(__always)
   public func send(_ text: String) async throws { try await send(.text(text)) }
 
@@ -115,8 +120,8 @@ public final class AsyncWebSocket: Sendable {
 
   /// The messages of a socket, in the order of their arrival.
   public struct Messages: AsyncSequence, Sendable {
-    /// Never: an end is an end.
-    public typealias Failure = Never
+    /// See `AsyncWebSocket.messages`.
+    public typealias Failure = any Error
 
     let inbox: WebSocketInbox
     let loop: EventLoop
@@ -129,193 +134,36 @@ public final class AsyncWebSocket: Sendable {
       let inbox: WebSocketInbox
       let loop: EventLoop
 
-      /// The next message; nil at the end.
+      /// The next message; nil at an orderly end.
       @inlinable
-      public mutating func next() async -> WebSocketMessage? { await read() }
+      public mutating func next() async throws -> WebSocketMessage? { try await read() }
 
-      /// The same as `next()`, for `for await`.
+      /// The same as `next()`, for `for try await`.
       @inlinable @inline(__always)
-      public mutating func next(isolation actor: isolated (any Actor)?) async -> WebSocketMessage? {
+      public mutating func next(
+        isolation actor: isolated (any Actor)?
+      ) async throws -> WebSocketMessage? {
         let iterator: AsyncIterator = self
-        guard actor == nil else { return await iterator.readOffActor() }
-        return await iterator.read()
+        guard actor == nil else { return try await iterator.readOffActor() }
+        return try await iterator.read()
       }
 
       /// Leaves the caller's actor, which a peer that keeps sending would else have to itself.
       @usableFromInline
-      func readOffActor() async -> WebSocketMessage? { await read() }
+      func readOffActor() async throws -> WebSocketMessage? { try await read() }
 
       @usableFromInline
-      nonisolated(nonsending) func read() async -> WebSocketMessage? {
+      nonisolated(nonsending) func read() async throws -> WebSocketMessage? {
         if loop.mayParkTask, let message: WebSocketMessage = inbox.takeForReader() {
           return message
         }
         do {
           return try await inbox.read(on: loop)
-        } catch {
-          // The socket's end cancels its task, which still gets what arrived before.
-          return try? await loop.run { [inbox] in inbox.hasCancelled ? inbox.take() : nil }
+        } catch is CancellationError {
+          return try await loop.run { [inbox] in try inbox.takeAfterCancellation() }
         }
       }
     }
-  }
-}
-
-/// Keeps what arrives until a task reads it.
-final class WebSocketInbox: WebSocketHandler, LoopStream, @unchecked Sendable {
-  // @unchecked: everything is touched on the socket's event loop alone.
-  private var socket: WebSocket?
-  private var messages: [WebSocketMessage] = []
-  /// Those before it were read.
-  private var first = 0
-  private var byteCount = 0
-  private var isPaused = false
-  private(set) var code: UInt16?
-  @safe @exclusivity(unchecked) private var reader: StreamReader<WebSocketMessage>?
-  @safe @exclusivity(unchecked) var waitCount: UInt32 = 0
-  private var writers: [Reply<Void>] = []
-  /// Pings whose answer is waited for, by their numbers.
-  private var pings: [(number: UInt8, reply: Reply<Void>)] = []
-  private var lastPing: UInt8 = 0
-  /// The task that serves the socket, until it returns.
-  var task: Task<Void, Never>?
-  private let grace: Duration
-  private var graceTimer: LoopTimer?
-  private var isRead = false
-  private(set) var hasCancelled = false
-
-  /// - Parameter grace: how long a task that reads messages may go on after the socket's end, or
-  ///   after it has last read one since.
-  init(grace: Duration) { self.grace = grace }
-
-  /// Beyond it the peer is held up. A message counts as some bytes more than it has.
-  private static let bytesMax = 64 << 10
-  private static let messageBytes = 32
-
-  func opened(_ socket: WebSocket) { self.socket = socket }
-
-  func received(_ socket: WebSocket, text: RawSpan) {
-    add(.text(unsafe text.withUnsafeBytes { unsafe String(decoding: $0, as: UTF8.self) }), text)
-  }
-
-  func received(_ socket: WebSocket, binary: RawSpan) {
-    add(.binary(unsafe binary.withUnsafeBytes { unsafe Array($0) }), binary)
-  }
-
-  private func add(_ message: WebSocketMessage, _ bytes: RawSpan) {
-    if let reader = reader.take() { return reader.complete(.success(message)) }
-    messages.append(message)
-    byteCount += bytes.byteCount + Self.messageBytes
-    guard byteCount > Self.bytesMax, !isPaused else { return }
-    isPaused = true
-    socket?.core.pause()
-  }
-
-  /// The next message that waits.
-  func take() -> WebSocketMessage? {
-    guard first < messages.count else { return nil }
-    let message = messages[first]
-    first += 1
-    graceTimer?.rearm(after: grace)
-    if first == messages.count {
-      (messages, first, byteCount) = ([], 0, 0)
-      if isPaused {
-        isPaused = false
-        socket?.core.resume()
-      }
-    }
-    return message
-  }
-
-  func takeForReader() -> WebSocketMessage? {
-    isRead = true
-    return take()
-  }
-
-  func wait(_ reader: StreamReader<WebSocketMessage>) {
-    if let message = takeForReader() { return reader.complete(.success(message)) }
-    guard code == nil, socket?.core.isDraining != true else {
-      if code == nil { socket?.awaitAnswers() }
-      return reader.complete(.success(nil))
-    }
-    // A second reader takes the place of the first, which must not wait for ever.
-    exchange(&self.reader, with: reader)?.complete(.success(nil))
-  }
-
-  func withdrawReader() -> StreamReader<WebSocketMessage>? { reader.take() }
-
-  func noteCancellation() {}
-
-  func waitForRoom(_ reply: Reply<Void>) {
-    if code != nil {
-      reply.complete(.failure(HTTPConnectionClosed()))
-    } else if socket?.core.isBlocked == true {
-      writers.append(reply)
-    } else {
-      reply.complete(.success(()))
-    }
-  }
-
-  func writable(_ socket: WebSocket) {
-    let all = writers
-    writers = []
-    for writer in all { writer.complete(.success(())) }
-  }
-
-  func ping(_ reply: Reply<Void>) {
-    lastPing &+= 1
-    guard code == nil, socket?.ping([lastPing]) == .accepted else {
-      reply.complete(.failure(HTTPConnectionClosed()))
-      return
-    }
-    pings.append((lastPing, reply))
-  }
-
-  func receivedPong(_ socket: WebSocket, _ bytes: RawSpan) {
-    guard bytes.byteCount == 1 else { return }
-    let number = unsafe bytes.unsafeLoad(as: UInt8.self)
-    for ping in pings where ping.number == number { ping.reply.complete(.success(())) }
-    pings.removeAll { $0.number == number }
-  }
-
-  /// A task that reads keeps the socket until it asks for a message that isn't there. From then on
-  /// nothing shows whether it has more to send, unless it returns.
-  func draining(_ socket: WebSocket) {
-    let isAtMessage: Bool = isRead && reader == nil && task != nil
-    if isAtMessage { socket.connection.awaitTask() } else { socket.awaitAnswers() }
-    reader.take()?.complete(.success(nil))
-  }
-
-  func closed(_ socket: WebSocket, code: UInt16) {
-    self.code = code
-    self.socket = nil
-    reader.take()?.complete(.success(nil))
-    for reply in writers + pings.map(\.reply) {
-      reply.complete(.failure(HTTPConnectionClosed()))
-    }
-    (writers, pings) = ([], [])
-    // One that reads learns of the end by itself, and may have its last messages to see to.
-    if task != nil, isRead || !messages.isEmpty {
-      graceTimer = try? socket.eventLoop.schedule(after: grace) { self.cancelTask() }
-    }
-    if graceTimer == nil { cancelTask() }
-    if let task { socket.eventLoop.waitAtShutdown(for: task) }
-  }
-
-  private func cancelTask() {
-    hasCancelled = task != nil
-    task?.cancel()
-  }
-
-  func taskReturned() {
-    guard let socket else { return }
-    guard socket.core.isDraining else { return socket.close() }
-    socket.connection.closeWhenAnswered(end: socket.core.goAway)
-  }
-
-  func taskEnded() {
-    graceTimer?.cancel()
-    (task, graceTimer) = (nil, nil)
   }
 }
 
@@ -325,12 +173,13 @@ extension HTTPExchange {
     _ options: WebSocketOptions, _ fields: HTTPFields,
     _ serve: @escaping @Sendable (AsyncWebSocket) async throws -> Void
   ) -> Bool {
-    let inbox = WebSocketInbox(grace: options.closeTimeout)
+    let inbox = WebSocketInbox()
+    let name: RequestName? = core.exchange.upgrade.map { RequestName($0.head) }
     guard let upgraded = core.upgrade(number, options, fields, inbox) else { return false }
     let socket = AsyncWebSocket(WebSocket(core: upgraded), inbox)
-    let (server, share) = (core.server, core.share)
+    let server: HTTPServer = core.server
     let loop = eventLoop
-    inbox.task = Task(executorPreference: loop.executor) {
+    let task: Task<Void, Never> = Task(executorPreference: loop.executor) {
       do {
         try await serve(socket)
         try? await loop.run { inbox.taskReturned() }
@@ -338,11 +187,14 @@ extension HTTPExchange {
         let hasGone =
           error is HTTPConnectionClosed || error is CancellationError
           || (error as? AloftError)?.code == .closed
-        if !hasGone { server.complain(error, about: "what serves a WebSocket", share) }
-        await socket.close(1011, reason: "the server has failed")
+        if !hasGone {
+          server.report(error, of: name, on: socket.connection, loop, isWebSocket: true)
+        }
+        try? await loop.run { inbox.taskFailed() }
       }
       try? await loop.run { inbox.taskEnded() }
     }
+    inbox.begin(task)
     return true
   }
 }

@@ -19,6 +19,9 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
     var isAnswerOver = false
     /// HEAD: the answer is its head.
     var isHead = false
+    var isGet: Bool = false
+    /// The task that answers has no end by itself.
+    var isEndless = false
     var isVersion10 = false
     var closes = false
     /// The client waits for a sign before it sends its body.
@@ -27,13 +30,16 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
     /// A write found no room.
     var isBlocked = false
     var ignoresBareEventIDs: Bool = false
+    /// The length that a streamed body has announced; `framing` has the bytes that are left.
+    var announcedLength: Int = 0
     var framing = HTTPResponseHead.Framing.none
     /// Of an event stream that is kept alive by comments.
     var events: EventStreamTail?
     var context: AnyObject?
-    /// The task that answers, and whether it has no end by itself.
+    /// The task that answers.
     var task: Task<Void, Never>?
-    var isEndless = false
+    /// Kept only while the answer may fail and nothing else has the head.
+    var name: RequestName?
     /// Tasks that wait for room.
     var writers: [Reply<Void>] = []
     /// Kept only of requests that ask for another protocol.
@@ -74,11 +80,13 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
   private let isForScripts: Bool
   private var lastByte: UInt8 = 0
   private var isInputEndPutOff: Bool = false
+  /// Bytes of the request's body that have arrived after its answer.
+  private var dropped: Int32 = 0
   private var socket: WebSocketCore?
   /// Makes the present answer in the handler's place.
   private var responder: (any HTTPResponder)?
-  private var wait = Wait.nothing
   private var deadline = 0
+  private var wait = Wait.nothing
   /// The client's silence meant nothing when its time was up.
   private var isHeldUp = false
   private var timer: (timer: LoopTimer, at: Int)?
@@ -170,7 +178,8 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
     if isLastUntold { windUp() }
   }
 
-  func refuseFurtherRequests(on connection: Connection) {
+  @discardableResult
+  func refuseFurtherRequests(on connection: Connection) -> Bool {
     isDraining = true
     isLastUntold = true
     if wait == .request {
@@ -182,6 +191,7 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
       if isNewcomer { wait(atMost: patience) }
     }
     endIfIdle()
+    return true
   }
 
   /// How long a shutdown waits for the next request on a connection in use. Its response tells the
@@ -234,6 +244,7 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
     exchange.task = nil
     exchange.writers = []
     exchange.upgrade = nil
+    exchange.name = nil
   }
 
   /// No request is under way, and none will come that could be answered.
@@ -275,7 +286,11 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
 
   private func read(_ bytes: RawSpan, _ at: inout Int) {
     isReading = true
-    defer { isReading = false }
+    share.headOwner = nil
+    defer {
+      isReading = false
+      if isAnswerOwed, !server.runsTasks, responder == nil { exchange.name = requestName }
+    }
     var start: Int = at
     do throws(HTTPError) {
       while canRead {
@@ -291,7 +306,7 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
       }
     } catch {
       if !exchange.isOpen { log?.sawHead(bytes, from: start) }
-      refuse(error)
+      refuse(error, for: HTTPLimit(parserError: error, server.limits))
     }
   }
 
@@ -334,14 +349,17 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
     if isForScripts, let error = server.options.scriptRules?.refusal(of: head) {
       return refuse(error)
     }
-    guard head.method != .connect else {
+    let isGet: Bool = head.method == .get
+    guard isGet || head.method != .connect else {
       return refuse(HTTPError(.notImplemented, "CONNECT is for proxies, and this is none"))
     }
     requestCount += 1
     isNewcomer = false
     isLastUntold = false
     exchange = Exchange(number: exchange.number &+ 1, isOpen: true)
-    exchange.isHead = head.method == .head
+    share.headOwner = connection
+    exchange.isGet = isGet
+    exchange.isHead = !isGet && head.method == .head
     exchange.isVersion10 = head.isVersion10
     exchange.closes = !head.keepsAlive || requestCount >= server.options.requestsMax ?? .max
     exchange.waitsForSign = head.hasExpectation && head.framing != .none
@@ -370,10 +388,9 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
 
   private func receivedBody(_ bytes: RawSpan) {
     guard exchange.isAnswerOver else { return server.handler.receivedBody(handle, bytes) }
-    dropped += bytes.byteCount
+    dropped = Int32(clamping: Int(dropped) + bytes.byteCount)
     if dropped > Self.droppedBytesMax { close() }
   }
-  private var dropped = 0
 
   private func requestEnded() {
     exchange.isRequestOver = true
@@ -390,8 +407,9 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
 
   /// Answers what can't be read, or not in time, and ends the connection: nobody knows where the
   /// next request begins.
-  private func refuse(_ error: HTTPError) {
+  private func refuse(_ error: HTTPError, for limit: HTTPLimit? = nil) {
     guard !isClosing else { return }
+    if let limit { noteRejection(error, for: limit) }
     let isAnswerBegun = exchange.isOpen && exchange.isAnswerBegun
     let isHead = exchange.isOpen && exchange.isHead
     if !exchange.isOpen { log?.beganUnread() }
@@ -482,6 +500,7 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
     // An answer that begins before the body was read may well be made of it.
     if exchange.waitsForSign { sendSign() }
     exchange.isAnswerBegun = true
+    exchange.announcedLength = length ?? 0
     exchange.framing = status.hasNoBody ? .none : length.map { .length($0) } ?? .chunked
     if exchange.framing == .chunked, exchange.isVersion10 || isForScripts {
       (exchange.framing, exchange.closes) = (.untilClose, true)
@@ -515,7 +534,7 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
       case .length(let left):
         // More than was promised would be taken for the next answer.
         guard bytes.byteCount <= left else {
-          connection.reset()
+          failForLength(left: left - bytes.byteCount)
           return .closed
         }
         result = writeBody(bytes, isOffer: isOffer)
@@ -548,7 +567,7 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
     guard isCurrent(number), exchange.isAnswerBegun, !exchange.isAnswerOver else { return }
     if !exchange.isHead {
       switch exchange.framing {
-      case .length(let left) where left > 0: return connection.reset()
+      case .length(let left) where left > 0: return failForLength(left: left)
       case .chunked:
         share.clearOut()
         HTTPResponseHead.writeLastChunk(into: &share.out)
@@ -560,7 +579,9 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
   }
 
   func abort(_ number: UInt32) {
-    if isCurrent(number), !exchange.isAnswerOver { connection.reset() }
+    guard isCurrent(number), !exchange.isAnswerOver else { return }
+    connection.noteLostOutput()
+    connection.reset()
   }
 
   private func writeHead(
@@ -651,9 +672,11 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
 
   /// Runs what answers the request, until it's over or the client has gone.
   func run(
-    _ number: UInt32, isEndless: Bool = false, _ body: @escaping @Sendable () async -> Void
+    _ number: UInt32, _ kind: HTTPResponse.StreamKind, _ body: @escaping @Sendable () async -> Void
   ) {
     guard isCurrent(number) else { return }
+    // An EventSource resumes only a GET. The events that answer other methods would be lost.
+    let isEndless: Bool = kind == .endless || kind == .events && (exchange.isGet || exchange.isHead)
     exchange.isEndless = isEndless
     exchange.task = Task(executorPreference: eventLoop.executor, operation: body)
     if isEndless, mustEndSoon { exchange.task?.cancel() }
@@ -693,7 +716,7 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
 
   func handOver(_ number: UInt32, to responder: any HTTPResponder) -> Bool {
     guard isCurrent(number), !exchange.isAnswerBegun, self.responder == nil else { return false }
-    exchange.task = nil
+    (exchange.task, exchange.name) = (nil, nil)
     dropBody()
     // Such answers last, and are many. The peer is made again if somebody asks.
     if log == nil, madePeer.take() != nil { ConnectionPeer.forget(connection) }
@@ -713,6 +736,9 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
     do throws(HTTPError) {
       (key, offered) = try options.accept(exchange.upgrade?.head)
     } catch {
+      if error.status == .forbidden {
+        noteRejection(HTTPError(.forbidden, "its page may not open a WebSocket"), for: .origins)
+      }
       _ = handle.respond(HTTPResponse(error))
       return nil
     }
@@ -736,7 +762,7 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
     connection.setHandler(socket)
     log?.responded(.switchingProtocols)
     reportAnswer()
-    socket.begin(pingInterval: options.pingInterval)
+    socket.begin()
     if isDraining { socket.draining(connection) }
     goOn()
     return socket
@@ -785,7 +811,9 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
       : try? eventLoop.schedule(after: .milliseconds(milliseconds)) { self.timeIsUp() }
     timer = started.map { ($0, at) }
     // As many timers run as may. Without one, a silent client would stay for good.
-    if started == nil { close() }
+    guard started == nil else { return }
+    HTTPLimit.timersMax.report(on: eventLoop, "an HTTP connection got no timer, and was closed")
+    close()
   }
 
   private func timeIsUp() {
@@ -802,8 +830,15 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
     isHeldUp = connection.isPausedOrBehind
     if isHeldUp || wasHeldUp { return expect(wait) }
     if wait == .request { return close() }
-    if wait == .answer { return connection.reset() }
-    refuse(HTTPError(.requestTimeout, "the request took too long to arrive"))
+    if wait == .answer {
+      HTTPLimit.idleTimeout.report(
+        on: eventLoop, "an HTTP client that had finished sending was reset before its response")
+      return connection.reset()
+    }
+    // With `HTTPScriptRules`, a connection that has sent nothing waits for a head, too.
+    let limit: HTTPLimit? =
+      wait == .body ? .bodyTimeout : parser.isWithinRequest ? .headTimeout : nil
+    refuse(HTTPError(.requestTimeout, "the request took too long to arrive"), for: limit)
   }
 
   /// Proxies give up a response that is silent for long. One with queued output isn't silent.
@@ -826,7 +861,7 @@ extension HTTPConnection {
     }
     // Writing tells so before `closed` does.
     if !(error is HTTPConnectionClosed) {
-      server.complain(error, about: "what answers a request", share)
+      server.report(error, of: requestName, on: connection, eventLoop, isWebSocket: false)
     }
     if exchange.isAnswerBegun {
       abort(number)
@@ -834,6 +869,34 @@ extension HTTPConnection {
       let error = HTTPError(.internalServerError, "the server has failed; it isn't your request")
       HTTPExchange(core: self, number: number).respond(HTTPResponse(error))
     }
+  }
+
+  /// The body's length isn't the announced one.
+  /// - Parameter left: the bytes that are missing; negative if there are too many.
+  private func failForLength(left: Int) {
+    // A program that ignores the results of its writes goes on after the reset.
+    guard connection.isOpen else { return }
+    let announced: Int = exchange.announcedLength
+    let message: String =
+      "the response announced a length of \(announced) bytes, but its body has "
+      + "\(left < 0 ? "at least " : "")\(announced - left) bytes, so the connection is reset"
+    failed(exchange.number, AloftError(.invalidOption, message))
+  }
+
+  /// Nil if another connection's request has replaced the head during the handler's call.
+  private var requestName: RequestName? {
+    exchange.name ?? (share.headOwner == connection ? RequestName(share.head) : nil)
+  }
+
+  /// Keeps the name of a request whose answer may fail later.
+  @inline(never)
+  func keepName(_ number: UInt32, of head: HTTPRequestHead) {
+    if isCurrent(number), !exchange.isAnswerOver { exchange.name = RequestName(head) }
+  }
+
+  /// Logs the limit, unless the program's access log gets the rejection.
+  func noteRejection(_ error: HTTPError, for limit: HTTPLimit) {
+    if log == nil { limit.report(on: eventLoop, rejecting: error) }
   }
 }
 

@@ -78,9 +78,9 @@ public struct HTTPExchange: Sendable {
       return response.withFields {
         core.respond(number, response.status, $0, keeping: response.body)
       }
-    case .stream(let length, let isEndless, let body):
+    case .stream(let length, let kind, let body):
       guard begin(response.status, response.fields, length: length) else { return false }
-      core.run(number, isEndless: isEndless) { await write(body) }
+      core.run(number, kind) { await write(body) }
       return true
     case .pushed(let body):
       guard core.begin(number, response.status, response.fields, length: nil, isPushed: true)

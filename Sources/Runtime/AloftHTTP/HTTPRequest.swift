@@ -66,7 +66,7 @@ public final class HTTPBody: AsyncSequence, @unchecked Sendable {
     var all: [UInt8] = []
     for try await part in self {
       guard part.count <= max - all.count else {
-        throw HTTPError(.contentTooLarge, "more than \(max) bytes aren't taken here")
+        throw HTTPError(aboveCollectLimit: max)
       }
       if all.isEmpty { all = part } else { all += part }
     }
@@ -163,6 +163,19 @@ public final class HTTPBody: AsyncSequence, @unchecked Sendable {
   }
 }
 
+extension HTTPError {
+  private static let collectLimitSuffix: String = " bytes aren't taken here"
+
+  fileprivate init(aboveCollectLimit max: Int) {
+    self.init(.contentTooLarge, "more than \(max)" + Self.collectLimitSuffix)
+  }
+
+  /// Whether `HTTPBody.collect` has thrown this error.
+  fileprivate var isAboveCollectLimit: Bool {
+    status == .contentTooLarge && reason.hasSuffix(Self.collectLimitSuffix)
+  }
+}
+
 /// Runs a task for each request.
 final class TaskHandler: HTTPHandler {
   private let respond: @Sendable (HTTPRequest) async throws -> HTTPResponse
@@ -198,8 +211,11 @@ final class TaskHandler: HTTPHandler {
     let respond = respond
     let task = exchange.core.share.tasks.start(on: exchange.eventLoop) {
       do {
-        TaskHandler.succeed(exchange, try await respond(request))
+        let response: HTTPResponse = try await respond(request)
+        if response.mayFail { exchange.core.keepName(exchange.number, of: request.head) }
+        TaskHandler.succeed(exchange, response)
       } catch {
+        exchange.core.keepName(exchange.number, of: request.head)
         TaskHandler.fail(exchange, error)
       }
     }
@@ -217,6 +233,7 @@ final class TaskHandler: HTTPHandler {
     guard let error = error as? HTTPError else {
       return exchange.core.failed(exchange.number, error)
     }
+    if error.isAboveCollectLimit { exchange.core.noteRejection(error, for: .collect) }
     exchange.respond(HTTPResponse(error))
   }
 
@@ -231,6 +248,7 @@ final class TaskHandler: HTTPHandler {
     let request = HTTPRequest(
       head: head, body: body, connection: exchange.connection, peer: exchange.peer)
     shortcut.answer(request, exchange)
+    exchange.core.keepName(exchange.number, of: head)
   }
 
   func writable(_ exchange: HTTPExchange) {

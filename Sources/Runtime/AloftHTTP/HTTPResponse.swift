@@ -6,10 +6,12 @@ public import AloftHTTPCodec
 ///
 /// `date`, and whatever says how long the body is, are added to the fields.
 public struct HTTPResponse: Sendable {
+  /// Whether a stream has an end of its own. For `events`, the request's method decides.
+  enum StreamKind: Sendable { case finite, endless, events }
+
   enum Content: Sendable {
     case bytes
-    case stream(
-      length: Int?, isEndless: Bool, @Sendable (HTTPBodyWriter) async throws -> Void)
+    case stream(length: Int?, StreamKind, @Sendable (HTTPBodyWriter) async throws -> Void)
     case pushed(any HTTPPushedBody)
     case deferred(any HTTPDeferredResponse)
     // Its options would make each response, and each frame that holds one, twice as large.
@@ -59,6 +61,9 @@ public struct HTTPResponse: Sendable {
     }
   }
 
+  /// Whether sending this response may lead to an uncaught error.
+  var mayFail: Bool { if case .stream = content { true } else { status.code < 200 } }
+
   /// An answer whose body is there.
   public init(_ status: HTTPStatus = .ok, _ fields: HTTPFields = [:], body: [UInt8] = []) {
     self.init(status, fields, .bytes)
@@ -107,12 +112,14 @@ public struct HTTPResponse: Sendable {
   /// }
   /// ```
   /// The connection is reset if `write` throws, so that the client sees that something is missing.
-  /// - Parameter length: how many bytes `write` writes; without it they are sent in chunks.
+  /// A shutdown waits for the stream until its timeout, and then resets the connection.
+  /// - Parameter length: how many bytes `write` writes; without it they are sent in chunks. Any
+  ///   other number of bytes resets the connection, and is reported as an uncaught error.
   public static func stream(
     _ status: HTTPStatus = .ok, fields: HTTPFields = [:], length: Int? = nil,
     write: @escaping @Sendable (HTTPBodyWriter) async throws -> Void
   ) -> HTTPResponse {
-    HTTPResponse(status, fields, .stream(length: length, isEndless: false, write))
+    HTTPResponse(status, fields, .stream(length: length, .finite, write))
   }
 
   /// A stream without an end of its own: its task is cancelled when the client goes away, or the
@@ -121,7 +128,7 @@ public struct HTTPResponse: Sendable {
     _ status: HTTPStatus = .ok, fields: HTTPFields = [:],
     write: @escaping @Sendable (HTTPBodyWriter) async throws -> Void
   ) -> HTTPResponse {
-    HTTPResponse(status, fields, .stream(length: nil, isEndless: true, write))
+    HTTPResponse(status, fields, .stream(length: nil, .endless, write))
   }
 
   /// The same without a task.
@@ -134,7 +141,10 @@ public struct HTTPResponse: Sendable {
   }
 
   /// Server-sent events, which browsers read by `EventSource`. The task is cancelled when the
-  /// client goes away, or the runtime is shut down.
+  /// client goes away.
+  ///
+  /// In response to GET the stream is `endless`, because an `EventSource` reconnects: a shutdown
+  /// ends it at once. For any other method it is finite, and a shutdown waits as for `stream`.
   ///
   /// ```swift
   /// .events { events in
@@ -149,7 +159,7 @@ public struct HTTPResponse: Sendable {
   ) -> HTTPResponse {
     HTTPResponse(
       .ok, eventStream,
-      .stream(length: nil, isEndless: true) { try await send(HTTPEventWriter(body: $0)) })
+      .stream(length: nil, .events) { try await send(HTTPEventWriter(body: $0)) })
   }
 
   /// Events without a task, whose head waits until their source is ready.
@@ -167,17 +177,39 @@ public struct HTTPResponse: Sendable {
   ///
   /// ```swift
   /// .webSocket { socket in
-  ///   for await message in socket.messages { try await socket.send(message) }
+  ///   for try await message in socket.messages { try await socket.send(message) }
   /// }
   /// ```
   /// The socket is closed when `serve` returns, with code 1000, or 1011 when it throws. When the
-  /// socket ends first, the task is cancelled: at once, or after `closeTimeout` if it reads
-  /// messages.
+  /// socket ends first, the task is cancelled: at once if it doesn't read messages, and otherwise
+  /// when it has read none for `closeTimeout`.
+  ///
+  /// A shutdown ends `messages`, and closes the socket with code 1001 when `serve` returns. If the
+  /// program may still be sending at half of the shutdown's timeout, the socket is aborted and
+  /// counted in the report. Use `endlessWebSocket` for a feed that has no end.
   public static func webSocket(
     _ options: WebSocketOptions = .init(), fields: HTTPFields = [:],
     serve: @escaping @Sendable (AsyncWebSocket) async throws -> Void
   ) -> HTTPResponse {
     HTTPResponse(.switchingProtocols, fields, .webSocket(options, serve))
+  }
+
+  /// A WebSocket without an end of its own, such as a ticker, whose client loses nothing by
+  /// reconnecting. A shutdown closes it at once with code 1001 and cancels its task, so it neither
+  /// delays the shutdown nor counts as cut off. In all else it is like `webSocket`.
+  ///
+  /// ```swift
+  /// .endlessWebSocket { socket in
+  ///   for await price in prices { try await socket.send(price) }
+  /// }
+  /// ```
+  public static func endlessWebSocket(
+    _ options: WebSocketOptions = .init(), fields: HTTPFields = [:],
+    serve: @escaping @Sendable (AsyncWebSocket) async throws -> Void
+  ) -> HTTPResponse {
+    var options: WebSocketOptions = options
+    options.isEndless = true
+    return webSocket(options, fields: fields, serve: serve)
   }
 }
 

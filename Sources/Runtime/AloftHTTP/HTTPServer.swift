@@ -16,7 +16,7 @@ import AloftHTTPCodec
 /// Each request runs in a task on its connection's event loop, and must not block. The task may
 /// have run earlier requests, but has no task-local value or cancellation of theirs. It is
 /// cancelled when the client goes away. An `HTTPError` that it throws becomes the answer; any other
-/// error becomes 500, and is told to `Options.onUncaughtError`.
+/// error becomes 500, and is reported as uncaught: see `Options.onUncaughtError`.
 ///
 /// For the hot path there is `init(_:handler:)`, whose handler is called without a task.
 public final class HTTPServer: ConnectionHandler, Sendable {
@@ -47,10 +47,12 @@ public final class HTTPServer: ConnectionHandler, Sendable {
     public var cancelsOnHalfClose: Bool = false
     /// Told of each error that a request's task throws and that is no `HTTPError`, and of those of
     /// a stream or a WebSocket. Called on an event loop; must not block. Without it they go to
-    /// standard error, a line a second at most.
+    /// `Runtime.Options.onUncaughtError`, with the request's method and path, and so by default to
+    /// the service's log or to standard error.
     public var onUncaughtError: (@Sendable (any Error) -> Void)?
     /// Called once for each request, when its response or its connection has ended: also for those
     /// that the server refuses by itself, and for upgrades. On an event loop; must not block.
+    /// Without it, the server logs the limits for which it rejects requests.
     public var onAccess: (@Sendable (HTTPAccess) -> Void)?
     /// At a shutdown the first request of a new connection may be on its way, and its client
     /// wouldn't send it again. The server waits for it until the connection has this age.
@@ -64,6 +66,8 @@ public final class HTTPServer: ConnectionHandler, Sendable {
   let options: Options
   let handler: any HTTPHandler
   let hasWritable: Bool
+  /// Whether the handler is a `TaskHandler`, which keeps the heads of its requests.
+  let runsTasks: Bool
   package let limits: HTTPRequestParser.Limits
   let headMilliseconds: Int
   let bodyMilliseconds: Int
@@ -88,6 +92,7 @@ public final class HTTPServer: ConnectionHandler, Sendable {
     self.options = options
     self.handler = handler
     hasWritable = handler.hearsOfRoom
+    runsTasks = handler is TaskHandler
     var limits = HTTPRequestParser.Limits()
     limits.headBytes = options.headBytesMax
     limits.fields = options.fieldsMax
@@ -132,9 +137,13 @@ extension HTTPServer {
     handler.received(head, exchange)
   }
 
-  func complain(_ error: any Error, about what: String, _ share: LoopShare) {
+  /// Any thread: passes an uncaught error to the server's hook, or else to the runtime's.
+  func report(
+    _ error: any Error, of request: RequestName?, on connection: Connection, _ loop: EventLoop,
+    isWebSocket: Bool
+  ) {
     if let hook = options.onUncaughtError { return hook(error) }
-    share.complain(error, about: what)
+    loop.reportUncaught(error, ofRequest: request?.text, on: connection, isWebSocket: isWebSocket)
   }
 }
 

@@ -91,7 +91,10 @@ extension HTTPResponse {
     case .bytes: if !body.isEmpty { try await write(body) }
     case .pushed(let events): try await events.write(to: write)
     case .deferred(let events): try await events.write(to: write)
-    case .stream(_, _, let produce): try await Self.relay(produce, to: write)
+    case .stream(_, let kind, let produce):
+      try await Self.relay(produce, to: write)
+      // A stream may return normally because it was cancelled, and its body is then incomplete.
+      if kind == .finite { try Task.checkCancellation() }
     case .webSocket: throw HTTPError(.notImplemented, "a WebSocket needs a connection of Aloft's")
     }
   }

@@ -13,6 +13,8 @@ final class LoopShare: @unchecked Sendable {
   /// The request that was last read. The next one of about its size reuses its memory, unless it
   /// was kept.
   @safe @exclusivity(unchecked) var head = HTTPRequestHead()
+  /// The connection whose present request is in `head`, if `head` hasn't been read into since.
+  @safe @exclusivity(unchecked) var headOwner: Connection?
   /// What is being written.
   @safe @exclusivity(unchecked) var out: [UInt8] = []
   /// The WebSocket message that is being written, compressed.
@@ -21,7 +23,6 @@ final class LoopShare: @unchecked Sendable {
   var payload: [UInt8] = []
   private var date: [UInt8] = []
   private var dateSecond = -1
-  private var errorSecond = -1
   /// That of requests without one.
   private(set) lazy var noBody = HTTPBody(nil)
   /// Made on the loop's thread, so that it shares no cache line with another loop's.
@@ -62,13 +63,5 @@ final class LoopShare: @unchecked Sendable {
     } else {
       bytes.removeAll(keepingCapacity: true)
     }
-  }
-
-  /// Writes a line about an error to standard error, one a second at most.
-  func complain(_ error: any Error, about what: String) {
-    let second = Self.now / 1_000
-    guard second != errorSecond else { return }
-    errorSecond = second
-    ErrorOutput.writeLine("\(what) has thrown: \(error)")
   }
 }

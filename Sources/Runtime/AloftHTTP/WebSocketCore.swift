@@ -2,25 +2,24 @@ import Aloft
 import AloftHTTPCodec
 
 /// A connection that speaks WebSocket.
-final class WebSocketCore: ConnectionHandler, @unchecked Sendable {
+final class WebSocketCore: ConnectionHandler, RequestRefusing, @unchecked Sendable {
   // @unchecked: what changes is touched on the connection's event loop alone.
   let connection: Connection
   let eventLoop: EventLoop
   private let share: LoopShare
   /// The options aren't kept: a copy of them would be a tenth of a quiet socket's memory.
-  private let closeTimeout: Duration
+  let closeTimeoutMs: UInt32
+  private var keepAlive: WebSocketKeepAlive
   private let handler: any WebSocketHandler
   private var parser: WebSocketParser
   /// This side has closed: nothing follows that.
-  private var isClosing = false
+  private(set) var isClosing = false
   /// What it closes with, as long as there is no room for it.
   private var unsentClose: [UInt8]?
   /// A write found no room, and nobody has heard of room since.
   private(set) var isBlocked = false
   /// What the peer has closed with.
   private var peerCode: UInt16?
-  /// Nothing has come since the last look.
-  private var isQuiet = false
   private var timer: LoopTimer?
   private var isPaused = false
   /// Messages wait in `unread` until the output has room.
@@ -32,6 +31,13 @@ final class WebSocketCore: ConnectionHandler, @unchecked Sendable {
   private var hasInputEnded = false
   /// The handler has been told of a shutdown, and hasn't closed.
   private(set) var isDraining: Bool = false
+  /// The peer has sent a close frame between two messages, or this side has closed in order.
+  private(set) var isClosedInOrder: Bool = false
+  /// The connection has failed, but input that arrived before is still unread.
+  private(set) var isBroken: Bool = false
+  private let isEndless: Bool
+  /// Whether the connection stays open after this side's close frame, until the peer's arrives.
+  private var awaitsPeerClose: Bool = true
 
   init(
     _ http: HTTPConnection, _ options: WebSocketOptions, _ handler: any WebSocketHandler,
@@ -40,7 +46,9 @@ final class WebSocketCore: ConnectionHandler, @unchecked Sendable {
     connection = http.connection
     eventLoop = http.eventLoop
     share = http.share
-    closeTimeout = options.closeTimeout
+    closeTimeoutMs = UInt32(options.closeTimeout.wholeMilliseconds)
+    keepAlive = WebSocketKeepAlive(interval: options.pingInterval, nowMs: LoopShare.now)
+    isEndless = options.isEndless
     self.handler = handler
     isForTask = handler is WebSocketInbox
     parser = WebSocketParser(messageMax: options.messageBytesMax)
@@ -51,16 +59,13 @@ final class WebSocketCore: ConnectionHandler, @unchecked Sendable {
 
   // MARK: From the connection
 
-  func begin(pingInterval: Duration?) {
-    if let interval = pingInterval {
-      // Without a timer, the connection's own time-outs are left.
-      timer = try? eventLoop.schedule(after: interval, repeating: interval) { self.look() }
-    }
+  func begin() {
+    if keepAlive.intervalMs > 0 { look(afterMs: keepAlive.intervalMs) }
     handler.opened(socket)
   }
 
   func received(_ connection: Connection, _ bytes: RawSpan) {
-    isQuiet = false
+    keepAlive.received(nowMs: LoopShare.now)
     guard unread.isEmpty else { return unread.append(bytes, 0..<bytes.byteCount) }
     read(bytes)
   }
@@ -113,7 +118,11 @@ final class WebSocketCore: ConnectionHandler, @unchecked Sendable {
       }
     } catch {
       peerCode = 1006
-      close(error.code, error.reason)
+      if error.code == 1009 {
+        HTTPLimit.messageBytesMax.report(
+          on: eventLoop, "a WebSocket was closed with code 1009: \(error.reason)")
+      }
+      fail(error.code, error.reason)
       end()
     }
   }
@@ -137,7 +146,7 @@ final class WebSocketCore: ConnectionHandler, @unchecked Sendable {
     case .pong: unsafe handler.receivedPong(socket, control.span.bytes)
     case .close(let code):
       peerCode = code ?? 1005
-      close(code ?? 1000, "")
+      if parser.isWithinMessage { fail(code ?? 1000, "") } else { close(code ?? 1000, "") }
       end()
     }
     return true
@@ -151,13 +160,38 @@ final class WebSocketCore: ConnectionHandler, @unchecked Sendable {
     if wasBehind { readKept() }
   }
 
+  /// An endless socket closes as soon as the shutdown begins, because its task may keep the runtime
+  /// from getting quiet.
+  @discardableResult
+  func refuseFurtherRequests(on connection: Connection) -> Bool {
+    guard isEndless else { return false }
+    guard !isClosing else { return true }
+    awaitsPeerClose = false
+    goAway()
+    (handler as? WebSocketInbox)?.cancelTask()
+    return true
+  }
+
   func draining(_ connection: Connection) {
-    guard !isDraining, !isClosing else { return }
+    guard !refuseFurtherRequests(on: connection), !isDraining, !isClosing else { return }
     isDraining = true
     handler.draining(socket)
   }
 
   func goAway() { close(1001, "the server is being shut down") }
+
+  /// Ends a socket at a shutdown although its answer may still be coming, and counts it. Many
+  /// clients treat code 1001 as a normal end, so the code is 1012 (Service Restart).
+  func cutOff() {
+    guard !isClosing else { return }
+    connection.noteLostOutput()
+    // A reset would destroy the messages that the peer has yet to take.
+    let resets: Bool = !connection.isPausedOrBehind
+    awaitsPeerClose = resets
+    fail(1012, "the server was shut down before its answer was complete")
+    if resets { connection.reset() }
+    (handler as? WebSocketInbox)?.cancelTask()
+  }
 
   func closed(_ connection: Connection, reason: CloseReason) {
     // What arrived before a reset is still told.
@@ -170,15 +204,27 @@ final class WebSocketCore: ConnectionHandler, @unchecked Sendable {
     handler.closed(socket, code: peerCode ?? 1006)
   }
 
+  private func look(afterMs delay: UInt32) {
+    timer = try? eventLoop.schedule(after: .milliseconds(delay)) { self.look() }
+    // The connection's own timeouts still apply.
+    if timer == nil { HTTPLimit.timersMax.report(on: eventLoop, "a WebSocket gets no pings") }
+  }
+
   /// A peer that has gone without a word is found out by its silence.
   private func look() {
-    if connection.isHeldUp {
-      isQuiet = false
-      return
+    switch keepAlive.timerFired(nowMs: LoopShare.now, isHeldUp: connection.isHeldUp) {
+    case .wait(let ms): return look(afterMs: ms)
+    case .ping: send(.ping, RawSpan(), isOffer: true)
+    case .probe:
+      // A paused connection reads no pong and no end, but a peer that has gone sends a reset.
+      if connection.isReadingPaused, connection.queuedBytes == 0 {
+        send(.ping, RawSpan(), isOffer: true)
+      }
+    case .reset:
+      HTTPLimit.pingInterval.report(on: eventLoop, "a WebSocket answered no ping, and was reset")
+      return connection.reset()
     }
-    if isQuiet { return connection.reset() }
-    isQuiet = true
-    send(.ping, RawSpan(), isOffer: true)
+    look(afterMs: keepAlive.intervalMs)
   }
 
   // MARK: To the connection
@@ -188,7 +234,7 @@ final class WebSocketCore: ConnectionHandler, @unchecked Sendable {
   func send(
     _ kind: WebSocketFrame.Kind, _ bytes: RawSpan, isOffer: Bool = false
   ) -> Connection.WriteResult {
-    guard !isClosing else { return .closed }
+    guard !isClosing, !isBroken else { return .closed }
     share.clearOut()
     if kind == .text || kind == .binary, let compressor = parser.compressor {
       var compressed: [UInt8] = []
@@ -216,7 +262,16 @@ final class WebSocketCore: ConnectionHandler, @unchecked Sendable {
     return result
   }
 
+  /// Closes in order, so that a task's `messages` ends normally.
   func close(_ code: UInt16, _ reason: String) {
+    if !isClosing { isClosedInOrder = true }
+    beginClosing(code, reason)
+  }
+
+  /// Closes because of a failure, so that a task's `messages` throws.
+  func fail(_ code: UInt16, _ reason: String) { beginClosing(code, reason) }
+
+  private func beginClosing(_ code: UInt16, _ reason: String) {
     guard !isClosing else { return }
     (isClosing, isDraining) = (true, false)
     // Messages go to nobody from here on, and the peer's close comes behind them.
@@ -237,12 +292,21 @@ final class WebSocketCore: ConnectionHandler, @unchecked Sendable {
     connection.seal()
     timer?.cancel()
     timer = nil
-    if peerCode != nil { return end() }
+    if peerCode != nil || !awaitsPeerClose { return end() }
     do {
-      timer = try eventLoop.schedule(after: closeTimeout) { self.connection.close() }
+      timer = try eventLoop.schedule(after: .milliseconds(closeTimeoutMs)) {
+        self.closeUnanswered()
+      }
     } catch {
       connection.close()
     }
+  }
+
+  private func closeUnanswered() {
+    guard connection.isOpen else { return }
+    HTTPLimit.closeTimeout.report(
+      on: eventLoop, "a WebSocket was closed although its peer hadn't answered the close frame")
+    connection.close()
   }
 
   /// Nothing more is expected of the peer.
@@ -252,4 +316,9 @@ final class WebSocketCore: ConnectionHandler, @unchecked Sendable {
 extension WebSocketCore: ForwardingHandler {
   /// A task waits for room only in its own `send`.
   var hasWritable: Bool { !isForTask && handler.hearsOfSocketRoom }
+
+  func broke() {
+    isBroken = true
+    (handler as? WebSocketInbox)?.broke()
+  }
 }

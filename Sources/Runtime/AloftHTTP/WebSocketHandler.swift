@@ -23,7 +23,8 @@ public protocol WebSocketHandler: AnyObject, Sendable {
   func writable(_ socket: WebSocket) -> SocketWritableResult
   /// The runtime is shutting down. Close the socket with the code 1001 once it is owed nothing. The
   /// default implementation can't know that, so it leaves the socket open and unread for at least
-  /// half of the shutdown's limit.
+  /// half of the shutdown's limit. It then aborts the socket with code 1012, and counts it in the
+  /// shutdown's report.
   func draining(_ socket: WebSocket)
   /// The last call.
   /// - Parameter code: what the peer gave: 1000 and above; 1005 if it gave none, and 1006 if the
@@ -97,7 +98,7 @@ public struct WebSocket: Hashable, Sendable {
   }
 
   /// The default `draining`.
-  package func awaitAnswers() { core.connection.awaitAnswers(end: core.goAway) }
+  package func awaitAnswers() { core.connection.awaitAnswers(end: core.cutOff) }
 
   /// Stops receiving, so that the peer's sends come to a stop by and by.
   public func pauseReading() { core.connection.pauseReading() }

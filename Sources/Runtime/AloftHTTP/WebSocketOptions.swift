@@ -28,6 +28,8 @@ public struct WebSocketOptions: Sendable {
   public var subprotocols: [String] = []
   /// Compresses messages, if the client can. `.deflate()` of the module AloftDeflate; nil for none.
   public var compression: WebSocketCompression?
+  /// Set by `HTTPResponse.endlessWebSocket`.
+  var isEndless: Bool = false
 
   public init() {}
 

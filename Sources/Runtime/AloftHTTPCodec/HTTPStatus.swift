@@ -135,7 +135,7 @@ public struct HTTPError: Error, Hashable, Sendable, CustomStringConvertible {
   static let bareLineFeed = HTTPError(
     .badRequest, "a line ends with LF alone; lines of HTTP end with CR LF")
 
-  static func tooManyFields(_ max: Int) -> HTTPError {
+  package static func tooManyFields(_ max: Int) -> HTTPError {
     HTTPError(.headerTooLarge, "more than \(max) header fields")
   }
 }

@@ -146,7 +146,7 @@ enum WebCase: String {
     HTTPServer { _ in
       // From docs/guides/HTTP.md:
       .webSocket { socket in
-        for await message in socket.messages { try await socket.send(message) }
+        for try await message in socket.messages { try await socket.send(message) }
       }
       // End.
     }

@@ -37,7 +37,9 @@ struct WebProbe: AsyncProgram {
     case "/socket":
       var options = WebSocketOptions()
       options.compression = .deflate()
-      return .webSocket(options) { for await message in $0.messages { try await $0.send(message) } }
+      return .webSocket(options) { socket in
+        for try await message in socket.messages { try await socket.send(message) }
+      }
     default: throw HTTPError(.notFound, "no such path")
     }
   }

@@ -54,7 +54,7 @@ package struct RoleDoor: ParsableCommand {
       case .webSocketTasks:
         HTTPServer { _ in
           .webSocket(.withoutPings) { socket in
-            for await message in socket.messages { try await socket.send(message) }
+            for try await message in socket.messages { try await socket.send(message) }
           }
         }
       case .webSocketGroup: HTTPServer(handler: EchoUpgrade(group))

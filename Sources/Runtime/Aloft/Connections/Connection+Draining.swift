@@ -16,6 +16,9 @@ extension Connection {
     shutdown?.closeWhenAnswered(id, end: end)
   }
 
+  /// Counts the connection in the report of a shutdown that is under way.
+  package func noteLostOutput() { if isOpen { shutdown?.noteLostOutput(of: id) } }
+
   /// The program has begun to end it.
   package func letGo() { shutdown?.letGo(id) }
 }

@@ -64,8 +64,8 @@ extension Connection {
 /// A handler whose protocol can tell a peer to send no more requests. A shutdown has it do so at
 /// once, whereas other connections aren't read until they are told `draining`.
 package protocol RequestRefusing {
-  /// The answer that is under way goes on.
-  func refuseFurtherRequests(on connection: Connection)
+  /// The answer that is under way goes on. Returns false if this connection can't refuse requests.
+  func refuseFurtherRequests(on connection: Connection) -> Bool
 }
 
 /// Between the engine's handler class and the user's protocol.
@@ -100,10 +100,10 @@ package final class HandlerAdapter<Handler: ConnectionHandler>: AloftEngine.Conn
   package override func writable(_ id: ConnectionID) { handler.writable(Connection(id)) }
 
   package override func willDrain(_ id: ConnectionID) -> Bool {
-    guard let handler = handler as? any RequestRefusing else { return false }
-    handler.refuseFurtherRequests(on: Connection(id))
-    return true
+    (handler as? any RequestRefusing)?.refuseFurtherRequests(on: Connection(id)) ?? false
   }
+
+  package override func broke(_ id: ConnectionID) { (handler as? any ForwardingHandler)?.broke() }
 
   package override func draining(_ id: ConnectionID) { handler.draining(Connection(id)) }
 

@@ -10,8 +10,12 @@ package protocol ForwardingHandler {
   var hasWritable: Bool { get }
   /// Whether an orderly end at this moment would pass nothing unfinished off as complete.
   var isOutputComplete: Bool { get }
+  /// The connection has failed, so no output arrives any more. `closed` follows only after the
+  /// input that had arrived before has been read.
+  func broke()
 }
 
 extension ForwardingHandler {
   package var isOutputComplete: Bool { false }
+  package func broke() {}
 }

@@ -73,6 +73,9 @@ package final class LoopShutdown {
     hold(id, for: .quiet, if: phase == .requests, end: end)
   }
 
+  /// Counts a connection that ends before its output is complete, if a shutdown is under way.
+  package func noteLostOutput(of id: ConnectionID) { if loop.isShuttingDown { drain.count(id) } }
+
   /// Reads a client again, whose program has begun to end it.
   package func letGo(_ id: ConnectionID) { if loop.isShuttingDown { drain.letGo(id) } }
 
