@@ -10,6 +10,8 @@ final class PoolRoster: @unchecked Sendable {
   // @unchecked: the entries are accessed under the lock, and of a pool only what is atomic.
   private final class Entry {
     let pool: PoolCoordinator
+    /// The pool's place in the order of starts, in which snapshots list it.
+    var rank: UInt64 = 0
     /// For each slot, the generation of the lease that was last found there, and since when.
     private var sightings: [(generation: UInt64, sinceNs: UInt64)?]
 
@@ -46,17 +48,22 @@ final class PoolRoster: @unchecked Sendable {
   }
 
   private let lock: Lock = .init()
-  private var entries: [Entry] = []
+  private var list: IdentityList<Entry> = .init()
+  private var addedCount: UInt64 = 0
+
+  private var entries: [Entry] { list.elements }
 
   func add(_ pool: PoolCoordinator) {
     let entry = Entry(pool)
-    lock.withLock { entries.append(entry) }
+    lock.withLock {
+      addedCount += 1
+      entry.rank = addedCount
+      list.insert(entry, for: pool)
+    }
   }
 
   /// The caller holds the pool.
-  func remove(_ pool: PoolCoordinator) { lock.withLock { entries.removeAll { $0.pool === pool } } }
-
-  var all: [PoolCoordinator] { lock.withLock { entries.map(\.pool) } }
+  func remove(_ pool: PoolCoordinator) { lock.withLock { list.remove(for: pool) } }
 
   func name(of number: Int) -> String? {
     lock.withLock { entries.first { $0.pool.number == number }?.pool.name }
@@ -80,5 +87,7 @@ final class PoolRoster: @unchecked Sendable {
     }
   }
 
-  func describe() -> [RuntimeSnapshot.Pool] { lock.withLock { entries.map { $0.describe() } } }
+  func describe() -> [RuntimeSnapshot.Pool] {
+    lock.withLock { entries.sorted { $0.rank < $1.rank }.map { $0.describe() } }
+  }
 }

@@ -38,7 +38,7 @@ final class ResourceUsers: @unchecked Sendable {
 
   enum Obstacle { case jobs, holder }
 
-  private static let pools: Locked<[ResourceUsers]> = .init([])
+  private static let pools: Locked<IdentityList<ResourceUsers>> = .init(.init())
 
   /// Holders are sure to say when they let go. In C they needn't.
   private let awaitsHolders: Bool
@@ -61,7 +61,10 @@ final class ResourceUsers: @unchecked Sendable {
   /// Makes `job` a user in the pools of a loop's runtime. Linear in their open resources.
   /// - Parameter inherited: the uses of the job whose completion submits it.
   static func add(_ job: PendingJob, on loop: EventLoop, inherited: [Use]) -> [Use] {
-    pools.value.filter { $0.family == loop.family }.flatMap { $0.add(job, inherited: inherited) }
+    let related: [ResourceUsers] = pools.withLock {
+      $0.elements.filter { $0.family == loop.family }
+    }
+    return related.flatMap { $0.add(job, inherited: inherited) }
   }
 
   private func add(_ job: PendingJob, inherited: [Use]) -> [Use] {
@@ -86,7 +89,7 @@ final class ResourceUsers: @unchecked Sendable {
 
   func attach(_ home: PoolCoordinator) {
     lock.withLock { self.home = home }
-    Self.pools.withLock { $0.append(self) }
+    Self.pools.withLock { $0.insert(self, for: self) }
   }
 
   func detach() {
@@ -161,6 +164,6 @@ final class ResourceUsers: @unchecked Sendable {
 
   private func leaveIfOver() {
     guard lock.withLock({ home == nil && retired.isEmpty }) else { return }
-    Self.pools.withLock { $0.removeAll { $0 === self } }
+    Self.pools.withLock { $0.remove(for: self) }
   }
 }
