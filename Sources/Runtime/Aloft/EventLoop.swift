@@ -87,6 +87,14 @@ public struct EventLoop: Sendable, Hashable {
     await Promise.value(ended: ()) { turn in core.executeUnrefused { turn.complete(()) } }
   }
 
+  /// Suspends a task that runs on an event loop, if that loop's other work has waited long enough.
+  /// Leaving an actor is no substitute: from Swift 6.4 on, a task that prefers the actor's executor
+  /// stays in its job.
+  package static func passIfDue() async {
+    guard let loop: EventLoop = current, loop.core.isTimeToPass(after: 1_024) else { return }
+    await loop.pass()
+  }
+
   public static func == (a: EventLoop, b: EventLoop) -> Bool { a.core === b.core }
 
   public func hash(into hasher: inout Hasher) { hasher.combine(ObjectIdentifier(core)) }

@@ -148,9 +148,12 @@ public final class AsyncWebSocket: Sendable {
         return try await iterator.read()
       }
 
-      /// Leaves the caller's actor, which a peer that keeps sending would else have to itself.
+      /// Lets the other calls of the caller's actor run, which a busy peer would delay.
       @usableFromInline
-      func readOffActor() async throws -> WebSocketMessage? { try await read() }
+      func readOffActor() async throws -> WebSocketMessage? {
+        await EventLoop.passIfDue()
+        return try await read()
+      }
 
       @usableFromInline
       nonisolated(nonsending) func read() async throws -> WebSocketMessage? {

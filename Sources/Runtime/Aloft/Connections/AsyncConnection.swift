@@ -155,9 +155,10 @@ public final class AsyncConnection: Sendable {
     try await stream.next(on: eventLoop)
   }
 
-  /// Leaves the caller's actor, which a peer that keeps sending would else have to itself.
+  /// Lets the other calls of the caller's actor run, which a peer that keeps sending would delay.
   @usableFromInline
   func nextMessageOffActor() async throws -> [UInt8]? {
+    await EventLoop.passIfDue()
     if let message = takeMessage() { return message }
     return try await nextMessage()
   }

@@ -28,7 +28,8 @@ extension AsyncConnection {
       }
 
       public mutating func next() async throws -> String? {
-        try await reader.next(on: connection.eventLoop)
+        if connection.eventLoop.isTimeToYield(after: 64) { await connection.eventLoop.pass() }
+        return try await reader.next(on: connection.eventLoop)
       }
     }
 
