@@ -14,10 +14,13 @@ extension SupervisorCore {
 
   /// A child has ended, by itself or as requested, or has failed to start. Returns false if it
   /// wasn't running.
-  /// - Parameter isUnasked: no request to stop had reached it, though one may be on its way.
+  /// - Parameters:
+  ///   - isUnasked: no request to stop had reached it, though one may be on its way.
+  ///   - isStable: it has finished a message since its start. Its restart then counts towards
+  ///     neither the back-off nor the intensity, because a bad message is no sign of a bad child.
   @discardableResult
   package mutating func ended(
-    _ id: ChildID, _ how: ChildEnd, isUnasked: Bool = false, now: UInt64
+    _ id: ChildID, _ how: ChildEnd, isUnasked: Bool = false, isStable: Bool = false, now: UInt64
   ) -> Bool {
     guard let index = find(id) else { return false }
     if isUnasked { drainIfStopWasMissed(index, how) }
@@ -36,7 +39,7 @@ extension SupervisorCore {
       let isDone = how == .normal && kind(index).policy != .permanent
       failed(index, isDone ? .normal : .startFailure, walking: wasWalking, now)
     case .running:
-      failed(index, how, walking: false, now)
+      failed(index, how, walking: false, isStable: isStable, now)
     default:
       if record.flags.contains(.tooSlow) {
         failed(index, .startFailure, walking: wasWalking, now)
@@ -77,7 +80,9 @@ extension SupervisorCore {
   }
 
   /// It has ended without a request.
-  private mutating func failed(_ index: Int, _ how: ChildEnd, walking: Bool, _ now: UInt64) {
+  private mutating func failed(
+    _ index: Int, _ how: ChildEnd, walking: Bool, isStable: Bool = false, _ now: UInt64
+  ) {
     let policy = kind(index).policy
     if records[index].flags.contains(.removed) { return forget(index) }
     if phase == .ending {
@@ -98,7 +103,9 @@ extension SupervisorCore {
     }
     if policy == .temporary { return forget(index) }
     guard policy == .permanent || how != .normal else { return release(index) }
-    guard let wait = countRestart(index, how, now) else { return }
+    guard let wait = isStable ? countStableRestart(index) : countRestart(index, how, now) else {
+      return
+    }
     records[index].flags.insert(.kept)
     emit(.restarting(id(index), after: wait))
     let isAlone = how == .startFailure && overdue == ChildRecord.none
@@ -121,6 +128,13 @@ extension SupervisorCore {
     if walking { walk(index) }
     records[index].state = .waiting
     arm(index, at: now + wait)
+  }
+
+  /// The restart of a stable child has no pause, and ends the child's run of failures.
+  private mutating func countStableRestart(_ index: Int) -> UInt64 {
+    restarts += 1
+    records[index].attempts = 0
+    return 0
   }
 
   /// The pause before another restart; nil when the limit is exceeded.

@@ -19,6 +19,8 @@ public struct SupervisorOptions: Sendable {
   /// accident that affects a thousand of a hundred thousand children ends the supervisor, or the
   /// limit is so high that a child which always fails is never noticed. Here the back-off slows
   /// such a child down, and `consecutiveMax`, if set, ends the attempts.
+  ///
+  /// The restart of a handler that has finished a message doesn't count: that handler is stable.
   public struct Intensity: Hashable, Sendable {
     /// This number of restarts is always allowed.
     public var minimum: Int
@@ -26,8 +28,8 @@ public struct SupervisorOptions: Sendable {
     public var fraction: Double
     /// The period in which restarts are counted.
     public var window: Duration
-    /// Maximum consecutive restarts of a child that never ran for `Backoff.stableAfter` in between.
-    /// Nil for no limit.
+    /// Maximum consecutive restarts of a child that never became stable in between, by finishing a
+    /// message or by running for `Backoff.stableAfter`. Nil for no limit.
     public var consecutiveMax: Int?
 
     /// By default 16 restarts for each child within five seconds, which is more than a child can
@@ -62,7 +64,8 @@ public struct SupervisorOptions: Sendable {
     public var base: Duration
     /// The longest wait.
     public var most: Duration
-    /// A child that has run for this long counts as stable again.
+    /// A child that has run for this long counts as stable again. A worker's handler is also stable
+    /// once it has finished a message, so occasional bad messages cause no pause.
     public var stableAfter: Duration
 
     /// From 10 ms to 5 s; stable again after 10 s.

@@ -34,6 +34,8 @@ package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendabl
   private let sharedMailbox = SharedMailboxID()
   @safe @exclusivity(unchecked) package internal(set) final var counts = WorkerStatistics()
   @safe @exclusivity(unchecked) private var behavior: (any WorkerBehavior)?
+  /// The present handler has finished a message, so its supervisor doesn't count its failure.
+  @safe @exclusivity(unchecked) final var isStable: Bool = false
   /// Closing, because it was told to stop; `closed` follows.
   private var isStopping = false
   /// The message that it failed at last, and how often.
@@ -96,13 +98,18 @@ package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendabl
   }
 
   final func answerEnded(_ how: ChildEnd, _ error: (any Error)?, isUnasked: Bool = false) {
+    let wasStable: Bool = exchange(&isStable, with: false)
     guard let supervisorLoop else { return }
     if supervisorLoop.isCurrent {
-      if let id { supervisor?.childEnded(id, how, error, isUnasked: isUnasked) }
+      if let id {
+        supervisor?.childEnded(id, how, error, isUnasked: isUnasked, isStable: wasStable)
+      }
       return
     }
     supervisorLoop.executeUnrefused({ [self] in
-      if let id { supervisor?.childEnded(id, how, error, isUnasked: isUnasked) }
+      if let id {
+        supervisor?.childEnded(id, how, error, isUnasked: isUnasked, isStable: wasStable)
+      }
     })
   }
 
@@ -192,21 +199,26 @@ package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendabl
   // MARK: Messages
 
   override package func received(_ batch: inout MessageBatch) throws {
-    if options.messageLimit > 0 || options.keepsMessages {
+    if options.messageLimit > 0 || options.keepsMessages || progress != nil {
       while let message = batch.next() { deliver(message) }
       _ = successorInHand()
       return
     }
     while let message = batch.next() {
-      progress?.noteProgress()
       guard let behavior = behavior ?? successor() else { return dropUnhandled() }
       do {
         try behavior.received(self, message)
+        if !isStable { noteFinishedMessage(of: behavior) }
       } catch {
         counts.dropped += 1
         fail(error, how: .failure)
       }
     }
+  }
+
+  /// A handler that has failed itself during the message may have been replaced already.
+  private func noteFinishedMessage(of handler: any WorkerBehavior) {
+    if behavior === handler { isStable = true }
   }
 
   /// A message has left the mailbox, and no handler can be made for it.
@@ -250,7 +262,7 @@ package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendabl
     }
     var kept: MessageBlock?
     if options.keepsMessages { kept = message.share().take() }
-    let began = loop.driver.now()
+    let began: UInt64 = options.messageLimit > 0 ? loop.driver.now() : 0
     do {
       try behavior.received(self, message)
     } catch {
@@ -259,15 +271,11 @@ package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendabl
     }
     if let kept { MessageBlock.release(kept) }
     deliveries = 0
-    let now = loop.driver.now()
     progress?.noteProgress()
-    let took = (now - began) / nanosecondsPerTick
-    if options.messageLimit > 0, took > UInt64(options.messageLimit), self.behavior === behavior {
-      fail(
-        WorkerFailure(
-          .messageTookTooLong(milliseconds: took, limit: UInt64(options.messageLimit))),
-        how: .failure)
-    }
+    let limit: UInt64 = UInt64(options.messageLimit)
+    let took: UInt64 = limit > 0 ? (loop.driver.now() - began) / nanosecondsPerTick : 0
+    guard took > limit, self.behavior === behavior else { return noteFinishedMessage(of: behavior) }
+    fail(WorkerFailure(.messageTookTooLong(milliseconds: took, limit: limit)), how: .failure)
   }
 
   /// The message that the handler has failed at: for the next handler, or given up. Returns whether

@@ -168,15 +168,18 @@ package final class Supervisor: SupervisedChild, @unchecked Sendable {
     perform()
   }
 
-  /// - Parameter isUnasked: no order to stop had reached the child.
+  /// - Parameters:
+  ///   - isUnasked: no order to stop had reached the child.
+  ///   - isStable: the child has finished a message since its start.
   package func childEnded(
-    _ id: ChildID, _ how: ChildEnd, _ error: (any Error)? = nil, isUnasked: Bool = false
+    _ id: ChildID, _ how: ChildEnd, _ error: (any Error)? = nil, isUnasked: Bool = false,
+    isStable: Bool = false
   ) {
     // A loop that ends takes all its workers with it; nobody is to be restarted.
     guard loop.isRunning else { return }
     let gathers = core.isSteady && options.strategy != .oneForOne
     if core.knows(id) { failures[id] = .init(name: children[Int(id.index)]?.name, error: error) }
-    guard core.ended(id, how, isUnasked: isUnasked, now: now) else { return }
+    guard core.ended(id, how, isUnasked: isUnasked, isStable: isStable, now: now) else { return }
     if gathers || isGathering { gather() } else { perform() }
   }
 
@@ -270,9 +273,14 @@ package final class Supervisor: SupervisedChild, @unchecked Sendable {
   private func kill(_ id: ChildID, keep: Bool) {
     guard let child: any SupervisedChild = children[Int(id.index)] else { return }
     let isTooSlow: Bool = core.isTooSlow(id)
+    let stopLimit: UInt32 = core.stopLimit(of: id) ?? 0
     child.kill(keep: keep)
     if isTooSlow {
       loop.report(.worker, of: nil, named: child.name, WorkerFailure(.startTookTooLong))
+    } else if stopLimit > 0 {
+      let subject: String = child.name.map { "child \"\($0)\"" } ?? "a child"
+      loop.limits.report(
+        "stopWithin", "\(subject) had not stopped after \(stopLimit) ms, and is ended by force")
     }
   }
 
