@@ -227,6 +227,11 @@ extension PoolCore {
     }
   }
 
+  /// The option that limits the time of the call which is under way in a slot.
+  package func timeLimitName(of slot: Int) -> String {
+    slots[slot].state == .opening ? "openMax" : "checkMax"
+  }
+
   /// Changes the sizes. Surplus resources are closed as they come home, idle ones first.
   package mutating func resize(
     sizeMin: Int, sizeMax: Int, overflowMax: Int, now: UInt64, into actions: inout [PoolAction]

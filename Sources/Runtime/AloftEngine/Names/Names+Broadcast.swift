@@ -90,7 +90,13 @@ extension Names {
         let fingerprint: UInt = directory.fingerprint(group: group)
         hasPlace = pacedGroups.takePlace(in: fingerprint, atMs: loops[0].nowMs)
       }
-      guard hasPlace == true, target.loop != nil else { return 0 }
+      guard hasPlace == true, target.loop != nil else {
+        // A caller that has passed a completion learns of the members that were missed.
+        guard tally == nil else { return 0 }
+        loops[0].limits.report(
+          "capacity", "a full mailbox has missed a broadcast; one with a timeout would have waited")
+        return 0
+      }
       let id = MailboxID(rawValue: target.rawValue)
       guard EventLoop.sendPromised(message.share(), to: id, priority) else { return 0 }
     } else {

@@ -94,14 +94,21 @@ extension PoolCoordinator {
       }
     case .reclaim(let slot): reclaim(slot, now)
     case .yield(let slot):
-      if handler.overlapsCalls { perform(.abandon(slot: slot), now) }
-    case .abandon(let slot):
-      guard handler.abandon(slot) else { return }
-      core.abandoned(slot, now: now, random: random.next(), into: &state.actions)
+      if handler.overlapsCalls { abandon(slot, at: "idleCheckMax", now) }
+    case .abandon(let slot): abandon(slot, at: core.timeLimitName(of: slot), now)
     case .seek: state.wantsSeek = true
     case .shut: table.core.setShut(true)
     case .drained: drained()
     }
+  }
+
+  /// Gives up the call that is under way in a slot, because the option `limit` is exceeded.
+  private func abandon(_ slot: Int, at limit: String, _ now: UInt64) {
+    guard handler.abandon(slot) else { return }
+    if core.isOpen {
+      loop.limits.report(limit, "pool \(name) has given up a resource that was too slow to answer")
+    }
+    core.abandoned(slot, now: now, random: random.next(), into: &state.actions)
   }
 
   /// A task of this loop that gets a resource runs before the loop's other tasks, because the
@@ -201,6 +208,10 @@ extension PoolCoordinator {
   private func reclaim(_ slot: Int, _ now: UInt64) {
     let observed = table.core.observe(slot)
     guard observed.isLent else { return }
+    // A drain takes leases back at the deadline that the program has given to it.
+    if core.isOpen {
+      loop.limits.report("leaseMax", "pool \(name) has taken a resource back from its borrower")
+    }
     let lease = LeaseHandle(pool: number, slot: slot, generation: observed.generation)
     let result =
       position == loop.position

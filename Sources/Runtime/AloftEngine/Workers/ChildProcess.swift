@@ -270,7 +270,11 @@ package final class ChildProcess: ConnectionHandler, @unchecked Sendable {
     if end != nil { return forget() }
     // One that has broken the framing can't be understood any more, and is ended. Any other may be
     // busy with what it has to do at its end.
-    if case .frameTooLarge = reason { signal(SIGKILL) }
+    guard case .frameTooLarge = reason else { return }
+    signal(SIGKILL)
+    loop.limits.report(
+      "process message size",
+      "a worker process began a message of more than \(Self.frameMax >> 20) MiB, and was killed")
   }
 }
 
