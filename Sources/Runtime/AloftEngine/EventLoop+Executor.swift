@@ -36,9 +36,18 @@ extension EventLoop {
   /// itself: after each 64 KiB, of all tasks together, and when the turn's time is up, this is
   /// true, and the task goes on by way of the loop's queue.
   package func isTimeToPass(after bytes: Int) -> Bool {
+    isTimeToPass(after: bytes, calls: TurnClock.stepWeight)
+  }
+
+  /// The same for a task that has sent a message, which costs far less than a read or a write.
+  @inline(__always)
+  func isTimeToPassAfterSend() -> Bool { isTimeToPass(after: 64, calls: 1) }
+
+  @inline(__always)
+  private func isTimeToPass(after bytes: Int, calls: Int) -> Bool {
     unsafe hot.pointee.unpassed &+= max(bytes, 1)
     guard unsafe hot.pointee.unpassed >= Self.passBytes else {
-      return isTimeUp(after: TurnClock.stepWeight)
+      return isTimeUp(after: calls)
     }
     unsafe hot.pointee.unpassed = 0
     return true

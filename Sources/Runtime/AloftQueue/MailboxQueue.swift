@@ -42,21 +42,25 @@ public struct MailboxQueue {
   @inline(__always)
   package var load: Int { Int(count) &+ Int(lent) }
 
-  /// Puts a block at the end of its class, which its header says.
+  /// Puts a block at the end of its class, which its header says. Returns the block before it in
+  /// that class, if there is one.
+  @discardableResult
   @inlinable @inline(__always)
-  public mutating func push(_ block: MessageBlock) {
+  public mutating func push(_ block: MessageBlock) -> MessageBlock? {
     let rank = unsafe Int(block.header.pointee.priority & 3)
-    if _fastPath(rank == Self.usual) { push(block, Self.usual) } else { pushUnusual(block, rank) }
+    return _fastPath(rank == Self.usual) ? push(block, Self.usual) : pushUnusual(block, rank)
   }
 
   /// The rank of most messages has code of its own, in which no address depends on it.
   @inlinable static var usual: Int { 1 }
 
   @usableFromInline @inline(never)
-  mutating func pushUnusual(_ block: MessageBlock, _ rank: Int) { push(block, rank) }
+  mutating func pushUnusual(_ block: MessageBlock, _ rank: Int) -> MessageBlock? {
+    push(block, rank)
+  }
 
   @inlinable @inline(__always)
-  mutating func push(_ block: MessageBlock, _ rank: Int) {
+  mutating func push(_ block: MessageBlock, _ rank: Int) -> MessageBlock? {
     let address = unsafe UInt(bitPattern: block.header)
     let last = unsafe newest[unchecked: rank]
     if last == 0 {
@@ -69,6 +73,7 @@ public struct MailboxQueue {
     }
     unsafe newest[unchecked: rank] = address
     count &+= 1
+    return last == 0 ? nil : MessageBlock(address: last)
   }
 
   /// Takes the next one by the rule above; nil when none waits.

@@ -17,7 +17,7 @@ public struct MessageBlock: @unchecked Sendable, Equatable {
   public struct Header {
     /// For the queue that contains the block.
     public var link: UInt
-    /// The mailbox that it is sent to.
+    /// The mailbox that it is sent to. That mailbox may overwrite it, to count its memory.
     public var target: MailboxID
     /// Where the bytes lie: behind this header, or in `region`.
     public var bytes: UnsafeMutableRawPointer

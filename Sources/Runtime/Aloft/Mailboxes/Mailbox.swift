@@ -77,7 +77,8 @@ public struct Mailbox: Hashable, Sendable {
   ///
   /// - Parameter body: called with `accepted` when there is room, which another sender may take
   ///   first; with `full` when there was none within `limit`; with `closed` when the mailbox has
-  ///   ended.
+  ///   ended. A mailbox without a capacity is waited for while its backlog is above 64 MiB, and
+  ///   has room after `limit` anyway.
   public func whenRoom(
     within limit: Duration = .seconds(30), _ body: @escaping @Sendable (SendResult) -> Void
   ) {
@@ -95,6 +96,10 @@ public struct Mailbox: Hashable, Sendable {
   /// Sends as soon as there is room; waiting senders are served in order. Suspends, never blocks.
   /// Messages that the caller sends meanwhile are refused, or arrive later.
   ///
+  /// A mailbox without a capacity takes every message. While its backlog is above 64 MiB, this call
+  /// first waits, for `limit` at most, and then sends. The task that takes the mailbox's messages
+  /// doesn't wait, but its child tasks do.
+  ///
   /// - Throws: `timedOut` when there was no room within `limit`, `closed` when the mailbox has
   ///   ended, `messageTooLarge` for more than another node takes. Cancelling the task doesn't end
   ///   the wait, which takes `limit` at most.
@@ -103,15 +108,28 @@ public struct Mailbox: Hashable, Sendable {
     _ message: consuming Message, priority: MessagePriority = .normal, within limit: Duration
   ) async throws(AloftError) {
     let block: MessageBlock = message.take()
-    // An actor is left in any case, or one that sends in a loop would never let other tasks in.
+    // An actor is left in any case, so that one which sends in a loop lets its other calls in.
     let actor: (any Actor)? = #isolation
-    if actor == nil, sendIfRoom(block, priority) { return }
-    try await sendWaiting(block, priority, within: limit)
+    guard actor == nil, let mustPass: Bool = sendIfRoom(block, priority) else {
+      return try await sendWaiting(block, priority, within: limit)
+    }
+    if mustPass { await EventLoop.current?.pass() }
   }
 
+  /// Returns nil if the send has to wait, and otherwise whether the task should pass.
   @usableFromInline
-  func sendIfRoom(_ block: MessageBlock, _ priority: MessagePriority) -> Bool {
-    AloftEngine.EventLoop.sendIfRoom(block, to: id, priority: priority.rawValue)
+  func sendIfRoom(_ block: MessageBlock, _ priority: MessagePriority) -> Bool? {
+    AloftEngine.EventLoop.sendFromTask(block, to: id, priority: priority.rawValue)
+  }
+
+  /// The time limit doesn't depend on the mailbox's loop, which may be blocked.
+  private func waitForBacklog(within limit: Duration) async {
+    var timeLimit: TimeLimit?
+    await Promise.value(ended: ()) { over in
+      timeLimit = TimeLimit(after: limit) { over.complete(()) }
+      BacklogLimit.wait(for: id, withinMilliseconds: limit.waitMilliseconds) { over.complete(()) }
+    }
+    timeLimit?.cancel()
   }
 
   @usableFromInline
@@ -120,13 +138,16 @@ public struct Mailbox: Hashable, Sendable {
   ) async throws(AloftError) {
     let count = unsafe Int(block.header.pointee.count)
     let wait = UInt64(max(0, limit.milliseconds))
+    if BacklogLimit.mustWait(toSend: block, to: id), wait > 0 {
+      await waitForBacklog(within: limit)
+    }
     let outcome = await Promise.value(ended: .closed) { outcome in
       AloftEngine.EventLoop.send(
         Message(adopting: block), to: id, priority: priority.rawValue, withinMilliseconds: wait
       ) { outcome.complete($0) }
     }
     switch outcome {
-    case .accepted: return
+    case .accepted: await EventLoop.passIfDue()
     case .timedOut:
       throw AloftError(.timedOut, "the mailbox was full for \(limit)")
     case .closed: throw AloftError(.closed, "the mailbox has ended")

@@ -43,13 +43,15 @@ public final class AsyncMailbox: Sendable {
     return Message(adopting: block)
   }
 
-  /// Leaves the caller's actor, which a mailbox that is never empty would else have to itself.
+  /// Leaves the caller's actor, so that its other calls can run. An actor on the loop may not be
+  /// left, so `next` also suspends now and then.
   @usableFromInline @inline(never)
   func nextOffActor() async -> Message? { await next() }
 
   /// One that is there, on the loop, which others get at now and then, however many there are.
   @usableFromInline
   func takeInTurn(_ mustPass: inout Bool) -> MessageBlock? {
+    stream.readingTask.store(CurrentTask.address, ordering: .relaxed)
     guard eventLoop.isCurrent, !CurrentTask.isCancelled else { return nil }
     mustPass = eventLoop.core.isTimeToPass(after: 1_024)
     return mustPass ? nil : stream.take()
@@ -106,6 +108,11 @@ final class MailboxStream: AloftEngine.MailboxHandler, LoopStream, @unchecked Se
   @safe @exclusivity(unchecked) private var isInHand: Bool = false
   /// Any thread: the iterations over the messages that are under way.
   let iterations: Atomic<Int> = .init(0)
+
+  /// Any thread: the address of the task that has asked for a message last.
+  let readingTask: Atomic<UInt> = .init(0)
+
+  override func isServed(byTask task: UInt) -> Bool { readingTask.load(ordering: .relaxed) == task }
 
   /// Only an iteration shows when its task has finished a message.
   override var hasUnfinishedMessages: Bool { isInHand && iterations.load(ordering: .relaxed) > 0 }

@@ -86,7 +86,8 @@ public final class MailboxSender {
     return true
   }
 
-  /// Sends a message, and blocks the thread while the mailbox is full.
+  /// Sends a message, and blocks the thread while the mailbox is full. A mailbox without a capacity
+  /// is waited for while its backlog is above 64 MiB, and takes the message after `limit` anyway.
   /// - Throws: `timedOut` when there was no room within `limit`, `closed` when the mailbox has
   ///   ended, `wrongThread` on an event loop. The message is released then.
   @available(*, noasync, message: "it blocks: use Mailbox.send(_:priority:within:) in a task")
@@ -97,9 +98,8 @@ public final class MailboxSender {
     try AloftEngine.EventLoop.checkMayBlock(": use Mailbox.whenRoom")
     let block: MessageBlock = message.take()
     let wait = UInt32(limit.waitMilliseconds)
-    let outcome: WaitOutcome = sender.send(to: mailbox.id, withinMilliseconds: wait) {
-      sender.send(block, to: mailbox.id, priority: priority.rawValue)
-    }
+    let outcome: WaitOutcome = sender.send(
+      block, to: mailbox.id, priority: priority.rawValue, withinMilliseconds: wait)
     if outcome == .accepted { return }
     MessageBlock.release(block)
     throw AloftError(outcome.sendResult, "the mailbox", after: limit)

@@ -89,6 +89,9 @@ extension Registry.Group {
   /// it has `skipsWhenFull`, or if its peer has taken nothing for a second. May be called on any
   /// thread; never blocks. `body` is called as by ``EventLoop/whenRoom(within:_:)``.
   ///
+  /// A mailbox without a capacity is waited for while its backlog is above 64 MiB. It counts as
+  /// having room once `limit` is over.
+  ///
   /// Each answer is a promise to its own sender, however many there are: for that half, or for one
   /// message of any size, and for one broadcast in each mailbox. So wait before the first burst,
   /// too. Promised messages that find a member full wait for it, in order.
@@ -156,7 +159,7 @@ private func retry(
   while true {
     try Task.checkCancellation()
     let result: SendResult = await attempt()
-    if result == .accepted { return }
+    if result == .accepted { return await EventLoop.passIfDue() }
     let left: Duration = ContinuousClock.now.duration(to: deadline)
     guard result != .closed, left > .zero else { throw AloftError(result, what, after: limit) }
     try await awaitRoom(within: left, of: limit, what, whenRoom)

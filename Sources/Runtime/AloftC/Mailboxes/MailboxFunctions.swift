@@ -53,10 +53,16 @@ public func aloft_mailbox_send_within(
   completing {
     let (block, rank) = (unsafe try MessageBlock.of(message), try readPriority(priority))
     let promise = unsafe StatusPromise(done, context)
-    EventLoop.send(
-      Message(adopting: block), to: MailboxID(rawValue: mailbox.id), priority: rank,
-      withinMilliseconds: UInt64(timeout_ms)
-    ) { promise.complete($0.code) }
+    let id = MailboxID(rawValue: mailbox.id)
+    let limit: UInt64 = UInt64(timeout_ms)
+    // The caller goes on at once, and its next send must not overtake this one. So a congested
+    // mailbox gets the message now, and only the callback waits.
+    let mustWait: Bool = unsafe done != nil && BacklogLimit.mustWait(toSend: block, to: id)
+    EventLoop.send(Message(adopting: block), to: id, priority: rank, withinMilliseconds: limit) {
+      outcome in
+      guard mustWait, outcome == .accepted else { return promise.complete(outcome.code) }
+      BacklogLimit.wait(for: id, withinMilliseconds: limit) { promise.complete(outcome.code) }
+    }
   }
 }
 

@@ -72,9 +72,8 @@ public func aloft_sender_send_within(
     try RuntimeHandle.checkProcess()
     try EventLoop.checkMayBlock(": use aloft_mailbox_send_within")
     let id = MailboxID(rawValue: mailbox.id)
-    let outcome: WaitOutcome = box.sender.send(to: id, withinMilliseconds: timeout_ms) {
-      box.sender.send(block, to: id, priority: rank)
-    }
+    let outcome: WaitOutcome = box.sender.send(
+      block, to: id, priority: rank, withinMilliseconds: timeout_ms)
     return outcome == .closed ? SendResult.closed.code(of: block.byteCount, to: id) : outcome.code
   }
 }

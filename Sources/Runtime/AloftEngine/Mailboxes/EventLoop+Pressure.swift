@@ -39,7 +39,6 @@ extension EventLoop {
     if let extras = unsafe hot.pointee.mail.extras[slot] { return extras }
     let extras = MailboxExtras()
     unsafe hot.pointee.mail.extras[slot] = extras
-    unsafe state.pointee.flags.insert(.extras)
     return extras
   }
 

@@ -29,7 +29,13 @@ extension EventLoop {
   func enqueue(
     _ block: MessageBlock, _ slot: UInt32, _ state: UnsafeMutablePointer<MailboxState>
   ) {
-    unsafe state.pointee.queue.push(block)
+    if let previous: MessageBlock = unsafe state.pointee.queue.push(block),
+      unsafe state.pointee.flags.contains(.countsMemory)
+        || state.pointee.queue.mayBeHeavy(with: block)
+          && state.pointee.flags.isDisjoint(with: [.bounded, .dropsOldest])
+    {
+      unsafe BacklogLimit.count(block, behind: previous, slot, state, on: self)
+    }
     let flags = unsafe state.pointee.flags
     if flags.isDisjoint(with: [.ready, .suspended]) {
       unsafe state.pointee.flags.insert(.ready)
@@ -182,7 +188,8 @@ extension EventLoop {
   private func madeRoom(
     _ slot: UInt32, _ state: UnsafeMutablePointer<MailboxState>, _ taken: Int
   ) {
-    if unsafe !state.pointee.flags.isDisjoint(with: [.bounded, .aboveHigh, .draining, .measured]) {
+    let flags: MailboxFlags = unsafe state.pointee.flags
+    if !flags.isDisjoint(with: [.bounded, .aboveHigh, .draining, .measured, .countsMemory]) {
       unsafe madeRoomMore(slot, state, taken)
     }
   }
@@ -200,6 +207,7 @@ extension EventLoop {
         unsafe pressureChanged(slot, state, isHigh: false)
       }
     }
+    if flags.contains(.countsMemory) { unsafe BacklogLimit.madeRoom(slot, state, on: self) }
     if flags.contains(.draining) { unsafe finishDrain(slot, state) }
   }
 

@@ -100,9 +100,23 @@ extension EventLoop {
     trySend(block, to: id, priority: priority) == .accepted
   }
 
+  /// Any thread: the first try of a task's send, which also heeds the `BacklogLimit`. Takes over
+  /// the reference unless it returns nil. Returns whether the task should let other work run.
+  @inline(__always)
+  package static func sendFromTask(
+    _ block: MessageBlock, to id: MailboxID, priority: UInt8
+  ) -> Bool? {
+    guard !BacklogLimit.mustWait(toSend: block, to: id),
+      sendIfRoom(block, to: id, priority: priority)
+    else { return nil }
+    return unsafe unretainedCurrent?._withUnsafeGuaranteedRef { $0.isTimeToPassAfterSend() }
+      ?? false
+  }
+
   /// Any thread: `completion` is told once when a send that was answered `full` is worth
   /// another try, on the calling loop, or on the mailbox's for a thread that is no loop's. Others
-  /// who were told the same may be quicker; then it's to be asked for again.
+  /// who were told the same may be quicker; then it's to be asked for again. A mailbox
+  /// without a capacity is waited for while it is congested, and has room after `limit` anyway.
   package static func awaitRoom(
     in id: MailboxID, withinMilliseconds limit: UInt64,
     _ completion: @escaping @Sendable (WaitOutcome) -> Void
@@ -111,6 +125,11 @@ extension EventLoop {
     let tell: @Sendable (WaitOutcome) -> Void = { outcome in
       guard let asker, !asker.isCurrent else { return completion(outcome) }
       asker.executeSurely { completion(outcome) }
+    }
+    if BacklogLimit.applies(to: id) {
+      return BacklogLimit.wait(for: id, withinMilliseconds: limit) {
+        tell(isOpen(id) ? .accepted : .closed)
+      }
     }
     guard let mailbox = id.node == 0 ? id : RemoteGateways.mailbox(for: id.node) else {
       return tell(.closed)
@@ -235,6 +254,7 @@ extension EventLoop {
 
   /// The mailbox takes no more. What it has accepted is handled, or dropped with the rest.
   func refuseWaiters(_ slot: UInt32, _ state: UnsafeMutablePointer<MailboxState>) {
+    BacklogLimit.endCongestion(of: slot, on: self)
     guard unsafe state.pointee.flags.contains(.awaited),
       let extras = unsafe hot.pointee.mail.extras[slot]
     else { return }

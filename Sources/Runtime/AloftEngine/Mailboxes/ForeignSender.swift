@@ -123,11 +123,18 @@ package final class ForeignSender {
     return .full
   }
 
-  /// Blocks until `attempt`, a send to the mailbox, is accepted. Not for an event loop's thread.
+  /// Blocks until the mailbox has accepted the message, whose reference stays the caller's
+  /// otherwise. Not for an event loop's thread.
   package func send(
-    to id: MailboxID, withinMilliseconds limit: UInt32, _ attempt: () -> SendResult
+    _ shared: MessageBlock, to id: MailboxID, priority: UInt8, withinMilliseconds limit: UInt32
   ) -> WaitOutcome {
-    var result: SendResult = attempt()
+    if BacklogLimit.mustWait(toSend: shared, to: id) {
+      flush()
+      _ = Self.block(until: Deadline(milliseconds: limit)) { tell in
+        BacklogLimit.wait(for: id, withinMilliseconds: UInt64(limit)) { tell(.accepted) }
+      }
+    }
+    var result: SendResult = send(shared, to: id, priority: priority)
     if result == .accepted { return .accepted }
     let deadline = Deadline(milliseconds: limit)
     while result == .full {
@@ -137,7 +144,7 @@ package final class ForeignSender {
         EventLoop.awaitRoom(in: id, withinMilliseconds: UInt64(limit), tell)
       }
       guard outcome == .accepted else { return outcome }
-      result = attempt()
+      result = send(shared, to: id, priority: priority)
     }
     return result == .accepted ? .accepted : .closed
   }

@@ -40,6 +40,10 @@ open class MailboxHandler: @unchecked Sendable {
   /// waits for those, too.
   open var hasUnfinishedMessages: Bool { false }
 
+  /// Whether the task with this address is the one that takes the mailbox's messages. That task
+  /// never waits for the mailbox's backlog to shrink.
+  open func isServed(byTask task: UInt) -> Bool { false }
+
   /// The last call for this mailbox.
   open func closed(_ mailbox: MailboxID, _ reason: MailboxCloseReason) {}
 }

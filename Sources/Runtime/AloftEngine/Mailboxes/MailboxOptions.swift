@@ -12,7 +12,8 @@ public struct MailboxOptions: Sendable, Hashable {
     case dropOldest
   }
 
-  /// Maximum number of waiting messages, including those on their way. Nil for no limit.
+  /// Maximum number of waiting messages, including those on their way. Nil for no limit: a
+  /// backlog above 64 MiB is then logged, and sends with a time limit wait first.
   ///
   /// It is never exceeded. A sender may get `full` early, because busy event loops and threads
   /// together reserve up to an eighth of the capacity. Below 16 messages for each loop of the

@@ -43,8 +43,8 @@ struct MailboxFlags: OptionSet {
   @inlinable static var dropsOldest: MailboxFlags { .init(rawValue: 64) }
   @inlinable static var marked: MailboxFlags { .init(rawValue: 128) }
   @inlinable static var aboveHigh: MailboxFlags { .init(rawValue: 256) }
-  /// There is a `MailboxExtras` of it.
-  @inlinable static var extras: MailboxFlags { .init(rawValue: 512) }
+  /// The queue is heavy, so `BacklogLimit` counts the memory of its messages.
+  @inlinable static var countsMemory: MailboxFlags { .init(rawValue: 512) }
   /// Draining: what siblings had sent before has arrived.
   @inlinable static var fenced: MailboxFlags { .init(rawValue: 1_024) }
   /// Ended for this reason, else for `closed`.

@@ -19,6 +19,8 @@ struct Mailroom: ~Copyable {
   var options = SharedValues<MailboxLimits>()
   /// What few mailboxes need, by slot.
   var extras: [UInt32: MailboxExtras] = [:]
+  /// The mailboxes whose backlog is above `BacklogLimit.bytesMax`, by slot.
+  var congested: [UInt32: Congestion] = [:]
   /// Drained ones whose siblings' last messages are still awaited, and those of the round that is
   /// under way.
   var unfenced: [MailboxID] = []

@@ -12,6 +12,8 @@ package final class RoomWait: Sendable {
   private struct State {
     /// Loops and mailboxes that have yet to answer.
     var awaited: Int = 1
+    /// Those of them that are congested mailboxes, which take a message after the limit anyway.
+    var congested: Int = 0
     var completion: (@Sendable (WaitOutcome) -> Void)?
     var timeLimit: TimeLimit?
   }
@@ -51,20 +53,27 @@ package final class RoomWait: Sendable {
     let wait = RoomWait(limit: limit, isSingle: false, completion)
     var connections: [Int: [ConnectionID]] = [:]
     var bounded: [MailboxID] = []
+    var congested: [MailboxID] = []
     for member in members {
       guard let number: Int = member.loop else { continue }
       if member.isMailbox {
         let id = MailboxID(rawValue: member.rawValue)
         if MailboxGates.place(id)?.gate.load().isBounded == true { bounded.append(id) }
+        if BacklogLimit.isExceeded(at: id) { congested.append(id) }
         if connections[number] == nil { connections[number] = [] }
       } else {
         connections[number, default: []].append(ConnectionID(rawValue: member.rawValue))
       }
     }
     if connections.isEmpty { connections[wait.asker?.number ?? fallback] = [] }
-    let count: Int = bounded.count + connections.count
-    wait.state.withLock { $0.awaited = count }
+    let count: Int = bounded.count + congested.count + connections.count
+    wait.state.withLock { ($0.awaited, $0.congested) = (count, congested.count) }
     wait.startClock()
+    for id in congested {
+      BacklogLimit.wait(for: id, withinMilliseconds: wait.limit) {
+        wait.answer(.accepted, isOfCongested: true)
+      }
+    }
     for id in bounded {
       EventLoop.awaitRoom(in: id, withinMilliseconds: wait.limit) { outcome in
         wait.answer(outcome == .timedOut ? .timedOut : .accepted)
@@ -76,7 +85,8 @@ package final class RoomWait: Sendable {
   /// A limit of 0 would always pass before the loops can answer.
   private func startClock() {
     let timeLimit = TimeLimit(after: .milliseconds(max(limit, 1)), for: .callback) { [self] in
-      answer(.timedOut)
+      // The loops of congested mailboxes answer at this time, too, and not with a failure.
+      if state.withLock({ $0.awaited > $0.congested }) { answer(.timedOut) }
     }
     // It holds this wait, and only the answer releases it.
     state.withLock { if $0.completion != nil { $0.timeLimit = timeLimit } }
@@ -97,9 +107,10 @@ package final class RoomWait: Sendable {
 
   var isAnswered: Bool { state.withLock { $0.completion == nil } }
 
-  private func answer(_ outcome: WaitOutcome) {
+  private func answer(_ outcome: WaitOutcome, isOfCongested: Bool = false) {
     let last: State? = state.withLock { state in
       state.awaited -= 1
+      if isOfCongested { state.congested -= 1 }
       guard state.completion != nil, state.awaited == 0 || outcome != .accepted else { return nil }
       defer { state = State() }
       return state

@@ -63,6 +63,8 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
     incarnation == 0 || incarnation == self.incarnation && handler != nil
   }
 
+  override package func isServed(byTask task: UInt) -> Bool { step?.taskAddress == task }
+
   // MARK: Orders
 
   override func startHere() {
@@ -158,6 +160,7 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
       unsafe !loop.hot.pointee.clock.isOver, !loop.isTimeUp(after: TurnClock.stepWeight),
       options.messageLimit == 0 || renewLimit(of: done)
     else { return nil }
+    isStable = true
     watch?.noteProgress()
     loop.taskOwners.claim(task, for: LoopCall(.message, lender.rawValue))
     return unsafe borrowMessage(of: lender, state)
@@ -262,7 +265,9 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
       loop.endLoan(lender)
     }
     watch?.noteProgress()
-    if isOverdue(done) { failed(tooLong(done), how: .failure) } else { advance() }
+    if isOverdue(done) { return failed(tooLong(done), how: .failure) }
+    if handler != nil, step == nil { isStable = true }
+    advance()
   }
 
   // MARK: Ends

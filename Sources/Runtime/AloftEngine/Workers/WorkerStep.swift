@@ -40,6 +40,8 @@ package final class WorkerStep: @unchecked Sendable {
   @safe @exclusivity(unchecked) package var kept: AnyObject?
   /// Cancelled if the worker gives the step up.
   @safe @exclusivity(unchecked) private var task: (any StepTask)?
+  /// The address of the task that has claimed the step last.
+  @safe @exclusivity(unchecked) private(set) var taskAddress: UInt = 0
   private let loop: EventLoop
   /// Nil once it is complete or cancelled.
   @safe @exclusivity(unchecked) private var worker: AsyncMailboxWorker?
@@ -79,6 +81,7 @@ package final class WorkerStep: @unchecked Sendable {
 
   /// By the task that runs the step, so that its stalls name the worker.
   package func claim(_ task: UInt) {
+    taskAddress = task
     guard let mailbox: MailboxID = worker?.mailbox else { return loop.taskOwners.release(task) }
     loop.taskOwners.claim(task, for: LoopCall(.message, mailbox.rawValue))
   }
