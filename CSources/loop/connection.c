@@ -267,11 +267,13 @@ void aloft__on_ready(uv_poll_t *handle, int status, int events) {
 }
 
 int aloft__open(aloft__loop *loop, int descriptor, uint8_t state, uint32_t *slot) {
-  if (descriptor >= DESCRIPTOR_TABLE_NEARLY_FULL && !loop->table_grown) {
-    loop->table_grown = 1;
+  if (descriptor >= DESCRIPTOR_TABLE_NEARLY_FULL && loop->table_steps < table_steps(descriptor)) {
+    loop->table_steps = table_steps(descriptor);
     const aloft__options *options = &loop->options;
     uint32_t most = options->connections_open ? options->open_max : options->connections_max;
-    aloft__descriptor_table_grow(descriptor, (uint64_t)descriptor + most);
+    uint64_t all = (uint64_t)descriptor + most;
+    int is_partial = loop->table_steps == 1 && all > DESCRIPTOR_TABLE_FIRST;
+    aloft__descriptor_table_grow(descriptor, is_partial ? DESCRIPTOR_TABLE_FIRST : all);
   }
   int status;
   connection *c = aloft__slot_take(loop, &status);

@@ -24,9 +24,16 @@
 #define GATHER_MAX 64
 // The kernel's table of descriptors begins with 64 entries, and doubles when it is full. In a
 // process with threads each doubling waits for an RCU grace period, some 15 ms, and the loop with
-// it. So it is grown once, when it is nearly full, for all connections there may be, up to 2 MiB.
+// it. So it is grown in two steps, each when it is nearly full: first to at most 256 KiB, which a
+// small server can afford, and then for all connections there may be, up to 2 MiB.
 #define DESCRIPTOR_TABLE_NEARLY_FULL 48
+#define DESCRIPTOR_TABLE_FIRST (1 << 15)
 #define DESCRIPTOR_TABLE_AHEAD_MAX (1u << 18)
+
+// The number of those steps that a descriptor of at least DESCRIPTOR_TABLE_NEARLY_FULL calls for.
+static inline uint8_t table_steps(int descriptor) {
+  return descriptor < DESCRIPTOR_TABLE_FIRST - DESCRIPTOR_TABLE_NEARLY_FULL ? 1 : 2;
+}
 
 // SLOT_LINGERING: closed for the owner, who knows nothing of it any more; see linger.c.
 // SLOT_HELD: closed, and not counted, but the owner still uses its number; see slots.c.
@@ -119,7 +126,7 @@ struct aloft__loop {
   uint8_t idling, closing, host;
   uint8_t armed; // the turn callback comes behind the poll that is about to begin
   uint8_t arena_lent; // the arena is the caller's
-  uint8_t table_grown; // see DESCRIPTOR_TABLE_NEARLY_FULL
+  uint8_t table_steps; // see DESCRIPTOR_TABLE_NEARLY_FULL
   uint32_t handles_open;
   void (*closed)(void *context);
   void *closed_context;

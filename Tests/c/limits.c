@@ -12,6 +12,7 @@
 #include <unistd.h>
 #include "check.h"
 #include "descriptors.h"
+#include "sockets.h"
 
 static void come_and_go(uint32_t flags) {
   aloft_callbacks callbacks = {.struct_size = sizeof callbacks};
@@ -85,6 +86,62 @@ static void in_a_shell(void) {
   CHECK(strstr(aloft_last_error_message(), "limit of 600") != NULL);
 }
 
+enum { CROWD = 19000, FILES = 700 };
+static latch crowded = LATCH_INIT(CROWD);
+
+static void on_open(aloft_connection connection, void *context) {
+  (void)connection, (void)context;
+  latch_down(&crowded);
+}
+
+// The clients' process. It gets the port from `orders`, and ends when that is closed.
+static void connect_crowd(int orders) {
+  const struct linger reset = {.l_onoff = 1};
+  struct sockaddr_in server = {.sin_family = AF_INET}, local = {.sin_family = AF_INET};
+  const int on = 1;
+  int port;
+  set(20000, 20000);
+  CHECK(read(orders, &port, sizeof port) == sizeof port);
+  server.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+  server.sin_port = htons((uint16_t)port);
+  for (uint32_t i = 0; i < CROWD; i++) {
+    int client = socket(AF_INET, SOCK_STREAM, 0);
+    local.sin_addr.s_addr = htonl(INADDR_LOOPBACK + 1 + i % 8);
+    CHECK(setsockopt(client, SOL_SOCKET, SO_LINGER, &reset, sizeof reset) == 0);
+    CHECK(setsockopt(client, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, &on, sizeof on) == 0);
+    CHECK(bind(client, (struct sockaddr *)&local, sizeof local) == 0);
+    CHECK(connect(client, (struct sockaddr *)&server, sizeof server) == 0);
+  }
+  CHECK(read(orders, &port, sizeof port) == 0);
+  _exit(0);
+}
+
+// A runtime without options holds nearly as many connections as the limit allows, and leaves
+// descriptors for the program's files.
+static void with_a_crowd(void) {
+  aloft_callbacks callbacks = {.struct_size = sizeof callbacks, .on_open = on_open};
+  aloft_statistics statistics = {.struct_size = sizeof statistics};
+  aloft_runtime *runtime;
+  aloft_listener listener;
+  int orders[2], status;
+  set(1024, 20000);
+  CHECK(pipe(orders) == 0);
+  pid_t clients = fork();
+  close(orders[clients == 0]);
+  if (clients == 0) connect_crowd(orders[0]);
+  OK(aloft_runtime_create(NULL, &runtime));
+  for (int i = 0; i < FILES; i++) CHECK(dup(1) >= 0);
+  OK(aloft_listen(runtime, "127.0.0.1:0", NULL, &callbacks, NULL, &listener));
+  int port = aloft_listener_port(runtime, listener);
+  CHECK(write(orders[1], &port, sizeof port) == sizeof port);
+  latch_wait(&crowded);
+  OK(aloft_statistics_get(runtime, ALOFT_ALL_LOOPS, &statistics));
+  CHECK(statistics.connections_open == CROWD && statistics.refused == 0);
+  close(orders[1]);
+  CHECK(waitpid(clients, &status, 0) == clients && status == 0);
+  OK(aloft_runtime_destroy(runtime));
+}
+
 // As a container does it: no thread may have a descriptor table of its own.
 static void in_a_container(void) {
   struct sock_filter rules[] = {
@@ -120,6 +177,7 @@ static void apart(void (*body)(void)) {
 
 int main(void) {
   apart(in_a_shell);
+  apart(with_a_crowd);
   apart(in_a_container);
   come_and_go(0);
   come_and_go(ALOFT_PRIVATE_DESCRIPTORS);

@@ -3,7 +3,7 @@ import AloftSystem
 /// Prepares the inherited descriptors for a server.
 package enum Descriptors {
   /// The limit up to which the process may raise its own.
-  static var hardLimit: Int {
+  package static var hardLimit: Int {
     var limit = rlimit()
     unsafe getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
     return Int(clamping: limit.rlim_max)

@@ -246,7 +246,7 @@ struct AloftMCPCommand: AsyncParsableCommand {
     if log != .none { Output.reserveStandard() }
     let joins: Bool = isNode && !onlyProbes
     let node = joins ? try EmbeddedNode(config: node, store: store, keyFile: keyFile) : nil
-    let web = try Runtime(.init(eventLoops: loops ?? ProcessorBudget.defaultLoops))
+    let web = try Runtime(.ofGateway(eventLoops: loops ?? ProcessorBudget.defaultLoops))
     let servers = try Runtime()
     let launcher = try await Launcher(
       on: web.eventLoops[0], supervisingOn: servers,

@@ -7,9 +7,10 @@ extension Runtime {
   public struct Options: Sendable {
     /// Event loops, each on a thread of its own; 1 to 256 in a process.
     public var eventLoops = 1
-    /// Connections of all loops together; one that arrives beyond it is refused. The process's
-    /// descriptor limit is raised to what they need, as far as the system allows. Where that isn't
-    /// enough the default of 16,384 gives way, and any other number is refused at the start.
+    /// Connections of all loops together. One that arrives beyond it is rejected, which is logged.
+    /// The process's descriptor limit is raised to what they need, as far as the system allows.
+    /// Where that isn't enough, the default of 262,144 is lowered to that limit less a reserve of
+    /// about 800 for the program's files. Any other number that doesn't fit fails at the start.
     public var connectionsMax: Int = LoopGroupOptions.connectionsUsual
     /// Timers that may run at a time on one loop, beside those of connections.
     public var timersMax = 1 << 20

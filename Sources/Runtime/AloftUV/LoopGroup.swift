@@ -11,7 +11,7 @@ package struct LoopGroupOptions: Sendable {
   /// Connections of all loops together.
   package var connectionsMax = 65_536
   /// A runtime's default for them, which alone gives way to the descriptor limit.
-  package static var connectionsUsual: Int { 16_384 }
+  package static var connectionsUsual: Int { 262_144 }
   /// A descriptor table of its own for each loop's thread: the limit then counts per loop.
   package var privateDescriptors = false
   /// Pins loop i to the i-th of these processors.
@@ -59,6 +59,9 @@ package final class LoopGroup: @unchecked Sendable {
   /// Descriptors that a loop needs beside its connections: epoll, eventfd, spare, listeners, and
   /// what the process itself goes about opening.
   private static let descriptorsBeside = 32
+  /// Descriptors that the default of `connectionsMax` leaves to the program's own files and to a
+  /// node's log and database connections. Under a low limit they get an eighth of it.
+  private static let reservedDescriptorsMax: Int = 768
 
   /// Checks the limits, makes all loops, and starts their threads.
   package init(_ options: LoopGroupOptions) throws(AloftError) {
@@ -169,10 +172,13 @@ package final class LoopGroup: @unchecked Sendable {
     let tables = options.privateDescriptors ? options.eventLoops : 1
     let beside = used + descriptorsBeside * options.eventLoops
     let each = (options.connectionsMax + tables - 1) / tables
-    let (limit, _) = try descriptorLimit(raisedTo: each + beside)
-    if each + beside <= limit { return options }
-    let room = max(0, limit - beside) * tables
-    if options.connectionsMax == LoopGroupOptions.connectionsUsual, room > 0 {
+    let isDefault: Bool = options.connectionsMax == LoopGroupOptions.connectionsUsual
+    let reserveMax: Int = isDefault ? reservedDescriptorsMax : 0
+    let (limit, _) = try descriptorLimit(raisedTo: each + beside + reserveMax)
+    let available: Int = max(0, min(limit - beside, each + reserveMax))
+    let room: Int = (available - min(reserveMax, available / 8)) * tables
+    if room >= options.connectionsMax { return options }
+    if isDefault, room > 0 {
       var options = options
       options.connectionsMax = room
       return options
