@@ -40,6 +40,7 @@ final class NodeProcess: Sendable {
       watched.logStalls { [log] in
         log.write(.warning, "an event loop is stalled", [("stall", "\($0)")])
       }
+      watched.logLimits { [log] in log.write(.warning, "a limit was enforced", [("limit", $0)]) }
     }
   }
 
