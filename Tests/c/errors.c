@@ -243,17 +243,20 @@ static void made_up(void *argument) {
     aloft_connection c = {*ids};
     // What the numbers of a live loop mean elsewhere depends on the thread first.
     int code = !here && (*ids >> 48 & 0xFF) == 0 ? ALOFT_EWRONGTHREAD : ALOFT_ECLOSED;
-    EXPECT(code, aloft_write(c, "x", 1));
-    EXPECT(code, aloft_write(c, NULL, 0));
-    EXPECT(code, aloft_write_frame(c, "x", 1));
+    // Another thread's call is posted wherever a post is accepted, and then finds no connection.
+    int posted = here ? ALOFT_ECLOSED : aloft_post(c, "x", 1, NULL, NULL);
+    CHECK(posted == ALOFT_ECLOSED || (posted == ALOFT_OK && code == ALOFT_EWRONGTHREAD));
+    EXPECT(posted, aloft_write(c, "x", 1));
+    EXPECT(posted, aloft_write(c, NULL, 0));
+    EXPECT(posted, aloft_write_frame(c, "x", 1));
     EXPECT(ALOFT_EINVAL, aloft_write(c, NULL, 1));
     EXPECT(ALOFT_EMSGSIZE, aloft_write(c, "x", SIZE_MAX));
     EXPECT(ALOFT_EMSGSIZE, aloft_write_frame(c, "x", ((size_t)1 << 30) + 1));
-    EXPECT(code, aloft_finish_writing(c));
-    EXPECT(code, aloft_close(c));
-    EXPECT(code, aloft_reset(c));
-    EXPECT(code, aloft_pause_reading(c));
-    EXPECT(code, aloft_resume_reading(c));
+    EXPECT(posted, aloft_finish_writing(c));
+    EXPECT(posted, aloft_close(c));
+    EXPECT(posted, aloft_reset(c));
+    EXPECT(posted, aloft_pause_reading(c));
+    EXPECT(posted, aloft_resume_reading(c));
     EXPECT(code == ALOFT_ECLOSED ? 0 : code, aloft_is_open(c));
     EXPECT(code, aloft_queued_bytes(c));
     EXPECT(code, aloft_set_user_data(c, text));

@@ -112,7 +112,7 @@ static void foreign(void *argument) {
   side *other = s == &sides[0] ? &sides[1] : &sides[0];
   EXPECT(0, aloft_loop_index(s->runtime));
   EXPECT(ALOFT_EWRONGTHREAD, aloft_loop_index(other->runtime));
-  EXPECT(ALOFT_EWRONGTHREAD, aloft_close(other->out));
+  EXPECT(ALOFT_EWRONGTHREAD, aloft_set_user_data(other->out, NULL));
 }
 
 static void test_two(void) {

@@ -252,7 +252,7 @@ static void test_late(void) {
   int s = dial();
   say(s, request, sizeof request - 1);
   latch_wait(&came);
-  EXPECT(ALOFT_EWRONGTHREAD, aloft_http_finish(late));
+  OK(aloft_http_finish(late)); // posted, and without effect before an answer has begun
   on_loop(runtime, (uint32_t)aloft_connection_loop(runtime, late.connection), answer_late, word);
   CHECK(strstr(hear(s, NULL), "\r\n\r\nat last") != NULL);
   close(s);

@@ -337,15 +337,8 @@ static void test_wrong_thread(void) {
   aloft_listener listener = serve(&e);
   int fd = plain();
   latch_wait(&e.open);
-  EXPECT(ALOFT_EWRONGTHREAD, aloft_write(e.connection, "x", 1));
-  CHECK(strlen(aloft_last_error_message()) > 0);
-  EXPECT(ALOFT_EWRONGTHREAD, aloft_write_frame(e.connection, "x", 1));
-  EXPECT(ALOFT_EWRONGTHREAD, aloft_finish_writing(e.connection));
-  EXPECT(ALOFT_EWRONGTHREAD, aloft_close(e.connection));
-  EXPECT(ALOFT_EWRONGTHREAD, aloft_reset(e.connection));
-  EXPECT(ALOFT_EWRONGTHREAD, aloft_pause_reading(e.connection));
-  EXPECT(ALOFT_EWRONGTHREAD, aloft_resume_reading(e.connection));
   EXPECT(ALOFT_EWRONGTHREAD, aloft_is_open(e.connection));
+  CHECK(strlen(aloft_last_error_message()) > 0);
   EXPECT(ALOFT_EWRONGTHREAD, aloft_queued_bytes(e.connection));
   EXPECT(ALOFT_EWRONGTHREAD, aloft_set_user_data(e.connection, &e));
   EXPECT(ALOFT_EINVAL, aloft_loop_count(NULL)); // leaves another message

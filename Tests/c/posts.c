@@ -38,7 +38,6 @@ static void posts(void) {
   name.sin_port = htons((uint16_t)aloft_listener_port(runtime, listener));
   CHECK(connect(s, (struct sockaddr *)&name, sizeof name) == 0);
   latch_wait(&opened);
-  EXPECT(ALOFT_EWRONGTHREAD, aloft_write(served, "x", 1));
   for (i = 0; i < POSTS; i++) {
     int code;
     number = (uint32_t)i;

@@ -64,9 +64,9 @@ extension ClusterHandle: ChannelTaker {
   /// The node, on its own loop.
   fileprivate func here() throws(AloftError) -> ClusterNode {
     guard isHere else {
-      throw AloftError(
-        ALOFT_EWRONGTHREAD,
-        "the calling thread is not the node's event loop: use aloft_execute")
+      throw .wrongThread(
+        "the calling thread is not the node's event loop: use aloft_execute",
+        isLogged: !loop.hasEnded)
     }
     guard let node else { throw .stopped }
     return node

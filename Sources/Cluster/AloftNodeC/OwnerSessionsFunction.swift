@@ -16,7 +16,8 @@ public func aloft_node_sessions_as_owner(
   unsafe SessionsHandle.create(at: sessions) {
     let handle: ClusterHandle = unsafe try ClusterHandle.of(node)
     guard handle.isHere else {
-      throw AloftError(ALOFT_EWRONGTHREAD, "this needs the node's loop: call it in on_started")
+      throw AloftError.wrongThread(
+        "this needs the node's loop: call it in on_started", isLogged: !handle.loop.hasEnded)
     }
     guard let inner: ClusterSessions = handle.node?.sessions else { throw AloftError.stopped }
     guard let session: SessionID = unsafe try inner.keys?.id(text: givenText(id, "id")) else {

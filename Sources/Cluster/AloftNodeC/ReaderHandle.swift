@@ -30,7 +30,7 @@ final class ReaderHandle: OpaqueObject, TopicConsumer, @unchecked Sendable {
   ) throws(AloftError) {
     guard unsafe app.functions.on_event != nil else { throw .null("on_event") }
     guard unsafe app.functions.on_gap != nil else { throw .null("on_gap") }
-    guard let loop = EventLoop.current else { throw Self.wrongThread }
+    guard let loop = EventLoop.current else { throw Self.wrongThread() }
     self.route = route
     self.spec = spec
     self.app = app
@@ -38,12 +38,12 @@ final class ReaderHandle: OpaqueObject, TopicConsumer, @unchecked Sendable {
     open(after: cursor)
   }
 
-  private static var wrongThread: AloftError {
-    AloftError(ALOFT_EWRONGTHREAD, "a reader belongs to one event loop: use aloft_execute")
+  private static func wrongThread(isLogged: Bool = true) -> AloftError {
+    .wrongThread("a reader belongs to one event loop: use aloft_execute", isLogged: isLogged)
   }
 
   func resume() throws(AloftError) {
-    guard loop.isCurrent else { throw Self.wrongThread }
+    guard loop.isCurrent else { throw Self.wrongThread(isLogged: !loop.hasEnded) }
     switch state {
     case .reading(let reader): reader.resume()
     case .atGap: loop.executeUnrefused { self.offerGap() }
@@ -52,7 +52,7 @@ final class ReaderHandle: OpaqueObject, TopicConsumer, @unchecked Sendable {
   }
 
   func close() throws(AloftError) {
-    guard loop.isCurrent || !loop.isRunning else { throw Self.wrongThread }
+    guard loop.isCurrent || !loop.isRunning else { throw Self.wrongThread() }
     switch exchange(&state, with: .over) {
     case .atGap(let reader), .reading(let reader):
       // After the loop's end, several threads may close readers of one group.

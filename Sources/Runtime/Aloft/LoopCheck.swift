@@ -3,7 +3,7 @@ import AloftSystem
 import Synchronization
 
 /// Reports calls that are bound to an event loop and were made on another thread.
-enum LoopCheck {
+package enum LoopCheck {
   private static let reported = Mutex<Set<String>>([])
 
   /// For a call that can't go on.
@@ -15,8 +15,12 @@ enum LoopCheck {
   /// For a call that is documented to do nothing there: one line on standard error, the first time.
   @inline(never)
   static func warn(_ call: String, result: String = "has no effect") {
-    guard reported.withLock({ $0.insert(call).inserted }) else { return }
-    ErrorOutput.writeLine("\(mistake(call)), and \(result): use EventLoop.execute")
+    warn(of: call, line: "\(mistake(call)), and \(result): use EventLoop.execute")
+  }
+
+  /// Writes `line` to standard error, unless an earlier line was about the same call.
+  package static func warn(of call: String, line: @autoclosure () -> String) {
+    if reported.withLock({ $0.insert(call).inserted }) { ErrorOutput.writeLine(line()) }
   }
 
   private static func mistake(_ call: String) -> String {

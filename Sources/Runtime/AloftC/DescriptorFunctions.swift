@@ -44,9 +44,10 @@ private func readEvents(_ events: UInt32) throws(AloftError) -> DescriptorEvents
 /// Runs `body` on the watch's own loop; `body` returns false if the watch doesn't exist.
 private func onLoop(
   of watch: aloft_descriptor_watch, _ runtime: OpaquePointer?,
+  in function: StaticString = #function,
   _ body: (DescriptorWatches, DescriptorWatches.ID) throws -> Bool
 ) -> Int32 {
-  unsafe RuntimeHandle.with(runtime) { runtime in
+  unsafe RuntimeHandle.with(runtime, in: function) { runtime in
     let id = DescriptorWatches.ID(rawValue: watch.id)
     let loop: EventLoop = try runtime.onLoop()
     if try body(loop.descriptorWatches, id) { return }

@@ -1,3 +1,4 @@
+import Aloft
 package import AloftEngine
 package import AloftPool
 import CAloft
@@ -16,11 +17,16 @@ extension AloftError {
     AloftError(ALOFT_EINVAL, "flags must be 0, not \(given)")
   }
   /// For calls that only the event loop can make to which `what` belongs.
-  static func otherLoop(
-    _ what: StaticString, use other: StaticString = "aloft_execute"
-  ) -> AloftError {
-    AloftError(ALOFT_EWRONGTHREAD, "the \(what) belongs to another event loop: use \(other)")
+  static func otherLoop(_ what: StaticString, isLogged: Bool = true) -> AloftError {
+    wrongThread("the \(what) belongs to another event loop: use aloft_execute", isLogged: isLogged)
   }
+  /// `ALOFT_EWRONGTHREAD`, which is also logged, because programs often ignore results.
+  /// - Parameter isLogged: false for a query, and for a call after the runtime's end.
+  package static func wrongThread(_ message: String, isLogged: Bool) -> AloftError {
+    AloftError(
+      .ofC, errno: Int32(ALOFT_EWRONGTHREAD), detail: isLogged ? 0 : unloggedDetail, message)
+  }
+  private static var unloggedDetail: UInt64 { 1 }
   static let forked = AloftError(
     ALOFT_ESHUTDOWN,
     "this process was forked from one with event loops and lacks their threads: it may only exec")
@@ -55,7 +61,14 @@ extension AloftError {
   }
 
   /// Keeps the message for `aloft_last_error_message`, and returns the code.
-  package func report() -> Int {
+  @inline(never)
+  package func report(in function: StaticString = #function) -> Int {
+    if codeOfC == ALOFT_EWRONGTHREAD, detail != Self.unloggedDetail {
+      let name: Substring = function.description.prefix { $0 != "(" }
+      let call: Substring = name.hasPrefix("aloft_") ? name : "a call"
+      let line: String = "\(call) had no effect (ALOFT_EWRONGTHREAD): \(message)"
+      LoopCheck.warn(of: line, line: line)
+    }
     LastError.set(code == .invalidOption ? withNamesOfC(message) : message)
     return codeOfC
   }
@@ -100,18 +113,20 @@ extension WorkerFailure: ErrorOfC {
 /// Runs the body of a C function that returns a code, a number or a count. What `body` throws
 /// becomes a code, and its message that of `aloft_last_error_message`.
 @inline(__always)
-package func returning<Code: FixedWidthInteger>(_ body: () throws -> Int) -> Code {
+package func returning<Code: FixedWidthInteger>(
+  in function: StaticString = #function, _ body: () throws -> Int
+) -> Code {
   do {
     return Code(truncatingIfNeeded: try body())
   } catch {
-    return Code(truncatingIfNeeded: AloftError(error).report())
+    return Code(truncatingIfNeeded: AloftError(error).report(in: function))
   }
 }
 
 /// The same for a function that returns `ALOFT_OK` unless `body` throws.
 @inline(__always)
-package func completing(_ body: () throws -> Void) -> Int32 {
-  returning {
+package func completing(in function: StaticString = #function, _ body: () throws -> Void) -> Int32 {
+  returning(in: function) {
     try body()
     return ALOFT_OK
   }

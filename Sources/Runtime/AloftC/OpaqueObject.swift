@@ -28,22 +28,26 @@ extension OpaqueObject {
   }
 
   /// Runs the body of a C function with the object behind a pointer; see `completing`.
-  package static func with(_ pointer: OpaquePointer?, _ body: (Self) throws -> Void) -> Int32 {
-    completing { unsafe try body(of(pointer)) }
+  package static func with(
+    _ pointer: OpaquePointer?, in function: StaticString = #function, _ body: (Self) throws -> Void
+  ) -> Int32 {
+    completing(in: function) { unsafe try body(of(pointer)) }
   }
 
   /// The same for a function that returns a number; see `returning`.
   package static func ask<Code: FixedWidthInteger>(
-    _ pointer: OpaquePointer?, _ body: (Self) throws -> Int
+    _ pointer: OpaquePointer?, in function: StaticString = #function, _ body: (Self) throws -> Int
   ) -> Code {
-    returning { unsafe try body(of(pointer)) }
+    returning(in: function) { unsafe try body(of(pointer)) }
   }
 
   /// As `ask`, without counting a reference, for which all threads would share one cache line.
   /// `body` must call no code of the application, which could destroy the object.
   @inline(__always)
-  static func askUnretained(_ pointer: OpaquePointer?, _ body: (Self) throws -> Int) -> Int32 {
-    returning { unsafe try unretained(pointer)._withUnsafeGuaranteedRef(body) }
+  static func askUnretained(
+    _ pointer: OpaquePointer?, in function: StaticString = #function, _ body: (Self) throws -> Int
+  ) -> Int32 {
+    returning(in: function) { unsafe try unretained(pointer)._withUnsafeGuaranteedRef(body) }
   }
 
   package var pointer: OpaquePointer {

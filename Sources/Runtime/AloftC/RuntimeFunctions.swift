@@ -71,7 +71,7 @@ public func aloft_loop_count(_ runtime: OpaquePointer!) -> Int32 {
 
 @c @implementation
 public func aloft_loop_index(_ runtime: OpaquePointer!) -> Int32 {
-  unsafe RuntimeHandle.ask(runtime) { try $0.onLoop().position }
+  unsafe RuntimeHandle.ask(runtime) { try $0.onLoop(isQuery: true).position }
 }
 
 @c @implementation

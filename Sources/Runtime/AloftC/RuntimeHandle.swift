@@ -80,18 +80,21 @@ package final class RuntimeHandle: OpaqueObject, @unchecked Sendable {
     return unsafe loop
   }
 
-  func onLoop() throws(AloftError) -> EventLoop {
-    unsafe try onLoopUnretained().takeUnretainedValue()
+  func onLoop(isQuery: Bool = false) throws(AloftError) -> EventLoop {
+    unsafe try onLoopUnretained(isQuery: isQuery).takeUnretainedValue()
   }
 
   @inline(__always)
-  func onLoopUnretained() throws(AloftError) -> Unmanaged<EventLoop> {
-    guard let loop: Unmanaged<EventLoop> = unsafe unretainedHere else {
-      throw AloftError(
-        ALOFT_EWRONGTHREAD,
-        "the calling thread is no event loop of this runtime: use aloft_execute")
-    }
+  func onLoopUnretained(isQuery: Bool = false) throws(AloftError) -> Unmanaged<EventLoop> {
+    guard let loop: Unmanaged<EventLoop> = unsafe unretainedHere else { throw noLoop(isQuery) }
     return unsafe loop
+  }
+
+  @inline(never)
+  private func noLoop(_ isQuery: Bool) -> AloftError {
+    .wrongThread(
+      "the calling thread is no event loop of this runtime: use aloft_execute",
+      isLogged: !isQuery && !loops.contains { $0.hasEnded })
   }
 
   package func loop(at index: UInt32) throws(AloftError) -> EventLoop { try loops.at(index) }

@@ -34,9 +34,10 @@ public func aloft_timer_cancel(_ runtime: OpaquePointer!, _ timer: aloft_timer) 
 /// Runs `body` on the timer's own loop; `body` returns false if the timer doesn't exist.
 @inline(__always)
 private func onLoop(
-  of timer: aloft_timer, _ runtime: OpaquePointer?, _ body: (EventLoop, TimerID) -> Bool
+  of timer: aloft_timer, _ runtime: OpaquePointer?, in function: StaticString = #function,
+  _ body: (EventLoop, TimerID) -> Bool
 ) -> Int32 {
-  unsafe RuntimeHandle.askUnretained(runtime) { runtime in
+  unsafe RuntimeHandle.askUnretained(runtime, in: function) { runtime in
     let id = TimerID(rawValue: timer.id)
     let isFound: Bool = unsafe try runtime.onLoopUnretained()._withUnsafeGuaranteedRef {
       body($0, id)

@@ -83,6 +83,7 @@ package final class EventLoop: @unchecked Sendable {
   let overflow = OverflowStack()
   let actorJobs = ActorJobRunner()
   let backlog = ParcelBacklog()
+  package let posts: PostedCalls = .init()
   /// Connections that have missed a broadcast, because the backlog was full.
   let missing = Mutex<Set<ConnectionID>>([])
   let hasMissing = Atomic<Bool>(false)
@@ -294,6 +295,7 @@ package final class EventLoop: @unchecked Sendable {
     descriptorWatches.loopEnded()
     blockingJobs.loopEnded()
     roomLine.loopEnded()
+    posts.loopEnded()
     // What timers keep often keeps this loop in turn.
     for case .deadline(let call) in unsafe hot.pointee.timers.removeAll() { call.homeEnded() }
     endThreadLanes()

@@ -29,7 +29,7 @@ extension LoopTable {
   /// Whether a loop that runs can have given the ID: one left over from an earlier loop of the same
   /// number is nobody's mistake.
   @inline(never)
-  static func isOfRunningLoop(_ id: ConnectionID) -> Bool {
+  package static func isOfRunningLoop(_ id: ConnectionID) -> Bool {
     guard unsafe entries[id.loop].thread.load(ordering: .relaxed) != 0 else { return false }
     return ForeignThread.withLoop(id.loop) { !$0.hasEnded && $0.mayHave(connection: id.generation) }
       ?? false
@@ -42,22 +42,45 @@ extension LoopTable {
       ?? false
   }
 
-  /// Any thread. `EventLoop.write`, or nil when the ID's loop runs on another thread. Counts no
-  /// reference.
-  package static func write(_ id: ConnectionID, _ bytes: UnsafeRawBufferPointer) -> WriteResult? {
-    guard let owner = unsafe owner(of: id) else { return isElsewhere(id) ? nil : .closed }
+  /// Any thread: `EventLoop.writeForProgram` on the connection's loop, and a post elsewhere. Counts
+  /// no reference.
+  @inline(__always)
+  package static func write(_ id: ConnectionID, _ bytes: UnsafeRawBufferPointer) -> WriteResult {
+    guard let owner = unsafe owner(of: id) else {
+      return unsafe PostedCall.write(copying: bytes, to: id, asFrame: false)
+    }
     return unsafe owner._withUnsafeGuaranteedRef { unsafe $0.writeForProgram(id, bytes) }
   }
 
-  /// Any thread. `EventLoop.writeFrameForProgram`, or nil as above.
+  /// Any thread: the same for `EventLoop.writeFrameForProgram`.
   package static func writeFrame(
     _ id: ConnectionID, _ payload: UnsafeRawBufferPointer
-  ) -> WriteResult? {
-    guard let owner = unsafe owner(of: id) else { return isElsewhere(id) ? nil : .closed }
+  ) -> WriteResult {
+    guard let owner = unsafe owner(of: id) else {
+      return unsafe PostedCall.write(copying: payload, to: id, asFrame: true)
+    }
     return unsafe owner._withUnsafeGuaranteedRef { unsafe $0.writeFrameForProgram(id, payload) }
   }
 
-  /// Any thread. The user's word of a connection, 0 when that has ended, or nil as above.
+  /// Any thread: whether a call on the connection can be made at once, because the caller is on its
+  /// loop. If so, the calls that have to precede it are performed first: see `PostedCalls`.
+  ///
+  /// - Parameters:
+  ///   - id: The connection.
+  ///   - endsOutput: Whether the call ends a response or a stream of messages.
+  package static func beginDirectCall(on id: ConnectionID, endsOutput: Bool = false) -> Bool {
+    guard let owner = unsafe owner(of: id) else { return false }
+    unsafe owner._withUnsafeGuaranteedRef { loop in
+      if endsOutput {
+        loop.posts.performCallsOfAllTasks(on: id)
+      } else {
+        loop.posts.performCallsOfCurrentTask(on: id)
+      }
+    }
+    return true
+  }
+
+  /// Any thread. The user's word of a connection, 0 when that has ended, or nil off its loop.
   package static func context(_ id: ConnectionID) -> UInt? {
     guard let owner = unsafe owner(of: id) else { return isElsewhere(id) ? nil : 0 }
     return unsafe owner._withUnsafeGuaranteedRef { $0.exists(id) ? $0.context(id) : 0 }

@@ -4,7 +4,7 @@ public import AloftHTTPCodec
 /// Requests as they arrive: the form for the hot path.
 ///
 /// Each call comes on the connection's own event loop, and must not block. One handler serves all
-/// connections of a server. The answer may be given within `received` or later, on the same loop;
+/// connections of a server. The answer may be given within `received` or later, by any thread;
 /// the next request of that connection waits for it.
 ///
 /// ```swift
@@ -55,8 +55,9 @@ extension HTTPHandler {
 
 /// A request that is to be answered.
 ///
-/// All calls belong to the connection's event loop. Once the exchange is over they do nothing, and
-/// say so.
+/// Any thread or task may answer. Off the connection's event loop a call is posted, as with
+/// `Connection.write`, and its result only says whether the loop will get it. `peer`, `context` and
+/// `trailers` trap there. Once the exchange is over, calls do nothing.
 public struct HTTPExchange: Sendable {
   let core: HTTPConnection
   let number: UInt32
@@ -64,7 +65,10 @@ public struct HTTPExchange: Sendable {
   /// The connection below. What is written there is no part of an answer.
   public var connection: Connection { core.connection }
   /// The client, as a value that other threads may be given. Made when it is first asked for.
-  public var peer: ConnectionPeer { core.peer }
+  public var peer: ConnectionPeer {
+    _ = connection.requireLoop()
+    return core.peer
+  }
   /// The loop that it lives on.
   public var eventLoop: EventLoop { core.eventLoop }
 
@@ -72,6 +76,7 @@ public struct HTTPExchange: Sendable {
   /// - Returns: False if the request has an answer, or its connection has ended.
   @discardableResult
   public func respond(_ response: HTTPResponse) -> Bool {
+    guard connection.beginDirectCall() else { return post(response) }
     switch response.content {
     case .bytes:
       if response.isRefusal { core.noteRefusal(number, response.body) }
@@ -97,35 +102,58 @@ public struct HTTPExchange: Sendable {
   /// `HTTPResponse` isn't.
   @discardableResult
   public func respond(_ status: HTTPStatus, _ fields: HTTPFields = [:], body: RawSpan) -> Bool {
-    core.respond(number, status, fields, body)
+    guard connection.beginDirectCall() else {
+      return post(HTTPResponse(status, fields, body: Array(copying: body)))
+    }
+    return core.respond(number, status, fields, body)
   }
 
   /// Begins an answer whose body follows by `write`, and ends with `finish`.
   /// - Parameter length: how many bytes will follow. Without it the body is sent in chunks.
   @discardableResult
   public func begin(_ status: HTTPStatus, _ fields: HTTPFields = [:], length: Int? = nil) -> Bool {
-    core.begin(number, status, fields, length: length)
+    guard connection.beginDirectCall() else {
+      return connection.postResponse(byteCount: 0) { begin(status, fields, length: length) }
+        == .accepted
+    }
+    return core.begin(number, status, fields, length: length)
   }
 
   /// Writes a part of the body, all of it or nothing. After `wouldBlock`, `writable` follows. If
-  /// the handler has no `writable`, the connection is reset instead.
+  /// the handler has no `writable`, or the write was posted, the connection is reset instead.
   @discardableResult
   public func write(_ bytes: RawSpan) -> Connection.WriteResult {
-    core.write(number, bytes, isOffer: false)
+    guard connection.beginDirectCall() else {
+      let copy: [UInt8] = Array(copying: bytes)
+      return connection.postWrite(byteCount: copy.count) { unsafe write(copy.span.bytes) }
+    }
+    return core.write(number, bytes, isOffer: false)
   }
 
   /// Ends the body. If fewer bytes have come than were promised, the connection is reset, so that
   /// nobody takes the answer for whole.
-  public func finish() { core.finish(number) }
+  public func finish() {
+    if connection.beginDirectCall(endsOutput: true) { return core.finish(number) }
+    connection.postControl { finish() }
+  }
 
   /// Gives up an answer that has begun: the connection is reset.
-  public func abort() { core.abort(number) }
+  public func abort() {
+    if connection.beginDirectCall() { return core.abort(number) }
+    connection.postControl { abort() }
+  }
 
   /// Stops receiving the body, so that the client's sends come to a stop by and by.
-  public func pauseBody() { core.pauseBody(number) }
+  public func pauseBody() {
+    if connection.beginDirectCall() { return core.pauseBody(number) }
+    connection.postControl { pauseBody() }
+  }
 
   /// Goes on receiving it.
-  public func resumeBody() { core.resumeBody(number) }
+  public func resumeBody() {
+    if connection.beginDirectCall() { return core.resumeBody(number) }
+    connection.postControl { resumeBody() }
+  }
 
   /// Has the connection speak WebSocket from here on, if the request asks for it; else answers why
   /// not.
@@ -133,14 +161,25 @@ public struct HTTPExchange: Sendable {
   public func upgrade(
     _ options: WebSocketOptions = .init(), _ fields: HTTPFields = [:],
     handler: some WebSocketHandler
-  ) -> Bool { core.upgrade(number, options, fields, handler) != nil }
+  ) -> Bool {
+    guard connection.beginDirectCall() else {
+      return connection.postResponse(byteCount: 0) { upgrade(options, fields, handler: handler) }
+        == .accepted
+    }
+    return core.upgrade(number, options, fields, handler) != nil
+  }
 
   /// Something of yours, kept until the exchange is over.
   public var context: AnyObject? {
-    get { core.context(number) }
-    nonmutating set { core.setContext(number, newValue) }
+    get { connection.requireLoop() ? core.context(number) : nil }
+    nonmutating set { if connection.requireLoop() { core.setContext(number, newValue) } }
   }
 
   /// What came behind a body in chunks; empty until `requestEnded`.
-  public var trailers: HTTPFields { core.trailers(number) }
+  public var trailers: HTTPFields { connection.requireLoop() ? core.trailers(number) : [:] }
+
+  @inline(never)
+  private func post(_ response: HTTPResponse) -> Bool {
+    connection.postResponse(byteCount: response.body.count) { respond(response) } == .accepted
+  }
 }

@@ -52,7 +52,9 @@ extension WebSocketHandler {
   }
 }
 
-/// A WebSocket for callback code. All calls belong to its event loop, unless they say otherwise.
+/// A WebSocket for callback code.
+///
+/// Any thread or task may use it. Off its event loop a call is posted, as with `Connection.write`.
 public struct WebSocket: Hashable, Sendable {
   let core: WebSocketCore
 
@@ -62,31 +64,41 @@ public struct WebSocket: Hashable, Sendable {
   public var eventLoop: EventLoop { core.eventLoop }
 
   /// Sends a text, all of it or nothing. After `wouldBlock`, `writable` follows. If the handler has
-  /// no `writable`, the connection is reset instead.
+  /// no `writable`, or the call was posted, the connection is reset instead.
   @discardableResult
   public func send(_ text: String) -> Connection.WriteResult {
-    unsafe core.send(.text, text.utf8.span.bytes)
+    unsafe send(.text, text.utf8.span.bytes)
   }
 
   /// The same with bytes.
   @discardableResult
   public func send(_ bytes: [UInt8]) -> Connection.WriteResult {
-    unsafe core.send(.binary, bytes.span.bytes)
+    unsafe send(.binary, bytes.span.bytes)
   }
 
   /// Sends a text that is UTF-8 already.
   @discardableResult
-  public func send(text: RawSpan) -> Connection.WriteResult { core.send(.text, text) }
+  public func send(text: RawSpan) -> Connection.WriteResult { send(.text, text) }
 
   /// Sends bytes.
   @discardableResult
-  public func send(binary: RawSpan) -> Connection.WriteResult { core.send(.binary, binary) }
+  public func send(binary: RawSpan) -> Connection.WriteResult { send(.binary, binary) }
 
   /// Sends a ping with up to 125 bytes, which come back to `receivedPong`; more are cut off.
   @discardableResult
   public func ping(_ bytes: [UInt8] = []) -> Connection.WriteResult {
-    unsafe core.send(
-      .ping, Array(bytes.prefix(WebSocketFrame.controlMax)).span.bytes, isOffer: true)
+    unsafe send(.ping, Array(bytes.prefix(WebSocketFrame.controlMax)).span.bytes)
+  }
+
+  @inline(__always)
+  private func send(_ kind: WebSocketFrame.Kind, _ bytes: RawSpan) -> Connection.WriteResult {
+    guard connection.beginDirectCall() else { return post(kind, Array(copying: bytes)) }
+    return core.send(kind, bytes, isOffer: kind == .ping)
+  }
+
+  @inline(never)
+  private func post(_ kind: WebSocketFrame.Kind, _ bytes: [UInt8]) -> Connection.WriteResult {
+    connection.postWrite(byteCount: bytes.count) { unsafe send(kind, bytes.span.bytes) }
   }
 
   /// Says that no more follows, waits for the peer to say so, and ends the connection.
@@ -94,7 +106,10 @@ public struct WebSocket: Hashable, Sendable {
   ///   - code: 1000 to 1003, 1007 to 1014, and 3000 to 4999 can be sent; any other becomes 1000.
   ///   - reason: a sentence for the peer, of up to 123 bytes; more are cut off.
   public func close(_ code: UInt16 = 1000, reason: String = "") {
-    core.close(WebSocketFrame.canSend(code) ? code : 1000, reason)
+    if connection.beginDirectCall(endsOutput: true) {
+      return core.close(WebSocketFrame.canSend(code) ? code : 1000, reason)
+    }
+    connection.postControl { close(code, reason: reason) }
   }
 
   /// The default `draining`.

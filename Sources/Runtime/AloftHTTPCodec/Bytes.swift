@@ -1,6 +1,11 @@
 // Appending to bytes that are to be sent or kept.
 
 extension [UInt8] {
+  /// A copy of `bytes`.
+  package init(copying bytes: RawSpan) {
+    self = unsafe bytes.withUnsafeBytes { unsafe [UInt8]($0) }
+  }
+
   /// Appends a part of `bytes`.
   @inlinable
   package mutating func append(_ bytes: RawSpan, _ range: Range<Int>) {

@@ -91,7 +91,7 @@ public func aloft_tls_destroy(_ tls: OpaquePointer!) -> Int32 {
 public func aloft_tls_details_get(
   _ connection: aloft_connection, _ details: UnsafeMutablePointer<aloft_tls_details>!
 ) -> Int32 {
-  onLoop(of: connection) { _, id in
+  onLoop(of: connection, isQuery: true) { _, id in
     let agreed = try TLSDetails.of(id)
     var found = aloft_tls_details()
     found.is_resumed = agreed.isResumed ? 1 : 0
@@ -109,7 +109,7 @@ public func aloft_tls_details_get(
 public func aloft_tls_peer_certificate(
   _ connection: aloft_connection, _ der: UnsafeMutableRawPointer!, _ size: Int
 ) -> Int64 {
-  onLoop(of: connection) { _, id in
+  onLoop(of: connection, isQuery: true) { _, id in
     let bytes = try TLSDetails.of(id).peerCertificate?.der ?? []
     guard size > 0, bytes.count <= size else { return bytes.count }
     guard let der = unsafe der else { throw AloftError.null("der") }

@@ -30,8 +30,8 @@ extension Connection {
 
   /// Calls ``close()`` on the connection's loop, after everything that the calling thread has sent
   /// to it. May be called on any thread, and a full inbox doesn't refuse it.
-  public func postClose() { _ = AloftEngine.EventLoop.postEnd(of: id, resets: false) }
+  public func postClose() { close() }
 
   /// Calls ``reset()`` in the same way.
-  public func postReset() { _ = AloftEngine.EventLoop.postEnd(of: id, resets: true) }
+  public func postReset() { reset() }
 }

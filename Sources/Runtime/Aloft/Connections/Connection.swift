@@ -6,10 +6,11 @@ public import AloftQueue
 /// It identifies a connection and doesn't keep it alive. Once the connection has ended, calls have
 /// no effect and report that. A handle is never reused for another connection.
 ///
-/// **Threads**: all calls must be made on the connection's own event loop, where its handler is
-/// called. Use `EventLoop.execute` to get there from other threads; only `post`, `postClose`,
-/// `postReset`, `whenRoom`, `remoteAddress` and `tls` may be used on any thread. Any other call on
-/// another thread while the loop runs traps, with a message: it is a programming error.
+/// **Threads**: any thread or task may write, close, reset, finish writing, and pause or resume
+/// reading. Off the connection's loop such a call is posted, and a later call of the same thread or
+/// task never overtakes it. `whenRoom`, `remoteAddress` and `tls` work on any thread, too. The
+/// other calls need the connection's state, and trap with a message off its loop. Make them within
+/// `EventLoop.execute`.
 /// **Blocking**: no call blocks.
 public struct Connection: Hashable, Sendable {
   let id: ConnectionID
@@ -32,6 +33,10 @@ public struct Connection: Hashable, Sendable {
   ///
   /// With a full queue the result is `wouldBlock` if the handler has `writable`, or the connection
   /// has `skipsWhenFull`. Otherwise the connection is reset, so the result may be ignored.
+  ///
+  /// Off the connection's loop the bytes are copied and posted, and `accepted` means that the loop
+  /// will get them. If the queue is full then, the connection is reset even if the handler has
+  /// `writable`, because nobody can retry the write. A sender of much output waits with `whenRoom`.
   @discardableResult
   public func write(_ bytes: RawSpan) -> WriteResult {
     unsafe bytes.withUnsafeBytes { buffer in
@@ -68,8 +73,7 @@ public struct Connection: Hashable, Sendable {
   @discardableResult
   public func writeFrame(_ payload: RawSpan) -> WriteResult {
     unsafe payload.withUnsafeBytes { buffer in
-      unsafe loop?._withUnsafeGuaranteedRef { unsafe $0.writeFrameForProgram(id, buffer) }
-        ?? .closed
+      unsafe LoopTable.writeFrame(id, buffer)
     }
   }
 
@@ -107,22 +111,22 @@ public struct Connection: Hashable, Sendable {
   /// Sends queued output, then closes. What the peer sends meanwhile is read and dropped, until it
   /// has received everything and been silent for two seconds (30 s at most), so that no reset
   /// discards what it hasn't read yet.
-  public func close() { unsafe loop?._withUnsafeGuaranteedRef { $0.close(id) } }
+  public func close() { ConnectionControl.close.send(to: id) }
 
   /// Closes at once with a reset; queued output is lost. A Unix-domain socket has no reset: its
   /// peer sees an end, or `ECONNRESET` if bytes that it sent weren't read.
-  public func reset() { unsafe loop?._withUnsafeGuaranteedRef { $0.reset(id) } }
+  public func reset() { ConnectionControl.reset.send(to: id) }
 
   /// Half-closes: sends queued output, then the end. What the peer sends is still received.
-  public func finishWriting() { unsafe loop?._withUnsafeGuaranteedRef { $0.finishWriting(id) } }
+  public func finishWriting() { ConnectionControl.finishWriting.send(to: id) }
 
   /// Stops receiving: TCP's own window then slows the peer down. A peer's reset is reported at
   /// once, unless bytes had arrived before it: those can still be received, and the reset is
   /// reported after them.
-  public func pauseReading() { unsafe loop?._withUnsafeGuaranteedRef { $0.pauseReading(id) } }
+  public func pauseReading() { ConnectionControl.pauseReading.send(to: id) }
 
   /// Receives again, beginning with the bytes that have arrived meanwhile.
-  public func resumeReading() { unsafe loop?._withUnsafeGuaranteedRef { $0.resumeReading(id) } }
+  public func resumeReading() { ConnectionControl.resumeReading.send(to: id) }
 
   /// Replaces the handler, from the connection's next event on. Framing, limits and time-outs stay
   /// the same.

@@ -51,7 +51,7 @@ public func aloft_write(
 ) -> Int32 {
   returning {
     let bytes = unsafe try readBytes(data, length)
-    return unsafe try code(LoopTable.write(ConnectionID(rawValue: connection.id), bytes))
+    return unsafe LoopTable.write(ConnectionID(rawValue: connection.id), bytes).code
   }
 }
 
@@ -61,7 +61,7 @@ public func aloft_write_frame(
 ) -> Int32 {
   returning {
     let bytes = unsafe try readBytes(data, length)
-    return unsafe try code(LoopTable.writeFrame(ConnectionID(rawValue: connection.id), bytes))
+    return unsafe LoopTable.writeFrame(ConnectionID(rawValue: connection.id), bytes).code
   }
 }
 
@@ -84,16 +84,9 @@ public func aloft_post(
   }
 }
 
-/// The code of a write; nil on another thread than the connection's.
-@inline(__always)
-func code(_ result: WriteResult?) throws(AloftError) -> Int {
-  guard let result else { throw .otherLoop("connection", use: "aloft_execute, or aloft_post") }
-  return result.code
-}
-
 extension WriteResult {
   @inline(__always)
-  fileprivate var code: Int {
+  var code: Int {
     switch self {
     case .accepted: ALOFT_OK
     case .wouldBlock: ALOFT_EAGAIN
@@ -106,67 +99,66 @@ extension WriteResult {
 
 /// Runs `body` with the connection's loop, if this is its thread and the connection exists.
 package func onLoop<Code: FixedWidthInteger>(
-  of connection: aloft_connection, _ body: (EventLoop, ConnectionID) throws -> Int
+  of connection: aloft_connection, isQuery: Bool = false, in function: StaticString = #function,
+  _ body: (EventLoop, ConnectionID) throws -> Int
 ) -> Code {
-  returning {
+  returning(in: function) {
     let id = ConnectionID(rawValue: connection.id)
     switch LoopTable.whereabouts(of: id) {
     case .here(let loop): return loop.exists(id) ? try body(loop, id) : ALOFT_ECLOSED
-    case .elsewhere: throw AloftError.otherLoop("connection", use: "aloft_execute, or aloft_post")
+    case .elsewhere:
+      throw AloftError.otherLoop("connection", isLogged: !isQuery && LoopTable.isOfRunningLoop(id))
     case .nowhere: return ALOFT_ECLOSED
     }
   }
 }
 
-/// The same for a change, which is possible only in some states; unless told otherwise, while it is
-/// open or connects.
+/// Changes a connection from any thread. On its loop, the result also says whether the change was
+/// possible; unless told otherwise, it is while the connection is open or connects.
 private func change(
-  _ connection: aloft_connection,
-  if isPossible: (EventLoop, ConnectionID) -> Bool = { $0.isOpenOrConnecting($1) },
-  _ body: (EventLoop, ConnectionID) -> Void
+  _ connection: aloft_connection, _ control: ConnectionControl,
+  if isPossible: (EventLoop, ConnectionID) -> Bool = { $0.isOpenOrConnecting($1) }
 ) -> Int32 {
-  onLoop(of: connection) { loop, id in
-    guard isPossible(loop, id) else { return ALOFT_ECLOSED }
-    body(loop, id)
-    return ALOFT_OK
+  let id = ConnectionID(rawValue: connection.id)
+  if case .here(let loop) = LoopTable.whereabouts(of: id), !isPossible(loop, id) {
+    return Int32(ALOFT_ECLOSED)
   }
+  return Int32(control.send(to: id) ? ALOFT_OK : ALOFT_ECLOSED)
 }
 
 @c @implementation
 public func aloft_finish_writing(_ connection: aloft_connection) -> Int32 {
-  change(connection, if: { $0.isOpen($1) }) { $0.finishWriting($1) }
+  change(connection, .finishWriting, if: { $0.isOpen($1) })
 }
 
 @c @implementation
-public func aloft_close(_ connection: aloft_connection) -> Int32 {
-  change(connection) { $0.close($1) }
-}
+public func aloft_close(_ connection: aloft_connection) -> Int32 { change(connection, .close) }
 
 @c @implementation
 public func aloft_reset(_ connection: aloft_connection) -> Int32 {
   // Also one that is closing: what it still has to send is given up.
-  change(connection, if: { $0.isAlive($1) }) { $0.reset($1) }
+  change(connection, .reset, if: { $0.isAlive($1) })
 }
 
 @c @implementation
 public func aloft_pause_reading(_ connection: aloft_connection) -> Int32 {
-  change(connection) { $0.pauseReading($1) }
+  change(connection, .pauseReading)
 }
 
 @c @implementation
 public func aloft_resume_reading(_ connection: aloft_connection) -> Int32 {
-  change(connection) { $0.resumeReading($1) }
+  change(connection, .resumeReading)
 }
 
 @c @implementation
 public func aloft_is_open(_ connection: aloft_connection) -> Int32 {
-  let code: Int32 = onLoop(of: connection) { $0.isOpen($1) ? 1 : 0 }
+  let code: Int32 = onLoop(of: connection, isQuery: true) { $0.isOpen($1) ? 1 : 0 }
   return code == ALOFT_ECLOSED ? 0 : code
 }
 
 @c @implementation
 public func aloft_queued_bytes(_ connection: aloft_connection) -> Int64 {
-  onLoop(of: connection) { $0.queuedBytes($1) }
+  onLoop(of: connection, isQuery: true) { $0.queuedBytes($1) }
 }
 
 @c @implementation
@@ -174,13 +166,16 @@ public func aloft_set_user_data(
   _ connection: aloft_connection, _ user_data: UnsafeMutableRawPointer!
 ) -> Int32 {
   let word = UInt(bitPattern: user_data)
-  return change(connection, if: { _, _ in true }) { $0.setContext($1, word) }
+  return onLoop(of: connection) { loop, id in
+    loop.setContext(id, word)
+    return ALOFT_OK
+  }
 }
 
 @c @implementation
 public func aloft_user_data(_ connection: aloft_connection) -> UnsafeMutableRawPointer! {
   let word = LoopTable.context(ConnectionID(rawValue: connection.id))
-  if word == nil { _ = AloftError.otherLoop("connection").report() }
+  if word == nil { _ = AloftError.otherLoop("connection", isLogged: false).report() }
   return unsafe UnsafeMutableRawPointer(bitPattern: word ?? 0)
 }
 
@@ -201,7 +196,7 @@ public func aloft_local_address(
 private func address(
   of connection: aloft_connection, peer: Bool, _ text: UnsafeMutablePointer<CChar>?, _ size: Int
 ) -> Int32 {
-  onLoop(of: connection) { loop, id in
+  onLoop(of: connection, isQuery: true) { loop, id in
     guard let name = loop.name(of: id, peer: peer) else { return ALOFT_ECLOSED }
     unsafe try copy(name.description, to: text, size)
     return ALOFT_OK

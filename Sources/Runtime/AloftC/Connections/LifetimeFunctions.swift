@@ -8,30 +8,29 @@ public import CAloft
 
 @c @implementation
 public func aloft_post_close(_ connection: aloft_connection) -> Int32 {
-  postEnd(of: connection, resets: false)
+  post(.close, to: connection)
 }
 
 @c @implementation
 public func aloft_post_reset(_ connection: aloft_connection) -> Int32 {
-  postEnd(of: connection, resets: true)
+  post(.reset, to: connection)
 }
 
-private func postEnd(of connection: aloft_connection, resets: Bool) -> Int32 {
+private func post(_ control: ConnectionControl, to connection: aloft_connection) -> Int32 {
   returning {
     try RuntimeHandle.checkProcess()
-    let isSent: Bool = EventLoop.postEnd(of: ConnectionID(rawValue: connection.id), resets: resets)
-    return isSent ? ALOFT_OK : ALOFT_ECLOSED
+    return control.send(to: ConnectionID(rawValue: connection.id)) ? ALOFT_OK : ALOFT_ECLOSED
   }
 }
 
 @c @implementation
 public func aloft_is_reading_paused(_ connection: aloft_connection) -> Int32 {
-  onLoop(of: connection) { $0.isReadingPaused($1) ? 1 : 0 }
+  onLoop(of: connection, isQuery: true) { $0.isReadingPaused($1) ? 1 : 0 }
 }
 
 @c @implementation
 public func aloft_is_held_up(_ connection: aloft_connection) -> Int32 {
-  onLoop(of: connection) { $0.isHeldUp($1) ? 1 : 0 }
+  onLoop(of: connection, isQuery: true) { $0.isHeldUp($1) ? 1 : 0 }
 }
 
 @c @implementation

@@ -58,31 +58,63 @@ private func readHTTPOptions(
 
 /// Runs `body` with an exchange that isn't over, on its loop.
 package func withExchange(
-  _ handle: aloft_exchange, _ body: (HTTPExchange) throws -> Int
+  _ handle: aloft_exchange, in function: StaticString = #function,
+  _ body: (HTTPExchange) throws -> Int
 ) -> Int32 {
-  onLoop(of: handle.connection) { _, id in
-    guard let exchange = HTTPExchange(Connection(id), number: handle.number) else {
-      return ALOFT_ECLOSED
-    }
-    return try body(exchange)
+  onLoop(of: handle.connection, in: function) { _, _ in
+    try ExchangeID(handle).find().map(body) ?? ALOFT_ECLOSED
   }
 }
 
-/// The same for what has no result.
-private func change(_ handle: aloft_exchange, _ body: (HTTPExchange) -> Void) -> Int32 {
-  withExchange(handle) {
-    body($0)
-    return ALOFT_OK
+/// An exchange as C names it, which any thread may keep.
+struct ExchangeID: Sendable {
+  let connection: Connection
+  private let number: UInt64
+
+  init(_ handle: aloft_exchange) {
+    connection = Connection(ConnectionID(rawValue: handle.connection.id))
+    number = handle.number
   }
+
+  /// The exchange, unless it is over. The caller is on its loop.
+  func find() -> HTTPExchange? { HTTPExchange(connection, number: number) }
+
+  /// Runs the body of a C function that any thread may call. On the exchange's loop `body` gets the
+  /// exchange, and isn't called if that is over. On another thread it gets nil, and posts the call.
+  @inline(__always)
+  func with(_ body: (HTTPExchange?) throws -> Int) -> Int32 {
+    returning {
+      guard connection.beginDirectCall() else { return try body(nil) }
+      return try find().map(body) ?? ALOFT_ECLOSED
+    }
+  }
+}
+
+/// Makes a call without output on the exchange's loop, and posts it from any other thread.
+private func change(_ handle: aloft_exchange, _ body: @escaping @Sendable (HTTPExchange) -> Void)
+  -> Int32
+{
+  let id = ExchangeID(handle)
+  let isAccepted: Bool =
+    id.connection.beginDirectCall()
+    ? id.find().map(body) != nil : id.connection.postControl { id.find().map(body) }
+  return Int32(isAccepted ? ALOFT_OK : ALOFT_ECLOSED)
 }
 
 @c @implementation
 public func aloft_http_respond(
   _ exchange: aloft_exchange, _ response: UnsafePointer<aloft_http_response>!
 ) -> Int32 {
-  withExchange(exchange) { exchange in
+  let id = ExchangeID(exchange)
+  return id.with { exchange in
     let (status, fields, given) = unsafe try readResponse(response)
     let body = unsafe try readBytes(given.body, given.length)
+    guard let exchange else {
+      let copy = unsafe HTTPResponse(status, fields, body: Array(body))
+      return id.connection.postResponse(byteCount: body.count) {
+        id.find()?.respond(copy) == true
+      }.code
+    }
     return unsafe exchange.respond(status, fields, body: body.bytes) ? ALOFT_OK : ALOFT_ECLOSED
   }
 }
@@ -91,7 +123,8 @@ public func aloft_http_respond(
 public func aloft_http_begin(
   _ exchange: aloft_exchange, _ response: UnsafePointer<aloft_http_response>!
 ) -> Int32 {
-  withExchange(exchange) { exchange in
+  let id = ExchangeID(exchange)
+  return id.with { exchange in
     let (status, fields, given) = unsafe try readResponse(response)
     guard unsafe given.body == nil else {
       throw AloftError(ALOFT_EINVAL, "body must be NULL: aloft_http_write sends it")
@@ -101,8 +134,13 @@ public func aloft_http_begin(
       throw AloftError(
         ALOFT_EINVAL, "length must be at most \(Int.max), not \(UInt(bitPattern: length))")
     }
-    return exchange.begin(status, fields, length: length == 0 ? nil : length)
-      ? ALOFT_OK : ALOFT_ECLOSED
+    let announced: Int? = length == 0 ? nil : length
+    guard let exchange else {
+      return id.connection.postResponse(byteCount: 0) {
+        id.find()?.begin(status, fields, length: announced) == true
+      }.code
+    }
+    return exchange.begin(status, fields, length: announced) ? ALOFT_OK : ALOFT_ECLOSED
   }
 }
 
@@ -142,8 +180,16 @@ package func readFields(
 public func aloft_http_write(
   _ exchange: aloft_exchange, _ data: UnsafeRawPointer!, _ length: Int
 ) -> Int32 {
-  withExchange(exchange) {
-    unsafe try code($0.write(readBytes(data, length).bytes))
+  let id = ExchangeID(exchange)
+  return id.with { exchange in
+    let bytes = unsafe try readBytes(data, length)
+    guard let exchange else {
+      let copy: [UInt8] = unsafe Array(bytes)
+      return id.connection.postWrite(byteCount: length) {
+        unsafe id.find()?.write(copy.span.bytes) ?? .closed
+      }.code
+    }
+    return unsafe exchange.write(bytes.bytes).code
   }
 }
 

@@ -1,6 +1,7 @@
 import Aloft
 import AloftEngine
 import AloftHTTP
+import AloftHTTPCodec
 import AloftQueue
 public import CAloft
 
@@ -51,7 +52,12 @@ private final class SocketHandler: WebSocketHandler, ForwardingHandler, @uncheck
   }
 
   func closed(_ socket: WebSocket, code: UInt16) {
-    unsafe app.functions.on_close?(socket.handle, Int32(code), app.context)
+    closed(socket.connection, code: code)
+  }
+
+  func closed(_ connection: Connection, code: UInt16) {
+    unsafe app.functions.on_close?(
+      aloft_connection(id: connection.rawValue), Int32(code), app.context)
   }
 }
 
@@ -64,14 +70,29 @@ public func aloft_http_upgrade(
   _ exchange: aloft_exchange, _ options: UnsafePointer<aloft_websocket_options>!,
   _ callbacks: UnsafePointer<aloft_websocket_callbacks>!, _ context: UnsafeMutableRawPointer!
 ) -> Int32 {
-  withExchange(exchange) { exchange in
+  let id = ExchangeID(exchange)
+  return id.with { exchange in
     let handler = unsafe try SocketHandler(callbacks, context)
     let options = unsafe try readSocketOptions(options)
+    guard let exchange else { return postUpgrade(id, options, handler) }
     guard exchange.upgrade(options, handler: handler) else {
       throw AloftError(ALOFT_EREFUSED, "the request was answered with the reason")
     }
     return ALOFT_OK
   }
+}
+
+/// The caller can't learn that a posted upgrade has failed. So `on_close` is called then, in which
+/// the program frees the socket's context.
+private func postUpgrade(
+  _ id: ExchangeID, _ options: WebSocketOptions, _ handler: SocketHandler
+) -> Int {
+  let upgrade: PostedCall.Action = .response(byteCount: 0) {
+    id.find()?.upgrade(options, handler: handler) == true
+  }
+  return PostedCall.send(upgrade, to: ConnectionID(rawValue: id.connection.rawValue)) { result in
+    if result != .accepted { handler.closed(id.connection, code: 1006) }
+  }.code
 }
 
 private func readSocketOptions(
@@ -96,12 +117,38 @@ private func readSocketOptions(
 
 // MARK: On a socket
 
+/// Runs the body of a C function that any thread may call. On the connection's loop `body` gets its
+/// WebSocket, and isn't called if there is none. On another thread it gets nil, and posts the call.
+@inline(__always)
 private func withSocket(
-  _ connection: aloft_connection, _ body: (WebSocket) throws -> Int
+  _ handle: aloft_connection, _ body: (Connection, WebSocket?) throws -> Int
 ) -> Int32 {
-  onLoop(of: connection) { _, id in
-    guard let socket = WebSocket(Connection(id)) else { return ALOFT_ECLOSED }
-    return try body(socket)
+  returning {
+    let connection = Connection(ConnectionID(rawValue: handle.id))
+    guard connection.beginDirectCall() else { return try body(connection, nil) }
+    guard let socket = WebSocket(connection) else { return ALOFT_ECLOSED }
+    return try body(connection, socket)
+  }
+}
+
+/// What a program can send on a WebSocket.
+private enum OutputKind {
+  case text, binary, ping
+
+  /// Sends `bytes` on `socket`. Without a socket, it posts a copy to the connection's loop.
+  func send(_ bytes: RawSpan, to connection: Connection, _ socket: WebSocket?) -> WriteResult {
+    guard let socket else {
+      let copy: [UInt8] = Array(copying: bytes)
+      return connection.postWrite(byteCount: copy.count) {
+        guard let socket = WebSocket(connection) else { return .closed }
+        return unsafe send(copy.span.bytes, to: connection, socket)
+      }
+    }
+    return switch self {
+    case .text: socket.send(text: bytes)
+    case .binary: socket.send(binary: bytes)
+    case .ping: socket.ping(Array(copying: bytes))
+    }
   }
 }
 
@@ -126,10 +173,10 @@ private func isText(
 public func aloft_websocket_send(
   _ socket: aloft_connection, _ kind: Int32, _ data: UnsafeRawPointer!, _ length: Int
 ) -> Int32 {
-  withSocket(socket) { socket in
+  withSocket(socket) { connection, socket in
     let bytes = unsafe try readBytes(data, length)
-    return unsafe try code(
-      isText(kind, bytes) ? socket.send(text: bytes.bytes) : socket.send(binary: bytes.bytes))
+    let output: OutputKind = unsafe try isText(kind, bytes) ? .text : .binary
+    return unsafe output.send(bytes.bytes, to: connection, socket).code
   }
 }
 
@@ -150,20 +197,26 @@ public func aloft_websocket_frame(
 public func aloft_websocket_ping(
   _ socket: aloft_connection, _ data: UnsafeRawPointer!, _ length: Int
 ) -> Int32 {
-  withSocket(socket) { unsafe try code($0.ping(Array(readBytes(data, length, max: 125)))) }
+  withSocket(socket) { connection, socket in
+    let bytes = unsafe try readBytes(data, length, max: 125)
+    return unsafe OutputKind.ping.send(bytes.bytes, to: connection, socket).code
+  }
 }
 
 @c @implementation
 public func aloft_websocket_close(
   _ socket: aloft_connection, _ code: Int32, _ reason: UnsafePointer<CChar>!
 ) -> Int32 {
-  withSocket(socket) { socket in
+  withSocket(socket) { connection, socket in
     guard let number = UInt16(exactly: code), WebSocket.canClose(with: number) else {
       throw AloftError(
         ALOFT_EINVAL,
         "code must be 1000 to 1003, 1007 to 1014, or 3000 to 4999, not \(code)")
     }
-    socket.close(number, reason: unsafe reason.map { unsafe String(cString: $0) } ?? "")
-    return ALOFT_OK
+    let text: String = unsafe reason.map { unsafe String(cString: $0) } ?? ""
+    socket?.close(number, reason: text)
+    let isAccepted: Bool =
+      socket != nil || connection.postControl { WebSocket(connection)?.close(number, reason: text) }
+    return isAccepted ? ALOFT_OK : ALOFT_ECLOSED
   }
 }

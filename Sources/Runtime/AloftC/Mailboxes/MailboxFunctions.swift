@@ -136,12 +136,13 @@ public func aloft_mailbox_loop(_ runtime: OpaquePointer!, _ mailbox: aloft_mailb
 
 /// Runs `body` with the mailbox's loop, if this is its thread and the mailbox has not ended.
 private func onLoop(
-  of mailbox: aloft_mailbox, _ body: (EventLoop, MailboxID) throws -> Void
+  of mailbox: aloft_mailbox, isQuery: Bool = false, in function: StaticString = #function,
+  _ body: (EventLoop, MailboxID) throws -> Void
 ) -> Int32 {
-  returning {
+  returning(in: function) {
     let id = MailboxID(rawValue: mailbox.id)
     guard let loop = EventLoop.current, loop.number == id.loop else {
-      if EventLoop.isOpen(id) { throw AloftError.otherLoop("mailbox") }
+      if EventLoop.isOpen(id) { throw AloftError.otherLoop("mailbox", isLogged: !isQuery) }
       return ALOFT_ECLOSED
     }
     guard loop.mailboxStatistics(id) != nil else { return ALOFT_ECLOSED }
@@ -173,7 +174,9 @@ public func aloft_mailbox_user_data(_ mailbox: aloft_mailbox) -> UnsafeMutableRa
   let id = MailboxID(rawValue: mailbox.id)
   let word = unsafe EventLoop.unretainedOwner(of: id)?
     ._withUnsafeGuaranteedRef { $0.mailboxContext(id) }
-  if word == nil, EventLoop.isOpen(id) { _ = AloftError.otherLoop("mailbox").report() }
+  if word == nil, EventLoop.isOpen(id) {
+    _ = AloftError.otherLoop("mailbox", isLogged: false).report()
+  }
   return unsafe UnsafeMutableRawPointer(bitPattern: UInt(word ?? 0))
 }
 
@@ -195,7 +198,7 @@ public func aloft_mailbox_detach(
 public func aloft_mailbox_statistics_get(
   _ mailbox: aloft_mailbox, _ statistics: UnsafeMutablePointer<aloft_mailbox_statistics>!
 ) -> Int32 {
-  onLoop(of: mailbox) { loop, id in
+  onLoop(of: mailbox, isQuery: true) { loop, id in
     guard let counts = loop.mailboxStatistics(id) else { return }
     unsafe try write(aloft_mailbox_statistics(counts), to: statistics)
   }

@@ -104,7 +104,7 @@ public func aloft_write_message(
 ) -> Int32 {
   returning {
     let block = unsafe try MessageBlock.of(message)
-    return onLoop(of: connection) { try code($0.writeForProgram($1, adopting: block)) }
+    return EventLoop.write(ConnectionID(rawValue: connection.id), adopting: block).code
   }
 }
 
@@ -114,7 +114,7 @@ public func aloft_write_message_frame(
 ) -> Int32 {
   returning {
     let block = unsafe try MessageBlock.of(message)
-    return onLoop(of: connection) { try code($0.writeFrameForProgram($1, adopting: block)) }
+    return EventLoop.writeFrame(ConnectionID(rawValue: connection.id), adopting: block).code
   }
 }
 

@@ -6,11 +6,14 @@ public import CAloft
 
 /// Has `body` work on the worker, if this is its loop's thread and it is still the one.
 private func onLoop(
-  of worker: OpaquePointer?, _ body: (MailboxWorker) throws -> Void
+  of worker: OpaquePointer?, isQuery: Bool = false, in function: StaticString = #function,
+  _ body: (MailboxWorker) throws -> Void
 ) -> Int32 {
-  unsafe CallbackWorker.with(worker) {
+  unsafe CallbackWorker.with(worker, in: function) {
     guard let worker = $0.worker else { throw AloftError.workerEnded }
-    guard worker.loop.isCurrent else { throw AloftError.otherLoop("worker") }
+    guard worker.loop.isCurrent else {
+      throw AloftError.otherLoop("worker", isLogged: !isQuery && !worker.loop.hasEnded)
+    }
     guard worker.isPresent($0.incarnation) else { throw AloftError.workerEnded }
     try body(worker)
   }
@@ -24,7 +27,7 @@ extension AloftError {
 public func aloft_worker_mailbox(
   _ worker: OpaquePointer!, _ mailbox: UnsafeMutablePointer<aloft_mailbox>!
 ) -> Int32 {
-  unsafe onLoop(of: worker) { worker in
+  unsafe onLoop(of: worker, isQuery: true) { worker in
     guard let mailbox = unsafe mailbox else { throw AloftError.null("mailbox") }
     guard let id = worker.mailbox else { throw AloftError.workerEnded }
     unsafe mailbox.pointee = aloft_mailbox(id: id.rawValue)

@@ -124,6 +124,7 @@ extension EventLoop {
 
   /// Sends what is queued, then closes. No more is read.
   package func close(_ id: ConnectionID) {
+    posts.performCallsOfAllTasks(on: id)
     guard let state = unsafe find(id) else { return }
     unsafe beginClose(id.slot, state, .local)
   }
@@ -210,6 +211,7 @@ extension EventLoop {
 
   /// Sends what is queued, then shuts the sending side down; what the peer sends is still read.
   package func finishWriting(_ id: ConnectionID) {
+    posts.performCallsOfAllTasks(on: id)
     guard let state = unsafe find(id), unsafe state.pointee.phase == .open,
       unsafe !state.pointee.flags.contains(.ending)
     else { return }

@@ -4,7 +4,7 @@ package import AloftQueue
 /// unless the program has `writable` to repeat them, or has chosen `skipsWhenFull`.
 extension EventLoop {
   /// The largest message that may exceed the queue's limit behind other output.
-  private static var excessBytesMax: Int { 1 << 30 }
+  static var excessBytesMax: Int { 1 << 30 }
 
   /// Returns the result for the program. After `wouldBlock`, the connection may be reset.
   @inline(never)
@@ -12,7 +12,7 @@ extension EventLoop {
     after result: WriteResult, _ id: ConnectionID, _ bytes: UnsafeRawBufferPointer, asFrame: Bool
   ) -> WriteResult {
     guard result == .wouldBlock, let state = unsafe find(id),
-      let handler: ConnectionHandler = handler(of: id), !handler.hasWritable,
+      let handler: ConnectionHandler = handler(of: id), !canRetry(handler),
       !handler.settings.skipsWhenFull
     else { return result }
     // Up to the high-water mark the handler is given requests, so their answers must be taken.
@@ -46,8 +46,13 @@ extension EventLoop {
 
   /// A write has found no room: resets the connection, unless the program sees to that.
   package func refuseWrite(to id: ConnectionID) -> WriteResult {
-    if handler(of: id)?.hasWritable == false { resetUnlessSkipping(id) }
+    if handler(of: id).map(canRetry) == false { resetUnlessSkipping(id) }
     return isOpen(id) ? .wouldBlock : .closed
+  }
+
+  /// Whether the program learns that the present write has found no room, and when to retry it.
+  private func canRetry(_ handler: ConnectionHandler) -> Bool {
+    handler.hasWritable && posts.activity != .write
   }
 
   private func addUnchecked(

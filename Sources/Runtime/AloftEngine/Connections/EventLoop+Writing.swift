@@ -3,11 +3,10 @@ import Synchronization
 
 /// Output: gathered during the turn, handed to the driver at its end.
 extension EventLoop {
-  /// Writes on a connection of the calling loop thread. See `writeForProgram(_:_:)`.
+  /// Any thread: `writeForProgram(_:_:)` on the connection's loop, and a post elsewhere.
   @inline(__always)
   package static func write(_ id: ConnectionID, _ bytes: UnsafeRawBufferPointer) -> WriteResult {
-    guard let owner = unsafe LoopTable.owner(of: id) else { return offLoop(id) }
-    return unsafe owner._withUnsafeGuaranteedRef { unsafe $0.writeForProgram(id, bytes) }
+    unsafe LoopTable.write(id, bytes)
   }
 
   /// The loop behind an ID, for its own thread; nil when the loop is gone.
@@ -24,15 +23,11 @@ extension EventLoop {
   }
 
   /// A stale ID of a loop that is gone is no mistake; a live loop's ID on another thread is.
-  @inline(never)
-  static func offLoop(_ id: ConnectionID) -> WriteResult {
-    checkGone(id)
-    return .closed
-  }
-
   static func checkGone(_ id: ConnectionID) {
     if LoopTable.isOfRunningLoop(id) {
-      fatalError("connection used off its event loop: use EventLoop.execute, or Connection.post")
+      fatalError(
+        "a connection was used off its event loop, by a call that needs its state. Other threads "
+          + "may write, close, reset, pause and respond. For all else use EventLoop.execute or run")
     }
   }
 
@@ -67,6 +62,7 @@ extension EventLoop {
   private func write(
     _ id: ConnectionID, _ bytes: UnsafeRawBufferPointer, checked: (WriteResult) -> WriteResult
   ) -> WriteResult {
+    posts.performCallsOfCurrentTask(on: id)
     guard let state = unsafe find(id), unsafe state.pointee.phase == .open,
       unsafe state.pointee.flags.isDisjoint(with: .hindersWrites),
       let handler = unsafe state.pointee.handler
@@ -114,6 +110,7 @@ extension EventLoop {
   private func writeFrame(
     _ id: ConnectionID, _ payload: UnsafeRawBufferPointer, checked: (WriteResult) -> WriteResult
   ) -> WriteResult {
+    posts.performCallsOfCurrentTask(on: id)
     guard let state = unsafe find(id), unsafe state.pointee.phase == .open,
       unsafe state.pointee.flags.isDisjoint(with: .hindersWrites),
       let handler = unsafe state.pointee.handler

@@ -11,18 +11,22 @@ extension EventLoop {
   /// (at 2,048 bytes it is even).
   package static let stagedMax = 1_024
 
-  /// Writes a message on a connection of the calling loop thread, and takes over the caller's
-  /// reference if it is accepted, else not. The caller may ignore the result: see `preventGap`.
+  /// Any thread: writes or posts a message, and takes over the caller's reference if it is
+  /// accepted, else not. The caller may ignore the result: see `preventGap`.
   @inline(__always)
   package static func write(_ id: ConnectionID, adopting block: MessageBlock) -> WriteResult {
-    guard let owner = unsafe LoopTable.owner(of: id) else { return offLoop(id) }
+    guard let owner = unsafe LoopTable.owner(of: id) else {
+      return PostedCall.write(.write(block), to: id)
+    }
     return unsafe owner._withUnsafeGuaranteedRef { $0.writeForProgram(id, adopting: block) }
   }
 
   /// The same with a frame. See `writeFrame(_:adopting:)`.
   @inline(__always)
   package static func writeFrame(_ id: ConnectionID, adopting block: MessageBlock) -> WriteResult {
-    guard let owner = unsafe LoopTable.owner(of: id) else { return offLoop(id) }
+    guard let owner = unsafe LoopTable.owner(of: id) else {
+      return PostedCall.writeFrame(adopting: block, to: id)
+    }
     return unsafe owner._withUnsafeGuaranteedRef { $0.writeFrameForProgram(id, adopting: block) }
   }
 
@@ -44,6 +48,7 @@ extension EventLoop {
 
   /// Writes a message on this loop. The caller sees to a refusal.
   package func write(_ id: ConnectionID, adopting block: MessageBlock) -> WriteResult {
+    posts.performCallsOfCurrentTask(on: id)
     guard let state = unsafe find(id), unsafe state.pointee.phase == .open,
       unsafe state.pointee.flags.isDisjoint(with: .hindersWrites),
       let handler = unsafe state.pointee.handler
@@ -60,6 +65,7 @@ extension EventLoop {
 
   /// A frame: four bytes of length, big-endian, and the message; both or neither.
   package func writeFrame(_ id: ConnectionID, adopting block: MessageBlock) -> WriteResult {
+    posts.performCallsOfCurrentTask(on: id)
     guard let state = unsafe find(id), unsafe state.pointee.phase == .open,
       unsafe state.pointee.flags.isDisjoint(with: .hindersWrites),
       let handler = unsafe state.pointee.handler
