@@ -1,9 +1,10 @@
 // Output that a shutdown overtakes. One speaker writes, posts, sends by name or broadcasts, without
 // waiting for room. Peers read slowly and keep sending, and the program may close them first.
+// A foreign speaker writes and closes with the plain calls, on any thread or loop.
 #include "peers.h"
 
 enum { READERS_MAX = 3, BURST = 8 };
-typedef enum way { WRITE, POST, BY_NAME, BROADCAST } way;
+typedef enum way { WRITE, FOREIGN_WRITE, POST, BY_NAME, BROADCAST } way;
 typedef struct feed feed;
 
 typedef struct reader {
@@ -61,7 +62,8 @@ static int tell_next(feed *f) {
   int code;
   switch (f->way) {
     case BROADCAST: return broadcast(f, bytes);
-    case WRITE: code = aloft_write(r->connection, bytes, f->length); break;
+    case WRITE:
+    case FOREIGN_WRITE: code = aloft_write(r->connection, bytes, f->length); break;
     case POST: code = aloft_post(r->connection, bytes, f->length, NULL, NULL); break;
     default:
       code = aloft_registry_send_bytes(world.runtime, aloft_key_id(r->owner), bytes, f->length,
@@ -79,7 +81,11 @@ static step close_next(feed *f) {
   if (!f->closes || f->closed == f->readers_count) return FINISHED;
   reader *r = &f->readers[f->closed];
   int loop = aloft_connection_loop(world.runtime, r->connection);
-  if (loop >= 0 && aloft_execute(world.runtime, loop, close_reader, r) == ALOFT_EAGAIN) {
+  if (f->way == FOREIGN_WRITE) {
+    int code = aloft_close(r->connection);
+    REQUIRE(DELIVERY, code == 0 || world.is_stopping, "a close from elsewhere returned %s",
+            aloft_err_name(code));
+  } else if (loop >= 0 && aloft_execute(world.runtime, loop, close_reader, r) == ALOFT_EAGAIN) {
     return BLOCKED;
   }
   f->closed++;
@@ -136,7 +142,9 @@ static void admit(feed *f, dice *d) {
     r->pause_us = ONE_OF(d, 0, 1000, 4000, 4000, 4000);
     r->keeps_sending = !one_in(d, 4);
     r->peer = peer_dial(listener, is_encrypted);
-    setsockopt(r->peer.socket, SOL_SOCKET, SO_RCVBUF, &(int){65536}, sizeof(int));
+    if (!world.has_small_sockets) {
+      setsockopt(r->peer.socket, SOL_SOCKET, SO_RCVBUF, &(int){65536}, sizeof(int));
+    }
     INSIST(ENDS, f->opened > i, "on_open isn't called for a connection");
   }
 }
@@ -149,7 +157,10 @@ static int last_loop_but(int other) {
 void mix_feed(dice *d) {
   feed *f = zeroed(sizeof *f);
   f->owner = owner_new();
-  f->way = ONE_OF(d, WRITE, WRITE, POST, BY_NAME, BY_NAME, BROADCAST, BROADCAST, BROADCAST);
+  f->way = ONE_OF(d, WRITE, WRITE, FOREIGN_WRITE, FOREIGN_WRITE, FOREIGN_WRITE, POST, BY_NAME,
+                  BY_NAME, BROADCAST, BROADCAST, BROADCAST);
+  // The previous release takes the plain calls only on the connection's loop.
+  if (f->way == FOREIGN_WRITE && is_previous_release()) f->way = POST;
   f->readers_count = f->way == WRITE ? 1 : 1 + below(d, READERS_MAX);
   f->length = ONE_OF(d, 16, 200, 1000, 3000);
   f->count = ONE_OF(d, 40000, 800000, 800000, 1200000) / (f->length + 100);

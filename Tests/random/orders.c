@@ -1,5 +1,5 @@
-// Orders that a shutdown overtakes. Connections pass them to a supplier, whose answers are posted
-// or sent by name. Clients order in one burst, or until they see the end.
+// Orders that a shutdown overtakes. Connections pass them to a supplier, whose answers are posted,
+// written on whatever thread, or sent by name. Clients order in one burst, or until they see the end.
 #include "orders.h"
 
 #include <arpa/inet.h>
@@ -24,7 +24,7 @@ typedef struct client {
 
 struct shop {
   supplier supplier;
-  bool answers_by_name, closes_when_settled;
+  bool answers_by_name, uses_plain_calls, closes_when_settled;
   atomic_uint opened;
   client clients[CLIENTS_MAX];
 };
@@ -67,7 +67,8 @@ static bool send_answer(client *c, note head) {
     aloft_registry_send_bytes(world.runtime, aloft_key_id(c->owner), &head, sizeof head, NORMAL);
     return true;
   }
-  int code = aloft_post(c->connection, &head, sizeof head, NULL, NULL);
+  int code = c->shop->uses_plain_calls ? aloft_write(c->connection, &head, sizeof head)
+                                       : aloft_post(c->connection, &head, sizeof head, NULL, NULL);
   REQUIRE(DELIVERY, code != ALOFT_EAGAIN, "a post is refused although its loop's backlog has room");
   return code == 0;
 }
@@ -157,7 +158,9 @@ static void admit(shop *s, client *c, aloft_listener listener, bool is_encrypted
 void serve_orders(supplier from, dice *d) {
   shop *s = zeroed(sizeof *s);
   s->supplier = from;
-  s->answers_by_name = one_in(d, 2) || is_previous_release(); // whose full inbox refuses a post
+  s->answers_by_name = one_in(d, 3);
+  // The previous release takes the plain calls only on the connection's loop.
+  s->uses_plain_calls = one_in(d, 2) && !is_previous_release();
   bool is_encrypted = one_in(d, 2), ends_soon = avoids_delay(d);
   s->closes_when_settled = from.sight != SEEN && ends_soon;
   NEW(aloft_callbacks, callbacks, .on_open = on_open, .on_data = on_order);

@@ -3,6 +3,7 @@
 
 #include <aloft_tls.h>
 #include <arpa/inet.h>
+#include <netinet/tcp.h>
 #include <openssl/pem.h>
 #include <poll.h>
 #include <sys/un.h>
@@ -41,7 +42,8 @@ aloft_tls *server_tls(void) {
 SSL *client_tls(void) { return SSL_new(clients); }
 
 void any_address(dice *d, char address[ALOFT_ADDRESS_SIZE]) {
-  if (one_in(d, 2)) {
+  // Only TCP has segments.
+  if (one_in(d, 2) || world.has_small_sockets) {
     strcpy(address, "127.0.0.1:0");
   } else {
     snprintf(address, ALOFT_ADDRESS_SIZE, "unix:socket-%u", owner_new());
@@ -63,10 +65,18 @@ aloft_listener listen_roomily(dice *d, uint32_t framing, bool is_encrypted,
   return listener;
 }
 
+// With loopback's own segments the kernel buffers megabytes, which hides lost output.
+static void make_small(int socket) {
+  MUST(setsockopt(socket, IPPROTO_TCP, TCP_MAXSEG, &(int){1400}, sizeof(int)));
+  MUST(setsockopt(socket, SOL_SOCKET, SO_RCVBUF, &(int){16384}, sizeof(int)));
+  MUST(setsockopt(socket, SOL_SOCKET, SO_SNDBUF, &(int){16384}, sizeof(int)));
+}
+
 peer peer_dial(aloft_listener listener, bool is_encrypted) {
   int port = MUST(aloft_listener_port(world.runtime, listener)), code;
   peer p = {socket(port != 0 ? AF_INET : AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0), NULL};
   if (port != 0) {
+    if (world.has_small_sockets) make_small(p.socket);
     struct sockaddr_in to = {AF_INET, htons(port), {htonl(INADDR_LOOPBACK)}, {0}};
     code = connect(p.socket, (struct sockaddr *)&to, sizeof to);
   } else {

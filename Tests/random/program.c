@@ -254,6 +254,9 @@ static void run_counted(dice *d, const char *only) {
 
 void program_run(uint64_t seed, const char *only) {
   dice *d = &(dice){seed};
+  // A third of the ordinary programs, and a third of the counted ones.
+  world.has_small_sockets = seed % 3 == 0;
+  if (world.has_small_sockets) DESCRIBE("small sockets, ");
   warm_up();
   int descriptors_before = held_descriptors();
   create_runtime(d);

@@ -192,6 +192,7 @@ typedef struct program {
   uint32_t loops, inbox_capacity;
   uint32_t drain_ms;   // the limit of its shutdown
   bool drains_at_rest; // it shuts down after all activities, and with ample time
+  bool has_small_sockets; // its peers use an Ethernet's segments and small buffers
   bool sends_on;       // its senders go on during the shutdown
   uint32_t overtime_us; // for how long endless work goes on in a shutdown with ample time
   uint32_t traffic_us; // from await_start until the shutdown is prepared
