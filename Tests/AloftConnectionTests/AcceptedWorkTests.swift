@@ -67,13 +67,16 @@ struct AcceptedWorkTests {
     }
   }
 
-  @Test("Each accepted order is answered, although more keep coming", arguments: Clerk.allCases)
-  func answers(clerk: Clerk) async throws {
+  @Test(
+    "Each accepted order is answered, although more keep coming", arguments: Clerk.allCases,
+    SocketProfile.allCases)
+  func answers(clerk: Clerk, profile: SocketProfile) async throws {
     let runtime: Runtime = try Runtime(.init(eventLoops: 2))
     let front = Front(runtime.registry)
     try runtime.registry.register("orders", #require(try await open(clerk, in: runtime)))
     let client: PlainClient = try PlainClient(
-      await runtime.listen(on: Self.anywhere, options: Self.byLines, handler: front).address)
+      await runtime.listen(on: Self.anywhere, options: Self.byLines, handler: front).address,
+      profile: profile)
     defer { client.close() }
     #expect(client.send(String(repeating: "order\n", count: 200)))
     try await until("the orders are accepted") { front.accepted.now == 200 }
@@ -149,19 +152,29 @@ struct AcceptedWorkTests {
   }
 
   /// A client whose kernel hasn't got all that the server wrote before it closed.
-  private func clientWithTail(of runtime: Runtime, bytes: Int) async throws -> PlainClient {
+  private func clientWithTail(of runtime: Runtime, bytes: Int, _ profile: SocketProfile)
+    async throws -> PlainClient
+  {
+    let isClosed: Guarded<Bool> = .init(false)
     let listener: Listener = try await runtime.listen(on: Self.anywhere) { client in
       try await client.write(Array(repeating: 120, count: bytes))
+      await client.close()
+      isClosed.with { $0 = true }
     }
-    let client: PlainClient = try PlainClient(listener.address)
-    try await until("the server has closed") { runtime.statistics.closed == 1 }
+    let client: PlainClient = try PlainClient(listener.address, profile: profile)
+    // With small buffers, the rest of the output is still in the connection's own queue.
+    try await until("the server has closed") {
+      profile == .loopback ? runtime.statistics.closed == 1 : isClosed.now
+    }
     return client
   }
 
-  @Test("A client that acknowledges what it reads gets all of a closed connection's output")
-  func tail() async throws {
+  @Test(
+    "A client that acknowledges what it reads gets all of a closed connection's output",
+    arguments: SocketProfile.allCases)
+  func tail(profile: SocketProfile) async throws {
     let runtime: Runtime = try Runtime()
-    let client: PlainClient = try await clientWithTail(of: runtime, bytes: 400_000)
+    let client: PlainClient = try await clientWithTail(of: runtime, bytes: 400_000, profile)
     let count: Guarded<Int?> = .init(nil)
     Thread.detachNewThread {
       _ = eventually { runtime.isShuttingDown }
@@ -179,10 +192,10 @@ struct AcceptedWorkTests {
     #expect(count.now == 400_000 && runtime.shutdownReport?.isClean == true)
   }
 
-  @Test("Output that the limit cuts off in the kernel is reported")
-  func tailAtLimit() async throws {
+  @Test("Output that the limit cuts off is reported", arguments: SocketProfile.allCases)
+  func tailAtLimit(profile: SocketProfile) async throws {
     let runtime: Runtime = try Runtime()
-    let client: PlainClient = try await clientWithTail(of: runtime, bytes: 400_000)
+    let client: PlainClient = try await clientWithTail(of: runtime, bytes: 400_000, profile)
     defer { client.close() }
     await runtime.shutdown(within: .milliseconds(100))
     #expect(runtime.shutdownReport?.description == "cut off 1 connection")

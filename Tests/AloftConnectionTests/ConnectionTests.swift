@@ -2,6 +2,7 @@ import Aloft
 import Glibc
 import RuntimeSupport
 import Synchronization
+import TestSupport
 import Testing
 
 /// Connections in `async` code, on real sockets: who is served meanwhile, and what an end leaves.
@@ -20,8 +21,10 @@ import Testing
     await runtime.shutdown(within: .zero)
   }
 
-  @Test("Who streams to a peer that keeps up lets others have the loop")
-  func streaming() async throws {
+  @Test(
+    "Who streams to a peer that keeps up lets others have the loop",
+    arguments: SocketProfile.allCases)
+  func streaming(profile: SocketProfile) async throws {
     try await withRuntime { runtime in
       let rows = Atomic<Int>(0)
       let stream = try await runtime.listen(on: Self.local) { connection in
@@ -33,7 +36,7 @@ import Testing
       let echo = try await runtime.listen(on: Self.local) { connection in
         for try await message in connection.messages { try await connection.write(message) }
       }
-      let reader = try PlainClient(stream.address)
+      let reader = try PlainClient(stream.address, profile: profile)
       let drained = Task.detached { reader.drain() }
       // More than the queue and the socket hold, for the shutdown may drop that.
       while rows.load(ordering: .relaxed) < 8_000 { await Task.yield() }
@@ -60,8 +63,10 @@ import Testing
     }
   }
 
-  @Test("Of tasks that wait for a slow reader, those that are cancelled alone write nothing")
-  func cancelledWriters() async throws {
+  @Test(
+    "Of tasks that wait for a slow reader, those that are cancelled alone write nothing",
+    arguments: SocketProfile.allCases)
+  func cancelledWriters(profile: SocketProfile) async throws {
     try await withRuntime { runtime in
       let isReady = Atomic<Bool>(false)
       let listener = try await runtime.listen(on: Self.local) { connection in
@@ -77,7 +82,7 @@ import Testing
         isReady.store(true, ordering: .releasing)
         for task in tasks where !task.isCancelled { try await task.value }
       }
-      let reader = try PlainClient(listener.address)
+      let reader = try PlainClient(listener.address, profile: profile)
       while !isReady.load(ordering: .acquiring) { try await Task.sleep(for: .milliseconds(1)) }
       let all = reader.receiveAll()
       let dot = try #require(all.utf8.lastIndex(of: 0x2E))

@@ -25,12 +25,14 @@ import Testing
   }
 
   /// Writes 64 MiB on the connection's loop, and returns whether the connection is still open.
-  private static func flood(_ way: Way, _ server: some Server & ConnectionHandler) async throws
+  private static func flood(
+    _ way: Way, _ server: some Server & ConnectionHandler, _ profile: SocketProfile
+  ) async throws
     -> Bool
   {
     try await Runtime.with(.init(eventLoops: 1)) { runtime in
       let listener: Listener = try await runtime.listen(on: .init("127.0.0.1", 0), handler: server)
-      let client: PlainClient = try PlainClient(listener.address)
+      let client: PlainClient = try PlainClient(listener.address, profile: profile)
       defer { client.reset() }
       #expect(eventually { server.connection.now != nil })
       let connection: Connection = try #require(server.connection.now)
@@ -52,16 +54,20 @@ import Testing
     }
   }
 
-  @Test("A handler without writable has its connection reset", arguments: Way.allCases)
-  func careless(way: Way) async throws {
+  @Test(
+    "A handler without writable has its connection reset", arguments: Way.allCases,
+    SocketProfile.allCases)
+  func careless(way: Way, profile: SocketProfile) async throws {
     let server: Careless = Careless()
-    #expect(try await !Self.flood(way, server))
+    #expect(try await !Self.flood(way, server, profile))
     #expect(server.reason.now == .system(errno: ENOBUFS))
   }
 
-  @Test("With writable only what others send resets it", arguments: Way.allCases)
-  func careful(way: Way) async throws {
-    #expect(try await Self.flood(way, Careful()) == (way != .post && way != .name))
+  @Test(
+    "With writable only what others send resets it", arguments: Way.allCases, SocketProfile.allCases
+  )
+  func careful(way: Way, profile: SocketProfile) async throws {
+    #expect(try await Self.flood(way, Careful(), profile) == (way != .post && way != .name))
   }
 
   @Test("Posts that find the loop's inbox full wait behind it, in order")

@@ -1,73 +1,212 @@
 import Aloft
+import Glibc
 import RuntimeSupport
 import TestSupport
 import Testing
 
-/// A shutdown's error cancels no task that awaits an answer for its connection. The limit is an
-/// hour, and each server closes its client behind the answer.
+/// A shutdown lets an answer arrive, or else resets and counts its connection, whoever writes that
+/// answer. A limit that must not be reached is an hour.
 @Suite(.timeLimit(.minutes(2)))
 struct RelayShutdownTests {
   private static let anywhere: SocketAddress = .init("127.0.0.1", 0)
+  private static let ample: Duration = .seconds(3_600)
 
-  /// How a server waits for its upstream while it goes on reading.
-  enum Shape: CaseIterable { case twoChildren, asyncLet, childForEach }
+  /// A relay whose client has sent a request, and whose upstream has got it.
+  private struct Scene {
+    let runtime: Runtime
+    let client: PlainClient
+    let lines: Journal<String> = .init()
 
-  private static func pass(from source: AsyncConnection, to sink: AsyncConnection) async throws {
-    for try await message in source.messages { try await sink.write(message) }
-    await sink.close()
+    /// - Parameter answer: what the upstream does after the request.
+    init(
+      _ shape: RelayShape, upstream other: Runtime, profile: SocketProfile = .loopback,
+      answer: @escaping @Sendable (AsyncConnection, Runtime) async throws -> Void
+    ) async throws {
+      let (runtime, isAsked): (Runtime, Guarded<Bool>) = (
+        try Runtime(.init(eventLoops: 1)), .init(false)
+      )
+      let address: SocketAddress = try await other.listen(on: anywhere) { connection in
+        _ = try await connection.withNextMessage { _ in isAsked.with { $0 = true } }
+        try await answer(connection, runtime)
+      }.address
+      let listener: Listener = try await runtime.listen(on: anywhere) { client in
+        try await shape.serve(client, runtime, address)
+      }
+      self.runtime = runtime
+      client = try PlainClient(listener.address, profile: profile)
+      runtime.logShutdown { [lines] in lines.add($0) }
+      #expect(client.send("request\n"))
+      try await until("the upstream is asked") { isAsked.now }
+    }
   }
 
-  private static func serve(
-    _ client: AsyncConnection, as shape: Shape, _ runtime: Runtime, _ address: SocketAddress
-  ) async throws {
-    switch shape {
-    case .twoChildren:
-      let upstream: AsyncConnection = try await runtime.connect(to: address)
-      try await withThrowingDiscardingTaskGroup { group in
-        group.addTask { try await pass(from: client, to: upstream) }
-        group.addTask { try await pass(from: upstream, to: client) }
+  /// Leaves its answers to others, and has no `draining`.
+  private final class Forwarder: ConnectionHandler {
+    let peer: Guarded<Connection?> = .init(nil)
+
+    func opened(_ connection: Connection) { peer.with { $0 = connection } }
+    func received(_ connection: Connection, _ bytes: RawSpan) {}
+  }
+
+  @Test("The upstream's answer arrives", arguments: RelayShape.allCases)
+  func answer(shape: RelayShape) async throws {
+    try await Runtime.with { other in
+      let scene: Scene = try await Scene(shape, upstream: other) { connection, relay in
+        try await relay.waitUntilShuttingDown()
+        try await Task.sleep(for: .milliseconds(300))
+        try await connection.write("answer")
       }
-    case .asyncLet:
-      try await runtime.withConnection(to: address) { upstream in
-        async let answers: Void = pass(from: upstream, to: client)
-        try await pass(from: client, to: upstream)
-        try await answers
+      defer { scene.client.close() }
+      await scene.runtime.shutdown(within: Self.ample)
+      let end: (bytes: [UInt8], errno: Int32) = scene.client.receiveToEnd()
+      #expect(end.bytes == Array((shape.prefix + "answer").utf8) && end.errno == 0)
+      #expect(scene.runtime.shutdownReport?.isClean == true)
+    }
+  }
+
+  @Test(
+    "An upstream that pauses, or hasn't begun, has its client reset and counted",
+    arguments: RelayShape.allCases, [false, true])
+  func silentUpstream(shape: RelayShape, hasBegun: Bool) async throws {
+    try await Runtime.with(drain: .zero) { other in
+      let scene: Scene = try await Scene(shape, upstream: other) { connection, _ in
+        if hasBegun { try await connection.write("part") }
+        try await Task.sleep(for: Self.ample)
       }
-    case .childForEach:
-      try await withThrowingDiscardingTaskGroup { group in
-        for try await line in client.lines {
-          group.addTask {
-            let upstream: AsyncConnection = try await runtime.connect(to: address)
-            try await upstream.write(line)
-            try await pass(from: upstream, to: client)
+      defer { scene.client.close() }
+      var heard: String = ""
+      while hasBegun, !heard.hasSuffix("part"), case let more = scene.client.receive(),
+        !more.isEmpty
+      { heard += more }
+      await scene.runtime.shutdown(within: .milliseconds(600))
+      #expect(scene.client.receiveToEnd().errno == ECONNRESET)
+      #expect(scene.runtime.shutdownReport?.connections ?? 0 > 0 && scene.lines.all.count == 1)
+    }
+  }
+
+  @Test("A download that outlasts the limit is reset", arguments: SocketProfile.allCases)
+  func endlessDownload(profile: SocketProfile) async throws {
+    try await Runtime.with(drain: .zero) { other in
+      let scene: Scene = try await Scene(.twoChildren, upstream: other, profile: profile) {
+        connection, _ in
+        while true {
+          try await connection.write([UInt8](repeating: 120, count: 10_000))
+          try await Task.sleep(for: .milliseconds(10))
+        }
+      }
+      defer { scene.client.close() }
+      await scene.runtime.shutdown(within: .milliseconds(600))
+      #expect(scene.client.receiveToEnd().errno == ECONNRESET)
+      #expect(scene.runtime.shutdownReport?.connections ?? 0 > 0)
+    }
+  }
+
+  @Test("The upstream of a client that is cut off sees no end of the request")
+  func truncatedUpload() async throws {
+    try await Runtime.with { other in
+      let outcome: Guarded<String?> = .init(nil)
+      let scene: Scene = try await Scene(.asyncLet, upstream: other) { connection, _ in
+        do {
+          for try await _ in connection.messages {}
+          outcome.with { $0 = "complete" }
+        } catch {
+          outcome.with { $0 = "broken" }
+        }
+      }
+      defer { scene.client.close() }
+      await scene.runtime.shutdown(within: .milliseconds(600))
+      try await until("the upload has ended") { outcome.now != nil }
+      #expect(outcome.now == "broken")
+    }
+  }
+
+  /// A server whose connections nobody else can answer at the moment of the shutdown.
+  enum Settled: CaseIterable {
+    case echo, sharedEcho, echoWithHandle, sink, lineSink, member, emptyGroup, taskForEach
+
+    fileprivate func serve(_ client: AsyncConnection, _ runtime: Runtime) async throws {
+      switch self {
+      case .echo, .sharedEcho, .echoWithHandle:
+        let kept: Guarded<AsyncConnection?> = .init(self == .sharedEcho ? client : nil)
+        defer { kept.with { $0 = nil } }
+        if self == .echoWithHandle { #expect(client.connection.isOpen) }
+        for try await message in client.messages { try await client.write(message) }
+      case .sink:
+        for try await _ in client.messages {}
+      case .lineSink:
+        for try await _ in client.lines {}
+      case .member:
+        try runtime.registry.register("member", client.connection)
+        for try await _ in client.lines {}
+      case .emptyGroup:
+        try await withThrowingDiscardingTaskGroup { _ in
+          for try await message in client.messages { try await client.write(message) }
+        }
+      case .taskForEach:
+        for try await message in client.messages {
+          Task {
+            try await runtime.waitUntilShuttingDown()
+            try await Task.sleep(for: .milliseconds(200))
+            try await client.write(message)
           }
         }
       }
     }
   }
 
-  @Test("The upstream's answer arrives", arguments: Shape.allCases)
-  func answer(shape: Shape) async throws {
-    try await Runtime.with { other in
-      let relay: Guarded<AsyncConnection?> = .init(nil)
-      let isAsked: Guarded<Bool> = .init(false)
-      let address: SocketAddress = try await other.listen(on: Self.anywhere) { connection in
-        _ = try await connection.withNextMessage { _ in isAsked.with { $0 = true } }
-        try await until("the relay drains") { relay.now?.isDraining == true }
-        try await Task.sleep(for: .milliseconds(300))
-        try await connection.write("answer")
-      }.address
-      let runtime: Runtime = try Runtime()
+  @Test("A client that nobody else can answer is closed in order", arguments: Settled.allCases)
+  func settled(server: Settled) async throws {
+    let runtime: Runtime = try Runtime(.init(eventLoops: 1))
+    let listener: Listener = try await runtime.listen(on: Self.anywhere) {
+      try await server.serve($0, runtime)
+    }
+    let client: PlainClient = try PlainClient(listener.address)
+    defer { client.close() }
+    #expect(client.send("request\n"))
+    try await until("the request has arrived") { runtime.statistics.bytesReceived == 8 }
+    await runtime.shutdown(within: Self.ample)
+    let end: (bytes: [UInt8], errno: Int32) = client.receiveToEnd()
+    #expect(end.bytes.count == ([.sink, .lineSink, .member].contains(server) ? 0 : 8))
+    #expect(end.errno == 0 && runtime.shutdownReport?.isClean == true)
+  }
+
+  @Test(
+    "A handler without `draining` has its client reset, unless it has finished writing",
+    arguments: [false, true])
+  func handler(hasFinished: Bool) async throws {
+    let (runtime, forwarder): (Runtime, Forwarder) = (
+      try Runtime(.init(eventLoops: 1)), Forwarder()
+    )
+    let client: PlainClient = try PlainClient(
+      await runtime.listen(on: Self.anywhere, handler: forwarder).address)
+    defer { client.close() }
+    try await until("it is open") { forwarder.peer.now != nil }
+    let connection: Connection = try #require(forwarder.peer.now)
+    try await runtime.eventLoops[0].run {
+      connection.write("part")
+      if hasFinished { connection.finishWriting() }
+    }
+    await runtime.shutdown(within: .seconds(2))
+    #expect(client.receiveToEnd().errno == (hasFinished ? 0 : ECONNRESET))
+    #expect(runtime.shutdownReport?.connections == (hasFinished ? 0 : 1))
+  }
+
+  @Test("A task's error doesn't reset what it has closed", arguments: SocketProfile.allCases)
+  func errorAfterClose(profile: SocketProfile) async throws {
+    try await Runtime.with(.init(eventLoops: 1)) { runtime in
+      let hasFailed: Guarded<Bool> = .init(false)
       let listener: Listener = try await runtime.listen(on: Self.anywhere) { client in
-        relay.with { $0 = client }
-        try await Self.serve(client, as: shape, runtime, address)
+        try await client.write([UInt8](repeating: 120, count: 900_000))
+        await client.close()
+        defer { hasFailed.with { $0 = true } }
+        try await client.write("late")
       }
-      let client: PlainClient = try PlainClient(listener.address)
+      let client: PlainClient = try PlainClient(listener.address, profile: profile)
       defer { client.close() }
-      #expect(client.send("request\n"))
-      try await until("the upstream is asked") { isAsked.now }
-      await runtime.shutdown(within: .seconds(3_600))
-      #expect(client.receiveAll() == "answer" && runtime.shutdownReport?.isClean == true)
+      try await until("the task has failed") { hasFailed.now }
+      try await runtime.eventLoops[0].run {}
+      let end: (bytes: [UInt8], errno: Int32) = client.receiveToEnd()
+      #expect(end.bytes.count == 900_000 && end.errno == 0)
     }
   }
 }

@@ -204,11 +204,13 @@ struct ShutdownTests {
     _ = consume kept
   }
 
-  @Test("Connections in a listener's queue are served", arguments: [true, false])
-  func acceptQueue(isTCP: Bool) async throws {
+  @Test(
+    "Connections in a listener's queue are served",
+    arguments: [SocketProfile.loopback, .ethernet, nil])
+  func acceptQueue(tcp: SocketProfile?) async throws {
     let runtime: Runtime = try Runtime(.init(eventLoops: 1))
     let path: String = "\(NSTemporaryDirectory())/aloft-\(UUID().uuidString).sock"
-    let address: SocketAddress = isTCP ? Self.anywhere : SocketAddress(unixPath: path)
+    let address: SocketAddress = tcp != nil ? Self.anywhere : SocketAddress(unixPath: path)
     let listener: Listener = try await runtime.listen(on: address, options: Self.byLines) {
       client in
       for try await line in client.messages { try await client.write(line) }
@@ -221,7 +223,7 @@ struct ShutdownTests {
     try await until("the loop is held") { isHeld.now }
     // More than one turn accepts.
     let clients: [PlainClient] = try (0..<100).map { _ in
-      try isTCP ? PlainClient(listener.address) : PlainClient(unixPath: path)
+      try tcp.map { try PlainClient(listener.address, profile: $0) } ?? PlainClient(unixPath: path)
     }
     defer { for client in clients { client.close() } }
     for client in clients { #expect(client.send("request\n")) }

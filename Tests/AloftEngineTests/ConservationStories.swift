@@ -324,7 +324,7 @@ struct ConservationStories {
     for limit in stride(from: UInt64(100), to: 300, by: 5) {
       let scene: Scene = try Scene(seed: limit, .exact)
       let server = Script(scene.loop)
-      var next: MailboxID?
+      var (next, answers): (MailboxID?, Int) = (nil, 0)
       for _ in 1...mailboxes {
         let script = MailScript(in: scene.world)
         script.onReceived = { [next, unowned server, world = scene.world] _, order in
@@ -333,6 +333,8 @@ struct ConservationStories {
           } else {
             world.spend(nanoseconds: 300_000)
             server.write(server.ids[0], [1])
+            answers += 1
+            if answers == 600 { ConnectionControl.close.send(to: server.ids[0]) }
           }
         }
         next = scene.mailbox(script, on: scene.loop)

@@ -58,6 +58,12 @@ struct QuiescenceStories {
     if EventLoop.post(block, to: client) != .accepted { MessageBlock.release(block) }
   }
 
+  /// Without the close, a client with the default `draining` is reset and counted.
+  private func answerAndClose(_ client: ConnectionID) {
+    answer(client)
+    ConnectionControl.close.send(to: client)
+  }
+
   /// A pool on the second loop.
   private func startPool(size: Int = 1) throws -> PoolCoordinator {
     let home: PoolCoordinator = try PoolCoordinator(
@@ -113,9 +119,11 @@ struct QuiescenceStories {
   }
 
   /// Each request takes so many steps, and is then answered.
-  private func answerAfter(_ count: UInt64, _ kind: Step) throws {
+  private func answerAfter(_ count: UInt64, _ kind: Step, closes: Bool = false) throws {
     var step: ((UInt64) -> Void)?
-    step = try makeStep(kind) { left in left > 0 ? step?(left - 1) : answer(server.ids[0]) }
+    step = try makeStep(kind) { left in
+      left > 0 ? step?(left - 1) : closes ? answerAndClose(server.ids[0]) : answer(server.ids[0])
+    }
     server.onReceived = { _, _ in step?(count) }
     server.onClosed = { [loop = scene.loop] _, _ in
       loop.workers.ends.add(EndWatch { _ in step = nil }, endOf: loop)
@@ -147,7 +155,7 @@ struct QuiescenceStories {
     var cleanEnds: Set<Bool> = []
     for limit in stride(from: UInt64(1), through: 1_000, by: 37) {
       let story: Self = try Self()
-      try story.answerAfter(200, kind)
+      try story.answerAfter(200, kind, closes: true)
       let client: SimPeer = story.connect(asks: true)
       story.shutDown(within: limit)
       let isReported: Bool = ShutdownReport(of: story.scene.loops).connections == 1
@@ -169,7 +177,9 @@ struct QuiescenceStories {
     scene.world.after(nanoseconds: 1_000_000_000) { client.send([2]) }
     #expect((4_000..<4_100).contains(shutDown(within: 8_000)))
     #expect(client.received.count == 8 && server.bytes[server.ids[0]] == [1])
-    #expect(report == "cut off nothing" && notice.contains("close them in draining"))
+    // More of the answer may be coming, so an orderly end would be a guess.
+    #expect(client.error != 0 && server.reason() == .shutdown)
+    #expect(report == "cut off 1 connection" && notice.contains("close them in draining"))
     #expect(!notice.contains("\n"))
     scene.end()
   }
@@ -229,7 +239,7 @@ struct QuiescenceStories {
     func renew(_ count: Int) {
       #expect(throws: Never.self) { try holds.take() }
       _ = scene.loop.startTimer(afterMilliseconds: 500) {
-        if count > 1 { renew(count - 1) } else { answer(server.ids[0]) }
+        if count > 1 { renew(count - 1) } else { answerAndClose(server.ids[0]) }
         #expect(holds.release())
       }
     }
@@ -254,6 +264,7 @@ struct QuiescenceStories {
     var left: Int = 12
     func sendPieces(to id: ConnectionID) {
       while left > 0, server.write(id, pattern(200_000)) == .accepted { left -= 1 }
+      if left == 0 { scene.loop.close(id) }
     }
     server.onReceived = { id, _ in sendPieces(to: id) }
     server.onWritable = sendPieces

@@ -3,6 +3,7 @@ import AloftQueue
 import AloftRegistry
 import AloftSim
 import AloftSupervision
+import TestSupport
 import Testing
 
 /// Clients that a shutdown or a mailbox's back-pressure leaves unread, in virtual time.
@@ -34,6 +35,17 @@ struct UnreadClientStories {
   private static func answer(_ client: ConnectionID) {
     let block: MessageBlock = Message.carrying(1).take()
     if EventLoop.post(block, to: client) != .accepted { MessageBlock.release(block) }
+  }
+
+  /// Returns what answers one order. It closes the client after the last one, because a shutdown
+  /// resets and counts a client with the default `draining` that its program leaves open.
+  private static func answerer(of client: ConnectionID, orders: UInt64) -> @Sendable () -> Void {
+    let left: Guarded<UInt64> = .init(orders)
+    return {
+      answer(client)
+      left.with { $0 -= 1 }
+      if left.now == 0 { ConnectionControl.close.send(to: client) }
+    }
   }
 
   private func connect(to server: Script, in scene: Scene) -> SimPeer {
@@ -70,9 +82,8 @@ struct UnreadClientStories {
 
   /// Shuts down while a worker, with 100 ms for each order and a second for its stop, has these.
   private func shutDown(_ scene: Scene, orders: UInt64, of client: ConnectionID) throws {
-    let worker: MailboxID = try startWorker(in: scene, takesMs: 100, stopMs: 1_000) {
-      Self.answer(client)
-    }
+    let worker: MailboxID = try startWorker(
+      in: scene, takesMs: 100, stopMs: 1_000, passOn: Self.answerer(of: client, orders: orders))
     shutDown(scene, orders: orders, in: worker, endsInMs: 5_000)
   }
 
@@ -137,9 +148,9 @@ struct UnreadClientStories {
       let server = Script(scene.loop)
       let client: SimPeer = connect(to: server, in: scene)
       let id: ConnectionID = server.ids[0]
-      let last: MailboxID = try startWorker(in: scene, takesMs: 10, stopMs: 60_000) {
-        Self.answer(id)
-      }
+      let last: MailboxID = try startWorker(
+        in: scene, takesMs: 10, stopMs: 60_000,
+        passOn: Self.answerer(of: id, orders: UInt64(orders)))
       let first: MailboxID = try startWorker(in: scene, takesMs: 5, stopMs: 30) {
         _ = send(0, to: last)
       }
@@ -193,9 +204,10 @@ struct UnreadClientStories {
     }
     #expect(!healthy.hasEnded)
     scene.run(400)
-    #expect(healthy.hasEnded && healthy.error == 0)
+    #expect(server.reason(1) == .shutdown && healthy.error != 0)
+    #expect(server.reason(0) == nil)
     scene.run(3_000)
-    #expect("\(ShutdownReport(of: scene.loops))" == "cut off 1 connection")
+    #expect("\(ShutdownReport(of: scene.loops))" == "cut off 2 connections")
     scene.end()
   }
 }

@@ -72,11 +72,12 @@ import Testing
     }
   }
 
-  @Test func postsAndBroadcastsWaitForTheQueue() async throws {
+  @Test(arguments: SocketProfile.allCases)
+  func postsAndBroadcastsWaitForTheQueue(profile: SocketProfile) async throws {
     try await Runtime.with(.init(eventLoops: 1)) { runtime in
       let member = Member(try runtime.registry.group("all"))
       let listener = try await runtime.listen(on: .init("127.0.0.1", 0), handler: member)
-      let client = try PlainClient(listener.address)
+      let client = try PlainClient(listener.address, profile: profile)
       defer { client.close() }
       try #require(eventually { member.group.count == 1 })
       let connection: Connection = try #require(member.connection.withLock { $0 })

@@ -405,7 +405,7 @@ static void keep(aloft_connection connection, void *context) {
   ((end *)context)->drained++;
 }
 
-// One that says good-bye, one that is closed for want of on_drain, one that ignores it.
+// One that says good-bye, one that is reset for want of on_drain, one that ignores it.
 static void test_drain(void) {
   end polite, silent, stubborn;
   char bye[8];
@@ -425,10 +425,10 @@ static void test_drain(void) {
   OK(aloft_runtime_shutdown(runtime, 50, NULL, NULL));
   CHECK(receive_all(fds[0], bye, sizeof bye) == 3);
   CHECK(memcmp(bye, "bye", 3) == 0);
-  CHECK(recv(fds[1], bye, 1, 0) == 0);
+  CHECK(recv(fds[1], bye, 1, 0) < 0 && errno == ECONNRESET);
   OK(aloft_runtime_wait(runtime));
   CHECK(polite.drained == 1 && polite.reason == ALOFT_CLOSED_BY_US);
-  CHECK(silent.reason == ALOFT_CLOSED_BY_US);
+  CHECK(silent.reason == ALOFT_CLOSED_BY_SHUTDOWN);
   CHECK(stubborn.drained == 1 && stubborn.reason == ALOFT_CLOSED_BY_SHUTDOWN);
   CHECK(stubborn.error == 0);
   for (int i = 0; i < 3; i++) close(fds[i]);

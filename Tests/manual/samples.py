@@ -28,7 +28,10 @@ PROGRAM_PAGES: list[Path] = [
 SWIFT_CONTEXTS: dict[str, tuple[str, str]] = {
     "DEPLOY.md": ("", "key: [UInt8], url: String"),
     "HTTP.md": ("AloftHTTP", "room: Registry.Group, socket: WebSocket, request: HTTPRequest"),
-    "INTEGRATIONS.md": ("AloftNode", "options: NodeOptions, session: Session"),
+    "INTEGRATIONS.md": (
+        "AloftHTTP AloftNode ServiceLifecycle",
+        "options: NodeOptions, session: Session, server: HTTPServer, database: any Service",
+    ),
     "JSON.md": ("AloftNodeJSON", ""),
     "MCP-CLUSTER.md": (
         "AloftMCP AloftNode",

@@ -13,6 +13,7 @@ public import ServiceLifecycle
 /// try await group.run()
 /// ```
 /// A group ends its services in reverse order: put the runtime before the services that use it.
+/// If handlers use a later service, such as a database client, add a ``ListenerService`` last.
 public struct RuntimeService: Service {
   /// The runtime, which may be used while the service runs.
   public let runtime: Runtime

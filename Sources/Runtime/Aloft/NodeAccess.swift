@@ -21,7 +21,9 @@ extension EventLoop {
   package var engineLoop: AloftEngine.EventLoop { core }
 
   /// On the loop: has a shutdown wait for a task whose connection has ended.
-  package func waitAtShutdown(for task: Task<Void, Never>) { core.shutdown.waitFor(task) }
+  package func waitAtShutdown(for task: Task<Void, Never>, of connection: Connection) {
+    core.shutdown.waitFor(task, of: connection.id)
+  }
 
   /// On the loop: whether a shutdown has yet to close the runtime's listeners.
   package var acceptsClients: Bool { core.shutdown.acceptsClients }

@@ -13,11 +13,15 @@ import Synchronization
 /// await runtime.shutdown(within: .seconds(5))
 /// ```
 /// All methods may be called from any thread or task. A runtime that is released without a shutdown
-/// ends at once, and the releasing thread waits for the loops' threads.
+/// ends at once, and the releasing thread waits for the loops' threads. So keep a reference for as
+/// long as it should serve: a line on standard error names the listeners that its release closes.
 public final class Runtime: Sendable {
   let group: LoopGroup
   let listeners: Listeners
   private let isShutDown = Atomic<Bool>(false)
+  private let shutdownStart: Latch = .init()
+  /// Counts the listeners so far, which gives each a tag for its connections.
+  private let listenerCount: Atomic<Int> = .init(0)
   var uncaught: UncaughtErrors { group.uncaught }
   package let service: ServiceState = .init()
 
@@ -34,6 +38,12 @@ public final class Runtime: Sendable {
 
   deinit {
     guard !isShutDown.load(ordering: .acquiring) else { return }
+    if case let addresses = listeners.addresses, !addresses.isEmpty {
+      ErrorOutput.writeLine(
+        "a Runtime was released without a shutdown, which closes its listeners on "
+          + addresses.map { "\($0)" }.joined(separator: ", ")
+          + ": keep a reference to it for as long as it should serve, then call shutdown(within:)")
+    }
     // A loop's thread can't wait for its own end.
     guard let loop = AloftEngine.EventLoop.ofThread, group.loops.contains(where: { $0 === loop })
     else { return group.stopAndJoin() }
@@ -115,12 +125,14 @@ public final class Runtime: Sendable {
   ) async throws -> Listener {
     guard !isShutDown.load(ordering: .acquiring) else { throw AloftError.runtimeClosed }
     try handler.secure(by: security, at: .server)
+    let number: Int = listenerCount.add(1, ordering: .relaxed).oldValue
+    handler.listenerTag = UInt16(number % Int(UInt16.max) + 1)
     let outcome = await Promise.value(ended: .failure(AloftError.runtimeClosed)) { promise in
       listeners.listen(
         on: address, inherited: descriptor, backlog: Int32(clamping: backlog), handler, promise)
     }
     let (handle, bound) = try outcome.get()
-    return Listener(runtime: self, handle: handle, address: bound)
+    return Listener(runtime: self, handle: handle, tag: handler.listenerTag, address: bound)
   }
 
   // MARK: Connecting
@@ -171,7 +183,8 @@ public final class Runtime: Sendable {
   /// 1. Listeners close, and ``isShuttingDown`` is true. Accepted connections aren't read until the
   ///    runtime is quiet: it has no job, unbound lease, hold or message left.
   /// 2. They are told `draining`, at half of `limit` at the latest, and finish. Those with the
-  ///    default `draining` stay open until then. Pools, workers and sessions still serve them.
+  ///    default `draining` stay open until then, and are reset and counted. Pools, workers and
+  ///    sessions still serve them.
   /// 3. The runtime gets quiet again, and supervisors stop their workers.
   /// 4. The runtime's node stops. On a shared store it hands its slots over and leaves first.
   /// 5. Pools close, opened connections are told `draining`, and the loops end when the peers have
@@ -188,6 +201,7 @@ public final class Runtime: Sendable {
     guard !isShutDown.exchange(true, ordering: .acquiringAndReleasing) else {
       return await awaitEnd(within: limit)
     }
+    shutdownStart.open()
     RuntimeShutdown.begin(group.loops, within: UInt64(max(0, limit.milliseconds)))
     await loopsEnd()
     group.stopAndJoin()
@@ -196,6 +210,21 @@ public final class Runtime: Sendable {
 
   /// Whether `shutdown` has been called. A readiness check should fail from then on.
   public var isShuttingDown: Bool { isShutDown.load(ordering: .acquiring) }
+
+  /// Suspends until ``isShuttingDown`` is true, and returns at once if it is already. Any number of
+  /// tasks may wait, for example to end a long poll or a feed that would delay the shutdown.
+  ///
+  /// ```swift
+  /// let farewell = Task {
+  ///   try await runtime.waitUntilShuttingDown()
+  ///   await connection.close()
+  /// }
+  /// defer { farewell.cancel() }
+  /// ```
+  /// The shutdown doesn't wait for a task merely because it has waited here. For work that must
+  /// follow, take a ``hold()`` before the call.
+  /// - Throws: `CancellationError` if the task is cancelled before the shutdown begins.
+  public func waitUntilShuttingDown() async throws { try await shutdownStart.wait() }
 
   /// What the shutdown has cut off; nil until the runtime has ended.
   public var shutdownReport: ShutdownReport? {
@@ -225,27 +254,5 @@ public final class Runtime: Sendable {
     }
     await loopsEnd()
     hurry.cancel()
-  }
-}
-
-/// A listener for connections.
-public final class Listener: Sendable {
-  private let runtime: Runtime
-  private let handle: UInt64
-  /// The address that it is bound to, with the port that the system chose for port 0.
-  public let address: SocketAddress
-
-  init(runtime: Runtime, handle: UInt64, address: SocketAddress) {
-    self.runtime = runtime
-    self.handle = handle
-    self.address = address
-  }
-
-  /// Stops accepting connections; open ones stay open. Idempotent. A listener that is only released
-  /// continues until the runtime ends.
-  public func close() async {
-    await Promise.value(ended: ()) { closed in
-      _ = runtime.listeners.close(handle) { closed.complete(()) }
-    }
   }
 }

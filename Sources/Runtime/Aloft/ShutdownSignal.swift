@@ -1,6 +1,5 @@
 import AloftAtomics
 @preconcurrency @unsafe import AloftSystem
-import Synchronization
 
 /// Waits until the process is asked to stop, as systemd, Kubernetes and Ctrl-C do.
 ///
@@ -12,8 +11,9 @@ import Synchronization
 public enum ShutdownSignal {
   /// Returns once SIGTERM or SIGINT has arrived, or the task is cancelled. Any tasks may wait.
   ///
-  /// The first call installs handlers for both signals, which stay. Each call flushes standard
-  /// output, so that what the program has printed at its start reaches a log.
+  /// The first call installs handlers for both signals. That for SIGTERM stays, whereas a second
+  /// SIGINT (Ctrl-C) ends the process at once. Each call flushes standard output, so that what the
+  /// program has printed at its start reaches a log.
   /// - Parameter orInputPipeCloses: if standard input is a pipe, its closing counts as a signal,
   ///   for all who wait: the program stops with its parent. Nothing is read from the pipe. A
   ///   terminal, a file and `/dev/null` never count.
@@ -21,27 +21,27 @@ public enum ShutdownSignal {
     _ = trapsSignals
     if orInputPipeCloses { _ = watchesInput }
     unsafe fflush(stdout)
-    let (stream, waiter) = AsyncStream<Void>.makeStream()
-    if waiters.withLock({ $0?.append(waiter) == nil }) { return }
-    for await _ in stream {}
+    try? await arrival.wait()
   }
 
-  /// Nil after the signal.
-  private static let waiters: Mutex<[AsyncStream<Void>.Continuation]?> = Mutex([])
+  private static let arrival: Latch = .init()
 
   private static let trapsSignals: Void = {
     unsafe sem_init(signalled, 0, 0)
     var action: sigaction = sigaction()
     unsafe action.__sigaction_handler.sa_handler = { _ in unsafe sem_post(signalled) }
     action.sa_flags = SA_RESTART
-    for number in [SIGTERM, SIGINT] { unsafe sigaction(number, &action, nil) }
+    unsafe sigaction(SIGTERM, &action, nil)
+    // The second Ctrl-C has its default action.
+    action.sa_flags |= Int32(truncatingIfNeeded: SA_RESETHAND)
+    unsafe sigaction(SIGINT, &action, nil)
     start {
       // All other threads may block them.
       var signals: sigset_t = sigset_t()
       for number in [SIGTERM, SIGINT] { unsafe sigaddset(&signals, number) }
       unsafe pthread_sigmask(SIG_UNBLOCK, &signals, nil)
       while unsafe sem_wait(signalled) != 0 {}
-      for waiter in waiters.withLock({ $0.take() }) ?? [] { waiter.finish() }
+      arrival.open()
     }
   }()
 

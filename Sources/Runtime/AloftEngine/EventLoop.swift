@@ -89,6 +89,8 @@ package final class EventLoop: @unchecked Sendable {
   let hasMissing = Atomic<Bool>(false)
   let isCalledForMissing = Atomic<Bool>(false)
   let departed = DepartedConnections()
+  /// Any thread: the runtime's shutdown or a listener's drain is cutting off clients of this loop.
+  let hasCutOffClients: Atomic<Bool> = .init(false)
   let stopRequested = Atomic<Bool>(false)
   /// When a shutdown gives up the broadcasts that are still on their way to connections here.
   let overdueMs = Atomic<UInt64>(UInt64.max)

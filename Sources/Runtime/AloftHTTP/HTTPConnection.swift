@@ -231,7 +231,7 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
         server.handler.closed(handle)
       }
       exchange.task?.cancel()
-      if let task = exchange.task { eventLoop.waitAtShutdown(for: task) }
+      if let task = exchange.task { eventLoop.waitAtShutdown(for: task, of: connection) }
       for writer in exchange.writers { writer.complete(.failure(HTTPConnectionClosed())) }
     }
     forget()

@@ -113,7 +113,9 @@ public struct WebSocket: Hashable, Sendable {
   }
 
   /// The default `draining`.
-  package func awaitAnswers() { core.connection.awaitAnswers(end: core.cutOff) }
+  package func awaitAnswers(isTask: Bool = false) {
+    core.connection.awaitAnswers(end: core.cutOff, isTask: isTask)
+  }
 
   /// Stops receiving, so that the peer's sends come to a stop by and by.
   public func pauseReading() { core.connection.pauseReading() }

@@ -86,7 +86,7 @@ final class WebSocketInbox: WebSocketHandler, LoopStream, TaskInput, @unchecked 
     if let message = takeForReader() { return reader.complete(.success(message)) }
     guard let socket else { return reader.complete(end) }
     guard !socket.core.isDraining else {
-      socket.awaitAnswers()
+      socket.awaitAnswers(isTask: true)
       return reader.complete(.success(nil))
     }
     // A second reader takes the place of the first, which must not wait for ever.
@@ -148,7 +148,7 @@ final class WebSocketInbox: WebSocketHandler, LoopStream, TaskInput, @unchecked 
   /// nothing shows whether it has more to send, unless it returns.
   func draining(_ socket: WebSocket) {
     let isAtMessage: Bool = isRead && reader == nil && task != nil
-    if isAtMessage { socket.connection.awaitTask() } else { socket.awaitAnswers() }
+    if isAtMessage { socket.connection.awaitTask() } else { socket.awaitAnswers(isTask: true) }
     reader.take()?.complete(.success(nil))
   }
 
@@ -165,7 +165,7 @@ final class WebSocketInbox: WebSocketHandler, LoopStream, TaskInput, @unchecked 
     reader.take()?.complete(end)
     failSenders()
     cancelTaskUnlessItReads()
-    if let task { socket.eventLoop.waitAtShutdown(for: task) }
+    if let task { socket.eventLoop.waitAtShutdown(for: task, of: socket.connection) }
   }
 
   private func failSenders() {

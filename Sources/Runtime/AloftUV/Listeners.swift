@@ -56,6 +56,9 @@ package final class Listeners: @unchecked Sendable {
     lock.withLock { find(handle).flatMap { entries[$0].address } }
   }
 
+  /// Where the program's open listeners are bound.
+  package var addresses: [SocketAddress] { lock.withLock { entries.compactMap(\.address) } }
+
   private func find(_ handle: UInt64) -> Int? {
     let index = Int(handle & 0xFFFF_FFFF) - 1
     guard entries.indices.contains(index), entries[index].address != nil,

@@ -263,10 +263,13 @@ package final class LoopGroup: @unchecked Sendable {
     if running.subtract(1, ordering: .acquiringAndReleasing).newValue == 0 { didEnd() }
   }
 
+  /// Any thread: writes the line of a shutdown, or of a listener's drain.
+  package func log(_ notice: ShutdownNotice) {
+    if let log = shutdownLog.value { log(notice) } else { notice.writeToStandardError() }
+  }
+
   private func didEnd() {
-    if let notice = ShutdownNotice(of: loops) {
-      if let log = shutdownLog.value { log(notice) } else { notice.writeToStandardError() }
-    }
+    if let notice = ShutdownNotice(of: loops) { log(notice) }
     let actions = lock.withLock {
       defer { onEnded = nil }
       return onEnded ?? []

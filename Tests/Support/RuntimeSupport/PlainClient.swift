@@ -1,4 +1,5 @@
 import Aloft
+import Foundation
 import Glibc
 import TestSupport
 
@@ -83,6 +84,13 @@ package struct PlainClient: Sendable {
       if count < 0 && errno == EINTR { continue }
       if count <= 0 { return (bytes, count == 0 ? 0 : errno) }
       bytes += buffer.prefix(count)
+    }
+  }
+
+  /// As `receiveToEnd`, without blocking a thread of Swift's tasks.
+  package func receiveToEndOnThread() async -> (bytes: [UInt8], errno: Int32) {
+    await withCheckedContinuation { done in
+      Thread.detachNewThread { done.resume(returning: receiveToEnd()) }
     }
   }
 

@@ -18,28 +18,40 @@ import Synchronization
 /// time may use it. In the tasks that `listen` and `withConnection` start, all calls run on the
 /// connection's own loop and need no hop between threads; elsewhere each call needs one.
 public final class AsyncConnection: Sendable {
-  /// The same connection for callback code, on its loop.
-  public let connection: Connection
+  /// The same connection for callback code.
+  ///
+  /// Any thread can answer through it, unseen by a shutdown. So a shutdown waits for the program to
+  /// close such a connection, unless its task wrote last or it has a name or a group; see
+  /// <doc:ShuttingDown>.
+  public var connection: Connection {
+    stream.isHandleTaken.store(true, ordering: .relaxed)
+    return handle
+  }
   /// The event loop to which the connection belongs.
-  public let eventLoop: EventLoop
+  public var eventLoop: EventLoop { stream.eventLoop }
   let stream: ConnectionStream
+  private let handle: Connection
   private let closesWhenReleased: Bool
 
-  init(
-    _ connection: Connection, on eventLoop: EventLoop, _ stream: ConnectionStream,
-    closesWhenReleased: Bool = false
-  ) {
-    self.connection = connection
-    self.eventLoop = eventLoop
+  init(_ connection: Connection, _ stream: ConnectionStream, closesWhenReleased: Bool = false) {
+    handle = connection
     self.stream = stream
     self.closesWhenReleased = closesWhenReleased
   }
 
   deinit {
+    stream.isReleased.store(true, ordering: .releasing)
     guard closesWhenReleased else { return }
-    let connection = connection
-    eventLoop.core.executeUnrefused { connection.close() }
+    let (id, loop): (ConnectionID, AloftEngine.EventLoop) = (handle.id, eventLoop.core)
+    let isCancelled: Bool = Task.isCancelled
+    loop.executeUnrefused { loop.shutdown.closeReleased(id, byCancelledTask: isCancelled) }
   }
+
+  /// What an iteration must keep alive, so that the connection stays open.
+  var keeper: AsyncConnection? { closesWhenReleased ? self : nil }
+
+  @usableFromInline
+  var input: ConnectionInput { ConnectionInput(stream: stream) }
 
   /// The received messages: whole messages with framing, otherwise bytes as they arrive. Only one
   /// task at a time may iterate. A new iteration continues where the previous one stopped, so a
@@ -47,7 +59,7 @@ public final class AsyncConnection: Sendable {
   /// between two messages. At any other end it gives the messages that have arrived, and throws an
   /// `AloftError`: `closed` at a shutdown or after this side's `close`, `EBADMSG` for an unfinished
   /// message, or what has broken the connection.
-  public var messages: Messages { Messages(connection: self) }
+  public var messages: Messages { Messages(input: input, keeper: keeper) }
 
   /// Waits for the next message and passes it to `body` without copying it, unless the task had to
   /// be woken for it. Use this for small and frequent messages, and `messages` otherwise.
@@ -66,7 +78,7 @@ public final class AsyncConnection: Sendable {
       defer { dropMessage() }
       return unsafe try body(message.bytes)
     }
-    guard let message = try await nextMessage() else { return nil }
+    guard let message = try await input.nextMessage() else { return nil }
     return unsafe try body(message.span.bytes)
   }
 
@@ -94,7 +106,7 @@ public final class AsyncConnection: Sendable {
       stream.noteCancellation()
       throw CancellationError()
     }
-    guard try stream.tryWrite(bytes) else { return .mustWait }
+    guard try stream.tryWrite(bytes, byRoot: stream.isRootCalling) else { return .mustWait }
     // A peer that keeps up would else have the loop to itself.
     return eventLoop.core.isTimeToPass(after: bytes.count) ? .writtenMustPass : .written
   }
@@ -119,29 +131,23 @@ public final class AsyncConnection: Sendable {
 
   /// Half-closes the connection: the peer receives everything that was written, and then the end.
   public func finishWriting() async {
-    let connection = connection
+    let connection = handle
     try? await eventLoop.run { connection.finishWriting() }
   }
 
   /// Sends queued output, then closes. Returns without waiting for that. Idempotent.
   public func close() async {
-    let connection = connection
+    let connection = handle
     try? await eventLoop.run { connection.close() }
   }
 
   /// Closes with a reset; queued output is lost.
   public func reset() async {
-    let connection = connection
+    let connection = handle
     try? await eventLoop.run { connection.reset() }
   }
 
-  /// Takes a message that has arrived already. On the connection's loop.
-  @usableFromInline
-  func takeMessage() -> [UInt8]? {
-    eventLoop.isCurrent && !CurrentTask.isCancelled ? stream.take() : nil
-  }
-
-  /// The same without copying it: valid until `dropMessage()`.
+  /// A message that has arrived already, without copying it: valid until `dropMessage()`.
   @usableFromInline
   func peekMessage() -> UnsafeRawBufferPointer? {
     eventLoop.isCurrent && !CurrentTask.isCancelled ? unsafe stream.peek() : nil
@@ -150,50 +156,42 @@ public final class AsyncConnection: Sendable {
   @usableFromInline
   func dropMessage() { stream.drop() }
 
-  @usableFromInline
-  nonisolated(nonsending) func nextMessage() async throws -> [UInt8]? {
-    try await stream.next(on: eventLoop)
-  }
-
-  /// Lets the other calls of the caller's actor run, which a peer that keeps sending would delay.
-  @usableFromInline
-  func nextMessageOffActor() async throws -> [UInt8]? {
-    await EventLoop.passIfDue()
-    if let message = takeMessage() { return message }
-    return try await nextMessage()
-  }
-
   /// The messages of a connection, in the order of their arrival.
   public struct Messages: AsyncSequence, Sendable {
-    let connection: AsyncConnection
+    let input: ConnectionInput
+    let keeper: AsyncConnection?
 
     public struct AsyncIterator: AsyncIteratorProtocol {
-      @usableFromInline let connection: AsyncConnection
+      @usableFromInline let input: ConnectionInput
+      @usableFromInline let keeper: AsyncConnection?
 
       // Inlinable: a message that is there then costs the reader no call of an `async` function, at
       // whose beginning and end the runtime looks for the task's executor, under a lock.
       @inlinable
       public mutating func next() async throws -> [UInt8]? {
-        if let message = connection.takeMessage() { return message }
-        return try await connection.nextMessage()
+        if let message = input.takeMessage() { return message }
+        defer { extendLifetime(keeper) }
+        return try await input.nextMessage()
       }
 
       /// The same as `next()`, for `for try await`.
       @inlinable @inline(__always)
       public mutating func next(isolation actor: isolated (any Actor)?) async throws -> [UInt8]? {
-        guard actor == nil else { return try await connection.nextMessageOffActor() }
-        if let message = connection.takeMessage() { return message }
-        return try await connection.nextMessage()
+        if actor == nil, let message = input.takeMessage() { return message }
+        defer { extendLifetime(keeper) }
+        guard actor == nil else { return try await input.nextMessageOffActor() }
+        return try await input.nextMessage()
       }
     }
 
-    public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(connection: connection) }
+    public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(input: input, keeper: keeper) }
   }
 }
 
 extension Runtime {
   /// Listens, and runs `serve` for each connection in a task of its own, on the connection's loop.
-  /// The connection is closed when `serve` returns, and reset when it throws.
+  /// The connection is closed when `serve` returns, and reset when it throws, unless `serve` has
+  /// closed it before.
   ///
   /// The tasks are not children of the caller. When a connection breaks, as when the peer resets
   /// it, `messages` still gives what had arrived, and then throws the cause. The task has at least
@@ -204,8 +202,8 @@ extension Runtime {
   /// `shutdown` makes the tasks' iterations throw `closed`, once they have read everything that had
   /// arrived. Requests under way can still be answered, until `serve` ends or the time limit
   /// cancels it. If `serve` throws that error on, its output is sent and the connection is closed.
-  /// Within a task group, a child task or `withConnection` the error would cancel other tasks, so
-  /// there it comes only at half of the limit.
+  /// While another task or thread may still answer the connection, that error is delayed. If that
+  /// lasts for half of the limit, the connection is reset and counted; see <doc:ShuttingDown>.
   ///
   /// Errors of `serve` are reported to `Runtime.Options.onUncaughtError`, except for the
   /// connection's own failure and cancellation.
@@ -254,13 +252,11 @@ extension Runtime {
     _ body: @escaping @Sendable (AsyncConnection) async throws -> Value
   ) async throws -> Value {
     let loop = eventLoop ?? nextEventLoop()
-    let stream = ConnectionStream(settings: try options.validated())
+    let stream = ConnectionStream(settings: try options.validated(), on: loop)
     let connection = try await connect(
       to: address, from: local, on: loop, then: stream, options.security)
-    let scoped = AsyncConnection(connection, on: loop, stream)
-    return try await withTaskExecutorPreference(loop.executor) {
-      try await TaskCompany.$isRelaying.withValue(true) { try await scoped.scope(body) }
-    }
+    let scoped = AsyncConnection(connection, stream)
+    return try await withTaskExecutorPreference(loop.executor) { try await scoped.scope(body) }
   }
 }
 
@@ -274,10 +270,10 @@ extension Runtime {
     options: ConnectionOptions = .init(), on eventLoop: EventLoop? = nil
   ) async throws -> AsyncConnection {
     let loop = ConnectionPlacement.loop(eventLoop, of: self)
-    let stream = ConnectionStream(settings: try options.validated())
+    let stream = ConnectionStream(settings: try options.validated(), on: loop)
     let connection = try await connect(
       to: address, from: local, on: loop, then: stream, options.security)
-    let opened = AsyncConnection(connection, on: loop, stream, closesWhenReleased: true)
+    let opened = AsyncConnection(connection, stream, closesWhenReleased: true)
     OpenedConnections.current?.add(opened)
     return opened
   }
@@ -289,13 +285,26 @@ extension AsyncConnection {
   ) async throws -> Value {
     do {
       let value = try await body(self)
-      try? await eventLoop.run { [connection] in connection.closeWhenAnswered() }
+      try? await eventLoop.run { self.closeWhenAnswered() }
       return value
     } catch {
-      try? await eventLoop.run { [connection, stream] in
-        if stream.isShutdown(error) { connection.closeWhenAnswered() } else { connection.reset() }
+      try? await eventLoop.run { [self] in
+        if stream.isShutdown(error) { return closeWhenAnswered() }
+        // A connection that the program has closed still sends its queued output.
+        if handle.isOpen { handle.reset() }
       }
       throw error
+    }
+  }
+
+  /// On the loop, at the end of a scope. If a shutdown has caused that end, whoever still has a
+  /// reference may be about to answer.
+  private func closeWhenAnswered() {
+    guard stream.hasReadShutdown else { return handle.closeWhenAnswered() }
+    eventLoop.core.shutdown.awaitOtherWriters(of: handle.id) { [stream] in
+      !stream.isReleased.load(ordering: .acquiring)
+    } then: { [handle] in
+      handle.closeWhenAnswered()
     }
   }
 }
@@ -307,10 +316,11 @@ extension HandlerMaker {
     _ serve: @escaping @Sendable (AsyncConnection) async throws -> Void
   ) {
     self.init(settings: settings) { id, loop in
-      let stream = ConnectionStream(settings: settings)
-      let connection = AsyncConnection(Connection(id), on: EventLoop(loop), stream)
+      let stream = ConnectionStream(settings: settings, on: EventLoop(loop))
       stream.task = Task.detached(executorPreference: loop) {
-        let owner = LoopCall(.received, connection.connection.rawValue)
+        let connection = AsyncConnection(Connection(id), stream)
+        stream.company.begin(connection)
+        let owner = LoopCall(.received, id.rawValue)
         let address: UInt = CurrentTask.address
         stream.rootTask.store(address, ordering: .relaxed)
         loop.taskOwners.claim(address, for: owner)
@@ -324,7 +334,7 @@ extension HandlerMaker {
         } catch {
           // That a peer went away, or took too long, is no fault of the program's.
           if error is CancellationError || stream.isOwn(error) { return }
-          uncaught.report(error, of: .connection(connection.connection))
+          uncaught.report(error, of: .connection(Connection(id)))
         }
       }
       return stream

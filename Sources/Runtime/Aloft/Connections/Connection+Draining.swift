@@ -5,8 +5,10 @@ internal import AloftEngine
 extension Connection {
   private var shutdown: LoopShutdown? { AloftEngine.EventLoop.owner(of: id)?.shutdown }
 
-  /// The default `draining`.
-  package func awaitAnswers(end: (() -> Void)? = nil) { shutdown?.awaitAnswers(id, end: end) }
+  /// The default `draining`, and that of a task which may have more to send.
+  package func awaitAnswers(end: (() -> Void)? = nil, isTask: Bool = false) {
+    shutdown?.awaitAnswers(id, end: end, isTask: isTask)
+  }
 
   /// Its task is at work on a message.
   package func awaitTask() { shutdown?.awaitTask(of: id) }

@@ -9,27 +9,32 @@ extension AsyncConnection {
   public var lines: Lines { lines(bytesMax: 64 << 10) }
 
   /// The received lines, with another limit. Beyond it the iteration throws `messageTooLarge`.
-  public func lines(bytesMax: Int) -> Lines { Lines(connection: self, bytesMax: bytesMax) }
+  public func lines(bytesMax: Int) -> Lines {
+    Lines(stream: stream, keeper: keeper, bytesMax: bytesMax)
+  }
 
   /// See ``AsyncConnection/lines``. The sequence ends and throws as `messages` does. It also throws
   /// `EBADMSG` if the peer finishes within a line, unless the connection has
   /// `allowsUnterminatedLine`. Invalid UTF-8 is replaced by U+FFFD.
   public struct Lines: AsyncSequence, Sendable {
-    let connection: AsyncConnection
+    let stream: ConnectionStream
+    let keeper: AsyncConnection?
     let bytesMax: Int
 
     public struct AsyncIterator: AsyncIteratorProtocol {
       private let reader: InputLines
-      private let connection: AsyncConnection
+      private let keeper: AsyncConnection?
 
       init(_ lines: Lines) {
-        connection = lines.connection
-        reader = InputLines(connection.stream, bytesMax: lines.bytesMax)
+        keeper = lines.keeper
+        reader = InputLines(lines.stream, bytesMax: lines.bytesMax)
       }
 
       public mutating func next() async throws -> String? {
-        if connection.eventLoop.isTimeToYield(after: 64) { await connection.eventLoop.pass() }
-        return try await reader.next(on: connection.eventLoop)
+        defer { extendLifetime(keeper) }
+        let loop: EventLoop = reader.stream.eventLoop
+        if loop.isTimeToYield(after: 64) { await loop.pass() }
+        return try await reader.next(on: loop)
       }
     }
 

@@ -31,8 +31,15 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
   var task: Task<Void, Never>?
   /// Any thread: that task's address, or 0.
   let rootTask: Atomic<UInt> = .init(0)
-  /// A reader that has yet to be told of a shutdown, and until when it waits.
-  private var delayedEnd: (reply: Reply<Void>, timer: TimerID)?
+  /// Any thread: the program has asked for the `Connection`, which it may copy and write to.
+  let isHandleTaken: Atomic<Bool> = .init(false)
+  /// Any thread: the last reference to its `AsyncConnection` is gone.
+  let isReleased: Atomic<Bool> = .init(false)
+  /// Who else may answer the connection of that task.
+  @safe @exclusivity(unchecked) var company: TaskCompany = .init()
+  let eventLoop: EventLoop
+  /// A reader that has yet to be told of a shutdown.
+  private var delayedEnd: Reply<Void>?
   /// The connection's end has cancelled that task. Its reads and writes still give what had
   /// arrived, and then the connection's own error.
   private(set) var hasCancelledTask: Bool = false
@@ -64,11 +71,13 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
   /// A task that waits for room. It may be cancelled.
   private struct Writer: Turn {
     let bytes: [UInt8]
+    let isRoot: Bool
     let reply: Reply<Void>
     var isOver: Bool { reply.isCompleted }
   }
 
-  override init(settings: ConnectionSettings) {
+  init(settings: ConnectionSettings, on eventLoop: EventLoop) {
+    self.eventLoop = eventLoop
     var settings = settings
     settings.takesFrames = true
     super.init(settings: settings)
@@ -76,7 +85,11 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
 
   // MARK: From the loop
 
-  override func opened(_ id: ConnectionID) { self.id = id }
+  override func opened(_ id: ConnectionID) {
+    self.id = id
+    // The output of a TLS handshake is nobody's answer.
+    company.noteWrite(byRoot: true, on: eventLoop.core)
+  }
 
   override func received(_ id: ConnectionID, _ bytes: UnsafeRawBufferPointer) {
     self.id = id
@@ -106,7 +119,10 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
     limitBacklog()
   }
 
-  private func noteRead() { pooled.load()?.read(hasMore: unsafe backlog.first != nil) }
+  private func noteRead() {
+    company.noteRead()
+    pooled.load()?.read(hasMore: unsafe backlog.first != nil)
+  }
 
   private func limitBacklog() {
     if backlog.byteCount >= Int(settings.highWater), !isPaused {
@@ -124,7 +140,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
   override func writable(_ id: ConnectionID) {
     guard let loop = AloftEngine.EventLoop.owner(of: id) else { return }
     while let writer = writers.first {
-      let result = write(writer.bytes, id, loop)
+      let result = write(writer.bytes, byRoot: writer.isRoot, id, loop)
       if result == .wouldBlock { break }
       writers.removeFirst()
       writer.reply.complete(result == .accepted ? .success(()) : .failure(closedError))
@@ -149,7 +165,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
     case .shutdown: cancelTask()
     case .local, .peer, .idleTimeout, .connectTimeout, .frameTooLarge: break
     }
-    if let task { AloftEngine.EventLoop.current?.shutdown.waitFor(task) }
+    if let task { AloftEngine.EventLoop.current?.shutdown.waitFor(task, of: id) }
   }
 
   /// While reading is paused, `closed` doesn't come.
@@ -197,33 +213,42 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
     return failure ?? cut?.error
   }
 
-  /// Delays a shutdown's error that would cancel other tasks; see `TaskCompany`.
+  /// Delays a shutdown's error while somebody else may answer; see `TaskCompany`.
   func willThrow(_ error: any Error, on loop: EventLoop) async {
     let root: UInt = rootTask.load(ordering: .relaxed)
-    guard root != 0, isDraining.load(ordering: .relaxed), TaskCompany.exists(below: root) else {
-      return
-    }
+    guard root != 0, isDraining.load(ordering: .relaxed) else { return }
+    let wouldCancelTasks: Bool = TaskCompany.wouldCancelTasks(below: root)
     try? await loop.reply { [self] (reply: Reply<Void>) in
       endDelay()
-      guard isShutdown(error), id.map(loop.core.isOpen) == true,
-        let timer: TimerID = loop.core.shutdown.awaitChildTasks(then: endDelay)
-      else { return reply.complete(.success(())) }
-      delayedEnd = (reply, timer)
+      guard isShutdown(error), let id, loop.core.isOpen(id) else {
+        return reply.complete(.success(()))
+      }
+      delayedEnd = reply
+      loop.core.shutdown.awaitOtherWriters(of: id) { [self] in
+        guard delayedEnd === reply else { return false }
+        let hasHandle: Bool = isHandleTaken.load(ordering: .relaxed)
+        return wouldCancelTasks || company.mayAnswer(id, on: loop.core, isHandleTaken: hasHandle)
+      } then: { [self] in
+        if delayedEnd === reply { endDelay() }
+      }
     } cancelled: { [self] _ in
       endDelay()
     }
   }
 
-  private func endDelay() {
-    guard let delayed: (reply: Reply<Void>, timer: TimerID) = delayedEnd.take() else { return }
-    AloftEngine.EventLoop.current?.cancelTimer(delayed.timer)
-    delayed.reply.complete(.success(()))
-  }
+  /// Any thread: whether the caller is the task that `listen` has started for the connection.
+  @inline(__always)
+  var isRootCalling: Bool { rootTask.load(ordering: .relaxed) == CurrentTask.address }
+
+  private func endDelay() { delayedEnd.take()?.complete(.success(())) }
 
   /// On the loop: whether this is how a read has told the task of a shutdown.
   func isShutdown(_ error: any Error) -> Bool {
-    cut == .shutdown && hasReadEnd && error as? AloftError == .runtimeClosed
+    hasReadShutdown && error as? AloftError == .runtimeClosed
   }
+
+  /// On the loop: whether a read has told the task of a shutdown.
+  var hasReadShutdown: Bool { cut == .shutdown && hasReadEnd }
 
   /// On the loop: whether this is what the connection has failed with, or would have said.
   func isOwn(_ error: any Error) -> Bool {
@@ -314,13 +339,13 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
   // MARK: Writing, on the loop
 
   /// False when it has to wait its turn.
-  func tryWrite(_ bytes: [UInt8]) throws -> Bool {
+  func tryWrite(_ bytes: [UInt8], byRoot isRoot: Bool) throws -> Bool {
     try checkSize(bytes)
     guard writers.first == nil, let id, let loop = AloftEngine.EventLoop.owner(of: id) else {
       if failure != nil || hasEnded && id == nil { throw closedError }
       return false
     }
-    switch write(bytes, id, loop) {
+    switch write(bytes, byRoot: isRoot, id, loop) {
     case .accepted: return true
     case .wouldBlock: return false
     case .closed: throw closedError
@@ -353,10 +378,12 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
   }
 
   private func write(
-    _ bytes: [UInt8], _ id: ConnectionID, _ loop: AloftEngine.EventLoop
+    _ bytes: [UInt8], byRoot isRoot: Bool, _ id: ConnectionID, _ loop: AloftEngine.EventLoop
   ) -> WriteResult {
     let result: WriteResult = send(bytes, id, loop)
-    if result == .accepted { pooled.load()?.wrote() }
+    guard result == .accepted else { return result }
+    company.noteWrite(byRoot: isRoot, on: loop)
+    pooled.load()?.wrote()
     return result
   }
 
@@ -373,12 +400,13 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
 
   func write(_ bytes: [UInt8], on loop: EventLoop) async throws {
     try checkSize(bytes)
+    let isRoot: Bool = isRootCalling
     try await loop.reply { reply in
       do {
-        if try self.tryWrite(bytes) {
+        if try self.tryWrite(bytes, byRoot: isRoot) {
           reply.complete(.success(()))
         } else {
-          self.writers.append(Writer(bytes: bytes, reply: reply))
+          self.writers.append(Writer(bytes: bytes, isRoot: isRoot, reply: reply))
         }
       } catch {
         reply.complete(.failure(error))

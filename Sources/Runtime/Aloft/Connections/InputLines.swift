@@ -5,7 +5,7 @@ internal import AloftEngine
 /// later iteration, over lines or messages, goes on from there.
 final class InputLines: LoopStream, @unchecked Sendable {
   // @unchecked: what changes is touched on the connection's loop alone.
-  private let stream: ConnectionStream
+  let stream: ConnectionStream
   private let bytesMax: Int
   /// The beginning of a line, for as long as a task waits for its end.
   private var begun: [UInt8] = []

@@ -1,20 +1,61 @@
 internal import AloftAtomics
+internal import AloftEngine
 
-/// Whether other tasks may be at work for the connection that the calling task reads.
+/// What is known of others who may answer the connection of a task that `listen` has started.
 ///
-/// The error that ends an iteration cancels those, with the answers that they await. Nothing shows
-/// what they are doing, so a shutdown delays that error for half of its limit.
-enum TaskCompany {
-  /// The task is within `withConnection`, whose other direction may be an `async let`.
-  @TaskLocal static var isRelaying: Bool = false
+/// The error by which a shutdown ends that task's input cancels its child tasks, and lets its
+/// `defer` blocks cancel or unregister other work. So the error is delayed while somebody else may
+/// answer. Used on the connection's loop.
+@safe
+package struct TaskCompany {
+  /// Counts no reference. It is valid only while that task runs.
+  private var owner: Unmanaged<AsyncConnection>? = nil
+  /// The moment of that task's last write.
+  private var lastAnswer: OutputMark = .init()
+  /// False from a read, or a write of another task, until that task's next write.
+  private var isAnswered: Bool = true
 
-  /// - Parameter root: the address of the task that `listen` has started for the connection.
-  static func exists(below root: UInt) -> Bool {
-    CurrentTask.address != root || isRelaying || isWithinTaskGroup()
+  /// Any thread, in a task that reads: whether an error of its read may cancel other tasks.
+  /// - Parameter root: the address of the task that was started for the connection.
+  package static func wouldCancelTasks(below root: UInt) -> Bool {
+    CurrentTask.address != root || hasChildTasks()
+  }
+
+  /// Called first in the connection's task, which holds one reference to `connection`.
+  mutating func begin(_ connection: AsyncConnection) {
+    unsafe owner = .passUnretained(connection)
+  }
+
+  @inline(__always)
+  mutating func noteRead() { isAnswered = false }
+
+  @inline(__always)
+  mutating func noteWrite(byRoot: Bool, on loop: AloftEngine.EventLoop) {
+    isAnswered = byRoot
+    lastAnswer = OutputMark(of: loop)
+  }
+
+  /// Whether the `AsyncConnection` has a second reference, as in another task or an actor. Its
+  /// sequences and their iterators hold none.
+  var isShared: Bool {
+    guard var reference: Unmanaged<AsyncConnection> = unsafe owner else { return false }
+    // Checked in place, because a strong copy would itself be a second reference.
+    return unsafe withUnsafeMutablePointer(to: &reference) { slot in
+      unsafe !isKnownUniquelyReferenced(
+        &UnsafeMutableRawPointer(slot).assumingMemoryBound(to: AsyncConnection.self).pointee)
+    }
+  }
+
+  /// Whether the task has left the last word to somebody else who is able to write.
+  ///
+  /// The handle of a named connection doesn't count. Those who write to names and groups are
+  /// covered by the wait for a quiet runtime, or take a hold.
+  func mayAnswer(_ id: ConnectionID, on loop: AloftEngine.EventLoop, isHandleTaken: Bool) -> Bool {
+    if isAnswered, !lastAnswer.isFollowedByOutput(of: id, on: loop) { return false }
+    return isShared || isHandleTaken && !loop.shutdown.isNamed(id)
   }
 }
 
-/// A part of Swift's ABI since 5.5, which programs reach through the inlined check of task-local
-/// values. No public call tells the same.
-@_silgen_name("swift_task_hasTaskGroupStatusRecord")
-private func isWithinTaskGroup() -> Bool
+/// Whether the calling task is within the scope of an `async let`, or has a task group with tasks.
+@_silgen_name("aloft__has_child_tasks")
+private func hasChildTasks() -> Bool

@@ -14,6 +14,9 @@ open class ConnectionHandler: @unchecked Sendable {
   /// Its listener and its connections are the runtime's own, such as links between nodes. Requests
   /// need them, so a shutdown ends them last. Set before the handler is anybody's.
   package final var isInternal: Bool = false
+  /// Marks the connections that its listener accepts, so that they can be drained alone; 0 for no
+  /// mark. Set before the handler is in use.
+  package final var listenerTag: UInt16 = 0
 
   /// Up to so much queued output, a write needs no further check.
   final let uncheckedBytesMax: UInt32

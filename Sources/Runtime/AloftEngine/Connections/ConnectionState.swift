@@ -69,6 +69,8 @@ package struct ConnectionState {
   /// Of one that has not written: no batch has this number.
   static let noBatch = UInt32.max
   var tail: UInt16
+  /// The `listenerTag` of the handler that accepted it.
+  var listener: UInt16
   /// Node in the timer wheel, 0 for none.
   var timer: UInt32
   /// Low bits of the tick at which a byte last passed in either direction.
@@ -92,6 +94,7 @@ package struct ConnectionState {
     pending = 0
     batch = Self.noBatch
     tail = 0
+    listener = 0
     timer = 0
     activity = tick
     progress = tick

@@ -99,6 +99,7 @@ extension EventLoop {
     if handler.security != nil { unsafe hot.pointee.toldRefused[Int(listener)] = false }
     statistics.accepted.add(1)
     guard let state = unsafe enter(slot, handler, phase: .open) else { return }
+    unsafe state.pointee.listener = handler.listenerTag
     makeWayIfFull()
     if handler.settings.trustedProxies != 0, unsafe awaitProxyHeader(slot, state, handler) {
       return

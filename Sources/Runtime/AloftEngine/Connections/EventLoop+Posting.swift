@@ -26,7 +26,7 @@ extension EventLoop {
   func writeOrReset(_ id: ConnectionID, adopting block: MessageBlock, isBroadcast: Bool) -> Bool {
     resetMissing()
     var result = write(id, adopting: block)
-    if result == .closed { result = shutdown.drain.writeIfLeaving(id, adopting: block) }
+    if result == .closed { result = shutdown.drain(of: id).writeIfLeaving(id, adopting: block) }
     if result == .accepted { return true }
     defer { MessageBlock.release(block) }
     return result == .wouldBlock && keepOrReset(id, block, isBroadcast: isBroadcast)

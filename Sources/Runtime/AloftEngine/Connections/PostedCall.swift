@@ -136,7 +136,7 @@ package final class PostedCall: @unchecked Sendable {
     let outer: PostedCalls.Activity = exchange(&loop.posts.activity, with: .init(action))
     let result: WriteResult = perform(action, on: loop)
     loop.posts.activity = outer
-    if result == .closed { loop.shutdown.drain.noteRefusedPost(to: connection) }
+    if result == .closed { loop.shutdown.drain(of: connection).noteRefusedPost(to: connection) }
     guard let done: Completion = done.take() else {
       // An overdue shutdown closes connections without waiting for their posts.
       if result == .closed, loop.isOverdue, !loop.shutdown.hasEndedInTime {

@@ -60,7 +60,7 @@ extension EventLoop: SecureSink {
       unsafe !state.pointee.flags.contains(.sealed),
       unsafe !state.pointee.flags.contains(.ending), let handler = unsafe state.pointee.handler
     else {
-      if isShuttingDown { shutdown.drain.noteRefusedWrite(to: id) }
+      shutdown.noteRefusedWrite(to: id)
       return .closed
     }
     let limit = unsafe Int(handler._withUnsafeGuaranteedRef { $0.uncheckedBytesMax })

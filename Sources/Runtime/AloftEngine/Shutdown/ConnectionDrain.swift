@@ -1,4 +1,5 @@
 import AloftQueue
+import Synchronization
 
 /// Asks a loop's connections to finish, and keeps those open that may still be owed an answer.
 final class ConnectionDrain {
@@ -9,7 +10,18 @@ final class ConnectionDrain {
     /// A quiet runtime. Its task has ended, but may have left work behind.
     case quiet
     /// That, and half of the limit, because the program hasn't said whether it is owed something.
-    case halfTime
+    case halfTime(WaitCauses)
+    /// The end of other tasks or threads that may answer it, and as `halfTime` if they go on.
+    case writers(mayAnswer: () -> Bool, proceed: () -> Void)
+
+    /// What the shutdown names if half of its limit ends the wait; nil if it doesn't.
+    var halfTimeCause: WaitCauses? {
+      switch self {
+      case .task, .quiet: nil
+      case .halfTime(let cause): cause
+      case .writers: .otherWriters
+      }
+    }
   }
 
   private struct Held {
@@ -21,6 +33,8 @@ final class ConnectionDrain {
   }
 
   private unowned let loop: EventLoop
+  /// The owner. A listener's part may end while calls still wait on the loop's work list.
+  private weak var shutdown: LoopShutdown?
   /// Calls of handlers that wait on the loop's work list.
   private(set) var untold: Int = 0
   private var looks: Int = 0
@@ -31,6 +45,8 @@ final class ConnectionDrain {
   private var released: [ConnectionID: Held] = [:]
   /// Those of them that have left their groups, and still take the broadcasts that are under way.
   private var leaving: Set<ConnectionID> = []
+  /// All that it has entered in the loop's `departed`.
+  private(set) var departed: Set<ConnectionID> = []
   /// Those that the program ended while the runtime wasn't quiet. A write shows that one was owed.
   private var hurried: Set<ConnectionID> = []
   /// Those that are counted as cut off already.
@@ -38,7 +54,10 @@ final class ConnectionDrain {
   /// The last connection that was closed in each slot, whose socket may linger there.
   private var closed: [UInt32: ConnectionID] = [:]
 
-  init(_ loop: EventLoop) { self.loop = loop }
+  init(_ shutdown: LoopShutdown) {
+    loop = shutdown.loop
+    self.shutdown = shutdown
+  }
 
   /// Whether some connections are about to be closed, or will be once the time is up.
   var isReleasing: Bool {
@@ -47,7 +66,8 @@ final class ConnectionDrain {
 
   /// Has the clients send no more requests, while those that they have sent are answered.
   func stopRequests() {
-    callOpen(.clients) { [self] id, handler in if !handler.willDrain(id) { pause(id) } }
+    guard let clients: OpenConnections.Scope = shutdown?.clients else { return }
+    callOpen(clients) { [self] id, handler in if !handler.willDrain(id) { pause(id) } }
   }
 
   /// Who is still connecting is asked when it opens.
@@ -81,15 +101,34 @@ final class ConnectionDrain {
     loop.callEach(Array(exchange(&released, with: [:]))) { [self] _, entry in
       end(entry.key, entry.value)
     }
+    endWaitsForWriters()
     guard moment.isQuiet || moment.isLate else { return }
     let needsHalfTime: Bool = moment.awaitsProcesses && !moment.isHalfTime
-    if needsHalfTime, !held.isEmpty { return loop.shutdown.noteWait(for: .processAnswers) }
+    if needsHalfTime, !held.isEmpty {
+      shutdown?.noteWait(for: .processAnswers)
+      return
+    }
     let due: [ConnectionID] = held.compactMap { id, entry in
-      let isTime: Bool = entry.wait == .quiet || moment.isHalfTime
+      let isTime: Bool = entry.wait.halfTimeCause == nil || moment.isHalfTime
       return isTime && looks > entry.looks + 2 && canRelease(id, entry) ? id : nil
     }
     for id in due { released[id] = held.removeValue(forKey: id) }
     loop.callEach(due) { [self] _, id in leave(id, isQuiet: moment.isQuiet) }
+  }
+
+  /// Lets the tasks proceed whose connections nobody else can answer any more.
+  private func endWaitsForWriters() {
+    let due: [(id: ConnectionID, proceed: () -> Void)] = held.compactMap { id, entry in
+      guard case .writers(let mayAnswer, let proceed) = entry.wait else { return nil }
+      return loop.isOpen(id) && !isOutputComplete(id) && mayAnswer() ? nil : (id, proceed)
+    }
+    for entry in due { held[entry.id] = nil }
+    loop.callEach(due) { _, entry in entry.proceed() }
+  }
+
+  /// Whether the program has said that no more output follows.
+  func isOutputComplete(_ id: ConnectionID) -> Bool {
+    has(.ending, id) || loop.handler(of: id)?.isOutputComplete == true
   }
 
   /// Writes a message that was sent by a former name or group, in spite of the seal.
@@ -125,32 +164,39 @@ final class ConnectionDrain {
     if unsafe loop.find(id)?.pointee.phase == .closing { loop.submit() }
     guard let state = unsafe loop.find(id), unsafe state.pointee.phase != .dead else { return }
     count(id)
+    if unsafe state.pointee.isClient { loop.hasCutOffClients.store(true, ordering: .releasing) }
     unsafe loop.drop(id.slot, state, .shutdown)
   }
 
   /// Adds a connection to the report, unless it is there.
   func count(_ id: ConnectionID) {
     let isNew: Bool = counted.insert(id).inserted
-    if isNew { loop.shutdown.noteCutOff(\.connections) }
+    if isNew { shutdown?.noteCutOff(\.connections) }
   }
 
-  /// A program that was refused a write goes on with it in `writable`.
+  /// A program that was refused a write goes on with it in `writable`, and a reset would destroy
+  /// the output that the peer has yet to take.
   private func canRelease(_ id: ConnectionID, _ entry: Held) -> Bool {
-    entry.wait == .quiet || entry.wait == .halfTime && !has(.blocked, id)
+    if case .quiet = entry.wait { return true }
+    guard entry.wait.halfTimeCause != nil, !has(.blocked, id) else { return false }
+    return !loop.isOpen(id) || entry.end != nil
+      || loop.queuedBytes(id) == 0 && loop.driver.unsentBytes(of: id.slot) == 0
   }
 
   /// It is sealed, because another write would follow the broadcasts that leave it out.
   private func leave(_ id: ConnectionID, isQuiet: Bool) {
     guard loop.isOpen(id), let entry: Held = released[id] else { return }
-    if entry.wait == .halfTime { loop.shutdown.noteWait(for: .connections) }
-    if !isQuiet, entry.wait == .halfTime {
-      // Without a protocol that says so, an orderly end would make a part look like the whole.
-      guard entry.end != nil else { return cutOff(id) }
-      count(id)
+    if let cause: WaitCauses = entry.wait.halfTimeCause {
+      shutdown?.noteWait(for: cause)
+      // Without a protocol that says so, an orderly end would make a part look like the whole. A
+      // quiet runtime proves nothing here, because it doesn't see upstreams, tasks or threads.
+      guard entry.end != nil || isOutputComplete(id) else { return cutOff(id) }
+      if !isQuiet, entry.end != nil { count(id) }
     }
     if !isQuiet { suspect(id, has(.named, id)) }
     guard has(.named, id), !has(.sealed, id), let state = unsafe loop.find(id) else { return }
     leaving.insert(id)
+    departed.insert(id)
     loop.departed.insert(id)
     loop.seal(id)
     unsafe loop.releaseNames(id.slot, state)
@@ -187,7 +233,9 @@ final class ConnectionDrain {
   private func callOpen(
     _ scope: OpenConnections.Scope, _ body: @escaping (ConnectionID, ConnectionHandler) -> Void
   ) {
-    let open: [ConnectionID] = OpenConnections.list(scope, of: loop).filter(loop.isOpen)
+    let open: [ConnectionID] = OpenConnections.list(scope, of: loop).filter {
+      loop.isOpen($0) && loop.shutdown.part(for: $0) === shutdown
+    }
     untold += open.count
     loop.callEach(open) { [self] loop, id in
       untold -= 1

@@ -15,6 +15,14 @@ final class DepartedConnections: Sendable {
     hasAny.store(true, ordering: .sequentiallyConsistent)
   }
 
+  /// Forgets connections that have ended, because the runtime outlives the drain of a listener.
+  func forget(_ ended: Set<ConnectionID>) {
+    ids.withLock { ids in
+      ids.subtract(ended)
+      if ids.isEmpty { hasAny.store(false, ordering: .sequentiallyConsistent) }
+    }
+  }
+
   /// For targets that have just been looked up.
   func remove(from targets: inout [Target]) {
     guard hasAny.load(ordering: .sequentiallyConsistent) else { return }

@@ -12,12 +12,14 @@ final class ListenerQuiescence: AcceptedWork {
   private static let waitMsMax: UInt64 = 500
 
   private unowned let loop: EventLoop
+  private let isChosen: (ConnectionHandler) -> Bool
   private let beganMs: UInt64
   private var arrivedMs: UInt64
   private var accepted: UInt64
 
-  init(_ loop: EventLoop) {
+  init(_ loop: EventLoop, of isChosen: @escaping (ConnectionHandler) -> Bool) {
     self.loop = loop
+    self.isChosen = isChosen
     beganMs = loop.nowMs
     arrivedMs = beganMs
     accepted = loop.statistics.accepted.load(ordering: .relaxed)
@@ -36,7 +38,7 @@ final class ListenerQuiescence: AcceptedWork {
     return listeners.reduce(unadmitted) { $0 + loop.driver.quiesceListener($1) }
   }
 
-  private var listeners: [UInt16] { loop.listenerIndices { !$0.isInternal } }
+  private var listeners: [UInt16] { loop.listenerIndices(where: isChosen) }
 }
 
 extension EventLoop {

@@ -1,19 +1,27 @@
 import AloftPool
 import Synchronization
 
-/// One loop's part in its runtime's shutdown. Used on the loop's thread only.
+/// One loop's part in its runtime's shutdown, or in the drain of one listener. Used on the loop's
+/// thread only.
+///
+/// `EventLoop.shutdown` is the runtime's part. It owns the parts of the listeners that are
+/// draining, and passes each call about a connection on to the part that is in charge of it.
 package final class LoopShutdown {
   unowned var loop: EventLoop!
+  /// The tag of the listener that this part drains; nil for the runtime's part.
+  let listener: UInt16?
   /// The node whose home this loop is, until it has stopped.
   package var node: (any DepartingNode)?
-  private(set) lazy var drain = ConnectionDrain(loop)
-  /// Tasks that have outlived their connections.
-  private(set) var tasks: Set<Task<Void, Never>> = []
+  private(set) lazy var drain = ConnectionDrain(self)
+  /// In the runtime's part: the parts of the listeners that are draining, by their tags.
+  private var listenerParts: [UInt16: LoopShutdown] = [:]
+  /// In the runtime's part: tasks that have outlived their connections, with their listeners' tags.
+  private var outlivingTasks: [Task<Void, Never>: UInt16] = [:]
   /// Posts that still come were accepted when their connections had closed, and so don't count.
   private(set) var hasEndedInTime: Bool = false
-  /// Why it had to wait, and for how long it went on. Any thread may read them after its end.
-  private(set) var waits: WaitCauses = []
-  private(set) var tookMs: UInt64?
+  /// Why it had to wait, and for how long it went on.
+  private var waits: WaitCauses = []
+  private var tookMs: UInt64?
   private lazy var mailboxes: MailboxBacklog = .init(loop)
   private var cutOff = ShutdownReport()
   private var phase: ShutdownPhase?
@@ -28,11 +36,27 @@ package final class LoopShutdown {
   /// The value of `discarded` before any supervisor began to stop, or the loop to end.
   private var discardedBefore: UInt64?
 
+  init(listener: UInt16? = nil) { self.listener = listener }
+
   /// Any thread may read it once the loop has ended.
-  var report: ShutdownReport {
+  var outcome: ShutdownOutcome {
     var report: ShutdownReport = cutOff
     report.messages += discardedBefore.map { Int(discarded - $0) } ?? 0
-    return report
+    return ShutdownOutcome(report: report, waits: waits, tookMs: tookMs)
+  }
+
+  /// The clients that this part waits for, and cuts off at its time limit.
+  var clients: OpenConnections.Scope { listener.map { .listener($0) } ?? .clients }
+
+  /// The tasks that have outlived those clients.
+  var tasks: [Task<Void, Never>: UInt16] {
+    guard let listener else { return outlivingTasks }
+    return loop.shutdown.outlivingTasks.filter { $0.value == listener }
+  }
+
+  /// Whether this part closes the listener with that handler before it drains its clients.
+  func closesListener(of handler: ConnectionHandler) -> Bool {
+    listener.map { $0 == handler.listenerTag } ?? !handler.isInternal
   }
 
   /// Whether the program's listeners are closed for good, or about to be.
@@ -41,67 +65,126 @@ package final class LoopShutdown {
   /// Whether clients may still arrive, at any loop of the runtime.
   package var acceptsClients: Bool { phase == nil || phase == .listeners }
 
+  // MARK: Connections
+
+  /// The part that asks a connection to finish.
+  func part(for id: ConnectionID) -> LoopShutdown {
+    listenerParts.isEmpty ? self : listenerParts[listenerTag(of: id)] ?? self
+  }
+
+  func drain(of id: ConnectionID) -> ConnectionDrain { part(for: id).drain }
+
+  private func listenerTag(of id: ConnectionID) -> UInt16 {
+    unsafe loop.find(id)?.pointee.listener ?? 0
+  }
+
+  /// Whether what this part gives up belongs in its report.
+  private var isUnderWay: Bool { listener != nil || loop.isShuttingDown }
+
   /// Whether a connection that opens now is asked to finish at once.
   func drains(_ connection: UnsafeMutablePointer<ConnectionState>) -> Bool {
-    guard let phase, phase >= .requests else { return false }
+    let part: LoopShutdown = unsafe listenerParts[connection.pointee.listener] ?? self
+    guard let phase: ShutdownPhase = part.phase, phase >= .requests else { return false }
     return unsafe phase >= .connections || connection.pointee.isClient
   }
 
   /// The default `draining`. The program hasn't said whether a client is owed something, so it
-  /// stays open and unread for half of the limit, and until the runtime is quiet.
-  /// - Parameter end: ends it in the way of its protocol, instead of a plain close.
-  package func awaitAnswers(_ id: ConnectionID, end: (() -> Void)? = nil) {
-    hold(id, for: .halfTime, if: phase.map { $0 <= .requests } ?? false, end: end)
+  /// stays open and unread for half of the limit, and until the runtime is quiet. It is then reset
+  /// and counted, because its answer may still be coming.
+  /// - Parameters:
+  ///   - end: ends it in the way of its protocol instead, and decides whether it counts.
+  ///   - isTask: a task serves the connection, so the advice for handlers doesn't apply.
+  package func awaitAnswers(_ id: ConnectionID, end: (() -> Void)? = nil, isTask: Bool = false) {
+    let wait: ConnectionDrain.Wait = .halfTime(isTask ? .socketTasks : .connections)
+    if !part(for: id).hold(id, for: wait, end: end) { close(id, by: end) }
   }
 
   /// Leaves a client unread while its task finishes a message. The task has the whole limit.
-  package func awaitTask(of id: ConnectionID) { drain.hold(id, for: .task, end: nil) }
+  package func awaitTask(of id: ConnectionID) { drain(of: id).hold(id, for: .task, end: nil) }
 
-  /// Calls `body` at half of the limit, for a connection's task that may have others at work.
-  /// Returns nil instead if that time has come.
-  package func awaitChildTasks(then body: @escaping () -> Void) -> TimerID? {
-    guard untilHalfMs > 0 else { return nil }
-    return loop.startTimer(afterMilliseconds: untilHalfMs) { [self] in
-      noteWait(for: .childTasks)
-      body()
-    }
+  /// Keeps a task's client open for as long as `mayAnswer` is true, and then calls `proceed`. A
+  /// client that still waits at half of the limit is treated as in `awaitAnswers`, and `proceed`
+  /// isn't called.
+  package func awaitOtherWriters(
+    of id: ConnectionID, while mayAnswer: @escaping () -> Bool, then proceed: @escaping () -> Void
+  ) {
+    let wait: ConnectionDrain.Wait = .writers(mayAnswer: mayAnswer, proceed: proceed)
+    if !mayAnswer() || !part(for: id).hold(id, for: wait, end: nil) { proceed() }
   }
 
   /// Closes a connection whose task has ended. If a shutdown has ended its input, the work that it
   /// has begun is finished first, because that may answer it.
   package func closeWhenAnswered(_ id: ConnectionID, end: (() -> Void)? = nil) {
-    hold(id, for: .quiet, if: phase == .requests, end: end)
+    let part: LoopShutdown = part(for: id)
+    if part.phase == .requests, part.hold(id, for: .quiet, end: end) { return }
+    close(id, by: end)
   }
 
-  /// Counts a connection that ends before its output is complete, if a shutdown is under way.
-  package func noteLostOutput(of id: ConnectionID) { if loop.isShuttingDown { drain.count(id) } }
+  /// Whether the registry has a name or a group for the connection.
+  package func isNamed(_ id: ConnectionID) -> Bool {
+    unsafe loop.find(id)?.pointee.flags.contains(.named) == true
+  }
+
+  /// Ends a connection that the program has opened and has now released. After a client was cut
+  /// off, it may carry a part of that client's request, which must not look complete.
+  /// - Parameter byCancelledTask: the drain of a listener affects only what such tasks release.
+  package func closeReleased(_ id: ConnectionID, byCancelledTask: Bool) {
+    guard loop.isOpen(id), loop.isShuttingDown || byCancelledTask, !drain.isOutputComplete(id),
+      loop.siblings.contains(where: { $0.hasCutOffClients.load(ordering: .acquiring) })
+    else { return loop.close(id) }
+    if loop.isShuttingDown { drain.cutOff(id) } else { loop.reset(id, because: .shutdown) }
+  }
 
   /// Reads a client again, whose program has begun to end it.
-  package func letGo(_ id: ConnectionID) { if loop.isShuttingDown { drain.letGo(id) } }
+  package func letGo(_ id: ConnectionID) {
+    let part: LoopShutdown = part(for: id)
+    if part.isUnderWay { part.drain.letGo(id) }
+  }
 
-  private func hold(
-    _ id: ConnectionID, for wait: ConnectionDrain.Wait, if isTime: Bool, end: (() -> Void)?
-  ) {
-    if isTime, loop.isOpen(id), unsafe loop.find(id)?.pointee.isClient == true {
-      return drain.hold(id, for: wait, end: end)
-    }
+  /// The connection may be gone, and so can't name its listener.
+  func noteRefusedWrite(to id: ConnectionID) {
+    if loop.isShuttingDown { drain.noteRefusedWrite(to: id) }
+    for part in listenerParts.values { part.drain.noteRefusedWrite(to: id) }
+  }
+
+  /// Counts a connection that ends with unfinished output, if it is being drained.
+  package func noteLostOutput(of id: ConnectionID) {
+    let part: LoopShutdown = part(for: id)
+    if part.isUnderWay { part.drain.count(id) }
+  }
+
+  /// Returns false if the connection is no open client, or the time for clients is over.
+  private func hold(_ id: ConnectionID, for wait: ConnectionDrain.Wait, end: (() -> Void)?) -> Bool
+  {
+    guard let phase, phase <= .requests, loop.isOpen(id),
+      unsafe loop.find(id)?.pointee.isClient == true
+    else { return false }
+    drain.hold(id, for: wait, end: end)
+    return true
+  }
+
+  private func close(_ id: ConnectionID, by end: (() -> Void)?) {
     if let end { end() } else { loop.close(id) }
   }
 
   /// Has a shutdown wait for a task whose connection has ended, and cancel it at the time limit.
-  package func waitFor(_ task: Task<Void, Never>) {
+  /// For the drain of a listener to do so too, the call must not follow the connection's `closed`.
+  package func waitFor(_ task: Task<Void, Never>, of id: ConnectionID) {
     loop.preconditionOnLoop()
-    guard tasks.insert(task).inserted else { return }
-    if cancelsTasks { cancel(task) }
+    guard outlivingTasks.updateValue(listenerTag(of: id), forKey: task) == nil else { return }
+    let canceller: LoopShutdown = cancelsTasks ? self : part(for: id)
+    if canceller.cancelsTasks { canceller.cancel(task) }
     Task(executorPreference: loop) { [loop = loop!] in
       await task.value
-      if loop.isCurrent { loop.shutdown.tasks.remove(task) }
+      if loop.isCurrent { loop.shutdown.outlivingTasks[task] = nil }
     }
   }
 
+  // MARK: The report
+
   /// Counts work that is given up, if the runtime is shutting down or the loop is ending.
   package func noteCutOff(_ kind: WorkKind, _ count: Int = 1) {
-    if loop.isShuttingDown || !loop.isRunning { cutOff[keyPath: kind] += count }
+    if isUnderWay || !loop.isRunning { cutOff[keyPath: kind] += count }
   }
 
   /// Notes a wait that a time has ended, and that the program could have avoided.
@@ -125,6 +208,31 @@ package final class LoopShutdown {
     return allowedMs
   }
 
+  // MARK: Listeners
+
+  /// Adds the part for a listener, unless the runtime's shutdown has taken charge of its clients.
+  func beginPart(ofListener tag: UInt16) {
+    assert(tag != 0 && listenerParts[tag] == nil, "a listener has a tag, and drains once")
+    guard phase == nil, loop.isRunning else { return }
+    let part = LoopShutdown(listener: tag)
+    part.loop = loop
+    listenerParts[tag] = part
+  }
+
+  /// The part for that listener, or the runtime's for nil.
+  func part(ofListener tag: UInt16?) -> LoopShutdown? { tag.map { listenerParts[$0] } ?? self }
+
+  /// Removes the part for a listener, and returns its outcome; nil if there is no such part.
+  func endPart(ofListener tag: UInt16) -> ShutdownOutcome? {
+    guard let part: LoopShutdown = listenerParts.removeValue(forKey: tag) else { return nil }
+    part.stopWaiting()
+    if listenerParts.isEmpty, phase == nil {
+      loop.hasCutOffClients.store(false, ordering: .releasing)
+    }
+    loop.departed.forget(part.drain.departed)
+    return part.outcome
+  }
+
   // MARK: Phases
 
   /// One look at the loop, which begins the phase if it is the first.
@@ -146,26 +254,26 @@ package final class LoopShutdown {
     self.phase = phase
     (phaseBeganMs, patienceMs) = (loop.nowMs, 0)
     // A supervisor on another loop may stop a worker here before this loop begins that phase.
-    if phase < .workers { discardedBefore = discarded }
+    if phase < .workers, listener == nil { discardedBefore = discarded }
     act(in: phase, moment)
-    awaited = phase.work(on: loop)
+    awaited = phase.work(of: self)
   }
 
   private func act(in phase: ShutdownPhase, _ moment: ShutdownMoment) {
     switch phase {
     case .listeners:
-      loop.driver.keepLingering()
+      if listener == nil { loop.driver.keepLingering() }
       time = (loop.nowMs.saturatingMinus(moment.limitMs - moment.leftMs), moment.limitMs)
     case .pause:
-      loop.closeListeners { !$0.isInternal }
+      loop.closeListeners(where: closesListener)
       drain.stopRequests()
     case .requests:
-      loop.closeListeners { !$0.isInternal }
-      drain.tell(.clients, isHurried: !moment.wasQuiet)
+      loop.closeListeners(where: closesListener)
+      drain.tell(clients, isHurried: !moment.wasQuiet)
     case .cancellation:
       cancelTasks()
       drain.forgetHeld()
-      for id in OpenConnections.list(.clients, of: loop) { drain.cutOff(id) }
+      for id in OpenConnections.list(clients, of: loop) { drain.cutOff(id) }
     case .workers:
       // However long the requests took, a process gets the whole limit before it is killed.
       patienceMs = time.limitMs
@@ -199,7 +307,7 @@ package final class LoopShutdown {
   private func cancelTasks() {
     guard !cancelsTasks else { return }
     cancelsTasks = true
-    for task in tasks { cancel(task) }
+    for task in tasks.keys { cancel(task) }
   }
 
   private func cancel(_ task: Task<Void, Never>) {
@@ -209,11 +317,16 @@ package final class LoopShutdown {
 
   // MARK: The end
 
-  /// The loop is about to close what is left, with or without the phases before.
-  func loopEnds() {
+  private func stopWaiting() {
     awaited = []
     drain.forgetHeld()
     if phase != nil { tookMs = loop.nowMs - time.beganMs }
+  }
+
+  /// The loop is about to close what is left, with or without the phases before.
+  func loopEnds() {
+    stopWaiting()
+    for drained in Array(listenerParts.keys).compactMap(endPart) { cutOff.add(drained.report) }
     hasEndedInTime = phase == .lastMessages && !loop.isOverdue
     if discardedBefore == nil { discardedBefore = discarded }
     cancelTasks()

@@ -7,8 +7,18 @@ final class OpenConnections: AcceptedWork {
   enum Scope {
     /// Those that the program's listeners have accepted.
     case clients
+    /// Those that the listener with this tag has accepted.
+    case listener(UInt16)
     /// Also those that serve their requests.
     case all
+
+    func contains(_ state: UnsafeMutablePointer<ConnectionState>) -> Bool {
+      switch self {
+      case .clients: unsafe state.pointee.isClient
+      case .listener(let tag): unsafe state.pointee.listener == tag
+      case .all: true
+      }
+    }
   }
 
   private unowned let loop: EventLoop
@@ -41,7 +51,7 @@ final class OpenConnections: AcceptedWork {
   static func list(_ scope: Scope, of loop: EventLoop) -> [ConnectionID] {
     var found: [ConnectionID] = []
     unsafe loop.hot.pointee.table.forEach { slot, state in
-      guard unsafe scope == .all || state.pointee.isClient else { return }
+      guard unsafe scope.contains(state) else { return }
       found.append(unsafe loop.id(slot, state.pointee.generation))
     }
     return found

@@ -20,8 +20,10 @@ struct WaitCauses: OptionSet, Sendable {
   static let processAnswers: WaitCauses = .init(rawValue: 64)
   /// A worker process that outlives the end of its channel.
   static let processEnd: WaitCauses = .init(rawValue: 128)
-  /// The other tasks of a connection's task.
-  static let childTasks: WaitCauses = .init(rawValue: 256)
+  /// Other tasks or threads that may answer the connection of a task.
+  static let otherWriters: WaitCauses = .init(rawValue: 256)
+  /// The task of a WebSocket that neither reads nor returns.
+  static let socketTasks: WaitCauses = .init(rawValue: 512)
 }
 
 /// The work that one look at some loops has found.

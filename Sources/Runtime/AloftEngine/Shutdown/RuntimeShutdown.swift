@@ -1,8 +1,9 @@
-import AloftAtomics
+package import AloftAtomics
 import AloftSystem
 import Synchronization
 
-/// Leads a runtime's loops through the phases of a shutdown, and then ends them.
+/// Leads a runtime's loops through the phases of a shutdown, and then ends them. The drain of one
+/// listener has the phases for clients, and leaves the loops running.
 ///
 /// It looks at the loops again and again, so little is counted while the runtime serves. Only jobs
 /// and a timer of the loops retain it: if they are stopped meanwhile, it is released.
@@ -15,27 +16,71 @@ package final class RuntimeShutdown: @unchecked Sendable {
   private static let intervalMsMax: UInt64 = 10
 
   private let loops: [EventLoop]
-  private let limitMs: UInt64
+  /// The tag of the listener that drains; nil if the runtime shuts down.
+  private let listener: UInt16?
+  /// Called after the last phase.
+  private let finish: () -> Void
+  private var limitMs: UInt64
   private let beganMs: UInt64
-  private var phases: ArraySlice<ShutdownPhase> = ShutdownPhase.allCases[...]
+  private var phases: ArraySlice<ShutdownPhase>
   private var phaseBeganMs: UInt64 = 0
   private var quiescence: Quiescence = .init()
   private var wasQuiet: Bool = false
   /// The last look followed the one before it without an interval.
   private var wasRepeated: Bool = false
 
-  private init(_ loops: [EventLoop], limitMs: UInt64) {
+  private init(
+    _ loops: [EventLoop], listener: UInt16? = nil, limitMs: UInt64, finish: @escaping () -> Void
+  ) {
     self.loops = loops
+    self.listener = listener
+    self.finish = finish
+    phases = (listener == nil ? ShutdownPhase.allCases : ShutdownPhase.ofClients)[...]
     self.limitMs = min(limitMs, .max / 4)
     beganMs = loops[0].nowMs
   }
 
   /// Any thread, once for a runtime. Returns at once.
   package static func begin(_ loops: [EventLoop], within milliseconds: UInt64) {
-    let shutdown = RuntimeShutdown(loops, limitMs: milliseconds)
+    let shutdown = RuntimeShutdown(loops, limitMs: milliseconds) {
+      for loop in loops { loop.requestStop() }
+    }
     // The phases wait behind the loops' backlogs, so those need the limit by another way.
     for loop in loops { loop.overdueMs.store(shutdown.overdueMs, ordering: .relaxed) }
     loops[0].executeUnrefused { shutdown.beginNextPhase() }
+  }
+
+  /// Any thread, once for a listener: closes it, and drains the connections that it has accepted.
+  /// - Parameter done: gets nil, or is released, if the runtime's end has taken over.
+  /// - Returns: a function, for any thread, that ends the time limit at once.
+  package static func drain(
+    listener tag: UInt16, on loops: [EventLoop], within milliseconds: UInt64,
+    _ done: Promise<ShutdownOutcome?>
+  ) -> @Sendable () -> Void {
+    let drain = RuntimeShutdown(loops, listener: tag, limitMs: milliseconds) {
+      let parts: Locked<[ShutdownOutcome]> = .init([])
+      EventLoop.onEach(loops) { loop, ended in
+        if let outcome: ShutdownOutcome = loop.shutdown.endPart(ofListener: tag) {
+          parts.withLock { $0.append(outcome) }
+        }
+        ended.complete(())
+      } then: {
+        let all: [ShutdownOutcome] = parts.value
+        done.complete(all.count == loops.count ? ShutdownOutcome(sumOf: all) : nil)
+      }
+    }
+    EventLoop.onEach(loops) { loop, begun in
+      loop.shutdown.beginPart(ofListener: tag)
+      begun.complete(())
+    } then: {
+      loops[0].executeUnrefused { drain.beginNextPhase() }
+    }
+    return { [weak drain] in
+      guard let drain else { return }
+      loops[0].executeUnrefused {
+        drain.limitMs = min(drain.limitMs, drain.nowMs.saturatingMinus(drain.beganMs))
+      }
+    }
   }
 
   private var nowMs: UInt64 { loops[0].nowMs }
@@ -61,10 +106,7 @@ package final class RuntimeShutdown: @unchecked Sendable {
   private func beginNextPhase() {
     phaseBeganMs = nowMs
     if phaseBeganMs >= overdueMs { phases = phases.drop(while: \.isForMessages) }
-    guard let phase: ShutdownPhase = phases.popFirst() else {
-      for loop in loops { loop.requestStop() }
-      return
-    }
+    guard let phase: ShutdownPhase = phases.popFirst() else { return finish() }
     (quiescence, wasRepeated) = (Quiescence(), false)
     look(in: phase, moment, isFenced: true)
   }
@@ -72,10 +114,10 @@ package final class RuntimeShutdown: @unchecked Sendable {
   private func look(in phase: ShutdownPhase, _ moment: ShutdownMoment, isFenced: Bool) {
     let isFenced: Bool = isFenced && nowMs < overdueMs
     let sum: Locked<ShutdownProgress> = .init(ShutdownProgress())
-    EventLoop.onEach(loops) { loop, asked in
+    EventLoop.onEach(loops) { [listener] loop, asked in
       let answer: () -> Void = {
-        if loop.isRunning {
-          let progress: ShutdownProgress = loop.shutdown.progress(in: phase, moment)
+        if loop.isRunning, let part: LoopShutdown = loop.shutdown.part(ofListener: listener) {
+          let progress: ShutdownProgress = part.progress(in: phase, moment)
           sum.withLock { $0.add(progress) }
         }
         asked.complete(())
@@ -116,7 +158,7 @@ package final class RuntimeShutdown: @unchecked Sendable {
     var awaited: WaitCauses = causes
     // A process's last answer may be for a worker, or lead to its own next message.
     if phase == .messages, progress.awaitsProcesses, !moment.isHalfTime {
-      loops[0].shutdown.noteWait(for: .processAnswers)
+      noteWait(for: .processAnswers)
       return false
     }
     if phase == .answers {
@@ -130,7 +172,11 @@ package final class RuntimeShutdown: @unchecked Sendable {
         progress.isReleasing ? overdueMs : endMs, phaseBeganMs + max(graceMs, progress.patienceMs))
       return progress.isFinished || nowMs >= untilMs
     }
-    if isLate { loops[0].shutdown.noteWait(for: awaited) }
+    if isLate { noteWait(for: awaited) }
     return isLate || awaited.isEmpty
+  }
+
+  private func noteWait(for causes: WaitCauses) {
+    loops[0].shutdown.part(ofListener: listener)?.noteWait(for: causes)
   }
 }

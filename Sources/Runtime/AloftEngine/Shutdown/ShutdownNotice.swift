@@ -14,9 +14,14 @@ package struct ShutdownNotice: CustomStringConvertible, Sendable {
         + "owesAnswers to false (owes_no_answers)"
     ),
     (
-      .childTasks,
-      "connections whose tasks have a task group or relay to another: close them once isDraining "
-        + "is true and they are owed nothing"
+      .otherWriters,
+      "connections that another task or thread may still answer: once isShuttingDown is true "
+        + "(await waitUntilShuttingDown()), close each one that is owed nothing"
+    ),
+    (
+      .socketTasks,
+      "WebSocket tasks that may have more to send: answer with .endlessWebSocket, or return from "
+        + "the task once isShuttingDown is true (await waitUntilShuttingDown())"
     ),
     (.processEnd, "a worker process that goes on at the end of its channel: have it exit there"),
     (.holds, "a hold: take none for endless work"),
@@ -30,12 +35,17 @@ package struct ShutdownNotice: CustomStringConvertible, Sendable {
   /// Nil if the runtime was ended at once.
   private let tookMs: UInt64?
   private let report: ShutdownReport
+  private let subject: String
 
   /// Of a runtime's loops, which have ended. Nil if there is nothing to say.
   package init?(of loops: [EventLoop]) {
-    waits = loops.reduce([]) { $0.union($1.shutdown.waits) }
-    tookMs = loops.compactMap(\.shutdown.tookMs).max()
-    report = ShutdownReport(of: loops)
+    self.init(ShutdownOutcome(of: loops), of: "the shutdown")
+  }
+
+  /// - Parameter subject: the beginning of the line, such as "the shutdown".
+  package init?(_ outcome: ShutdownOutcome, of subject: String) {
+    (waits, tookMs, report) = (outcome.waits, outcome.tookMs, outcome.report)
+    self.subject = subject
     if waits.isEmpty, report.isClean { return nil }
   }
 
@@ -44,7 +54,7 @@ package struct ShutdownNotice: CustomStringConvertible, Sendable {
       "waited for \($0.text)"
     }
     if !report.isClean { parts.append("\(report): shut down with twice the time that work needs") }
-    let head: String = tookMs.map { "the shutdown took \($0) ms" } ?? "the runtime ended at once"
+    let head: String = tookMs.map { "\(subject) took \($0) ms" } ?? "the runtime ended at once"
     return ([head] + parts).joined(separator: ". It ") + "."
   }
 

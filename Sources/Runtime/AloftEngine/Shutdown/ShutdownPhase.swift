@@ -33,22 +33,25 @@ enum ShutdownPhase: CaseIterable, Comparable, Sendable {
   /// The runtime gets quiet for good, and abandoned blocking work ends.
   case lastMessages
 
+  /// The phases that concern only clients, which are all that the drain of a listener has.
+  static var ofClients: [ShutdownPhase] { allCases.filter { $0 <= .cancellation } }
+
   /// What it waits for on a loop, apart from a quiet runtime.
-  func work(on loop: EventLoop) -> [any AcceptedWork] {
-    unowned let loop: EventLoop = loop
-    let node: (any DepartingNode)? = loop.shutdown.node
-    let tasks = CountedWork { loop.shutdown.tasks.count }
+  func work(of shutdown: LoopShutdown) -> [any AcceptedWork] {
+    unowned let shutdown: LoopShutdown = shutdown
+    unowned let loop: EventLoop = shutdown.loop
+    let isOfRuntime: Bool = shutdown.listener == nil
+    let node: (any DepartingNode)? = shutdown.node
+    let clients = OpenConnections(shutdown.clients, of: loop)
+    let tasks = CountedWork { shutdown.tasks.count }
     let work: [(any AcceptedWork)?] =
       switch self {
-      case .listeners: [ListenerQuiescence(loop)]
-      case .pause: [CountedWork { loop.shutdown.drain.untold }]
-      case .answers: [OpenConnections(.clients, of: loop)]
+      case .listeners: [ListenerQuiescence(loop) { shutdown.closesListener(of: $0) }]
+      case .pause: [CountedWork { shutdown.drain.untold }]
+      case .answers: [clients]
       case .requests:
-        [
-          OpenConnections(.clients, of: loop), tasks, node?.acceptedCalls(),
-          CountedWork { loop.holds.count },
-        ]
-      case .cancellation: [OpenConnections(.clients, of: loop), tasks]
+        [clients, tasks, node?.acceptedCalls(), CountedWork { isOfRuntime ? loop.holds.count : 0 }]
+      case .cancellation: [clients, tasks]
       case .remoteMessages: [node?.refuseMailboxMessages()]
       case .workers: [RunningSupervisors(loop), ClosingMailboxes(loop)]
       case .nodes: [CountedWork { loop.shutdown.node == nil ? 0 : 1 }]

@@ -1,4 +1,4 @@
-/// What a runtime's shutdown has cut off, because it wasn't finished at the time limit.
+/// What a runtime's shutdown or a listener's drain has cut off, because it wasn't finished in time.
 public struct ShutdownReport: Hashable, Sendable, CustomStringConvertible {
   /// Connections that were closed although they hadn't finished, or before their peers had all of
   /// their output.
@@ -32,10 +32,10 @@ public struct ShutdownReport: Hashable, Sendable, CustomStringConvertible {
   package init() {}
 
   /// The sum for the loops of a runtime, which have ended.
-  package init(of loops: [EventLoop]) {
-    for (kind, _) in Self.kinds {
-      self[keyPath: kind] = loops.reduce(0) { $0 + $1.shutdown.report[keyPath: kind] }
-    }
+  package init(of loops: [EventLoop]) { self = ShutdownOutcome(of: loops).report }
+
+  mutating func add(_ other: ShutdownReport) {
+    for (kind, _) in Self.kinds { self[keyPath: kind] += other[keyPath: kind] }
   }
 
   /// Whether nothing was cut off.

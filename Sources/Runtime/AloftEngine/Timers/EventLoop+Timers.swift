@@ -290,8 +290,8 @@ extension EventLoop {
       unsafe watchTime(slot, state)
       unsafe state.pointee.flags.insert(.overdue)
     } else {
-      if isShuttingDown, unsafe state.pointee.queued > 0, unsafe !state.pointee.isInternal {
-        shutdown.drain.count(unsafe id(slot, state.pointee.generation))
+      if unsafe state.pointee.queued > 0, unsafe !state.pointee.isInternal {
+        shutdown.noteLostOutput(of: unsafe id(slot, state.pointee.generation))
       }
       unsafe drop(slot, state, next.reason, next.reason == .writeStalled ? .reset : .drop)
     }
