@@ -55,7 +55,8 @@ struct SocketShutdownStories {
   func task(profile: SocketProfile, inChildren: Bool) async throws {
     let server = HTTPServer { _ in
       .webSocket { socket in
-        try await withThrowingDiscardingTaskGroup { group in
+        // Without optimisation, a strong capture here would count as another holder of the socket.
+        try await withThrowingDiscardingTaskGroup { [unowned socket] group in
           for try await message in socket.messages {
             let answer: @Sendable () async throws -> Void = {
               try await Task.sleep(for: .milliseconds(500))
@@ -113,6 +114,66 @@ struct SocketShutdownStories {
     try await Place.serving(profile: profile, server) { place in
       let heard: [String] = try await shutDown(place, within: .seconds(3_600), Peer(place))
       #expect(heard.count { $0 == row } == 20 && heard.count == 21)
+      #expect(place.runtime.shutdownReport?.isClean == true)
+    }
+  }
+
+  /// How a socket's task leaves the answer to another task.
+  enum Relay: CaseIterable { case asyncLet, group, cancelledTask, detachedTask }
+
+  /// Sends "begun" at once, and "done" after `pause`.
+  private static func relay(_ form: Relay, pause: Duration) -> HTTPServer {
+    HTTPServer { _ in
+      .webSocket { socket in
+        let answer: @Sendable (AsyncWebSocket) async throws -> Void = { socket in
+          try await socket.send("begun")
+          try await Task.sleep(for: pause)
+          try await socket.send("done")
+        }
+        switch form {
+        case .asyncLet:
+          async let _ = answer(socket)
+          for try await _ in socket.messages {}
+        case .group:
+          try await withThrowingTaskGroup(of: Void.self) { group in
+            group.addTask { for try await _ in socket.messages {} }
+            group.addTask { try await answer(socket) }
+            try await group.next()
+            group.cancelAll()
+          }
+        case .cancelledTask:
+          let task: Task<Void, any Error> = Task { try await answer(socket) }
+          defer { task.cancel() }
+          for try await _ in socket.messages {}
+        case .detachedTask:
+          Task.detached { try await answer(socket) }
+          for try await _ in socket.messages {}
+        }
+      }
+    }
+  }
+
+  @Test("A relay that a shutdown interrupts is cut off and counted", arguments: Relay.allCases)
+  func interruptedRelay(form: Relay) async throws {
+    try await Place.serving(profile: .ethernet, Self.relay(form, pause: .seconds(60))) { place in
+      let peer: Peer = try await Peer(place)
+      #expect(try await peer.receive() == "begun")
+      // On a stalled machine the timeout may come first, which resets without a close frame.
+      let heard: [String] = try await shutDown(place, within: .seconds(2), peer)
+      #expect(heard.allSatisfy { $0 == Self.cutOff })
+      #expect(place.runtime.shutdownReport?.connections == 1)
+    }
+  }
+
+  @Test(
+    "A relay that finishes in time is complete, and the shutdown goes on",
+    arguments: [Relay.group, .cancelledTask, .detachedTask])
+  func finishedRelay(form: Relay) async throws {
+    let server: HTTPServer = Self.relay(form, pause: .milliseconds(300))
+    try await Place.serving(profile: .ethernet, server) { place in
+      let peer: Peer = try await Peer(place)
+      let heard: [String] = try await shutDown(place, within: .seconds(3_600), peer)
+      #expect(heard.dropLast() == ["begun", "done"] && heard.last != Self.cutOff)
       #expect(place.runtime.shutdownReport?.isClean == true)
     }
   }

@@ -1,6 +1,7 @@
 public import Aloft
 import AloftAtomics
 import AloftHTTPCodec
+import Synchronization
 
 /// A message of a WebSocket.
 public enum WebSocketMessage: Hashable, Sendable {
@@ -30,13 +31,18 @@ public enum WebSocketMessage: Hashable, Sendable {
 /// up. `send` suspends while the peer is slow. **Threads**: any; in the task that `webSocket` runs,
 /// calls cost no hop.
 public final class AsyncWebSocket: Sendable {
-  /// The same socket for callback code, on its loop.
-  public let socket: WebSocket
+  private let handle: WebSocket
   private let inbox: WebSocketInbox
 
   init(_ socket: WebSocket, _ inbox: WebSocketInbox) {
-    self.socket = socket
+    handle = socket
     self.inbox = inbox
+  }
+
+  /// The same socket for callback code.
+  public var socket: WebSocket {
+    inbox.isHandleTaken.store(true, ordering: .relaxed)
+    return handle
   }
 
   /// The connection below, as a member of groups; see `WebSocket.frame`.
@@ -49,7 +55,7 @@ public final class AsyncWebSocket: Sendable {
   /// socket ends in any other way, the sequence throws `HTTPConnectionClosed` after the messages
   /// that have arrived, so a part of an upload never looks complete. In a cancelled task it throws
   /// `CancellationError`.
-  public var messages: Messages { Messages(inbox: inbox, loop: socket.eventLoop) }
+  public var messages: Messages { Messages(inbox: inbox, loop: handle.eventLoop) }
 
   /// Sends a text, suspending while the peer is slow.
   /// - Throws: `HTTPConnectionClosed` when the socket is closed or closing, or its peer has gone;
@@ -76,8 +82,9 @@ public final class AsyncWebSocket: Sendable {
 
   @usableFromInline
   func sendIfRoom(_ message: WebSocketMessage) -> FirstTry {
-    let loop: EventLoop = socket.eventLoop
-    guard loop.mayParkTask, message.send(to: socket) == .accepted else { return .mustWait }
+    let loop: EventLoop = handle.eventLoop
+    guard loop.mayParkTask, message.send(to: handle) == .accepted else { return .mustWait }
+    inbox.company.noteSend(by: CurrentTask.address)
     return loop.isTimeToPass(afterWriting: message.byteCount) ? .sentMustPass : .sent
   }
 
@@ -85,12 +92,12 @@ public final class AsyncWebSocket: Sendable {
   /// - Throws: `HTTPConnectionClosed` when the socket is closed, or the peer has taken nothing for
   ///   so long that no ping has room; `CancellationError`.
   public func ping() async throws {
-    try await socket.eventLoop.reply { self.inbox.ping($0) }
+    try await handle.eventLoop.reply { self.inbox.ping($0) }
   }
 
   /// Says that no more follows, and why; see `WebSocket.close`. `messages` ends.
   public func close(_ code: UInt16 = 1000, reason: String = "") async {
-    let socket = socket
+    let socket: WebSocket = handle
     try? await socket.eventLoop.run { socket.close(code, reason: reason) }
   }
 
@@ -98,16 +105,21 @@ public final class AsyncWebSocket: Sendable {
   public var closeCode: UInt16? {
     get async {
       let inbox = inbox
-      return try? await socket.eventLoop.run { inbox.code }
+      return try? await handle.eventLoop.run { inbox.code }
     }
   }
 
   @usableFromInline
   func sendWaiting(_ message: WebSocketMessage) async throws {
-    let socket = socket
+    let socket: WebSocket = handle
+    let (inbox, sender) = (inbox, CurrentTask.address)
     while true {
       try Task.checkCancellation()
-      switch try await socket.eventLoop.run({ message.send(to: socket) }) {
+      let result: Connection.WriteResult = try await socket.eventLoop.run {
+        inbox.company.noteSend(by: sender)
+        return message.send(to: socket)
+      }
+      switch result {
       case .accepted:
         if socket.eventLoop.isTimeToPass(afterWriting: message.byteCount) { await Task.yield() }
         return
@@ -161,7 +173,9 @@ public final class AsyncWebSocket: Sendable {
           return message
         }
         do {
-          return try await inbox.read(on: loop)
+          if let message: WebSocketMessage = try await inbox.read(on: loop) { return message }
+          try await inbox.delayEndForOtherSenders(on: loop)
+          return nil
         } catch is CancellationError {
           return try await loop.run { [inbox] in try inbox.takeAfterCancellation() }
         }
@@ -179,19 +193,23 @@ extension HTTPExchange {
     let inbox = WebSocketInbox()
     let name: RequestName? = core.exchange.upgrade.map { RequestName($0.head) }
     guard let upgraded = core.upgrade(number, options, fields, inbox) else { return false }
-    let socket = AsyncWebSocket(WebSocket(core: upgraded), inbox)
     let server: HTTPServer = core.server
     let loop = eventLoop
     let task: Task<Void, Never> = Task(executorPreference: loop.executor) {
+      // Made here, so that the task has exactly one reference; see `WebSocketCompany`.
+      let socket: AsyncWebSocket = AsyncWebSocket(WebSocket(core: upgraded), inbox)
+      defer { withExtendedLifetime(socket) {} }
+      if loop.isCurrent { inbox.company.begin(socket, root: CurrentTask.address) }
       do {
         try await serve(socket)
+        try await inbox.awaitOtherSenders(on: loop)
         try? await loop.run { inbox.taskReturned() }
       } catch {
         let hasGone =
           error is HTTPConnectionClosed || error is CancellationError
           || (error as? AloftError)?.code == .closed
         if !hasGone {
-          server.report(error, of: name, on: socket.connection, loop, isWebSocket: true)
+          server.report(error, of: name, on: upgraded.connection, loop, isWebSocket: true)
         }
         try? await loop.run { inbox.taskFailed() }
       }

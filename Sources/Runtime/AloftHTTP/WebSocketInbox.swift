@@ -1,5 +1,6 @@
 import Aloft
 import AloftAtomics
+import Synchronization
 
 /// Keeps what arrives until a task reads it.
 final class WebSocketInbox: WebSocketHandler, LoopStream, TaskInput, @unchecked Sendable {
@@ -10,23 +11,28 @@ final class WebSocketInbox: WebSocketHandler, LoopStream, TaskInput, @unchecked 
   private var first = 0
   private var byteCount = 0
   private var isPaused = false
+  private var isRead: Bool = false
+  private var hasCancelled: Bool = false
+  private var lastPing: UInt8 = 0
   /// The socket has closed, and `messages` ends without an error.
   private var hasEndedInOrder: Bool = false
   private(set) var code: UInt16?
   /// Counts the task's reads, and wraps.
   private var readCount: UInt32 = 0
+  private var closeTimeoutMs: UInt32 = 0
   @safe @exclusivity(unchecked) private var reader: StreamReader<WebSocketMessage>?
   @safe @exclusivity(unchecked) var waitCount: UInt32 = 0
   private var writers: [Reply<Void>] = []
   /// Pings whose answer is waited for, by their numbers.
   private var pings: [(number: UInt8, reply: Reply<Void>)] = []
-  private var lastPing: UInt8 = 0
   /// The task that serves the socket, until it returns.
   private var task: Task<Void, Never>?
-  private var closeTimeoutMs: UInt32 = 0
-  private var isRead: Bool = false
-  private var hasCancelled: Bool = false
   var graceTimer: LoopTimer?
+  /// A shutdown has ended `messages`.
+  private var hasReadShutdown: Bool = false
+  /// Any thread: the program has asked for the `WebSocket` or the `Connection`.
+  let isHandleTaken: Atomic<Bool> = .init(false)
+  @safe @exclusivity(unchecked) var company: WebSocketCompany = .init()
 
   /// Beyond it the peer is held up. A message counts as some bytes more than it has.
   private static let bytesMax = 64 << 10
@@ -52,7 +58,10 @@ final class WebSocketInbox: WebSocketHandler, LoopStream, TaskInput, @unchecked 
   }
 
   private func add(_ message: WebSocketMessage, _ bytes: RawSpan) {
-    if let reader = reader.take() { return reader.complete(.success(message)) }
+    if let reader = reader.take() {
+      company.noteRead()
+      return reader.complete(.success(message))
+    }
     messages.append(message)
     byteCount += bytes.byteCount + Self.messageBytes
     guard byteCount > Self.bytesMax, !isPaused else { return }
@@ -67,6 +76,7 @@ final class WebSocketInbox: WebSocketHandler, LoopStream, TaskInput, @unchecked 
     let message = messages[first]
     first += 1
     readCount &+= 1
+    company.noteRead()
     if first == messages.count {
       (messages, first, byteCount) = ([], 0, 0)
       if isPaused {
@@ -145,7 +155,7 @@ final class WebSocketInbox: WebSocketHandler, LoopStream, TaskInput, @unchecked 
   }
 
   /// A task that reads keeps the socket until it asks for a message that isn't there. From then on
-  /// nothing shows whether it has more to send, unless it returns.
+  /// the socket may be owed an answer until the task returns.
   func draining(_ socket: WebSocket) {
     let isAtMessage: Bool = isRead && reader == nil && task != nil
     if isAtMessage { socket.connection.awaitTask() } else { socket.awaitAnswers(isTask: true) }
@@ -208,5 +218,50 @@ final class WebSocketInbox: WebSocketHandler, LoopStream, TaskInput, @unchecked 
   func taskEnded() {
     graceTimer?.cancel()
     (task, graceTimer) = (nil, nil)
+    company.end()
+  }
+
+  // MARK: Other senders
+
+  /// Any thread, in a task whose read has come to the end: delays a shutdown's end of `messages`
+  /// while it would interrupt somebody else's answer.
+  func delayEndForOtherSenders(on loop: EventLoop) async throws {
+    let root: UInt = try await loop.run { self.company.root }
+    try await poll {
+      let wouldCancelTasks: Bool = TaskCompany.wouldCancelTasks(below: root)
+      return try await loop.run { try self.delaysEnd(wouldCancelTasks: wouldCancelTasks) }
+    }
+  }
+
+  private func delaysEnd(wouldCancelTasks: Bool) throws -> Bool {
+    guard let socket, socket.core.isDraining else {
+      _ = try end.get()
+      return false
+    }
+    hasReadShutdown = true
+    // Those who send to names and groups are covered by the wait for a quiet runtime.
+    let hasHandle: Bool = isHandleTaken.load(ordering: .relaxed) && !socket.connection.isNamed
+    return wouldCancelTasks || company.mayAnswer(hasHandle: hasHandle)
+  }
+
+  /// In the socket's task, after its function has returned. If a shutdown has caused that, whoever
+  /// still has a reference to the socket may be about to answer.
+  func awaitOtherSenders(on loop: EventLoop) async throws {
+    try await poll {
+      try await loop.run {
+        self.hasReadShutdown && self.socket?.core.isDraining == true && self.company.isShared
+      }
+    }
+  }
+
+  /// Nothing announces the end of a child task or of a reference. The intervals grow, because many
+  /// sockets may wait. At half of its timeout, the shutdown cancels the task.
+  private func poll(while isWaiting: () async throws -> Bool) async throws {
+    var waitedMs: Int = 0
+    while try await isWaiting() {
+      let pauseMs: Int = min(max(5, waitedMs / 4), 1_000)
+      try await Task.sleep(for: .milliseconds(pauseMs))
+      waitedMs += pauseMs
+    }
   }
 }

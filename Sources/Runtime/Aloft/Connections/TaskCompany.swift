@@ -6,10 +6,9 @@ internal import AloftEngine
 /// The error by which a shutdown ends that task's input cancels its child tasks, and lets its
 /// `defer` blocks cancel or unregister other work. So the error is delayed while somebody else may
 /// answer. Used on the connection's loop.
-@safe
 package struct TaskCompany {
-  /// Counts no reference. It is valid only while that task runs.
-  private var owner: Unmanaged<AsyncConnection>? = nil
+  /// Valid only while that task runs.
+  private var owner: ReferenceProbe?
   /// The moment of that task's last write.
   private var lastAnswer: OutputMark = .init()
   /// False from a read, or a write of another task, until that task's next write.
@@ -23,7 +22,7 @@ package struct TaskCompany {
 
   /// Called first in the connection's task, which holds one reference to `connection`.
   mutating func begin(_ connection: AsyncConnection) {
-    unsafe owner = .passUnretained(connection)
+    owner = ReferenceProbe(connection)
   }
 
   @inline(__always)
@@ -37,14 +36,7 @@ package struct TaskCompany {
 
   /// Whether the `AsyncConnection` has a second reference, as in another task or an actor. Its
   /// sequences and their iterators hold none.
-  var isShared: Bool {
-    guard var reference: Unmanaged<AsyncConnection> = unsafe owner else { return false }
-    // Checked in place, because a strong copy would itself be a second reference.
-    return unsafe withUnsafeMutablePointer(to: &reference) { slot in
-      unsafe !isKnownUniquelyReferenced(
-        &UnsafeMutableRawPointer(slot).assumingMemoryBound(to: AsyncConnection.self).pointee)
-    }
-  }
+  var isShared: Bool { owner?.isShared ?? false }
 
   /// Whether the task has left the last word to somebody else who is able to write.
   ///
