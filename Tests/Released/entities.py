@@ -14,7 +14,7 @@ import re
 import signal
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import archives
@@ -30,7 +30,7 @@ from servers import PATIENCE_S, until
 RELEASES = {
     "a745d10": logins.Release(22701, 6),
     "784d9d7": logins.Release(21701, 7),
-    "format8": logins.Release(20701, 8),
+    "fa0cd23": logins.Release(20701, 8),
 }
 CLUSTERS = logins.CLUSTERS | {
     "held-one": {"s": 7},
@@ -175,7 +175,7 @@ def compare(
 
 
 def check_way(
-    programs: logins.Programs, archive: str, number: int, way: str, name: str
+    programs: logins.Programs, archive: str, compare: Callable, number: int, way: str, name: str
 ) -> list[Fact]:
     with tempfile.TemporaryDirectory() as top:
         archives.unpack(archive, top, name, "list.json")
@@ -197,22 +197,29 @@ def check_way(
         return [fact and f"{way} {name}: {fact}" for fact in facts]
 
 
-def check(built: str, archive: str, parts: list[str]) -> None:
+def check(programs: logins.Programs, archive: str, parts: list[str], compare: Callable) -> str:
+    """Compares a copy for each way of these parts, and says how many facts hold."""
     clock.expect_set(archive)
     names = archives.listed(archive)
     chosen = (way for part in dict.fromkeys(parts) for way in WAYS[part])
     ways = list(enumerate(way for way in chosen if way[1] in names))
-    with tempfile.TemporaryDirectory() as tools:
-        programs = logins.compile_programs(RELEASES[Path(archive).parent.name], built, tools)
-        lists = logins.together(lambda way: check_way(programs, archive, way[0], *way[1]), ways)
+    lists = logins.together(
+        lambda way: check_way(programs, archive, compare, way[0], *way[1]), ways
+    )
     facts = [fact for found in lists for fact in found]
     if wrong := [fact for fact in facts if fact]:
         sys.exit("\n".join(wrong[:20]))
     late = f"; {len(outdated)} keys were too old to be tried" if outdated else ""
-    print(f"{len(facts)} facts of entities, sessions and topics hold, in {len(ways)} ways{late}")
+    return f"{len(facts)} facts of entities, sessions and topics hold, in {len(ways)} ways{late}"
+
+
+def main(built: str, archive: str, parts: list[str]) -> None:
+    with tempfile.TemporaryDirectory() as tools:
+        programs = logins.compile_programs(RELEASES[Path(archive).parent.name], built, tools)
+        print(check(programs, archive, parts, compare))
 
 
 if __name__ == "__main__":
     if len(sys.argv) < 5 or sys.argv[1] != "check" or not set(sys.argv[4:]) <= set(WAYS):
         sys.exit(__doc__)
-    check(*map(os.path.abspath, sys.argv[2:4]), sys.argv[4:])
+    main(*map(os.path.abspath, sys.argv[2:4]), sys.argv[4:])

@@ -178,16 +178,19 @@ class Maker:
         self.listed["proofs"].append({"name": f"proofs-{name}", "items": items})
         return member
 
+    def make_snapshot(self, ask: data.Sessions) -> None:
+        ballast = must(ask("make", "-", 0, 0, 0, "-"))[0]
+        must(ask(f"bulk {ballast} 300"))
+        must(ask("close", ballast))
+        until("a snapshot", lambda: any(self.here.glob("s/**/snapshot*")))
+
     def make_early_round(self) -> None:
         """This goes into images, or into a snapshot."""
         member = self.make_round(entities.KINDS[0])
         self.listed["topics"] = logins.make_topics(member, self.draw, int(self.is_one), "first")
         self.listed["at a node"] = self.promises(member, "first", format5.topics_with_states)
         if self.is_one:
-            ballast = must(member("make", "-", 0, 0, 0, "-"))[0]
-            must(member(f"bulk {ballast} 300"))
-            must(member("close", ballast))
-            until("a snapshot", lambda: any(self.here.glob("s/**/snapshot*")))
+            self.make_snapshot(member)
         must(member("leave"))
         member.close()
         self.remove("member-*")
@@ -207,7 +210,6 @@ class Maker:
     def kill(self, member: data.Sessions) -> None:
         """aloft-node delivers no messages, so they stay as the member has left them."""
         nodes, control = self.nodes, self.here / f"{min(self.nodes.ports)}.sock"
-        self.listed["messages"] += self.promises(member, "", unfinished_steps)
         if not self.is_one:
             logins.command(nodes, "backup", self.here / "backup", "--control", control)
         if entities.format_version(nodes) != self.format_version:
@@ -230,33 +232,41 @@ class Maker:
         # Keys last for two minutes, and one time of day has to fit all clusters.
         in_step()
         self.make_keys(member)
+        self.listed["messages"] += self.promises(member, "", unfinished_steps)
         self.kill(member)
+        return self.end()
+
+    def end(self) -> dict:
         for node in reversed(list(self.nodes.processes)):
             self.nodes.stop(node, signal.SIGKILL if node == "b" else signal.SIGTERM)
         self.remove("*.log", "*.sock*", "member-*")
         return self.listed | {"ended_ms": now_ms()}
 
 
-def make(built: str, archive: str) -> None:
+def make(maker: type[Maker], programs: logins.Programs, archive: str) -> None:
     names = [name for name in entities.CLUSTERS if name.startswith(("aloft", "store"))]
     barrier = threading.Barrier(len(names))
 
     def make_in_step(name: str) -> dict:
         try:
-            return Maker(programs, Path(top, name)).make(barrier.wait)
+            return maker(programs, Path(top, name)).make(barrier.wait)
         except BaseException as reason:
             print(f"{name}: {reason!r}", file=sys.stderr)
             barrier.abort()
             raise
 
-    with tempfile.TemporaryDirectory() as tools, tempfile.TemporaryDirectory() as top:
-        release = entities.RELEASES[Path(archive).parent.name]
-        programs = logins.compile_programs(release, built, tools)
+    with tempfile.TemporaryDirectory() as top:
         lists = logins.together(make_in_step, names)
         archives.pack(top, dict(zip(names, lists, strict=True)), archive)
+
+
+def main(built: str, archive: str) -> None:
+    with tempfile.TemporaryDirectory() as tools:
+        release = entities.RELEASES[Path(archive).parent.name]
+        make(Maker, logins.compile_programs(release, built, tools), archive)
 
 
 if __name__ == "__main__":
     if len(sys.argv) != 3:
         sys.exit(__doc__)
-    make(*map(os.path.abspath, sys.argv[1:]))
+    main(*map(os.path.abspath, sys.argv[1:]))

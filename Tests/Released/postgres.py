@@ -46,17 +46,20 @@ class StoreNodes(data.Nodes):
         """Each process is a new member, and finds the others in the database."""
         return ["--name", f"{node}-{secrets.token_hex(4)}"]
 
+    def replace_all(self) -> None:
+        for node in self.ports:
+            self.stop(node, signal.SIGKILL if node == "b" else signal.SIGTERM)
+            self.start(node)
+            self.wait(node)
+
     def age(self) -> None:
         """Replaces nodes until they have stored images, and the log of members has a snapshot."""
 
-        def replace_all() -> bool:
-            for node in self.ports:
-                self.stop(node, signal.SIGKILL if node == "b" else signal.SIGTERM)
-                self.start(node)
-                self.wait(node)
+        def has_aged() -> bool:
+            self.replace_all()
             return sql(self.store, "select index from keep.snapshot") != "0"
 
-        if not any(replace_all() for _ in range(200)):
+        if not any(has_aged() for _ in range(200)):
             sys.exit("the log of members has no snapshot after 200 rounds of new nodes")
 
     def dump_during_takeover(self, path: Path) -> None:

@@ -19,18 +19,19 @@ HERE: Path = Path(__file__).resolve().parent
 PRINTED: str = "[true, true, true] [1, 2, 3]\n[3, 5, 7]\n"
 
 
-def compile_program(built: Path, program: Path) -> None:
+def compile_program(built: Path, sources: list[str], program: Path) -> None:
     """It links the objects of an example with typed entities, so that no module is built again."""
     listed = (built / "example-cart.product/Objects.LinkFileList").read_text()
     objects = [built / part for part in re.findall(r"/(C?Aloft\w*\.build/\S*)", listed)]
     libraries = ["-luv", "-lssl", "-lcrypto"]
-    if error := modules.swiftc(built, HERE / "Typed.swift", *objects, *libraries, "-o", program):
-        sys.exit(f"Typed.swift doesn't compile: {error}")
+    paths = [HERE / source for source in sources]
+    if error := modules.swiftc(built, *paths, *objects, *libraries, "-o", program):
+        sys.exit(f"{sources[0]} doesn't compile: {error}")
 
 
 def main(action: str, built: Path, archive: Path) -> None:
     with tempfile.TemporaryDirectory() as tools, tempfile.TemporaryDirectory() as top:
-        compile_program(built, Path(tools, "typed"))
+        compile_program(built, ["Typed.swift"], Path(tools, "typed"))
         if action == "check":
             archives.unpack(archive, top)
         command = [f"{tools}/typed", action]

@@ -21,7 +21,7 @@ LIBRARIES = {
     "aloft_node_mcp": ["aloft", "aloft_tls", "aloft_node", "aloft_mcp", "aloft_node_mcp"],
 }
 # Closed like all released versions, although their number is that of a later release.
-AHEAD = {"ALOFT_NODE_0.4", "ALOFT_NODE_0.5", "ALOFT_NODE_0.6", "ALOFT_NODE_0.7"}
+AHEAD = {"ALOFT_NODE_0.4", "ALOFT_NODE_0.5", "ALOFT_NODE_0.6", "ALOFT_NODE_0.7", "ALOFT_NODE_0.8"}
 
 
 def listed(text):

@@ -22,7 +22,7 @@ PORTS: dict[str, int] = {"a": 7001, "b": 7002, "c": 7003}
 NAMES: list[str] = [f"e{number}" for number in range(12)]
 SENDERS: list[str] = [f"s{number}" for number in range(6)]
 # That of the previous release.
-FORMAT_VERSION: int = 7
+FORMAT_VERSION: int = 8
 
 
 class Cluster:

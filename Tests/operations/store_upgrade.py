@@ -36,7 +36,8 @@ def upgrade(cluster, former):
         leader = cluster.leader()
         first, second = [node for node in cluster.nodes if node is not leader]
         replace(first.stop, new)
-        # The former release connects again to the migrated schema, and starts on it.
+        # The former release connects again to the schema that a new node has opened,
+        # and starts on it.
         server.backends("pg_terminate_backend(pid)")
         go_on()
         replace(cluster.nodes[-1].kill, old)
@@ -47,7 +48,7 @@ def upgrade(cluster, former):
         run(old, "backup", "backup", second.control)
         replace(second.kill, new)
     sessions.verify(resting, b"a")
-    expect(server.sql("select aloft.revision()") == "3", "the schema isn't migrated")
+    expect(server.sql("select aloft.revision()") == "3", "the schema isn't up to date")
     truncated = "select 1 from pg_class where relname = 'journal' and relfilenode <> oid"
     expect(server.sql(truncated), "the journal was never truncated")
     cluster.stop_all()
