@@ -80,6 +80,8 @@ struct Command {
   private func host() async throws {
     var options = EntityOptions(durability: .durable, timeLimit: day)
     options.effectsMax = 1
+    // Failures are part of the data, and the check compares their results.
+    options.onFailure = { _, _ in }
     switch word[1] {
     case Early.kind: try await node.host(Order<Early>.self, options: options)
     case Late.kind: try await node.host(Order<Late>.self, options: options)
