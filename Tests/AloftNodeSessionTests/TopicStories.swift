@@ -205,21 +205,30 @@ struct TopicStories {
     }
   }
 
-  @Test("Firefox alone gets a quiet stream's first ID with an event")
-  func firefox() async throws {
+  @Test("A stream that lacks a cursor gets its first ID with an event, and resumes from there")
+  func firstCursor() async throws {
     try await withCluster(["a"]) { nodes, _ in
-      let room: Topic = nodes[0].node.sessions.topic("room", durability: .durable)
-      let cursor: TopicCursor = try await room.cursor
-      for (agent, end) in [
-        ("Mozilla/5.0 (X11; rv:153.0) Gecko/20100101 Firefox/153.0", "event: cursor\ndata:\n\n"),
-        ("Mozilla/5.0 (X11) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/150.0.0.0", "\n"),
-      ] {
-        let fields: HTTPFields = ["Accept": "text/event-stream", "User-Agent": agent]
-        let page = Page(.events(of: [room], resuming: HTTPRequest(.get, "/", fields: fields)))
+      let topics: [Topic] = ["room", "inbox"].map {
+        nodes[0].node.sessions.topic($0, durability: .durable)
+      }
+      let room: TopicCursor = try await topics[0].publish(Array("before".utf8))
+      let both: String = "\(room).\(try await topics[1].cursor)"
+      func open(_ target: String, _ fields: HTTPFields = [:]) async throws -> Page {
+        let page = Page(.events(of: topics, resuming: HTTPRequest(.get, target, fields: fields)))
         try await page.shows("id: ")
-        #expect(page.text.hasSuffix("id: \(cursor)\n\(end)"))
+        return page
+      }
+      let event: String = "event: cursor\ndata:\n\n"
+      for (target, end) in [("/", event), ("/?after=\(room)", event), ("/?after=\(both)", "\n")] {
+        let page: Page = try await open(target)
+        #expect(page.text.hasSuffix("id: \(both)\n\(end)"))
         page.task.cancel()
       }
+      try await topics[0].publish(Array("missed".utf8))
+      let resumed: Page = try await open("/", ["Last-Event-ID": both])
+      try await resumed.shows("data: missed\n\n")
+      #expect(!resumed.text.contains("event: "))
+      resumed.task.cancel()
     }
   }
 

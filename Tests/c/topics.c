@@ -216,12 +216,9 @@ static void test_id(const char *topic) {
   close(connection);
 }
 
-// Firefox takes the ID of a quiet stream only from an event.
-static void test_firefox(void) {
-  const char *usual = fields;
-  fields = "accept: text/event-stream\r\nuser-agent: Mozilla/5.0 Gecko/20100101 Firefox/153.0\r\n";
+// Firefox and Safari take the ID of a quiet stream only from an event.
+static void test_first_cursor(void) {
   const int connection = send_body("GET /quiet", "");
-  fields = usual;
   receive_until(connection, "\nevent: cursor\ndata:\n\n");
   close(connection);
 }
@@ -242,7 +239,7 @@ static void test_streams(void) {
   test_stalled();
   test_ended_stream();
   test_id("/proven");
-  test_firefox();
+  test_first_cursor();
   receive(send_body("GET /many", ""));
   expect("HTTP/1.1 400");
   expect("a stream must have between 1 and 16 topics, not 17");

@@ -27,7 +27,7 @@ from films import free_ports
 
 HOSTS = ["127.0.0.1", "127.0.0.2", "127.0.0.3"]
 HANDSHAKES_PER_PASS = 1_000
-OPENING = re.compile(rb"HTTP/1.1 200 .*?\r\n\r\nretry: (\d+)\nid: (\S+)\n(.)", re.DOTALL)
+OPENING = re.compile(rb"HTTP/1.1 200 .*?\r\n\r\nretry: (\d+)\nid: (\S+)\n(|.+?\n)\n", re.DOTALL)
 
 
 class Room:
@@ -113,7 +113,8 @@ class Reader:
             self.trial.require(b"HTTP/1.1 200".startswith(data[:12]), f"refused: {data[:200]}")
             if not (opening := OPENING.match(data)):
                 return
-            self.trial.require(opening[3] == b"\n", "a reader has a gap")
+            expected = b"" if self.last_id else b"event: cursor\ndata:\n"
+            self.trial.require(opening[3] == expected, f"a stream begins with {opening[3]}")
             self.retry, self.last_id = int(opening[1]) / 1_000, opening[2].decode()
             self.state, data = "open", data[opening.end() :]
         whole, end, self.input = data.rpartition(b"\n\n")

@@ -167,7 +167,7 @@ class Stream:
                 self.open()
                 continue
             self.last = fields.get("id", self.last)
-            if "data" in fields:
+            if "data" in fields and fields.get("event") != "cursor":
                 yield GAP if fields.get("event") == "gap" else fields["data"]
 
     def next(self) -> str | None:

@@ -138,8 +138,7 @@ public func aloft_http_respond_topics(
       lastEventID: lastEventID.map { unsafe String(cString: $0) },
       query: query.map { unsafe String(cString: $0) },
       start: given.from_oldest == 0 ? .latest : .oldest,
-      login: text(given.login, "login").map { (route, handle.finder(of: $0)) },
-      ignoresBareEventIDs: exchange.ignoresBareEventIDs)
+      login: text(given.login, "login").map { (route, handle.finder(of: $0)) })
     var response: HTTPResponse = .events(deferred: topics)
     let fields: HTTPFields = unsafe try readFields(given.fields, given.fields_count)
     for field in fields { response.fields.add(field.name, field.value) }

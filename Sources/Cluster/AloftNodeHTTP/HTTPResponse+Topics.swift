@@ -11,7 +11,8 @@ extension HTTPResponse {
   /// return .events(of: [room, inbox], resuming: request, while: login)
   /// ```
   /// Each event is a `message`, and must be UTF-8. Where some may be missing there is an event
-  /// `gap`, whose lines name the topics. A passing failure ends the stream with status 200, so that
+  /// `gap`, whose lines name the topics. A stream that lacks a topic's cursor begins with an event
+  /// `cursor`, which has only an `id`. A passing failure ends the stream with status 200, so that
   /// the browser returns. Too many topics, or one that isn't possible, give status 400
   /// with the reason.
   /// - Parameters:
@@ -32,7 +33,7 @@ extension HTTPResponse {
       let response = try TopicResponse(
         topics.map { ($0.sessions.topicRoute, try $0.spec.get()) },
         lastEventID: request.fields["last-event-id"], query: request.query, start: start,
-        login: watched, ignoresBareEventIDs: request.fields.ignoresBareEventIDs)
+        login: watched)
       return .events(deferred: response)
     } catch {
       return HTTPResponse(HTTPError(.badRequest, "\(error)"))

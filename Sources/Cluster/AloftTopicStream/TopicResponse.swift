@@ -21,19 +21,16 @@ package final class TopicResponse: HTTPDeferredResponse {
   let cursors: [TopicCursor]?
   /// Whether a page has given them, which may know of fewer topics than its stream has.
   let isFromPage: Bool
-  let ignoresBareEventIDs: Bool
 
   /// - Throws: `SessionFailure` for a list of topics that isn't possible.
   package init(
-    _ sources: [Source], lastEventID: String?, query: String?, start: TopicStart, login: Login?,
-    ignoresBareEventIDs: Bool
+    _ sources: [Source], lastEventID: String?, query: String?, start: TopicStart, login: Login?
   ) throws {
     try Self.check(count: sources.count)
     var names: Set<[UInt8]> = []
     self.sources = sources.filter { names.insert(Array($0.spec.name.utf8)).inserted }
     self.start = start
     self.login = login
-    self.ignoresBareEventIDs = ignoresBareEventIDs
     let after: Substring? = query?.split(separator: "&").first { $0.hasPrefix("after=") }
     let given: [Substring?] = [lastEventID?[...], after?.dropFirst("after=".count)]
     isFromPage = lastEventID?.isEmpty ?? true

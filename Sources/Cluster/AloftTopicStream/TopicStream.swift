@@ -60,7 +60,8 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
   /// Clients that lose their node together return spread over a second.
   private static var retry: String { "retry: \(Int.random(in: 200...1_200))\n" }
   private static var promptRetry: String { "retry: 100\n" }
-  /// Ends an ID that a client must return with, because Firefox takes only that of an event.
+  /// Ends an ID that a client must return with. Firefox, Safari and other clients take an ID only
+  /// from an event that they dispatch.
   private static var cursorEvent: String { "event: cursor\ndata:\n\n" }
 
   // MARK: The beginning
@@ -90,6 +91,7 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
     var readers: [TopicReader] = []
     var gaps: [String] = []
     var endsAtOnce: Bool = false
+    var lacksCursor: Bool = false
     let epochs: [UInt64?] = opening.topics.map { $0?.bounds.epoch }
     // If a page's cursors are all valid, any further topic is new to it, and has no gap.
     let isPartial: Bool =
@@ -103,6 +105,7 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
         cursors.first { $0.epoch == feed.epoch }
           ?? (isPartial ? nil : TopicCursor(epoch: 0, number: 0))
       }
+      if given == nil { lacksCursor = true }
       let first: TopicCursor = topic.bounds.resolve(given, else: opening.response.start)
       let hasGap: Bool = topic.bounds.hasGap(after: given)
       if hasGap { gaps.append(feed.name) }
@@ -122,7 +125,7 @@ final class TopicStream<Output: StreamOutput>: HTTPResponder, TopicConsumer, @un
     let id: String = readers.map(\.cursor.description).joined(separator: ".")
     var out: [UInt8] = Array("\(endsAtOnce ? Self.promptRetry : Self.retry)id: \(id)\n".utf8)
     if gaps.isEmpty {
-      out += (endsAtOnce || opening.response.ignoresBareEventIDs ? Self.cursorEvent : "\n").utf8
+      out += (endsAtOnce || lacksCursor ? Self.cursorEvent : "\n").utf8
     } else {
       Self.appendGap(gaps, to: &out)
     }
