@@ -29,7 +29,6 @@ final class HTTPConnection: ConnectionHandler, RequestRefusing, @unchecked Senda
     var isBodyPaused = false
     /// A write found no room.
     var isBlocked = false
-    var ignoresBareEventIDs: Bool = false
     /// The length that a streamed body has announced; `framing` has the bytes that are left.
     var announcedLength: Int = 0
     var framing = HTTPResponseHead.Framing.none

@@ -15,12 +15,6 @@ extension HTTPExchange {
 
   /// The value by which `init(_:number:)` finds it again.
   package var handleNumber: UInt64 { UInt64(number) }
-
-  /// Keeps that property of the request's fields, which are gone when C answers.
-  package var ignoresBareEventIDs: Bool {
-    get { core.isCurrent(number) && core.exchange.ignoresBareEventIDs }
-    nonmutating set { if core.isCurrent(number) { core.exchange.ignoresBareEventIDs = newValue } }
-  }
 }
 
 extension WebSocket {

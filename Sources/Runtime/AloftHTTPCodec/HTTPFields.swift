@@ -68,13 +68,6 @@ public struct HTTPFields: Sendable {
     return false
   }
 
-  /// Whether they are those of Firefox's `EventSource`. Contrary to the HTML standard, it ignores
-  /// an `id` that comes without an event.
-  package var ignoresBareEventIDs: Bool {
-    marks.contains { equal(Range($0.value), "text/event-stream") && has($0, "accept") }
-      && self["user-agent"]?.split(separator: " ").contains { $0.hasPrefix("Gecko/") } == true
-  }
-
   /// Adds a field behind the others.
   ///
   /// A control character in the value becomes a space, so that a value from outside can't begin a

@@ -40,7 +40,6 @@ final class RequestHandler: HTTPHandler, ForwardingHandler, @unchecked Sendable 
   }
 
   func received(_ request: HTTPRequestHead, _ exchange: HTTPExchange) {
-    if request.fields.ignoresBareEventIDs { exchange.ignoresBareEventIDs = true }
     let loop = ConnectionID(rawValue: exchange.connection.rawValue).loop
     // The call may answer a request on another connection, whose next one is then told within it.
     let texts = unsafe self.texts[loop].take() ?? RequestTexts()
