@@ -8,6 +8,20 @@ func json(_ value: some Encodable) throws -> String {
   String(decoding: try JSONCoding.storedBytes(value), as: UTF8.self)
 }
 
+/// Passes its value to a container, which sorts a set or a dictionary.
+@propertyWrapper
+struct Contained<Value: Codable & Hashable & Sendable>: Codable, Hashable, Sendable {
+  var wrappedValue: Value
+
+  init(wrappedValue: Value) { self.wrappedValue = wrappedValue }
+  init(from decoder: any Decoder) throws { wrappedValue = try Value(from: decoder) }
+
+  func encode(to encoder: any Encoder) throws {
+    var container: any SingleValueEncodingContainer = encoder.singleValueContainer()
+    try container.encode(wrappedValue)
+  }
+}
+
 /// Passes its coder to its value, as many property wrappers do.
 @propertyWrapper
 struct Passed<Value: Codable & Hashable & Sendable>: Codable, Hashable, Sendable {
@@ -100,8 +114,8 @@ struct CoderTests {
     var sets: Set<Set<Int>>
     var byCase: [Right: Set<String>]
     var byStruct: [Percent: Int]
-    @Passed var wrapped: Set<Int>
-    @Passed var wrappedPairs: [Right: Int]?
+    @Contained var wrapped: Set<Int>
+    @Contained var wrappedPairs: [Right: Int]?
 
     /// The same value for each seed, with its elements added in the order that `order` draws.
     init(seed: UInt64, order: inout SeededRandom) {
@@ -188,6 +202,27 @@ struct CoderTests {
       func encode(to encoder: any Encoder) throws { try ([9] + values).encode(to: encoder) }
     }
     #expect(try json(Counted()) == "[9,1]")
+    struct Ascending: Encodable {
+      let values: Set<Int> = [100, 9, 10]
+      func encode(to encoder: any Encoder) throws { try values.sorted().encode(to: encoder) }
+    }
+    #expect(try json(Ascending()) == "[9,10,100]")
+  }
+
+  @Test("A list in no stable order is found by its path, and no other list is")
+  func unstableList() throws {
+    struct Line: Codable {
+      @Contained var sorted: Set<Int> = [1, 2, 3]
+      var listed: [Int] = [3, 1, 2]
+      @Passed var tags: Set<String>
+    }
+    func search(_ tags: Set<String>) throws -> String? {
+      let bytes: [UInt8] = try JSONCoding.bytes(["lines": [Line(tags: ["a"]), Line(tags: tags)]])
+      return UnstableList(in: bytes, of: [String: [Line]].self)?.description
+    }
+    #expect(try search(["a"]) == nil)
+    let found: String = try #require(try search(["a", "b", "c", "d"]))
+    #expect(found.hasPrefix("'lines[1].tags' ") && found.contains("singleValueContainer()"))
   }
 
   private struct Nest: Codable {

@@ -212,6 +212,46 @@ struct ReleaseStories {
     func handle(_: Int?, _ context: inout EntityContext) -> UUID { id }
   }
 
+  private struct Shelf: TypedEntity {
+    static let kind: String = "shelf"
+    @Passed var labels: Set<Int> = Set(0..<20)
+
+    func handle(_: Int?, _ context: inout EntityContext) -> Int { labels.count }
+  }
+
+  private struct MendedShelf: TypedEntity {
+    struct Request: Codable { @Passed var wanted: Set<Int> }
+    static let kind: String = "shelf"
+    @Contained var labels: Set<Int> = Set(0..<20)
+
+    mutating func handle(_ request: Request, _ context: inout EntityContext) -> Int {
+      labels.formUnion(request.wanted)
+      return labels.count
+    }
+  }
+
+  @Test("Where a wrapper's set needs stable bytes, the error names the property and the fix")
+  func wrappedSets() async throws {
+    try await Shop().release { node in
+      let text: String = await refusal { try await node.host(Shelf.self) }
+      #expect(text.contains("'labels' is encoded") && text.contains("singleValueContainer()"))
+      let shelf = try await node.host(MendedShelf.self, options: Self.durable)["a"]
+      let topic: Topic = node.sessions.topic("wishes", durability: .durable)
+      // Both exist at once, so that their sets have different orders.
+      let twins: [MendedShelf.Request] = [10, 10].map { .init(wanted: Set($0..<50)) }
+      #expect(try await shelf.call(twins[0], key: "k") == 50)
+      try await topic.publish(json: twins[0], key: "k")
+      for failure in [
+        await #expect(throws: SessionFailure.self) { try await shelf.call(twins[1], key: "k") },
+        await #expect(throws: SessionFailure.self) {
+          try await topic.publish(json: twins[1], key: "k")
+        },
+      ] {
+        #expect(failure?.code == .exists && failure?.description.contains("'wanted'") == true)
+      }
+    }
+  }
+
   @Test("A first value changes only with the version, or is said to vary and is always stored")
   func firstValues() async throws {
     let shop = Shop()

@@ -1,6 +1,7 @@
 internal import Aloft
 internal import AloftCluster
 internal import AloftJSON
+internal import AloftJSONCodec
 internal import AloftNode
 internal import Synchronization
 
@@ -49,6 +50,11 @@ final class FirstValue<Value: TypedEntity>: Sendable {
   init(checkedAt node: Node) async throws {
     self.node = node
     json = Value.hasVaryingFirstValue ? nil : try JSONCoding.bytes(Value())
+    if let json, let list = UnstableList(in: json, of: Value.self) {
+      throw SessionFailure(
+        .invalid, "the first value of the \(Value.kind) must always have the same JSON, but \(list)"
+      )
+    }
     guard try json == nil || json == JSONCoding.bytes(Value()) else {
       throw SessionFailure(
         .invalid,

@@ -40,7 +40,12 @@ extension ClusterSession {
   /// Publishes `value` as JSON once for this key, as `publish(_:key:)` does.
   @discardableResult
   public func publish(json value: some Encodable, key: String) async throws -> UInt64 {
-    try await publish(JSONCoding.storedBytes(value), key: key)
+    let json: [UInt8] = try JSONCoding.storedBytes(value)
+    do {
+      return try await publish(json, key: key)
+    } catch let failure as SessionFailure {
+      throw failure.explained(by: json, of: type(of: value))
+    }
   }
 
   /// Changes the value that the state contains as JSON once for this key, as `update(key:_:)` does.

@@ -7,7 +7,12 @@ extension Topic {
   /// - Throws: `EncodingError`; otherwise as `publish(_:key:)` does.
   @discardableResult
   public func publish(json value: some Encodable, key: String? = nil) async throws -> Cursor {
-    try await publish(JSONCoding.storedBytes(value), key: key)
+    let json: [UInt8] = try JSONCoding.storedBytes(value)
+    do {
+      return try await publish(json, key: key)
+    } catch let failure as SessionFailure {
+      throw failure.explained(by: json, of: type(of: value))
+    }
   }
 
   /// Changes the value that the state contains as JSON, and publishes what the closure returns as

@@ -15,8 +15,9 @@ extension Node {
   ///   - idleAfter: the time without work after which an entity leaves memory. Its state stays.
   ///   - options: its durability and limits.
   /// - Throws: `SessionFailure` with `invalid` if the type's first value has changed while its
-  ///   `version` hasn't, if the cluster can't store versions yet, or if its effects need an
-  ///   environment; `EncodingError`; otherwise as `entities(_:idleAfter:options:_:)` does.
+  ///   `version` hasn't, if that value's JSON has a list in no stable order, if the cluster can't
+  ///   store versions yet, or if its effects need an environment; `EncodingError`;
+  ///   otherwise as `entities(_:idleAfter:options:_:)` does.
   @discardableResult
   public func host<Value: TypedEntity>(
     _ type: Value.Type, idleAfter: Duration = .seconds(60), options: EntityOptions = EntityOptions()
@@ -78,9 +79,13 @@ public struct TypedEntityReference<Value: TypedEntity>: Sendable {
   nonisolated(nonsending) public func call(
     _ request: Value.Request, key: String? = nil, within limit: Duration = .seconds(10)
   ) async throws -> Value.Reply {
-    let bytes: [UInt8] = try Value.versioned(JSONCoding.bytes(request))
-    let reply: [UInt8] = try await untyped.call(bytes, key: key, within: limit)
-    return try JSONCoding.value(Value.Reply.self, reply)
+    let json: [UInt8] = try JSONCoding.bytes(request)
+    do {
+      let reply: [UInt8] = try await untyped.call(Value.versioned(json), key: key, within: limit)
+      return try JSONCoding.value(Value.Reply.self, reply)
+    } catch let failure as SessionFailure {
+      throw failure.explained(by: json, of: Value.Request.self)
+    }
   }
 
   /// Its stored value, which is a new one if nothing is stored. No handler runs for this.

@@ -1,5 +1,6 @@
 /// The encoding of one value. Without rules it has the forms of Foundation's encoder at its
-/// defaults, and sorts sets and dictionaries, so that equal values have equal bytes.
+/// defaults, and sorts sets and dictionaries, so that equal values have equal bytes. A list that a
+/// type writes itself keeps its order.
 ///
 /// Used by one thread, so its variables aren't checked for exclusive access.
 package final class JSONEncoding {
@@ -14,8 +15,6 @@ package final class JSONEncoding {
   @safe @exclusivity(unchecked) private var isTooDeep: Bool = false
   /// The value has added to a collection that the tree has only as text.
   @safe @exclusivity(unchecked) private var isReopened: Bool = false
-  /// Types that are encoded as arrays, and have been seen not to wrap a set or a dictionary.
-  private var sequences: Set<ObjectIdentifier> = []
 
   package init(rules: (any JSONEncodingRules)? = nil) {
     self.rules = rules
@@ -129,7 +128,6 @@ package final class JSONEncoding {
     }
     try value.encode(to: encoder)
     if tree[node].kind == .unset { open(node, as: .object) }
-    if tree[node].kind == .array, tree[node].order == .positions { sortWrapped(value, at: node) }
   }
 
   private func encode(
@@ -147,33 +145,5 @@ package final class JSONEncoding {
     if isMember, !hasInstances, tree.nodes.count - nodeCount >= CollectionReuse.nodesMin {
       outer?.keep(collection, at: node, in: tree)
     }
-  }
-
-  /// A property wrapper may pass its encoder to a set, which then looks like an array. It is sorted
-  /// if the wrapper has written just what the set writes.
-  private func sortWrapped<Value>(_ wrapper: Value, at node: JSONTree.Index) {
-    guard !sequences.contains(ObjectIdentifier(Value.self)) else { return }
-    var inner: Any = wrapper
-    while !(inner is any JSONCollection) {
-      let mirror = Mirror(reflecting: inner)
-      let wrapped: Mirror.Child? =
-        mirror.children.count == 1
-        ? mirror.children.first : mirror.children.first { $0.label == "wrappedValue" }
-      guard let wrapped, mirror.displayStyle == .struct || mirror.displayStyle == .optional else {
-        if type(of: inner) == Value.self, mirror.displayStyle != .optional {
-          sequences.insert(ObjectIdentifier(Value.self))
-        }
-        return
-      }
-      inner = wrapped.value
-    }
-    guard let collection = inner as? any JSONCollection & Encodable,
-      case let order = type(of: collection).form.order, order != .positions
-    else { return }
-    let given: [JSONTree.Index] = tree.children(of: node)
-    tree.sortElements(of: node, as: order)
-    if tree.bytes(of: node) == (try? JSONEncoding().bytes(of: collection)) { return }
-    tree.relink(node, given)
-    tree[node].order = .positions
   }
 }
