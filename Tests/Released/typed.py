@@ -20,12 +20,15 @@ PRINTED: str = "[true, true, true] [1, 2, 3]\n[3, 5, 7]\n"
 
 
 def compile_program(built: Path, sources: list[str], program: Path) -> None:
-    """It links the objects of an example with typed entities, so that no module is built again."""
+    """It links the objects of an example with typed entities, so that no module is built again.
+    They are put into a static library, from which the linker takes only what is referred to."""
     listed = (built / "example-cart.product/Objects.LinkFileList").read_text()
     objects = [built / part for part in re.findall(r"/(C?Aloft\w*\.build/\S*)", listed)]
-    libraries = ["-luv", "-lssl", "-lcrypto"]
+    library = program.with_suffix(".a")
+    subprocess.run(["ar", "qcsT", library, *objects], check=True)
+    libraries = [library, "-luv", "-lssl", "-lcrypto"]
     paths = [HERE / source for source in sources]
-    if error := modules.swiftc(built, *paths, *objects, *libraries, "-o", program):
+    if error := modules.swiftc(built, *paths, *libraries, "-o", program):
         sys.exit(f"{sources[0]} doesn't compile: {error}")
 
 

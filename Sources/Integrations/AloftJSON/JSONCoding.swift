@@ -1,4 +1,5 @@
-internal import AloftJSONCodec
+package import AloftJSONCodec
+package import FoundationEssentials
 
 /// Values as JSON, in the forms of Foundation's coders: dates as seconds since 2001, data as
 /// Base64. Equal values have the same bytes in every process.
@@ -50,5 +51,44 @@ package enum JSONCoding {
     }
     let reason: String = "\(type) doesn't know its member \(PathKey.place(path).debugDescription)"
     throw DecodingError.dataCorrupted(.init(codingPath: path, debugDescription: reason))
+  }
+}
+
+// These conformances are only looked up at run time. They share a file with the functions above,
+// so that a linker which takes objects from a static library can't leave them out.
+
+extension Data: JSONScalar {
+  package init(scalar decoder: TreeDecoder) throws {
+    self = try decoder.string("Base64") { Data(base64Encoded: $0) }
+  }
+
+  package func encode(scalar encoder: TreeEncoder) throws {
+    try encoder.encode(base64EncodedString())
+  }
+}
+
+extension URL: JSONScalar {
+  package init(scalar decoder: TreeDecoder) throws {
+    self = try decoder.string("a URL") { URL(string: $0) }
+  }
+
+  package func encode(scalar encoder: TreeEncoder) throws { try encoder.encode(absoluteString) }
+}
+
+/// Digit for digit, never through a `Double`.
+extension Decimal: JSONScalar {
+  package init(scalar decoder: TreeDecoder) throws {
+    self = try decoder.number("a number with an exponent up to 127") {
+      $0 == "NaN" ? .nan : Decimal(string: $0)
+    }
+  }
+
+  package func encode(scalar encoder: TreeEncoder) throws {
+    var spelling: String = description
+    // 1.50 equals 1.5.
+    while spelling.utf8.contains(UInt8(ascii: ".")), spelling.last == "0" || spelling.last == "." {
+      spelling.removeLast()
+    }
+    try encoder.encode(number: spelling)
   }
 }

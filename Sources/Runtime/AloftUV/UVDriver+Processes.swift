@@ -3,7 +3,7 @@ import AloftSystem
 import CAloftLoop
 
 /// Processes, through the C shim.
-extension UVDriver: ProcessDriver {
+extension UVDriver {
   package func startProcess(
     _ program: ProcessProgram, tag: UInt64
   ) -> DriverResult<StartedProcess> {

@@ -2,7 +2,7 @@ package import AloftEngine
 import CAloftLoop
 
 /// The program's own descriptors, through the C shim.
-extension UVDriver: WatchDriver {
+extension UVDriver {
   package func arm(
     descriptor: Int32, for events: DescriptorEvents, serial: UInt32, isNew: Bool
   ) -> Int32 {

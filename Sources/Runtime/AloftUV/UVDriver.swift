@@ -299,3 +299,7 @@ package final class UVDriver: Driver, @unchecked Sendable {
     unsafe aloft__pages_free(pages, bytes)
   }
 }
+
+// The engine finds these conformances by a cast. They share a file with the class, so that a linker
+// which takes objects from a static library can't leave them out.
+extension UVDriver: ProcessDriver, WatchDriver {}

@@ -1,8 +1,12 @@
+package import AloftJSONCodec
 internal import AloftSystem
 internal import Synchronization
 
 /// An error of this library whose description is written for clients.
 package protocol ClientFacingError: Error, CustomStringConvertible {}
+
+// A linker would take no file from a static library that has only this conformance.
+extension JSONFault: ClientFacingError {}
 
 /// What a client is told of an error that a tool, a resource or a prompt has thrown. Any other text
 /// than one that was written for it may have a secret, such as a database's password.
