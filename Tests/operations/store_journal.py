@@ -118,6 +118,37 @@ def dump_under_way(cluster):
     churn.until_short(server, 24)
 
 
+def locked_vacuum(cluster):
+    """A vacuum that skips a locked table is no fault of the store."""
+    server = Server(autovacuum="off")
+    cluster.start(url(server), RELAXED, count=1)
+    psql, _ = export_snapshot(server)
+    churn = Churn(cluster)
+    spent = "select 1 from aloft.journal_segments where spent is not null"
+    until("a segment waits for the snapshot", lambda: churn.write(2) or server.sql(spent))
+    lock = "begin; lock aloft.journal_segments in share update exclusive mode; select pg_sleep(0.5)"
+    log = server.data.with_suffix(".log")
+    until("a vacuum is skipped", lambda: server.sql(lock) or "skipping vacuum" in log.read_text())
+    psql.communicate(timeout=PATIENCE_S)
+    churn.until_short(server)
+    expect("vacuum" not in cluster.nodes[0].log(), "the node has reported the skipped vacuum")
+
+
+def maintained_journal(cluster):
+    """From PostgreSQL 17 on, a role with all rights on the tables needs no autovacuum."""
+    server = Server(autovacuum="off")
+    if int(server.sql("show server_version_num")) < 170_000:
+        return
+    server.sql(f"""
+        {run(cluster.program, "store-schema")}
+        grant usage on schema aloft to aloft; grant all on all tables in schema aloft to aloft;
+        grant all on all sequences in schema aloft to aloft; alter database aloft owner to admin""")
+    cluster.start(url(server), RELAXED, count=1)
+    churn = Churn(cluster)
+    churn.write(24)
+    churn.until_short(server)
+
+
 def quiet_owner(cluster):
     """An owner that writes too little to trim has entries in each segment. They are moved."""
     server = Server()
@@ -219,4 +250,4 @@ def half_restored_journal(cluster):
 
 
 BUSY = [journal_levels_off, older_snapshots, dump_under_way, quiet_owner, aged_journal]
-ALL = [published_journal, half_restored_journal, awaited_replay]
+ALL = [published_journal, half_restored_journal, awaited_replay, locked_vacuum, maintained_journal]

@@ -370,6 +370,8 @@ final class PostgresConnection {
 
   private func note(_ notice: OpaquePointer?) {
     guard unsafe library.field("V", of: notice) == "WARNING" else { return }
+    // `VACUUM (SKIP_LOCKED)` warns with `lock_not_available` when it skips a table, as it should.
+    guard unsafe library.field("C", of: notice) != "55P03" else { return }
     let message: String = unsafe library.field("M", of: notice)
     // The cancelled wait has no SQLSTATE of its own, and its text is translated.
     let file: String = unsafe library.field("F", of: notice)

@@ -54,7 +54,8 @@ extension PostgresStore {
   private struct Survey {
     let used: Int
     let spent: Int
-    /// The owner of the table or of the database may vacuum it. Other roles wait for autovacuum.
+    /// The owner of the table or of the database may vacuum it, and from PostgreSQL 17 on also a
+    /// role with the right `MAINTAIN`. Other roles wait for autovacuum.
     let isVacuumDue: Bool
     let openBytes: Int
     /// Of the closed segments.
@@ -69,6 +70,8 @@ extension PostgresStore {
       """
       (select count(*) from \(table)), (select count(spent) from \(table)),
       (select pg_has_role(relowner, 'usage') or pg_has_role('pg_database_owner', 'usage')
+          or case when current_setting('server_version_num')::integer >= 170000
+            then has_table_privilege(oid, 'maintain') else false end
         from pg_class where oid = to_regclass($1::text || '.journal_segments')),
       (select \(size) from \(table) where closed is null limit 1),
       (select number from \(table) order by closed limit 1),
