@@ -40,9 +40,9 @@ package struct LinkOptions: Sendable {
   /// The stream of receipts for the program's records (`LinkAccount`). Its calls wait for room.
   package var receiptsStream: UInt16?
   /// The maximum number of bytes of answers that may wait for credit on that stream: a handler
-  /// can't keep its answer, and the caller would wait in vain. As much as a peer accepts of large
-  /// messages.
-  package var answersWaitingMax = 256 << 20
+  /// can't keep its answer, and the caller would wait in vain. It is more than a link of 1 Gbit/s
+  /// carries in a call's default time limit.
+  package var answersWaitingMax = 1 << 30
   /// Bytes of messages for mailboxes that wait on a stream for credit.
   package var postsWaitingMax = 4 << 20
   /// Milliseconds.

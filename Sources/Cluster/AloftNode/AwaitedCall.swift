@@ -20,8 +20,7 @@ final class AwaitedCall: @unchecked Sendable {
   func begin(by calls: NodeCalls, for task: UnsafeContinuation<[UInt8], any Error>) {
     guard !isCancelled else { return unsafe task.resume(throwing: CancellationError()) }
     unsafe self.task = task
-    let bytes: [UInt8] = bytes
-    let start = unsafe calls.begin(node, kind: kind, bytes.span.bytes, milliseconds: milliseconds) {
+    let start = calls.begin(node, kind: kind, bytes, milliseconds: milliseconds) {
       [self] reply, error in
       guard let task = unsafe self.task.take() else { return }
       if let error { return unsafe task.resume(throwing: error) }

@@ -10,7 +10,8 @@ public enum NodeCallError: Error, Hashable, Sendable {
   /// There is no link to that node, or one of the two is stopping. The call was certainly not
   /// carried out.
   case noLink
-  /// The link has no room, or too many calls are under way. The call was certainly not carried out.
+  /// The link has no room, or too many calls are under way. An awaited call has waited for room
+  /// until its time limit. The call was certainly not carried out.
   case busy
   /// More bytes than a call can carry, or a time limit of 50 days or more. The call was certainly
   /// not carried out.
@@ -154,7 +155,10 @@ extension Node {
 
   /// Calls a node, also this one, and returns its reply. Any thread; suspends. When the task is
   /// cancelled, the call is cancelled and the other side is notified.
-  /// - Parameter limit: how long to wait for the answer, up to 49 days.
+  ///
+  /// While the link has no room, calls wait for it in the order of their making. One that is
+  /// cancelled or fails as `busy` meanwhile is never sent.
+  /// - Parameter limit: how long to wait for room and for the answer, up to 49 days.
   /// - Throws: ``NodeCallError``; ``NodeFailure`` for a longer `limit`; `CancellationError`.
   public func call(
     _ node: Int, _ bytes: [UInt8], within limit: Duration = .seconds(5)
@@ -186,7 +190,8 @@ extension Node {
   }
 
   /// The same with a callback, for hot paths. Must be called on the node's own loop. `answer` is
-  /// called once, with the reply, which is valid until it returns, or with the error.
+  /// called once, with the reply, which is valid until it returns, or with the error. This form
+  /// doesn't wait for the link's room, and fails as `busy` instead.
   public func call(
     _ node: Int, _ bytes: RawSpan, within limit: Duration = .seconds(5),
     _ answer: @escaping (_ reply: RawSpan, _ error: NodeCallError?) -> Void

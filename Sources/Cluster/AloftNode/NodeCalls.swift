@@ -119,19 +119,26 @@ final class NodeCalls: CallTaker, @unchecked Sendable {
     fileprivate let word: UInt32
   }
 
-  /// The same for a call that may be cancelled. `answer` isn't called for one that can't be made.
+  /// The same for a call that may be cancelled, and that waits for the link's credit. `answer`
+  /// isn't called for one that can't be made.
   func begin(
-    _ number: Int, kind: UInt8, _ bytes: RawSpan, milliseconds: UInt32, _ answer: @escaping Answer
+    _ number: Int, kind: UInt8, _ bytes: [UInt8], milliseconds: UInt32, _ answer: @escaping Answer
   ) -> Result<Ticket, NodeCallError> {
     guard let links = unsafe links.pointee, let number = UInt8(exactly: number), number != 0
     else { return .failure(.noLink) }
+    let id = NodeID(rawValue: number)
     let word: UInt32 = place(answer)
-    let start: CallStart = unsafe bytes.withUnsafeBytes { bytes in
+    var start: CallStart = unsafe bytes.withUnsafeBytes { bytes in
       unsafe links._withUnsafeGuaranteedRef { links in
-        unsafe links.call(
-          to: NodeID(rawValue: number), stream: NodeStream.calls, kind: kind, bytes,
-          timeout: milliseconds, word: word)
+        if BlockedCalls.exist(for: id, in: links) { return .wouldBlock }
+        return unsafe links.call(
+          to: id, stream: NodeStream.calls, kind: kind, bytes, timeout: milliseconds, word: word)
       }
+    }
+    if case .wouldBlock = start {
+      start = unsafe BlockedCalls.call(
+        to: id, in: links.takeUnretainedValue(), kind: kind, bytes, timeout: milliseconds,
+        answer: { [self] in ended(word, $0) }, unsent: { [self] in refused(word, $0) })
     }
     if case .started(let call) = start { return .success(Ticket(call: call, word: word)) }
     _ = take(word)

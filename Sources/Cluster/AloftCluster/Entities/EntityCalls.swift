@@ -153,15 +153,31 @@ package final class EntityCalls {
     request.write(call.name, to: &writer)
     let timeout = UInt32(clamping: (call.deadline - request.arrivedAt) / 1_000_000 + 1)
     let kind: UInt8 = call.operation == nil ? Self.handlerKind : Self.operationKind
+    let answer: (CallOutcome) -> Void = { [self] outcome in
+      call.linkCall = nil
+      returned(call, Self.answer(outcome))
+    }
+    // A repetition says how old its doubt is, so it must not age in a queue. Deliveries have
+    // retries of their own.
+    let mayWait: Bool = call.doubtedSince == nil && call.operation?.isOfDelivery != true
     let start: CallStart = unsafe writer.withBytes { bytes in
-      unsafe links.call(
-        to: server, stream: NodeStream.calls, kind: kind, bytes, timeout: timeout
-      ) { [self] outcome in
-        call.linkCall = nil
-        returned(call, Self.answer(outcome))
+      var start: CallStart = .wouldBlock
+      if !mayWait || !BlockedCalls.exist(for: server, in: links) {
+        start = unsafe links.call(
+          to: server, stream: NodeStream.calls, kind: kind, bytes, timeout: timeout, answer)
       }
+      guard mayWait, case .wouldBlock = start else { return start }
+      return unsafe BlockedCalls.call(
+        to: server, in: links, kind: kind, Array(bytes), timeout: timeout, answer: answer
+      ) { [self] in note($0, of: call) }
     }
     buffer.keep(writer)
+    note(start, of: call)
+  }
+
+  /// Notes whether a link has taken the call.
+  private func note(_ start: CallStart, of call: EntityCall) {
+    call.linkCall = nil
     switch start {
     case .started(let id): call.linkCall = id
     case .noLink: hold(call, .unavailable)

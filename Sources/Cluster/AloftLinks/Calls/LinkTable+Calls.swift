@@ -138,6 +138,9 @@ extension LinkTable {
       return unsafe OwnCalls(table: self).answer(call, code: type == .reply ? nil : kind, bytes)
     }
     unsafe keepBusy(state, call.stream)
+    if unsafe state.pointee.hasBlockedCalls, call.stream == options.answersStream {
+      unsafe BlockedCalls(of: state, in: self)?.sendOneBeforeAnswer()
+    }
     let result = unsafe put(state, type, call.stream, kind, (call.number, 0), bytes)
     if call.stream == options.answersStream, result == .accepted {
       unsafe calls.pointee.open.remove(call)

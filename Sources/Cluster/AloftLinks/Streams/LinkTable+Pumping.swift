@@ -423,7 +423,12 @@ extension LinkTable {
         unsafe state.pointee.awaited.append(number)
       }
     }
-    for number in ready { unsafe client.writable(peer, stream: number) }
+    for number in ready {
+      if number == options.answersStream {
+        unsafe BlockedCalls(of: state, in: self)?.sendWhileWritable()
+      }
+      unsafe client.writable(peer, stream: number)
+    }
   }
 
   /// Half of the possible room: a lower threshold would cause too many reports.

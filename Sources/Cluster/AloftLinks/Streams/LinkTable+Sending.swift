@@ -189,16 +189,25 @@ extension LinkTable {
     guard unsafe mayWait(state, number, stream, type, length) else {
       return unsafe refuse(state, number, stream)
     }
-    let waiting = unsafe Waiting(whole ?? Self.copy(type, words, bytes))
+    unsafe enqueue(state, type, number, kind, whole ?? Self.copy(type, words, bytes))
+    return .accepted
+  }
+
+  /// Adds a record to those that wait on its stream, however many they are.
+  func enqueue(
+    _ state: UnsafeMutablePointer<PeerState>, _ type: RecordType, _ number: UInt16, _ kind: UInt8,
+    _ block: MessageBlock
+  ) {
+    let stream = unsafe state.pointee.out.find(number)
+    let waiting = Waiting(block)
     unsafe waiting.name(type, kind: kind, sequence: stream.pointee.sequence)
     unsafe stream.pointee.sequence &+= 1
     unsafe counts.pointee.messagesSent += 1
     unsafe stream.pointee.append(waiting)
     if unsafe state.pointee.isUp { unsafe activate(state, number, stream) }
-    return .accepted
   }
 
-  private static func copy(
+  static func copy(
     _ type: RecordType, _ words: (UInt64, UInt64), _ bytes: UnsafeRawBufferPointer
   ) -> MessageBlock {
     let block = MessageBlock.allocate(count: type.extensionBytes + bytes.count)

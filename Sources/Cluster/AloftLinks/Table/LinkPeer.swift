@@ -28,6 +28,7 @@ package final class LinkPeer: @unchecked Sendable {
   var receipts = LinkAccount.Receipts()
   private(set) var parked = ParkedMessages()
   var withheld = WithheldMessages()
+  var blockedCalls: BlockedCalls.Queue = .init()
 
   init(_ hello: Hello, number: UInt32, address: SocketAddress?) {
     name = hello.name

@@ -276,6 +276,7 @@ extension LinkTable {
     unsafe state.pointee.waitingPosts = nil
     for block in unsafe state.pointee.outbox { MessageBlock.release(block) }
     unsafe state.pointee.outbox.removeAll()
+    unsafe BlockedCalls(of: state, in: self)?.removeAll()
     unsafe state.pointee.out.forEach { number, stream in
       guard !LinkStream.isAcknowledged(number) else { return }
       unsafe counts.pointee.dropped += UInt64(stream.pointee.removeAll())

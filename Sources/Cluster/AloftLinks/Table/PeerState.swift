@@ -57,6 +57,8 @@ package struct PeerState: ~Copyable {
   /// See `LinkAccount`.
   var admission = LinkAccount.Admission.open
   var refusesInput: Bool = false
+  /// See `BlockedCalls`.
+  var hasBlockedCalls: Bool = false
   var progress: LinkProgress = .init()
 
   // Sending.
