@@ -23,8 +23,8 @@ public struct AloftActorError: DistributedActorSystemError, Hashable, CustomStri
     public static let deadline = Code(value: 3)
     /// The actor, or its node's incarnation, has ended. The call was not carried out.
     public static let noSuchActor = Code(value: 4)
-    /// The link has no room, or too many calls are under way on either side. The call was not
-    /// carried out.
+    /// The link had no room in time, or too many calls are under way on either side. The call was
+    /// not carried out.
     public static let busy = Code(value: 5)
     /// The arguments or the result are larger than a message may be.
     public static let tooLarge = Code(value: 6)
