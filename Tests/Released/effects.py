@@ -1,11 +1,15 @@
 """Effects, events, timers with IDs and resumable flushes, which two hosts have left unfinished.
 
-effects.py make BUILT OUT.tar.xz    makes them with the build in BUILT, by the makers of format8.py
-effects.py check BUILT IN.tar.xz    opens, recovers and restores copies in entities.py's ways
-Both run under script/parts/with-postgres, and `check` with its database under clock.py. The early
-host has left in order, and its data is in a snapshot or in images. The late one was killed, and its
-data is in the log or in the journal. Nodes listen on 127.83.0.1, at the 130 ports from a release's
-first one on, which are part of the data.
+effects.py make BUILT OUT.tar.xz     makes them with the build in BUILT, by format8.py's makers
+effects.py host BUILT FOLDER         compiles FOLDER/effect-host with the modules in BUILT
+effects.py check FOLDER IN.tar.xz    opens, recovers and restores copies in entities.py's ways, with
+                                     the effect-host, aloft-node and libAloftNodeC.so in FOLDER
+`make` and `check` run under script/parts/with-postgres, and `check` with its database under
+clock.py. The host is compiled before that, so that the archive's keys don't expire meanwhile.
+
+The early host has left in order, and its data is in a snapshot or in images. The late one was
+killed, and its data is in the log or in the journal. Nodes listen on 127.83.0.1, at the 130 ports
+from a release's first one on, which are part of the data.
 """
 
 import os
@@ -28,16 +32,16 @@ from servers import PATIENCE_S, until
 
 # By the folders of their archives.
 RELEASES: dict[str, logins.Release] = {"fa0cd23": logins.Release(19701, 8)}
+HOST: str = "effect-host"
 SOURCES: list[str] = ["EffectHost.swift", "EffectKinds.swift"]
 
 
-def compile_programs(built: str, archive: str, folder: str) -> logins.Programs:
-    typed.compile_program(Path(built), SOURCES, Path(folder, "host"))
-    return logins.compile_programs(RELEASES[Path(archive).parent.name], built, folder)
+def compile_host(built: str, folder: str) -> None:
+    typed.compile_program(Path(built), SOURCES, Path(folder, HOST))
 
 
 def join_host(nodes: data.Nodes, programs: logins.Programs) -> data.Sessions:
-    host = str(Path(programs.member).with_name("host"))
+    host = str(Path(programs.member).with_name(HOST))
     return logins.join(nodes, programs._replace(member=host), 65535)
 
 
@@ -121,15 +125,21 @@ def compare(
 
 def main(action: str, built: str, archive: str) -> None:
     with tempfile.TemporaryDirectory() as tools:
-        programs = compile_programs(built, archive, tools)
+        programs = logins.compile_programs(RELEASES[Path(archive).parent.name], built, tools)
         if action == "make":
+            compile_host(built, tools)
             os.environ["ALOFT_MAKES_ARCHIVE"] = "1"
             format7.make(Maker, programs, archive)
         else:
+            Path(tools, HOST).symlink_to(Path(built, HOST))
             print(entities.check(programs, archive, list(entities.WAYS), compare))
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 4 or sys.argv[1] not in ("make", "check"):
+    if len(sys.argv) != 4 or sys.argv[1] not in ("make", "host", "check"):
         sys.exit(__doc__)
-    main(sys.argv[1], *map(os.path.abspath, sys.argv[2:]))
+    if sys.argv[1] == "host":
+        compile_host(*map(os.path.abspath, sys.argv[2:]))
+        print("compiled")
+    else:
+        main(sys.argv[1], *map(os.path.abspath, sys.argv[2:]))
