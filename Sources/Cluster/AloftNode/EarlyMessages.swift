@@ -19,12 +19,15 @@ struct EarlyMessages {
 
   var isEmpty: Bool { byChannel.isEmpty }
 
-  /// Keeps a message if there is room, and if it is early or follows early ones.
-  mutating func offer(_ message: UnsafeRawBufferPointer, from: Int, channel: UInt8) {
+  /// Keeps a message if there is room, and if it is early or follows early ones. Returns false
+  /// if such a message is dropped for lack of room.
+  mutating func offer(_ message: UnsafeRawBufferPointer, from: Int, channel: UInt8) -> Bool {
     let cost: Int = message.count + Self.headerBytes
-    guard isJoining || byChannel[channel] != nil, bytes + cost <= Self.bytesMax else { return }
+    guard isJoining || byChannel[channel] != nil else { return true }
+    guard bytes + cost <= Self.bytesMax else { return false }
     bytes += cost
     byChannel[channel, default: []].append(Entry(from: from, bytes: unsafe Array(message)))
+    return true
   }
 
   mutating func removeAll(on channel: UInt8) -> [Entry] {

@@ -177,7 +177,12 @@ final class NodeChannels: ChannelTaker, @unchecked Sendable {
 
   func received(from id: NodeID, channel: UInt8, _ bytes: UnsafeRawBufferPointer) {
     guard let handler = handlers.withLock({ $0[channel] }) else {
-      return unsafe early.offer(bytes, from: Int(id.rawValue), channel: channel)
+      if unsafe !early.offer(bytes, from: Int(id.rawValue), channel: channel) {
+        node?.loop.limits.report(
+          "early messages",
+          "a message for channel \(channel) was dropped, because 4 MiB already wait for a handler")
+      }
+      return
     }
     if !early.isEmpty { deliverEarly(on: channel, to: handler) }
     handler(Int(id.rawValue), unsafe RawSpan(_unsafeBytes: bytes))

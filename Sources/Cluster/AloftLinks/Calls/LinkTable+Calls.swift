@@ -144,8 +144,19 @@ extension LinkTable {
     let result = unsafe put(state, type, call.stream, kind, (call.number, 0), bytes)
     if call.stream == options.answersStream, result == .accepted {
       unsafe calls.pointee.open.remove(call)
+    } else if call.stream == options.answersStream {
+      reportDroppedReply(result, byteCount: bytes.count)
     }
     return result
+  }
+
+  /// Logs a reply that a limit has kept from its caller, who only sees a timeout.
+  @inline(never)
+  func reportDroppedReply(_ result: LinkSendResult, byteCount: Int) {
+    guard result == .tooLarge || result == .wouldBlock else { return }
+    loop.limits.report(
+      result == .tooLarge ? "node message size" : "waiting replies",
+      "a node's reply of \(byteCount) bytes was dropped, and its call will time out")
   }
 
   /// The peers' calls of the program that are under way.

@@ -47,7 +47,10 @@ struct OwnCalls: Sendable {
   func answer(_ call: IncomingCall, code: UInt8?, _ bytes: UnsafeRawBufferPointer) -> LinkSendResult
   {
     guard call.peer == Self.number, call.link == Self.number else { return .noLink }
-    guard bytes.count <= table.options.messageMax else { return .tooLarge }
+    guard bytes.count <= table.options.messageMax else {
+      table.reportDroppedReply(.tooLarge, byteCount: bytes.count)
+      return .tooLarge
+    }
     let wasOpen: Bool = unsafe table.calls.pointee.open.remove(call)
     guard wasOpen else { return .accepted }
     let copy: [UInt8] = unsafe Array(bytes)
