@@ -227,7 +227,7 @@ let runtimeTests: [Target] = [
   suite("AloftWorkerTests", of: ["Aloft", "process-worker"], ["RuntimeSupport"]),
   suite(
     "AloftHTTPTests", of: ["AloftDeflate", "AloftHTTP", "AloftHTTPCodec", "example-chat"],
-    ["TestSupport"], excluding: ["ChatClusterStories.swift"]),
+    ["RuntimeSupport"], excluding: ["ChatClusterStories.swift"]),
   suite("AloftTLSTests", of: ["AloftTLS", "AloftTLSSession"], ["AloftHTTP", "TestSupport"]),
   suite("AloftRobustnessTests", of: ["robust-helper"], ["Aloft", "TestSupport"]),
   cModule("ModelFibers", in: "Tests/ModelFibers"),

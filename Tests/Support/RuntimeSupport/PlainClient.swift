@@ -42,9 +42,10 @@ package struct PlainClient: Sendable {
     }
   }
 
-  package func send(_ text: String) -> Bool {
-    let bytes = Array(text.utf8)
-    return Glibc.send(descriptor, bytes, bytes.count, Int32(MSG_NOSIGNAL)) == bytes.count
+  package func send(_ text: String) -> Bool { send(bytes: Array(text.utf8)) }
+
+  package func send(bytes: [UInt8]) -> Bool {
+    Glibc.send(descriptor, bytes, bytes.count, Int32(MSG_NOSIGNAL)) == bytes.count
   }
 
   /// What has come; "" at the end.
@@ -77,13 +78,21 @@ package struct PlainClient: Sendable {
   /// Reads to the end, and says how the connection ended: `errno` is 0 after an orderly end,
   /// `ECONNRESET` after a reset, and `EAGAIN` if nothing arrived for twenty seconds.
   package func receiveToEnd() -> (bytes: [UInt8], errno: Int32) {
-    var buffer = [UInt8](repeating: 0, count: 1 << 16)
     var bytes: [UInt8] = []
     while true {
+      let (more, code) = receiveBytes()
+      if more.isEmpty { return (bytes, code) }
+      bytes += more
+    }
+  }
+
+  /// Reads once. No bytes mean the end, whose `errno` is as for `receiveToEnd`.
+  package func receiveBytes() -> (bytes: [UInt8], errno: Int32) {
+    var buffer = [UInt8](repeating: 0, count: 1 << 16)
+    while true {
       let count = recv(descriptor, &buffer, buffer.count, 0)
-      if count < 0 && errno == EINTR { continue }
-      if count <= 0 { return (bytes, count == 0 ? 0 : errno) }
-      bytes += buffer.prefix(count)
+      if count >= 0 { return (Array(buffer.prefix(count)), 0) }
+      if errno != EINTR { return ([], errno) }
     }
   }
 
