@@ -185,11 +185,8 @@ final class WebSocketCore: ConnectionHandler, RequestRefusing, @unchecked Sendab
   func cutOff() {
     guard !isClosing else { return }
     connection.noteLostOutput()
-    // A reset would destroy the messages that the peer has yet to take.
-    let resets: Bool = !connection.isPausedOrBehind
-    awaitsPeerClose = resets
     fail(1012, "the server was shut down before its answer was complete")
-    if resets { connection.reset() }
+    connection.reset()
     (handler as? WebSocketInbox)?.cancelTask()
   }
 

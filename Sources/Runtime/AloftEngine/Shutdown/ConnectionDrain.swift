@@ -179,7 +179,7 @@ final class ConnectionDrain {
   private func canRelease(_ id: ConnectionID, _ entry: Held) -> Bool {
     if case .quiet = entry.wait { return true }
     guard entry.wait.halfTimeCause != nil, !has(.blocked, id) else { return false }
-    return !loop.isOpen(id) || entry.end != nil
+    return !loop.isOpen(id)
       || loop.queuedBytes(id) == 0 && loop.driver.unsentBytes(of: id.slot) == 0
   }
 
