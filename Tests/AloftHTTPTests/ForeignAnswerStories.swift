@@ -1,6 +1,7 @@
 import Aloft
 import AloftHTTP
 import Dispatch
+import TestSupport
 import Testing
 
 /// Any thread or task may answer a request and use a WebSocket, and its calls keep their order.
@@ -59,6 +60,37 @@ struct ForeignAnswerStories {
     try await Place.serving(HTTPServer(handler: handler)) { place in
       let answer: String = try await Client.ask(Self.lastRequest, place)
       #expect(answer.hasSuffix("||2|ab|1|c|0||"))
+    }
+  }
+
+  @Test("Posted parts of a body use the room that their senders were promised")
+  func promisedRoom() async throws {
+    let part: [UInt8] = .init(repeating: UInt8(ascii: "#"), count: 1_024)
+    let (burstCount, partsPerBurst): (Int, Int) = (16, 15)
+    var options = ConnectionOptions()
+    options.writeQueueMax = 16 << 10
+    let handler = Handler { exchange in
+      Task {
+        exchange.begin(.ok)
+        // All bursts meet, as those of several senders can.
+        for _ in 0..<burstCount {
+          await withCheckedContinuation { (waiter: CheckedContinuation<Void, Never>) in
+            exchange.connection.whenRoom { _ in waiter.resume() }
+          }
+        }
+        for _ in 0..<burstCount * partsPerBurst { exchange.write(part.span.bytes) }
+        exchange.finish()
+      }
+    }
+    let server = HTTPServer(handler: handler)
+    try await Place.serving(options: options, profile: .ethernet, server) { place in
+      let client = try await Client(place)
+      try await client.send(Self.lastRequest)
+      var byteCount: Int = 0
+      for try await bytes in client.connection.messages {
+        byteCount += bytes.count { $0 == UInt8(ascii: "#") }
+      }
+      #expect(byteCount == burstCount * partsPerBurst * part.count)
     }
   }
 

@@ -17,7 +17,9 @@ extension EventLoop {
     else { return result }
     // Up to the high-water mark the handler is given requests, so their answers must be taken.
     let mark: UInt32 = min(handler.settings.highWater, handler.settings.queuedMax)
-    guard queuedBytes(id) <= mark, bytes.count <= Self.excessBytesMax else {
+    guard bytes.count <= Self.excessBytesMax else { return refuseWrite(to: id) }
+    guard queuedBytes(id) <= mark else {
+      if !asFrame, unsafe reserveIfPosted(bytes, for: id) { return .accepted }
       return refuseWrite(to: id)
     }
     if asFrame {
@@ -53,6 +55,15 @@ extension EventLoop {
   /// Whether the program learns that the present write has found no room, and when to retry it.
   private func canRetry(_ handler: ConnectionHandler) -> Bool {
     handler.hasWritable && posts.activity != .write
+  }
+
+  /// Puts a copy of posted output behind the full queue, if its sender was promised room. A
+  /// WebSocket frame or an HTTP chunk is made only on the loop, so no message exists before this.
+  private func reserveIfPosted(_ bytes: UnsafeRawBufferPointer, for id: ConnectionID) -> Bool {
+    guard posts.activity == .write else { return false }
+    let block: MessageBlock = unsafe Self.newMessage(copying: bytes)
+    defer { MessageBlock.release(block) }
+    return outputReserve.keep(block, for: id, isBroadcast: false)
   }
 
   private func addUnchecked(
