@@ -127,6 +127,7 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
       try prepare()
       handler = fresh
       incarnation = incarnation == .max ? 1 : incarnation + 1
+      noteStartBegins()
       fresh.start(face, begin(.start, limit: 0))
     } catch {
       failed(error, how: .startFailure)
@@ -248,6 +249,7 @@ package final class AsyncMailboxWorker: MailboxWorker, @unchecked Sendable {
   }
 
   private func started() {
+    noteStartEnds()
     counts.starts += 1
     if options.progressLimit > 0, loop.isRunning {
       watch = ProgressWatch(on: loop, limit: options.progressLimit) { [weak self] silent in

@@ -36,6 +36,11 @@ package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendabl
   @safe @exclusivity(unchecked) private var behavior: (any WorkerBehavior)?
   /// The present handler has finished a message, so its supervisor doesn't count its failure.
   @safe @exclusivity(unchecked) final var isStable: Bool = false
+  /// Whether the mailbox was empty when the present handler began to start.
+  private var wasIdleAtStart: Bool = false
+  /// The present handler got its first messages during its start, as when it sends them to itself.
+  /// Its successor would get them again, so finishing them is no progress.
+  private var mayFeedItself: Bool = false
   /// Closing, because it was told to stop; `closed` follows.
   private var isStopping = false
   /// The message that it failed at last, and how often.
@@ -98,7 +103,7 @@ package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendabl
   }
 
   final func answerEnded(_ how: ChildEnd, _ error: (any Error)?, isUnasked: Bool = false) {
-    let wasStable: Bool = exchange(&isStable, with: false)
+    let wasStable: Bool = exchange(&isStable, with: false) && !mayFeedItself
     guard let supervisorLoop else { return }
     if supervisorLoop.isCurrent {
       if let id {
@@ -120,13 +125,26 @@ package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendabl
     if mailbox == nil { mailbox = try loop.openSuspended(options.mailbox, self) }
   }
 
+  /// Called before a handler's `started`.
+  final func noteStartBegins() { (wasIdleAtStart, mayFeedItself) = (isMailboxEmpty, false) }
+
+  /// Called after a handler's `started` has returned.
+  final func noteStartEnds() { mayFeedItself = wasIdleAtStart && !isMailboxEmpty }
+
+  private var isMailboxEmpty: Bool {
+    guard let mailbox, let state = unsafe loop.findMailbox(mailbox) else { return true }
+    return unsafe state.pointee.queue.isEmpty
+  }
+
   func startHere() {
     guard behavior == nil else { return }
     do {
       let fresh = try make()
       try prepare()
       behavior = fresh
+      noteStartBegins()
       try fresh.started(self)
+      noteStartEnds()
     } catch {
       fail(error, how: .startFailure)
       return
