@@ -24,7 +24,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
   @safe @exclusivity(unchecked) var lineReader: InputLines?
   /// A line was too long. Its beginning is gone, so its rest must not pass for another.
   var isWithinLongLine: Bool = false
-  private var writers = TurnQueue<Writer>()
+  @safe @exclusivity(unchecked) private var writers = TurnQueue<Writer>()
   /// Set if the connection belongs to a pool, by any thread.
   let pooled = PooledStreamReference()
   /// The task that `listen` has started for it, until that has finished.

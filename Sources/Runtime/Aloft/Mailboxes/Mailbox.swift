@@ -119,7 +119,7 @@ public struct Mailbox: Hashable, Sendable {
   /// Returns nil if the send has to wait, and otherwise whether the task should pass.
   @usableFromInline
   func sendIfRoom(_ block: MessageBlock, _ priority: MessagePriority) -> Bool? {
-    AloftEngine.EventLoop.sendFromTask(block, to: id, priority: priority.rawValue)
+    LoopTable.sendFromTask(block, to: id, priority: priority.rawValue)
   }
 
   /// The time limit doesn't depend on the mailbox's loop, which may be blocked.

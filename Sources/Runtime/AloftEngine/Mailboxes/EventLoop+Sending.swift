@@ -153,6 +153,15 @@ extension EventLoop {
     }
   }
 
+  /// `LoopTable.sendFromTask` to a mailbox with this loop's number, none of which is congested.
+  @inline(__always)
+  fileprivate func sendHereFromTask(
+    _ block: MessageBlock, to id: MailboxID, priority: UInt8
+  ) -> Bool? {
+    sendHere(block, to: id, priority: priority, for: id) == .accepted
+      ? isTimeToPassAfterSend() : nil
+  }
+
   /// To a mailbox with this loop's number, on its own thread.
   @inline(__always)
   private func sendHere(
@@ -470,5 +479,32 @@ extension EventLoop {
     for sibling in siblings where sibling !== self && sibling.inbox.mustWake() {
       sibling.driver.wake()
     }
+  }
+}
+
+extension LoopTable {
+  /// Any thread: the first try of a task's send, which also heeds the `BacklogLimit`. Takes over
+  /// the reference unless it returns nil. Returns whether the task should let other work run.
+  package static func sendFromTask(
+    _ block: MessageBlock, to id: MailboxID, priority: UInt8
+  ) -> Bool? {
+    guard let loop = unsafe owner(loop: id.loop),
+      unsafe loop._withUnsafeGuaranteedRef({ unsafe $0.hot.pointee.mail.congested.isEmpty })
+    else { return sendFromTaskWithCheck(block, to: id, priority: priority) }
+    return unsafe loop._withUnsafeGuaranteedRef {
+      $0.sendHereFromTask(block, to: id, priority: priority)
+    }
+  }
+
+  @inline(never)
+  private static func sendFromTaskWithCheck(
+    _ block: MessageBlock, to id: MailboxID, priority: UInt8
+  ) -> Bool? {
+    guard !BacklogLimit.mustWait(toSend: block, to: id),
+      EventLoop.sendIfRoom(block, to: id, priority: priority)
+    else { return nil }
+    return unsafe EventLoop.unretainedCurrent?._withUnsafeGuaranteedRef {
+      $0.isTimeToPassAfterSend()
+    } ?? false
   }
 }

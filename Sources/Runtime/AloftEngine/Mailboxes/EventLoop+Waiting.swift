@@ -100,19 +100,6 @@ extension EventLoop {
     trySend(block, to: id, priority: priority) == .accepted
   }
 
-  /// Any thread: the first try of a task's send, which also heeds the `BacklogLimit`. Takes over
-  /// the reference unless it returns nil. Returns whether the task should let other work run.
-  @inline(__always)
-  package static func sendFromTask(
-    _ block: MessageBlock, to id: MailboxID, priority: UInt8
-  ) -> Bool? {
-    guard !BacklogLimit.mustWait(toSend: block, to: id),
-      sendIfRoom(block, to: id, priority: priority)
-    else { return nil }
-    return unsafe unretainedCurrent?._withUnsafeGuaranteedRef { $0.isTimeToPassAfterSend() }
-      ?? false
-  }
-
   /// Any thread: `completion` is told once when a send that was answered `full` is worth
   /// another try, on the calling loop, or on the mailbox's for a thread that is no loop's. Others
   /// who were told the same may be quicker; then it's to be asked for again. A mailbox
