@@ -119,7 +119,7 @@ struct SocketShutdownStories {
   }
 
   /// How a socket's task leaves the answer to another task.
-  enum Relay: CaseIterable { case asyncLet, group, cancelledTask, detachedTask }
+  enum Relay: CaseIterable { case asyncLet, group, cancelledTask, detachedTask, handle }
 
   /// Sends "begun" at once, and "done" after `pause`.
   private static func relay(_ form: Relay, pause: Duration) -> HTTPServer {
@@ -147,6 +147,14 @@ struct SocketShutdownStories {
           for try await _ in socket.messages {}
         case .detachedTask:
           Task.detached { try await answer(socket) }
+          for try await _ in socket.messages {}
+        case .handle:
+          let handle: WebSocket = socket.socket
+          Task.detached {
+            handle.send("begun")
+            try await Task.sleep(for: pause)
+            handle.send("done")
+          }
           for try await _ in socket.messages {}
         }
       }
