@@ -204,6 +204,7 @@ final class ConnectionDrain {
 
   private func end(_ id: ConnectionID, _ entry: Held) {
     guard loop.isOpen(id), let end: () -> Void = entry.end else { return loop.close(id) }
+    if entry.wait.halfTimeCause != nil { loop.hasCutOffClients.store(true, ordering: .releasing) }
     resume(id)
     leaving.remove(id)
     // The protocol's last words pass the seal.
