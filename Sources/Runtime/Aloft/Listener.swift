@@ -75,7 +75,7 @@ public final class Listener: Sendable {
       return ShutdownReport(of: runtime.group.loops)
     }
     await close()
-    if let notice = ShutdownNotice(outcome, of: "the drain of the listener on \(address)") {
+    if let notice = ShutdownNotice(outcome, ofListenerOn: "\(address)") {
       runtime.group.log(notice)
     }
     return outcome.report

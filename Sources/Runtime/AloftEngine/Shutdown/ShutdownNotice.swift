@@ -31,28 +31,46 @@ package struct ShutdownNotice: CustomStringConvertible, Sendable {
     (.traffic, "jobs or messages that kept coming: end them once the runtime is shutting down"),
   ]
 
+  /// Replaces the advice that names `isShuttingDown`, which stays false while a listener drains.
+  private static let listenerAdvice: [(cause: WaitCauses, text: String)] = [
+    (
+      .otherWriters,
+      "connections that another task or thread may still answer: close each one that is owed "
+        + "nothing when the drain begins, which waitUntilShuttingDown() doesn't report"
+    ),
+    (
+      .socketTasks,
+      "WebSocket tasks that may have more to send: answer with .endlessWebSocket, or return from "
+        + "the task when the drain begins, which waitUntilShuttingDown() doesn't report"
+    ),
+  ]
+
   private let waits: WaitCauses
   /// Nil if the runtime was ended at once.
   private let tookMs: UInt64?
   private let report: ShutdownReport
-  private let subject: String
+  /// The address of the listener that has drained; nil for a runtime's shutdown.
+  private let listener: String?
 
   /// Of a runtime's loops, which have ended. Nil if there is nothing to say.
   package init?(of loops: [EventLoop]) {
-    self.init(ShutdownOutcome(of: loops), of: "the shutdown")
+    self.init(ShutdownOutcome(of: loops), ofListenerOn: nil)
   }
 
-  /// - Parameter subject: the beginning of the line, such as "the shutdown".
-  package init?(_ outcome: ShutdownOutcome, of subject: String) {
+  /// - Parameter address: that of the listener that has drained; nil for a runtime's shutdown.
+  package init?(_ outcome: ShutdownOutcome, ofListenerOn address: String?) {
     (waits, tookMs, report) = (outcome.waits, outcome.tookMs, outcome.report)
-    self.subject = subject
+    listener = address
     if waits.isEmpty, report.isClean { return nil }
   }
 
   package var description: String {
-    var parts: [String] = Self.advice.filter { waits.contains($0.cause) }.map {
-      "waited for \($0.text)"
+    var parts: [String] = []
+    for (cause, text) in Self.advice where waits.contains(cause) {
+      let forListener: String? = Self.listenerAdvice.first(where: { $0.cause == cause })?.text
+      parts.append("waited for " + (listener == nil ? text : forListener ?? text))
     }
+    let subject: String = listener.map { "the drain of the listener on \($0)" } ?? "the shutdown"
     if !report.isClean { parts.append("\(report): shut down with twice the time that work needs") }
     let head: String = tookMs.map { "\(subject) took \($0) ms" } ?? "the runtime ended at once"
     return ([head] + parts).joined(separator: ". It ") + "."
