@@ -53,8 +53,10 @@ public final class AsyncWebSocket: Sendable {
   /// The sequence ends normally after the peer's close frame, or when the program or a shutdown
   /// closes the socket in order. After a shutdown's end the socket can still be written to. If the
   /// socket ends in any other way, the sequence throws `HTTPConnectionClosed` after the messages
-  /// that have arrived, so a part of an upload never looks complete. In a cancelled task it throws
-  /// `CancellationError`.
+  /// that have arrived. In a cancelled task it throws `CancellationError`.
+  ///
+  /// A shutdown can end the sequence in the middle of an upload, and `closeCode` is then nil. Check
+  /// that code before you treat an upload as complete.
   public var messages: Messages { Messages(inbox: inbox, loop: handle.eventLoop) }
 
   /// Sends a text, suspending while the peer is slow.
