@@ -120,6 +120,37 @@ struct RelayShutdownTests {
     }
   }
 
+  @Test(
+    "An upload that a task forwards by itself is reset on both sides", arguments: [false, true])
+  func forwardedUpload(isDrain: Bool) async throws {
+    try await Runtime.with { other in
+      let events: Journal<String> = .init()
+      let address: SocketAddress = try await other.listen(on: Self.anywhere) { connection in
+        do {
+          for try await _ in connection.messages { events.add("part") }
+          events.add("complete")
+        } catch {
+          events.add("broken")
+        }
+      }.address
+      let runtime: Runtime = try Runtime(.init(eventLoops: 2))
+      let listener: Listener = try await runtime.listen(on: Self.anywhere) { client in
+        let upstream: AsyncConnection = try await runtime.connect(to: address)
+        for try await part in client.messages { try await upstream.write(part) }
+        await upstream.finishWriting()
+      }
+      let client = try PlainClient(listener.address, profile: .ethernet)
+      defer { client.close() }
+      #expect(client.send("a"))
+      try await until("the upstream has a part") { !events.all.isEmpty }
+      let drained: ShutdownReport? = isDrain ? await listener.drain(within: Self.ample) : nil
+      await runtime.shutdown(within: Self.ample)
+      try await until("the upload has ended") { events.all.count == 2 }
+      #expect(events.all == ["part", "broken"] && client.receiveToEnd().errno == ECONNRESET)
+      #expect((drained ?? runtime.shutdownReport)?.isClean == false)
+    }
+  }
+
   /// A server whose connections nobody else can answer at the moment of the shutdown.
   enum Settled: CaseIterable {
     case echo, sharedEcho, echoWithHandle, sink, lineSink, member, emptyGroup, taskForEach

@@ -196,7 +196,8 @@ public struct HTTPResponse: Sendable {
 
   /// A WebSocket without an end of its own, such as a ticker, whose client loses nothing by
   /// reconnecting. A shutdown closes it at once with code 1001 and cancels its task, so it neither
-  /// delays the shutdown nor counts as cut off. In all else it is like `webSocket`.
+  /// delays the shutdown nor counts as cut off, unless its client doesn't take the queued messages.
+  /// In all else it is like `webSocket`.
   ///
   /// ```swift
   /// .endlessWebSocket { socket in

@@ -44,7 +44,12 @@ public final class AsyncConnection: Sendable {
     guard closesWhenReleased else { return }
     let (id, loop): (ConnectionID, AloftEngine.EventLoop) = (handle.id, eventLoop.core)
     let isCancelled: Bool = Task.isCancelled
-    loop.executeUnrefused { loop.shutdown.closeReleased(id, byCancelledTask: isCancelled) }
+    let client: Connection? = InterruptedTasks.client(of: CurrentTask.address)
+    loop.executeUnrefused { [stream] in
+      guard let client, stream.company.endsWithForeignWrite, loop.shutdown.abortRequest(on: id)
+      else { return loop.shutdown.closeReleased(id, byCancelledTask: isCancelled) }
+      client.postControl { AloftEngine.EventLoop.current?.shutdown.cutOff(client: client.id) }
+    }
   }
 
   /// What an iteration must keep alive, so that the connection stays open.
@@ -324,7 +329,10 @@ extension HandlerMaker {
         let address: UInt = CurrentTask.address
         stream.rootTask.store(address, ordering: .relaxed)
         loop.taskOwners.claim(address, for: owner)
-        defer { loop.taskOwners.release(address) }
+        defer {
+          loop.taskOwners.release(address)
+          if stream.isDraining.load(ordering: .relaxed) { InterruptedTasks.remove(address) }
+        }
         do {
           try await connection.scope {
             // The end of the connection that follows needn't wait for this task.

@@ -218,11 +218,13 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
     let root: UInt = rootTask.load(ordering: .relaxed)
     guard root != 0, isDraining.load(ordering: .relaxed) else { return }
     let wouldCancelTasks: Bool = TaskCompany.wouldCancelTasks(below: root)
+    let isRoot: Bool = isRootCalling
     try? await loop.reply { [self] (reply: Reply<Void>) in
       endDelay()
       guard isShutdown(error), let id, loop.core.isOpen(id) else {
         return reply.complete(.success(()))
       }
+      if isRoot { InterruptedTasks.add(root, serving: Connection(id)) }
       delayedEnd = reply
       loop.core.shutdown.awaitOtherWriters(of: id) { [self] in
         guard delayedEnd === reply else { return false }

@@ -11,8 +11,14 @@ package struct TaskCompany {
   private var owner: ReferenceProbe?
   /// The moment of that task's last write.
   private var lastAnswer: OutputMark = .init()
-  /// False from a read, or a write of another task, until that task's next write.
-  private var isAnswered: Bool = true
+  private var lastUse: Use = .ownWrite
+
+  /// A use of the connection. A write is foreign unless that task makes it.
+  private enum Use { case read, ownWrite, foreignWrite }
+
+  /// Whether the last use was a foreign write. All writes on a connection of `connect` are foreign,
+  /// so there it means that the peer hasn't answered the last output.
+  var endsWithForeignWrite: Bool { lastUse == .foreignWrite }
 
   /// Any thread, in a task that reads: whether an error of its read may cancel other tasks.
   /// - Parameter root: the address of the task that was started for the connection.
@@ -26,11 +32,11 @@ package struct TaskCompany {
   }
 
   @inline(__always)
-  mutating func noteRead() { isAnswered = false }
+  mutating func noteRead() { lastUse = .read }
 
   @inline(__always)
   mutating func noteWrite(byRoot: Bool, on loop: AloftEngine.EventLoop) {
-    isAnswered = byRoot
+    lastUse = byRoot ? .ownWrite : .foreignWrite
     lastAnswer = OutputMark(of: loop)
   }
 
@@ -43,7 +49,7 @@ package struct TaskCompany {
   /// The handle of a named connection doesn't count. Those who write to names and groups are
   /// covered by the wait for a quiet runtime, or take a hold.
   func mayAnswer(_ id: ConnectionID, on loop: AloftEngine.EventLoop, isHandleTaken: Bool) -> Bool {
-    if isAnswered, !lastAnswer.isFollowedByOutput(of: id, on: loop) { return false }
+    if lastUse == .ownWrite, !lastAnswer.isFollowedByOutput(of: id, on: loop) { return false }
     return isShared || isHandleTaken && !loop.shutdown.isNamed(id)
   }
 }

@@ -129,10 +129,24 @@ package final class LoopShutdown {
   /// off, it may carry a part of that client's request, which must not look complete.
   /// - Parameter byCancelledTask: the drain of a listener affects only what such tasks release.
   package func closeReleased(_ id: ConnectionID, byCancelledTask: Bool) {
-    guard loop.isOpen(id), loop.isShuttingDown || byCancelledTask, !drain.isOutputComplete(id),
-      loop.siblings.contains(where: { $0.hasCutOffClients.load(ordering: .acquiring) })
-    else { return loop.close(id) }
+    let mayBeTruncated: Bool =
+      (loop.isShuttingDown || byCancelledTask)
+      && loop.siblings.contains { $0.hasCutOffClients.load(ordering: .acquiring) }
+    if !mayBeTruncated || !abortRequest(on: id) { loop.close(id) }
+  }
+
+  /// Resets a connection that the program has opened, and that carries a truncated request. Returns
+  /// false instead if the program has closed it or has finished writing.
+  package func abortRequest(on id: ConnectionID) -> Bool {
+    guard loop.isOpen(id), !drain.isOutputComplete(id) else { return false }
     if loop.isShuttingDown { drain.cutOff(id) } else { loop.reset(id, because: .shutdown) }
+    return true
+  }
+
+  /// Resets and counts a client that is being drained, and whose request has been truncated.
+  package func cutOff(client id: ConnectionID) {
+    let part: LoopShutdown = part(for: id)
+    if part.isUnderWay, loop.isOpen(id) { part.drain.cutOff(id) }
   }
 
   /// Reads a client again, whose program has begun to end it.
