@@ -105,6 +105,18 @@ static void test_reader(void) {
 
 // ---- Streams ----
 
+typedef struct stream_order {
+  aloft_exchange exchange;
+  const aloft_topic_stream *stream;
+  const char *query;
+} stream_order;
+
+static void *respond_from_thread(void *argument) {
+  const stream_order *order = argument;
+  OK(aloft_http_respond_topics(order->exchange, sessions, order->stream, NULL, order->query));
+  return NULL;
+}
+
 static void on_request(aloft_exchange exchange, const aloft_http_request *request, void *context) {
   const aloft_http_field field = {"x-own", "yes"};
   aloft_topic_stream stream = {sizeof stream, &request->path, 17, 1, &options, login, &field, 1, 0};
@@ -117,6 +129,13 @@ static void on_request(aloft_exchange exchange, const aloft_http_request *reques
     return;
   }
   stream.topics_count = 1;
+  if (strcmp(request->path, "/team") == 0) {
+    stream_order order = {exchange, &stream, request->query};
+    pthread_t thread;
+    CHECK(pthread_create(&thread, NULL, respond_from_thread, &order) == 0);
+    CHECK(pthread_join(thread, NULL) == 0);
+    return;
+  }
   OK(aloft_http_respond_topics(exchange, sessions, &stream, NULL, request->query));
   EXPECT(ALOFT_ECLOSED, aloft_http_respond_topics(exchange, sessions, &stream, NULL, NULL));
 }

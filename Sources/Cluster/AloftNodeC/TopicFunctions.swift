@@ -125,7 +125,8 @@ public func aloft_http_respond_topics(
   _ stream: UnsafePointer<aloft_topic_stream>!, _ lastEventID: UnsafePointer<CChar>!,
   _ query: UnsafePointer<CChar>!
 ) -> Int32 {
-  withExchange(exchange) { exchange in
+  let id = ExchangeID(exchange)
+  return id.with { exchange in
     let handle: SessionsHandle = unsafe try SessionsHandle.of(sessions)
     let route: TopicRoute = try handle.topicRoute()
     guard unsafe stream != nil else { throw AloftError.null("stream") }
@@ -142,6 +143,7 @@ public func aloft_http_respond_topics(
     var response: HTTPResponse = .events(deferred: topics)
     let fields: HTTPFields = unsafe try readFields(given.fields, given.fields_count)
     for field in fields { response.fields.add(field.name, field.value) }
+    guard let exchange else { return id.post(response, byteCount: 0) }
     return exchange.respond(response) ? ALOFT_OK : ALOFT_ECLOSED
   }
 }

@@ -56,22 +56,12 @@ private func readHTTPOptions(
 
 // MARK: Answers
 
-/// Runs `body` with an exchange that isn't over, on its loop.
-package func withExchange(
-  _ handle: aloft_exchange, in function: StaticString = #function,
-  _ body: (HTTPExchange) throws -> Int
-) -> Int32 {
-  onLoop(of: handle.connection, in: function) { _, _ in
-    try ExchangeID(handle).find().map(body) ?? ALOFT_ECLOSED
-  }
-}
-
 /// An exchange as C names it, which any thread may keep.
-struct ExchangeID: Sendable {
+package struct ExchangeID: Sendable {
   let connection: Connection
   private let number: UInt64
 
-  init(_ handle: aloft_exchange) {
+  package init(_ handle: aloft_exchange) {
     connection = Connection(ConnectionID(rawValue: handle.connection.id))
     number = handle.number
   }
@@ -82,11 +72,16 @@ struct ExchangeID: Sendable {
   /// Runs the body of a C function that any thread may call. On the exchange's loop `body` gets the
   /// exchange, and isn't called if that is over. On another thread it gets nil, and posts the call.
   @inline(__always)
-  func with(_ body: (HTTPExchange?) throws -> Int) -> Int32 {
+  package func with(_ body: (HTTPExchange?) throws -> Int) -> Int32 {
     returning {
       guard connection.beginDirectCall() else { return try body(nil) }
       return try find().map(body) ?? ALOFT_ECLOSED
     }
+  }
+
+  /// Posts a response whose body has `byteCount` bytes, and returns the code for the caller.
+  package func post(_ response: HTTPResponse, byteCount: Int) -> Int {
+    connection.postResponse(byteCount: byteCount) { find()?.respond(response) == true }.code
   }
 }
 
@@ -110,10 +105,7 @@ public func aloft_http_respond(
     let (status, fields, given) = unsafe try readResponse(response)
     let body = unsafe try readBytes(given.body, given.length)
     guard let exchange else {
-      let copy = unsafe HTTPResponse(status, fields, body: Array(body))
-      return id.connection.postResponse(byteCount: body.count) {
-        id.find()?.respond(copy) == true
-      }.code
+      return unsafe id.post(HTTPResponse(status, fields, body: Array(body)), byteCount: body.count)
     }
     return unsafe exchange.respond(status, fields, body: body.bytes) ? ALOFT_OK : ALOFT_ECLOSED
   }
