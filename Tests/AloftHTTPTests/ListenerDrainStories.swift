@@ -51,19 +51,24 @@ struct ListenerDrainStories {
     }
   }
 
-  @Test("The advice for a task that only sends names what a task can do")
-  func advice() async throws {
+  @Test("The advice for a task that only sends names what a task can do", arguments: [false, true])
+  func advice(isDrain: Bool) async throws {
     let server = HTTPServer { _ in
       .webSocket { _ in try await Task.sleep(for: .seconds(3_600)) }
     }
     try await Place.serving(server) { place in
       let (peer, lines): (Peer, Guarded<[String]>) = (try await Peer(place), .init([]))
       place.runtime.logShutdown { line in lines.with { $0.append(line) } }
-      async let report: ShutdownReport = place.listener.drain(within: .seconds(4))
+      let ending: Task<ShutdownReport?, Never> = Task {
+        if isDrain { return await place.listener.drain(within: .seconds(4)) }
+        await place.runtime.shutdown(within: .seconds(4))
+        return place.runtime.shutdownReport
+      }
       _ = try? await lastWords(of: peer)
-      #expect(await report.connections == 1)
+      #expect(await ending.value?.connections == 1)
       let line: String = try #require(lines.now.first)
-      #expect(line.contains("isShuttingDown") && line.contains(".endlessWebSocket"))
+      // That flag stays false during a listener's drain.
+      #expect(line.contains("isShuttingDown") != isDrain && line.contains(".endlessWebSocket"))
       #expect(!line.contains("draining"))
     }
   }

@@ -56,10 +56,15 @@ import Testing
       let supervisor: Supervisor = try await supervise(in: runtime)
       let loop: EventLoop = runtime.eventLoops[isElsewhere ? 1 : 0]
       let journal: Journal<String> = journal
+      let worker: Worker
       if kind == .awaiting {
-        return try await supervisor.addWorker(on: loop, options: options) { Awaiting(journal) }
+        worker = try await supervisor.addWorker(on: loop, options: options) { Awaiting(journal) }
+      } else {
+        worker = try await supervisor.addWorker(on: loop, options: options) { Actor("a", journal) }
       }
-      return try await supervisor.addWorker(on: loop, options: options) { Actor("a", journal) }
+      // Messages that arrive during a handler's start don't make it stable.
+      try await until("the worker's start") { try await worker.statistics().starts == 1 }
+      return worker
     }
   }
 
