@@ -1,5 +1,5 @@
 // Orders that a shutdown overtakes. Connections pass them to a supplier, whose answers are posted,
-// written on whatever thread, or sent by name. Clients order in one burst, or until they see the end.
+// written on any thread, or sent by name. Clients order in one burst, or until they see the end.
 #include "orders.h"
 
 #include <arpa/inet.h>

@@ -291,7 +291,7 @@ package class MailboxWorker: MailboxHandler, SupervisedChild, @unchecked Sendabl
     deliveries = 0
     progress?.noteProgress()
     let limit: UInt64 = UInt64(options.messageLimit)
-    let took: UInt64 = limit > 0 ? (loop.driver.now() - began) / nanosecondsPerTick : 0
+    let took: UInt64 = limit > 0 ? loop.driver.now().saturatingMinus(began) / nanosecondsPerTick : 0
     guard took > limit, self.behavior === behavior else { return noteFinishedMessage(of: behavior) }
     fail(WorkerFailure(.messageTookTooLong(milliseconds: took, limit: limit)), how: .failure)
   }
