@@ -36,19 +36,18 @@ extension EventLoop {
   /// itself: after each 64 KiB, of all tasks together, and when the turn's time is up, this is
   /// true, and the task goes on by way of the loop's queue.
   package func isTimeToPass(after bytes: Int) -> Bool {
-    isTimeToPass(after: bytes, calls: TurnClock.stepWeight)
+    isPassDue(after: max(bytes, 1)) || isTimeUp(after: TurnClock.stepWeight)
   }
 
-  /// The same for a task that has sent a message, which costs far less than a read or a write.
+  /// The same for a task that has sent a message. A send costs less than reading the clock, so the
+  /// task passes after each 1,024 sends.
   @inline(__always)
-  func isTimeToPassAfterSend() -> Bool { isTimeToPass(after: 64, calls: 1) }
+  func isTimeToPassAfterSend() -> Bool { isPassDue(after: 64) }
 
   @inline(__always)
-  private func isTimeToPass(after bytes: Int, calls: Int) -> Bool {
-    unsafe hot.pointee.unpassed &+= max(bytes, 1)
-    guard unsafe hot.pointee.unpassed >= Self.passBytes else {
-      return isTimeUp(after: calls)
-    }
+  private func isPassDue(after bytes: Int) -> Bool {
+    unsafe hot.pointee.unpassed &+= bytes
+    guard unsafe hot.pointee.unpassed >= Self.passBytes else { return false }
     unsafe hot.pointee.unpassed = 0
     return true
   }

@@ -39,7 +39,7 @@ public struct Mailbox: Hashable, Sendable {
   public func send(
     _ message: consuming Message, priority: MessagePriority = .normal
   ) -> SendResult {
-    AloftEngine.EventLoop.send(message, to: id, priority: priority.rawValue)
+    id.send(adopting: message.take(), priority: priority.rawValue)
   }
 
   /// Sends a message and sets the variable to nil. A message that isn't accepted stays there.

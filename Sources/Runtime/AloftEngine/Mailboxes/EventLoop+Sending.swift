@@ -13,17 +13,13 @@ extension MailboxID {
     }
     // Both are tail calls, which leave the registers to a thread's way.
     return unsafe loop == current._withUnsafeGuaranteedRef { $0.number }
-      ? sendHere(bytes, priority: priority, on: current)
+      ? current._withUnsafeGuaranteedRef { unsafe $0.sendHere(bytes, to: self, priority: priority) }
       : sendAway(bytes, priority: priority, from: current)
   }
 
-  @inline(never)
-  private func sendHere(
-    _ bytes: UnsafeRawBufferPointer, priority: UInt8, on current: Unmanaged<EventLoop>
-  ) -> SendResult {
-    unsafe current._withUnsafeGuaranteedRef {
-      unsafe $0.sendHere(bytes, to: self, priority: priority)
-    }
+  /// `EventLoop.send` for other modules, whose calls of that would look up the class's metadata.
+  package func send(adopting block: MessageBlock, priority: UInt8) -> SendResult {
+    EventLoop.send(Message(adopting: block), to: self, priority: priority)
   }
 
   @inline(never)
@@ -98,7 +94,7 @@ extension EventLoop {
   }
 
   /// To a mailbox of this loop.
-  @inline(__always)
+  @inline(never)
   fileprivate func sendHere(
     _ bytes: UnsafeRawBufferPointer, to id: MailboxID, priority: UInt8
   ) -> SendResult {
