@@ -10,6 +10,9 @@ enum EntityCase: String, CaseIterable {
   case typedRead = "typed-read"
   case bytesLarge = "bytes-large"
 
+  /// Under Valgrind on a slow machine, all callers' first calls take more than the default limit.
+  private static let limit: Duration = .seconds(300)
+
   private struct Cart: TypedEntity {
     struct Line: Codable {
       var product: String
@@ -62,12 +65,13 @@ enum EntityCase: String, CaseIterable {
       try await plain[name].call(carts[name].untyped.describe()?.state ?? [])
     }
     return rig.callers { caller, count in
+      let name: String = names[caller]
       for index in 0..<count {
         switch self {
-        case .typed, .typedLarge: try await carts[names[caller]].call(.add(1))
-        case .typedLine: try await carts[names[caller]].call(.raise(index % 1_000))
-        case .typedRead: try await carts[names[caller]].call(.peek)
-        case .bytes, .bytesLarge: try await plain[names[caller]].call([UInt8]())
+        case .typed, .typedLarge: try await carts[name].call(.add(1), within: Self.limit)
+        case .typedLine: try await carts[name].call(.raise(index % 1_000), within: Self.limit)
+        case .typedRead: try await carts[name].call(.peek, within: Self.limit)
+        case .bytes, .bytesLarge: try await plain[name].call([UInt8](), within: Self.limit)
         }
       }
     }
