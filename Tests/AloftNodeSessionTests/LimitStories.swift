@@ -4,6 +4,7 @@ import AloftCluster
 import AloftNode
 import Foundation
 import NodeSupport
+import TestSupport
 import Testing
 
 /// Limits on what is waited for, and on how long things are kept.
@@ -23,6 +24,20 @@ struct LimitStories {
     }
     #expect(ContinuousClock.now - begin >= .milliseconds(milliseconds))
     await runtime.shutdown(within: .seconds(1))
+  }
+
+  @Test("A limit of sessions is logged at the node that was asked")
+  func logged() async throws {
+    let data = try DataDirectories()
+    let node = try await TestNode("a", seeds: [], data: data["a"])
+    let lines: Guarded<[String]> = .init([])
+    node.runtime.logLimits { line in lines.with { $0.append(line) } }
+    await #expect(throws: SessionFailure.self) {
+      _ = try await node.node.sessions.create(
+        state: [UInt8](repeating: 1, count: 100_000), options: SessionOptions(durability: .durable))
+    }
+    #expect(lines.now.count { $0.contains("the limit session size") } == 1)
+    await node.end()
   }
 
   private static let day = Duration.seconds(86_400)

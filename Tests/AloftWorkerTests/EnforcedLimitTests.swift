@@ -5,12 +5,15 @@ import Testing
 
 /// The limits that workers, pools and broadcasts enforce are logged with their names.
 @Suite(.timeLimit(.minutes(1))) struct EnforcedLimitTests {
+  private static let timersMax: Int = 100
+
   /// Runs `body`, and then waits for a line that has all of `words`.
   private func expectLine(
     with words: String..., body: (Runtime, Journal<String>) async throws -> Any
   ) async throws {
     var options: Runtime.Options = .init(eventLoops: 1)
     options.onUncaughtError = { _ in }
+    options.timersMax = Self.timersMax
     try await Runtime.with(options, drain: .zero) { runtime in
       let log: Journal<String> = .init()
       runtime.limits.log.value = { log.add($0) }
@@ -59,6 +62,41 @@ import Testing
       try group.join(inbox.mailbox)
       for count in [1, 0] { #expect(group.broadcast(Message(copying: "news")).accepted == count) }
       return inbox
+    }
+  }
+
+  @Test func fullMailbox() async throws {
+    try await expectLine(with: "mailbox capacity") { runtime, _ in
+      let inbox: AsyncMailbox = try await runtime.mailbox(.init(capacity: 1))
+      for result in [SendResult.accepted, .full] { #expect(inbox.mailbox.send("job") == result) }
+      return inbox
+    }
+  }
+
+  @Test func waitersMax() async throws {
+    try await expectLine(with: "waitersMax", "pool db") { runtime, log in
+      var options: PoolOptions = .init(size: 1)
+      options.waitersMax = 1
+      let pool: Pool<Int> = try Pool(runtime, options, open: { 7 })
+      pool.name = "db"
+      await withDiscardingTaskGroup { borrowers in
+        for _ in 0..<3 {
+          borrowers.addTask {
+            try? await pool.withLease { _ in try await until("a rejection") { !log.all.isEmpty } }
+          }
+        }
+      }
+      return pool
+    }
+  }
+
+  @Test func timersMax() async throws {
+    try await expectLine(with: "timersMax") { runtime, _ in
+      let loop: Aloft.EventLoop = runtime.eventLoops[0]
+      try await loop.run {
+        for _ in 0...Self.timersMax { _ = try? loop.schedule(after: ample) {} }
+      }
+      return loop
     }
   }
 

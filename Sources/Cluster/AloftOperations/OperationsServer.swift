@@ -108,10 +108,12 @@ public final class OperationsServer: Sendable {
     let page: String = request.head.page
     if page == "/events", request.method == .get {
       guard rules.countAsStream(request.connection) else {
+        EventLoop.reportLimit("live pages", "the operations server has rejected a stream")
         return .line(
           .serviceUnavailable, "\(Self.streamsMax) live pages are open, the maximum: close some")
       }
     } else if others >= Self.connectionsMax, page != "/health", page != "/ready" {
+      EventLoop.reportLimit("page connections", "the operations server has rejected a request")
       return .line(.serviceUnavailable, "\(Self.connectionsMax) connections are open, the maximum")
     }
     if request.method == .options { return HTTPResponse(.noContent, .page(.noContent)) }

@@ -14,4 +14,9 @@ extension Runtime {
 extension EventLoop {
   /// The log of the limits that this loop's runtime enforces.
   package var limits: LimitLog { core.limits }
+
+  /// Logs a limit for the calling thread's runtime, or else on standard error; see `LimitLog`.
+  package static func reportLimit(_ limit: String, _ effect: @autoclosure () -> String) {
+    LimitLog.current.report(limit, effect())
+  }
 }

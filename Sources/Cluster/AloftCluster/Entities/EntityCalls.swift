@@ -235,6 +235,7 @@ package final class EntityCalls {
     guard call.operation == nil else { return tell(answer) }
     if case .failure(let error) = answer {
       failures[error.outcome, default: 0] += 1
+      scheduler.loop.limits.report(error)
     } else {
       successes &+= 1
     }

@@ -162,6 +162,7 @@ extension ClientListener {
     guard !isPassive || (try? reader.byte()) == ClientSubscription.passive, reader.remaining == 0
     else { return .malformed }
     guard connection.subscriptions.count < options.subscriptionsMax else {
+      loop.limits.report("attachments", "a client is attached to too many sessions for another")
       answer(
         call, SessionOutcome(because: .attachmentsFull(limit: UInt64(options.subscriptionsMax))))
       return nil

@@ -127,6 +127,7 @@ extension ClientListener {
   private func shed(_ call: ClientCall, waiting: Int) {
     guard let owner: SessionOwner = sessions?.owner else { return }
     statistics.requests += 1
+    loop.limits.report("principalLimits", "a client's request has failed as busy")
     answer(call, owner.shed.refuse(at: .principal, waiting: waiting))
   }
 

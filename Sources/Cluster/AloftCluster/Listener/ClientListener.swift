@@ -287,6 +287,9 @@ package final class ClientListener: ConnectionHandler, @unchecked Sendable {
   /// Counts a refusal, and reports the first one with this reason.
   func count(_ reason: ClientRefusal, _ address: SocketAddress? = nil) {
     statistics.refused["\(reason)", default: 0] += 1
+    if reason == .tooMany {
+      loop.limits.report("session clients", "a client was rejected: \(reason.sentence)")
+    }
     guard told.insert(reason).inserted else { return }
     let place = address.map { "\($0)" } ?? "an unknown address"
     node?.onEvent?(.clientRefused(address: place, reason))

@@ -224,7 +224,9 @@ final class RequestDispatcher {
     switch action {
     case .serve(let request): service.serve(request)
     case .forward(let request, let id): forwarder.forward(request, to: id)
-    case .answer(let request, let outcome): request.answer(outcome, view)
+    case .answer(let request, let outcome):
+      if !outcome.isDone { scheduler.loop.limits.report(outcome) }
+      request.answer(outcome, view)
     }
   }
 }

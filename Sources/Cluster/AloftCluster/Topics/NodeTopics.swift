@@ -78,6 +78,12 @@ package final class NodeTopics {
     owner.identity.cluster != 0 ? secret.keys : nil
   }
 
+  /// Counts and logs a publish that can't wait any longer, and returns its answer.
+  func shed(waiting count: Int) -> SessionOutcome {
+    scheduler.loop.limits.report("waiting publishes", "a publish to a topic has failed as busy")
+    return owner.shed.refuse(at: .topic, waiting: count)
+  }
+
   /// Stores a write behind all that this node was given before. `answer` gets the cursor behind its
   /// last event.
   package func publish(
@@ -86,11 +92,12 @@ package final class NodeTopics {
   ) {
     let (limit, bytes): (UInt32, Int) = (owner.limits.outboxBytesMax, write.byteCount)
     guard write.eventBytes <= limit, write.changeBytes <= TopicChange.stateBytesMax else {
+      scheduler.loop.limits.report("publish size", "a publish to a topic was too large")
       return answer(SessionOutcome(because: .tooLarge(limit: UInt64(limit))), nil)
     }
     guard queuedBytes + bytes <= owner.limits.queuedBytesMax else {
       let count: Int = backlog.count + (publishers[spec.sessionName]?.count ?? publishers.count)
-      return answer(owner.shed.refuse(at: .topic, waiting: count), nil)
+      return answer(shed(waiting: count), nil)
     }
     queuedBytes += bytes
     let deadline: UInt64 = scheduler.deadline(inMs: milliseconds)

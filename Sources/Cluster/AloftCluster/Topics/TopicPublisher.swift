@@ -82,7 +82,7 @@ final class TopicPublisher {
         continue
       }
       guard limit.admits(first.age, deadline: first.deadline, now: owner.now) else {
-        removeFirst().answer?(owner.shed.refuse(at: .topic, waiting: count), nil)
+        removeFirst().answer?(topics.shed(waiting: count), nil)
         continue
       }
       isBusy = true

@@ -32,6 +32,7 @@ extension ToolClient {
       return true
     }
     guard hasRoom else {
+      ToolLimit.subscriptions.report()
       throw .init(
         code: -32603,
         message: "a client hears of at most \(Self.watchedMax) resources: unsubscribe from others")

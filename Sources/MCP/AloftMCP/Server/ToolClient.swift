@@ -150,6 +150,7 @@ package final class ToolClient: MessagePeer {
 
   /// Answers a message that was too long to be kept.
   func refuseLength() {
+    ToolLimit.messageSize.report()
     answer(nil, .invalidRequest("a message has at most \(LineReader.lengthMax >> 20) MiB"))
   }
 
@@ -335,6 +336,7 @@ extension ToolClient {
       return count < principalCallsMax
     }
     if hasRoom { return }
+    ToolLimit.callsOfPrincipal.report()
     let reason =
       "\(principalCallsMax) calls of '\(principal)' are under way: wait until one has ended"
     throw ProtocolError(code: -32603, message: reason)
@@ -397,6 +399,7 @@ extension ToolClient {
       state.calls.add(call, key)
       return nil
     }
+    if refusal?.code == -32603 { ToolLimit.callsOfClient.report() }
     if let refusal { throw refusal }
     return isBegun ? key : nil
   }

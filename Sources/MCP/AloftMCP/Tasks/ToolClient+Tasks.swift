@@ -64,6 +64,7 @@ extension ToolClient {
     _ request: Request, _ options: TaskOptions, _ run: @escaping Tool.Run
   ) throws(ProtocolError) -> Answer {
     guard let task = server.tasks.begin(try request.string("name"), options, principal) else {
+      ToolLimit.tasks.report()
       throw .init(
         code: -32603, message: "\(TaskTable.countMax) tasks are kept: try again later")
     }

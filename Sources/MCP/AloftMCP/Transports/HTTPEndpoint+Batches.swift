@@ -23,6 +23,7 @@ extension HTTPEndpoint {
       let elements = Self.batch(body, revision: http.fields["mcp-protocol-version"])
     else { return nil }
     guard 1...Self.batchMax ~= elements.count else {
+      if !elements.isEmpty { ToolLimit.batchSize.report() }
       let reason = "a batch must have 1 to \(Self.batchMax) messages, not \(elements.count)"
       let error: JSON = ProtocolError.invalidRequest(reason).message(to: nil)
       return HTTPResponse(.badRequest, as: .json, body: error.bytes)

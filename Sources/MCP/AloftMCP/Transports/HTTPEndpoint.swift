@@ -233,7 +233,7 @@ package final class HTTPEndpoint: Sendable {
     switch error {
     // The sessions' keeper can't be reached.
     case let error as ProtocolError: .unavailable("\(error.message)\n")
-    case let full as SessionTable.Full: full.response
+    case let full as SessionTable.Full: full.reject()
     default: throw error
     }
   }
@@ -400,7 +400,7 @@ package final class HTTPEndpoint: Sendable {
     if call.method == "initialize", call.id != nil {
       do {
         return try await begin(call, limits, principal, isPrimed: isPrimed)
-      } catch let full as SessionTable.Full { return full.response }
+      } catch let full as SessionTable.Full { return full.reject() }
     }
     guard let id = request.fields["mcp-session-id"] else {
       return try await answer(call, of: request, principal, isModern: false).response()
@@ -693,12 +693,15 @@ package final class HTTPEndpoint: Sendable {
 }
 
 extension SessionTable.Full {
-  fileprivate var response: HTTPResponse {
+  /// Logs the limit, and returns the answer to the handshake.
+  fileprivate func reject() -> HTTPResponse {
     switch self {
     case .all(let most):
-      .unavailable("\(most) sessions are open and in use: try again later\n")
+      ToolLimit.sessions.report()
+      return .unavailable("\(most) sessions are open and in use: try again later\n")
     case .principal(let name, let most):
-      .text("\(most) sessions of '\(name)' are open and in use: end one\n", .tooManyRequests)
+      ToolLimit.sessionsOfPrincipal.report()
+      return .text("\(most) sessions of '\(name)' are open and in use: end one\n", .tooManyRequests)
     }
   }
 }

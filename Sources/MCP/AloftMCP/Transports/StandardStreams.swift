@@ -32,7 +32,7 @@ extension ToolServer {
   package func serve(input: Int32, output: Int32, grace: Duration = .seconds(1)) async {
     let lines = LineWriter(descriptor: output)
     let client = ToolClient(of: self, isTrusted: true) { message in
-      if message.kind == .report, lines.isFull { return }
+      if message.kind == .report, lines.isFull { return ToolLimit.unreadOutput.report() }
       lines.write(message.bytes, isSignal: message.kind == .signal)
     }
     // Reading blocks, and so must not hold one of the threads that tasks share.

@@ -48,10 +48,11 @@ extension EventLoop {
 
   func systemError(_ what: String, _ status: Int32) -> AloftError {
     if status == -ENOSPC {
-      return AloftError(
-        .connectionLimit, errno: -status,
+      let text: String =
         "\(what): all \(options.connectionsMax) connections of the event loop are in use: close "
-          + "some, or raise connectionsMax")
+        + "some, or raise connectionsMax"
+      return limits.rejection(
+        by: "connectionsMax", AloftError(.connectionLimit, errno: -status, text))
     }
     return AloftError(.system, errno: -status, "\(what): \(describeErrno(-status))")
   }

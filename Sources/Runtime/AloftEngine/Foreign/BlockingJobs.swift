@@ -131,10 +131,10 @@ package final class BlockingJobs {
     guard errno == ENOSPC else {
       return AloftError(.system, errno: errno, "thread for blocking work: \(describeErrno(errno))")
     }
-    return AloftError(
-      .inboxFull,
+    let text: String =
       "the threads for blocking work of event loop \(loop.position) are busy, and "
-        + "\(loop.options.blockingQueueMax) jobs wait: try again after a result, or raise the "
-        + "runtime's limits for blocking work")
+      + "\(loop.options.blockingQueueMax) jobs wait: try again after a result, or raise the "
+      + "runtime's limits for blocking work"
+    return loop.limits.rejection(by: "blockingQueueMax", AloftError(.inboxFull, text))
   }
 }

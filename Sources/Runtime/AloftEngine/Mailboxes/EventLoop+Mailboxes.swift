@@ -17,8 +17,8 @@ extension EventLoop {
     }
     guard let (slot, generation) = unsafe hot.pointee.mail.table.insert() else {
       unsafe hot.pointee.mail.options.give(index)
-      throw AloftError(
-        .mailboxLimit, "all \(self.options.mailboxesMax) mailboxes of the event loop are in use")
+      let text: String = "all \(self.options.mailboxesMax) mailboxes of the event loop are in use"
+      throw limits.rejection(by: "mailboxes", AloftError(.mailboxLimit, text))
     }
     let state = unsafe hot.pointee.mail.table.state(slot)
     // The slot may still be in the list of those to be served.

@@ -40,14 +40,19 @@ public struct MailboxStatistics: Hashable, Sendable {
 // within a minute. So whoever passes half of that has the mailbox's loop take the count over.
 
 extension MailboxID {
-  /// Any thread: notes that senders were told `full`.
+  /// Any thread: notes that senders were told `full`. A sender may retry millions of times a
+  /// second, so only the first refusal and each doubling of their number go to the log.
   @inline(never)
   package func countRefusals(_ count: UInt32 = 1) {
     guard let place = MailboxGates.place(self) else { return }
     let (before, after) = unsafe place.refusals.pointee.wrappingAdd(count, ordering: .relaxed)
     let half: UInt32 = 1 << 31
-    guard before < half, after >= half else { return }
-    EventLoop.withMailboxLoop(self) { $0.takeOverRefusals(self) }
+    guard after.leadingZeroBitCount < before.leadingZeroBitCount else { return }
+    EventLoop.withMailboxLoop(self) { loop in
+      loop.limits.report(
+        "mailbox capacity", "a full mailbox rejects plain sends, and delays those with a timeout")
+      if after >= half { loop.takeOverRefusals(self) }
+    }
   }
 }
 

@@ -1,3 +1,4 @@
+import AloftAtomics
 package import AloftSystem
 
 /// Logs the limits that a runtime enforces: to the log of a service that runs the runtime, or else
@@ -18,6 +19,12 @@ package final class LimitLog: Sendable {
 
   /// A client may reach a limit all day long, so each limit gets one line in this interval.
   private static let intervalMs: UInt64 = 10_000
+
+  /// The log for code that runs on no event loop, such as a tool server on standard streams.
+  private static let withoutRuntime: LimitLog = .init()
+
+  /// The log of the calling thread's runtime, or else one that writes to standard error.
+  package static var current: LimitLog { EventLoop.current?.limits ?? withoutRuntime }
 
   /// The log of the runtime's service, which replaces standard error.
   package let log: Locked<Receiver?>
@@ -51,6 +58,12 @@ package final class LimitLog: Sendable {
     throttle.record(limit, timedBy: isOwnLoop ? loop : nil) { earlier in
       Summary(effect: earlier?.effect ?? effect(), count: (earlier?.count ?? 0) + 1)
     }
+  }
+
+  /// Reports the error with which a limit rejects a call, and returns that error.
+  func rejection(by limit: String, _ error: AloftError) -> AloftError {
+    report(limit, error.message)
+    return error
   }
 
   /// Writes the reports that wait for the end of their interval.

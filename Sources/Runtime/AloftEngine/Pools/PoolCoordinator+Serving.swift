@@ -75,6 +75,9 @@ extension PoolCoordinator {
     case .lend(let slot, let id): lend(slot, to: id)
     case .refuse(let id, let refusal):
       let waiter: PoolWaiter = answer(id)
+      if case .queueFull = refusal {
+        loop.limits.report("waitersMax", "pool \(name) has rejected a request for a lease")
+      }
       calling(.leased) { waiter.refused(refusal) }
       state.budget.count(on: loop)
     case .shareIdle(let slot):

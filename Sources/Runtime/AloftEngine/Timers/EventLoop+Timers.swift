@@ -19,10 +19,10 @@ extension EventLoop {
     guard unsafe hot.pointee.timers.usersCount < options.timersMax,
       let timer = startTimer(tick(after: delay), period, isUsers: true, action)
     else {
-      throw AloftError(
-        .timerLimit,
+      let text: String =
         "all \(options.timersMax) timers of event loop \(position) are in use: cancel some, or "
-          + "raise timersMax")
+        + "raise timersMax"
+      throw limits.rejection(by: "timersMax", AloftError(.timerLimit, text))
     }
     if delay == 0 { noteImmediate(timer) }
     return timer

@@ -75,9 +75,9 @@ package final class Supervisor: SupervisedChild, @unchecked Sendable {
     }
     if core.isEnding { throw AloftError(.closed, "the supervisor has ended") }
     guard let id = core.add(kind, reusesIndex: !core.hasActions, now: now) else {
-      throw AloftError(
-        .childLimit,
-        "the supervisor has \(core.count) children; childrenMax is \(options.childrenMax)")
+      let text: String =
+        "the supervisor has \(core.count) children; childrenMax is \(options.childrenMax)"
+      throw loop.limits.rejection(by: "childrenMax", AloftError(.childLimit, text))
     }
     enter(child, id)
     if lasts { lasting.append((child, kind)) }
