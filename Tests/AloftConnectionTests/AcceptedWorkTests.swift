@@ -104,7 +104,9 @@ struct AcceptedWorkTests {
     let runtime: Runtime = try Runtime(.init(eventLoops: 2))
     let registry: Registry = runtime.registry
     try registry.register("orders", #require(try await open(.worker, in: runtime)))
-    let listener: Listener = try await runtime.listen(on: Self.anywhere, options: Self.byLines) {
+    var options: ConnectionOptions = Self.byLines
+    options.awaitsOtherWriters = false
+    let listener: Listener = try await runtime.listen(on: Self.anywhere, options: options) {
       client in
       try registry.register("client", client.connection)
       for try await _ in client.messages {

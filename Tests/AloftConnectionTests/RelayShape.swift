@@ -6,6 +6,7 @@ import Foundation
 enum RelayShape: CaseIterable {
   case twoChildren, asyncLet, asyncLetInScope, childForEach
   case task, cancelledTask, awaitedDetachedTask, acknowledgedTask, plainActor, thread
+  case acknowledgedAndCancelled, acknowledgedHandle, name, group
 
   /// Knows each client for as long as that client's task runs.
   private actor Desk {
@@ -25,7 +26,10 @@ enum RelayShape: CaseIterable {
   }
 
   /// What the server itself sends before the upstream's answer.
-  var prefix: String { self == .acknowledgedTask ? "accepted " : "" }
+  var prefix: String {
+    [.acknowledgedTask, .acknowledgedAndCancelled, .acknowledgedHandle].contains(self)
+      ? "accepted " : ""
+  }
 
   func serve(_ client: AsyncConnection, _ runtime: Runtime, _ address: SocketAddress) async throws {
     switch self {
@@ -45,6 +49,22 @@ enum RelayShape: CaseIterable {
           }
         }
       }
+    case .name, .group:
+      let upstream: AsyncConnection = try await runtime.connect(to: address)
+      let group: Registry.Group = try runtime.registry.group("clients")
+      try runtime.registry.register("client", client.connection)
+      try group.join(client.connection)
+      Task.detached { [connection = client.connection] in
+        for try await message in upstream.messages {
+          if self == .name {
+            runtime.registry.send(Message(copying: message), to: "client")
+          } else {
+            group.broadcast(Message(copying: message))
+          }
+        }
+        connection.close()
+      }
+      try await Self.pass(from: client, to: upstream)
     default:
       try await relay(client, to: runtime.connect(to: address))
     }
@@ -85,8 +105,23 @@ enum RelayShape: CaseIterable {
     case .thread:
       Self.postFromThread(from: upstream, to: client.connection)
       try await Self.pass(from: client, to: upstream)
-    case .asyncLetInScope, .childForEach:
+    case .acknowledgedAndCancelled:
+      let answers = Task.detached { try await Self.pass(from: upstream, to: client) }
+      defer { answers.cancel() }
+      try await acknowledge(from: client, to: upstream)
+    case .acknowledgedHandle:
+      Self.postFromThread(from: upstream, to: client.connection)
+      try await acknowledge(from: client, to: upstream)
+    case .asyncLetInScope, .childForEach, .name, .group:
       preconditionFailure("\(self) opens its own upstream")
+    }
+  }
+
+  private func acknowledge(from client: AsyncConnection, to upstream: AsyncConnection) async throws
+  {
+    for try await request in client.messages {
+      try await client.write(prefix)
+      try await upstream.write(request)
     }
   }
 

@@ -151,9 +151,16 @@ struct RelayShutdownTests {
     }
   }
 
-  /// A server whose connections nobody else can answer at the moment of the shutdown.
+  /// A server whose connections nobody else can answer at the shutdown, or that says so.
   enum Settled: CaseIterable {
-    case echo, sharedEcho, echoWithHandle, sink, lineSink, member, emptyGroup, taskForEach
+    case echo, borrowingEcho, sharedEcho, echoWithHandle, sink, lineSink, member, emptyGroup
+    case taskForEach
+
+    fileprivate var options: ConnectionOptions {
+      var options: ConnectionOptions = .init()
+      options.awaitsOtherWriters = ![.sharedEcho, .echoWithHandle, .member].contains(self)
+      return options
+    }
 
     fileprivate func serve(_ client: AsyncConnection, _ runtime: Runtime) async throws {
       switch self {
@@ -162,6 +169,10 @@ struct RelayShutdownTests {
         defer { kept.with { $0 = nil } }
         if self == .echoWithHandle { #expect(client.connection.isOpen) }
         for try await message in client.messages { try await client.write(message) }
+      case .borrowingEcho:
+        while let count: Int = try await client.withNextMessage({ $0.byteCount }) {
+          try await client.write([UInt8](repeating: 120, count: count))
+        }
       case .sink:
         for try await _ in client.messages {}
       case .lineSink:
@@ -170,7 +181,8 @@ struct RelayShutdownTests {
         try runtime.registry.register("member", client.connection)
         for try await _ in client.lines {}
       case .emptyGroup:
-        try await withThrowingDiscardingTaskGroup { _ in
+        // Without optimisation, a strong capture here would count as another writer.
+        try await withThrowingDiscardingTaskGroup { [unowned client] _ in
           for try await message in client.messages { try await client.write(message) }
         }
       case .taskForEach:
@@ -188,7 +200,7 @@ struct RelayShutdownTests {
   @Test("A client that nobody else can answer is closed in order", arguments: Settled.allCases)
   func settled(server: Settled) async throws {
     let runtime: Runtime = try Runtime(.init(eventLoops: 1))
-    let listener: Listener = try await runtime.listen(on: Self.anywhere) {
+    let listener: Listener = try await runtime.listen(on: Self.anywhere, options: server.options) {
       try await server.serve($0, runtime)
     }
     let client: PlainClient = try PlainClient(listener.address)

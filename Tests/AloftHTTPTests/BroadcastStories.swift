@@ -16,7 +16,7 @@ import Testing
   ) async throws {
     let member = Guarded<Connection?>(nil)
     let server = HTTPServer { _ in
-      .webSocket { socket in
+      .webSocket(.ofChat) { socket in
         member.with { $0 = socket.connection }
         try await socket.send("in")
         for try await message in socket.messages {

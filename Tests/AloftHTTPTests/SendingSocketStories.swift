@@ -70,7 +70,7 @@ import Testing
   func fastTalker() async throws {
     let room: Guarded<Registry.Group?> = Guarded(nil)
     let server = HTTPServer { _ in
-      .webSocket { socket in
+      .webSocket(.ofChat) { socket in
         let room: Registry.Group = try #require(room.now)
         try room.join(socket.connection)
         try await socket.send("in")

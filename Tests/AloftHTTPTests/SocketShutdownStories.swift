@@ -4,6 +4,15 @@ import AloftHTTPCodec
 import TestSupport
 import Testing
 
+extension WebSocketOptions {
+  /// For a socket whose other writers owe it no answer.
+  static var ofChat: WebSocketOptions {
+    var options: WebSocketOptions = .init()
+    options.awaitsOtherWriters = false
+    return options
+  }
+}
+
 /// A shutdown closes no WebSocket that may be owed an answer. Its limit is an hour unless a story
 /// is about the wait for half of it.
 @Suite(.timeLimit(.minutes(2)))
@@ -119,7 +128,9 @@ struct SocketShutdownStories {
   }
 
   /// How a socket's task leaves the answer to another task.
-  enum Relay: CaseIterable { case asyncLet, group, cancelledTask, detachedTask, handle }
+  enum Relay: CaseIterable {
+    case asyncLet, group, cancelledTask, detachedTask, handle, acknowledgedTask, frames
+  }
 
   /// Sends "begun" at once, and "done" after `pause`.
   private static func relay(_ form: Relay, pause: Duration) -> HTTPServer {
@@ -156,6 +167,21 @@ struct SocketShutdownStories {
             handle.send("done")
           }
           for try await _ in socket.messages {}
+        case .acknowledgedTask:
+          let task: Task<Void, any Error> = Task.detached {
+            try await Task.sleep(for: pause)
+            try await socket.send("done")
+          }
+          defer { task.cancel() }
+          try await socket.send("begun")
+          for try await _ in socket.messages {}
+        case .frames:
+          Task.detached { [connection = socket.connection] in
+            try await Task.sleep(for: pause)
+            connection.post(WebSocket.frame("done"))
+          }
+          try await socket.send("begun")
+          for try await _ in socket.messages {}
         }
       }
     }
@@ -175,7 +201,7 @@ struct SocketShutdownStories {
 
   @Test(
     "A relay that finishes in time is complete, and the shutdown goes on",
-    arguments: [Relay.group, .cancelledTask, .detachedTask])
+    arguments: [Relay.group, .cancelledTask, .detachedTask, .acknowledgedTask])
   func finishedRelay(form: Relay) async throws {
     let server: HTTPServer = Self.relay(form, pause: .milliseconds(300))
     try await Place.serving(profile: .ethernet, server) { place in

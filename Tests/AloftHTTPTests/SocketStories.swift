@@ -205,7 +205,7 @@ import Testing
   func groups(profile: SocketProfile) async throws {
     let room = Mutex<Registry.Group?>(nil)
     let server = HTTPServer { request in
-      .webSocket { socket in
+      .webSocket(.ofChat) { socket in
         let room = try room.withLock { try #require($0) }
         try room.join(socket.connection)
         try await socket.ping()

@@ -11,10 +11,12 @@ struct Chat: AsyncProgram {
     let port = CommandLine.arguments.dropFirst().first.flatMap { UInt16($0) } ?? 8_080
     let runtime = try Runtime(.init(eventLoops: 2))
     let room = try runtime.registry.group("room")
-    let server = HTTPServer { request in
+    var options = WebSocketOptions()
+    options.awaitsOtherWriters = false  // A shutdown needn't wait for other members' messages.
+    let server = HTTPServer { [options] request in
       switch request.path {
       case "/": page
-      case "/chat": .webSocket { try await talk($0, in: room, of: runtime) }
+      case "/chat": .webSocket(options) { try await talk($0, in: room, of: runtime) }
       default: throw HTTPError(.notFound, "there are / and /chat")
       }
     }

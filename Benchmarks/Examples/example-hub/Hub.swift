@@ -70,7 +70,9 @@ struct Hub: AsyncProgram {
     let devices = try await node.entities("device", options: durable) { _ in
       Device(registry: runtime.registry, census: census)
     }
-    let listener = try await runtime.listen(on: .init("127.0.0.1", 0)) { client in
+    var clients = ConnectionOptions()
+    clients.awaitsOtherWriters = false  // A client's own task writes all answers.
+    let listener = try await runtime.listen(on: .init("127.0.0.1", 0), options: clients) { client in
       let wire = try await runtime.mailbox(on: client.eventLoop, handler: Wire(client.connection))
       defer { wire.close() }
       let address: String = "@\(UInt64.random(in: 0 ... .max))"

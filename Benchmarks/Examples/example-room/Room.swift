@@ -17,6 +17,7 @@ struct Room: AsyncProgram {
     (options.writeLowWater, options.writeHighWater) = (4 << 10, 16 << 10)
     options.writeQueueMax = 16 << 10
     options.writeStallTimeout = .seconds(2)
+    options.awaitsOtherWriters = false  // A shutdown needn't wait for other members' lines.
     let address = SocketAddress(unixPath: "\0aloft room \(UInt32.random(in: 0 ... .max))")
     let listener = try await runtime.listen(on: address, options: options) { connection in
       try room.join(connection.connection)

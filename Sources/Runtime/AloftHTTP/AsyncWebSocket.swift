@@ -1,7 +1,6 @@
 public import Aloft
 import AloftAtomics
 import AloftHTTPCodec
-import Synchronization
 
 /// A message of a WebSocket.
 public enum WebSocketMessage: Hashable, Sendable {
@@ -39,13 +38,15 @@ public final class AsyncWebSocket: Sendable {
     self.inbox = inbox
   }
 
-  /// The same socket for callback code.
+  /// The same socket for callback code. Any thread can send through it, so a shutdown waits for the
+  /// program to close such a socket, unless `WebSocketOptions.awaitsOtherWriters` is false.
   public var socket: WebSocket {
-    inbox.isHandleTaken.store(true, ordering: .relaxed)
+    inbox.otherWriters.noteHandle()
     return handle
   }
 
-  /// The connection below, as a member of groups; see `WebSocket.frame`.
+  /// The connection below, as a member of groups; see `WebSocket.frame`. A shutdown treats it
+  /// like `socket`.
   public var connection: Connection { socket.connection }
 
   /// What the peer sends. One task at a time iterates.
@@ -86,7 +87,6 @@ public final class AsyncWebSocket: Sendable {
   func sendIfRoom(_ message: WebSocketMessage) -> FirstTry {
     let loop: EventLoop = handle.eventLoop
     guard loop.mayParkTask, message.send(to: handle) == .accepted else { return .mustWait }
-    inbox.company.noteSend(by: CurrentTask.address)
     return loop.isTimeToPass(afterWriting: message.byteCount) ? .sentMustPass : .sent
   }
 
@@ -114,12 +114,10 @@ public final class AsyncWebSocket: Sendable {
   @usableFromInline
   func sendWaiting(_ message: WebSocketMessage) async throws {
     let socket: WebSocket = handle
-    let (inbox, sender) = (inbox, CurrentTask.address)
     while true {
       try Task.checkCancellation()
       let result: Connection.WriteResult = try await socket.eventLoop.run {
-        inbox.company.noteSend(by: sender)
-        return message.send(to: socket)
+        message.send(to: socket)
       }
       switch result {
       case .accepted:
@@ -192,16 +190,16 @@ extension HTTPExchange {
     _ options: WebSocketOptions, _ fields: HTTPFields,
     _ serve: @escaping @Sendable (AsyncWebSocket) async throws -> Void
   ) -> Bool {
-    let inbox = WebSocketInbox()
+    let inbox = WebSocketInbox(awaitsOtherWriters: options.awaitsOtherWriters)
     let name: RequestName? = core.exchange.upgrade.map { RequestName($0.head) }
     guard let upgraded = core.upgrade(number, options, fields, inbox) else { return false }
     let server: HTTPServer = core.server
     let loop = eventLoop
     let task: Task<Void, Never> = Task(executorPreference: loop.executor) {
-      // Made here, so that the task has exactly one reference; see `WebSocketCompany`.
+      // Made here, so that the task has exactly one reference; see `OtherWriters`.
       let socket: AsyncWebSocket = AsyncWebSocket(WebSocket(core: upgraded), inbox)
       defer { withExtendedLifetime(socket) {} }
-      if loop.isCurrent { inbox.company.begin(socket, root: CurrentTask.address) }
+      inbox.otherWriters.begin(through: socket)
       do {
         try await serve(socket)
         try await inbox.awaitOtherSenders(on: loop)

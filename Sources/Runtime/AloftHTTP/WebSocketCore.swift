@@ -227,16 +227,6 @@ final class WebSocketCore: ConnectionHandler, RequestRefusing, @unchecked Sendab
 
   // MARK: To the connection
 
-  /// Records who has sent through the `WebSocket` of a task's socket; see `WebSocketCompany`.
-  @inline(__always)
-  func noteSendThroughHandle() { if isForTask { noteSender() } }
-
-  @inline(never)
-  private func noteSender() {
-    guard let inbox: WebSocketInbox = handler as? WebSocketInbox else { return }
-    inbox.company.noteSend(by: CurrentTask.address)
-  }
-
   /// - Parameter isOffer: whether the caller sees to `wouldBlock`, whatever the handler is.
   @discardableResult
   func send(

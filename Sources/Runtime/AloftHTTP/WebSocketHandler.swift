@@ -93,7 +93,6 @@ public struct WebSocket: Hashable, Sendable {
   @inline(__always)
   private func send(_ kind: WebSocketFrame.Kind, _ bytes: RawSpan) -> Connection.WriteResult {
     guard connection.beginDirectCall() else { return post(kind, Array(copying: bytes)) }
-    if kind != .ping { core.noteSendThroughHandle() }
     return core.send(kind, bytes, isOffer: kind == .ping)
   }
 

@@ -1,6 +1,5 @@
 import Aloft
 import AloftAtomics
-import Synchronization
 
 /// Keeps what arrives until a task reads it.
 final class WebSocketInbox: WebSocketHandler, LoopStream, TaskInput, @unchecked Sendable {
@@ -30,13 +29,14 @@ final class WebSocketInbox: WebSocketHandler, LoopStream, TaskInput, @unchecked 
   var graceTimer: LoopTimer?
   /// A shutdown has ended `messages`.
   private var hasReadShutdown: Bool = false
-  /// Any thread: the program has asked for the `WebSocket` or the `Connection`.
-  let isHandleTaken: Atomic<Bool> = .init(false)
-  @safe @exclusivity(unchecked) var company: WebSocketCompany = .init()
+  let otherWriters: OtherWriters = .init()
+  private let awaitsOtherWriters: Bool
 
   /// Beyond it the peer is held up. A message counts as some bytes more than it has.
   private static let bytesMax = 64 << 10
   private static let messageBytes = 32
+
+  init(awaitsOtherWriters: Bool) { self.awaitsOtherWriters = awaitsOtherWriters }
 
   func opened(_ socket: WebSocket) {
     self.socket = socket
@@ -58,10 +58,7 @@ final class WebSocketInbox: WebSocketHandler, LoopStream, TaskInput, @unchecked 
   }
 
   private func add(_ message: WebSocketMessage, _ bytes: RawSpan) {
-    if let reader = reader.take() {
-      company.noteRead()
-      return reader.complete(.success(message))
-    }
+    if let reader = reader.take() { return reader.complete(.success(message)) }
     messages.append(message)
     byteCount += bytes.byteCount + Self.messageBytes
     guard byteCount > Self.bytesMax, !isPaused else { return }
@@ -76,7 +73,6 @@ final class WebSocketInbox: WebSocketHandler, LoopStream, TaskInput, @unchecked 
     let message = messages[first]
     first += 1
     readCount &+= 1
-    company.noteRead()
     if first == messages.count {
       (messages, first, byteCount) = ([], 0, 0)
       if isPaused {
@@ -218,7 +214,7 @@ final class WebSocketInbox: WebSocketHandler, LoopStream, TaskInput, @unchecked 
   func taskEnded() {
     graceTimer?.cancel()
     (task, graceTimer) = (nil, nil)
-    company.end()
+    otherWriters.end()
   }
 
   // MARK: Other senders
@@ -226,9 +222,8 @@ final class WebSocketInbox: WebSocketHandler, LoopStream, TaskInput, @unchecked 
   /// Any thread, in a task whose read has come to the end: delays a shutdown's end of `messages`
   /// while it would interrupt somebody else's answer.
   func delayEndForOtherSenders(on loop: EventLoop) async throws {
-    let root: UInt = try await loop.run { self.company.root }
     try await poll {
-      let wouldCancelTasks: Bool = TaskCompany.wouldCancelTasks(below: root)
+      let wouldCancelTasks: Bool = otherWriters.endWouldCancelTasks
       return try await loop.run { try self.delaysEnd(wouldCancelTasks: wouldCancelTasks) }
     }
   }
@@ -239,17 +234,16 @@ final class WebSocketInbox: WebSocketHandler, LoopStream, TaskInput, @unchecked 
       return false
     }
     hasReadShutdown = true
-    // Those who send to names and groups are covered by the wait for a quiet runtime.
-    let hasHandle: Bool = isHandleTaken.load(ordering: .relaxed) && !socket.connection.isNamed
-    return wouldCancelTasks || company.mayAnswer(hasHandle: hasHandle)
+    return awaitsOtherWriters && (wouldCancelTasks || otherWriters.exist)
   }
 
   /// In the socket's task, after its function has returned. If a shutdown has caused that, whoever
   /// still has a reference to the socket may be about to answer.
   func awaitOtherSenders(on loop: EventLoop) async throws {
+    guard awaitsOtherWriters else { return }
     try await poll {
       try await loop.run {
-        self.hasReadShutdown && self.socket?.core.isDraining == true && self.company.isShared
+        self.hasReadShutdown && self.socket?.core.isDraining == true && self.otherWriters.isShared
       }
     }
   }

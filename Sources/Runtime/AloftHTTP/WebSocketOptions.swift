@@ -28,6 +28,10 @@ public struct WebSocketOptions: Sendable {
   public var subprotocols: [String] = []
   /// Compresses messages, if the client can. `.deflate()` of the module AloftDeflate; nil for none.
   public var compression: WebSocketCompression?
+  /// Whether a shutdown keeps a task's socket open while another task, an actor or a thread is able
+  /// to send on it. That lasts for up to half of the shutdown's timeout, and the socket is then
+  /// aborted. Set it to false if none of those owes the peer an answer, as in a chat.
+  public var awaitsOtherWriters: Bool = true
   /// Set by `HTTPResponse.endlessWebSocket`.
   var isEndless: Bool = false
 

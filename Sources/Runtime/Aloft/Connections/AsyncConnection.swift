@@ -21,10 +21,10 @@ public final class AsyncConnection: Sendable {
   /// The same connection for callback code.
   ///
   /// Any thread can answer through it, unseen by a shutdown. So a shutdown waits for the program to
-  /// close such a connection, unless its task wrote last or it has a name or a group; see
+  /// close such a connection, unless `ConnectionOptions.awaitsOtherWriters` is false; see
   /// <doc:ShuttingDown>.
   public var connection: Connection {
-    stream.isHandleTaken.store(true, ordering: .relaxed)
+    stream.otherWriters.noteHandle()
     return handle
   }
   /// The event loop to which the connection belongs.
@@ -46,8 +46,9 @@ public final class AsyncConnection: Sendable {
     let isCancelled: Bool = Task.isCancelled
     let client: Connection? = InterruptedTasks.client(of: CurrentTask.address)
     loop.executeUnrefused { [stream] in
-      guard let client, stream.company.endsWithForeignWrite, loop.shutdown.abortRequest(on: id)
-      else { return loop.shutdown.closeReleased(id, byCancelledTask: isCancelled) }
+      guard let client, stream.endsWithWrite, loop.shutdown.abortRequest(on: id) else {
+        return loop.shutdown.closeReleased(id, byCancelledTask: isCancelled)
+      }
       client.postControl { AloftEngine.EventLoop.current?.shutdown.cutOff(client: client.id) }
     }
   }
@@ -111,7 +112,7 @@ public final class AsyncConnection: Sendable {
       stream.noteCancellation()
       throw CancellationError()
     }
-    guard try stream.tryWrite(bytes, byRoot: stream.isRootCalling) else { return .mustWait }
+    guard try stream.tryWrite(bytes) else { return .mustWait }
     // A peer that keeps up would else have the loop to itself.
     return eventLoop.core.isTimeToPass(after: bytes.count) ? .writtenMustPass : .written
   }
@@ -207,7 +208,7 @@ extension Runtime {
   /// `shutdown` makes the tasks' iterations throw `closed`, once they have read everything that had
   /// arrived. Requests under way can still be answered, until `serve` ends or the time limit
   /// cancels it. If `serve` throws that error on, its output is sent and the connection is closed.
-  /// While another task or thread may still answer the connection, that error is delayed. If that
+  /// While another task or thread is able to write to the connection, that error is delayed. If that
   /// lasts for half of the limit, the connection is reset and counted; see <doc:ShuttingDown>.
   ///
   /// Errors of `serve` are reported to `Runtime.Options.onUncaughtError`, except for the
@@ -307,7 +308,7 @@ extension AsyncConnection {
   private func closeWhenAnswered() {
     guard stream.hasReadShutdown else { return handle.closeWhenAnswered() }
     eventLoop.core.shutdown.awaitOtherWriters(of: handle.id) { [stream] in
-      !stream.isReleased.load(ordering: .acquiring)
+      stream.awaitsOtherWriters && !stream.isReleased.load(ordering: .acquiring)
     } then: { [handle] in
       handle.closeWhenAnswered()
     }
@@ -324,10 +325,9 @@ extension HandlerMaker {
       let stream = ConnectionStream(settings: settings, on: EventLoop(loop))
       stream.task = Task.detached(executorPreference: loop) {
         let connection = AsyncConnection(Connection(id), stream)
-        stream.company.begin(connection)
+        stream.otherWriters.begin(through: connection)
         let owner = LoopCall(.received, id.rawValue)
         let address: UInt = CurrentTask.address
-        stream.rootTask.store(address, ordering: .relaxed)
         loop.taskOwners.claim(address, for: owner)
         defer {
           loop.taskOwners.release(address)

@@ -18,9 +18,6 @@ extension Connection {
     shutdown?.closeWhenAnswered(id, end: end)
   }
 
-  /// Whether the registry has a name or a group for the connection.
-  package var isNamed: Bool { shutdown?.isNamed(id) ?? false }
-
   /// Counts the connection in the report of a shutdown that is under way.
   package func noteLostOutput() { if isOpen { shutdown?.noteLostOutput(of: id) } }
 

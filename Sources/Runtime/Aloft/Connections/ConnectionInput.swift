@@ -1,7 +1,7 @@
 internal import AloftAtomics
 
 /// The reading side of an `AsyncConnection`. Sequences and iterators hold this instead of the
-/// connection, whose references then show who is able to write; see `TaskCompany`.
+/// connection, whose references then show who is able to write; see `OtherWriters`.
 @usableFromInline
 struct ConnectionInput: Sendable {
   let stream: ConnectionStream

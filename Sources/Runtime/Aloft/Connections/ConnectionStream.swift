@@ -29,14 +29,12 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
   let pooled = PooledStreamReference()
   /// The task that `listen` has started for it, until that has finished.
   var task: Task<Void, Never>?
-  /// Any thread: that task's address, or 0.
-  let rootTask: Atomic<UInt> = .init(0)
-  /// Any thread: the program has asked for the `Connection`, which it may copy and write to.
-  let isHandleTaken: Atomic<Bool> = .init(false)
   /// Any thread: the last reference to its `AsyncConnection` is gone.
   let isReleased: Atomic<Bool> = .init(false)
   /// Who else may answer the connection of that task.
-  @safe @exclusivity(unchecked) var company: TaskCompany = .init()
+  let otherWriters: OtherWriters = .init()
+  /// The program has written since its last read, so the peer hasn't answered the last output.
+  @safe @exclusivity(unchecked) private(set) var endsWithWrite: Bool = false
   let eventLoop: EventLoop
   /// A reader that has yet to be told of a shutdown.
   private var delayedEnd: Reply<Void>?
@@ -71,7 +69,6 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
   /// A task that waits for room. It may be cancelled.
   private struct Writer: Turn {
     let bytes: [UInt8]
-    let isRoot: Bool
     let reply: Reply<Void>
     var isOver: Bool { reply.isCompleted }
   }
@@ -85,11 +82,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
 
   // MARK: From the loop
 
-  override func opened(_ id: ConnectionID) {
-    self.id = id
-    // The output of a TLS handshake is nobody's answer.
-    company.noteWrite(byRoot: true, on: eventLoop.core)
-  }
+  override func opened(_ id: ConnectionID) { self.id = id }
 
   override func received(_ id: ConnectionID, _ bytes: UnsafeRawBufferPointer) {
     self.id = id
@@ -120,7 +113,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
   }
 
   private func noteRead() {
-    company.noteRead()
+    endsWithWrite = false
     pooled.load()?.read(hasMore: unsafe backlog.first != nil)
   }
 
@@ -140,7 +133,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
   override func writable(_ id: ConnectionID) {
     guard let loop = AloftEngine.EventLoop.owner(of: id) else { return }
     while let writer = writers.first {
-      let result = write(writer.bytes, byRoot: writer.isRoot, id, loop)
+      let result = write(writer.bytes, id, loop)
       if result == .wouldBlock { break }
       writers.removeFirst()
       writer.reply.complete(result == .accepted ? .success(()) : .failure(closedError))
@@ -176,6 +169,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
 
   func taskEnded() {
     task = nil
+    otherWriters.end()
     graceTimer.take()?.cancel()
   }
 
@@ -213,12 +207,12 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
     return failure ?? cut?.error
   }
 
-  /// Delays a shutdown's error while somebody else may answer; see `TaskCompany`.
+  /// Delays a shutdown's error while somebody else may answer; see `OtherWriters`.
   func willThrow(_ error: any Error, on loop: EventLoop) async {
-    let root: UInt = rootTask.load(ordering: .relaxed)
+    let root: UInt = otherWriters.ownTask
     guard root != 0, isDraining.load(ordering: .relaxed) else { return }
-    let wouldCancelTasks: Bool = TaskCompany.wouldCancelTasks(below: root)
-    let isRoot: Bool = isRootCalling
+    let wouldCancelTasks: Bool = otherWriters.endWouldCancelTasks
+    let isRoot: Bool = root == CurrentTask.address
     try? await loop.reply { [self] (reply: Reply<Void>) in
       endDelay()
       guard isShutdown(error), let id, loop.core.isOpen(id) else {
@@ -227,9 +221,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
       if isRoot { InterruptedTasks.add(root, serving: Connection(id)) }
       delayedEnd = reply
       loop.core.shutdown.awaitOtherWriters(of: id) { [self] in
-        guard delayedEnd === reply else { return false }
-        let hasHandle: Bool = isHandleTaken.load(ordering: .relaxed)
-        return wouldCancelTasks || company.mayAnswer(id, on: loop.core, isHandleTaken: hasHandle)
+        delayedEnd === reply && awaitsOtherWriters && (wouldCancelTasks || otherWriters.exist)
       } then: { [self] in
         if delayedEnd === reply { endDelay() }
       }
@@ -238,9 +230,8 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
     }
   }
 
-  /// Any thread: whether the caller is the task that `listen` has started for the connection.
-  @inline(__always)
-  var isRootCalling: Bool { rootTask.load(ordering: .relaxed) == CurrentTask.address }
+  /// See `ConnectionOptions.awaitsOtherWriters`.
+  var awaitsOtherWriters: Bool { !settings.atEnd.contains(.ignoresOtherWriters) }
 
   private func endDelay() { delayedEnd.take()?.complete(.success(())) }
 
@@ -341,13 +332,13 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
   // MARK: Writing, on the loop
 
   /// False when it has to wait its turn.
-  func tryWrite(_ bytes: [UInt8], byRoot isRoot: Bool) throws -> Bool {
+  func tryWrite(_ bytes: [UInt8]) throws -> Bool {
     try checkSize(bytes)
     guard writers.first == nil, let id, let loop = AloftEngine.EventLoop.owner(of: id) else {
       if failure != nil || hasEnded && id == nil { throw closedError }
       return false
     }
-    switch write(bytes, byRoot: isRoot, id, loop) {
+    switch write(bytes, id, loop) {
     case .accepted: return true
     case .wouldBlock: return false
     case .closed: throw closedError
@@ -380,11 +371,11 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
   }
 
   private func write(
-    _ bytes: [UInt8], byRoot isRoot: Bool, _ id: ConnectionID, _ loop: AloftEngine.EventLoop
+    _ bytes: [UInt8], _ id: ConnectionID, _ loop: AloftEngine.EventLoop
   ) -> WriteResult {
     let result: WriteResult = send(bytes, id, loop)
     guard result == .accepted else { return result }
-    company.noteWrite(byRoot: isRoot, on: loop)
+    endsWithWrite = true
     pooled.load()?.wrote()
     return result
   }
@@ -402,13 +393,12 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
 
   func write(_ bytes: [UInt8], on loop: EventLoop) async throws {
     try checkSize(bytes)
-    let isRoot: Bool = isRootCalling
     try await loop.reply { reply in
       do {
-        if try self.tryWrite(bytes, byRoot: isRoot) {
+        if try self.tryWrite(bytes) {
           reply.complete(.success(()))
         } else {
-          self.writers.append(Writer(bytes: bytes, isRoot: isRoot, reply: reply))
+          self.writers.append(Writer(bytes: bytes, reply: reply))
         }
       } catch {
         reply.complete(.failure(error))

@@ -28,6 +28,11 @@ public struct ConnectionOptions: Sendable {
   /// Whether the peer's address can still be read while the handler is told of the end. That costs
   /// a system call at each end, and no memory before it.
   public var keepsPeerAddress: Bool = false
+  /// For the tasks of `listen`: whether a shutdown keeps a connection open while another task, an
+  /// actor or a thread is able to write to it. That lasts for up to half of the shutdown's timeout,
+  /// and the connection is then reset. Set it to false if none of those owes the peer an answer, as
+  /// in a chat. The shutdown still waits for the connection's own task, for workers and for holds.
+  public var awaitsOtherWriters: Bool = true
   /// Queued output above which the connection's own reads pause, and frames that were read already
   /// wait, in bytes. With nil it is 64 KiB, or `writeQueueMax` if that is less, and a connection
   /// that `connect` has opened is read all the same: two peers that both pause would wait for each
@@ -95,6 +100,7 @@ public struct ConnectionOptions: Sendable {
     }
     if allowsUnterminatedLine { settings.atEnd.insert(.allowsUnterminatedLine) }
     if keepsPeerAddress { settings.atEnd.insert(.keepsPeerAddress) }
+    if !awaitsOtherWriters { settings.atEnd.insert(.ignoresOtherWriters) }
     guard 0 <= writeLowWater, writeLowWater <= highWaterBytes, highWaterBytes <= writeQueueMax,
       writeQueueMax <= 1 << 30
     else {
@@ -145,6 +151,7 @@ public struct ConnectionSettings: Sendable {
     package let rawValue: UInt8
     package static var keepsPeerAddress: AtEnd { AtEnd(rawValue: 1) }
     package static var allowsUnterminatedLine: AtEnd { AtEnd(rawValue: 2) }
+    package static var ignoresOtherWriters: AtEnd { AtEnd(rawValue: 4) }
 
     package init(rawValue: UInt8) { self.rawValue = rawValue }
   }

@@ -120,11 +120,6 @@ package final class LoopShutdown {
     close(id, by: end)
   }
 
-  /// Whether the registry has a name or a group for the connection.
-  package func isNamed(_ id: ConnectionID) -> Bool {
-    unsafe loop.find(id)?.pointee.flags.contains(.named) == true
-  }
-
   /// Ends a connection that the program has opened and has now released. After a client was cut
   /// off, it may carry a part of that client's request, which must not look complete.
   /// - Parameter byCancelledTask: the drain of a listener affects only what such tasks release.

@@ -15,13 +15,15 @@ package struct ShutdownNotice: CustomStringConvertible, Sendable {
     ),
     (
       .otherWriters,
-      "connections that another task or thread may still answer: once isShuttingDown is true "
-        + "(await waitUntilShuttingDown()), close each one that is owed nothing"
+      "connections that another task or thread may still answer: set awaitsOtherWriters to false "
+        + "if those owe no answers, or close each one once isShuttingDown is true (await "
+        + "waitUntilShuttingDown())"
     ),
     (
       .socketTasks,
-      "WebSocket tasks that may have more to send: answer with .endlessWebSocket, or return from "
-        + "the task once isShuttingDown is true (await waitUntilShuttingDown())"
+      "WebSocket tasks that may have more to send: answer a feed with .endlessWebSocket, set "
+        + "awaitsOtherWriters to false in a chat, or return from the task once isShuttingDown is "
+        + "true (await waitUntilShuttingDown())"
     ),
     (.processEnd, "a worker process that goes on at the end of its channel: have it exit there"),
     (.holds, "a hold: take none for endless work"),
@@ -35,13 +37,15 @@ package struct ShutdownNotice: CustomStringConvertible, Sendable {
   private static let listenerAdvice: [(cause: WaitCauses, text: String)] = [
     (
       .otherWriters,
-      "connections that another task or thread may still answer: close each one that is owed "
-        + "nothing when the drain begins, which waitUntilShuttingDown() doesn't report"
+      "connections that another task or thread may still answer: set awaitsOtherWriters to false "
+        + "if those owe no answers, or close each one when the drain begins, which "
+        + "waitUntilShuttingDown() doesn't report"
     ),
     (
       .socketTasks,
-      "WebSocket tasks that may have more to send: answer with .endlessWebSocket, or return from "
-        + "the task when the drain begins, which waitUntilShuttingDown() doesn't report"
+      "WebSocket tasks that may have more to send: answer a feed with .endlessWebSocket, set "
+        + "awaitsOtherWriters to false in a chat, or return from the task when the drain begins, "
+        + "which waitUntilShuttingDown() doesn't report"
     ),
   ]
 
