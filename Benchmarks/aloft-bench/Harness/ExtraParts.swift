@@ -23,7 +23,6 @@ package let extraParts: [String: [String]] = [
   "13-door": [
     "http-pipeline", "bytes=16384", "two-loops-http", "two-loops-http-tasks", "idle-tls", "topic",
   ],
-  "micro": ["100000", "1000000", "10000000"].flatMap { ["ids=\($0)", "names=\($0)"] } + ["mpmc"],
 ]
 
 extension String {

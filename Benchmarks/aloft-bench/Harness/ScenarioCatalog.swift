@@ -8,5 +8,5 @@ package protocol ScenarioCatalog: SendableMetatype {
 package let scenarioIDs: [String] = [
   "1-cluster", "2-pool", "3-registry", "4-queue", "5-memory", "6-balance", "7-sessions",
   "8-internode", "9-chaos", "10-echo", "11-endtoend", "12-tools", "13-door", "14-overload",
-  "timers", "micro-inbox", "reads", "async", "micro", "robust-slow-drip",
+  "timers", "reads", "async", "robust-slow-drip",
 ]

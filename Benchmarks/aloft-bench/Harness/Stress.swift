@@ -15,7 +15,7 @@ package struct Stress<Catalog: ScenarioCatalog>: ParsableCommand {
         """)
   }
 
-  @Option(help: "Scenarios by number or name, such as 5,10 or micro-inbox.")
+  @Option(help: "Scenarios by number or name, such as 5,10 or timers.")
   var only: String?
   @Option(
     help: "Of scenarios 2-4, 6, 11, 13 and 14, parts with one of these words: kill=leader,tls.")

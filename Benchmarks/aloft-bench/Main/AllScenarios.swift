@@ -11,7 +11,6 @@ package enum AllScenarios: ScenarioCatalog {
   private static let others: [any Scenario.Type] = [
     ClusterScenario.self, PoolScenario.self, RegistryScenario.self, BalanceScenario.self,
     SessionsScenario.self, InternodeScenario.self, EndToEndScenario.self, ToolsScenario.self,
-    DoorScenario.self, OverloadScenario.self, TimersScenario.self, MicroInboxScenario.self,
-    MicroScenario.self,
+    DoorScenario.self, OverloadScenario.self, TimersScenario.self,
   ]
 }

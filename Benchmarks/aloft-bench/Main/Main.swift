@@ -4,7 +4,6 @@ import BenchClusterWorkloads
 import BenchCore
 import BenchCoreWorkloads
 import BenchHarness
-import BenchStructures
 import CAloft
 
 @main
@@ -15,7 +14,7 @@ struct AloftBench: ParsableCommand {
     version: "aloft-bench \(String(cString: aloft_version_string()))",
     subcommands: [
       Stress<AllScenarios>.self, ChaosCommand.self, SoakCommand.self, RoleLoad.self,
-      RoleClients.self, RoleServe.self, RoleMicro.self, RoleNode.self, RoleTools.self,
+      RoleClients.self, RoleServe.self, RoleNode.self, RoleTools.self,
       RoleCalls.self, RoleDoor.self, RoleReturning.self, RoleTopic.self,
     ])
 }

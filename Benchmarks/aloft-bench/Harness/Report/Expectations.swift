@@ -7,7 +7,7 @@
 package let expectations: [Expectation] = [
   clusterRows, poolRows, registryRows, queueRows, memoryRows, balanceRows, sessionRows,
   internodeRows, chaosRows, echoRows, endToEndRows, toolRows, doorRows, slowDripRows, timerRows,
-  inboxRows, readRows, microRows, overloadRows,
+  readRows, overloadRows,
 ].flatMap { $0 }
 
 private let clusterRows: [Expectation] = [
@@ -133,23 +133,6 @@ private let echoRows: [Expectation] = [
 
 private let timerRows: [Expectation] = [
   bar("timers", "", "ratio_to_libuv", .atLeast(2))  // 2.2
-]
-
-private let inboxRows: [Expectation] = [
-  bar("micro-inbox", "2p1c bulk=64", "ratio_to_c_twin", .atLeast(0.7)),  // 0.83
-  bar("micro-inbox", "", "ratio_to_c_twin", .atLeast(0.85)),  // 0.97
-]
-
-private let microRows: [Expectation] =
-  [.init(scenario: "micro", figure: "instructions", bar: .atMost(20))]
-  + ["liburcu", "ck", "tbb", "moodycamel"].flatMap { peer in
-    microShapes.map { bar("micro", $0, "ratio_to_\(peer)", .atLeast(1)) }  // 1.16
-  }
-
-/// All but the insertion into 1,000 keys, which has only a goal.
-private let microShapes: [String] = [
-  "one-thread", "two-threads", "mpmc", "ids=100000", "ids=1000000", "ids=10000000", "names=100000",
-  "names=1000000", "names=10000000",
 ]
 
 private let endToEndRows: [Expectation] = [

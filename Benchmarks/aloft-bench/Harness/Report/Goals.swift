@@ -99,18 +99,10 @@ private let goalRows: KeyValuePairs<String, [GoalRow]> = [
     ("echo", "cpu_ratio_to_callbacks", .atMost(1.3)),
     ("echo", "ratio_to_swiftnio", .atLeast(1.3)),
   ],
-  "micro-inbox": [
-    ("", "ratio_to_c_twin", .atLeast(0.95))
-  ],
   "robust-slow-drip": [
     ("", "p99_ratio", .atMost(1.2))
   ],
   "reads": [
     ("", "async_to_callback", .atMost(3))
-  ],
-  "micro": [
-    ("insertion", "ratio_to_liburcu", .atLeast(1)),
-    ("insertion", "ratio_to_ck", .atLeast(1)),
-    ("insertion", "ratio_to_tbb", .atLeast(1)),
   ],
 ]

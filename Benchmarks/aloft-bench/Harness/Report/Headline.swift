@@ -102,8 +102,8 @@ extension String {
   package var title: String {
     let titles = [
       "floor-swift": "bare Swift",
-      "aloft": "Aloft", "go": "Go", "otp": "Erlang", "zeromq": "ZeroMQ", "ck": "Concurrency Kit",
-      "tbb": "oneTBB", "floor-mutex": "C, mutex", "floor-epoll": "C epoll", "floor-uv": "C libuv",
+      "aloft": "Aloft", "go": "Go", "otp": "Erlang", "zeromq": "ZeroMQ",
+      "floor-mutex": "C, mutex", "floor-epoll": "C epoll", "floor-uv": "C libuv",
       "floor-openssl": "C OpenSSL", "swift-nio": "SwiftNIO",
       "floor-durable": "C, durable", "redis": "Redis", "redis-sentinel": "Redis with Sentinel",
     ]

@@ -17,10 +17,8 @@ package struct Summary {
     key("13-door", "http", "answers_per_s", "HTTP requests"),
     key("14-overload", "load=200% store=embedded", "goodput_pct", "of capacity at twice that"),
     key("timers", "call=schedule", "lives_per_s", "timers started and ended"),
-    key("micro-inbox", "", "ratio_to_c_twin", "the speed of a ring in C"),
     key("reads", "stream", "async_ns", "to read a message, async"),
     key("async", "call worker=plain", "cpu_ns", "for a call and its reply"),
-    key("micro", "ids=1000", "lookup_ns", "to look up an ID"),
     key("robust-slow-drip", "", "connections_lost", "lost beside slow clients"),
   ]
 

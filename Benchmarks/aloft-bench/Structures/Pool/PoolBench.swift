@@ -2,8 +2,8 @@ import Aloft
 import Glibc
 import Synchronization
 
-/// What a lease and its return cost where nobody waits: the loops that `micro` and `2-pool` run.
-/// Each is nanoseconds a cycle, lease and return together, through the public API.
+/// What a lease and its return cost where nobody waits: the loops that `2-pool` runs, through the
+/// public API.
 enum PoolBench {
   /// A resource of which nothing is asked.
   final class Resource: Sendable {
@@ -52,16 +52,7 @@ enum PoolBench {
     return sum
   }
 
-  /// On a loop: the same with one pool, which stays in the cache.
-  @inline(never)
-  static func ownLoop(_ pool: LocalPool<Resource>, cycles: Int) {
-    for _ in 0..<cycles {
-      guard let lease = pool.tryLease() else { preconditionFailure("nothing is idle") }
-      lease.end()
-    }
-  }
-
-  /// On any thread: the same.
+  /// On any thread: `cycles` leases from one pool.
   @inline(never)
   static func anyThread(_ pool: ResourcePool, cycles: Int) {
     for _ in 0..<cycles {
@@ -84,32 +75,6 @@ enum PoolBench {
     var sum = 0
     for _ in 0..<cycles { sum &+= try await pool.withLease { each async in each.number } }
     return sum
-  }
-
-  /// Nanoseconds a cycle on one owner loop, on one foreign thread, or on two at a time.
-  enum Kind { case ownLoop, oneThread, twoThreads }
-
-  static func cycleNanoseconds(_ kind: Kind, cycles: Int) throws -> Double {
-    let runtime = try Runtime(.init(eventLoops: 1, connectionsMax: 64))
-    let pool = try pools(runtime, count: 1, size: 16)[0]
-    let nanoseconds: Double
-    switch kind {
-    case .ownLoop:
-      nanoseconds = try waiting {
-        try await runtime.eventLoops[0].run {
-          let local = pool.local
-          ownLoop(local, cycles: cycles / 10 + 1)
-          let begin = now()
-          ownLoop(local, cycles: cycles)
-          return now() - begin
-        }
-      }
-    case .oneThread, .twoThreads:
-      let team = PoolTeam(kind == .oneThread ? 1 : 2) { _ in anyThread(pool, cycles: cycles) }
-      nanoseconds = team.run()
-    }
-    try waiting { await runtime.shutdown(within: .zero) }
-    return nanoseconds / Double(cycles)
   }
 
   static func now() -> Double {
