@@ -1,6 +1,6 @@
 // The two entry points of Swift's runtime behind withTaskCancellationHandler. They are part of its
 // ABI, because that function is compiled into programs for older systems, but Swift code may not
-// name them. The callers are Suspension.swift and TaskCompany.swift in Sources/Runtime/Aloft.
+// name them. The callers are Suspension.swift and OtherWriters.swift in Sources/Runtime/Aloft.
 #include <stdbool.h>
 #include <stddef.h>
 

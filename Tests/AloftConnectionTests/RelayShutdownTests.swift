@@ -154,7 +154,7 @@ struct RelayShutdownTests {
   /// A server whose connections nobody else can answer at the shutdown, or that says so.
   enum Settled: CaseIterable {
     case echo, borrowingEcho, sharedEcho, echoWithHandle, sink, lineSink, member, emptyGroup
-    case taskForEach
+    case taskForEach, childForEach, loggingEcho
 
     fileprivate var options: ConnectionOptions {
       var options: ConnectionOptions = .init()
@@ -172,6 +172,20 @@ struct RelayShutdownTests {
       case .borrowingEcho:
         while let count: Int = try await client.withNextMessage({ $0.byteCount }) {
           try await client.write([UInt8](repeating: 120, count: count))
+        }
+      case .loggingEcho:
+        #expect(await client.remoteAddress != nil)
+        #expect(await client.localAddress != nil)
+        for try await message in client.messages { try await client.write(message) }
+      case .childForEach:
+        try await withThrowingDiscardingTaskGroup { [unowned client] group in
+          for try await message in client.messages {
+            group.addTask {
+              try await runtime.waitUntilShuttingDown()
+              try await Task.sleep(for: .milliseconds(200))
+              try await client.write(message)
+            }
+          }
         }
       case .sink:
         for try await _ in client.messages {}

@@ -43,7 +43,7 @@ import Testing
           connection in
           try await connection.write("hello\n")
           let answer = try await connection.receive(6)
-          let details = try await connection.eventLoop.run { connection.connection.tls }
+          let details = await connection.tls
           return (answer, details)
         }
         #expect(said.0 == Array("olleh\n".utf8))

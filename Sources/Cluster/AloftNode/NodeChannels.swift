@@ -147,7 +147,9 @@ final class NodeChannels: ChannelTaker, @unchecked Sendable {
         return .done
       case .wouldBlock: return nil
       case .noLink: return .failed(.noLink)
-      case .tooLarge: return .failed(.tooLarge(bytes.count))
+      case .tooLarge:
+        node.loop.limits.report("node message size", "a message for another node was rejected")
+        return .failed(.tooLarge(bytes.count))
       }
     }
   }

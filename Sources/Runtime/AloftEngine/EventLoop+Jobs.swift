@@ -51,10 +51,10 @@ extension EventLoop {
     }
     guard send(word) else {
       unsafe job.release()
-      throw AloftError(
-        .inboxFull,
+      let text: String =
         "the event loop's inbox is full: it has room for \(options.inboxCapacity) jobs of other "
-          + "threads and \(options.laneCapacity) of each other loop: wait for room")
+        + "threads and \(options.laneCapacity) of each other loop: wait for room"
+      throw limits.rejection(by: "waiting jobs", AloftError(.inboxFull, text))
     }
   }
 

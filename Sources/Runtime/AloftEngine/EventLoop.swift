@@ -227,7 +227,7 @@ package final class EventLoop: @unchecked Sendable {
   }
 
   /// Any thread: the driver's clock in milliseconds, read anew.
-  var nowMs: UInt64 { driver.now() / nanosecondsPerTick }
+  package var nowMs: UInt64 { driver.now() / nanosecondsPerTick }
 
   /// True from the call on. A loop that is behind gets to the first phase much later.
   @inline(__always)

@@ -243,17 +243,16 @@ final class WebSocketInbox: WebSocketHandler, LoopStream, TaskInput, @unchecked 
     guard awaitsOtherWriters else { return }
     try await poll {
       try await loop.run {
-        self.hasReadShutdown && self.socket?.core.isDraining == true && self.otherWriters.isShared
+        self.hasReadShutdown && self.socket?.core.isDraining == true && self.otherWriters.exist
       }
     }
   }
 
-  /// Nothing announces the end of a child task or of a reference. The intervals grow, because many
-  /// sockets may wait. At half of its timeout, the shutdown cancels the task.
+  /// At half of its timeout, the shutdown cancels the task, which ends this wait.
   private func poll(while isWaiting: () async throws -> Bool) async throws {
-    var waitedMs: Int = 0
+    var waitedMs: UInt64 = 0
     while try await isWaiting() {
-      let pauseMs: Int = min(max(5, waitedMs / 4), 1_000)
+      let pauseMs: UInt64 = OtherWriters.pauseMs(after: waitedMs)
       try await Task.sleep(for: .milliseconds(pauseMs))
       waitedMs += pauseMs
     }

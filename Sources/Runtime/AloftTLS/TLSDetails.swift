@@ -39,6 +39,13 @@ extension Connection {
   }
 }
 
+extension AsyncConnection {
+  /// The details of its encryption; nil for a plain connection, and once it has ended.
+  public var tls: TLSDetails? {
+    get async { await inspect { $0.tls } }
+  }
+}
+
 extension ConnectionPeer {
   /// The details of the connection's encryption; nil for a plain connection.
   public var tls: TLSDetails? { security as? TLSDetails }

@@ -58,8 +58,11 @@ final class MailboxCalls {
         Outgoing(id: id, ticket: ticket, mailbox: mailbox, bytes: block.byteCount)
     case .wouldBlock: return false
     case .noLink: MailboxCall.complete(ticket, .linkDown)
-    case .tooLarge: ticket.refuse(RemoteGateways.tooLarge(block.byteCount, for: mailbox))
+    case .tooLarge:
+      LimitLog.current.report("node message size", "a call to another node's mailbox was rejected")
+      ticket.refuse(RemoteGateways.tooLarge(block.byteCount, for: mailbox))
     case .tooMany:
+      LimitLog.current.report("remote calls", "a call to another node's mailbox was rejected")
       let text: String = "too many calls are under way, \(load.count) of them to this mailbox"
       ticket.refuse(AloftError(.inboxFull, "\(text) of another node: wait for their replies"))
     }

@@ -16,7 +16,8 @@ extension LimitLog {
   func report(_ error: EntityError) {
     guard error.code == .busy || error.code == .limit else { return }
     let limit: String = error.code == .busy ? "entity queue" : "entity size"
-    report(limit, "a call to an entity has failed: \(error.text)")
+    // The error's text has the entity's name, which a client may have chosen.
+    report(limit, "a call to an entity has failed; its error has the details")
   }
 }
 
@@ -27,7 +28,8 @@ extension SessionReason {
     case .tooLarge: "session size"
     case .outboxFull: "session outbox"
     case .principalFull: "principalLimits"
-    case .storeFull, .memoryFull, .keysFull, .statesFull: "sessionMemoryMax"
+    case .storeFull: "session count"
+    case .memoryFull, .keysFull, .statesFull: "sessionMemoryMax"
     case .attachmentsFull: "attachments"
     case .queueFull: "waiting writes"
     case .diskLow: "disk space"

@@ -178,7 +178,9 @@ package final class SessionRelay: @unchecked Sendable {
       sessions.relay.limit.noteProgress(now: now)
       guard sessions.relay.limit.admits(age, deadline: deadline, now: now) else {
         let owner: SessionOwner = sessions.owner
-        return call.finish(owner.shed.refuse(at: .loop, waiting: owner.pendingOperations))
+        let outcome: SessionOutcome = owner.shed.refuse(at: .loop, waiting: owner.pendingOperations)
+        sessions.scheduler.loop.limits.report(outcome)
+        return call.finish(outcome)
       }
       sessions.relay.limit.mark(&age, deadline: deadline, now: now)
       sessions.requests.writeInOrder(request, deadline: deadline, age: age) { call.finish($0) }

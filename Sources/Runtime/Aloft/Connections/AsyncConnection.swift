@@ -53,6 +53,24 @@ public final class AsyncConnection: Sendable {
     }
   }
 
+  /// The peer's address; nil once the connection has ended.
+  public var remoteAddress: SocketAddress? {
+    get async { await inspect { $0.remoteAddress } }
+  }
+
+  /// The address of this side; nil once the connection has ended.
+  public var localAddress: SocketAddress? {
+    get async { await inspect { $0.localAddress } }
+  }
+
+  /// Reads a property on the connection's loop. `read` must not keep the handle, because a shutdown
+  /// doesn't count it as a writer.
+  package func inspect<Value: Sendable>(
+    _ read: @escaping @Sendable (Connection) -> Value?
+  ) async -> Value? {
+    try? await eventLoop.run { [handle] in read(handle) }
+  }
+
   /// What an iteration must keep alive, so that the connection stays open.
   var keeper: AsyncConnection? { closesWhenReleased ? self : nil }
 
@@ -308,7 +326,8 @@ extension AsyncConnection {
   private func closeWhenAnswered() {
     guard stream.hasReadShutdown else { return handle.closeWhenAnswered() }
     eventLoop.core.shutdown.awaitOtherWriters(of: handle.id) { [stream] in
-      stream.awaitsOtherWriters && !stream.isReleased.load(ordering: .acquiring)
+      guard stream.awaitsOtherWriters else { return false }
+      return !stream.isReleased.load(ordering: .acquiring) || stream.otherWriters.hasHandle
     } then: { [handle] in
       handle.closeWhenAnswered()
     }

@@ -37,7 +37,7 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
   @safe @exclusivity(unchecked) private(set) var endsWithWrite: Bool = false
   let eventLoop: EventLoop
   /// A reader that has yet to be told of a shutdown.
-  private var delayedEnd: Reply<Void>?
+  private var delayedEnd: Reply<Bool>?
   /// The connection's end has cancelled that task. Its reads and writes still give what had
   /// arrived, and then the connection's own error.
   private(set) var hasCancelledTask: Bool = false
@@ -209,31 +209,50 @@ final class ConnectionStream: AloftEngine.ConnectionHandler, LoopStream, @unchec
 
   /// Delays a shutdown's error while somebody else may answer; see `OtherWriters`.
   func willThrow(_ error: any Error, on loop: EventLoop) async {
-    let root: UInt = otherWriters.ownTask
-    guard root != 0, isDraining.load(ordering: .relaxed) else { return }
+    guard otherWriters.ownTask != 0, isDraining.load(ordering: .relaxed) else { return }
+    var waitedMs: UInt64 = 0
+    while await delayEnd(by: error, on: loop, forChildrenMs: OtherWriters.pauseMs(after: waitedMs))
+    {
+      waitedMs += OtherWriters.pauseMs(after: waitedMs)
+    }
+  }
+
+  /// Waits while others can write. Only a task itself can see its children, so this returns true
+  /// after `pauseMs` if they are all that is left to wait for.
+  private func delayEnd(
+    by error: any Error, on loop: EventLoop, forChildrenMs pauseMs: UInt64
+  ) async -> Bool {
     let wouldCancelTasks: Bool = otherWriters.endWouldCancelTasks
-    let isRoot: Bool = root == CurrentTask.address
-    try? await loop.reply { [self] (reply: Reply<Void>) in
+    let isOwnTask: Bool = otherWriters.ownTask == CurrentTask.address
+    let mustLookAgain: Bool? = try? await loop.reply { [self] (reply: Reply<Bool>) in
       endDelay()
       guard isShutdown(error), let id, loop.core.isOpen(id) else {
-        return reply.complete(.success(()))
+        return reply.complete(.success(false))
       }
-      if isRoot { InterruptedTasks.add(root, serving: Connection(id)) }
+      if isOwnTask { InterruptedTasks.add(otherWriters.ownTask, serving: Connection(id)) }
       delayedEnd = reply
+      let dueMs: UInt64 = isOwnTask ? loop.core.nowMs + pauseMs : .max
+      var isPauseOver: Bool = false
       loop.core.shutdown.awaitOtherWriters(of: id) { [self] in
-        delayedEnd === reply && awaitsOtherWriters && (wouldCancelTasks || otherWriters.exist)
+        guard delayedEnd === reply, awaitsOtherWriters else { return false }
+        if otherWriters.exist { return true }
+        isPauseOver = wouldCancelTasks && loop.core.nowMs >= dueMs
+        return wouldCancelTasks && !isPauseOver
       } then: { [self] in
-        if delayedEnd === reply { endDelay() }
+        if delayedEnd === reply { endDelay(mustLookAgain: isPauseOver) }
       }
     } cancelled: { [self] _ in
       endDelay()
     }
+    return mustLookAgain == true
   }
 
   /// See `ConnectionOptions.awaitsOtherWriters`.
   var awaitsOtherWriters: Bool { !settings.atEnd.contains(.ignoresOtherWriters) }
 
-  private func endDelay() { delayedEnd.take()?.complete(.success(())) }
+  private func endDelay(mustLookAgain: Bool = false) {
+    delayedEnd.take()?.complete(.success(mustLookAgain))
+  }
 
   /// On the loop: whether this is how a read has told the task of a shutdown.
   func isShutdown(_ error: any Error) -> Bool {

@@ -14,6 +14,10 @@ package struct OtherWriters: ~Copyable, Sendable {
   private let object: Atomic<UInt> = .init(0)
   private let isHandleTaken: Atomic<Bool> = .init(false)
 
+  /// Nothing announces the end of a child task or of a reference, so they are polled. This returns
+  /// the next pause, which grows because many connections may wait.
+  package static func pauseMs(after waitedMs: UInt64) -> UInt64 { min(max(5, waitedMs / 4), 1_000) }
+
   /// No task has started yet.
   package init() {}
 
@@ -37,11 +41,19 @@ package struct OtherWriters: ~Copyable, Sendable {
   package var endWouldCancelTasks: Bool { CurrentTask.address != ownTask || hasChildTasks() }
 
   /// On the connection's loop: whether the program has a handle or a second reference.
-  package var exist: Bool { isHandleTaken.load(ordering: .relaxed) || isShared }
+  package var exist: Bool {
+    // The references come first, because their last holder may take a handle before it lets go.
+    if isShared { return true }
+    atomicMemoryFence(ordering: .acquiring)
+    return hasHandle
+  }
+
+  /// Whether the program has a handle.
+  package var hasHandle: Bool { isHandleTaken.load(ordering: .relaxed) }
 
   /// On the connection's loop: whether the object has a second reference, as in another task or an
   /// actor. Its sequences and their iterators hold none.
-  package var isShared: Bool {
+  private var isShared: Bool {
     guard let address = unsafe UnsafeRawPointer(bitPattern: object.load(ordering: .acquiring))
     else { return false }
     var reference: Unmanaged<AnyObject> = unsafe .fromOpaque(address)

@@ -50,7 +50,8 @@ extension MailboxID {
     guard after.leadingZeroBitCount < before.leadingZeroBitCount else { return }
     EventLoop.withMailboxLoop(self) { loop in
       loop.limits.report(
-        "mailbox capacity", "a full mailbox rejects plain sends, and delays those with a timeout")
+        "mailbox capacity",
+        "a full mailbox rejects plain sends, and delays those with a timeout; refusals: \(after)")
       if after >= half { loop.takeOverRefusals(self) }
     }
   }

@@ -15,9 +15,9 @@ package struct ShutdownNotice: CustomStringConvertible, Sendable {
     ),
     (
       .otherWriters,
-      "connections that another task or thread may still answer: set awaitsOtherWriters to false "
-        + "if those owe no answers, or close each one once isShuttingDown is true (await "
-        + "waitUntilShuttingDown())"
+      "connections that another task or thread may still answer, through a second reference or "
+        + "their handle: set awaitsOtherWriters to false if nobody else owes them an answer, or "
+        + "close each one once isShuttingDown is true (await waitUntilShuttingDown())"
     ),
     (
       .socketTasks,
