@@ -156,9 +156,11 @@ struct RelayShutdownTests {
     case echo, borrowingEcho, sharedEcho, echoWithHandle, sink, lineSink, member, emptyGroup
     case taskForEach, childForEach, loggingEcho
 
+    /// Has a sample of ShuttingDown.md.
     fileprivate var options: ConnectionOptions {
-      var options: ConnectionOptions = .init()
-      options.awaitsOtherWriters = ![.sharedEcho, .echoWithHandle, .member].contains(self)
+      guard [.sharedEcho, .echoWithHandle, .member].contains(self) else { return .init() }
+      var options = ConnectionOptions()
+      options.awaitsOtherWriters = false
       return options
     }
 

@@ -226,7 +226,7 @@ extension Runtime {
   /// `shutdown` makes the tasks' iterations throw `closed`, once they have read everything that had
   /// arrived. Requests under way can still be answered, until `serve` ends or the time limit
   /// cancels it. If `serve` throws that error on, its output is sent and the connection is closed.
-  /// While another task or thread is able to write to the connection, that error is delayed. If that
+  /// While another task or thread can write to the connection, that error is delayed. If that
   /// lasts for half of the limit, the connection is reset and counted; see <doc:ShuttingDown>.
   ///
   /// Errors of `serve` are reported to `Runtime.Options.onUncaughtError`, except for the
