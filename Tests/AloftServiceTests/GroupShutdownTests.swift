@@ -59,7 +59,9 @@ struct GroupShutdownTests {
     try await withNode { runtime, _, cluster in
       let listener: Listener = try await runtime.listen(on: .init("127.0.0.1", 0)) { client in
         try await client.write("arrived")
-        await #expect(throws: AloftError.self) { for try await _ in client.messages {} }
+        // A closure that captured the connection would count as another writer.
+        let messages: AsyncConnection.Messages = client.messages
+        await #expect(throws: AloftError.self) { for try await _ in messages {} }
         // Time for a node that doesn't wait to end.
         try await Task.sleep(for: .milliseconds(1_200))
         _ = try await cluster.node.sessions.create(options: .init(durability: .durable))
