@@ -379,7 +379,7 @@ let integrationModules: [Target] = [
   module("AloftDistributed", ["AloftNode"]),
   // `Codable` values as JSON. Nothing else depends on these, for they load Foundation.
   module("AloftJSON", ["Aloft", "AloftJSONCodec"]),
-  module("AloftNodeJSON", ["AloftJSON", "AloftNode", "AloftSessionClient"]),
+  module("AloftNodeJSON", ["AloftJSON", "AloftNode"]),
 ].map(placed(in: "Integrations"))
 
 // MARK: Benchmarks
@@ -402,29 +402,47 @@ let bench: [Target] = [
   cModule("CBenchBricks", in: "Benchmarks/bricks", ["CUV"]),
   // Only what runs while time is measured is optimised.
   benchModule("Support", ["CBenchLoad", histogram], tested),
-  benchModule("Harness", ["BenchSupport", argumentParser], tested + unoptimised),
+  benchModule("Harness", ["AloftSystem", "BenchSupport", argumentParser], tested + unoptimised),
   benchModule("CoreWorkloads", ["Aloft", "BenchHarness", argumentParser], tested),
   benchModule("Core", ["BenchCoreWorkloads", argumentParser], tested + unoptimised),
-  benchModule("Structures", ["Aloft", "BenchHarness", "CBenchBricks", argumentParser], tested),
+  benchModule("Structures", ["BenchCoreWorkloads"], tested),
   benchModule(
-    "ClusterWorkloads",
-    [
-      "AloftMCP", "AloftNodeHTTP", "AloftSessionClient", "AloftTLS", "BenchCoreWorkloads",
-      argumentParser,
-    ], tested),
-  benchModule("Cluster", ["BenchClusterWorkloads", argumentParser], tested + unoptimised),
-  // What script/stress runs before the rest is built, with the programs that it starts.
+    "ClusterWorkloads", ["AloftNode", "AloftSessionClient", "BenchSupport", argumentParser],
+    tested),
+  // It imports neither AloftNode nor the workloads, so that it compiles beside them.
+  benchModule("Cluster", ["AloftCluster", "BenchHarness", argumentParser], tested + unoptimised),
+  benchModule(
+    "Default",
+    ["BenchCluster", "BenchClusterWorkloads", "BenchCore", "BenchStructures", argumentParser],
+    tested + unoptimised),
+  // The only program that the default script/stress builds.
   .executableTarget(
-    name: "aloft-bench-core",
-    dependencies: [
-      "BenchCore", "CAloft", "floor-epoll", "floor-uv", "process-worker", argumentParser,
-    ], path: "Benchmarks/aloft-bench/CoreMain", swiftSettings: tested + unoptimised),
+    name: "aloft-bench-default", dependencies: ["BenchDefault", argumentParser],
+    path: "Benchmarks/aloft-bench/DefaultMain", swiftSettings: tested + unoptimised),
+  benchModule(
+    "ExtraWorkloads",
+    ["AloftMCP", "AloftNodeHTTP", "AloftTLS", "BenchStructures", "CBenchBricks", argumentParser],
+    tested),
+  benchModule("Extra", ["BenchCluster", "BenchCore", "BenchExtraWorkloads"], tested + unoptimised),
   .executableTarget(
     name: "aloft-bench",
     dependencies: [
-      "BenchCluster", "BenchCore", "BenchStructures", "CAloft", "login-server", "process-worker",
-      argumentParser,
+      "BenchDefault", "BenchExtra", "CAloft", "floor-epoll", "floor-uv", "login-server",
+      "process-worker", argumentParser,
     ], path: "Benchmarks/aloft-bench/Main", swiftSettings: tested + unoptimised),
+]
+
+// The chaos and soak tests, which start their nodes as the bench does: script/chaos.
+let chaos: [Target] = [
+  .target(
+    name: "ChaosWorkloads", dependencies: ["BenchClusterWorkloads"], path: "Tests/Chaos/Workloads",
+    swiftSettings: tested),
+  .target(
+    name: "ChaosDriver", dependencies: ["BenchCluster", "ChaosWorkloads", argumentParser],
+    path: "Tests/Chaos/Driver", swiftSettings: tested + unoptimised),
+  .executableTarget(
+    name: "aloft-chaos", dependencies: ["ChaosDriver", argumentParser], path: "Tests/Chaos/Main",
+    swiftSettings: tested + unoptimised),
 ]
 
 // MARK: Examples
@@ -517,21 +535,24 @@ let suites: [Target] = [
     ["AloftClusterSim", "AloftMCP", "TestSupport", "ToolWeb"]),
   suite(
     "AloftJSONTests", of: ["AloftJSON", "AloftJSONCodec", "AloftNodeJSON"],
-    ["AloftNodeSim", "TestSupport"]),
+    ["AloftNodeSim", "AloftSessionClient", "TestSupport"]),
   suite("AloftDistributedTests", of: ["AloftDistributed"]),
   suite(
     "BenchTests",
     of: [
-      "BenchCluster", "BenchClusterWorkloads", "BenchCore", "BenchCoreWorkloads", "BenchHarness",
-      "BenchStructures", "BenchSupport", "CBenchLoad", "aloft-bench",
-    ], ["TestSupport", argumentParser]),
+      "BenchCluster", "BenchClusterWorkloads", "BenchCore", "BenchCoreWorkloads", "BenchDefault",
+      "BenchExtra", "BenchExtraWorkloads", "BenchHarness", "BenchStructures", "BenchSupport",
+      "CBenchLoad", "aloft-bench",
+    ], ["Repository", "TestSupport", argumentParser]),
+  suite("ChaosTests", of: ["ChaosDriver", "ChaosWorkloads"]),
   suite(
     "ExampleTests", of: examples.map(\.name) + ["example-chat", "example-chat-cluster"],
     ["AloftNodeC", "Repository", "TestSupport"]),
   suite("TidyTests", of: [], ["Repository", "TestSupport"]),
 ]
 
-let restTier: [Target] = mcpShims + mcp + integrationModules + bench + examples + probes + suites
+let restTier: [Target] =
+  mcpShims + mcp + integrationModules + bench + chaos + examples + probes + suites
 
 // MARK: The package
 
@@ -562,7 +583,7 @@ let package = Package(
     .library(name: "AloftMCPTelemetry", targets: ["AloftMCPTelemetry"]),
     .library(name: "AloftJWT", targets: ["AloftJWT"]),
     .library(name: "AloftNodeMCP", targets: ["AloftNodeMCP", "AloftMCP", "AloftMCPCore"]),
-    .library(name: "AloftNodeJSON", targets: ["AloftNodeJSON"]),
+    .library(name: "AloftNodeJSON", targets: ["AloftNodeJSON", "AloftSessionClient"]),
     .library(name: "AloftC", type: .dynamic, targets: ["AloftC"]),
     // All of AloftC and encryption; and with what a node needs, too. A program links one of the
     // three.

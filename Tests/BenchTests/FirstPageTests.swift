@@ -30,7 +30,8 @@ struct FirstPageTests {
     add("4-queue", config, ["msgs_per_s": 1e6], system: "otp")
     add("4-queue", config, ["msgs_per_s": 2e6], system: "go")
     add("4-queue", config + " shared", ["msgs_per_s": 1e6])
-    #expect(tables == [[["8.000 M/s", "Go 2.000 M/s", "4.25"]], [["1.000 M/s", "", ""]]])
+    #expect(
+      tables == [[["8.000 M/s", "Go 2.000 M/s", "4.25"]], [["1.000 M/s", "none was run", ""]]])
   }
 
   @Test mutating func aShorterTimeIsALead() {
@@ -43,13 +44,16 @@ struct FirstPageTests {
   }
 
   @Test(arguments: [(1_900.0, "met"), (2_100, "MISSED")])
-  mutating func bothStoresMustMeetARequirement(postgres: Double, verdict: String) {
+  mutating func eachStoreHasItsVerdictAndItsLead(postgres: Double, verdict: String) {
     let config: String = "recovery-anywhere connections=100000 store="
     add("11-endtoend", config + "embedded", ["recovery_p99_ms": 1_000])
     add("11-endtoend", config + "embedded", ["recovery_p99_ms": 3_000], system: "redis")
-    add("11-endtoend", config + "embedded", ["recovery_p99_ms": 800], system: "floor-durable")
     add("11-endtoend", config + "postgres", ["recovery_p99_ms": postgres])
-    #expect(tables == [[["1000 ms", "\(Int(postgres)) ms", "3000 ms", "800 ms", verdict]]])
+    let lines: [[String]] = [
+      ["embedded log", "1000 ms", "3000 ms", "3.00", "met"],
+      ["PostgreSQL", "\(Int(postgres)) ms", "not run", "", verdict],
+    ]
+    #expect(tables == [lines])
   }
 
   @Test mutating func fewerClientsMeetNoRequirement() {
@@ -64,10 +68,12 @@ struct FirstPageTests {
       }
     }
     for row in Requirement.all.map(\.expectation) {
-      add(row.scenario, row.config + " store=embedded", [row.figure: 123_456])
+      for store in ["embedded", "postgres"] {
+        add(row.scenario, row.config + " store=" + store, [row.figure: 123_456])
+      }
     }
     #expect(Headline.all.map(\.scenario) == Array(scenarioIDs.prefix(9)))
-    #expect(tables.map(\.count) == [3, 9])
+    #expect(tables.map(\.count) == [6, 9])
     let page: [Substring] = report.text([]).split(separator: "\n").prefix { !$0.hasPrefix("Goals") }
     #expect(page.count <= 22 && page.allSatisfy { $0.count <= 100 })
   }

@@ -1,5 +1,6 @@
 // The report's arithmetic and the lines it writes, without any load.
 import BenchCore
+import BenchExtra
 import BenchHarness
 import BenchSupport
 import Foundation
@@ -89,7 +90,6 @@ func aJSONLineReadsBackAsItself(value: Double) throws {
   let known = Set(AllScenarios.scenarios.map { $0.id })
   #expect(expectations.allSatisfy { known.contains($0.scenario) })
   #expect(goals.allSatisfy { known.contains($0.scenario) })
-  #expect(known.isSuperset(of: extraParts.keys))
   #expect(Headline.all.allSatisfy { known.contains($0.scenario) })
 }
 

@@ -3,7 +3,7 @@ import BenchSupport
 import Foundation
 
 /// Nodes that are measured: ours, and others' programs that speak the same lines.
-enum NodeKind: String, CaseIterable {
+package enum NodeKind: String, CaseIterable {
   case aloft, zeromq, otp
 
   func isInstalled(on machine: Machine) -> Bool {
@@ -50,19 +50,19 @@ enum NodeKind: String, CaseIterable {
 }
 
 /// A node in a process of its own. Lines that come by themselves are kept until they are asked for.
-final class NodeProcess {
-  let child: Child
-  let index: Int
-  let startedAt: UInt64
+package final class NodeProcess {
+  package let child: Child
+  package let index: Int
+  package let startedAt: UInt64
   private(set) var bootedAt: UInt64 = 0
-  private(set) var address = ""
+  package private(set) var address = ""
   private var news: [[Substring]] = []
 
   /// - Parameters:
   ///   - options: more of the node's own.
   ///   - prefix: a program that runs it, and its arguments.
   ///   - program: another one than this machine's of its kind.
-  init(
+  package init(
     _ kind: NodeKind, index: Int, machine: Machine, data: String, seed: String?, cpu: Int?,
     options: [String] = [], prefix: [String] = [], program: String? = nil
   ) throws {
@@ -73,7 +73,7 @@ final class NodeProcess {
     child = try Child(path: words[0], arguments: Array(words.dropFirst()), cpu: cpu)
   }
 
-  func waitUntilReady() throws {
+  package func waitUntilReady() throws {
     if !address.isEmpty { return }
     address = String(try answer("ready", within: .seconds(30))[1])
   }
@@ -98,7 +98,7 @@ final class NodeProcess {
   }
 
   /// Without a line it only waits for the answer.
-  func order(_ line: String?, _ word: String, within limit: Duration = .seconds(60)) throws
+  package func order(_ line: String?, _ word: String, within limit: Duration = .seconds(60)) throws
     -> [Substring]
   {
     if let line { try child.writeLine(line) }
@@ -106,7 +106,8 @@ final class NodeProcess {
   }
 
   /// The time of the first news of this kind, past or to come, that `isIt` says yes to.
-  func time(of word: String, within limit: Duration, _ isIt: (Int) -> Bool) throws -> UInt64 {
+  package func time(of word: String, within limit: Duration, _ isIt: (Int) -> Bool) throws -> UInt64
+  {
     var patience = Patience(limit)
     while true {
       if let found = news.first(where: { $0[0] == Substring(word) && isIt(Int($0[1]) ?? 0) }) {
@@ -123,23 +124,23 @@ final class NodeProcess {
   }
 
   /// The time of the first news of this kind that has come and that `isIt` says yes to.
-  func firstNews(of word: String, _ isIt: (Int) -> Bool) -> UInt64? {
+  package func firstNews(of word: String, _ isIt: (Int) -> Bool) -> UInt64? {
     news.first { $0[0] == Substring(word) && isIt(Int($0[1]) ?? 0) }.flatMap { UInt64($0[2]) }
   }
 
   /// What stands behind the time, by the number.
-  func texts(of word: String) -> [(Int, String)] {
+  package func texts(of word: String) -> [(Int, String)] {
     news.filter { $0[0] == Substring(word) && $0.count > 3 }.map {
       (Int($0[1]) ?? 0, String($0[3]))
     }
   }
 
-  func numbers(of word: String) -> [Int] {
+  package func numbers(of word: String) -> [Int] {
     news.filter { $0[0] == Substring(word) }.map { Int($0[1]) ?? 0 }
   }
 
-  func forgetNews() { news = [] }
-  func newsCount(of word: String, _ isIt: (Int) -> Bool = { _ in true }) -> Int {
+  package func forgetNews() { news = [] }
+  package func newsCount(of word: String, _ isIt: (Int) -> Bool = { _ in true }) -> Int {
     news.count { $0[0] == Substring(word) && isIt(Int($0[1]) ?? 0) }
   }
 }

@@ -17,18 +17,18 @@ struct KilledMachine {
 }
 
 /// A cluster of ours.
-final class SessionNodes: SessionServers {
+package final class SessionNodes: SessionServers {
   private let data: ScratchDirectory
-  private(set) var database: PostgresServer?
+  package private(set) var database: PostgresServer?
   private let relays: SlowRelays?
   private var isSuspended: Bool = false
   private var nodes: [NodeProcess] = []
   private(set) var targets: [ClientsShape.Target] = []
 
-  var processes: [Child] { nodes.map(\.child) }
+  package var processes: [Child] { nodes.map(\.child) }
 
   /// - Parameter program: one that stands in for `role-node`.
-  init(_ plan: EndToEndPlan, _ context: RunContext, program: String? = nil) throws {
+  package init(_ plan: EndToEndPlan, _ context: RunContext, program: String? = nil) throws {
     data = try ScratchDirectory()
     relays = plan.isDistant ? try SlowRelays(context.machine) : nil
     var prefix: [String] = []
@@ -118,7 +118,7 @@ final class SessionNodes: SessionServers {
     for node in nodes { _ = try node.order("settled \(nodes.count)", "settled") }
   }
 
-  func sessionAddresses() throws -> [String] {
+  package func sessionAddresses() throws -> [String] {
     try nodes.map { String(try $0.order("door", "door")[1]) }
   }
 
@@ -154,7 +154,7 @@ final class SessionNodes: SessionServers {
   }
 
   /// How often nodes have stopped accepting requests since the last call.
-  func takeLeasesLost(without victim: UInt16 = 0) throws -> Int {
+  package func takeLeasesLost(without victim: UInt16 = 0) throws -> Int {
     try zip(nodes, targets).filter { $1.node != victim }.reduce(0) { sum, pair in
       // News are read with an answer.
       _ = try pair.0.order("number", "number")

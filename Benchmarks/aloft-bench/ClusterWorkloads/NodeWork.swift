@@ -5,7 +5,7 @@ import Foundation
 import Synchronization
 
 /// A part of a node's work, with orders of its own.
-protocol NodePart: Sendable {
+package protocol NodePart: Sendable {
   /// The answer; nil to an order that isn't for this part.
   func order(_ words: [String]) async throws -> String?
 }
@@ -18,26 +18,21 @@ final class NodeWork: Sendable {
   private let runtime: Runtime
   private let name: String
   private let sink = MessageSink()
-  private let chaosSink = ChaosSink()
-  private let chaosLoad = Mutex<ChaosLoad?>(nil)
   /// Members that are up, as told.
   private let up = Mutex<Set<Node.Peer>>([])
 
   init(_ runtime: Runtime, _ name: String) throws {
     self.runtime = runtime
     self.name = name
-    let (sink, chaosSink, name) = (self.sink, self.chaosSink, name)
+    let (sink, name) = (self.sink, name)
     try waitFor {
       let mailbox = try await runtime.mailbox(on: runtime.eventLoops[0], handler: sink)
       try runtime.registry.register("sink-\(name)", mailbox)
-      let other = try await runtime.mailbox(on: runtime.eventLoops[0], handler: chaosSink)
-      try runtime.registry.register("chaos-\(name)", other)
     }
   }
 
   func happened(_ event: Node.Event) {
     let now = monotonicNow()
-    ChaosOrders.note(event)
     switch event {
     case .up(let peer):
       RoleOutput.say("up \(up.withLock { $0.insert(peer); return $0.count }) \(now)")
@@ -75,12 +70,7 @@ final class NodeWork: Sendable {
     case ("heard", 1):
       try await sink.wait(for: numbers[0])
       return "heard \(sink.count)"
-    case ("load", 0), ("unload", 0), ("audit", 0): return try await chaosOrder(words[0])
-    case ("state", 0): return await state()
     case ("door", 0): return "door \(await current()?.sessionAddress?.description ?? "")"
-    case ("voters", 0):
-      let members: [Node.Member] = await current()?.status()?.members ?? []
-      return "voters \(members.count { $0.isVoter && $0.state == .up })"
     case ("number", 0): return "number \(await current()?.status()?.node ?? 0)"
     default:
       for part in parts.withLock({ $0 }) {
@@ -88,14 +78,6 @@ final class NodeWork: Sendable {
       }
       throw BenchError("a node does not know `\(words.joined(separator: " "))`")
     }
-  }
-
-  // MARK: Chaos
-
-  private func state() async -> String {
-    guard let status = await current()?.status() else { return "state 0 0 0 0" }
-    let up = status.members.count { $0.state == .up }
-    return "state \(status.isMember ? 1 : 0) \(status.isAccepting ? 1 : 0) \(up) \(status.epoch)"
   }
 
   /// Which epoch it is, how many slots each node owns in it, and a digest of who owns which.
@@ -123,22 +105,6 @@ final class NodeWork: Sendable {
       hash = (hash ^ UInt64(owners[slot])) &* 0x100_0000_01B3
     }
     return String(hash, radix: 16)
-  }
-
-  func chaos(_ node: Node) throws -> ChaosLoad {
-    let load = ChaosLoad(node, runtime, chaosSink)
-    chaosLoad.withLock { $0 = load }
-    return load
-  }
-
-  private func chaosOrder(_ word: String) async throws -> String {
-    guard let load = chaosLoad.withLock({ $0 }) else { throw BenchError("no node") }
-    switch word {
-    case "load": try await load.start()
-    case "unload": try await load.stop()
-    default: return try await load.audit()
-    }
-    return "ok"
   }
 
   private func current() -> Node? { node.withLock { $0 } }

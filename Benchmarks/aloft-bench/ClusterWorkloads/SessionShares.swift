@@ -4,18 +4,6 @@ import AloftSessionClient
 import BenchSupport
 import Foundation
 
-/// The calls by which `6-balance` creates its sessions.
-package enum CreatingCall: String, CaseIterable, Sendable {
-  /// `await sessions.create()`.
-  case create
-  /// `create` with a callback: on the node's loop, on another loop, or on a thread that is no loop.
-  case callbacks
-  case otherLoop = "other-loop"
-  case thread
-  /// A `SessionClient` that is connected to the node.
-  case client
-}
-
 /// A node's part in `6-balance`: it creates sessions, and counts those that it serves. The node
 /// that creates them passes their IDs to the others in a file.
 actor SessionShares: NodePart {
@@ -98,7 +86,7 @@ actor SessionShares: NodePart {
       throw BenchError("the node doesn't listen for clients")
     }
     let options = SessionClientOptions(
-      addresses: [address], token: try Node.clientToken(for: Self.user, key: RoleNode.key))
+      addresses: [address], token: try Node.clientToken(for: Self.user, key: ClusterSettings.key))
     let client: SessionClient = try await SessionClient.connect(runtime, options)
     let sessions: Sessions = node.sessions
     let ids: [SessionID] = try await Self.run(count) { _ in

@@ -94,7 +94,7 @@ final class SessionWork: NodePart, @unchecked Sendable {
       let members = status?.members.filter { $0.state == .up } ?? []
       let isSettled = members.allSatisfy { $0.slots > 0 || $0.weight == 0 }
       if status?.isAccepting == true, isSettled,
-        RoleNode.store != nil || members.filter(\.isVoter).count >= min(3, owners),
+        ClusterSettings.store != nil || members.filter(\.isVoter).count >= min(3, owners),
         members.filter({ $0.slots > 0 }).count == owners
       {
         return "settled"

@@ -54,24 +54,24 @@ package struct LoadShape: Codable, Equatable {
 
 /// The counts of one command; see `bench_load_result` for each.
 package struct LoadReply: Codable, Equatable {
-  var error: String?
-  var attempts: UInt64 = 0
-  var connected: UInt64 = 0
-  var failed: UInt64 = 0
-  var alive: UInt64 = 0
-  var closedByPeer: UInt64 = 0
-  var sent: UInt64 = 0
-  var answered: UInt64 = 0
-  var lost: UInt64 = 0
-  var mismatched: UInt64 = 0
-  var ops: UInt64 = 0
-  var windowNanoseconds: UInt64 = 0
-  var elapsedNanoseconds: UInt64 = 0
-  var cpuNanoseconds: UInt64 = 0
-  var latencyMaxNanoseconds: UInt64 = 0
-  var firstErrno: Int32 = 0
+  package var error: String?
+  package var attempts: UInt64 = 0
+  package var connected: UInt64 = 0
+  package var failed: UInt64 = 0
+  package var alive: UInt64 = 0
+  package var closedByPeer: UInt64 = 0
+  package var sent: UInt64 = 0
+  package var answered: UInt64 = 0
+  package var lost: UInt64 = 0
+  package var mismatched: UInt64 = 0
+  package var ops: UInt64 = 0
+  package var windowNanoseconds: UInt64 = 0
+  package var elapsedNanoseconds: UInt64 = 0
+  package var cpuNanoseconds: UInt64 = 0
+  package var latencyMaxNanoseconds: UInt64 = 0
+  package var firstErrno: Int32 = 0
   /// Pairs of a latency and how often it was: the buckets that are not empty.
-  var latencies: [[UInt64]] = []
+  package var latencies: [[UInt64]] = []
 
   package init(
     error: String? = nil, attempts: UInt64 = 0, connected: UInt64 = 0, failed: UInt64 = 0,
@@ -99,10 +99,10 @@ package struct LoadReply: Codable, Equatable {
     self.latencies = latencies
   }
 
-  var opsPerSecond: Double { Double(ops) / (Double(windowNanoseconds) / 1e9) }
+  package var opsPerSecond: Double { Double(ops) / (Double(windowNanoseconds) / 1e9) }
 
   /// Counts added up, of load processes that did the same at the same time.
-  static func + (a: LoadReply, b: LoadReply) -> LoadReply {
+  package static func + (a: LoadReply, b: LoadReply) -> LoadReply {
     var sum = a
     sum.attempts += b.attempts
     sum.connected += b.connected

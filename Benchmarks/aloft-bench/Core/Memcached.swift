@@ -9,7 +9,7 @@ enum Memcached {
   /// Bytes; nil where it isn't installed or doesn't serve.
   static func bytesPerConnection(_ context: RunContext) -> Double? {
     guard FileManager.default.isExecutableFile(atPath: path) else {
-      context.progress.noteOnce("without memcached: `script/stress --with-peers` adds it")
+      context.noteMissing("memcached")
       return nil
     }
     do {

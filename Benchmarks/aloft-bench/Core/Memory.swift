@@ -3,11 +3,13 @@ import BenchHarness
 import BenchSupport
 
 /// What a connection costs in memory: opened, held idle, each used once, churned, and drained.
-struct MemoryScenario: Scenario {
-  static let id = "5-memory"
-  static let title = "Memory stability"
+package struct MemoryScenario: Scenario {
+  package static let id = "5-memory"
+  package static let title = "Memory stability"
 
-  func run(_ context: RunContext) throws -> [Figure] {
+  package init() {}
+
+  package func run(_ context: RunContext) throws -> [Figure] {
     let server = context.server
     if let reason = server.missing(on: context.machine) {
       context.progress.noteOnce("\(Self.id) \(server.rawValue): \(reason)")
@@ -39,11 +41,13 @@ struct MemoryScenario: Scenario {
   ) throws -> [Figure] {
     let config = layout.config(plan)
     context.progress.step("\(Self.id) \(config)")
-    guard layout == .spread, context.server == .aloft else {
+    func alone() throws -> [Figure] {
       let ours = contender(context.server, layout, plan, context, measuresAll: true)
       return try Turns.figures(self, context, config: config, rounds: 1, [ours])
     }
-    var figures = try besideEpoll(config, plan, context, measuresAll: true)
+    guard layout == .spread, context.server == .aloft else { return try alone() }
+    var figures: [Figure] =
+      try context.isAbridged ? alone() : besideEpoll(config, plan, context, measuresAll: true)
     if let bytes = Memcached.bytesPerConnection(context) {
       figures.append(
         figure(

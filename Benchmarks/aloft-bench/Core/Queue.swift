@@ -4,10 +4,10 @@ import BenchSupport
 
 /// Mailboxes under load: every message carries its sender and number, and is held against what must
 /// come next at its receiver. Go's channels and Erlang's processes do the same in turn.
-struct QueueScenario: Scenario {
-  static let id = "4-queue"
-  static let title = "Queue handling"
-  static let runsShared = true
+package struct QueueScenario: Scenario {
+  package static let id = "4-queue"
+  package static let title = "Queue handling"
+  package static let runsShared = true
 
   /// Records that Go's channels hold in all: the default windows of two loops. A larger window
   /// raises it.
@@ -41,7 +41,9 @@ struct QueueScenario: Scenario {
     }
   }
 
-  func run(_ context: RunContext) throws -> [Figure] {
+  package init() {}
+
+  package func run(_ context: RunContext) throws -> [Figure] {
     let all = [
       Part(producers: 2, batch: 0), Part(producers: 100, batch: 0), Part(producers: 2, batch: 256),
       Part(producers: 100, batch: 256), Part(producers: 2, batch: 1),

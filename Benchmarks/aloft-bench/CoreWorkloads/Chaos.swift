@@ -25,13 +25,11 @@ package struct ChaosScenario: Scenario {
   }
 
   package func run(_ context: RunContext) throws -> [Figure] {
-    let shapes: [Shape] =
-      context.quick
-      ? [.workers(100, killed: 10), .workers(10_000, killed: 1_000), .processes(10, killed: 1)]
-      : [
-        .workers(1_000, killed: 100), .workers(100_000, killed: 10_000),
-        .processes(100, killed: 10),
-      ]
+    var shapes: [Shape] = context.size([1_000, 100_000], quick: [100, 10_000]).map {
+      .workers($0, killed: $0 / 10)
+    }
+    let processes: Int = context.size(100, quick: 10)
+    if !context.isAbridged { shapes.append(.processes(processes, killed: processes / 10)) }
     let peers = PeerProgram.start([.otp], context)
     return try measureEach(shapes, name: \.config) { shape in
       context.progress.step("\(Self.id) \(shape.config)")
@@ -105,7 +103,7 @@ private final class WorkerChaos: Sendable {
   }
 
   func run() async throws -> ChaosOutcome {
-    let runtime = try Runtime(.init(eventLoops: 1))
+    let runtime = try Runtime.measured(.init(eventLoops: 1))
     let board = ChaosBoard(count: all)
     let options = SupervisorOptions(intensity: .init(fraction: 0.25, window: .seconds(1)))
     let supervisor = try await runtime.supervise(options, on: runtime.eventLoops[0]) { [all] in

@@ -18,7 +18,7 @@ final class ProcessChaos: Sendable {
   }
 
   func run() async throws -> ChaosOutcome {
-    let runtime = try Runtime(.init(eventLoops: 1))
+    let runtime = try Runtime.measured(.init(eventLoops: 1))
     let answers = ProcessAnswers(count: all)
     var options = SupervisorOptions(intensity: .init(fraction: 0.5, window: .seconds(1)))
     options.inFlightMax = all

@@ -10,7 +10,7 @@ package struct MailboxMemory {
 
   /// Everything included: resident memory beside what the process had before.
   package static func measure(_ mailboxes: Int) async throws -> [(String, Double, String)] {
-    let runtime = try Runtime(.init(eventLoops: loops))
+    let runtime = try Runtime.measured(.init(eventLoops: loops))
     let each = mailboxes / loops
     // What starts once is not a mailbox's: the loops have run, and each has had one mailbox.
     for loop in runtime.eventLoops {

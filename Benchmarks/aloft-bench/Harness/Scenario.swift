@@ -75,15 +75,20 @@ package struct RunContext {
   package var partWords: Set<Substring>?
   /// That of `--connections`.
   package var connections: Int?
-  /// The scenario's `extraParts`, if this run leaves them out.
-  var omitted: [String]?
+  /// The scenario's `DefaultScenario.parts`, if this is the default run.
+  var defaultParts: [String]?
 
-  /// Whether this is the default run, which leaves out the `extraParts`.
-  package var isAbridged: Bool { omitted != nil }
+  /// Whether this is the default run, which has only the parts of the report's first page.
+  package var isAbridged: Bool { defaultParts != nil }
 
-  /// All parts, but for the extra ones in an abridged run.
+  /// All parts, or in an abridged run the default ones.
   package func included<Part>(_ parts: [Part], name: (Part) -> String) -> [Part] {
-    parts.filter { omitted?.contains(where: name($0).hasWords) != true }
+    parts.filter { defaultParts?.contains(where: name($0).hasWords) != false }
+  }
+
+  /// Says once that a peer or a part is left out, and how to get it.
+  package func noteMissing(_ name: String, addedBy command: String = "script/stress --with-peers") {
+    progress.noteOnce("  without \(name): \(machine.advice(command))")
   }
 
   /// The parts whose names have one of `partWords`; without those, all that are included.
@@ -96,8 +101,8 @@ package struct RunContext {
         + parts.map(name).joined(separator: "; "))
   }
 
-  /// A whole quick run has no time for peers that take seconds to start or to give up.
-  package var hasTimeForSlowPeers: Bool { !quick || isChosen }
+  /// `--quick --all` has no time for peers that take seconds to start or to give up.
+  package var hasTimeForSlowPeers: Bool { !quick || isChosen || isAbridged }
 
   /// How often systems take turns: often enough for a median where there is somebody to compare
   /// with.

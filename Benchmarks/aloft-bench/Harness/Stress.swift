@@ -7,7 +7,8 @@ import Foundation
 package struct Stress<Catalog: ScenarioCatalog>: ParsableCommand {
   package static var configuration: CommandConfiguration {
     CommandConfiguration(
-      commandName: "stress", abstract: "Runs the scenarios of the stress test, for real.",
+      commandName: "stress",
+      abstract: "Runs nine scenarios and 100,000 clients on real sockets and processes.",
       discussion: """
         Exit status: 0 when everything is accounted for, 1 when something was lost, duplicated or \
         unaccounted for, or a scenario could not be run. A missed bar is reported, and is no \
@@ -22,9 +23,9 @@ package struct Stress<Catalog: ScenarioCatalog>: ParsableCommand {
   var parts: String?
   @Option(help: "The clients of scenario 11, instead of 100,000. A million need about 12 GB.")
   var connections: Int?
-  @Flag(help: "Every scenario at least ten times smaller: about a minute. None begins after five.")
+  @Flag(help: "Every scenario at least ten times smaller. None begins after five minutes.")
   var quick = false
-  @Flag(help: "Also runs further sizes, large clusters and more kills, as --only does.")
+  @Flag(help: "Runs all scenarios with all of their parts. --only runs all parts, too.")
   var all: Bool = false
   @Option(help: "How often to run each scenario: the report gives median and spread.")
   var runs = 1
@@ -35,10 +36,8 @@ package struct Stress<Catalog: ScenarioCatalog>: ParsableCommand {
   @Flag(
     help: "Also measures 2, 3, 4, 8 and 10 while another program computes on each core.")
   var shared = false
-  /// Joins the stages of `script/stress`. A program continues from this file if it exists, and
-  /// writes it instead of the report if it lacks some of the chosen scenarios.
-  @Option(help: .hidden)
-  var checkpoint: String?
+  @Flag(help: "Prints the warnings of the runtimes and servers that are under test.")
+  var verbose: Bool = false
   @Option(help: .hidden)
   var server = ServerKind.aloft
 
@@ -49,14 +48,15 @@ package struct Stress<Catalog: ScenarioCatalog>: ParsableCommand {
     if let connections, !(100...4_000_000).contains(connections) {
       throw ValidationError("--connections must be between 100 and 4000000, not \(connections)")
     }
-    if let missing = try chosen().first(where: { Self.scenario($0) == nil }), checkpoint == nil {
-      throw ValidationError("this program lacks the scenario `\(missing)`: run script/stress")
+    if let missing = try chosen().first(where: { Self.scenario($0) == nil }) {
+      throw ValidationError("this program lacks the scenario `\(missing)`: run aloft-bench")
     }
   }
 
   package func run() throws {
     bench_children_guard()
-    let hasFailed: Bool = try runStage { text in
+    Warnings.areShown.store(verbose, ordering: .relaxed)
+    let hasFailed: Bool = try runScenarios { text in
       print(text)
       fflush(nil)
     }
@@ -64,52 +64,40 @@ package struct Stress<Catalog: ScenarioCatalog>: ParsableCommand {
     if hasFailed { throw ExitCode(1) }
   }
 
-  /// Runs the chosen scenarios that this program has and no earlier stage ran.
-  /// - Returns: whether the test has failed, which only its last stage says.
-  package func runStage(output: (String) -> Void) throws -> Bool {
+  /// Runs the chosen scenarios, and passes the report to `output`.
+  /// - Returns: whether the test has failed.
+  package func runScenarios(output: (String) -> Void) throws -> Bool {
     let machine = Machine.read()
-    let earlier: StressResults? = try checkpoint.flatMap(StressResults.load)
-    let results = earlier ?? StressResults(heading: Self.heading(machine, quick: quick, runs: runs))
-    if earlier == nil { output(results.heading) }
-    let ids: [String] = try chosen()
-    let listed: [any Scenario.Type] = ids.compactMap(Self.scenario)
-    let writer = try json.map { try FigureWriter(path: $0, appends: earlier != nil) }
+    let results = StressResults(heading: Self.heading(machine, quick: quick, runs: runs))
+    output(results.heading)
+    let listed: [any Scenario.Type] = try chosen().compactMap(Self.scenario)
     let run = StressRun(
-      quick: quick, server: server, machine: machine, draws: html != nil, writer: writer,
-      results: results)
+      quick: quick, server: server, machine: machine, draws: html != nil,
+      writer: try json.map(FigureWriter.init), results: results)
     run.areChosen = only != nil
-    run.isAbridged = !all && !quick && only == nil && parts == nil && connections == nil
+    run.isAbridged = !all && only == nil && parts == nil
     run.partWords = parts.map { Set($0.split(separator: ",")) }
     run.connections = connections
-    try measure(listed.filter { !results.finished.contains($0.id) }, in: run)
-    let summary = Summary(run.results, system: server.rawValue, runs: runs)
-    let table: String = summary.text(listed.map { $0.id })
-    if let checkpoint, listed.count < ids.count {
-      try run.results.save(to: checkpoint)
-      if !listed.isEmpty { run.progress.note("\nSo far\n\(table)\n") }
-      return false
-    }
-    precondition(run.results.finished.isSuperset(of: ids), "the report leaves no scenario out")
+    try measure(listed, in: run)
     try report(listed, of: run, output: output)
-    output("Summary\n\(table)")
+    let summary = Summary(run.results, system: server.rawValue, runs: runs)
+    output("Summary\n\(summary.text(listed.map { $0.id }))")
     return summary.hasFailed
   }
 
   private func measure(_ listed: [any Scenario.Type], in run: StressRun) throws {
-    for number in 1...runs {
-      for scenario in listed {
-        // On a machine so slow the rest tells no more, and somebody waits.
-        if quick && only == nil && run.isLate {
-          run.skip(scenario)
-          continue
-        }
-        try run.measure(scenario, run: number, isShared: false)
-        if shared && scenario.runsShared {
-          try run.measure(scenario, run: number, isShared: true)
-        }
+    let schedule: [any Scenario.Type] = Array(repeatElement(listed, count: runs).joined())
+    for (position, scenario) in schedule.enumerated() {
+      // On a machine so slow the rest tells no more, and somebody waits.
+      if quick && only == nil && run.isLate {
+        run.skip(scenario)
+        continue
       }
+      run.announce(position, of: schedule)
+      let number: Int = position / listed.count + 1
+      try run.measure(scenario, run: number, isShared: false)
+      if shared && scenario.runsShared { try run.measure(scenario, run: number, isShared: true) }
     }
-    run.results.finished.formUnion(listed.map { $0.id })
     run.progress.finish()
   }
 
@@ -140,7 +128,7 @@ package struct Stress<Catalog: ScenarioCatalog>: ParsableCommand {
   }
 
   private func chosen() throws -> [String] {
-    guard let only else { return scenarioIDs }
+    guard let only else { return all ? scenarioIDs : DefaultScenario.all.map(\.id) }
     let words = only.split(separator: ",").map { $0.trimmingCharacters(in: .whitespaces) }
     for word in words where !scenarioIDs.contains(where: { Self.matches($0, word) }) {
       throw ValidationError(
@@ -175,12 +163,10 @@ package struct Stress<Catalog: ScenarioCatalog>: ParsableCommand {
 final class FigureWriter {
   private let file: FileHandle
 
-  init(path: String, appends: Bool) throws {
-    guard appends || FileManager.default.createFile(atPath: path, contents: nil),
+  init(path: String) throws {
+    guard FileManager.default.createFile(atPath: path, contents: nil),
       let file = FileHandle(forWritingAtPath: path)
     else { throw BenchError("can't write \(path)") }
-    // A pipe has no end to seek.
-    if appends { _ = try? file.seekToEnd() }
     self.file = file
   }
 

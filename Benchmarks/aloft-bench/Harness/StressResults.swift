@@ -1,10 +1,7 @@
-import BenchSupport
-import Foundation
-
-/// What a stress test has found so far. One stage hands it to the next in a checkpoint file.
-package struct StressResults: Codable {
+/// What a stress test has found so far.
+package struct StressResults {
   /// Why a scenario, or a part of it, has no figures.
-  package struct Problem: Codable {
+  package struct Problem {
     package var scenario: String
     package var text: String
 
@@ -16,8 +13,6 @@ package struct StressResults: Codable {
 
   /// The command and the machine.
   package var heading: String
-  /// The scenarios that no later stage runs again.
-  package var finished: Set<String> = []
   package var figures: [Figure] = []
   /// What failed.
   package var broken: [Problem] = []
@@ -27,7 +22,7 @@ package struct StressResults: Codable {
   package var skipped: [String] = []
   /// By the scenario's name. The last run is drawn: a median of curves would be nobody's.
   package var charts: [String: [Chart]] = [:]
-  /// Time in scenarios. The build between two stages doesn't count.
+  /// The time that the scenarios have taken.
   package private(set) var elapsed: Duration = .zero
   /// What other programs took of the processors in that time.
   package private(set) var othersPercent: Double = 0
@@ -39,26 +34,5 @@ package struct StressResults: Codable {
     precondition(duration >= .zero, "the clock is monotonic")
     elapsed += duration
     if elapsed > .zero { othersPercent += (percent - othersPercent) * (duration / elapsed) }
-  }
-
-  /// Reads a checkpoint; nil if no stage has written one.
-  package static func load(from path: String) throws -> StressResults? {
-    guard FileManager.default.fileExists(atPath: path) else { return nil }
-    let decoder = JSONDecoder()
-    decoder.nonConformingFloatDecodingStrategy = .convertFromString(
-      positiveInfinity: "inf", negativeInfinity: "-inf", nan: "nan")
-    do {
-      return try decoder.decode(Self.self, from: Data(contentsOf: URL(fileURLWithPath: path)))
-    } catch {
-      throw BenchError("\(path) is no checkpoint of this build: name a new file (\(error))")
-    }
-  }
-
-  /// Writes a checkpoint.
-  package func save(to path: String) throws {
-    let encoder = JSONEncoder()
-    encoder.nonConformingFloatEncodingStrategy = .convertToString(
-      positiveInfinity: "inf", negativeInfinity: "-inf", nan: "nan")
-    try encoder.encode(self).write(to: URL(fileURLWithPath: path))
   }
 }

@@ -14,7 +14,6 @@ final class StressRun {
   private let draws: Bool
   private let writer: FigureWriter?
   let progress = Progress()
-  /// Those of earlier stages, too.
   var results: StressResults
 
   /// More than this share of the processors, in percent, explains that an answer was late.
@@ -37,12 +36,26 @@ final class StressRun {
     self.results = results
   }
 
+  /// Says which scenario begins, and in the default run how long the rest will take.
+  func announce(_ position: Int, of schedule: [any Scenario.Type]) {
+    var line: String = "\n[\(position + 1)/\(schedule.count)] \(schedule[position].title)"
+    if isAbridged, !quick {
+      let ids: [String] = schedule.map { $0.id }
+      let left: Duration = DefaultScenario.timeLeft(
+        for: Array(ids[position...]), after: Array(ids[..<position]), in: results.elapsed)
+      let seconds: Int = Int((left.seconds / 10).rounded(.up)) * 10
+      line += String(format: " (about %d:%02d left)", seconds / 60, seconds % 60)
+    }
+    progress.note(line)
+  }
+
   func measure(_ scenario: any Scenario.Type, run: Int, isShared: Bool) throws {
     let charts = draws && !isShared ? Charts() : nil
     let context = RunContext(
       quick: quick, isChosen: areChosen, run: run, server: server, machine: machine,
       progress: progress, charts: charts, partWords: partWords,
-      connections: connections, omitted: isAbridged ? extraParts[scenario.id, default: []] : nil)
+      connections: connections,
+      defaultParts: isAbridged ? DefaultScenario.all.first { $0.id == scenario.id }?.parts : nil)
     let start: ContinuousClock.Instant = .now
     let before = ProcessorTime.now()
     let hogs = isShared ? try Hogs(machine) : nil
@@ -65,8 +78,8 @@ final class StressRun {
     }
     results.figures += measured
     try writer?.write(measured)
-    tellHeadlines(measured, isShared: isShared)
-    progress.note("  \(scenario.id) took \(Int(start.duration(to: .now).seconds)) s")
+    progress.note("  \(scenario.id) took \(Int(start.duration(to: .now).seconds.rounded())) s")
+    printRows(measured, isShared: isShared)
   }
 
   private func note(_ error: any Error, of scenario: String, _ name: String, isBusy: Bool) {
@@ -86,11 +99,13 @@ final class StressRun {
     for text in late { progress.note("not measured: \(name)\(text)") }
   }
 
-  /// Figures as soon as they are there: the report takes its time.
-  private func tellHeadlines(_ measured: [Figure], isShared: Bool) {
+  /// Prints a scenario's rows of the first page, or else its figure of the summary.
+  private func printRows(_ measured: [Figure], isShared: Bool) {
     let report = Report(figures: measured, system: server.rawValue, runs: 1)
-    let rows = report.rows
-    for headline in Summary.keyFigures {
+    let rows: [Report.Row] = report.rows
+    let tables: [Report.Table] = report.firstPage(rows)
+    for table in tables { progress.note(String(table.text.dropLast())) }
+    for headline in Summary.keyFigures where tables.isEmpty {
       let entries = headline.entries(rows, system: report.system, isShared: isShared)
       guard !entries.isEmpty else { continue }
       let values = entries.map { "\($0.system.title) \($0.value)" }.joined(separator: ", ")
@@ -104,7 +119,7 @@ final class StressRun {
     return "\n  other programs took \(String(format: "%.0f", others)) % of the processors meanwhile"
       + (others > Self.othersMin ? ": only ratios tell something" : "")
       + "\n  the scenarios took \(String(format: "%.1f", results.elapsed.seconds / 60)) minutes"
-      + (isAbridged ? "; --all also runs further sizes, large clusters and more kills" : "")
+      + (isAbridged ? "; --all runs their other parts, and further scenarios" : "")
   }
 }
 

@@ -1,8 +1,6 @@
 import ArgumentParser
-import BenchCluster
-import BenchClusterWorkloads
-import BenchCore
-import BenchCoreWorkloads
+import BenchDefault
+import BenchExtraWorkloads
 import BenchHarness
 import CAloft
 
@@ -13,8 +11,6 @@ struct AloftBench: ParsableCommand {
     abstract: "Proves Aloft's claims on real sockets and real processes.",
     version: "aloft-bench \(String(cString: aloft_version_string()))",
     subcommands: [
-      Stress<AllScenarios>.self, ChaosCommand.self, SoakCommand.self, RoleLoad.self,
-      RoleClients.self, RoleServe.self, RoleNode.self, RoleTools.self,
-      RoleCalls.self, RoleDoor.self, RoleReturning.self, RoleTopic.self,
-    ])
+      Stress<AllScenarios>.self, RoleTools.self, RoleCalls.self, RoleDoor.self, RoleTopic.self,
+    ] + DefaultScenarios.roles)
 }

@@ -1,7 +1,7 @@
 import Foundation
 import Synchronization
 
-/// Passes a child's standard error on to the bench's as it comes, and remembers the end of it.
+/// Passes a child's standard error on to `Warnings` as it comes, and remembers the end of it.
 final class LastWords: Sendable {
   private static let bytesMax: Int = 4_096
   private static let linesMax: Int = 10
@@ -19,7 +19,7 @@ final class LastWords: Sendable {
         if count < 0, errno == EINTR { continue }
         guard count > 0 else { break }
         tail.withLock { $0 = Array(($0 + chunk[..<count]).suffix(Self.bytesMax)) }
-        try? FileHandle.standardError.write(contentsOf: chunk[..<count])
+        Warnings.write(chunk[..<count])
       }
       close(descriptor)
       reading.leave()

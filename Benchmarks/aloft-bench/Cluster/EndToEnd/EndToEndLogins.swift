@@ -60,7 +60,7 @@ struct EndToEndLogins {
   func measure() throws -> [Figure] {
     for program in [server, context.machine.peers + "/login-load"]
     where !FileManager.default.isExecutableFile(atPath: program) {
-      context.progress.noteOnce("without logins: `script/stress` in a checkout adds \(program)")
+      context.noteMissing("the part `logins`", addedBy: "script/stress --all")
       return []
     }
     let idle: [Figure] =
@@ -131,7 +131,7 @@ struct EndToEndLogins {
     guard FileManager.default.isExecutableFile(atPath: program),
       let store: ServerGroup = ServerGroup.start([.redis], context).first
     else {
-      context.progress.noteOnce("without redis-logins: `script/stress --with-peers` adds it")
+      context.noteMissing("redis-logins")
       return nil
     }
     let fronts: [Child] = try (0..<plan.nodes).map { _ in

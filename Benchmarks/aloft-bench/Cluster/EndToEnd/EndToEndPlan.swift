@@ -9,7 +9,7 @@ package struct EndToEndPlan: Hashable {
     case floor = "floor-durable"
   }
 
-  enum Store: String {
+  package enum Store: String {
     case embedded, postgres
     /// The database of `ALOFT_BENCH_STORE`, or without that the embedded log.
     case configured
@@ -17,7 +17,7 @@ package struct EndToEndPlan: Hashable {
     /// If it isn't, a note says so.
     func isInstalled(_ context: RunContext) -> Bool {
       if self != .postgres || (try? PostgresServer(folder: "", port: 0)) != nil { return true }
-      context.progress.noteOnce("without PostgreSQL: `script/bootstrap --with-postgres` adds it")
+      context.progress.noteOnce("without PostgreSQL: `apt install postgresql` adds that store")
       return false
     }
   }
@@ -41,7 +41,7 @@ package struct EndToEndPlan: Hashable {
   package private(set) var hasPrivateDescriptors: Bool = false
   private let descriptorsMax: Int
   var system: System = .aloft
-  var store: Store = .configured
+  package var store: Store = .configured
   /// Whether clients use a random node, and not their session's owner.
   var isAnywhere: Bool = false
   /// Whether each request finds its session by a cookie, and nothing is attached.
@@ -50,7 +50,7 @@ package struct EndToEndPlan: Hashable {
   /// under way, so that latency isn't that of a queue.
   var isDistant: Bool = false
   /// The speed of the logs' disks; nil for the machine's own.
-  var diskBytesPerSecond: Int?
+  package var diskBytesPerSecond: Int?
 
   /// Nodes with one loop, of which all but one hold all connections.
   package init(clients: Int, descriptorsMax: Int, nodesMin: Int = 4) throws {

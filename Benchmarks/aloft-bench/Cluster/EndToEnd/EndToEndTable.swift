@@ -107,7 +107,7 @@ struct EndToEndTable {
     }
     if context.isAbridged || !isWanted("rates", "three-nodes", "await", "anywhere", "balancer") {
       let peers: [Row] = try headlinePeers(beside: headline.map(\.plan))
-      return try compare(headline, counting: context.isAbridged ? [headline[0]] : []) { _ in peers }
+      return try compare(headline) { _ in peers }
     }
     var ours: [Row] = !isBrief && isWanted("headline", "anywhere", "balancer") ? headline : []
     if isBrief {
@@ -149,6 +149,7 @@ struct EndToEndTable {
   /// Redis, and the floor behind as many servers if the machine has room for its clients, too.
   private func headlinePeers(beside ours: [EndToEndPlan]) throws -> [Row] {
     var plans: [EndToEndPlan] = [try redis(beside: ours[0])]
+    if context.isAbridged { return [Row(part: "rates", plan: plans[0])] }
     let floor: EndToEndPlan = plans[0].with(\.system, .floor)
     do {
       try CapacityForecast(ours + plans + [floor]).check(context)
@@ -239,7 +240,7 @@ struct EndToEndTable {
     let plans = try prepareStores()
     let ours: [EndToEndPlan] = plans.ours.map { $0.with(\.isAnywhere, isAnywhere) }
     let floor: EndToEndPlan = plans.redis.with(\.system, .floor)
-    let peers: [EndToEndPlan] = [plans.redis, floor]
+    let peers: [EndToEndPlan] = context.isAbridged ? [plans.redis] : [plans.redis, floor]
     let part: String = "recovery\(isAnywhere ? "-anywhere" : "") killed=leader"
     let title: String = "\(EndToEndScenario.id) \(part)"
     context.progress.step(title)
@@ -378,7 +379,7 @@ struct EndToEndTable {
         }
       }
     }
-    let rounds: Int = context.size(isBalancer ? 5 : 7, quick: 1)
+    let rounds: Int = context.size(context.isAbridged ? 3 : isBalancer ? 5 : 7, quick: 1)
     var turns = try Turns(
       title, context, rounds: rounds, ours: ours.count, isHeadline: context.isAbridged, contenders)
     for row in repeatElement(counted, count: min(rounds, 3)).joined() {

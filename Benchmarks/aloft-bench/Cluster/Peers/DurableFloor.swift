@@ -14,7 +14,7 @@ final class DurableFloor: SessionServers {
     let log: String = context.machine.peers + "/floor-log"
     let server: String = context.machine.peers + "/floor-sessions"
     guard [log, server].allSatisfy(FileManager.default.isExecutableFile) else {
-      context.progress.noteOnce("without the durable floor: `script/stress` compiles it")
+      context.noteMissing("the durable floor", addedBy: "script/stress --all")
       return nil
     }
     data = try ScratchDirectory()

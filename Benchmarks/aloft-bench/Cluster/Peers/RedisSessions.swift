@@ -19,7 +19,7 @@ final class RedisSessions: SessionServers {
     guard FileManager.default.isExecutableFile(atPath: program),
       let store = ServerGroup.start([.redis], context, relays: relays).first
     else {
-      context.progress.noteOnce("without redis-sessions: `script/stress --with-peers` adds it")
+      context.noteMissing("redis-sessions")
       return nil
     }
     self.store = store

@@ -5,21 +5,21 @@ import Glibc
 
 /// Three servers that keep what they have acknowledged, as people set them up for that, and writers
 /// that create keys there.
-final class ServerGroup {
+package final class ServerGroup {
   let kind: PeerKind
   private let writers: PeerProgram
   private let data: ScratchDirectory
-  private(set) var servers: [Child] = []
+  package private(set) var servers: [Child] = []
   /// That of the first server; the others have the next ones.
-  let port: UInt16
+  package let port: UInt16
   /// Milliseconds from the start of the last server until they accept writes.
   private(set) var formation = 0.0
 
   /// Those that are installed and start.
   /// - Parameter relays: those through which the replicas of redis reach their master.
-  static func start(_ kinds: [PeerKind], _ context: RunContext, relays: SlowRelays? = nil)
-    -> [ServerGroup]
-  {
+  package static func start(
+    _ kinds: [PeerKind], _ context: RunContext, relays: SlowRelays? = nil
+  ) -> [ServerGroup] {
     PeerProgram.start(kinds, context).compactMap { writers in
       do {
         return try ServerGroup(writers, relays)

@@ -3,7 +3,7 @@ import BenchSupport
 import Foundation
 
 /// The distance between the servers of one system: a `slow_relay.c` before each that others dial.
-final class SlowRelays {
+package final class SlowRelays {
   /// In each direction.
   static let delayMicroseconds: Int = 500
   /// The word of a config.
@@ -15,7 +15,7 @@ final class SlowRelays {
   init(_ machine: Machine) throws {
     program = machine.peers + "/slow-relay"
     guard FileManager.default.isExecutableFile(atPath: program) else {
-      throw BenchError("\(program) is missing: `script/peers` compiles it")
+      throw BenchError("this part needs \(program), which only a clone of Aloft has")
     }
   }
 

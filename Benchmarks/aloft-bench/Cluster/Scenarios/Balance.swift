@@ -1,4 +1,3 @@
-import BenchClusterWorkloads
 import BenchHarness
 import BenchSupport
 

@@ -16,13 +16,13 @@ package struct ClusterScenario: Scenario {
     var formations: [Double] = []
     var detections: [Double] = []
     var pairs = 12
-    let rounds = context.size(5, quick: 1)
+    let rounds = context.size(context.isAbridged ? 3 : 5, quick: 1)
     for round in 0..<rounds {
       context.progress.step("\(Self.id) nodes=4 round \(round + 1) of \(rounds)")
       try again(context) {
         let cluster = try BenchCluster(context)
         let reached = try cluster.pairs()
-        let times = try (0..<context.size(6, quick: 2)).map { _ in
+        let times = try (0..<context.size(context.isAbridged ? 2 : 6, quick: 2)).map { _ in
           try cluster.killAndReplace(by: SIGKILL)
         }
         boots += cluster.boots
@@ -31,18 +31,22 @@ package struct ClusterScenario: Scenario {
         detections += times
       }
     }
-    context.progress.step("\(Self.id) silent node (SIGSTOP)")
-    let (silences, convictions) = try again(context) { try silence(context) }
     func figure(_ config: String, _ name: String, _ value: Double, _ unit: String) -> Figure {
       self.figure(context, system: "aloft", config: config, name, value, unit)
     }
     let config = "nodes=4"
-    return try beside(context, formation: formations, detection: detections) + [
-      figure(config, "formation_ms", Quantiles.median(formations), "ms"),
-      figure(config, "boot_ms", Quantiles.median(boots), "ms"),
-      figure(config, "detect_p50_ms", Quantiles.median(detections), "ms"),
-      figure(config, "detect_p99_ms", detections.max() ?? 0, "ms"),
-      figure(config, "pairs_ok", Double(pairs), "1"),
+    let figures: [Figure] =
+      try beside(context, formation: formations, detection: detections) + [
+        figure(config, "formation_ms", Quantiles.median(formations), "ms"),
+        figure(config, "boot_ms", Quantiles.median(boots), "ms"),
+        figure(config, "detect_p50_ms", Quantiles.median(detections), "ms"),
+        figure(config, "detect_p99_ms", detections.max() ?? 0, "ms"),
+        figure(config, "pairs_ok", Double(pairs), "1"),
+      ]
+    if context.isAbridged { return figures }
+    context.progress.step("\(Self.id) silent node (SIGSTOP)")
+    let (silences, convictions) = try again(context) { try silence(context) }
+    return try figures + [
       figure("nodes=4 SIGSTOP hogs=4", "detect_p99_ms", silences.max() ?? 0, "ms"),
       figure("nodes=4 SIGSTOP hogs=4", "detect_p50_ms", Quantiles.median(silences), "ms"),
       figure("nodes=4 SIGSTOP hogs=4", "false_convictions", Double(convictions), "1"),
@@ -51,7 +55,7 @@ package struct ClusterScenario: Scenario {
 
   /// From the start of the last of three processes, because etcd doesn't say when it has booted.
   private func besideEtcd(_ context: RunContext) throws -> [Figure] {
-    guard context.hasTimeForSlowPeers, !context.isAbridged,
+    guard context.hasTimeForSlowPeers,
       FileManager.default.isExecutableFile(atPath: PeerKind.etcdServer)
     else { return [] }
     let config = "nodes=3 with-boot"
@@ -71,7 +75,7 @@ package struct ClusterScenario: Scenario {
   }
 
   private func larger(_ context: RunContext) throws -> [Figure] {
-    try context.size(context.isAbridged ? [] : [12, 24, 40], quick: []).flatMap { count in
+    try context.size([12, 24, 40], quick: []).flatMap { count in
       let config = "nodes=\(count)"
       context.progress.step("\(Self.id) \(config)")
       return try again(context) {

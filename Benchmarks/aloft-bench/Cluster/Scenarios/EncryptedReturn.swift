@@ -22,7 +22,7 @@ struct EncryptedReturn {
 
   func measure() throws -> [Figure] {
     context.progress.step("\(EndToEndScenario.id) \(config), opening")
-    let files = try DoorServer.Files(context.machine)
+    let files = try ServerFiles(context.machine)
     let peer = TLSHandshakes(files, context)
     defer { peer?.stop() }
     var rates: [Double] = []
@@ -66,13 +66,13 @@ private struct TLSHandshakes {
   private let program: Child
 
   /// Nil, with a word about it, where it isn't installed.
-  init?(_ files: DoorServer.Files, _ context: RunContext) {
+  init?(_ files: ServerFiles, _ context: RunContext) {
     let path = context.machine.peers + "/tls-handshakes"
     guard FileManager.default.isExecutableFile(atPath: path),
       let program = try? Child(path: path, arguments: [files.certificate, files.key], cpu: nil),
       (try? program.readLine(within: .seconds(10))) == "ready"
     else {
-      context.progress.noteOnce("without floor-openssl: `script/stress --with-peers` adds it")
+      context.noteMissing("floor-openssl")
       return nil
     }
     self.program = program
@@ -100,7 +100,7 @@ private final class ReturnRig {
   private let count: Int
   private let nodeCount: Int
   private let context: RunContext
-  private let files: DoorServer.Files
+  private let files: ServerFiles
   private let data: ScratchDirectory
   private let firstPort: UInt16
   private let clients: Child
@@ -109,7 +109,7 @@ private final class ReturnRig {
   private var patience: Duration { .seconds(60 + count / 50) }
 
   init(
-    _ count: Int, nodes: Int, _ files: DoorServer.Files, _ context: RunContext
+    _ count: Int, nodes: Int, _ files: ServerFiles, _ context: RunContext
   ) throws {
     (self.count, nodeCount, self.files, self.context) = (count, nodes, files, context)
     data = try ScratchDirectory()

@@ -25,13 +25,15 @@ package struct InternodeScenario: Scenario {
   }
 
   package func run(_ context: RunContext) throws -> [Figure] {
-    try compare(pinned: context) + transfer(NodeGroup(.aloft, context), context)
+    let figures: [Figure] = try compare(pinned: context)
+    return try context.isAbridged
+      ? figures : figures + transfer(NodeGroup(.aloft, context), context)
   }
 
   private func compare(pinned: RunContext) throws -> [Figure] {
     var context = pinned
     context.machine.pins = false
-    let files = try DoorServer.Files(context.machine)
+    let files = try ServerFiles(context.machine)
     let plain = try NodeGroup(.aloft, context)
     let encrypted = try NodeGroup(
       .aloft, context,
@@ -74,7 +76,7 @@ package struct InternodeScenario: Scenario {
 
   private func startPeer(_ kind: NodeKind, _ context: RunContext) -> NodeGroup? {
     guard kind.isInstalled(on: context.machine) else {
-      context.progress.noteOnce("without \(kind.rawValue): `script/stress --with-peers` adds it")
+      context.noteMissing(kind.rawValue.title)
       return nil
     }
     do {

@@ -134,7 +134,7 @@ extension SessionKills.Recovery {
 extension SessionsScenario {
   func kills(_ context: RunContext) throws -> [Figure] {
     let sessions = context.size(100_000, quick: 5_000)
-    let times = context.size(20, quick: 2)
+    let times = context.size(context.isAbridged ? 3 : 20, quick: 2)
     context.progress.step("\(Self.id) sessions=\(sessions), filling")
     var kills = try SessionKills(context, sessions: sessions)
     defer { kills.stop() }

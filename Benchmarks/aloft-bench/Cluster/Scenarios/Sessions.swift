@@ -1,4 +1,3 @@
-import AloftNode
 import AloftSystem
 import BenchHarness
 import BenchSupport
@@ -10,7 +9,7 @@ import Foundation
 package struct SessionsScenario: Scenario {
   package static let id = "7-sessions"
   package static let title = "Session state persistence"
-  static let bytes = 200
+  package static let bytes = 200
 
   package init() {}
 
@@ -20,7 +19,7 @@ package struct SessionsScenario: Scenario {
     let parts =
       shapes.map { Part.writers($0.writers, count: $0.count) } + stops.map(Part.stops) + [.kills]
     var peers = ServerGroup.start(
-      context.hasTimeForSlowPeers ? [.redis, .etcd] : [.redis], context)
+      context.hasTimeForSlowPeers && !context.isAbridged ? [.redis, .etcd] : [.redis], context)
     return try measureEach(context.included(parts, name: \.name), name: \.name) { part in
       switch part {
       case .stops(let sessions):

@@ -9,9 +9,11 @@ import Synchronization
 /// A node of a cluster: says `booted NS`, then `ready ADDRESS` when it is a member, then a line for
 /// each change of its cluster (`up COUNT NS`, `dead NODE NS`) and an answer to each order. Orders
 /// are those of the peers' nodes (`Benchmarks/peers/zmq_node.c`), and `pairs`.
-package struct RoleNode: ParsableCommand {
-  package static let configuration = CommandConfiguration(
-    commandName: "role-node", abstract: "A node under test.", shouldDisplay: false)
+package struct RoleNode<Plugin: NodePlugin>: ParsableCommand {
+  package static var configuration: CommandConfiguration {
+    CommandConfiguration(
+      commandName: "role-node", abstract: "A node under test.", shouldDisplay: false)
+  }
 
   @Argument var name: String
   @Option(help: "The data directory.")
@@ -47,17 +49,14 @@ package struct RoleNode: ParsableCommand {
 
   package init() {}
 
-  package static let key = Array("the bench's own cluster key".utf8)
-  /// With a connection string, each cluster is a schema there, named after its folder.
-  static let store: String? = ProcessInfo.processInfo.environment["ALOFT_BENCH_STORE"]
-
   package func run() throws {
     var runtimeOptions = Runtime.Options(eventLoops: loops, connectionsMax: connections)
     runtimeOptions.privateDescriptors = privateDescriptors
     let runtime = try Runtime(runtimeOptions)
     RoleOutput.say("booted \(monotonicNow())")
     let work = try NodeWork(runtime, name)
-    var options = NodeOptions(name: name, keys: [Self.key], data: data)
+    let plugin = try Plugin(runtime, name: name)
+    var options = NodeOptions(name: name, keys: [ClusterSettings.key], data: data)
     if let seed {
       options.seeds = try seed.split(separator: ",").map { try Self.address(String($0)) }
     }
@@ -74,32 +73,32 @@ package struct RoleNode: ParsableCommand {
       throw BenchError("--timing wants fast, standard or relaxed")
     }
     options.timing = timing
-    if let store: String = Self.store {
+    if let store: String = ClusterSettings.store {
       (options.store, options.data, options.seeds) = (store, "", [])
       options.cluster = URL(fileURLWithPath: data).deletingLastPathComponent().lastPathComponent
       options.isStoreReplicated = true
     }
     // Off loopback it has to be prepared. A node that restarts without its disk has seeds.
     let isFirst: Bool = seed == nil && !FileManager.default.fileExists(atPath: data + "/identity")
-    if plaintext, isFirst, Self.store == nil { try Node.initializeCluster(in: data) }
+    if plaintext, isFirst, ClusterSettings.store == nil { try Node.initializeCluster(in: data) }
     options.snapshotEntries = snapshotEntries
     options.weight = weight
     if standby { options.role = .standby }
     let all = options
-    let node = try waitFor { try await runtime.join(all) { work.happened($0) } }
+    let node = try waitFor {
+      try await runtime.join(all) { event in
+        plugin.note(event)
+        work.happened(event)
+      }
+    }
     work.node.withLock { $0 = node }
-    let history = SessionHistory(node, runtime, seed: UInt64.random(in: 1 ... .max))
-    work.parts.withLock {
-      $0 = [history, SessionChurn(node), SessionClients(runtime), SessionWork(node)]
-      $0 += [ChaosOrders(node: node), ReaderHistory(node, runtime), HeldHistory(node, runtime)]
-      let folder: URL = URL(fileURLWithPath: data).deletingLastPathComponent()
-      $0.append(SessionShares(node, runtime, folder: folder))
-    }
-    work.parts.withLock { $0.append(EndToEndServer(node, runtime)) }
-    let chaos = try work.chaos(node)
-    node.onCall { call, bytes in
-      if !chaos.answer(call, bytes) { call.reply(bytes) }
-    }
+    let folder: URL = URL(fileURLWithPath: data).deletingLastPathComponent()
+    let own: [any NodePart] = [
+      SessionWork(node), SessionShares(node, runtime, folder: folder),
+      EndToEndServer(node, runtime),
+    ]
+    let parts: [any NodePart] = plugin.start(on: node) + own
+    work.parts.withLock { $0 = parts }
     let address = try waitFor { await node.address }
     RoleOutput.say("ready \(options.advertise ?? address)")
     while let line = readLine() {

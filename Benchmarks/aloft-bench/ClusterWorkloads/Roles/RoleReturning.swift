@@ -32,7 +32,7 @@ package struct RoleReturning: ParsableCommand {
     let addresses = ports.split(separator: ",").compactMap { UInt16($0) }
       .map { SocketAddress("127.0.0.1", $0) }
     var options = SessionClientOptions(
-      addresses: addresses, token: try Node.clientToken(for: "bench", key: RoleNode.key))
+      addresses: addresses, token: try Node.clientToken(for: "bench", key: ClusterSettings.key))
     options.authorities = Array(try Data(contentsOf: URL(fileURLWithPath: authorities)))
     // On a machine that is busy with handshakes, no node is dead because it's slow.
     options.silence = .seconds(60)

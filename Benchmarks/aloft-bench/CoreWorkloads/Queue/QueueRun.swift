@@ -239,7 +239,7 @@ final class QueueRig: Sendable {
     var options = Runtime.Options(eventLoops: shape.loops)
     // Room for all that may be under way to a loop, so that its inbox need refuse nothing either.
     options.inboxCapacity = shape.window
-    runtime = try Runtime(options)
+    runtime = try Runtime.measured(options)
     let loops = runtime.eventLoops
     receivers = loops.map { QueueReceiver(shape, on: $0, fromThreads: fromThreads) }
     loopOf = (0..<shape.receivers).map { $0 % shape.loops }

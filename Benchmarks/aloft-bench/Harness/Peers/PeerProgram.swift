@@ -62,7 +62,7 @@ package final class PeerProgram {
       let files = FileManager.default
       guard files.isExecutableFile(atPath: command.path), files.fileExists(atPath: command.needs)
       else {
-        context.progress.noteOnce("without \(kind.rawValue): `script/stress --with-peers` adds it")
+        context.noteMissing(kind.rawValue.title)
         return nil
       }
       do {

@@ -42,6 +42,11 @@ package struct Machine {
     return nil
   }
 
+  /// Says how to get a missing program. `command` adds it, but only in a checkout.
+  package func advice(_ command: String) -> String {
+    checkout == nil ? "an installed bench doesn't include it" : "`\(command)` adds it"
+  }
+
   /// The folder of what `script/peers` has compiled. An installed bench has it beside itself.
   package var peers: String {
     let installed = sibling("peers")

@@ -11,18 +11,8 @@ package enum ServerKind: String, CaseIterable, ExpressibleByArgument {
 
   /// Why it can't be started here, or nil.
   package func missing(on machine: Machine) -> String? {
-    switch self {
-    case .aloft:
-      nil
-    case .floorEpoll, .floorUV:
-      FileManager.default.isExecutableFile(atPath: machine.sibling(rawValue))
-        ? nil : "skipped: build it with `swift build -c release`"
-    case .swiftNIO:
-      FileManager.default.isExecutableFile(atPath: Self.nioPath(on: machine))
-        ? nil
-        : "skipped: build it with `swift build -c release --package-path \(Self.nioPackage)`, "
-          + "or name it in ALOFT_NIO_ECHO"
-    }
+    if FileManager.default.isExecutableFile(atPath: path(on: machine)) { return nil }
+    return "skipped: " + machine.advice("script/stress --all --with-peers")
   }
 
   package func path(on machine: Machine) -> String {

@@ -4,8 +4,8 @@ import Synchronization
 
 /// What people would rather see than read, on the report's page. A scenario draws it beside its
 /// figures, which stay as they are.
-package struct Chart: Codable, Sendable {
-  package struct Point: Codable, Sendable, Equatable {
+package struct Chart: Sendable {
+  package struct Point: Sendable, Equatable {
     package var x: Double
     /// NaN where nothing was measured: a line has a gap there.
     package var y: Double
@@ -16,8 +16,8 @@ package struct Chart: Codable, Sendable {
     }
   }
 
-  package struct Series: Codable, Sendable {
-    package enum Form: Codable, Sendable {
+  package struct Series: Sendable {
+    package enum Form: Sendable {
       case line
       /// A column at each x; those of several series stand on top of each other.
       case columns
@@ -37,7 +37,7 @@ package struct Chart: Codable, Sendable {
   }
 
   /// Something that happened, at an x.
-  package struct Event: Codable, Sendable {
+  package struct Event: Sendable {
     package var x: Double
     package var name: String
 

@@ -1,8 +1,8 @@
 import Foundation
 
 /// What an axis measures, and how its values lie on it.
-package struct ChartAxis: Codable, Sendable {
-  package enum Unit: Codable, Sendable {
+package struct ChartAxis: Sendable {
+  package enum Unit: Sendable {
     case seconds, perSecond, bytes, percent
     /// So many of something.
     case count(String)
@@ -10,7 +10,7 @@ package struct ChartAxis: Codable, Sendable {
     case number(String)
   }
 
-  package enum Scale: Codable, Sendable {
+  package enum Scale: Sendable {
     case linear, logarithmic
     /// 90, 99 and 99.9 % at equal distances.
     case nines

@@ -9,7 +9,7 @@ package struct Headline {
   package var figure: String
   package var text: String
 
-  /// One for each scenario of the original stress test, by the calls that the guides teach first.
+  /// One for each of the nine scenarios, by the calls that the guides teach first.
   package static let all = [
     Headline(
       scenario: "1-cluster", config: "nodes=4", figure: "formation_ms",
@@ -28,7 +28,7 @@ package struct Headline {
       text: "5 memory of an idle connection"),
     Headline(
       scenario: "6-balance", config: "nodes=4", figure: "max_deviation_pct",
-      text: "6 sessions off a node's share"),
+      text: "6 worst deviation from an even share"),
     Headline(
       scenario: "7-sessions", config: "writers=64 replicated", figure: "creates_per_s",
       text: "7 sessions created by 64 writers"),
@@ -79,7 +79,7 @@ package struct Headline {
     func lead(_ ratio: Double) -> Double { figure.hasSuffix("_per_s") ? ratio : 1 / ratio }
     func lead(over peer: Entry) -> Double { lead(peer.ratio?.median ?? ours.median / peer.median) }
     guard let peer = entries.dropFirst().min(by: { lead(over: $0) < lead(over: $1) }) else {
-      return [text, ours.value, "", ""]
+      return [text, ours.value, "none was run", ""]
     }
     let quartiles: [String] = (peer.ratio?.quartiles ?? []).map { lead($0) }.sorted().map {
       String(format: "%.2f", $0)

@@ -32,7 +32,7 @@ package final class Progress: Sendable {
       $0.detail = ""
       $0.began = .now
     }
-    if !live { write(text + "\n") }
+    if !live { write("  \(text)\n") }
   }
 
   /// Where the step is: shown live only.

@@ -60,19 +60,21 @@ package struct Report {
     /// As in `padded`.
     var widths: [Int]
     package var lines: [[String]]
+
+    var text: String { ([columns] + lines).map { Report.padded($0, widths) }.joined() }
   }
 
-  /// The original test's requirements, its nine scenarios, and those beside programs that compute.
+  /// The targets for 100,000 clients, the nine scenarios, and those beside programs that compute.
   package func firstPage(_ rows: [Row]) -> [Table] {
     let required = Table(
-      title: "The original test's requirements, with 100,000 clients at any node",
-      columns: Requirement.columns, widths: [-37, 12, 10, 12, 10, -6],
-      lines: Requirement.all.compactMap { $0.line(rows, system: system) })
+      title: "100,000 clients at any node; with a lead above 1, Aloft is ahead",
+      columns: Requirement.columns, widths: [-37, -12, 10, 12, 5, -6],
+      lines: Requirement.all.flatMap { $0.lines(rows, system: system) })
     let scenarios = [false, true].map { isShared in
       Table(
         title: isShared
           ? "The same while another program computes on each core"
-          : "Its nine scenarios; with a lead above 1, Aloft is ahead",
+          : "The nine scenarios; with a lead above 1, Aloft is ahead",
         columns: ["what was done", "Aloft", "strongest peer", "lead (quartiles)"],
         widths: [-37, 12, -20, -1],
         lines: Headline.all.compactMap {
@@ -82,13 +84,17 @@ package struct Report {
     return ([required] + scenarios).filter { !$0.lines.isEmpty }
   }
 
+  private static let legend: String = """
+    All figures follow. A bar is the value that a healthy build reaches on a quiet machine. A ratio
+    is Aloft's figure divided by the peer's, as the median of rounds in which they take turns.
+
+    """
+
   package func text(_ listed: [any Scenario.Type]) -> String {
     let rows = rows
     var text = ""
-    for table in firstPage(rows) {
-      text += "\n\(table.title)\n"
-      for line in [table.columns] + table.lines { text += Self.padded(line, table.widths) }
-    }
+    for table in firstPage(rows) { text += "\n\(table.title)\n\(table.text)" }
+    text += "\n" + Self.legend
     for (number, scenario) in listed.enumerated() {
       text += "\n[\(number + 1)/\(listed.count)] \(scenario.id)  \(scenario.title)\n"
       let own = rows.filter { $0.figure.scenario == scenario.id }

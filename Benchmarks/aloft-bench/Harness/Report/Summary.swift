@@ -7,7 +7,7 @@ package struct Summary {
     key("3-registry", "names=1000 senders=2 by=string", "routed_per_s", "messages by name"),
     key("4-queue", "producers=2 on-loops", "msgs_per_s", "messages to mailboxes"),
     key("5-memory", "spread", "rss_bytes_per_connection", "for an open connection"),
-    key("6-balance", "nodes=4", "max_deviation_pct", "off a node's share"),
+    key("6-balance", "nodes=4", "max_deviation_pct", "off an even share"),
     key("7-sessions", "writers=64 replicated", "creates_per_s", "durable sessions created"),
     key("8-internode", "bytes=64 senders=1", "msgs_per_s", "messages between nodes"),
     key("9-chaos", "", "recovery_ms", "to restart killed workers"),

@@ -1,4 +1,5 @@
 import Aloft
+import BenchCoreWorkloads
 import BenchHarness
 import BenchSupport
 import Foundation
@@ -29,7 +30,7 @@ package struct PoolScenario: Scenario {
   }
 
   package func run(_ context: RunContext) throws -> [Figure] {
-    let c = PeerProgram.start([.aloftC], context)
+    let c = PeerProgram.start(context.isAbridged ? [] : [.aloftC], context)
     var parts = [1, 64].flatMap { callers in
       [Part.withLease(callers, onLoops: true), .withLease(callers, onLoops: false)]
     }
@@ -148,7 +149,7 @@ package struct PoolScenario: Scenario {
   private func tasks(_ callers: Int, onLoops: Bool, suspends: Bool = false, _ context: RunContext)
     throws -> [Line]
   {
-    let runtime = try Runtime(.init(eventLoops: 2, connectionsMax: 64))
+    let runtime = try Runtime.measured(.init(eventLoops: 2, connectionsMax: 64))
     let pools = try PoolBench.pools(runtime, count: Self.pools, size: Self.size)
     let slices = Self.idleCycles(context) / callers / Self.slice
     let begin = PoolBench.now()
@@ -184,7 +185,7 @@ package struct PoolScenario: Scenario {
   /// Callers take turns on their loop, a slice of 1,000 cycles each, as threads would on a core.
   private func owners(_ callers: Int, _ context: RunContext) throws -> [Line] {
     if callers > 64 { return try waiting(callers, .tasksOnLoops, context) }
-    let runtime = try Runtime(.init(eventLoops: 2, connectionsMax: 64))
+    let runtime = try Runtime.measured(.init(eventLoops: 2, connectionsMax: 64))
     let pools = try PoolBench.pools(runtime, count: Self.pools, size: Self.size)
     let loops = Array(runtime.eventLoops.prefix(callers))
     let each = context.size(15_000_000, quick: 1_500_000)
@@ -223,7 +224,7 @@ package struct PoolScenario: Scenario {
   /// Two threads that are nobody's loop; callers take turns on them.
   private func foreigners(_ callers: Int, _ context: RunContext) throws -> [Line] {
     if callers > 64 { return try waiting(callers, .tasks, context) }
-    let runtime = try Runtime(.init(eventLoops: 2, connectionsMax: 64))
+    let runtime = try Runtime.measured(.init(eventLoops: 2, connectionsMax: 64))
     let pools = try PoolBench.pools(runtime, count: Self.pools, size: Self.size)
     let threads = min(2, callers)
     let each = context.size(8_000_000, quick: 800_000)
@@ -261,7 +262,7 @@ package struct PoolScenario: Scenario {
   }
 
   private func waiting(_ callers: Int, _ kind: Callers, _ context: RunContext) throws -> [Line] {
-    let runtime = try Runtime(.init(eventLoops: 2, connectionsMax: 64))
+    let runtime = try Runtime.measured(.init(eventLoops: 2, connectionsMax: 64))
     let pools = try PoolBench.pools(runtime, count: Self.pools, size: Self.size)
     let loops = runtime.eventLoops
     let turns = Self.waitingCycles(context) / callers + 1
@@ -309,7 +310,7 @@ package struct PoolScenario: Scenario {
 
   private func waitingBare(_ callers: Int, _ kind: Callers, _ context: RunContext) throws -> [Line]
   {
-    let runtime = try Runtime(.init(eventLoops: 2, connectionsMax: 64))
+    let runtime = try Runtime.measured(.init(eventLoops: 2, connectionsMax: 64))
     let pools: [BarePool] = (0..<Self.pools).map { _ in
       BarePool(size: Self.size, callers: callers / Self.pools + 1)
     }

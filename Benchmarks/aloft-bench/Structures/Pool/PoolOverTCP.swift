@@ -1,4 +1,5 @@
 import Aloft
+import BenchCoreWorkloads
 import BenchHarness
 import BenchSupport
 import Foundation
@@ -21,7 +22,7 @@ enum PoolOverTCP {
     }
     var options = Runtime.Options(eventLoops: 1, connectionsMax: 1_024)
     if let core = context.machine.loadCore { options.processors = [core] }
-    let runtime = try Runtime(options)
+    let runtime = try Runtime.measured(options)
     defer { try? PoolBench.waiting { await runtime.shutdown(within: .zero) } }
     return try PoolBench.waiting {
       try await compare(runtime, .init("127.0.0.1", port), context)

@@ -17,7 +17,8 @@ package struct RegistryScenario: Scenario {
   package func run(_ context: RunContext) throws -> [Figure] {
     let all: [Int] = context.size([1_000, 100_000, 1_000_000], quick: [1_000, 100_000])
     let sizes: [Int] = try context.chosen(all) { "names=\($0)" }
-    let peers = PeerProgram.start([.liburcu, .go, .otp, .aloftC], context)
+    let kinds: [PeerKind] = context.isAbridged ? [.go, .otp] : [.liburcu, .go, .otp, .aloftC]
+    let peers = PeerProgram.start(kinds, context)
     let figures = try measureEach(sizes, name: { "names=\($0)" }) {
       try RegistryPart(context, names: $0, peers).figures()
     }

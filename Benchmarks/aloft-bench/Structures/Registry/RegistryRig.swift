@@ -1,4 +1,5 @@
 import Aloft
+import BenchCoreWorkloads
 import BenchSupport
 import Glibc
 import Synchronization
@@ -21,7 +22,7 @@ final class RegistryRig: Sendable {
     var options = Runtime.Options(eventLoops: 2)
     // A core each: on one they would measure the scheduler.
     if sysconf(Int32(_SC_NPROCESSORS_ONLN)) >= 2 { options.processors = [0, 1] }
-    let runtime = try Runtime(options)
+    let runtime = try Runtime.measured(options)
     self.runtime = runtime
     registry = runtime.registry
     loops = runtime.eventLoops
@@ -66,7 +67,7 @@ final class RegistryRig: Sendable {
 }
 
 /// Runs `body` on every loop at once and waits for all: the answers, in the loops' order.
-func onEach<Value: Sendable>(
+package func onEach<Value: Sendable>(
   _ loops: [EventLoop], _ body: @escaping @Sendable (_ position: Int) throws -> Value
 ) throws -> [Value] {
   let answers = loops.map { _ in DispatchedValue<Value>() }
@@ -78,28 +79,31 @@ func onEach<Value: Sendable>(
 }
 
 /// A value that another thread sets and this one waits for.
-final class DispatchedValue<Value: Sendable>: @unchecked Sendable {
+package final class DispatchedValue<Value: Sendable>: @unchecked Sendable {
   // @unchecked: written once before the flag, read after it.
   private var value: Result<Value, any Error>?
   private let isSet = Atomic<Bool>(false)
 
-  func set(_ value: Result<Value, any Error>) {
+  package init() {}
+
+  package func set(_ value: Result<Value, any Error>) {
     self.value = value
     isSet.store(true, ordering: .releasing)
   }
 
-  func wait() throws -> Value {
+  package func wait() throws -> Value {
     while !isSet.load(ordering: .acquiring) { usleep(500) }
     return try value!.get()
   }
 }
 
 /// The processor's own kind of random: cheap, and each value of a power of two once a round.
-struct Steps {
-  private var state: UInt64
-  init(seed: UInt64) { state = seed &* 2 &+ 1 }
-  @inline(__always)
-  mutating func next(below bound: Int) -> Int {
+@usableFromInline
+package struct Steps {
+  @usableFromInline var state: UInt64
+  package init(seed: UInt64) { state = seed &* 2 &+ 1 }
+  @inlinable @inline(__always)
+  package mutating func next(below bound: Int) -> Int {
     state = state &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
     return Int(truncatingIfNeeded: (state >> 33).multipliedFullWidth(by: UInt64(bound) << 33).high)
   }
