@@ -102,22 +102,16 @@ struct ConfigurationTests {
   }
 
   @Test(
-    "Keys are used without the quotation marks of a container's file, and accepted with them",
+    "Keys are used without the quotation marks of a container's file",
     arguments: [
-      ("\"a key of enough bytes\"", ["a key of enough bytes", "\"a key of enough bytes\""]),
+      ("\"a key of enough bytes\"", ["a key of enough bytes"]),
       (
         "'the first of two keys','the second of two'",
-        [
-          "the first of two keys", "the second of two", "'the first of two keys'",
-          "'the second of two'",
-        ]
+        ["the first of two keys", "the second of two"]
       ),
       (
         "\"the first of two keys, the second of two\"",
-        [
-          "the first of two keys", "the second of two", "\"the first of two keys",
-          "the second of two\"",
-        ]
+        ["the first of two keys", "the second of two"]
       ),
       ("\"with its marks\"", ["\"with its marks\""]),
       ("it's a key of a shop", ["it's a key of a shop"]),

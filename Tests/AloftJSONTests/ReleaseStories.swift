@@ -148,15 +148,6 @@ struct ReleaseStories {
     }
   }
 
-  @Test("No version is stored while the cluster can return to a release that knows none")
-  func heldFormat() async throws {
-    let shop = Shop()
-    try await shop.release(formatVersionMax: 7) { node in
-      let text: String = await refusal { try await node.host(Third.self, options: Self.durable) }
-      #expect(text.contains("finish the upgrade"))
-    }
-  }
-
   @Test("A version migrates states and messages, and a roll-back refuses only what it has written")
   func versions() async throws {
     let shop = Shop()

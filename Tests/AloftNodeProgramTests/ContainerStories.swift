@@ -48,7 +48,7 @@ struct ContainerStories {
     arguments: [
       (["--expect", "3"], "seeds"), (["--expect", "1", "--seeds", "127.0.0.1:1"], "between 2"),
       (["--expect", "3", "--join-only", "--seeds", "127.0.0.1:1"], "remove"),
-      (["--forget-after", "0"], "10m"), (["--format-version-max", "6"], "between 7"),
+      (["--forget-after", "0"], "10m"), (["--format-version-max", "7"], "between 8"),
     ])
   func refused(options: [String], word: String) throws {
     let (status, text) = try NodeProgram.failing("a", try NodeFiles(), seeds: [], options)

@@ -62,15 +62,4 @@ struct EntityTimerStories {
     #expect(scene.ask("a", "b*4000<+1") == "limit")
     scene.end()
   }
-
-  @Test("Below format version 8 nothing new is stored")
-  func older() throws {
-    let scene = try EntityScene(formatVersionMax: 7)
-    scene.hostNotebooks(sharing: true)
-    for words in ["a@9#x<+1", "!news", "?charge"] { #expect(scene.ask("a", words) == "invalid") }
-    #expect(scene.ask("a", "+s -x a<+1") == "s")
-    #expect(throws: EntityError.self) { try scene.list(overdue: true) }
-    #expect(throws: EntityError.self) { try scene.retry("a") }
-    scene.end()
-  }
 }

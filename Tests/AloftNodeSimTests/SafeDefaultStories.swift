@@ -8,14 +8,13 @@ import AloftSim
 import TestSupport
 import Testing
 
-/// Keys and lists on whole nodes, before and after the switch to format version 8.
+/// Keys and lists on whole nodes.
 struct SafeDefaultStories {
   private static let stores: [NodeSimOptions.Standby?] = [nil, .synchronous]
 
-  private func scene(on store: NodeSimOptions.Standby?, format: UInt8) throws -> EntityScene {
-    let scene = try EntityScene(nodes: 3, store: store, formatVersionMax: Int(format))
+  private func scene(on store: NodeSimOptions.Standby?) throws -> EntityScene {
+    let scene = try EntityScene(nodes: 3, store: store)
     scene.hostNotebooks(sharing: false)
-    #expect(scene.sim.hosts[0].node?.status.forms == format)
     return scene
   }
 
@@ -64,26 +63,14 @@ struct SafeDefaultStories {
     return ["\(ofSession)", "\(ofTopic)", scene.ask("a", text, key: "\(key)")]
   }
 
-  @Test("Keys from format 8 on refuse other contents, and earlier ones don't", arguments: stores)
+  @Test("Keys refuse other contents, also after a restart", arguments: stores)
   func keys(store: NodeSimOptions.Standby?) throws {
-    let scene: EntityScene = try scene(on: store, format: Forms.messaging)
+    let scene: EntityScene = try scene(on: store)
     let id: SessionID = try create(in: scene)
     #expect(try answers("+1", key: 1, id, scene) == ["done", "done", "1"])
-    #expect(try answers("+9", key: 1, id, scene) == ["repeated", "repeated", "1"])
-    for host in scene.sim.hosts { host.formatVersionMax = nil }
-    scene.restart()
-    // On a store, a node returns as another member.
-    scene.sim.hosts[0].perform { node in
-      for member in node.core.state.members where member.status == .down {
-        node.request(.forget(name: member.name)) { _ in }
-      }
-    }
-    #expect(
-      scene.run(ms: 20_000) { scene.sim.hosts.allSatisfy { $0.node?.status.forms == Forms.exact } })
     #expect(try answers("+2", key: 2, id, scene) == ["done", "done", "12"])
     for isRestarted in [false, true] {
       if isRestarted { scene.restart() }
-      #expect(try answers("+9", key: 1, id, scene) == ["repeated", "repeated", "1"])
       #expect(try answers("+1", key: 1, id, scene) == ["repeated", "repeated", "1"])
       #expect(try answers("+9", key: 2, id, scene) == ["exists", "exists", "exists"])
       #expect(try answers("+2", key: 2, id, scene) == ["repeated", "repeated", "12"])
@@ -91,18 +78,15 @@ struct SafeDefaultStories {
     scene.end()
   }
 
-  @Test(
-    "A stored receipt has a fingerprint from format 8 on", .slowInDebug,
-    arguments: [7, 8] as [UInt8]
-  )
-  func storedReceipt(format: UInt8) throws {
-    let scene = try EntityScene(formatVersionMax: Int(format))
+  @Test("A stored receipt has a fingerprint", .slowInDebug)
+  func storedReceipt() throws {
+    let scene = try EntityScene()
     scene.host { _, worker, _ in worker.finish(.success([5])) }
     scene.call("a", [1, 2, 3], key: "k")
     scene.awaitAnswers()
     // Behind the flags, a time, the count, the key, and the lower bytes of its own time.
     let rest = Array(try scene.storedRecord(of: "a").dropFirst(1 + 8 + 2 + 8 + 7))
-    let mark: [UInt8] = format == 7 ? [0] : [0x80, 0xFD, 0x77, 0x40, 0x45]
+    let mark: [UInt8] = [0x80, 0xFD, 0x77, 0x40, 0x45]
     #expect(rest == mark + [1, 0, 0, 0, 5])
     // An entity that has only old receipts is removed.
     scene.restart()
@@ -110,9 +94,9 @@ struct SafeDefaultStories {
     scene.end()
   }
 
-  @Test("A list and a count are complete, or fail", arguments: stores, [7, 8] as [UInt8])
-  func lists(store: NodeSimOptions.Standby?, format: UInt8) throws {
-    let scene: EntityScene = try scene(on: store, format: format)
+  @Test("A list and a count are complete, or fail", arguments: stores)
+  func lists(store: NodeSimOptions.Standby?) throws {
+    let scene: EntityScene = try scene(on: store)
     let ids: [SessionID] = try (0..<20).map { _ in try create(in: scene) }
     func census(max: Int) throws -> SessionCensus? {
       try ask(scene) { node, done in

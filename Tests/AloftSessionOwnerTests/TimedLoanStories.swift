@@ -102,13 +102,11 @@ struct TimedLoanStories {
     #expect(!scene.isOpen)
   }
 
-  @Test("None is made for a short time-out, a lifetime that waits, or at format version 7")
+  @Test("None is made for a short time-out, or a lifetime that waits")
   func none() throws {
     var soft = SessionOptions(lifetimeMs: 3_000)
     soft.isLifetimeSoft = true
-    let former = try Scene()
-    former.owner.formatVersion = Forms.messaging
-    for scene in [try Scene(.init(idleTimeoutMs: 799)), try Scene(soft), former] {
+    for scene in [try Scene(.init(idleTimeoutMs: 799)), try Scene(soft)] {
       #expect([scene.read(), scene.read(), scene.read()] == [false, false, false])
     }
   }

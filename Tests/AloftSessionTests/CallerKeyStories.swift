@@ -46,7 +46,9 @@ struct CallerKeyStories {
       if world.random.chance(2) { try world.restart(world.nodes[world.random.below(3)]) }
       if world.random.chance(3) { world.skip(seconds: UInt64(world.random.below(300))) }
       let isExact: Bool = step >= way.switchingAt
-      for node in world.nodes { node.owner.formatVersion = isExact ? Forms.exact : Forms.messaging }
+      for node in world.nodes {
+        node.owner.entryForm = isExact ? EntryForm.eighth : EntryForm.fifth
+      }
       let write = Write(kind: world.random.below(4), key: UInt64(1 + world.random.below(20)))
       let value = UInt8(1 + world.random.below(2))
       // A list of fields stays one whatever is written.
@@ -151,9 +153,9 @@ struct CallerKeyStories {
     func publish(_ json: String, key: UInt64) -> SessionOutcome {
       world.ask(id, .publish(Array(json.utf8)), callersKey: key)
     }
-    world.nodes[0].owner.formatVersion = Forms.messaging
+    world.nodes[0].owner.entryForm = EntryForm.fifth
     #expect(publish(#"{"a":[2,1]}"#, key: 1).isDone && publish(#"{"a":1}"#, key: 2).isDone)
-    world.nodes[0].owner.formatVersion = Forms.exact
+    world.nodes[0].owner.entryForm = EntryForm.eighth
     let repetition: SessionOutcome = publish(#"{"a":[1,2]}"#, key: 1)
     #expect(repetition.code == .repeated && repetition.result.event == 1)
     #expect(publish(#"{"a":2}"#, key: 2).code == .exists)

@@ -69,12 +69,6 @@ struct OutcomeFormTests {
     #expect(SessionResult.receipt(receipt).receipt == receipt)
   }
 
-  @Test("A refused subscription offers the last events by the number 1")
-  func offerBytes() {
-    let closed = SessionOutcome(.closed, version: 5)
-    #expect(closed.offeringLastEvents.bytes == Self.bytes(4, 1))
-  }
-
   @Test("Any number of another release is kept, and each failure has a sentence")
   func unknownNumbers() throws {
     let numbers: [UInt64] = [0, 1, 2, 3, 256, 0xFFFF_FFFC, 1 << 63, .max]

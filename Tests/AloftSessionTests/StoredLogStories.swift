@@ -97,18 +97,18 @@ struct StoredLogStories {
     #expect([7, 8, 9].map(session) == [nil, "active 1 []", "active 1 [[1], [2], [7]]"])
   }
 
-  @Test("Below format 7 no request has a server, and what an owner writes has the time")
+  @Test("Below format 8 no request has a server, and what an owner writes has the time")
   func written() throws {
     try replay(1)
     let owner: SessionOwner = world.nodes[0].owner
-    owner.formatVersion = Forms.compact
-    #expect(owner.server(of: world.id(5)) == nil)
     owner.formatVersion = Forms.messaging
+    #expect(owner.server(of: world.id(5)) == nil)
+    owner.formatVersion = Forms.exact
     #expect(owner.server(of: world.id(5)) == owner.identity.id)
     #expect(world.ask(world.id(5), .put([1]), by: Self.ann).isDone)
     let header: SessionEntryHeader? = try world.log.last?.withUnsafeBytes {
       try SessionEntryHeader(entry: $0)
     }
-    #expect(header?.form == EntryForm.fifth && header?.timeMs != 0)
+    #expect(header?.form == EntryForm.eighth && header?.timeMs != 0)
   }
 }

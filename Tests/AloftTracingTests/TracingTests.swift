@@ -90,30 +90,7 @@ struct TracingTests {
     }
   }
 
-  @Test("At format version 7, a traced call of 0.6.0 is answered as one, or refused")
-  func formerRelease() async throws {
-    let tracer = InMemoryTracer()
-    try await withTwoNodes(formatVersionMax: 7) { one, two in
-      let number: Int = try #require(await two.status()?.node)
-      let former: [UInt8] = TraceEnvelope.bytes(["a": "b"], [5])
-      await #expect(throws: NodeCallError.refused(code: 1)) {
-        try await one.tracedCall(number, [5], tracer: tracer)
-      }
-      two.onTracedCall(tracer: tracer) { _, bytes in bytes + [1] }
-      #expect(try await one.call(number, former) == [5, 1])
-      two.onCall { call, bytes in call.reply(bytes) }
-      _ = await two.status()
-      await #expect(throws: NodeCallError.refused(code: TracedCallRefusal.untraced)) {
-        try await one.call(number, former)
-      }
-      #expect(try await one.call(number, [65]) == [65])
-      #expect(try await one.tracedCall(number, [5], tracer: tracer) == [5, 1])
-    }
-  }
-
-  private func withTwoNodes(
-    formatVersionMax: Int? = nil, _ body: (Node, Node) async throws -> Void
-  ) async throws {
+  private func withTwoNodes(_ body: (Node, Node) async throws -> Void) async throws {
     let data = FileManager.default.temporaryDirectory
       .appendingPathComponent("aloft-tracing-\(UUID().uuidString)")
     try FileManager.default.createDirectory(at: data, withIntermediateDirectories: true)
@@ -122,7 +99,6 @@ struct TracingTests {
       var options = NodeOptions(
         name: name, keys: [Array("a key of enough bytes".utf8)], data: "\(data.path)/\(name)")
       options.timing = .relaxed
-      options.formatVersionMax = formatVersionMax
       return options
     }
     try await Runtime.with(.init(eventLoops: 1, connectionsMax: 64), drain: .zero) { first in

@@ -50,7 +50,7 @@ WAYS = {
     ],
     "store": [("load", "store-three"), ("restore into a store", "aloft-three")],
 }
-OLDEST_SERVED: int = 7
+OLDEST_SERVED: int = 8
 KINDS = ["early", "late-" + "k" * 43]
 # Keys last for two minutes, of which the last seconds are left to the request.
 KEYS_MS = 115_000

@@ -12,7 +12,7 @@ from pathlib import Path
 from harness import Wrong, until
 from upgrade import PORTS, Cluster
 
-FORMER, NEWEST = "7", "8"
+FORMER, NEWEST = "8", "8"
 
 
 def restart(cluster: Cluster, name: str, programs: Path, *more: str) -> None:

@@ -2,7 +2,9 @@
 // alone can name them and use their members.
 @_exported public import protocol AloftClientCore.ClusterSession
 @_exported public import struct AloftClientCore.SessionCalls
+@_exported public import struct AloftClientCore.SessionContents
 @_exported public import struct AloftClientCore.SessionDetails
+@_exported public import struct AloftClientCore.SessionEvent
 @_exported public import struct AloftClientCore.SessionFailure
 @_exported public import struct AloftCluster.EffectFailure
 @_exported public import struct AloftCluster.EffectRetry

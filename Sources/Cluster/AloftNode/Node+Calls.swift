@@ -31,7 +31,7 @@ package enum CallKind {
   package static let actor: UInt8 = 1
   /// Calls between tool servers.
   package static let tools: UInt8 = 2
-  /// Calls that begin with a tracing context. Release 0.6.0 sends them as `application`.
+  /// Calls that begin with a tracing context.
   package static let traced: UInt8 = 5
   /// The refusal of a call that is traced at only one of its sides.
   package static let untracedCode: UInt8 = 3
@@ -54,26 +54,10 @@ extension Node {
     calls.setHandler(handler, by: method)
   }
 
-  /// The same for traced calls. `mayBeTraced` tells whether other bytes could be those of one.
-  package func setTracedCallHandler(
-    mayBeTraced: @escaping @Sendable (RawSpan) -> Bool,
-    _ handler: @escaping @Sendable (IncomingCall, RawSpan) -> Void
-  ) {
-    calls.setTracedHandler(handler, mayBeTraced: mayBeTraced)
-  }
-
-  /// Makes a traced call, in the form that the other node's release understands.
-  package func call(_ node: Int, traced bytes: [UInt8], within limit: Duration) async throws
-    -> [UInt8]
+  /// The same for traced calls.
+  package func setTracedCallHandler(_ handler: @escaping @Sendable (IncomingCall, RawSpan) -> Void)
   {
-    do {
-      return try await call(node, kind: CallKind.traced, bytes, within: limit)
-    } catch NodeCallError.refused(code: 1) {
-      guard let version: Int = await status()?.formatVersion, version < Int(Forms.exact) else {
-        throw NodeCallError.refused(code: 1)
-      }
-      return try await call(node, bytes, within: limit)
-    }
+    calls.setTracedHandler(handler)
   }
 
   /// The same for calls of distributed actors. `cancelled` is called for those whose callers no

@@ -50,7 +50,7 @@ final class NodeCalls: CallTaker, @unchecked Sendable {
     var plain: Handler?
     /// The method that has set `plain`.
     var method: String?
-    var traced: (handler: Handler, mayBeTraced: @Sendable (RawSpan) -> Bool)?
+    var traced: Handler?
   }
 
   init(on loop: AloftEngine.EventLoop) {
@@ -246,10 +246,8 @@ final class NodeCalls: CallTaker, @unchecked Sendable {
   }
 
   /// Any thread. The same for traced calls.
-  func setTracedHandler(
-    _ handler: @escaping Node.CallHandler, mayBeTraced: @escaping @Sendable (RawSpan) -> Bool
-  ) {
-    given.withLock { $0.traced = (Handler(body: handler), mayBeTraced) }
+  func setTracedHandler(_ handler: @escaping Node.CallHandler) {
+    given.withLock { $0.traced = Handler(body: handler) }
     loop.executeUnrefused { self.takeHandler() }
   }
 
@@ -281,7 +279,7 @@ final class NodeCalls: CallTaker, @unchecked Sendable {
     let outer = Node.IncomingCall(call, from: from, self)
     if call.kind == CallKind.traced {
       let given: Given = given.withLock { $0 }
-      guard let handler: Handler = given.traced?.handler else {
+      guard let handler: Handler = given.traced else {
         return outer.refuse(code: given.plain == nil ? 1 : CallKind.untracedCode)
       }
       return unsafe handler.body(outer, bytes.bytes)
@@ -320,15 +318,8 @@ final class NodeCalls: CallTaker, @unchecked Sendable {
   private func takeHandler() {
     let given: Given = given.withLock { $0 }
     unsafe handler.pointee = given.plain
-    guard let traced = given.traced else { return }
-    unsafe handler.pointee = Handler { [unowned self] call, bytes in
-      var taker: Handler? = given.plain
-      // A node of 0.6.0 sends traced calls like others, so with two handlers neither is certain.
-      if let node, node.core.state.forms < Forms.exact, traced.mayBeTraced(bytes) {
-        taker = given.plain == nil ? traced.handler : nil
-      }
-      guard let taker else { return call.refuse(code: CallKind.untracedCode) }
-      taker.body(call, bytes)
+    if given.plain == nil, given.traced != nil {
+      unsafe handler.pointee = Handler { call, _ in call.refuse(code: CallKind.untracedCode) }
     }
   }
 

@@ -1,5 +1,5 @@
-internal import AloftClientCore
-public import AloftSession
+public import AloftClientCore
+internal import AloftSession
 
 /// A session of a ``SessionClient``, identified by its ID, whichever node serves it.
 ///
@@ -29,26 +29,8 @@ public struct ClientSession: ClusterSession {
 
   public func hash(into hasher: inout Hasher) { hasher.combine(id) }
 
-  /// The contents of a session. A type of its own, like `Event`, because programs may have extended
-  /// both this and that of a node's own `Session`.
-  public struct Contents: Sendable, Hashable, SessionContents {
-    /// The state, as last written.
-    public var state: [UInt8]
-    /// Changes with each write; can be used for ``SessionClient/Consistency/atLeast(_:)``.
-    public var version: UInt64
-    /// The phase of its life.
-    public var phase: SessionPhase
-    /// The first event in the outbox that isn't acknowledged.
-    public var firstEvent: UInt64
-    /// The number of the next event.
-    public var nextEvent: UInt64
-
-    @usableFromInline
-    package init(_ view: SessionView) {
-      (state, version, phase) = (unsafe Array(view.bytes), view.version, view.phase)
-      (firstEvent, nextEvent) = (view.firstEvent, view.nextEvent)
-    }
-  }
+  /// The contents of a session.
+  public typealias Contents = SessionContents
 
   // MARK: Reading
 
@@ -69,12 +51,7 @@ public struct ClientSession: ClusterSession {
   // MARK: The outbox
 
   /// An event of a session's outbox.
-  public struct Event: Sendable, Hashable {
-    /// The number of the previous event plus one.
-    public let number: UInt64
-    /// The published bytes.
-    public let bytes: [UInt8]
-  }
+  public typealias Event = SessionEvent
 
   /// The outbox's unacknowledged events from a number on, and then each as it is published: in
   /// order, each once, even if connections fail. While the sequence is iterated, the client is
@@ -128,7 +105,7 @@ extension SessionClient {
     /// ``ClientSession/readConfirmed()`` doesn't.
     case linearizable
     /// It shows this version or a later one. The node to which the client is connected answers by
-    /// itself if it has that, and asks the owner otherwise. Use ``ClientSession/Contents/version``,
+    /// itself if it has that, and asks the owner otherwise. Use `SessionContents.version`,
     /// the version that a write returned, or ``SessionClient/token``: with the latter a client
     /// never reads an older state.
     case atLeast(UInt64)

@@ -7,10 +7,6 @@ extension SessionClient {
   /// - Throws: `SessionFailure`, unless all nodes answer in time.
   public func list() async throws -> [String] { try await route.list(milliseconds: patience) }
 
-  /// Removed.
-  @available(*, unavailable, renamed: "list()")
-  public func listAll() async throws -> [String] { [] }
-
   /// Closes the sessions that ``list()`` finds, and returns their number.
   /// - Throws: `SessionFailure`. Some may be open then; the call can be repeated.
   @discardableResult
@@ -39,10 +35,4 @@ extension ClientSession {
     }
     return ClientSession(id: copy, client: client)
   }
-}
-
-extension ClientSession.Contents {
-  /// The fields that `patch` has written, by name.
-  /// - Throws: `SessionFailure` with `invalid` if the state is something else.
-  public func fields() throws -> [String: [UInt8]] { try decodeFields() }
 }

@@ -266,7 +266,6 @@ public final class SessionClient: Sendable {
 
 /// The route to the sessions by a client, which it retains.
 struct ClientRoute: SessionRoute {
-  typealias Contents = ClientSession.Contents
   let client: SessionClient
   func execute(_ body: sending @escaping () -> Void) { client.loop.executeUnrefused(body) }
   var access: SessionClientCore? { client.access }

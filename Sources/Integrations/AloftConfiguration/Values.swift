@@ -61,8 +61,7 @@ struct Values {
     try list(key)?.flatMap { Written.list($0) }
   }
 
-  /// The cluster's keys, without the quotation marks with which containers pass them. The keys with
-  /// these marks are accepted as well, because earlier versions use them in such a configuration.
+  /// The cluster's keys, without the quotation marks with which containers pass them.
   func keys() throws(ConfigurationFailure) -> [String]? {
     guard let written = try list("keys", isSecret: true) else { return nil }
     guard !written.contains(where: Written.isTypographic) else {
@@ -77,12 +76,8 @@ struct Values {
       plain[0].removeFirst()
       plain[plain.count - 1].removeLast()
     }
-    // A key that is too short without its marks is used with them, as before.
-    guard plain != written, plain.allSatisfy({ $0.utf8.count >= ClusterKeys.bytesMin }) else {
-      return written
-    }
-    let former = written.filter { !plain.contains($0) }
-    return plain + former.prefix(max(0, ClusterKeys.countMax - plain.count))
+    // A key that is too short without its marks is used with them.
+    return plain.allSatisfy { $0.utf8.count >= ClusterKeys.bytesMin } ? plain : written
   }
 
   /// Without empty items; a text with commas is a list, too. Nil for a missing value.

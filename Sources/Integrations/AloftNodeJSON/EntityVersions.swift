@@ -1,6 +1,5 @@
 internal import AloftJSON
 internal import AloftJSONCodec
-internal import AloftMembership
 internal import AloftNode
 
 /// States and requests of version 1 are plain JSON. Later ones have their version in front, as in
@@ -56,23 +55,5 @@ extension TypedEntity {
           + "release has sent it, deploy that. If an older one has, raise the type's version, and "
           + "convert it in \(method)")
     }
-  }
-}
-
-extension Node {
-  /// - Throws: `SessionFailure` with `invalid`.
-  func checkVersion<Value: TypedEntity>(of _: Value.Type) async throws {
-    guard Value.version >= 1 else {
-      throw SessionFailure(.invalid, "an entity's version must be at least 1, not \(Value.version)")
-    }
-    // A node that hasn't read its log yet has a format version that is never served.
-    guard Value.version > 1, let format: Int = await status()?.formatVersion,
-      (Int(Forms.oldestServed)..<Int(Forms.exact)).contains(format)
-    else { return }
-    throw SessionFailure(
-      .invalid,
-      "the \(Value.kind) has version \(Value.version), which a cluster with format version "
-        + "\(format) can't store: finish the upgrade of all nodes, and raise the version afterwards"
-    )
   }
 }

@@ -48,6 +48,9 @@ final class FirstValue<Value: TypedEntity>: Sendable {
   /// If the cluster doesn't answer in time, the first request makes the same checks.
   /// - Throws: `SessionFailure` with `invalid` if that has another first value for this version.
   init(checkedAt node: Node) async throws {
+    guard Value.version >= 1 else {
+      throw SessionFailure(.invalid, "an entity's version must be at least 1, not \(Value.version)")
+    }
     self.node = node
     json = Value.hasVaryingFirstValue ? nil : try JSONCoding.bytes(Value())
     if let json, let list = UnstableList(in: json, of: Value.self) {
@@ -62,7 +65,6 @@ final class FirstValue<Value: TypedEntity>: Sendable {
           + "hasVaryingFirstValue, with which each entity is stored")
     }
     var values: FirstValues = try await read()
-    try await node.checkVersion(of: Value.self)
     isRecorded.store(try !values.add(json, of: Value.self), ordering: .relaxed)
   }
 
@@ -91,7 +93,6 @@ final class FirstValue<Value: TypedEntity>: Sendable {
 
   private func write() async throws {
     defer { recording.withLock { $0 = nil } }
-    try await node.checkVersion(of: Value.self)
     do {
       let options = SessionOptions(durability: .durable, stateMax: 1 << 20)
       let session: Session = try await node.sessions.open(named: sessionName, options: options)

@@ -1,7 +1,6 @@
 internal import AloftJSON
 internal import AloftJSONCodec
 public import AloftNode
-public import AloftSessionClient
 
 /// States and events as JSON, for a node's own sessions and those of clients.
 extension ClusterSession {
@@ -71,7 +70,7 @@ func change<Value: Codable, Result>(
   return result
 }
 
-extension Session.Contents {
+extension SessionContents {
   /// Decodes the JSON of the state.
   /// - Throws: `DecodingError`.
   public func decoded<Value: Decodable>(as type: Value.Type = Value.self) throws -> Value {
@@ -79,23 +78,7 @@ extension Session.Contents {
   }
 }
 
-extension ClientSession.Contents {
-  /// Decodes the JSON of the state.
-  /// - Throws: `DecodingError`.
-  public func decoded<Value: Decodable>(as type: Value.Type = Value.self) throws -> Value {
-    try JSONCoding.storedValue(type, state)
-  }
-}
-
-extension Session.Event {
-  /// Decodes the JSON of the event.
-  /// - Throws: `DecodingError`.
-  public func decoded<Value: Decodable>(as type: Value.Type = Value.self) throws -> Value {
-    try JSONCoding.storedValue(type, bytes)
-  }
-}
-
-extension ClientSession.Event {
+extension SessionEvent {
   /// Decodes the JSON of the event.
   /// - Throws: `DecodingError`.
   public func decoded<Value: Decodable>(as type: Value.Type = Value.self) throws -> Value {

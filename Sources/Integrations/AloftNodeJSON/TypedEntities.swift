@@ -15,9 +15,8 @@ extension Node {
   ///   - idleAfter: the time without work after which an entity leaves memory. Its state stays.
   ///   - options: its durability and limits.
   /// - Throws: `SessionFailure` with `invalid` if the type's first value has changed while its
-  ///   `version` hasn't, if that value's JSON has a list in no stable order, if the cluster can't
-  ///   store versions yet, or if its effects need an environment; `EncodingError`;
-  ///   otherwise as `entities(_:idleAfter:options:_:)` does.
+  ///   `version` hasn't, if that value's JSON has a list in no stable order, or if its effects
+  ///   need an environment; `EncodingError`; otherwise as `entities(_:idleAfter:options:_:)` does.
   @discardableResult
   public func host<Value: TypedEntity>(
     _ type: Value.Type, idleAfter: Duration = .seconds(60), options: EntityOptions = EntityOptions()

@@ -31,7 +31,8 @@ extension Node {
       var fields: [String: String] = [:]
       tracer.inject(span.context, into: &fields, using: Fields())
       span.attributes["aloft.node.peer"] = node
-      return try await call(node, traced: TraceEnvelope.bytes(fields, bytes), within: limit)
+      return try await call(
+        node, kind: CallKind.traced, TraceEnvelope.bytes(fields, bytes), within: limit)
     }
   }
 
@@ -49,11 +50,8 @@ extension Node {
     handler: @escaping @Sendable (_ from: Int, _ bytes: [UInt8]) async throws -> [UInt8]
   ) {
     let loop = eventLoop
-    let read: @Sendable (RawSpan) -> TraceEnvelope? = { bytes in
-      TraceEnvelope(unsafe bytes.withUnsafeBytes { unsafe Array($0) })
-    }
-    setTracedCallHandler(mayBeTraced: { read($0) != nil }) { call, bytes in
-      guard let envelope = read(bytes) else {
+    setTracedCallHandler { call, bytes in
+      guard let envelope = TraceEnvelope(unsafe bytes.withUnsafeBytes { unsafe Array($0) }) else {
         return call.refuse(code: TracedCallRefusal.untraced)
       }
       var context = InstrumentationContext.topLevel

@@ -3,20 +3,10 @@ import AloftEngine
 public import AloftSession
 internal import AloftSystem
 
-/// A session as it was read.
-@usableFromInline
-package protocol SessionContents: Sendable {
-  var state: [UInt8] { get }
-  var version: UInt64 { get }
-  init(_ view: SessionView)
-}
-
 /// Leads from any thread to a `SessionAccess`, which belongs to an event loop.
 @usableFromInline
 package protocol SessionRoute: Sendable {
   associatedtype Access: SessionAccess
-  /// A copy of a view, in the type that the public API has for it.
-  associatedtype Contents: SessionContents
   /// Runs `body` on the loop, even if its inbox is full; releases it after the loop's end.
   func execute(_ body: sending @escaping () -> Void)
   /// Must be used on the loop; nil after its end.
@@ -43,7 +33,8 @@ extension SessionRoute {
   package nonisolated(nonsending) func readState(
     _ id: Access.ID, milliseconds: UInt32
   ) async throws -> (state: [UInt8], version: UInt64) {
-    let contents: Contents = try await RoutedCaller(self, id, milliseconds: milliseconds).read()
+    let contents: SessionContents = try await RoutedCaller(self, id, milliseconds: milliseconds)
+      .read()
     return (contents.state, contents.version)
   }
 
@@ -156,21 +147,21 @@ package struct RoutedCaller<Route: SessionRoute>: SessionCaller {
   @inlinable
   package func read(
     _ consistency: SessionClientCore.Consistency = .linearizable
-  ) async throws -> Route.Contents {
+  ) async throws -> SessionContents {
     try await route.ask { [id, milliseconds] access, promise in
       access.read(id, consistency, milliseconds: milliseconds) { outcome, view in
-        promise.complete((outcome, view.map(Route.Contents.init)))
+        promise.complete((outcome, view.map(SessionContents.init)))
       }
     }
   }
 
   /// The contents and what is left of the lifetime, which is no use of the session.
-  package func peekWithLifetime() async throws -> (Route.Contents, Duration?) {
+  package func peekWithLifetime() async throws -> (SessionContents, Duration?) {
     try await route.ask { [id, milliseconds] access, promise in
       access.read(id, .peek, milliseconds: milliseconds) { outcome, view in
         let leftMs: UInt64 = outcome.result.remainingLifetimeMs
         let lifetime: Duration? = leftMs == 0 ? nil : .milliseconds(leftMs)
-        promise.complete((outcome, view.map { (Route.Contents($0), lifetime) }))
+        promise.complete((outcome, view.map { (SessionContents($0), lifetime) }))
       }
     }
   }
@@ -301,11 +292,11 @@ package struct RoutedCaller<Route: SessionRoute>: SessionCaller {
     _ attachment: RemoteAttachment<Route>, from number: UInt64?,
     told: @escaping @Sendable (UInt64, [UInt8]) -> Void = { _, _ in },
     ended: @escaping @Sendable (SessionCode) -> Void = { _ in }
-  ) async throws -> Route.Contents {
+  ) async throws -> SessionContents {
     try await route.ask { [id, milliseconds] access, promise in
       let made = access.attach(
         id, from: number, milliseconds: milliseconds,
-        { outcome, view in promise.complete((outcome, view.map(Route.Contents.init))) },
+        { outcome, view in promise.complete((outcome, view.map(SessionContents.init))) },
         told: told, ended: ended)
       if let made { attachment.begin(made, access) }
     }

@@ -32,11 +32,11 @@ package struct SessionOpening: Sendable {
   /// The contents of the session if it exists; nil if this call has created it.
   package nonisolated(nonsending) func open<Route>(
     by caller: RoutedCaller<Route>
-  ) async throws -> Route.Contents? {
-    try await caller.route.ask { [creation] (access, promise: Opened<Route.Contents>) in
+  ) async throws -> SessionContents? {
+    try await caller.route.ask { [creation] (access, promise: Opened<SessionContents>) in
       OpenOrCreate(caller.id, by: creation, at: access, milliseconds: caller.milliseconds).run {
         outcome, view, isNew in
-        let found: Route.Contents?? = isNew ? .some(nil) : view.map { Route.Contents($0) }
+        let found: SessionContents?? = isNew ? .some(nil) : view.map { SessionContents($0) }
         promise.complete((outcome, found))
       }
     }
@@ -46,7 +46,7 @@ package struct SessionOpening: Sendable {
   /// used again continues the numbers of its events.
   package static nonisolated(nonsending) func contents<Session: ReadableSession>(
     ofNew session: Session
-  ) async throws -> Session.Contents {
+  ) async throws -> SessionContents {
     do {
       return try await session.read(as: .linearizable)
     } catch let failure as SessionFailure where failure.code != .closed {

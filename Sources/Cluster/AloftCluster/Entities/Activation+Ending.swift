@@ -70,7 +70,7 @@ extension Activation {
     switch work {
     case .call(let request):
       (author, key) = (.call, request.key)
-      if key != 0 { fingerprint = storage.fingerprint(of: request) }
+      if key != 0 { fingerprint = request.fingerprint }
     case .batch(let own): (author, batch) = (own.hasMessages ? .step : .call, own)
     case .alarm: isInAlarm = true
     case .stop, nil: break
@@ -82,7 +82,7 @@ extension Activation {
         let stored: UInt64 = isResumable ? EntityRecord.flushKey(of: key) : key
         record.receipts.add(key: stored, fingerprint: fingerprint, reply: reply, nowMs: nowMs)
       }
-      guard isResumable else { return batch?.store(in: &record, of: storage, nowMs: nowMs) ?? () }
+      guard isResumable else { return batch?.store(in: &record, nowMs: nowMs) ?? () }
       batch?.solePull?.noteFlush(in: &record)
       if isInAlarm { record.noteFlushOfAlarm() }
     } done: { [self, asking = worker] error in

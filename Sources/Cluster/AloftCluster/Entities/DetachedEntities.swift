@@ -85,7 +85,7 @@ package struct DetachedEntities {
     }
     var record: EntityRecord = records[name] ?? EntityRecord()
     var (handler, sending) = (try load(name.name, record.state), Sending())
-    sending.room = OutboxRoom(of: name, record, isExtended: true).left(for: item)
+    sending.room = OutboxRoom(of: name, record).left(for: item)
     let reply: [UInt8] = try handler.run(item.bytes, &sending)
     record.state = try handler.state
     try EntityRecord.check(state: record.state)

@@ -167,11 +167,6 @@ package struct EntityAdministration {
     _ done: @escaping Done<Value>,
     read: @escaping (inout ByteReader) throws(MalformedBytes) -> Value
   ) {
-    // A node that hasn't read its log yet has a format version that is never served.
-    let isOld: Bool = (Forms.oldestServed..<Forms.exact).contains(host.owner.formatVersion)
-    guard !isOld || operation != .find && operation != .retry else {
-      return done(.failure(.tooOld("a retry, and a list by a prefix or of what is overdue,")))
-    }
     let deadline: UInt64 = host.scheduler.deadline(inMs: Self.limitMs)
     host.calls.start(EntityCall(operation, name, at: slot, bytes, deadline: deadline)) { answer in
       done(

@@ -97,11 +97,11 @@ final class EntityBatch {
   }
 
   /// Adds the receipts and the cursors, and removes the entity's messages to itself.
-  func store(in record: inout EntityRecord, of storage: EntityStorage, nowMs: UInt64) {
+  func store(in record: inout EntityRecord, nowMs: UInt64) {
     for case (.call(let request), .success(let reply)) in zip(items, answers) where request.key != 0
     {
       record.receipts.add(
-        key: request.key, fingerprint: storage.fingerprint(of: request), reply: reply, nowMs: nowMs)
+        key: request.key, fingerprint: request.fingerprint, reply: reply, nowMs: nowMs)
     }
     for (pull, done) in zip(pulls, progress) where done.handled > 0 {
       let cursor: EntityRecord.Cursor = pull.cursor(after: done.handled)

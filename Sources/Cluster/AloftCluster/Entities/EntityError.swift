@@ -46,11 +46,6 @@ package struct EntityError: Error, Sendable {
     .interrupted, "its node has stopped serving it meanwhile: the call may have run")
   package static let ended = EntityError(.unavailable, "the node has ended")
 
-  static func tooOld(_ things: String) -> EntityError {
-    EntityError(
-      .invalid, "\(things) need a cluster with format version 8: finish the upgrade of all nodes")
-  }
-
   package let code: Code
   package let text: String
   /// What has become of the write, if this is a write's failure.

@@ -16,7 +16,6 @@ enum EntityOperation: UInt64 {
   case removeMessage
   /// `[ kind ] [ slots, 2 each ]`. The answer is `[ slots that were read 2 ] [ names ]`.
   case list
-  // The others need format version 8.
   /// `[ overdue only 1 ] [ prefix ]`, and then as for `list`.
   case find
   /// Ends the pauses of all that the entity waits for. The answer is as for `remove`.
@@ -143,9 +142,7 @@ struct EntityOperations {
     var record: EntityRecord = stored
     record.receipts = EntityReceipts()
     if record.isEmpty { return [] }
-    if host.owner.formatVersion >= Forms.exact {
-      record.outbox.note { host.failures.lastError(of: $0, at: name) }
-    }
+    record.outbox.note { host.failures.lastError(of: $0, at: name) }
     return ByteWriter.array(capacity: record.byteCount) { writer in
       writer.put(host.clockMs(at: host.scheduler.now()))
       writer.put(raw: record.journalBytes(since: nil))

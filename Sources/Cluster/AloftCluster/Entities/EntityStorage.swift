@@ -110,9 +110,7 @@ final class EntityStorage {
   /// Whether the node's lease has run without a gap since the record was read.
   var hasLease: Bool { leasePeriod == host.leasePeriod || host.isUnfenced }
 
-  var outboxRoom: OutboxRoom {
-    OutboxRoom(of: name, record, isExtended: host.owner.formatVersion >= Forms.exact)
-  }
+  var outboxRoom: OutboxRoom { OutboxRoom(of: name, record) }
 
   /// Whether this message of the draft is in the record.
   func isStored(_ message: EntityOutbox.Message) -> Bool {
@@ -189,11 +187,6 @@ final class EntityStorage {
     let agedMs: UInt64 =
       host.clockMs(at: host.scheduler.now()).saturatingMinus(EntityReceipts.keptMs)
     return receipt?.atMs ?? 0 > agedMs || host.owner.store.hasKey(mark, of: id, sinceMs: agedMs)
-  }
-
-  /// What the receipt of a call with a key keeps of its message.
-  func fingerprint(of request: EntityRequest) -> UInt32 {
-    host.owner.formatVersion >= Forms.exact ? request.fingerprint : 0
   }
 
   /// The answer to a call whose key may have been used; nil if the call is to run.

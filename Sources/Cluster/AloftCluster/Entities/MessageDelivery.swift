@@ -84,7 +84,7 @@ final class MessageDelivery {
 
   /// The sender's owner keeps why its message has failed, for those who ask.
   func tell(_ sender: EntityName, _ reason: String, of number: UInt64) {
-    guard host.owner.formatVersion >= Forms.exact, sentCount < Self.noticesMax else { return }
+    guard sentCount < Self.noticesMax else { return }
     let bytes: [UInt8] = ByteWriter.array(capacity: 512) { writer in
       writer.put(number)
       writer.put(counted: Array(OutgoingMessage.shortened(reason).utf8))

@@ -5,12 +5,9 @@ package struct OutboxRoom: Sendable {
   private static var reserveBytesMin: Int { 80 << 10 }
   /// Effects leave so much free, so that one of them always has room for its result.
   private static var resultBytes: Int { 2 * EffectResult.outputBytesMax }
-  private static let tooOld: EntityError = .tooOld("effects, events and timers with IDs")
 
   /// Nil if its timers aren't known.
   private var entity: EntityName?
-  /// Whether the cluster can store more than plain messages.
-  private var isExtended: Bool = true
   private var usedBytes: Int = 0
   private var stateBytes: Int = 0
   /// The limits of the request that is being handled.
@@ -22,8 +19,8 @@ package struct OutboxRoom: Sendable {
   /// That of an empty outbox.
   package init() {}
 
-  init(of entity: EntityName, _ record: EntityRecord, isExtended: Bool) {
-    (self.entity, self.isExtended) = (entity, isExtended)
+  init(of entity: EntityName, _ record: EntityRecord) {
+    self.entity = entity
     (usedBytes, stateBytes) = (record.outbox.byteCount, record.state.count)
     storedTimers = record.outbox.timers
   }
@@ -75,7 +72,6 @@ package struct OutboxRoom: Sendable {
     if message.role == .cancellation {
       if replaced == nil { return entity == nil }
     } else {
-      guard isExtended || message.isPlain else { throw Self.tooOld }
       var most: Int = message.delayMs == 0 ? bytesMax.atOnce : bytesMax.delayed
       if message.role == .effect { most = max(Self.bytesMax, most - Self.resultBytes) }
       next += message.byteCount

@@ -103,7 +103,7 @@ package struct OutgoingMessage: Sendable {
 
   var timerID: String? { role == .effect ? nil : id }
 
-  /// Whether format version 7 can store it.
+  /// Whether it is stored as a receiver and a body alone.
   var isPlain: Bool { role == .message && id == nil && error == nil }
 
   /// What it takes of an outbox.

@@ -181,8 +181,7 @@ extension ClientListener {
       }
       guard let view else {
         if follower.stage != .over { connection.subscriptions[call.number] = nil }
-        // Clients of the previous release ask for the last events only after this offer.
-        self?.end(call, hasEnded ? outcome.offeringLastEvents : outcome, nil)
+        self?.end(call, outcome, nil)
         return
       }
       let result: SessionResult = .creation(follower.creation)

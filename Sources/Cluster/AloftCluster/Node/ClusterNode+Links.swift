@@ -53,8 +53,7 @@ enum NodeKind {
   static let agedWrite: UInt8 = 26
   /// A `MemberVersion`, at the start of each link.
   static let version: UInt8 = 39
-  /// On the sessions' stream: the previous release asks whether the receiver reads proofs.
-  static let proofs: UInt8 = 31
+  // The kind 31 is retired, and must not be used again.
   /// One byte: whether the sender is low on disk space.
   static let space: UInt8 = 40
   /// One byte: the channel of a message that the sender has dropped.

@@ -204,15 +204,9 @@ package final class ClusterSessions: @unchecked Sendable {
   func called(_ peer: LinkPeer, _ call: IncomingCall, _ message: UnsafeRawBufferPointer) {
     scheduler.stir()
     if call.kind == NodeKind.recall { return unsafe requests.forwarder.recalled(call, message) }
-    if call.kind == NodeKind.proofs { return confirmProofs(call) }
     callCount &+= 1
     if call.kind == NodeKind.census { return unsafe census.called(call, message) }
     unsafe requests.service.called(peer, call, message)
-  }
-
-  /// The previous release asks each peer whether it reads cursors with proofs.
-  private func confirmProofs(_ call: IncomingCall) {
-    _ = unsafe SessionOutcome(.done).bytes.withUnsafeBytes { unsafe node.links.reply(to: call, $0) }
   }
 
   /// A call on the entries' stream.

@@ -62,7 +62,7 @@ final class RequestForwarder {
       return
     }
     var writer: ByteWriter = buffer.take()
-    let age: UInt32 = owner.formatVersion >= Forms.exact ? request.age.word(now: now) : 0
+    let age: UInt32 = request.age.word(now: now)
     if age != 0 {
       writer.put(age)
       writer.put(0 as UInt8)
@@ -73,13 +73,9 @@ final class RequestForwarder {
     let bytes: Int = writer.count
     let start: CallStart = call(node, outerKind, writer, request.deadline, now: now) {
       [self] reply in
-      var (outcome, view): (SessionOutcome, SessionView?) =
+      let (outcome, view): (SessionOutcome, SessionView?) =
         read(reply, request.id, request.principal)
-      if kind == NodeKind.holderWrite {
-        // The lender's successor may be of a release without loans. The next attempt has none.
-        if outcome.code == .malformed { (outcome, view) = (SessionOutcome(.notReady), nil) }
-        route(borrower.releaseReads(of: request.id))
-      }
+      if kind == NodeKind.holderWrite { route(borrower.releaseReads(of: request.id)) }
       requests.returned(request, outcome, view)
     }
     guard case .started = start else { return refuse(request, start, bytes: bytes) }

@@ -103,16 +103,12 @@ final class TopicPublisher {
     var deadline: UInt64 = 0
     // A batch that overran the history would be a gap even for the quickest reader.
     let bytesMax: Int = min(Self.batchBytesMax, Int(spec.options.outboxBytesMax) / 8)
-    let isExact: Bool = owner.formatVersion >= Forms.exact
     for waiting in queue.prefix(batchCountMax) {
       bytes += waiting.byteCount
       events += waiting.write.events.count
       let fits: Bool = bytes <= bytesMax && events <= spec.options.outboxEventsMax / 8
       guard waiting.answer != nil, fits || batch.isEmpty else { break }
-      batch.append(
-        waiting.write.publication(
-          keys, salt: topics.salt, isExact: isExact, ownKey: requests.newKey)
-      )
+      batch.append(waiting.write.publication(keys, salt: topics.salt, ownKey: requests.newKey))
       deadline = max(deadline, waiting.deadline)
     }
     guard !batch.isEmpty else { return finish() }

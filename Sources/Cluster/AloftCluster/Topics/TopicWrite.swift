@@ -38,14 +38,10 @@ package struct TopicWrite: Sendable {
     eventBytes + (key?.count ?? 0) + changeBytes + (events.count + 1) * Self.overheadBytes
   }
 
-  /// - Parameters:
-  ///   - isExact: whether the cluster writes format version 8.
-  ///   - ownKey: makes the key of a write whose caller has given none.
-  func publication(
-    _ keys: SessionKeys, salt: UInt64, isExact: Bool, ownKey: () -> UInt64
-  ) -> EventPublication {
+  /// - Parameter ownKey: makes the key of a write whose caller has given none.
+  func publication(_ keys: SessionKeys, salt: UInt64, ownKey: () -> UInt64) -> EventPublication {
     var made = EventPublication(key: key.map { keys.id(named: $0).low } ?? ownKey(), events: events)
-    made.fingerprint = isExact ? KeyFingerprint.exact(fingerprint) : fingerprint
+    made.fingerprint = KeyFingerprint.exact(fingerprint)
     made.isStrict = isStrict
     made.change = change
     made.condition = after.map { TopicCondition(salt: salt, $0) }

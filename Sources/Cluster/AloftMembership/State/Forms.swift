@@ -17,7 +17,7 @@ package enum Forms {
   /// Every key has a fingerprint of its write, and typed values may have a version.
   package static let exact: UInt8 = 8
   /// The previous release's newest. Earlier ones are read, and raised before anything is served.
-  package static let oldestServed: UInt8 = messaging
+  package static let oldestServed: UInt8 = exact
   package static let newest: UInt8 = exact
 }
 

@@ -155,7 +155,7 @@ extension NodeRoute {
     }
     var sessions: Sessions = node.sessions
     sessions.patience = .milliseconds(milliseconds)
-    let contents: Contents = try await sessions.session(id, principal: principal)
+    let contents: SessionContents = try await sessions.session(id, principal: principal)
       .read(as: .linearizable)
     return (contents.state, contents.version)
   }

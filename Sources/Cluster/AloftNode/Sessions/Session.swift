@@ -1,6 +1,6 @@
 internal import Aloft
 internal import AloftAtomics
-internal import AloftClientCore
+public import AloftClientCore
 internal import AloftCluster
 internal import AloftEngine
 public import AloftSession
@@ -40,27 +40,7 @@ public struct Session: ClusterSession {
   public func hash(into hasher: inout Hasher) { hasher.combine(id) }
 
   /// The contents of a session.
-  public struct Contents: Sendable, Hashable, SessionContents {
-    /// The state, as last written.
-    public var state: [UInt8]
-    /// Changes with each write.
-    public var version: UInt64
-    /// The phase of its life.
-    public var phase: SessionPhase
-    /// The first event in the outbox that isn't acknowledged.
-    public var firstEvent: UInt64
-    /// The number of the next event.
-    public var nextEvent: UInt64
-
-    @usableFromInline
-    package init(_ view: SessionView) {
-      state = unsafe Array(view.bytes)
-      version = view.version
-      phase = view.phase
-      firstEvent = view.firstEvent
-      nextEvent = view.nextEvent
-    }
-  }
+  public typealias Contents = SessionContents
 
   /// How recent a read has to be.
   public enum Consistency: Sendable, Hashable {
@@ -101,12 +81,7 @@ public struct Session: ClusterSession {
   }
 
   /// An event of a session's outbox.
-  public struct Event: Sendable, Hashable {
-    /// The number of the previous event plus one.
-    public let number: UInt64
-    /// The published bytes.
-    public let bytes: [UInt8]
-  }
+  public typealias Event = SessionEvent
 
   /// The outbox's unacknowledged events from a number on, and then each as it is published, at any
   /// node: in order, each once. While the sequence is iterated, the session is attached and doesn't

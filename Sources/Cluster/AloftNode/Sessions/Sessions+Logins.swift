@@ -4,10 +4,6 @@ internal import AloftCluster
 public import AloftSession
 
 extension Sessions {
-  /// Removed.
-  @available(*, unavailable, renamed: "list(principal:)")
-  public func listAll(principal: Principal) async throws -> [SessionID] { [] }
-
   /// Closes the sessions that ``list(principal:after:max:)`` finds, and returns their number.
   /// - Throws: ``SessionFailure``. Some may be open then; the call can be repeated.
   @discardableResult
@@ -44,10 +40,4 @@ extension Session {
     }
     return sessions.session(copy, principal: heir.principal)
   }
-}
-
-extension Session.Contents {
-  /// The fields that `patch` has written, by name.
-  /// - Throws: ``SessionFailure`` with `invalid` if the state is something else.
-  public func fields() throws -> [String: [UInt8]] { try decodeFields() }
 }

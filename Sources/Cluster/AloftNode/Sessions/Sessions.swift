@@ -191,7 +191,6 @@ public struct Sessions: Sendable {
 
 /// The route to the sessions by the program's own node.
 package struct NodeRoute: SessionRoute {
-  package typealias Contents = Session.Contents
   let node: Node
   let principal: Principal
   var ownerTerm: UInt64 = 0

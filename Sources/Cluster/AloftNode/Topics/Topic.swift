@@ -28,13 +28,6 @@ extension Sessions {
     return Topic(name: name, spec: spec, sessions: self)
   }
 
-  /// Removed.
-  @available(*, unavailable, message: "delete `hasStrictKeys:`: a key always compares contents")
-  public func topic(
-    _ name: String, history: Topic.History = Topic.History(),
-    durability: SessionDurability = .replicated, idleTimeout: Duration? = nil, hasStrictKeys: Bool
-  ) -> Topic { topic(name) }
-
   package var topicRoute: TopicRoute {
     TopicRoute(
       home: node.eventLoop.engineLoop, milliseconds: patience.shortLimitMilliseconds ?? .max

@@ -110,8 +110,7 @@ extension SessionOwner {
   func reorderedRepetition(
     _ head: OperationHead, _ body: UnsafeRawBufferPointer, _ number: UInt32
   ) -> SessionOutcome? {
-    guard number != 0, formatVersion >= Forms.exact,
-      let first: SessionOutcome = store.formerEvent(head, on: number),
+    guard number != 0, let first: SessionOutcome = store.formerEvent(head, on: number),
       WriteFingerprint.mayHaveHadOtherOrder(unsafe Array(body))
     else { return nil }
     return repeated(first, of: number)

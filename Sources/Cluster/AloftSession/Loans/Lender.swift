@@ -141,7 +141,7 @@ package final class Lender {
   /// The time of a loan without an attachment; nil if the session gets none.
   private func timeMs(for record: SessionRecord, at owner: SessionOwner) -> UInt64? {
     // A lifetime that isn't firm would wait for the loan.
-    guard owner.formatVersion >= Forms.exact, record.deadline == 0 || record.isFirm,
+    guard record.deadline == 0 || record.isFirm,
       count < owner.limits.memoryBytesMax / Self.memoryBytesPerLoan
     else { return nil }
     let shareMs: UInt64 = record.idleMs == 0 ? .max : UInt64(record.idleMs) / 8

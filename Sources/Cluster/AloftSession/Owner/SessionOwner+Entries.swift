@@ -9,8 +9,7 @@ extension SessionOwner {
     // The sequence and the count are set when the entry is closed.
     SessionEntryHeader(
       origin: identity.id, incarnation: identity.incarnation, sequence: 0, epoch: epoch,
-      operations: 0, form: formatVersion >= Forms.exact ? EntryForm.eighth : EntryForm.fifth,
-      timeMs: clusterNowMs
+      operations: 0, form: entryForm, timeMs: clusterNowMs
     ).write(&building)
   }
 

@@ -125,7 +125,7 @@ extension SessionOwner {
   /// The node that serves the session; nil while there is none.
   package func server(of id: SessionID) -> NodeID? {
     // An owner of an earlier release would accept requests, and give them another meaning.
-    guard formatVersion >= Forms.messaging else { return nil }
+    guard formatVersion >= Forms.oldestServed else { return nil }
     guard let slot: Slot = id.slot else { return id.localNode }
     let owner: NodeID = server(of: slot)
     return owner.rawValue == 0 ? nil : owner

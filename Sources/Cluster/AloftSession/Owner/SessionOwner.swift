@@ -29,6 +29,8 @@ package final class SessionOwner {
 
   /// The format version that the cluster writes. Below 7 no session has a server for this node.
   @safe @exclusivity(unchecked) package var formatVersion: UInt8 = Forms.newest
+  /// The form of its entries. Tests of the readers set an earlier one, to make such a log.
+  @safe @exclusivity(unchecked) package var entryForm: UInt8 = EntryForm.eighth
 
   /// Whether this node may accept requests: it is a member, and its lease runs.
   @safe @exclusivity(unchecked) package var isAccepting = false

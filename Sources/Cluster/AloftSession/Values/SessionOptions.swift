@@ -80,20 +80,6 @@ public struct SessionOptions: Hashable, Sendable {
 
 extension SessionOptions {
   var hasFirmLifetime: Bool { lifetimeMs != 0 && !isLifetimeSoft }
-
-  /// Removed.
-  @available(*, unavailable, message: "delete it: every lifetime is firm")
-  public var isLifetimeFirm: Bool {
-    get { true }
-    set {}
-  }
-
-  /// Removed.
-  @available(*, unavailable, message: "delete it: a key always compares contents")
-  public var hasStrictKeys: Bool {
-    get { true }
-    set {}
-  }
 }
 
 /// Limits for a node's sessions.

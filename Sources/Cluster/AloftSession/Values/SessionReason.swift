@@ -52,7 +52,6 @@ private enum Sentinel {
   static var statesFull: UInt64 { 0xFFFF_FFFD }
   static var unresolvable: UInt64 { 1 }
   static var outcomeForgotten: UInt64 { 2 }
-  static var offersLastEvents: UInt64 { 1 }
 }
 
 extension SessionOutcome {
@@ -115,11 +114,4 @@ extension SessionOutcome {
 
   /// Whether the reason is `lent`. Writes ask this, so it decodes nothing else.
   package var isLent: Bool { code == .notReady && rawNumber == Sentinel.lent }
-
-  /// The same refusal of a client's subscription as `closed` or `forbidden`, which says that the
-  /// node has the query for a session's last events.
-  package var offeringLastEvents: SessionOutcome {
-    assert(code == .closed || code == .forbidden)
-    return SessionOutcome(code, version: version, rawNumber: Sentinel.offersLastEvents)
-  }
 }

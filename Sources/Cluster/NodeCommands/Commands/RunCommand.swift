@@ -65,7 +65,7 @@ struct RunArguments: ParsableArguments {
   @Option(
     help: """
       Defers the cluster's switch to a format version above this one, so that an upgrade can be \
-      undone. At least 7. Default: no limit.
+      undone. At least 8. Default: no limit.
       """)
   var formatVersionMax: String?
   @Option(
