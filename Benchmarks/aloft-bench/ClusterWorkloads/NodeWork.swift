@@ -71,6 +71,10 @@ final class NodeWork: Sendable {
       try await sink.wait(for: numbers[0])
       return "heard \(sink.count)"
     case ("door", 0): return "door \(await current()?.sessionAddress?.description ?? "")"
+    case ("leave", 0):
+      // One that can't leave in time stops as a member, as `aloft-node` does.
+      try? await current()?.leave(within: .seconds(5))
+      return "left"
     case ("number", 0): return "number \(await current()?.status()?.node ?? 0)"
     default:
       for part in parts.withLock({ $0 }) {

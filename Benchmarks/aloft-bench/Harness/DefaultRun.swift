@@ -6,16 +6,16 @@ import BenchSupport
 package struct DefaultScenario: Sendable {
   /// The scenarios in the order of the report.
   package static let all: [DefaultScenario] = [
-    .init("1-cluster", seconds: 3),
-    .init("2-pool", seconds: 6, parts: ["callers=64 call=withLease"]),
-    .init("3-registry", seconds: 4, parts: ["names=1000"]),
-    .init("4-queue", seconds: 3, parts: ["producers=2 batch=1"]),
-    .init("5-memory", seconds: 20, parts: ["spread"]),
-    .init("6-balance", seconds: 8),
-    .init("7-sessions", seconds: 20, parts: ["writers=64", "kills"]),
-    .init("8-internode", seconds: 4, parts: ["bytes=64 senders=1", "outstanding=64"]),
-    .init("9-chaos", seconds: 2),
-    .init("11-endtoend", seconds: 130, parts: ["headline", "recovery-anywhere"]),
+    .init("1-cluster", seconds: 1),
+    .init("2-pool", seconds: 5, parts: ["callers=64 call=withLease"]),
+    .init("3-registry", seconds: 5, parts: ["names=1000"]),
+    .init("4-queue", seconds: 1, parts: ["producers=2 batch=1"]),
+    .init("5-memory", seconds: 17, parts: ["spread"]),
+    .init("6-balance", seconds: 10),
+    .init("7-sessions", seconds: 33, parts: ["writers=64", "kills"]),
+    .init("8-internode", seconds: 6, parts: ["bytes=64 senders=1", "outstanding=64"]),
+    .init("9-chaos", seconds: 7),
+    .init("11-endtoend", seconds: 160, parts: ["headline", "recovery-anywhere"]),
   ]
 
   /// The name of the scenario.

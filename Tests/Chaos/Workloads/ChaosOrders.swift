@@ -45,10 +45,6 @@ struct ChaosOrders: NodePart {
       let loans: UInt64 = all.loans - Self.loans.exchange(all.loans, ordering: .relaxed)
       let recalls: UInt64 = all.recalls - Self.recalls.exchange(all.recalls, ordering: .relaxed)
       return "loans \(loans) \(recalls)"
-    case "leave":
-      // One that can't leave in time stops as a member, as `aloft-node` does.
-      try? await node.leave(within: .seconds(5))
-      return "left"
     default:
       do {
         return try await probe(words).map { "probed \($0)" }
