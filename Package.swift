@@ -9,12 +9,15 @@ typealias Dependency = Target.Dependency
 // somebody who only uses the package. The variable doesn't change the code of a release build: the
 // one that is tested is the one that users get.
 let isOwnBuild = Context.environment["ALOFT_STRICT"] != nil
-let checked: [SwiftSetting] = isOwnBuild ? [.treatAllWarnings(as: .error)] : []
+// Swift 6.4 warns of many `unsafe` markers that 6.3 requires, so no source satisfies both.
+//
 // The `async` path uses internals of Swift's runtime only with the compilers that it was tested
 // with. Later ones get Swift's public calls, and so does ALOFT_PUBLIC_TASK_API=1.
 #if compiler(>=6.4)
+  let checked: [SwiftSetting] = []
   let usesPublicTaskAPI = true
 #else
+  let checked: [SwiftSetting] = isOwnBuild ? [.treatAllWarnings(as: .error)] : []
   let usesPublicTaskAPI = Context.environment["ALOFT_PUBLIC_TASK_API"] == "1"
 #endif
 let taskAPI: [SwiftSetting] = usesPublicTaskAPI ? [.define("ALOFT_PUBLIC_TASK_API")] : []

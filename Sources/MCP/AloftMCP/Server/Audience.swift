@@ -62,7 +62,9 @@ final class Audience: Sendable {
       return !state.isRelaying
     }
     if isFirst {
-      Task.detached { while self.relayChanges() { try await Task.sleep(for: .milliseconds(20)) } }
+      _ = Task.detached {
+        while self.relayChanges() { try await Task.sleep(for: .milliseconds(20)) }
+      }
     }
   }
 

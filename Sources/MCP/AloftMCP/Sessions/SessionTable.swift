@@ -135,7 +135,7 @@ package final class SessionTable: Sendable {
   /// Ends idle sessions, for as long as there are any sessions.
   private func watch(_ idleTimeout: Duration) {
     let pause = min(idleTimeout / 4, .seconds(30))
-    Task { [weak self] in
+    _ = Task { [weak self] in
       while true {
         try await Task.sleep(for: max(pause, .milliseconds(1)))
         guard let self, endIdle(since: .now - idleTimeout) else { return }

@@ -42,7 +42,7 @@ final class TaskTable: Sendable {
 
   /// Forgets results whose time is over, for as long as there are any tasks.
   private func watch() {
-    Task { [weak self] in
+    _ = Task { [weak self] in
       while true {
         try await Task.sleep(for: .seconds(10))
         guard let self, forgetOver() else { return }

@@ -32,7 +32,7 @@ final class Tunnel: Sendable {
 
   deinit {
     if isOver.load(ordering: .relaxed) { return }
-    Task { [send, id] in try await send([TunnelExit.Call.close.rawValue] + id) }
+    _ = Task { [send, id] in try await send([TunnelExit.Call.close.rawValue] + id) }
   }
 
   private func ask(

@@ -62,7 +62,7 @@ final class TunnelExit: Sendable {
 
   func listen(on web: Runtime, _ server: HTTPServer) async throws {
     _ = try await web.listen(on: address, handler: server)
-    Task { [weak self] in
+    _ = Task { [weak self] in
       while self != nil {
         try await Task.sleep(for: Self.silenceMax / 4)
         await self?.closeAbandoned()

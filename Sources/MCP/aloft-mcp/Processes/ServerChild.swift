@@ -51,10 +51,10 @@ final class ServerChild: ProcessHandler {
   func stop(after grace: Duration) {
     guard let start = state.withLock({ $0.onExit == nil ? nil : $0.start }) else { return }
     let loop: EventLoop = launcher.supervisor.eventLoop
-    Task(executorPreference: loop.executor) { [supervisor = launcher.supervisor, name] in
+    _ = Task(executorPreference: loop.executor) { [supervisor = launcher.supervisor, name] in
       await start.value
       try loop.schedule(after: grace) {
-        Task(executorPreference: loop.executor) { try await supervisor.remove(name) }
+        _ = Task(executorPreference: loop.executor) { try await supervisor.remove(name) }
       }
     }
   }
