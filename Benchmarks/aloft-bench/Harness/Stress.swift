@@ -128,7 +128,7 @@ package struct Stress<Catalog: ScenarioCatalog>: ParsableCommand {
   }
 
   private func chosen() throws -> [String] {
-    guard let only else { return all ? scenarioIDs : DefaultScenario.all.map(\.id) }
+    guard let only else { return all || parts != nil ? scenarioIDs : DefaultScenario.all.map(\.id) }
     let words = only.split(separator: ",").map { $0.trimmingCharacters(in: .whitespaces) }
     for word in words where !scenarioIDs.contains(where: { Self.matches($0, word) }) {
       throw ValidationError(

@@ -9,6 +9,8 @@ package struct Headline {
   package var figure: String
   package var text: String
 
+  static let noPeer: String = "none was run"
+
   /// One for each of the nine scenarios, by the calls that the guides teach first.
   package static let all = [
     Headline(
@@ -79,7 +81,7 @@ package struct Headline {
     func lead(_ ratio: Double) -> Double { figure.hasSuffix("_per_s") ? ratio : 1 / ratio }
     func lead(over peer: Entry) -> Double { lead(peer.ratio?.median ?? ours.median / peer.median) }
     guard let peer = entries.dropFirst().min(by: { lead(over: $0) < lead(over: $1) }) else {
-      return [text, ours.value, "none was run", ""]
+      return [text, ours.value, Self.noPeer, ""]
     }
     let quartiles: [String] = (peer.ratio?.quartiles ?? []).map { lead($0) }.sorted().map {
       String(format: "%.2f", $0)

@@ -68,7 +68,7 @@ package struct Report {
   package func firstPage(_ rows: [Row]) -> [Table] {
     let required = Table(
       title: "100,000 clients at any node; with a lead above 1, Aloft is ahead",
-      columns: Requirement.columns, widths: [-37, -12, 10, 12, 5, -6],
+      columns: Requirement.columns, widths: [-38, -12, 10, 12, 5, -6],
       lines: Requirement.all.flatMap { $0.lines(rows, system: system) })
     let scenarios = [false, true].map { isShared in
       Table(
@@ -94,6 +94,10 @@ package struct Report {
     let rows = rows
     var text = ""
     for table in firstPage(rows) { text += "\n\(table.title)\n\(table.text)" }
+    if text.contains(Headline.noPeer) {
+      text += "  Some rows need another system as their peer: "
+      text += Machine.read().advice("script/stress --with-peers") + ".\n"
+    }
     text += "\n" + Self.legend
     for (number, scenario) in listed.enumerated() {
       text += "\n[\(number + 1)/\(listed.count)] \(scenario.id)  \(scenario.title)\n"

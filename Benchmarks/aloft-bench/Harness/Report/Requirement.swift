@@ -8,7 +8,7 @@ package struct Requirement: Sendable {
       "50,000 requests a second, three nodes", "anywhere nodes=3", "ops_per_s", .atLeast(50_000)),
     Requirement("a p99 latency of 100 ms at most", "anywhere nodes=3", "p99_us", .atMost(100_000)),
     Requirement(
-      "recovery from a kill within 2 s (p99)", "recovery-anywhere", "recovery_p99_ms",
+      "recovery within 2 s, seven nodes (p99)", "recovery-anywhere", "recovery_p99_ms",
       .atMost(2_000)
     ),
   ]

@@ -1,16 +1,17 @@
 /// The last screen of a stress test: a line for each scenario, with one figure and a verdict.
 package struct Summary {
-  /// The figure that stands for each scenario. The texts fit into 25 columns.
+  /// The figure that stands for each scenario. For the nine it is that of the first page.
+  /// The texts fit into 25 columns.
   package static let keyFigures: [Headline] = [
     key("1-cluster", "nodes=4", "formation_ms", "to form a cluster of four"),
-    key("2-pool", "callers=64 call=withLease loops=2", "cycles_per_s", "leases and returns"),
+    key("2-pool", "callers=64 call=withLease foreign-tasks", "cycles_per_s", "leases and returns"),
     key("3-registry", "names=1000 senders=2 by=string", "routed_per_s", "messages by name"),
-    key("4-queue", "producers=2 on-loops", "msgs_per_s", "messages to mailboxes"),
+    key("4-queue", "producers=2 on-threads batch=1", "msgs_per_s", "messages to mailboxes"),
     key("5-memory", "spread", "rss_bytes_per_connection", "for an open connection"),
     key("6-balance", "nodes=4", "max_deviation_pct", "off an even share"),
     key("7-sessions", "writers=64 replicated", "creates_per_s", "durable sessions created"),
-    key("8-internode", "bytes=64 senders=1", "msgs_per_s", "messages between nodes"),
-    key("9-chaos", "", "recovery_ms", "to restart killed workers"),
+    key("8-internode", "bytes=64 senders=1 tls", "msgs_per_s", "messages between nodes"),
+    key("9-chaos", "workers=100000", "recovery_ms", "to restart killed workers"),
     key("10-echo", "conns=64 pipeline=1 closed-loop", "ops_per_s", "TCP requests"),
     key("11-endtoend", "anywhere store=embedded", "ops_per_s", "requests at any node"),
     key("12-tools", "clients=64 closed-loop", "calls_per_s", "tool calls over HTTP"),

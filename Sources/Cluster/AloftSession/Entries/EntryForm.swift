@@ -11,7 +11,7 @@
 /// third changed nothing here. The fifth adds operations and fields, too, and gives each entry the
 /// time at which its owner began it. The sixth adds a field to `upkeep`, and its entries have the
 /// header of the fifth. In the eighth, a caller's key is stored with a fingerprint of its write.
-/// Owners write it from format version 8 on, and the fifth until then.
+/// Owners write only that one.
 package enum EntryForm {
   package static let first: UInt8 = 1
   package static let second: UInt8 = 2

@@ -27,7 +27,7 @@ package final class SessionOwner {
   @safe @exclusivity(unchecked) package internal(set) var isClockSet = false
   let lease: UInt64
 
-  /// The format version that the cluster writes. Below 7 no session has a server for this node.
+  /// The format version that the cluster writes. Below 8 no session has a server for this node.
   @safe @exclusivity(unchecked) package var formatVersion: UInt8 = Forms.newest
   /// The form of its entries. Tests of the readers set an earlier one, to make such a log.
   @safe @exclusivity(unchecked) package var entryForm: UInt8 = EntryForm.eighth

@@ -21,7 +21,7 @@ package enum SessionOperation: Hashable, Sendable {
   case setPhase(SessionPhase)
   /// 0 for none.
   case setIdleTimeout(milliseconds: UInt32)
-  /// From now on; 0 for none. Only clients of the previous release set one that isn't firm.
+  /// From now on; 0 for none. Only a stored session has one that isn't firm.
   case setLifetime(milliseconds: UInt64, isFirm: Bool)
   /// Changes nothing. Its sequence tells the session that the writer has all earlier outcomes.
   case releaseOutcomes
