@@ -15,12 +15,12 @@ struct EffectStories {
   /// Fails at its first attempt, and hangs for 0 cents.
   private struct Charge: Effect, Equatable {
     var cents: Int
-    var retry: EffectRetry { EffectRetry(attempts: cents < 0 ? 1 : 2, pause: .milliseconds(1)) }
+    var retry: EffectRetry { EffectRetry(attempts: cents < 0 ? 1 : 2, pause: .seconds(900)) }
 
     func run(_ run: EffectRun<Provider>) async throws -> Int? {
       run.environment.keys.withLock { $0.append(run.id) }
       if cents == 0 { try await Task.sleep(for: .seconds(900)) }
-      guard run.attempt > 1 else { throw EntityFailure("down") }
+      guard run.attempt > 1 else { throw RetryAfter(.milliseconds(1), "down") }
       return cents > 99 ? nil : cents
     }
   }
@@ -46,7 +46,7 @@ struct EffectStories {
       case .note(let text): notes.append(text)
       case .hold:
         try context.send(.note("late"), to: Self.self, context.name, after: .seconds(9), id: "hold")
-      case .close: self = Self()
+      case .close: context.delete()
       case .flood: for _ in 0..<9 { try context.publish([Int](0..<5_000), to: "flood") }
       case .other: try context.perform(Other())
       }
@@ -70,7 +70,7 @@ struct EffectStories {
     return nil
   }
 
-  @Test("An effect gets its environment, and a shutdown cancels it", arguments: [1, 2])
+  @Test("An effect gets its environment, and a shutdown counts one that hangs", arguments: [1, 2])
   func onNode(loops: Int) async throws {
     let root: URL = FileManager.default.temporaryDirectory.appending(path: "aloft-\(UUID())")
     defer { try? FileManager.default.removeItem(at: root) }
@@ -81,7 +81,7 @@ struct EffectStories {
     let node: Node = try await runtime.join(options)
     await #expect(throws: Never.self) { try await use(node) }
     await runtime.shutdown(within: .seconds(60))
-    #expect(runtime.shutdownReport?.isClean == true)
+    #expect(runtime.shutdownReport?.tasks == 1)
   }
 
   private func use(_ node: Node) async throws {
@@ -95,6 +95,11 @@ struct EffectStories {
       try await tills["a"].call(.charge(cents))
       _ = try await events.next()
     }
+    async let noted: Till = tills["c"].state(within: .seconds(120)) { $0.notes.count == 2 }
+    #expect(
+      await code { try await tills["c"].state(within: .milliseconds(20)) { _ in false } } == .busy)
+    for text in ["x", "y"] { try await tills["c"].call(.note(text)) }
+    #expect(try await noted.notes == ["x", "y"])
     #expect(try await tills["a"].state().notes == ["7: 7", "100: 0", "32: down"])
     #expect(provider.keys.withLock { $0.count == 5 && Set($0).count == 3 })
     #expect(await code { try await tills["a"].call(.flood) } == .limit)

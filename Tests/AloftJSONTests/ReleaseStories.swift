@@ -13,12 +13,11 @@ struct ReleaseStories {
 
     deinit { try? FileManager.default.removeItem(at: root) }
 
-    func release(formatVersionMax: Int? = nil, _ body: (Node) async throws -> Void) async throws {
+    func release(_ body: (Node) async throws -> Void) async throws {
       let runtime = try Runtime(.init(eventLoops: 1, connectionsMax: 128))
       let key = Array("a key for the tests of values".utf8)
       var options = NodeOptions(name: "a", keys: [key], data: root.path)
       options.timing = .relaxed
-      options.formatVersionMax = formatVersionMax
       let node: Node = try await runtime.join(options, within: .seconds(120))
       await #expect(throws: Never.self) { try await body(node) }
       await runtime.shutdown(within: .seconds(60))
@@ -172,7 +171,8 @@ struct ReleaseStories {
       await #expect(throws: DecodingError.self) { try await orders["a"].state() }
       #expect(try await orders["b"].call(.lapse) == "lapsed")
       let newer = node.entities(of: Third.self)["b"]
-      #expect(await failure { try await newer.call(.lapse) }.contains("has version 3"))
+      #expect(try await newer.call(.lapse) == "lapsed")
+      #expect(await failure { try await newer.call(.look) }.contains("can't decode"))
     }
   }
 

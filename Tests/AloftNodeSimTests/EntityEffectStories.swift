@@ -6,41 +6,12 @@ import Testing
 
 /// Effects and events, and how what is stuck is freed. `aloft-sim --shop` has their faults.
 struct EntityEffectStories {
-  /// Answers an effect with its own text. `down` fails until it is repaired, `hang` returns only
-  /// when it is cancelled, `new` is unknown until the repair, and `big` has a large output.
-  private final class Provider {
-    var attempts: [EffectAttempt] = []
-    var isRepaired: Bool = false
-    var hangingCount: Int = 0
-
-    func start(
-      _ attempt: EffectAttempt, _ done: @escaping @Sendable (EntityAnswer) -> Void
-    ) -> () -> Void {
-      attempts.append(attempt)
-      switch isRepaired ? "" : String(decoding: attempt.effect, as: UTF8.self) {
-      case "down": done(.failure(EntityError(.thrown, "it is down")))
-      case "new": done(.failure(EntityError(.invalid, "it is unknown")))
-      case "big": done(.success(Array(repeating: 46, count: 17_000)))
-      case "wide": done(.success(Array(repeating: 46, count: 16_000)))
-      case "hang":
-        hangingCount += 1
-        return { [self] in
-          hangingCount -= 1
-          done(.failure(EntityError(.thrown, "cancelled")))
-        }
-      default: done(.success(attempt.effect))
-      }
-      return {}
-    }
-  }
-
-  private let provider: Provider = .init()
+  private let provider: EffectProvider = .init()
 
   private func makeScene(nodes: Int = 1, effectsMax: Int = 1_024) throws -> EntityScene {
     let scene = try EntityScene(nodes: nodes)
-    (scene.startEffect, scene.options.effectsMax) = (provider.start, effectsMax)
-    scene.options.onFailure = { _, _ in }
-    scene.hostNotebooks(sharing: true)
+    scene.options.effectsMax = effectsMax
+    scene.hostNotebooks(with: provider)
     return scene
   }
 
@@ -125,9 +96,10 @@ struct EntityEffectStories {
   @Test("An effect that deploys cut off runs again at once, and one that loses its node pauses")
   func cutOff() throws {
     let scene: EntityScene = try makeScene()
-    scene.ask("a", "?hang")
+    scene.ask("a", "?stuck")
+    scene.run(ms: 100)
     for count in 2...5 {
-      scene.restartInOrder(scene.sim.hosts[0])
+      #expect(scene.restartInOrder(scene.sim.hosts[0])?.tasks == 1)
       #expect(provider.hangingCount == 0)
       #expect(scene.run(ms: 3_500) { provider.attempts.count == count })
     }
@@ -136,7 +108,7 @@ struct EntityEffectStories {
     provider.isRepaired = true
     #expect(!scene.run(ms: 3_500) { provider.attempts.count > 5 })
     scene.run(ms: 10_000)
-    #expect(try scene.text(of: "a") == "hang" && provider.attempts.allSatisfy { $0.number == 1 })
+    #expect(try scene.text(of: "a") == "stuck" && provider.attempts.allSatisfy { $0.number == 1 })
     scene.end()
   }
 

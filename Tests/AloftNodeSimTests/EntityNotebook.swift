@@ -6,20 +6,25 @@ import Testing
 
 /// An entity that obeys the words of a message, and replies with its state:
 ///
-/// - `+TEXT` appends to its state, `pad` appends 300 KB, `clear` empties it, and `fail` throws.
+/// - `+TEXT` appends to its state, `pad` appends 300 KB, `clear` deletes it, and `fail` throws.
+/// - `reset` empties its state, and keeps its timers.
 /// - `long` has the reply filled to 1,000 bytes.
 /// - `NAME<WORDS`, `NAME@MS<WORDS` and `NAME*TIMES<WORDS` send words, which commas separate.
 /// - `again` sends the message to `a` again, in two seconds.
 /// - `NAME@MS#ID<WORDS` gives the timer an ID, and `-ID` cancels it.
 /// - `!TEXT` publishes to the topic `t`, and `?TEXT` is an effect with three attempts of a second.
-///   Its result is appended to the state, but that of `wide` leads to the effect `n`.
+///   Its result is appended to the state, but that of `wide` leads to the effect `n`, that of `>TEXT`
+///   to the effect `TEXT`, and that of `odd` throws. `stuck` has a minute for each attempt. An
+///   effect's text is its concurrency group.
 struct EntityNotebook: PureEntity {
   var state: [UInt8]
 
   mutating func handle(_ message: [UInt8], _ sending: inout Sending) throws -> [UInt8] {
     if let result = EffectResult(message) {
-      guard result.effect != Array("wide".utf8) else {
-        try act(on: "?n", &sending)
+      let effect = String(decoding: result.effect, as: UTF8.self)
+      if effect == "odd" { throw EntityError(.thrown, "an odd result") }
+      if effect == "wide" || effect.hasPrefix(">") {
+        try act(on: effect == "wide" ? "?n" : "?\(effect.dropFirst())", &sending)
         return []
       }
       state += (try? result.outcome.get()) ?? Array("failed".utf8)
@@ -36,7 +41,11 @@ struct EntityNotebook: PureEntity {
       if word == "again" { try send(message, to: "a@2000", &sending) }
       if word.hasPrefix("+") { state += word.utf8.dropFirst() }
       if word == "pad" { state += Array(repeating: 46, count: 300_000) }
-      if word == "clear" { state = [] }
+      if word == "clear" {
+        state = []
+        sending.cancelOwnTimers()
+      }
+      if word == "reset" { state = [] }
       if word == "long" { length = 1_000 }
       if word == "fail" { throw EntityError(.thrown, "on purpose") }
     }
@@ -45,11 +54,14 @@ struct EntityNotebook: PureEntity {
 
   private func act(on word: Substring, _ sending: inout Sending) throws {
     let rest = String(word.dropFirst())
-    let retry = EffectRetry(attempts: 3, timeLimit: .seconds(1), pause: .seconds(20))
+    let retry = EffectRetry(
+      attempts: 3, timeLimit: .seconds(rest == "stuck" ? 60 : 1), pause: .seconds(20))
+    let labels = EffectLabels(type: "Note", group: rest, caseName: rest)
     switch word.first {
     case "-": try sending.send(OutgoingMessage(cancelling: rest))
     case "!": try sending.send(OutgoingMessage(event: Array(rest.utf8), topic: "t"))
-    case "?": try sending.send(OutgoingMessage(effect: Array(rest.utf8), retry: retry))
+    case "?":
+      try sending.send(OutgoingMessage(effect: Array(rest.utf8), retry: retry, labels: labels))
     default: break
     }
   }

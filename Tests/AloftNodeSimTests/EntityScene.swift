@@ -182,10 +182,13 @@ final class EntityScene {
   }
 
   /// Shuts a node down as a deploy does, and starts it again.
-  func restartInOrder(_ host: SimHost) {
-    host.perform { _ in host.shutDown(withinMs: 30_000) { _ in } }
+  @discardableResult
+  func restartInOrder(_ host: SimHost) -> ShutdownReport? {
+    var report: ShutdownReport?
+    host.perform { _ in host.shutDown(withinMs: 30_000) { report = $0 } }
     #expect(run(ms: 40_000) { host.node == nil })
     host.start(afterMs: 0...0)
+    return report
   }
 
   func end() {

@@ -44,12 +44,11 @@ struct Shop: AsyncProgram {
     }
     try await shows["gig"].call(.add(seats: 2))
     for (name, cents) in [("ann", 2_500), ("bo", 99_900), ("cy", 2_500), ("di", 2_500)] {
-      var status: Order.Status = try await orders[name].call(.place(show: "gig", cents: cents))
-      while [.reserving, .paying].contains(status) {
-        try await Task.sleep(for: .milliseconds(50))
-        status = try await orders[name].state().status
+      try await orders[name].call(.place(show: "gig", cents: cents))
+      let order: Order = try await orders[name].state(within: .seconds(300)) {
+        ![.reserving, .paying].contains($0.status)
       }
-      print("\(name): \(status)")
+      print("\(name): \(order.status)")
     }
     print("charges:", await provider.charges.count)
     watching.cancel()

@@ -1,4 +1,5 @@
 public import AloftCluster
+internal import AloftEngine
 internal import AloftJSON
 internal import AloftNode
 
@@ -17,21 +18,32 @@ internal import AloftNode
 /// effect, so make that an enum if it has several. Its effects run side by side, in no order.
 ///
 /// **Threads**: a task on an event loop, so it may suspend but must not block. The task is
-/// cancelled at its time limit, and when its node stops serving the entity.
+/// cancelled at its time limit, when its node loses the entity, and five seconds after its node has
+/// begun to stop or to hand the entity over.
 public protocol Effect: Codable, Sendable {
   /// What its entity gets, of up to 16 KiB as JSON.
   associatedtype Output: Codable & Sendable
   /// What the program gives to `host`, such as its clients and pools; or `Void`.
   associatedtype Environment: Sendable
 
+  /// The name that is stored with each effect, which is the type's own by default. An effect runs
+  /// only as the type with its name, so give a type that you rename its former name here.
+  static var storedName: String { get }
+
   /// Its time limit, and how it is repeated.
   var retry: EffectRetry { get }
 
+  /// The name by which a node limits the effects that run at once, such as that of its provider.
+  /// By default it is the name of an enum's case, and one name for all values of another type.
+  var concurrencyGroup: String { get }
+
   /// Makes one attempt. An error leads to the next one, so return a final refusal as the output.
+  /// Throw a ``RetryAfter`` to choose the pause before the next one.
   nonisolated(nonsending) func run(_ run: EffectRun<Environment>) async throws -> Output
 
   /// Turns a stored effect of its entity's `version` into one of the next version. By default it
-  /// changes nothing.
+  /// changes nothing. It also gets the effects of this release, to find out whether it changes
+  /// them, so it must not trap on them.
   static func migrate(effect: inout StoredJSON, from version: Int) throws
 
   /// Does the same for an output.
@@ -39,12 +51,44 @@ public protocol Effect: Codable, Sendable {
 }
 
 extension Effect {
+  /// The name of the type, without its module or the types around it.
+  public static var storedName: String { String(describing: Self.self) }
+  /// The name of its enum's case.
+  public var concurrencyGroup: String { caseName }
   /// The defaults of `EffectRetry`.
   public var retry: EffectRetry { EffectRetry() }
   /// Leaves the effect as it is.
   public static func migrate(effect: inout StoredJSON, from version: Int) throws {}
   /// Leaves the output as it is.
   public static func migrate(output: inout StoredJSON, from version: Int) throws {}
+
+  /// Empty unless its type is an enum.
+  private var caseName: String {
+    let mirror = Mirror(reflecting: self)
+    guard mirror.displayStyle == .enum else { return "" }
+    return mirror.children.first?.label ?? String(describing: self)
+  }
+
+  /// The entry of an outbox for this effect, whose stored form is `bytes`.
+  func outgoing(_ bytes: [UInt8]) throws -> OutgoingMessage {
+    let labels = EffectLabels(type: Self.storedName, group: concurrencyGroup, caseName: caseName)
+    return try OutgoingMessage(effect: bytes, retry: retry, labels: labels)
+  }
+}
+
+/// The error of an attempt that knows when the next one should be made, as from the header
+/// `Retry-After`. It counts as a failed attempt.
+public struct RetryAfter: Error, Hashable, Sendable, CustomStringConvertible {
+  /// The least pause, of which 49 days count at most. It may be up to a quarter longer. With zero
+  /// or less, the effect's usual pause applies.
+  public let delay: Duration
+  /// Why the attempt has failed.
+  public let description: String
+
+  /// Replaces the next pause of the effect's `retry`, and its `pauseMax`.
+  public init(_ delay: Duration, _ reason: String = "the attempt has asked for a later one") {
+    (self.delay, description) = (delay, reason)
+  }
 }
 
 /// One attempt of an ``Effect``.
@@ -75,12 +119,30 @@ public struct NoEffect: Effect {
 /// An entity's effects as they are stored and run.
 extension TypedEntity {
   static func outgoing(_ effect: PerformedEffect) throws -> OutgoingMessage {
-    try OutgoingMessage(effect: versioned(JSONCoding.storedBytes(effect)), retry: effect.retry)
+    let json: [UInt8] = try JSONCoding.storedBytes(effect)
+    return try effect.outgoing(stamped(json, PerformedEffect.migrate(effect:from:)))
   }
 
+  /// The stored form of an output.
+  package static func stored(output: PerformedEffect.Output) throws -> [UInt8] {
+    stamped(try JSONCoding.storedBytes(output), PerformedEffect.migrate(output:from:))
+  }
+
+  /// Decodes an effect, which must be of this type unless a migration converts it.
+  /// - Parameter type: the name of its type, if that was stored.
   /// - Throws: `EntityFailure`.
-  static func effect(from bytes: [UInt8]) throws -> PerformedEffect {
-    try whole(bytes, "an effect", "migrate(effect:from:)", PerformedEffect.migrate(effect:from:))
+  package static func effect(from bytes: [UInt8], type: String?) throws -> PerformedEffect {
+    var isConverted: Bool = false
+    let effect: PerformedEffect = try whole(bytes, "an effect", "migrate(effect:from:)") {
+      let former: [UInt8] = $0.bytes
+      try PerformedEffect.migrate(effect: &$0, from: $1)
+      isConverted = isConverted || $0.bytes != former
+    }
+    guard let type, type != PerformedEffect.storedName, !isConverted else { return effect }
+    throw EntityFailure(
+      "the \(kind) hasn't run an effect of the type \(type) as a \(PerformedEffect.storedName). If "
+        + "a newer release has stored it, deploy that. If you have renamed the type, set its "
+        + "storedName to \(type.debugDescription)")
   }
 
   /// - Throws: `EntityFailure`.
@@ -95,14 +157,18 @@ extension TypedEntity {
     let task: Task<Void, Never> = Task.detached(executorPreference: attempt.executor) {
       var code: EntityError.Code = .invalid
       do {
-        let effect: PerformedEffect = try effect(from: attempt.effect)
+        let effect: PerformedEffect = try effect(from: attempt.effect, type: attempt.type)
         code = .thrown
         let run = EffectRun(
           id: attempt.id, attempt: attempt.number, entity: attempt.entity, environment: environment)
         let output: PerformedEffect.Output = try await effect.run(run)
-        done(.success(try versioned(JSONCoding.storedBytes(output))))
+        done(.success(try stored(output: output)))
       } catch {
-        done(.failure(EntityError(code, "\(error)")))
+        var failure = EntityError(code, "\(error)")
+        if let chosen: Duration = (error as? RetryAfter)?.delay {
+          failure.pauseMs = UInt32(clamping: chosen.milliseconds)
+        }
+        done(.failure(failure))
       }
     }
     return { task.cancel() }

@@ -1,6 +1,7 @@
 internal import AloftCluster
 internal import AloftJSON
 internal import AloftNode
+public import FoundationEssentials
 
 /// Typed entities without a node, for a test of how they work together.
 ///
@@ -17,11 +18,17 @@ internal import AloftNode
 ///
 /// **Threads**: one at a time.
 public final class EntityTestBed {
-  private var entities: DetachedEntities = .init()
+  private var entities: DetachedEntities
 
-  /// Hosts these types.
+  /// The time that handlers get as `context.now`. Only ``advance(by:)`` changes it.
+  public var now: Date { Date(milliseconds: entities.nowMs) }
+
+  /// Hosts these types. By default the clock begins at midnight UTC on 1 January 2001.
   /// - Throws: `EncodingError` for a first value.
-  public init(_ types: any TypedEntity.Type...) throws {
+  public init(
+    _ types: any TypedEntity.Type..., now: Date = Date(timeIntervalSinceReferenceDate: 0)
+  ) throws {
+    entities = DetachedEntities(nowMs: now.milliseconds)
     for type in types { try host(type) }
   }
 
@@ -36,7 +43,7 @@ public final class EntityTestBed {
   public func call<Value: TypedEntity>(
     _ type: Value.Type, _ name: String, _ request: Value.Request
   ) throws -> Value.Reply {
-    let bytes: [UInt8] = try Value.versioned(JSONCoding.bytes(request))
+    let bytes: [UInt8] = try Value.stamped(request: JSONCoding.bytes(request))
     let reply: [UInt8] = try publicly {
       try entities.call(EntityName(kind: Value.kind, name: name), bytes)
     }
@@ -61,7 +68,7 @@ public final class EntityTestBed {
     of type: Value.Type, _ name: String
   ) throws -> [Value.PerformedEffect] {
     try publicly { entities.effects(of: try EntityName(kind: Value.kind, name: name)) }
-      .map { try Value.effect(from: $0.body) }
+      .map { try Value.effect(from: $0.body, type: $0.labels?.type) }
   }
 
   /// Gives an output to one of the entity's ``effects(of:_:)``, by default to the oldest.
@@ -70,7 +77,7 @@ public final class EntityTestBed {
     of type: Value.Type, _ name: String, at index: Int = 0,
     with output: Value.PerformedEffect.Output
   ) throws {
-    let bytes: [UInt8] = try Value.versioned(JSONCoding.storedBytes(output))
+    let bytes: [UInt8] = try Value.stored(output: output)
     try finish(Value.kind, name, at: index, .success(bytes))
   }
 
@@ -92,12 +99,7 @@ public final class EntityTestBed {
   private func finish(_ kind: String, _ name: String, at index: Int, _ answer: EntityAnswer) throws
   {
     try publicly {
-      let entity = try EntityName(kind: kind, name: name)
-      let all: [OutgoingMessage] = entities.effects(of: entity)
-      guard all.indices.contains(index) else {
-        throw EntityError(.invalid, "\(entity) has \(all.count) effects, and none at \(index)")
-      }
-      try entities.finish(all[index], of: entity, answer)
+      try entities.finishEffect(at: index, of: EntityName(kind: kind, name: name), answer)
     }
   }
 }

@@ -51,6 +51,12 @@ final class FirstValue<Value: TypedEntity>: Sendable {
     guard Value.version >= 1 else {
       throw SessionFailure(.invalid, "an entity's version must be at least 1, not \(Value.version)")
     }
+    guard (1...Value.version).contains(Value.stateVersion) else {
+      throw SessionFailure(
+        .invalid,
+        "the stateVersion of the \(Value.kind) must be between 1 and its version \(Value.version), "
+          + "not \(Value.stateVersion)")
+    }
     self.node = node
     json = Value.hasVaryingFirstValue ? nil : try JSONCoding.bytes(Value())
     if let json, let list = UnstableList(in: json, of: Value.self) {

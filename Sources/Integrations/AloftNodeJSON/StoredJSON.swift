@@ -13,6 +13,8 @@ public struct StoredJSON: Sendable, CustomStringConvertible {
   private typealias Part = (name: String, value: StoredJSON)
 
   private(set) var bytes: [UInt8]
+  /// The default of `migrate(state:from:)` has got it, so the entity's type has none of its own.
+  var hasMetNoMigration: Bool = false
 
   /// The JSON of a value.
   /// - Throws: `EncodingError`.
@@ -22,7 +24,7 @@ public struct StoredJSON: Sendable, CustomStringConvertible {
     self.bytes = try JSONTree(bytes, allowsNaN: true).bytes(of: JSONTree.root)
   }
 
-  private init(checked bytes: [UInt8]) { self.bytes = bytes }
+  init(checked bytes: [UInt8]) { self.bytes = bytes }
 
   /// Its text.
   public var description: String { String(decoding: bytes, as: UTF8.self) }
@@ -38,7 +40,11 @@ public struct StoredJSON: Sendable, CustomStringConvertible {
     get { isObject ? parts.first { $0.name == name }?.value : nil }
     set {
       guard isObject else { return }
-      parts = parts.filter { $0.name != name } + (newValue.map { [(name, $0)] } ?? [])
+      var all: [Part] = parts
+      let index: Int = all.firstIndex { $0.name == name } ?? all.count
+      all.removeAll { $0.name == name }
+      if let newValue { all.insert((name, newValue), at: index) }
+      parts = all
     }
   }
 

@@ -80,7 +80,8 @@ public struct TypedEntityReference<Value: TypedEntity>: Sendable {
   ) async throws -> Value.Reply {
     let json: [UInt8] = try JSONCoding.bytes(request)
     do {
-      let reply: [UInt8] = try await untyped.call(Value.versioned(json), key: key, within: limit)
+      let reply: [UInt8] = try await untyped.call(
+        Value.stamped(request: json), key: key, within: limit)
       return try JSONCoding.value(Value.Reply.self, reply)
     } catch let failure as SessionFailure {
       throw failure.explained(by: json, of: Value.Request.self)
@@ -92,6 +93,21 @@ public struct TypedEntityReference<Value: TypedEntity>: Sendable {
   ///   `EntityReference.describe()` does.
   public func state() async throws -> Value {
     try Value.stored(await untyped.describe()?.state ?? [])
+  }
+
+  /// Waits until its stored value meets a condition, and returns that value.
+  ///
+  /// ```swift
+  /// let order = try await orders["o1"].state(within: .seconds(30)) { $0.status == "confirmed" }
+  /// ```
+  /// - Throws: `DecodingError`; otherwise as `EntityReference.state(within:where:)` does, whose
+  ///   parameters these are.
+  @discardableResult
+  public func state(
+    within limit: Duration = .seconds(10),
+    where condition: @escaping @Sendable (Value) throws -> Bool
+  ) async throws -> Value {
+    try Value.stored(await untyped.state(within: limit) { try condition(Value.stored($0)) })
   }
 
   /// Removes its state and its outbox, as `EntityReference.remove()` does.

@@ -22,6 +22,8 @@ package struct TypedHandler<Value: TypedEntity>: PureEntity {
   private let name: String
   /// The JSON of a new entity; nil if that varies.
   private let blank: [UInt8]?
+  /// The version with which its states are stored. A stored state's version never falls.
+  private let stateVersion: Int
   private var value: Value
   private var saved: Saved
   /// A request may have changed the value since it was saved.
@@ -29,12 +31,13 @@ package struct TypedHandler<Value: TypedEntity>: PureEntity {
 
   package init(name: String, state: [UInt8], blank: [UInt8]?) throws {
     (self.name, self.blank, saved) = (name, blank, Saved(stored: state))
+    stateVersion = max(Value.stateVersion, Value.stamp(of: state).version)
     var json: [UInt8] = []
     if state.isEmpty {
       value = Value()
     } else {
       do {
-        json = try Value.current(state, Value.migrate(state:from:))
+        json = try Value.current(state: state)
         (value, saved.unknown) = try JSONTree(json, allowsNaN: true).valueAndRest(Value.self)
       } catch {
         throw EntityFailure(
@@ -73,17 +76,19 @@ package struct TypedHandler<Value: TypedEntity>: PureEntity {
     let reuse = CollectionReuse(after: saved.collections, in: encoding)
     let json: [UInt8] = try encoding.bytes(of: value)
     var next = Saved(stored: [], json: json, hasInstances: encoding.hasInstances)
-    // One with unknown members only looks new to this release, and isn't deleted.
+    // One with unknown members only looks new to this release, and stays stored.
     if json == blank, saved.unknown == nil { return next }
     next.collections = reuse.kept
     if json.isSame(as: saved.json) {
       (next.stored, next.unknown) = (saved.stored, saved.unknown)
     } else if let merged = try saved.unknown?.saving(value) {
       if json == blank, merged.unknown == nil { return next }
-      (next.stored, next.unknown) = (Value.versioned(merged.bytes), merged.unknown)
+      (next.stored, next.unknown) = (
+        Value.stamped(merged.bytes, version: stateVersion), merged.unknown
+      )
     } else {
       try encoding.readBack(json, as: Value.self)
-      next.stored = Value.versioned(json)
+      next.stored = Value.stamped(json, version: stateVersion)
     }
     return next
   }
@@ -93,7 +98,8 @@ package struct TypedHandler<Value: TypedEntity>: PureEntity {
       let request: Value.Request = try Value.request(from: message)
       return try JSONCoding.storedBytes(change(&sending) { try $0.handle(request, &$1) })
     }
-    let effect: Value.PerformedEffect = try Value.effect(from: result.effect)
+    let effect: Value.PerformedEffect = try Value.effect(
+      from: result.effect, type: sending.effectType)
     let outcome: Result<Value.PerformedEffect.Output, EffectFailure> =
       switch result.outcome {
       case .success(let output): .success(try Value.output(from: output))
@@ -106,15 +112,17 @@ package struct TypedHandler<Value: TypedEntity>: PureEntity {
   private mutating func change<Reply>(
     _ sending: inout Sending, _ body: (inout Value, inout EntityContext) throws -> Reply
   ) throws -> Reply {
-    var context = EntityContext(name: name)
-    (context.sending, context.owner) = (sending, Value.self)
+    var context = EntityContext(name: name, sending, owner: Value.self)
     let (reply, isSame): (Reply, Bool)
     do {
       (reply, isSame) = try Self.watch(&value) { try body(&$0, &context) }
     } catch {
       throw context.sending.refusal?.passedOn(as: error) ?? error
     }
-    if !isSame || saved.hasInstances || blank == nil && saved.stored.isEmpty {
+    if context.isDeleted {
+      context.sending.cancelOwnTimers()
+      (value, saved, isTouched) = (Value(), Saved(stored: []), false)
+    } else if !isSame || saved.hasInstances || blank == nil && saved.stored.isEmpty {
       isTouched = true
     }
     sending = context.sending

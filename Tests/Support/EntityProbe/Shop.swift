@@ -92,7 +92,7 @@ struct Shop: Sendable {
     self.node = node
     orders = try await node.host(
       Order.self, environment: .now, idleAfter: .seconds(1), options: options)
-    options.effectsMax = 10_000
+    options.effectsPerGroupMax = 10_000
     shows = try await node.host(Show.self, options: options)
   }
 

@@ -20,6 +20,7 @@ extension Activation {
       }
     }
     isAdvancing = false
+    if stateWaiters != nil { answerStateWaiters(now: now) }
     if isBusy { host.watch(self, dueAt: dueAt) }
   }
 
@@ -42,7 +43,10 @@ extension Activation {
     if storage.hasMoved {
       if worker != nil { storage.noteMove() }
       guard let end: UInt64 = storage.handoverEnd, now < end else { return discardStorage() }
-      if now + Self.lastWriteNs >= end { storage.forgetOwnRuns() }
+      if now + Self.lastWriteNs >= end {
+        let renewed: [UInt64: EntityOutbox.Message] = storage.forgetOwnRuns()
+        effects?.follow(renewed)
+      }
     }
     if storage.hasLease { return }
     if work == nil { discardStorage() } else { worker?.cancel() }
@@ -53,12 +57,16 @@ extension Activation {
     let isDraining: Bool = host.drainingSince != nil
     if isDraining {
       isAlarmDue = false
-      effects?.cancelAll()
+      effects?.storeReadyResults(of: self)
+      cancelEffects()
       storage?.forgetOwnRuns()
       inbox?.dropReady(of: self)
     }
     if worker != nil, storage?.handoverEnd != nil || isDraining && queue.isEmpty {
-      perform(.stop, .stop(.handOver), now: now)
+      // The next owner waits for attempts as it does for a step, and then gets their results.
+      if effects?.awaitsAttempts(of: self) == true { return false }
+      // The entity's right may have ended meanwhile, and its worker with it.
+      if worker != nil { perform(.stop, .stop(.handOver), now: now) }
     } else if queue.isEmpty, !isAlarmDue, !hasMessages {
       guard worker != nil, now >= usedAt + kind.idleNs, !hasEffects else { return false }
       perform(.stop, .stop(.idle), now: now)
@@ -67,6 +75,7 @@ extension Activation {
     } else if let obstacle: EntityError = prepareWorker(now: now) {
       isAlarmDue = false
       inbox?.dropReady(of: self)
+      effects?.storeReadyResults(of: self)
       refuse(queue.removeAll { _ in true }, obstacle)
     } else if isAlarmDue {
       isAlarmDue = false
@@ -102,7 +111,7 @@ extension Activation {
     let batch = EntityBatch(of: name)
     let countMax: Int = kind.sharesCommits ? EntityBatch.countMax : 1
     // A slow handler gets only to the first ones.
-    if prefersMessages { inbox?.fill(batch, count: countMax, of: self, storage) }
+    if prefersMessages { addMessages(to: batch, countMax: countMax, storage) }
     while kind.sharesCommits, batch.count < countMax, let next: EntityRequest = queue.popFirst() {
       guard !batch.hasKey(of: next) else {
         queue.prepend(next)
@@ -110,20 +119,29 @@ extension Activation {
       }
       if mayBegin(next, now: now) { batch.add(next) }
     }
-    inbox?.fill(batch, count: countMax - batch.count, of: self, storage)
+    addMessages(to: batch, countMax: countMax, storage)
     prefersMessages = kind.sharesCommits && !prefersMessages
     let inputs: [BatchInput.Item] = batch.inputs
-    guard let first: BatchInput.Item = inputs.first else { return }
+    guard var first: BatchInput.Item = inputs.first else { return }
     if batch.hasMessages { noteStepQueued() }
     guard kind.sharesCommits else {
       // An ending flush counts as the message's effect, so it stores the cursor, too.
       _ = batch.note([.success([])]) { _ in }
+      let isResuming: Bool = batch.solePull?.isResuming(in: storage.record) == true
+      // A resumed handler doesn't repeat its earlier messages, so their IDs must not be reused.
+      if isResuming { first.cause = nil }
       return perform(
         .batch(batch), .call(first.bytes), room: outboxRoom.left(for: first),
-        isResuming: batch.solePull?.isResuming(in: storage.record) == true,
+        isResuming: isResuming,
         message: (first.number, first.attempt), now: now)
     }
-    perform(.batch(batch), .batch(BatchInput(items: inputs, room: outboxRoom)), now: now)
+    let input = BatchInput(items: inputs, room: outboxRoom, nowMs: host.clockMs(at: now))
+    perform(.batch(batch), .batch(input), now: now)
+  }
+
+  private func addMessages(to batch: EntityBatch, countMax: Int, _ storage: EntityStorage) {
+    effects?.fill(batch, count: countMax - batch.count)
+    inbox?.fill(batch, count: countMax - batch.count, of: self, storage)
   }
 
   /// Answers a call that isn't to run.

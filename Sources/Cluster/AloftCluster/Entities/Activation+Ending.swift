@@ -161,6 +161,7 @@ extension Activation {
     } pull: {
       inbox?.finish($0, handled: $1, $2, of: self)
     }
+    effects?.finish(batch, error, of: self)
     isAdvancing = wasAdvancing
   }
 
@@ -173,8 +174,8 @@ extension Activation {
   func discardStorage() {
     guard let former: EntityStorage = storage.take() else { return }
     former.giveUp()
-    if let cutOff: EntityEffects = effects.take() {
-      cutOff.cancelAll()
+    cancelEffects()
+    if effects.take() != nil {
       host.alarms.note(host.clockMs(at: host.scheduler.now()) + 1_000, of: id)
     }
     publisher = nil

@@ -1,3 +1,4 @@
+import AloftEngine
 import AloftSession
 
 /// What is in an entity's outbox for no other entity: its effects and its events.
@@ -21,12 +22,16 @@ extension Activation {
     host.failures.noteWait("its outbox", of: name, sinceMs: first.dueMs, for: obstacle)
   }
 
-  /// Whether all that is due in its record are effects that run, or wait for their places.
-  func attends(to record: EntityRecord, nowMs: UInt64) -> Bool {
-    guard let effects, record.cursors.isEmpty else { return false }
-    return record.outbox.messages.allSatisfy {
-      $0.dueMs > nowMs || effects.attends(to: $0, of: self)
-    }
+  /// Cancels the attempts under way. A shutdown's report counts them.
+  func cancelEffects() {
+    guard let count: Int = effects?.cancelAll(), count > 0 else { return }
+    host.scheduler.loop.shutdown.noteCutOff(\.tasks, count)
+  }
+
+  /// Whether this is still its storage, and may be written. That includes a hand-over.
+  func keeps(_ asking: EntityStorage) -> Bool {
+    checkRight(now: host.scheduler.now())
+    return storage === asking && asking.hasLease && !asking.isGivenUp
   }
 
   private func obstacle(to role: OutgoingMessage.Role) -> EntityError? {
@@ -38,7 +43,7 @@ extension Activation {
   /// Whether an effect may begin. Its entity then has a worker, so that it takes part in hand-overs
   /// and drains.
   func dispatches(for asking: EntityStorage) -> Bool {
-    guard storage === asking, !asking.isGivenUp, obstacle(to: .effect) == nil,
+    guard !host.isDraining, keeps(asking), asking.handoverEnd == nil, obstacle(to: .effect) == nil,
       !host.owner.isDiskLow, worker != nil || asking.unsettledCount == 0
     else { return false }
     return prepareWorker(now: host.scheduler.now()) == nil && storage === asking
@@ -51,7 +56,9 @@ extension Activation {
     publisher?.endPauses()
     let nowMs: UInt64 = host.clockMs(at: host.scheduler.now())
     let paused: [EntityOutbox.Message] = storage.draft.outbox.messages.filter {
-      $0.sent.role == .effect && ($0.dueMs > nowMs || $0.sent.progress?.runs != nil)
+      // The only messages with a stored error are results that were postponed.
+      guard $0.sent.role == .effect else { return $0.sent.error != nil && $0.dueMs > nowMs }
+      return ($0.dueMs > nowMs || $0.sent.progress?.runs != nil)
         && effects?.isRunning($0.number) != true
     }
     host.delivery.resume(storage.record.outbox.messages, of: name, nowMs: nowMs)

@@ -51,6 +51,7 @@ final class Activation {
   @safe @exclusivity(unchecked) var inbox: EntityInbox?
   @safe @exclusivity(unchecked) var effects: EntityEffects?
   @safe @exclusivity(unchecked) var publisher: EntityPublisher?
+  @safe @exclusivity(unchecked) var stateWaiters: StateWaiters?
   /// Calls and messages take turns.
   var prefersMessages: Bool = false
   /// A batch begins after the loop's other work, which may bring more calls for it.
@@ -66,7 +67,7 @@ final class Activation {
   }
 
   var isBusy: Bool { work != nil || !queue.isEmpty || hasMessages }
-  var hasMessages: Bool { inbox?.readyCount ?? 0 > 0 }
+  var hasMessages: Bool { inbox?.readyCount ?? 0 > 0 || effects?.hasReadyResults == true }
   var hasEffects: Bool { effects?.isIdle == false }
 
   /// Whether this node has seen the end of the alarm's last run, so that it wasn't lost.
@@ -77,12 +78,15 @@ final class Activation {
 
   func hasStep(since time: UInt64) -> Bool { work != nil && usedAt <= time }
 
+  /// Whether a drain that began then has to wait for it. No attempt begins during a drain.
+  func isUnfinished(since time: UInt64) -> Bool { hasStep(since: time) || hasEffects }
+
   /// Whether nothing is left that has to be remembered.
   func isSpent(now: UInt64) -> Bool {
     worker == nil && !isBusy && (alarmFailures == 0 || now > alarmRetryAt + 10 * Self.alarmPauseNs)
       && storage?.isWriting != true && inbox?.isSpent(now: now) != false
       && storage?.isAmended != true && !hasEffects && publisher?.isIdle != false
-      && (effects == nil || !kind.effectPlaces.isAwaited(by: id))
+      && stateWaiters == nil
   }
 
   /// For the calls that the worker makes.
@@ -166,6 +170,7 @@ final class Activation {
     discardWorker(.lost, isCounted: true)
     discardStorage()
     inbox?.dropReady(of: self)
+    stateWaiters.take()?.answer(.failure(.unavailable))
   }
 
   func mayHandOver(_ asking: EntityStorage) -> Bool {

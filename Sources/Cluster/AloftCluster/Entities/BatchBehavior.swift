@@ -16,35 +16,42 @@ package struct Sending: Sendable {
   package private(set) var messages: [OutgoingMessage] = []
   /// Why the outbox has last refused one.
   package private(set) var refusal: EntityError?
+  /// The time of the step by the cluster's clock, in milliseconds since 1970.
+  package private(set) var nowMs: UInt64 = 0
+  /// The stored name of the type of the effect whose result is being handled.
+  package private(set) var effectType: String?
   var room: OutboxRoom = .init()
 
   /// For an empty outbox.
   package init() {}
 
+  init(for item: BatchInput.Item, _ room: OutboxRoom, nowMs: UInt64) {
+    (self.room, self.nowMs, effectType) = (room.left(for: item), nowMs, item.effectType)
+  }
+
+  /// Sends an effect whose ID derives from `key`, if that is given.
+  package mutating func perform(_ effect: OutgoingMessage, key: String?) throws(EntityError) {
+    var keyed: OutgoingMessage = effect
+    if let key {
+      try EntityName.check(key, "an effect's key", max: 255)
+      keyed.id = room.id(of: effect, key: key)
+    }
+    try send(keyed)
+  }
+
+  /// Cancels the timers with IDs that the entity has set for itself.
+  package mutating func cancelOwnTimers() {
+    // A cancellation needs no room, so it is never refused.
+    for id in room.ownTimers { try? send(OutgoingMessage(cancelling: id)) }
+  }
+
   package mutating func send(_ message: OutgoingMessage) throws(EntityError) {
     do {
-      if try room.take(message) { messages.append(message) }
+      if let taken: OutgoingMessage = try room.take(message) { messages.append(taken) }
     } catch {
       refusal = error
       throw error
     }
-  }
-}
-
-extension PureEntity {
-  /// Handles a request. If that deletes the entity, it ends the timers with IDs that this had set
-  /// for itself before.
-  mutating func run(_ message: [UInt8], _ sending: inout Sending) throws -> [UInt8] {
-    guard sending.room.hasOwnTimers, try !state.isEmpty else {
-      return try handle(message, &sending)
-    }
-    let reply: [UInt8] = try handle(message, &sending)
-    guard try state.isEmpty else { return reply }
-    let renewed = Set(sending.messages.compactMap(\.timerID))
-    for id in sending.room.ownTimers where !renewed.contains(id) {
-      try sending.send(OutgoingMessage(cancelling: id))
-    }
-    return reply
   }
 }
 
@@ -59,15 +66,28 @@ package struct BatchInput: Sendable {
     var attempt: Int = 1
     /// What it takes of the entity's own outbox.
     var freedBytes: Int = 0
+    /// It is from the entity's own outbox, where it was stored before format version 9.
+    var lacksStoredCause: Bool = false
     /// Set if it is a timer in that outbox.
     var timerID: String?
+    /// Nil for a call, whose messages and effects get random IDs.
+    var cause: CauseID?
+    /// Set for the result of an effect that has labels.
+    var effectType: String?
 
     /// Whether it is from the entity's own outbox, as the results of its effects are.
     var isOwn: Bool { freedBytes > 0 }
+
+    /// Notes the entry of the entity's own outbox that goes away when this item is handled.
+    mutating func noteOwn(_ sent: OutgoingMessage) {
+      (freedBytes, timerID, effectType) = (sent.byteCount, sent.timerID, sent.labels?.type)
+      lacksStoredCause = sent.role == .message && sent.cause == nil
+    }
   }
 
   let items: [Item]
   let room: OutboxRoom
+  let nowMs: UInt64
 }
 
 /// What has come of a batch.
@@ -77,6 +97,11 @@ struct BatchOutput: Sendable {
   /// Nil if it hasn't changed.
   var state: [UInt8]?
   var messages: [OutgoingMessage] = []
+  /// The entity has timers with IDs for itself.
+  var hasOwnTimers: Bool = false
+
+  /// The batch has emptied the state, and those timers will still arrive.
+  var leavesTimers: Bool { hasOwnTimers && state?.isEmpty == true }
 }
 
 /// Runs the batches of a ``PureEntity``.
@@ -168,13 +193,12 @@ package final class BatchBehavior<Handler: PureEntity>: EntityBehavior, @uncheck
         continue
       }
       var next: Handler = handler
-      var sending = Sending()
-      sending.room = room.left(for: item)
+      var sending = Sending(for: item, room, nowMs: input.nowMs)
       do {
         guard item.isOwn || EffectResult(item.bytes) == nil else {
           throw EntityError(.invalid, "only an entity's own effects have results: send a request")
         }
-        let reply: [UInt8] = try next.run(item.bytes, &sending)
+        let reply: [UInt8] = try next.handle(item.bytes, &sending)
         if item.sender == nil { try EntityCall.check(reply: reply) }
         (handler, room) = (next, sending.room)
         output.messages += sending.messages
@@ -184,6 +208,7 @@ package final class BatchBehavior<Handler: PureEntity>: EntityBehavior, @uncheck
         output.answers[index] = .failure(error as? EntityError ?? EntityError(.thrown, "\(error)"))
       }
     }
+    output.hasOwnTimers = room.hasOwnTimers
     return output
   }
 }

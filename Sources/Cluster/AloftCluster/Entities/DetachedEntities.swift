@@ -15,16 +15,21 @@ package struct DetachedEntities {
   private var records: [EntityName: EntityRecord] = [:]
   /// Those whose outboxes aren't empty, oldest first.
   private var senders: [EntityName] = []
-  private var nowMs: UInt64 = 0
+  /// Milliseconds since 1970.
+  package private(set) var nowMs: UInt64
   private var lastWord: UInt64 = 0
 
-  package init() {}
+  package init(nowMs: UInt64) { self.nowMs = nowMs }
 
   package func state(of name: EntityName) -> [UInt8] { records[name]?.state ?? [] }
 
   /// Those that have no result yet, oldest first.
   package func effects(of name: EntityName) -> [OutgoingMessage] {
-    records[name]?.outbox.messages.map(\.sent).filter { $0.role == .effect } ?? []
+    storedEffects(of: name).map(\.sent)
+  }
+
+  private func storedEffects(of name: EntityName) -> [EntityOutbox.Message] {
+    records[name]?.outbox.messages.filter { $0.sent.role == .effect } ?? []
   }
 
   /// Also delivers the messages that are due afterwards.
@@ -34,18 +39,21 @@ package struct DetachedEntities {
     return reply
   }
 
-  /// Ends the effect with its output, or with the reason of its last failure.
-  package mutating func finish(
-    _ effect: OutgoingMessage, of name: EntityName, _ answer: EntityAnswer
+  /// Ends one of the ``effects(of:)`` with its output, or with the reason of its last failure.
+  package mutating func finishEffect(
+    at index: Int, of name: EntityName, _ answer: EntityAnswer
   ) throws {
-    guard let stored = records[name]?.outbox.messages.first(where: { $0.sent.id == effect.id })
-    else { return }
+    let all: [EntityOutbox.Message] = storedEffects(of: name)
+    guard all.indices.contains(index) else {
+      throw EntityError(.invalid, "\(name) has \(all.count) effects, and none at \(index)")
+    }
+    let (number, effect): (UInt64, OutgoingMessage) = (all[index].number, all[index].sent)
     let result: EffectResult =
       switch answer {
       case .success(let output): EffectResult(of: effect, output: output)
       case .failure(let error): EffectResult(of: effect, reason: error.text)
       }
-    records[name]?.outbox.replace(stored.number, by: .init(result, to: name), nowMs: nowMs)
+    records[name]?.outbox.replace(number, by: .init(result, of: effect, to: name), nowMs: nowMs)
     try advance(by: .zero)
   }
 
@@ -62,9 +70,8 @@ package struct DetachedEntities {
         events[next.sent.topic, default: []] += next.sent.events
       } else {
         var item = BatchInput.Item(bytes: next.sent.body, sender: 0, number: next.number)
-        if next.sent.receiver == sender {
-          (item.freedBytes, item.timerID) = (next.sent.byteCount, next.sent.timerID)
-        }
+        item.cause = next.sent.cause
+        if next.sent.receiver == sender { item.noteOwn(next.sent) }
         _ = try run(item, at: next.sent.receiver)
       }
       records[sender]?.outbox.removeAll { $0.number == next.number }
@@ -84,9 +91,9 @@ package struct DetachedEntities {
       throw EntityError(.invalid, "the test has no kind '\(name.kindName)': add its type")
     }
     var record: EntityRecord = records[name] ?? EntityRecord()
-    var (handler, sending) = (try load(name.name, record.state), Sending())
-    sending.room = OutboxRoom(of: name, record).left(for: item)
-    let reply: [UInt8] = try handler.run(item.bytes, &sending)
+    var handler: any PureEntity = try load(name.name, record.state)
+    var sending = Sending(for: item, OutboxRoom(of: name, record, storesCauses: true), nowMs: nowMs)
+    let reply: [UInt8] = try handler.handle(item.bytes, &sending)
     record.state = try handler.state
     try EntityRecord.check(state: record.state)
     record.outbox.add(sending.messages, nowMs: nowMs, roundingMs: 0) {

@@ -54,6 +54,8 @@ package struct EffectAttempt: Sendable {
 
   package let entity: String
   package let effect: [UInt8]
+  /// The name of its type, if that is stored.
+  package let type: String?
   package let id: String
   package let number: Int
   /// Where it is to run.
@@ -131,8 +133,10 @@ struct EffectProgress: Sendable {
   }
 
   /// After its last failure. Effects that have failed together don't come again together.
-  func pauseMs(random: UInt64) -> UInt64 {
-    let usual: UInt64 = min(UInt64(pauseMs) << min(max(failures, 1) - 1, 31), UInt64(pauseMaxMs))
+  /// - Parameter chosenMs: the pause that the attempt has asked for, or 0.
+  func pauseMs(chosenMs: UInt32, random: UInt64) -> UInt64 {
+    let doubled: UInt64 = min(UInt64(pauseMs) << min(max(failures, 1) - 1, 31), UInt64(pauseMaxMs))
+    let usual: UInt64 = chosenMs > 0 ? UInt64(chosenMs) : doubled
     return usual + random % (usual / 4 + 1)
   }
 

@@ -203,11 +203,25 @@ final class EntityAlarms {
     guard let record = unsafe owner.store.withState(ref, { try? unsafe EntityRecord($0) }) else {
       return
     }
-    let isAttended: Bool = host.activation(id)?.attends(to: record, nowMs: nowMs) == true
+    let name = EntityName(bytes: owner.store.info(ref).name)
+    let places: EffectPlaces? = host.kind(of: name)?.effectPlaces
+    let effects: EntityEffects? = host.activation(id)?.effects
+    let unqueued: [EntityOutbox.Message] = record.outbox.messages.filter {
+      $0.dueMs <= nowMs
+        && (effects?.isRunning($0.number) == true || places?.isWaiting($0, of: id) != true)
+    }
+    guard !unqueued.isEmpty || !record.cursors.isEmpty else {
+      // All that is due waits for places, whose queue will bring the entity's turn.
+      if let next = record.outbox.messages.first(where: { $0.dueMs > nowMs }) {
+        note(next.dueMs, of: id)
+      }
+      return
+    }
+    let isAttended: Bool =
+      record.cursors.isEmpty && unqueued.allSatisfy { effects?.attends(to: $0.number) == true }
     let againInMs: UInt64 =
       isAttended ? 10 * Self.recheckMs : recheckMs(for: record, of: id, nowMs: nowMs)
     note(record, of: id, nowMs: nowMs, againInMs: againInMs)
-    let name = EntityName(bytes: owner.store.info(ref).name)
     let delayMs: UInt64 = nowMs.saturatingMinus(record.outbox.messages.first?.dueMs ?? nowMs)
     if delayMs > messageDelay.ms { messageDelay = (delayMs, nowMs + againInMs + Self.recheckMs) }
     if isAttended { return }

@@ -5,6 +5,8 @@ final class EntityBatch {
     case call(EntityRequest)
     /// The index is that of its pull.
     case message(BatchInput.Item, pull: Int)
+    /// An effect's result that isn't stored. The item has the number of the effect.
+    case result(BatchInput.Item)
   }
 
   /// The record keeps the replies of so many calls.
@@ -19,8 +21,11 @@ final class EntityBatch {
   /// By item, once the handler has run. Nil for those that it hasn't begun.
   @safe @exclusivity(unchecked) private var answers: [EntityAnswer?] = []
 
+  /// The numbers of the effects whose results it has taken.
+  @safe @exclusivity(unchecked) private var effects: [UInt64] = []
+
   var count: Int { items.count }
-  var hasMessages: Bool { !pulls.isEmpty }
+  var hasMessages: Bool { !pulls.isEmpty || !effects.isEmpty }
 
   var calls: [EntityRequest] {
     items.compactMap { if case .call(let request) = $0 { request } else { nil } }
@@ -32,7 +37,7 @@ final class EntityBatch {
     items.map { item in
       switch item {
       case .call(let request): BatchInput.Item(bytes: request.message)
-      case .message(let input, _): input
+      case .message(let input, _), .result(let input): input
       }
     }
   }
@@ -52,6 +57,24 @@ final class EntityBatch {
       items.append(.message(input, pull: pulls.count))
     }
     pulls.append(pull)
+  }
+
+  func add(result: BatchInput.Item) {
+    var input: BatchInput.Item = result
+    // Each result counts as a sender of its own, so that its failure holds up no other.
+    input.sender = -1 - effects.count
+    items.append(.result(input))
+    effects.append(input.number)
+  }
+
+  /// By the number of each effect: the answer to its result, or nil if the handler hasn't begun it.
+  var results: [(effect: UInt64, answer: EntityAnswer?)] {
+    if effects.isEmpty { return [] }
+    var given: [UInt64: EntityAnswer] = [:]
+    for case (.result(let input), let answer?) in zip(items, answers) {
+      given[input.number] = answer
+    }
+    return effects.map { ($0, given[$0]) }
   }
 
   /// Returns the calls that haven't run, which leave the batch. `served` gets the others.
@@ -96,12 +119,18 @@ final class EntityBatch {
     return all
   }
 
-  /// Adds the receipts and the cursors, and removes the entity's messages to itself.
+  /// Adds the receipts and the cursors, and removes the entity's messages to itself, and the
+  /// effects whose results it has handled.
   func store(in record: inout EntityRecord, nowMs: UInt64) {
     for case (.call(let request), .success(let reply)) in zip(items, answers) where request.key != 0
     {
       record.receipts.add(
         key: request.key, fingerprint: request.fingerprint, reply: reply, nowMs: nowMs)
+    }
+    if !effects.isEmpty {
+      var ended: Set<UInt64> = []
+      for case (let effect, .success?) in results { ended.insert(effect) }
+      record.outbox.removeAll { ended.contains($0.number) }
     }
     for (pull, done) in zip(pulls, progress) where done.handled > 0 {
       let cursor: EntityRecord.Cursor = pull.cursor(after: done.handled)

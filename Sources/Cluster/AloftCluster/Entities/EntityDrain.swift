@@ -1,7 +1,7 @@
 /// The end of all entities at a node that stops or leaves.
 ///
-/// The steps that are under way finish first, while the other entities still serve, so that a
-/// stuck one holds up nobody else. Only then do all workers stop.
+/// The steps and the attempts of effects that are under way finish first, while the entities still
+/// serve, so that a stuck one holds up nobody else. Only then do all workers stop.
 struct EntityDrain {
   /// Of each phase.
   private static var phaseNs: UInt64 { EntityHandovers.limitMs * 1_000_000 }
@@ -38,7 +38,7 @@ struct EntityDrain {
 
   /// Nil while the first phase goes on; otherwise the entities whose steps have to be cut off.
   mutating func endFirstPhase(now: UInt64) -> [Activation]? {
-    while unfinished.last?.hasStep(since: began) == false { unfinished.removeLast() }
+    while unfinished.last?.isUnfinished(since: began) == false { unfinished.removeLast() }
     guard unfinished.isEmpty || now >= firstPhaseEnd else { return nil }
     end = min(end, now + Self.phaseNs)
     return unfinished.filter { $0.hasStep(since: began) && !$0.isSaving }

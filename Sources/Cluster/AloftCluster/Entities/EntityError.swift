@@ -47,6 +47,8 @@ package struct EntityError: Error, Sendable {
   package static let ended = EntityError(.unavailable, "the node has ended")
 
   package let code: Code
+  /// The pause that an effect's attempt has asked for; 0 for the usual one.
+  package var pauseMs: UInt32 = 0
   package let text: String
   /// What has become of the write, if this is a write's failure.
   private var verdict: String?

@@ -33,8 +33,11 @@ package final class EntityHost {
   private(set) var operations: EntityOperations!
   private(set) var delivery: MessageDelivery!
   private(set) var failures: EntityFailures!
-  /// The writes of ``EntityStorage/forgetOwnRuns()`` that are under way. A drain waits for them.
-  var forgettingCount: Int = 0
+  /// The writes under way that a drain waits for although no worker does: those of
+  /// ``EntityStorage/forgetOwnRuns()``, and those of the outcomes of effects.
+  var lastWriteCount: Int = 0
+  /// The callers that wait here for a change of a state.
+  var stateWaiterCount: Int = 0
   package internal(set) var workerCount: Int = 0
   /// Counts the gaps in the node's lease. No worker outlives one.
   @safe @exclusivity(unchecked) private(set) var leasePeriod: UInt64 = 0
@@ -100,7 +103,9 @@ package final class EntityHost {
     (all.active, all.calls) = (workerCount, calls.outcomes)
     (all.alarmFailures, all.alarmDelayMs) = (alarms.failureCount, alarms.delayMs)
     (all.messages, all.messageFailures) = (delivery.handledCount, delivery.failureCount)
-    all.messageDelayMs = alarms.messageDelay.ms
+    let nowMs: UInt64 = clockMs(at: scheduler.now())
+    let waitingMs: UInt64 = kinds.compactMap(\.effectPlaces.firstDueMs).min() ?? nowMs
+    all.messageDelayMs = max(alarms.messageDelay.ms, nowMs.saturatingMinus(waitingMs))
     return all
   }
 
@@ -171,6 +176,11 @@ package final class EntityHost {
   func isPossible(_ durability: SessionDurability) -> Bool {
     durability != .replicated || owner.voters > 1
   }
+
+  /// Whether the node's entities are about to stop, or have stopped.
+  var isDraining: Bool { draining != nil || drainingSince != nil }
+
+  var storesCauses: Bool { owner.formatVersion >= Forms.causal }
 
   func randomWord() -> UInt64 { requests.random() }
 
@@ -279,6 +289,7 @@ package final class EntityHost {
     }
     let hasAlarmsLeft: Bool = drainingSince == nil && alarms.ring(at: self)
     delivery.advance()
+    for kind in kinds { kind.effectPlaces.advance(at: self) }
     if draining != nil { advanceDrain(now: scheduler.now()) }
     if isReviewing || hasAlarmsLeft || draining != nil { scheduleWork() }
   }
@@ -330,7 +341,11 @@ package final class EntityHost {
   /// calls wait for the next owner. `next` is called once, possibly at once.
   func drain(withinMs limit: UInt64, then next: @escaping () -> Void) {
     let now: UInt64 = scheduler.now()
-    if draining == nil { draining = EntityDrain(of: watched.all, now: now) }
+    if draining == nil {
+      let hasEffects: Bool = kinds.contains { $0.effectPlaces.wasUsed }
+      let attempting: [Activation] = hasEffects ? active.all.filter(\.hasEffects) : []
+      draining = EntityDrain(of: watched.all + attempting, now: now)
+    }
     draining?.shorten(toMs: limit, now: now)
     draining?.waiting.append(next)
     advanceDrain(now: now)
@@ -348,7 +363,7 @@ package final class EntityHost {
       if workerCount > 0 { reviewAll() }
     }
     guard let over: EntityDrain = draining,
-      workerCount + forgettingCount == 0 || over.isOver(writes, now: now)
+      workerCount + lastWriteCount == 0 || over.isOver(writes, now: now)
     else { return }
     draining = nil
     // A crowd of idle ones, which get no more calls, is left to the visits and the node's end.

@@ -82,6 +82,8 @@ final class EntityInbox {
   private var waiting: ChunkedQueue<EntityName> = .init()
   private var waitingSet: Set<EntityName> = []
   private var failures: [EntityName: Failure] = [:]
+  /// By the number of a result that was postponed: how often its pause has doubled.
+  private var postponements: [UInt64: Int] = [:]
   /// No failure has to be remembered beyond this time.
   private var failuresEnd: UInt64 = 0
 
@@ -232,6 +234,7 @@ final class EntityInbox {
     var all: [BatchInput.Item] = []
     for message in messages {
       var item = BatchInput.Item(bytes: message.body, number: message.position.number)
+      item.cause = message.cause ?? CauseID(at: message.position, of: pull.sender)
       if let failure: Failure = failures[pull.sender], failure.number == item.number {
         item.attempt += failure.count
       } else if all.isEmpty {
@@ -240,7 +243,7 @@ final class EntityInbox {
       if pull.sender == entity.name {
         own = own.drop { $0.number != item.number }
         guard let sent: OutgoingMessage = own.first?.sent else { break }
-        (item.freedBytes, item.timerID) = (sent.byteCount, sent.timerID)
+        item.noteOwn(sent)
       }
       all.append(item)
     }
@@ -272,6 +275,11 @@ final class EntityInbox {
       readyCount += 1
       return
     }
+    if pull.sender == entity.name, EffectResult(next.body) != nil,
+      postpone(resultAt: next.position, of: pull, at: entity, after: error)
+    {
+      return report(error.text, ofFirstOf: pull, at: entity)
+    }
     let count: Int = failures[pull.sender]?.count ?? 0
     let retryAt: UInt64 = host.scheduler.now() + Self.pauseNs << min(count, Self.doublingsMax)
     failures[pull.sender] = Failure(
@@ -279,6 +287,45 @@ final class EntityInbox {
     failuresEnd = max(failuresEnd, retryAt + 10 * Self.pauseNs)
     end(pull, of: entity)
     report(error.text, ofFirstOf: pull, at: entity)
+  }
+
+  /// Stores a result that has failed with a later time, so that the entity's other messages to
+  /// itself pass it. Returns false if the record can't be written now.
+  ///
+  /// The pull stays open until that write has ended, because a fetch reads the stored record and
+  /// would bring the result again.
+  private func postpone(
+    resultAt position: EntityOutbox.Position, of pull: MessagePull, at entity: Activation,
+    after error: EntityError
+  ) -> Bool {
+    let number: UInt64 = position.number
+    guard error.code == .thrown, let storage: EntityStorage = entity.storage, !storage.isGivenUp,
+      let result = storage.draft.outbox.messages.first(where: { $0.number == number })
+    else { return false }
+    let earlier: Int = postponements.removeValue(forKey: number) ?? 0
+    let doublings: Int = min(earlier + 1, Self.doublingsMax)
+    var next: OutgoingMessage = result.sent
+    next.note(error: error.text)
+    if host.storesCauses { next.cause = next.cause ?? CauseID(at: position, of: entity.name) }
+    let grown: Int = storage.draft.outbox.byteCount + next.byteCount - result.sent.byteCount
+    if grown > OutboxRoom.bytesMax(stateBytes: storage.draft.state.count) / 2 { next = result.sent }
+    next.delayMs = Self.pauseNs << doublings / 1_000_000
+    let now: UInt64 = host.scheduler.now()
+    failuresEnd = max(failuresEnd, now + 20 * Self.pauseNs)
+    entity.change(storage, by: .delivery) { record in
+      let later = record.outbox.replace(number, by: next, nowMs: host.clockMs(at: now))
+      postponements[later.number] = doublings
+    } done: { [self] error in
+      // Without room for that write, the result pauses in its place, as other messages do.
+      if error != nil {
+        let retryAt: UInt64 = host.scheduler.now() + Self.pauseNs << doublings
+        failures[entity.name] = Failure(number: number, count: doublings, retryAt: retryAt)
+      }
+      pull.isOutdated = true
+      end(pull, of: entity)
+    }
+    postponements = postponements.filter { storage.draft.outbox.contains($0.key) }
+    return true
   }
 
   private func report(_ reason: String, ofFirstOf pull: MessagePull, at entity: Activation) {

@@ -1,6 +1,7 @@
 import AloftEngine
 import AloftMembership
 public import AloftSession
+import AloftSystem
 
 /// The limits of one kind of entity. Give all nodes the same.
 public struct EntityOptions: Sendable {
@@ -14,7 +15,10 @@ public struct EntityOptions: Sendable {
   /// limits the alarms under way, but to no fewer than 256.
   public var activeMax: Int
   /// The number of the kind's effects that one node runs at once. Further ones wait.
-  public var effectsMax: Int = 1_024
+  public var effectsMax: Int = 16_384
+  /// The same for each concurrency group of the kind's effects, so that a provider that hangs holds
+  /// up only its own group.
+  public var effectsPerGroupMax: Int = 1_024
   /// Gets the failures that have no caller: those of an alarm, a message, an effect or `stopping`,
   /// and of their saves. It runs on the node's loop, and must not block. Without it, they are the
   /// runtime's uncaught errors, which go to standard error by default.
@@ -55,11 +59,13 @@ package final class EntityKind {
   var alarmsMax: Int { max(256, options.activeMax) }
   var isHosted: Bool { makeBehavior != nil }
 
+  private var hasNotedTimers: Bool = false
+
   /// Makes that stand-in.
   init() {
     (name, options, idleNs, limitNs) = ([], EntityOptions(), 0, 0)
     (sharesCommits, makeBehavior, startEffect) = (false, nil, nil)
-    effectPlaces = EffectPlaces(count: 1)
+    effectPlaces = EffectPlaces(options)
   }
 
   package init(
@@ -77,16 +83,29 @@ package final class EntityKind {
         "queueMax and activeMax must be at least 1, not \(options.queueMax) and "
           + "\(options.activeMax)")
     }
-    guard options.effectsMax > 0 else {
-      throw EntityError(.invalid, "effectsMax must be at least 1, not \(options.effectsMax)")
+    guard options.effectsMax > 0, options.effectsPerGroupMax > 0 else {
+      throw EntityError(
+        .invalid,
+        "effectsMax and effectsPerGroupMax must be at least 1, not \(options.effectsMax) and "
+          + "\(options.effectsPerGroupMax)")
     }
-    (self.startEffect, effectPlaces) = (startEffect, EffectPlaces(count: options.effectsMax))
+    (self.startEffect, effectPlaces) = (startEffect, EffectPlaces(options))
     self.name = Array(name.utf8)
     self.options = options
     self.sharesCommits = sharesCommits
     self.makeBehavior = makeBehavior
     idleNs = try UInt64(Self.milliseconds(idleAfter, "idleAfter")) * 1_000_000
     limitNs = try UInt64(Self.milliseconds(options.timeLimit, "timeLimit")) * 1_000_000
+  }
+
+  /// Logs once that an entity has kept its timers at its first value, which 0.7.0 didn't do.
+  func noteTimersWithoutState(on loop: EventLoop) {
+    guard !hasNotedTimers else { return }
+    hasNotedTimers = true
+    (loop.limits.log.value ?? ErrorOutput.writeLine)(
+      "an entity of the kind '\(String(decoding: name, as: UTF8.self))' has returned to its first "
+        + "value, and its timers with IDs will still arrive: call context.delete() where you mean "
+        + "to delete it")
   }
 
   static func milliseconds(_ time: Duration, _ name: String) throws(EntityError) -> UInt32 {

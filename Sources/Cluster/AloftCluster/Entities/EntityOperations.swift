@@ -24,11 +24,13 @@ enum EntityOperation: UInt64 {
   case resume
   /// `[ number 8 ] [ reason ]`: this message of the entity has failed.
   case noteFailure
+  /// `[ digest 8 ]` of a state. The answer is the stored state: see ``StateWaiters``.
+  case awaitChange
 
   /// It isn't repeated, because the scan leads to another one.
   var isOfDelivery: Bool { [.notify, .fetch, .resume, .noteFailure].contains(self) }
   /// It is repeated even if it may have run.
-  var isRepeatable: Bool { [.describe, .list, .find, .retry].contains(self) }
+  var isRepeatable: Bool { [.describe, .list, .find, .retry, .awaitChange].contains(self) }
 }
 
 /// Carries out ``EntityOperation``s at the owner. Used on the node's home loop only.
@@ -83,7 +85,7 @@ struct EntityOperations {
     case .removeMessage:
       let number: UInt64 = try reader.long()
       open { entity, storage in
-        guard storage.record.outbox.messages.contains(where: { $0.number == number }) else {
+        guard storage.record.outbox.contains(number) else {
           return answer(.success([0]))
         }
         entity.change(
@@ -107,6 +109,9 @@ struct EntityOperations {
         entity.resume(sender, storage)
         answer(.success([]))
       }
+    case .awaitChange:
+      let digest: UInt64 = try reader.long()
+      open { $0.awaitChange(from: digest, $1, answer) }
     case .noteFailure:
       let (number, reason): (UInt64, [UInt8]?) = try (reader.long(), reader.counted())
       host.failures.remember(String(decoding: reason ?? [], as: UTF8.self), of: number, at: name)

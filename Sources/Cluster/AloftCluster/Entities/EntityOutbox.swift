@@ -46,6 +46,8 @@ struct EntityOutbox {
   private var sentMs: UInt64 = 0
   private(set) var byteCount: Int = 0
   private(set) var timers: [String: Timer] = [:]
+  /// Nothing was added since it was read from a record, which may come from a backup.
+  private var mayBeRestored: Bool = false
 
   var isEmpty: Bool { messages.isEmpty }
 
@@ -66,11 +68,16 @@ struct EntityOutbox {
       // Readers of JSON keep numbers of this size exact.
       life = random() >> 13 | 1
       nextNumber = life
+    } else if mayBeRestored {
+      // Programs and topics use the numbers as idempotency keys, so lost ones must not return.
+      nextNumber += random() >> 36
     }
+    mayBeRestored = false
     for var each in sent {
-      if each.role == .effect {
-        each.id = [random(), random()].map { String($0 | 1 << 63, radix: 16) }.joined()
+      if each.role == .effect, each.id == nil {
+        each.id = CauseID(words: (random(), random())).text
       }
+      if each.cause == .unassigned { each.cause = CauseID(words: (random(), random())) }
       if each.delayMs > 0 { each.delayMs += roundingMs }
       append(each, nowMs: nowMs)
     }
@@ -153,21 +160,25 @@ struct EntityOutbox {
     for index in messages.indices where messages[index].isOpen { messages[index].isOpen = false }
   }
 
-  /// Returns the new number. A journal has no changes within a message.
+  func contains(_ number: UInt64) -> Bool { messages.contains { $0.number == number } }
+
+  /// Returns the new message. A journal has no changes within a message.
   @discardableResult
-  mutating func replace(_ number: UInt64, by next: OutgoingMessage, nowMs: UInt64) -> UInt64 {
-    assert(messages.contains { $0.number == number })
+  mutating func replace(_ number: UInt64, by next: OutgoingMessage, nowMs: UInt64) -> Message {
+    assert(contains(number))
     append(next, nowMs: nowMs)
+    let added: Message = messages[messages.count - 1]
     removeAll { $0.number == number }
     messages.sort { $0.order < $1.order }
-    return nextNumber - 1
+    return added
   }
 
-  /// The effect is due now, and has lost no runs.
-  mutating func renew(_ effect: Message, nowMs: UInt64) {
+  /// The effect or result is due now, and has lost no runs.
+  @discardableResult
+  mutating func renew(_ effect: Message, nowMs: UInt64) -> Message {
     var next: OutgoingMessage = effect.sent
     next.progress?.runs = nil
-    replace(effect.number, by: next, nowMs: nowMs)
+    return replace(effect.number, by: next, nowMs: nowMs)
   }
 
   private mutating func append(_ sent: OutgoingMessage, nowMs: UInt64) {
@@ -266,6 +277,7 @@ struct EntityOutbox {
   /// Follows the last change that was read.
   mutating func settle(removed: Set<UInt64>) {
     removeAll { removed.contains($0.number) }
+    mayBeRestored = true
     messages.sort { $0.order < $1.order }
   }
 }

@@ -110,7 +110,7 @@ final class EntityStorage {
   /// Whether the node's lease has run without a gap since the record was read.
   var hasLease: Bool { leasePeriod == host.leasePeriod || host.isUnfenced }
 
-  var outboxRoom: OutboxRoom { OutboxRoom(of: name, record) }
+  var outboxRoom: OutboxRoom { OutboxRoom(of: name, record, storesCauses: host.storesCauses) }
 
   /// Whether this message of the draft is in the record.
   func isStored(_ message: EntityOutbox.Message) -> Bool {
@@ -151,10 +151,12 @@ final class EntityStorage {
 
   /// The entity goes to another owner, who must not take this node's runs for crashes, nor
   /// repeat what it has published.
-  func forgetOwnRuns() {
+  /// - Returns: the effects that have got new numbers, by their former ones.
+  @discardableResult
+  func forgetOwnRuns() -> [UInt64: EntityOutbox.Message] {
     let sinceMs: UInt64 = countingSinceMs.take() ?? .max
     guard sinceMs != .max || isAmended, !isGivenUp, hasLease, !host.scheduler.hasStopped else {
-      return
+      return [:]
     }
     func isOwn(_ runs: AlarmRuns?) -> Bool { runs.map { $0.beganMs >= sinceMs } ?? false }
     let effects: [EntityOutbox.Message] = draft.outbox.messages.filter {
@@ -163,17 +165,19 @@ final class EntityStorage {
     guard
       isAmended || isOwn(draft.alarmRuns) || !effects.isEmpty
         || draft.cursors.contains(where: { isOwn($0.runs) })
-    else { return }
-    host.forgettingCount += 1
+    else { return [:] }
+    var renewed: [UInt64: EntityOutbox.Message] = [:]
+    host.lastWriteCount += 1
     change(by: .delivery) { record, nowMs in
-      for effect in effects { record.outbox.renew(effect, nowMs: nowMs) }
+      for effect in effects { renewed[effect.number] = record.outbox.renew(effect, nowMs: nowMs) }
       if isOwn(record.alarmRuns) { record.alarmRuns = nil }
       for index in record.cursors.indices where isOwn(record.cursors[index].runs) {
         record.cursors[index].runs = nil
       }
     } done: { [host] _ in
-      host.forgettingCount -= 1
+      host.lastWriteCount -= 1
     }
+    return renewed
   }
 
   /// Whether an earlier attempt of the call with this key has made a resumable flush.

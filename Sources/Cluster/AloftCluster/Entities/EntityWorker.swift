@@ -85,7 +85,7 @@ package final class EntityWorker: @unchecked Sendable {
 
     mutating func send(_ message: OutgoingMessage) -> EntityError? {
       do {
-        if try room.take(message) { changes.messages.append(message) }
+        if let taken: OutgoingMessage = try room.take(message) { changes.messages.append(taken) }
         return nil
       } catch {
         refusal = error
@@ -233,6 +233,7 @@ package final class EntityWorker: @unchecked Sendable {
       draft.changes = Changes(state: output.state, messages: output.messages)
     }
     activation?.noteAnswers(output.answers)
+    if output.leavesTimers { activation?.kind.noteTimersWithoutState(on: home) }
     finish(.success([]))
   }
 

@@ -170,6 +170,7 @@ struct FetchedMessage {
 
   let position: EntityOutbox.Position
   let body: [UInt8]
+  let cause: CauseID?
 
   /// The answer to a fetch: the receiver's first messages that are due.
   static func bytes(of outbox: EntityOutbox, for receiver: EntityName, nowMs: UInt64) -> [UInt8] {
@@ -184,7 +185,7 @@ struct FetchedMessage {
       EntityOutbox.Position(
         life: outbox.life, horizon: outbox.nextNumber, dueMs: message.dueMs, number: message.number
       ).write(to: &writer)
-      writer.put(counted: message.sent.body)
+      CauseID.write(message.sent.cause, message.sent.body, to: &writer)
     }
     return writer.take()
   }
@@ -193,7 +194,9 @@ struct FetchedMessage {
     try ByteReader.read(bytes) { reader throws(MalformedBytes) in
       var all: [FetchedMessage] = []
       while reader.remaining > 0 {
-        all.append(try FetchedMessage(position: .init(&reader), body: reader.counted() ?? []))
+        let position = try EntityOutbox.Position(&reader)
+        guard let (cause, body) = try CauseID.read(&reader) else { throw MalformedBytes() }
+        all.append(FetchedMessage(position: position, body: body, cause: cause))
       }
       return all
     }

@@ -8,6 +8,10 @@ package struct OutboxRoom: Sendable {
 
   /// Nil if its timers aren't known.
   private var entity: EntityName?
+  /// Whether the cluster writes format version 9.
+  private var storesCauses: Bool = true
+  /// Nil unless a stored message is being handled.
+  private var lineage: CauseLineage?
   private var usedBytes: Int = 0
   private var stateBytes: Int = 0
   /// The limits of the request that is being handled.
@@ -19,8 +23,8 @@ package struct OutboxRoom: Sendable {
   /// That of an empty outbox.
   package init() {}
 
-  init(of entity: EntityName, _ record: EntityRecord) {
-    self.entity = entity
+  init(of entity: EntityName, _ record: EntityRecord, storesCauses: Bool) {
+    (self.entity, self.storesCauses) = (entity, storesCauses)
     (usedBytes, stateBytes) = (record.outbox.byteCount, record.state.count)
     storedTimers = record.outbox.timers
   }
@@ -36,8 +40,10 @@ package struct OutboxRoom: Sendable {
   func left(for item: BatchInput.Item) -> OutboxRoom {
     var room: OutboxRoom = self
     room.bytesMax = (Self.bytesMax, Self.bytesMax)
+    room.lineage = item.cause.map(CauseLineage.init)
     guard item.sender != nil else { return room }
     room.bytesMax = (Self.bytesMax(stateBytes: stateBytes), max(Self.bytesMax, usedBytes))
+    if storesCauses, item.lacksStoredCause { room.bytesMax.delayed += CauseID.byteCount }
     room.usedBytes -= item.freedBytes
     if let id: String = item.timerID, timer(id)?.number == item.number {
       room.changedTimers.updateValue(nil, forKey: id)
@@ -64,13 +70,30 @@ package struct OutboxRoom: Sendable {
       || storedTimers.contains { $1.receiver == entity && changedTimers[$0] == nil }
   }
 
-  /// Returns false if the message changes nothing.
-  mutating func take(_ message: OutgoingMessage) throws(EntityError) -> Bool {
+  /// The ID of this entity's effect with a key of the program's.
+  func id(of effect: OutgoingMessage, key: String) -> String {
+    CauseID(key: key, caseName: effect.labels?.caseName ?? "", of: entity).text
+  }
+
+  private mutating func identified(_ given: OutgoingMessage) -> OutgoingMessage {
+    var sent: OutgoingMessage = given
+    if sent.role == .effect, sent.id == nil { sent.id = lineage?.next(for: sent, of: entity).text }
+    if !storesCauses {
+      sent.removeCausalParts()
+    } else if sent.role == .message {
+      sent.cause = lineage?.next(for: sent, of: entity) ?? .unassigned
+    }
+    return sent
+  }
+
+  /// Returns the message as it is to be stored, or nil if it changes nothing.
+  mutating func take(_ given: OutgoingMessage) throws(EntityError) -> OutgoingMessage? {
+    let message: OutgoingMessage = identified(given)
     let replaced: EntityOutbox.Timer? = message.timerID.flatMap(timer)
     var next: Int = usedBytes - (replaced?.byteCount ?? 0)
     var added: EntityOutbox.Timer?
     if message.role == .cancellation {
-      if replaced == nil { return entity == nil }
+      if replaced == nil { return entity == nil ? message : nil }
     } else {
       var most: Int = message.delayMs == 0 ? bytesMax.atOnce : bytesMax.delayed
       if message.role == .effect { most = max(Self.bytesMax, most - Self.resultBytes) }
@@ -85,6 +108,6 @@ package struct OutboxRoom: Sendable {
     }
     usedBytes = next
     if let id: String = message.timerID { changedTimers.updateValue(added, forKey: id) }
-    return true
+    return message
   }
 }

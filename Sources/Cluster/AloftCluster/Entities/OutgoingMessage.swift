@@ -21,6 +21,7 @@ package struct OutgoingMessage: Sendable {
   package static var partBytesMax: Int { 32 << 10 }
   private static var idBytesMax: Int { 200 }
   private static var errorBytesMax: Int { 400 }
+  private static var labelsBit: UInt8 { 0x80 }
   private static let nobody: EntityName = .init(bytes: [])
 
   package private(set) var role: Role = .message
@@ -31,8 +32,12 @@ package struct OutgoingMessage: Sendable {
   package var id: String?
   /// Set for an effect.
   var progress: EffectProgress?
-  /// Why its last attempt has failed. Only an effect's is stored.
+  /// Why its last attempt has failed. Only that of an effect or a result is stored.
   private(set) var error: String?
+  /// Set for a message from format version 9 on.
+  var cause: CauseID?
+  /// Set for a typed entity's effect and its result from format version 9 on.
+  package internal(set) var labels: EffectLabels?
 
   private init(_ role: Role, to receiver: EntityName, _ body: [UInt8]) {
     (self.role, self.receiver, self.body) = (role, receiver, body)
@@ -67,16 +72,23 @@ package struct OutgoingMessage: Sendable {
   }
 
   /// - Parameter effect: it has no line feed.
-  package init(effect: [UInt8], retry: EffectRetry) throws(EntityError) {
+  package init(
+    effect: [UInt8], retry: EffectRetry, labels: EffectLabels? = nil
+  ) throws(EntityError) {
     try Self.check(effect, "an effect", max: Self.partBytesMax)
     self.init(.effect, to: Self.nobody, effect)
-    progress = try EffectProgress(retry)
+    (progress, self.labels) = (try EffectProgress(retry), labels)
   }
 
   /// The message by which an entity learns how its effect has ended.
-  init(_ result: EffectResult, to entity: EntityName) {
+  init(_ result: EffectResult, of effect: OutgoingMessage, to entity: EntityName) {
     self.init(.message, to: entity, result.bytes)
+    cause = CauseID(resultOf: effect, hasSucceeded: (try? result.outcome.get()) != nil)
+    labels = effect.labels
   }
+
+  /// Removes what a cluster below format version 9 can't store.
+  mutating func removeCausalParts() { (cause, labels) = (nil, nil) }
 
   private static func check(_ bytes: [UInt8], _ what: StaticString, max: Int) throws(EntityError) {
     guard bytes.count <= max else {
@@ -101,17 +113,20 @@ package struct OutgoingMessage: Sendable {
     return all
   }
 
+  /// The concurrency group of an effect. All effects without labels share one.
+  var group: String { labels?.group ?? "" }
+
   var timerID: String? { role == .effect ? nil : id }
 
-  /// Whether it is stored as a receiver and a body alone.
-  var isPlain: Bool { role == .message && id == nil && error == nil }
+  /// Whether it is stored without a role.
+  var isPlain: Bool { role == .message && id == nil && error == nil && labels == nil }
 
   /// What it takes of an outbox.
   var byteCount: Int {
-    let plain: Int = 21 + receiver.bytes.count + body.count
+    let plain: Int = 21 + receiver.bytes.count + body.count + (cause == nil ? 0 : CauseID.byteCount)
     if isPlain { return plain }
     let own: Int = role == .effect ? EffectProgress.byteCount + 32 : id?.utf8.count ?? 0
-    return plain + 13 + own + (error?.utf8.count ?? 0)
+    return plain + 13 + own + (error?.utf8.count ?? 0) + (labels?.byteCount ?? 0)
   }
 
   // MARK: In a journal
@@ -119,32 +134,38 @@ package struct OutgoingMessage: Sendable {
   /// One that isn't plain has nil where earlier releases require a body, so they refuse its record:
   ///
   ///     [ receiver ] [ nil ] [ role 1 ] [ ID ] [ error ] [ progress, of an effect ] [ body ]
+  ///
+  /// If the role has the bit ``labelsBit``, the labels stand before the body. ``CauseID`` writes
+  /// the body.
   func write(to writer: inout ByteWriter) {
     assert(role != .cancellation)
     receiver.write(to: &writer)
     if !isPlain {
       writer.put(counted: nil)
-      writer.put(role.rawValue)
+      writer.put(role.rawValue | (labels == nil ? 0 : Self.labelsBit))
       for text in [id, error] { writer.put(counted: text.map { Array($0.utf8) }) }
       progress?.write(to: &writer)
+      labels?.write(to: &writer)
     }
-    writer.put(counted: body)
+    CauseID.write(cause, body, to: &writer)
   }
 
   init(_ reader: inout ByteReader) throws(MalformedBytes) {
     self.init(.message, to: try EntityName(&reader), [])
-    var found: [UInt8]? = try reader.counted()
+    var found: (cause: CauseID?, body: [UInt8])? = try CauseID.read(&reader)
     if found == nil {
-      guard let role = Role(rawValue: try reader.byte()), role != .cancellation else {
+      let head: UInt8 = try reader.byte()
+      guard let role = Role(rawValue: head & ~Self.labelsBit), role != .cancellation else {
         throw MalformedBytes()
       }
       self.role = role
       id = try reader.counted().map { String(decoding: $0, as: UTF8.self) }
       error = try reader.counted().map { String(decoding: $0, as: UTF8.self) }
       if role == .effect { progress = try EffectProgress(&reader) }
-      found = try reader.counted()
+      if head & Self.labelsBit != 0 { labels = try EffectLabels(&reader) }
+      found = try CauseID.read(&reader)
     }
-    guard let found, found.count <= Self.bytesMax else { throw MalformedBytes() }
-    body = found
+    guard let found, found.body.count <= Self.bytesMax else { throw MalformedBytes() }
+    (cause, body) = found
   }
 }

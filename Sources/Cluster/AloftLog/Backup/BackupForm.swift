@@ -20,7 +20,9 @@ package struct BackupHead: Hashable, Sendable {
     forms: UInt8, cluster: UInt64, index: UInt64, time: UInt64, clusterName: String,
     nodeName: String
   ) {
-    let steps: [UInt8] = [Forms.extended, Forms.timed, Forms.compact, Forms.messaging, Forms.exact]
+    let steps: [UInt8] = [
+      Forms.extended, Forms.timed, Forms.compact, Forms.messaging, Forms.exact, Forms.causal,
+    ]
     form = 1 + UInt16(steps.count { $0 <= forms })
     (self.forms, self.cluster, self.index, self.time) = (forms, cluster, index, time)
     (self.clusterName, self.nodeName) = (clusterName, nodeName)
@@ -28,7 +30,7 @@ package struct BackupHead: Hashable, Sendable {
 
   /// The newest form that this version reads. Any change of the file, or of a snapshot's pieces,
   /// needs a new one.
-  package static let newest: UInt16 = 6
+  package static let newest: UInt16 = 7
 }
 
 /// A backup is a mark of 16 bytes, followed by blocks: a head, the cluster's secret, the sessions

@@ -16,9 +16,11 @@ package enum Forms {
   package static let messaging: UInt8 = 7
   /// Every key has a fingerprint of its write, and typed values may have a version.
   package static let exact: UInt8 = 8
+  /// Entities' messages have IDs from which those of effects derive, and effects have labels.
+  package static let causal: UInt8 = 9
   /// The previous release's newest. Earlier ones are read, and raised before anything is served.
   package static let oldestServed: UInt8 = exact
-  package static let newest: UInt8 = exact
+  package static let newest: UInt8 = causal
 }
 
 /// How long an incarnation of a node goes on accepting requests without a majority, in

@@ -135,6 +135,11 @@ public struct EntityReference: Sendable {
     } catch {
       throw error.thrown
     }
+    return try await answer(to: call)
+  }
+
+  @inline(__always)
+  nonisolated(nonsending) func answer(to call: EntityCall) async throws -> [UInt8] {
     if CurrentTask.isCancelled { throw CancellationError() }
     return unsafe try await suspend { task in
       start(call) { unsafe task.resume(with: $0.mapError(\.thrown)) }

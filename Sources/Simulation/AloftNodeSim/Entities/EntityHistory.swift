@@ -19,7 +19,7 @@ package class EntityHistory {
   /// The program's calls under way, by host.
   private var open: [Int: Int] = [:]
   private var resting: SimHost?
-  private var isDeploying: Bool = true
+  private(set) var isDeploying: Bool = true
   private(set) var isCalling: Bool = true
   private var lastKey: Int = 0
 

@@ -10,13 +10,16 @@ import AloftSimRandom
 ///
 /// Its laws: an order is charged under one key, and only if its step was stored; each effect runs,
 /// and its result arrives once; no timer arrives that was cancelled or replaced; each event arrives
-/// once and in order; and in the end no outbox is left.
+/// once and in order; no orderly stop or arrival repeats an attempt; and in the end no outbox is
+/// left.
 package final class ShopSim: EntityHistory {
   /// By order: whether its call has run, if that is certain.
   private var placed: [Bool?] = []
   /// By order: the key under which the provider has been asked.
   private var keys: [Int: String] = [:]
   private var charged: Set<Int> = []
+  /// By order: the number of its last attempt.
+  private var attempts: [Int: Int] = [:]
 
   override func kinds(at host: SimHost) throws(EntityError) -> [EntityKind] {
     var options = EntityOptions(durability: .durable, activeMax: 8)
@@ -51,6 +54,9 @@ package final class ShopSim: EntityHistory {
     let order: Int = Int(attempt.entity) ?? 0
     if keys.updateValue(attempt.id, forKey: order) ?? attempt.id != attempt.id {
       sim.violate("the order \(order) is charged under two keys")
+    }
+    if attempts.updateValue(attempt.number, forKey: order) == attempt.number, isDeploying {
+      sim.violate("a deploy repeats the attempt \(attempt.number) of the order \(order)")
     }
     let isDown: Bool = sim.world.now / 1_000_000_000 % 5 == 0
     if !isDown { charged.insert(order) }
