@@ -12,10 +12,10 @@ package struct DefaultScenario: Sendable {
     .init("4-queue", seconds: 1, parts: ["producers=2 batch=1"]),
     .init("5-memory", seconds: 17, parts: ["spread"]),
     .init("6-balance", seconds: 10),
-    .init("7-sessions", seconds: 33, parts: ["writers=64", "kills"]),
+    .init("7-sessions", seconds: 18, parts: ["writers=64", "kills"]),
     .init("8-internode", seconds: 6, parts: ["bytes=64 senders=1", "outstanding=64"]),
     .init("9-chaos", seconds: 7),
-    .init("11-endtoend", seconds: 160, parts: ["headline", "recovery-anywhere"]),
+    .init("11-endtoend", seconds: 105, parts: ["headline", "recovery-anywhere"]),
   ]
 
   /// The name of the scenario.

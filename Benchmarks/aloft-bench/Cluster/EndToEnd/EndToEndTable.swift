@@ -80,8 +80,9 @@ struct EndToEndTable {
       .with(\.store, .embedded).with(\.system, .redis).with(\.isDistant, plan.isDistant)
   }
 
-  /// The stores that `--parts` names, or else both.
+  /// The stores that `--parts` names, or else both. The default run needs no database.
   private var stores: [EndToEndPlan.Store] {
+    if context.isAbridged { return [.embedded] }
     let both: [EndToEndPlan.Store] = [.embedded, .postgres]
     let named: [EndToEndPlan.Store] = both.filter {
       context.partWords?.contains($0.rawValue[...]) == true

@@ -14,7 +14,9 @@ package struct SessionsScenario: Scenario {
   package init() {}
 
   package func run(_ context: RunContext) throws -> [Figure] {
-    let shapes: [(writers: Int, count: Int)] = [(1, 2_000), (64, 100_000), (1_000, 400_000)]
+    let shapes: [(writers: Int, count: Int)] = [
+      (1, 2_000), (64, context.isAbridged ? 30_000 : 100_000), (1_000, 400_000),
+    ]
     let stops = context.size([10_000, 100_000, 1_000_000], quick: [50_000])
     let parts =
       shapes.map { Part.writers($0.writers, count: $0.count) } + stops.map(Part.stops) + [.kills]
