@@ -8,7 +8,7 @@ struct SummaryTests {
   private mutating func add(_ name: String, _ value: Double, system: String = "aloft") {
     results.figures.append(
       Figure(
-        system: system, scenario: "4-queue", config: "producers=2 on-loops", figure: name,
+        system: system, scenario: "4-queue", config: "producers=2 on-threads batch=1", figure: name,
         value: value, unit: name == "msgs_per_s" ? "1/s" : "1", run: 1))
   }
 

@@ -31,7 +31,10 @@ from member import Fact, must, now_ms
 from servers import PATIENCE_S, until
 
 # By the folders of their archives.
-RELEASES: dict[str, logins.Release] = {"fa0cd23": logins.Release(19701, 8)}
+RELEASES: dict[str, logins.Release] = {
+    "fa0cd23": logins.Release(19701, 8),
+    "format9": logins.Release(18701, 9),
+}
 HOST: str = "effect-host"
 SOURCES: list[str] = ["EffectHost.swift", "EffectKinds.swift"]
 

@@ -117,6 +117,18 @@ def share_of_a_core(node: Child) -> float:
     return (processor_s([node]) - before) / 10
 
 
+def waiting(node: Child) -> bool:
+    """10,000 effects hang, and the others wait for a place."""
+    shares = []
+    for calls in 100, 900:
+        node.ask("try", "hang", 100, calls)
+        time.sleep(15)
+        shares.append(share_of_a_core(node))
+    few, many = shares
+    text = f"100000 effects wait with {many:.2%} of a core, and 10000 with {few:.2%}"
+    return verdict(many <= few * 1.5, f"{text}: {many / few:.2f} times as much (at most 1.5)")
+
+
 def timers(probe: str, count: int, due_s: int) -> bool:
     """Each entity has ten. A turn is measured in processor time."""
     library, turns = FOLDER / "turns.so", FOLDER / "turns"
@@ -146,7 +158,7 @@ def main() -> None:
     parser.add_argument("--alarms", type=int, default=500_000)
     parser.add_argument("--timers", type=int, default=1_000_000)
     parser.add_argument("--due", type=int, default=75, help="seconds for setting them")
-    parts = overload, hot, keyed, published, cancelled, hanging
+    parts = overload, hot, keyed, published, cancelled, hanging, waiting
     parser.add_argument("--only", choices=[each.__name__ for each in (*parts, alarms, timers)])
     options = parser.parse_args()
     met = []
