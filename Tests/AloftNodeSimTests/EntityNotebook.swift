@@ -13,9 +13,9 @@ import Testing
 /// - `again` sends the message to `a` again, in two seconds.
 /// - `NAME@MS#ID<WORDS` gives the timer an ID, and `-ID` cancels it.
 /// - `!TEXT` publishes to the topic `t`, and `?TEXT` is an effect with three attempts of a second.
-///   Its result is appended to the state, but that of `wide` leads to the effect `n`, that of `>TEXT`
-///   to the effect `TEXT`, and that of `odd` throws. `stuck` has a minute for each attempt. An
-///   effect's text is its concurrency group.
+///   Its result is appended to the state, but that of `wide` leads to the effect `n`, that of
+///   `>TEXT` to the effect `TEXT`, and that of `odd` throws. `stuck` has a minute for each attempt.
+///   An effect's text is its concurrency group.
 struct EntityNotebook: PureEntity {
   var state: [UInt8]
 

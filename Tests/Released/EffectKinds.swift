@@ -160,7 +160,8 @@ struct Order<Own: Round>: TypedEntity {
   }
 }
 
-/// 0.7.0 sorted a set to which a wrapper passed its encoder. The check follows the upgrade step.
+/// The archive of 0.7.0 was made by a wrapper that passed its encoder to the set. This one follows
+/// the upgrade step.
 @propertyWrapper
 struct Wrapped: Codable, Equatable {
   var wrappedValue: Set<Int>
@@ -169,7 +170,6 @@ struct Wrapped: Codable, Equatable {
   init(from decoder: any Decoder) throws { wrappedValue = try Set(from: decoder) }
 
   func encode(to encoder: any Encoder) throws {
-    if isMaking { return try wrappedValue.encode(to: encoder) }
     var container: any SingleValueEncodingContainer = encoder.singleValueContainer()
     try container.encode(wrappedValue)
   }

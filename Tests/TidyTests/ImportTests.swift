@@ -116,7 +116,7 @@ struct ImportTests {
     case "AloftNodeJSON":
       [
         "Aloft", "AloftAtomics", "AloftCluster", "AloftJSON", "AloftJSONCodec", "AloftMembership",
-        "AloftNode", "AloftSessionClient", "Synchronization",
+        "AloftNode", "AloftSessionClient", "FoundationEssentials", "Synchronization",
       ]
     case "AloftService":
       [

@@ -1,5 +1,5 @@
+internal import AloftAtomics
 public import AloftCluster
-internal import AloftEngine
 internal import AloftJSON
 internal import AloftNode
 

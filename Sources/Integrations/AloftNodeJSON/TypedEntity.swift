@@ -63,8 +63,8 @@ public protocol TypedEntity: Codable, Sendable {
   /// Handles a call or a message. An error undoes what this request has changed and sent.
   mutating func handle(_ request: Request, _ context: inout EntityContext) throws -> Reply
 
-  /// Gets the result of an effect, exactly once. After an error the result comes again, and holds up
-  /// nothing else. It also comes to an entity that has deleted itself meanwhile.
+  /// Gets the result of an effect, exactly once. After an error the result comes again, and holds
+  /// up nothing else. It also comes to an entity that has deleted itself meanwhile.
   mutating func finished(
     _ effect: PerformedEffect, _ result: Result<PerformedEffect.Output, EffectFailure>,
     _ context: inout EntityContext
