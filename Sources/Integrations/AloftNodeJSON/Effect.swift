@@ -52,7 +52,7 @@ public protocol Effect: Codable, Sendable {
 
 extension Effect {
   /// The name of the type, without its module or the types around it.
-  public static var storedName: String { String(describing: Self.self) }
+  public static var storedName: String { "\(Self.self)" }
   /// The name of its enum's case.
   public var concurrencyGroup: String { caseName }
   /// The defaults of `EffectRetry`.

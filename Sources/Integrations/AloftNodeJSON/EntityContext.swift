@@ -13,12 +13,14 @@ public struct EntityContext: Sendable {
   public let now: Date
   /// Whether this request has called ``delete()``.
   public private(set) var isDeleted: Bool = false
-  var sending: Sending = .init()
+  var sending: Sending
   /// Nil in a test's own context.
   private var owner: (any TypedEntity.Type)?
 
   /// For an entity with an empty outbox.
-  public init(name: String, now: Date = Date()) { (self.name, self.now) = (name, now) }
+  public init(name: String, now: Date = Date()) {
+    (self.name, self.now, sending) = (name, now, Sending())
+  }
 
   init(name: String, _ sending: Sending, owner: any TypedEntity.Type) {
     (self.name, now) = (name, Date(milliseconds: sending.nowMs))

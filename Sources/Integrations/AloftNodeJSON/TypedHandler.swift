@@ -94,10 +94,17 @@ package struct TypedHandler<Value: TypedEntity>: PureEntity {
   }
 
   package mutating func handle(_ message: [UInt8], _ sending: inout Sending) throws -> [UInt8] {
-    guard let result = EffectResult(message) else {
-      let request: Value.Request = try Value.request(from: message)
-      return try JSONCoding.storedBytes(change(&sending) { try $0.handle(request, &$1) })
+    if let result = EffectResult(message) {
+      try finish(result, &sending)
+      return []
     }
+    let request: Value.Request = try Value.request(from: message)
+    return try JSONCoding.storedBytes(change(&sending) { try $0.handle(request, &$1) })
+  }
+
+  /// Inlined, it would look up its generic types for each request, too.
+  @inline(never)
+  private mutating func finish(_ result: EffectResult, _ sending: inout Sending) throws {
     let effect: Value.PerformedEffect = try Value.effect(
       from: result.effect, type: sending.effectType)
     let outcome: Result<Value.PerformedEffect.Output, EffectFailure> =
@@ -106,16 +113,16 @@ package struct TypedHandler<Value: TypedEntity>: PureEntity {
       case .failure(let failure): .failure(failure)
       }
     try change(&sending) { try $0.finished(effect, outcome, &$1) }
-    return []
   }
 
   private mutating func change<Reply>(
     _ sending: inout Sending, _ body: (inout Value, inout EntityContext) throws -> Reply
   ) throws -> Reply {
     var context = EntityContext(name: name, sending, owner: Value.self)
-    let (reply, isSame): (Reply, Bool)
+    let reply: Reply
+    var isSame: Bool = false
     do {
-      (reply, isSame) = try Self.watch(&value) { try body(&$0, &context) }
+      reply = try Self.watch(&value, isSame: &isSame) { try body(&$0, &context) }
     } catch {
       throw context.sending.refusal?.passedOn(as: error) ?? error
     }
@@ -133,8 +140,8 @@ package struct TypedHandler<Value: TypedEntity>: PureEntity {
   /// change to one of its strings or collections gives that new storage, so this sees it. A type's
   /// own `==` may leave properties out.
   private static func watch<Result>(
-    _ value: inout Value, _ body: (inout Value) throws -> Result
-  ) throws -> (Result, isSame: Bool) {
+    _ value: inout Value, isSame: inout Bool, _ body: (inout Value) throws -> Result
+  ) throws -> Result {
     let copy: Value = value
     defer { withExtendedLifetime(copy) {} }
     return try unsafe withUnsafeMutablePointer(to: &value) { place in
@@ -142,7 +149,8 @@ package struct TypedHandler<Value: TypedEntity>: PureEntity {
       return try unsafe withUnsafeTemporaryAllocation(byteCount: bytes.count, alignment: 8) {
         unsafe $0.copyMemory(from: bytes)
         let result: Result = try unsafe body(&place.pointee)
-        return (result, unsafe bytes.isSame(as: UnsafeRawBufferPointer($0)))
+        isSame = unsafe bytes.isSame(as: UnsafeRawBufferPointer($0))
+        return result
       }
     }
   }

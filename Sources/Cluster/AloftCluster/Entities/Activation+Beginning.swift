@@ -136,7 +136,7 @@ extension Activation {
         message: (first.number, first.attempt), now: now)
     }
     let input = BatchInput(items: inputs, room: outboxRoom, nowMs: host.clockMs(at: now))
-    perform(.batch(batch), .batch(input), now: now)
+    perform(.batch(batch), .batch(input), room: input.room, now: now)
   }
 
   private func addMessages(to batch: EntityBatch, countMax: Int, _ storage: EntityStorage) {

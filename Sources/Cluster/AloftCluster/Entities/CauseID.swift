@@ -46,7 +46,9 @@ struct CauseID: Hashable, Sendable {
       writer.put(counted: entity?.bytes)
       for text in [purpose] + texts { writer.put(counted: text.map { Array($0.utf8) }) }
     }
-    return CauseID(words: SipHash(key: (high, low)).long(bytes))
+    // Each half hashes these bytes with its own number at their end.
+    let hash = SipHash(key: (high, low))
+    return CauseID(words: (hash.short(bytes + [0]), hash.short(bytes + [1])))
   }
 
   /// Writes a message's body. Releases before format version 9 refuse one that has an ID.

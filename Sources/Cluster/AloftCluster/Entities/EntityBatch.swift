@@ -1,12 +1,13 @@
 /// The calls and messages of one step, which share its commit. A kind that shares no commits has a
 /// batch for each message, and none for its calls.
 final class EntityBatch {
+  /// The large cases are indirect, so that a call is cheap to copy.
   private enum Item {
     case call(EntityRequest)
     /// The index is that of its pull.
-    case message(BatchInput.Item, pull: Int)
+    indirect case message(BatchInput.Item, pull: Int)
     /// An effect's result that isn't stored. The item has the number of the effect.
-    case result(BatchInput.Item)
+    indirect case result(BatchInput.Item)
   }
 
   /// The record keeps the replies of so many calls.
