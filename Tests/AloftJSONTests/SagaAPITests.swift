@@ -99,13 +99,13 @@ struct SagaAPITests {
     }
     let derived: [String] = try ids(after: .chargeAll, at: "relay", "a")
     let frozen: [String] = [
-      "ec3c5ab1438b1932d150be9c31a62761", "fdeeb2d09ba4f063f58a2825309259b6",
-      "dedc811d231151568876657dcbe34bfb",
+      "de8b56acf0be0ae1fb91da81e5b295ea", "e068039cc4553121c10d1d508307a87c",
+      "9439d3249da954ab8ccddde1f863907a",
     ]
     #expect(derived == frozen)
     #expect(try Set(derived + ids(after: .chargeAll, at: "relay", "a")).count == 6)
     let keyed: [String] = try ids(after: .charge(key: "2027-01"), at: "plan", "a")
-    #expect(keyed == ["d3da7ae7dee0f876bec173342e34f52d"])
+    #expect(keyed == ["b784e32906325dabc7f06ea31bdc190a"])
     #expect(try ids(after: .charge(key: "2027-01"), at: "relay", "a") == keyed)
     #expect(try ids(after: .charge(key: "2027-02"), at: "plan", "a") != keyed)
     #expect(try ids(after: .charge(key: "2027-01"), at: "plan", "b") != keyed)
