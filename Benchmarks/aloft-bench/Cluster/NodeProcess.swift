@@ -105,6 +105,12 @@ package final class NodeProcess {
     return try answer(word, within: limit)
   }
 
+  /// Waits for the end of the order `leave`, and throws if the process has ended instead.
+  func awaitLeaving() throws {
+    var patience = Patience(.seconds(60))
+    while try !["left", "stopped it has left the cluster"].contains(child.readLine(&patience)) {}
+  }
+
   /// The time of the first news of this kind, past or to come, that `isIt` says yes to.
   package func time(of word: String, within limit: Duration, _ isIt: (Int) -> Bool) throws -> UInt64
   {

@@ -63,7 +63,7 @@ package struct BalanceScenario: Scenario {
       try cluster.nodes[1].child.writeLine("leave")
       return staying
     }
-    _ = try cluster.nodes[1].order(nil, "left")
+    try cluster.nodes[1].awaitLeaving()
     add("nodes=5->4", shares, lines, drawn: "Node 2 leaves")
     // Of the few sessions of a quick run, chance alone takes more than the bar allows.
     if context.quick { return figures }
