@@ -74,6 +74,17 @@ struct SagaStories {
     scene.end()
   }
 
+  @Test("An effectsMax that a program sets isn't capped by the default limit of a group")
+  func chosenLimits() {
+    var options = EntityOptions(durability: .durable)
+    #expect(options.effectsPerGroupMax == 1_024)
+    options.effectsMax = 10_000
+    #expect(options.effectsPerGroupMax == 10_000)
+    options.effectsPerGroupMax = 70
+    options.effectsMax = 20_000
+    #expect(options.effectsPerGroupMax == 70)
+  }
+
   @Test("Groups take turns at the limit of their kind")
   func turns() throws {
     let scene = try EntityScene()

@@ -15,10 +15,15 @@ public struct EntityOptions: Sendable {
   /// limits the alarms under way, but to no fewer than 256.
   public var activeMax: Int
   /// The number of the kind's effects that one node runs at once. Further ones wait.
-  public var effectsMax: Int = 16_384
+  public var effectsMax: Int = 16_384 { didSet { isEffectsMaxSet = true } }
   /// The same for each concurrency group of the kind's effects, so that a provider that hangs holds
-  /// up only its own group.
-  public var effectsPerGroupMax: Int = 1_024
+  /// up only its own group. By default it is 1,024, or an `effectsMax` that the program has set.
+  public var effectsPerGroupMax: Int {
+    get { chosenPerGroupMax ?? (isEffectsMaxSet ? effectsMax : 1_024) }
+    set { chosenPerGroupMax = newValue }
+  }
+  private var isEffectsMaxSet: Bool = false
+  private var chosenPerGroupMax: Int?
   /// Gets the failures that have no caller: those of an alarm, a message, an effect or `stopping`,
   /// and of their saves. It runs on the node's loop, and must not block. Without it, they are the
   /// runtime's uncaught errors, which go to standard error by default.
