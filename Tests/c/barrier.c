@@ -1,5 +1,5 @@
-// A thread's bursts arrive whole and in order: with each kind of barrier, without one, and under
-// seccomp filters that refuse or kill, from the start or later. Each case has a process of its own.
+// A thread's bursts arrive whole and in order: with the barrier, without it, and under seccomp
+// filters that reject it, from the start or later. Each case has a process of its own.
 #include <errno.h>
 #include <semaphore.h>
 #include <signal.h>
@@ -39,19 +39,18 @@ static void send_bursts(aloft_mailbox mailbox) {
 static void refuse_barriers(void *argument) {
   (void)argument;
   forbid(SYS_membarrier, SECCOMP_RET_ERRNO | EPERM);
-  forbid(SYS_mprotect, SECCOMP_RET_ERRNO | EPERM);
 }
 
-// Also for the calls by which a thread could ask whether it has a filter.
-static void kill_for_membarrier(void *argument) {
+static void kill_for_barriers(void *argument) {
   (void)argument;
   forbid(SYS_membarrier, SECCOMP_RET_KILL_PROCESS);
-  forbid(SYS_openat, SECCOMP_RET_KILL_PROCESS);
-  forbid(SYS_prctl, SECCOMP_RET_KILL_PROCESS);
 }
 
+static int was_killed(int status) { return WIFSIGNALED(status) && WTERMSIG(status) == SIGSYS; }
+
 // `action`: what a filter answers to the call from the start, or SECCOMP_RET_ALLOW for no filter.
-// `later` installs the loop's filter after the first bursts. Returns the child's status.
+// `later` installs the loop's filter after the first bursts. Without it, the child only starts a
+// runtime. Returns the child's status.
 static int run_case(const char *setting, unsigned action, void (*later)(void *)) {
   int status;
   pid_t child = fork();
@@ -62,8 +61,7 @@ static int run_case(const char *setting, unsigned action, void (*later)(void *))
   }
   alarm(100);
   setenv("ALOFT_MEMBARRIER", setting, 1);
-  const int kills = action == SECCOMP_RET_KILL_PROCESS && strcmp(setting, "1") == 0;
-  if (kills) prctl(PR_SET_DUMPABLE, 0, 0, 0, 0);
+  prctl(PR_SET_DUMPABLE, 0, 0, 0, 0);
   if (action != SECCOMP_RET_ALLOW) forbid(SYS_membarrier, action);
   aloft_runtime *runtime;
   aloft_mailbox mailbox;
@@ -71,9 +69,9 @@ static int run_case(const char *setting, unsigned action, void (*later)(void *))
                                              .on_message = on_message};
   CHECK(sem_init(&may_go_on, 0, 0) == 0 && sem_init(&burst_is_handled, 0, 0) == 0);
   OK(aloft_runtime_create(NULL, &runtime));
+  if (later == NULL) _exit(0);
   OK(aloft_mailbox_open(runtime, 0, NULL, &callbacks, NULL, &mailbox));
   send_bursts(mailbox);
-  while (kills) pause();
   on_loop(runtime, 0, later, NULL);
   send_bursts(mailbox);
   OK(aloft_runtime_destroy(runtime));
@@ -82,14 +80,13 @@ static int run_case(const char *setting, unsigned action, void (*later)(void *))
 
 int main(void) {
   CHECK(run_case("", SECCOMP_RET_ALLOW, refuse_barriers) == 0);
-  CHECK(run_case("", SECCOMP_RET_ALLOW, kill_for_membarrier) == 0);
-  CHECK(run_case("1", SECCOMP_RET_ALLOW, refuse_barriers) == 0);
-  CHECK(run_case("", SECCOMP_RET_KILL_PROCESS, refuse_barriers) == 0);
-  CHECK(run_case("0", SECCOMP_RET_KILL_PROCESS, refuse_barriers) == 0);
-  CHECK(run_case("1", SECCOMP_RET_ERRNO | EPERM, refuse_barriers) == 0);
-  // So the bursts do make the library ask for it.
-  const int status = run_case("1", SECCOMP_RET_KILL_PROCESS, refuse_barriers);
-  CHECK(WIFSIGNALED(status) && WTERMSIG(status) == SIGSYS);
+  CHECK(run_case("", SECCOMP_RET_ERRNO | EPERM, refuse_barriers) == 0);
+  CHECK(run_case("0", SECCOMP_RET_KILL_PROCESS, kill_for_barriers) == 0);
+  // A filter that kills is met when the runtime starts, before any message.
+  CHECK(run_case("", SECCOMP_RET_ALLOW, NULL) == 0);
+  CHECK(was_killed(run_case("", SECCOMP_RET_KILL_PROCESS, NULL)));
+  // This shows that the bursts do make the loop pass barriers.
+  CHECK(was_killed(run_case("", SECCOMP_RET_ALLOW, kill_for_barriers)));
   printf("barrier: ok\n");
   return 0;
 }

@@ -265,21 +265,11 @@ int aloft__descriptor_limit(uint64_t wanted, uint64_t *limit, uint64_t *in_use);
 // Zeroed pages straight from the system, so that freeing them gives them back. NULL: no memory.
 void *aloft__pages_allocate(size_t bytes);
 void aloft__pages_free(void *pages, size_t bytes);
-// A memory barrier on all threads of the process. ALOFT_MEMBARRIER=1 chooses membarrier(), and 0
-// none. Otherwise it is a change of a page's protection, on processors where that is a barrier.
-typedef enum {
-  ALOFT__BARRIER_NONE,
-  ALOFT__BARRIER_PAGE,
-  ALOFT__BARRIER_MEMBARRIER
-} aloft__barrier_kind;
-aloft__barrier_kind aloft__barrier_choose(void);
-// Once before the first membarrier(). It blocks for milliseconds.
-int aloft__membarrier_register(void);
-int aloft__membarrier(void);
-// A page for one thread's barriers. NULL: no memory.
-void *aloft__barrier_page_create(void);
-void aloft__barrier_page_destroy(void *page);
-int aloft__barrier_page_pass(void *page);
+// Registers the process for aloft__barrier_pass. It fails with ALOFT_MEMBARRIER=0. In a process that
+// has several threads, the first call waits for an RCU grace period of some milliseconds.
+int aloft__barrier_register(void);
+// A memory barrier on all threads of the process.
+int aloft__barrier_pass(void);
 int aloft__pin_thread(int cpu);
 // 0 if a thread of this process can be pinned there. The caller stays as it is.
 int aloft__may_pin_thread(int cpu);

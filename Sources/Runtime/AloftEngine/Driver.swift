@@ -59,7 +59,7 @@ package protocol Driver: AnyObject {
   func wake()
   /// Ends the driver's run at the end of this turn.
   func stop()
-  /// Whether `passBarrier` may be relied on from now on. It may take a while to become so.
+  /// Whether `passBarrier` may be relied on from now on.
   func offersBarrier() -> Bool
   /// A sequential fence on this thread and on all others of the process, which it interrupts.
   func passBarrier()

@@ -14,7 +14,7 @@ package final class UVDriver: Driver, @unchecked Sendable {
   private var eventLoop: Unmanaged<EventLoop>?
   /// On a host's loop: called when the last handle is gone.
   private var onClosed: (() -> Void)?
-  private lazy var barrier: ProcessBarrier = .init()
+  private var barrier: ProcessBarrier = .init()
   package private(set) var arena: UnsafeRawBufferPointer
 
   /// Bytes that one receive takes at most, and the arena of one turn's receives.
@@ -287,7 +287,7 @@ package final class UVDriver: Driver, @unchecked Sendable {
       }, unsafe context)
   }
 
-  package func offersBarrier() -> Bool { barrier.isReady() }
+  package func offersBarrier() -> Bool { barrier.isAvailable }
 
   package func passBarrier() { barrier.pass() }
 
